@@ -57,7 +57,7 @@ function noteAnswer(
   progress: Progress,
   answer: { readonly readRound: number; readonly isSpaceLow: boolean },
 ): void {
-  progress.isActive = true
+  progress.isHeard = true
   progress.silentTicks = 0
   progress.isSpaceLow = answer.isSpaceLow
   if (answer.readRound <= progress.ackedRound) return
@@ -84,7 +84,7 @@ export function handleRequestSnapshot(core: Core, message: RequestSnapshot): Ste
   if (leader.kind !== 'leader') return dropped('unexpected')
   const progress = leader.peers.get(message.from)
   if (progress === undefined) return dropped('not-a-member')
-  progress.isActive = true
+  progress.isHeard = true
   progress.lacksState()
   if (progress.state.kind === 'snapshot') return ACCEPTED
   if (progress.state.kind === 'probe' && progress.state.pausedTicks > 0) return ACCEPTED

@@ -214,7 +214,7 @@ export function checkQuorum(core: Core, leader: LeaderRole): void {
   leader.quorumCheckTicks++
   if (leader.quorumCheckTicks < core.config.electionTimeoutTicks) return
   leader.quorumCheckTicks = 0
-  const isHeard = (id: NodeId): boolean => id === core.id || leader.peers.get(id)?.isActive === true
+  const isHeard = (id: NodeId): boolean => id === core.id || leader.peers.get(id)?.isHeard === true
   if (!hasFollowing(core, leader, isHeard)) return becomeFollower(core, core.term, undefined)
-  for (const progress of leader.peers.values()) progress.isActive = false
+  for (const progress of leader.peers.values()) progress.isHeard = false
 }

@@ -37,8 +37,8 @@ export class Progress {
   #matchIndex: LogIndex = 0
   #nextIndex: LogIndex
 
-  /** Heard from since the last check of the quorum (§6.2). */
-  isActive = false
+  /** Heard from since the last check of the quorum (§6.2). Each check clears it, so it does not tell who could take over: see `isActive`. */
+  isHeard = false
   /** Ticks since the last response. */
   silentTicks = Infinity
   /** Ticks until it counts as having a state again, after its last request for one. */
@@ -62,6 +62,11 @@ export class Progress {
 
   get state(): ProgressState {
     return this.#state
+  }
+
+  /** It has answered within the last election timeout. */
+  get isActive(): boolean {
+    return this.silentTicks <= this.#limits.electionTimeoutTicks
   }
 
   get matchIndex(): LogIndex {

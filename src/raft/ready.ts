@@ -100,7 +100,7 @@ export interface PeerStatus {
   readonly kind: 'probe' | 'replicate' | 'snapshot'
   readonly matchIndex: LogIndex
   readonly nextIndex: LogIndex
-  /** Heard from since the last check of the quorum (§6.2). */
+  /** It has answered within the last election timeout. */
   readonly isActive: boolean
   readonly isSpaceLow: boolean
   /** Ticks since its last response; Infinity if there was none. */

@@ -2,7 +2,7 @@
 import type { Core } from './core.ts'
 import { isDiskStalled } from './election.ts'
 import { isVoter } from './quorum.ts'
-import type { TransferOutcome } from './ready.ts'
+import type { PeerStatus, TransferOutcome } from './ready.ts'
 import type { LeaderRole } from './roles.ts'
 import { becomeFollower } from './transitions.ts'
 import type { NodeId } from './types.ts'
@@ -24,17 +24,18 @@ export function transferLeadership(core: Core, wanted: NodeId | undefined): Tran
   return { kind: 'accepted', to }
 }
 
-/** The active voter with the highest match index that can lead; of equal ones the lowest id. During a joint change, one that stays. */
+type Successor = Pick<PeerStatus, 'matchIndex' | 'silentTicks'>
+
+/** The order of successors: the longest log first. Of equal ones, that which answered last, because a peer that has just died is still active. */
+export const bySuccession = (a: Successor, b: Successor): number =>
+  b.matchIndex - a.matchIndex || a.silentTicks - b.silentTicks
+
+/** The first successor among the active voters that can lead; of equal ones the lowest id. During a joint change, one that stays. */
 export function bestMatched(core: Core, leader: LeaderRole): NodeId | undefined {
-  let best: NodeId | undefined
-  let bestIndex = -1
-  for (const [id, progress] of leader.peers) {
-    if (!progress.isActive || progress.isStateless || !core.confState.voters.includes(id)) continue
-    if (progress.matchIndex <= bestIndex) continue
-    best = id
-    bestIndex = progress.matchIndex
-  }
-  return best
+  const fit = [...leader.peers].filter(
+    ([id, { isActive, isStateless }]) => isActive && !isStateless && core.confState.voters.includes(id),
+  )
+  return fit.sort(([, a], [, b]) => bySuccession(a, b))[0]?.[0]
 }
 
 /** Tells the target to campaign once it has the whole log, so that it can win. */

@@ -23,7 +23,7 @@ afterAll(async () => {
 /** Expects success. Returns what is printed. */
 async function quorate(...args: readonly string[]): Promise<string> {
   const { stdout, stderr, exitCode } = await run([...args, '--endpoints', cluster.urls.join(','), '--timeout', '30s'])
-  expect([exitCode, stderr]).toEqual([0, expect.not.stringContaining('error')])
+  expect([exitCode, stderr], `quorate ${args.join(' ')}: ${stderr}`).toEqual([0, expect.not.stringContaining('error')])
   return stdout.toString()
 }
 

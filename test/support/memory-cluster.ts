@@ -25,7 +25,6 @@ import { Reader } from './watch-reader.ts'
 
 export { Heard } from './heard.ts'
 
-const LATENCY_MS = 1
 /** Each start allocates a part of this. */
 const CACHE_BYTES = 4 * 1024 * 1024
 
@@ -66,6 +65,8 @@ export class MemoryCluster {
   readonly states = new Map<string, StateStorage>()
   /** The reasons of nodes that stopped after a failure. */
   readonly failures = new Map<string, Error>()
+  /** The time that each message takes. */
+  latencyMs = 1
   /** Messages held back until `release`. */
   isHeld: (delivery: Delivery) => boolean = () => false
   /** Of nodes that start from now on. */
@@ -87,7 +88,7 @@ export class MemoryCluster {
     for (const [at, { name }] of this.members.entries()) this.disks.set(name, new MemberDisk(at + 1))
     this.network = new MemoryNetwork({
       schedule: (delivery) =>
-        void this.clock.after(LATENCY_MS, () => {
+        void this.clock.after(this.latencyMs, () => {
           if (this.isHeld(delivery)) this.#held.push(delivery)
           else delivery.deliver()
         }),

@@ -2,6 +2,7 @@
 import { QuorateError } from '../../api/errors.ts'
 import type { MemberChange, MemberOrder, MembersAnswer } from '../../api/documents/members.ts'
 import type { RaftNode } from '../../raft/index.ts'
+import { bySuccession } from '../../raft/transfer.ts'
 import type { Newcomer } from '../members/admission.ts'
 import type { Repair } from '../integrity/repair.ts'
 import { isMember } from '../members/introduction.ts'
@@ -15,7 +16,7 @@ import { noLeader } from '../refusals.ts'
 const JOIN_TIMEOUT_MS = 5_000
 /** The leader gets this part of the time for an order that is passed on, so that its answer arrives before the time is over. */
 const LEADER_SHARE = 0.9
-/** Leadership may change while an order is passed on; then the next leader is asked. */
+/** Tries of a leader to hand over before it leaves. */
 const ATTEMPTS_MAX = 3
 
 export interface MemberRequestParts {
@@ -62,7 +63,11 @@ export class MemberRequests {
       if (!this.#concernsSelf(order)) return membership.order(order, timeoutMs)
       if (attempt > ATTEMPTS_MAX) throw noLeader()
       await membership.rehearse(order, timeoutMs)
-      await this.#handOver(order)
+      await this.#handOver(order).catch((error: unknown) => {
+        // A successor with a slow disk misses the time of one transfer, or another member wins.
+        const isMissed = error instanceof QuorateError && error.code === 'CONFLICT'
+        if (!isMissed || attempt === ATTEMPTS_MAX || clock.now() >= endMs) throw error
+      })
     }
   }
 
@@ -127,11 +132,15 @@ export class MemberRequests {
     const { voters } = raft.confState
     const staying = raft
       .status()
-      .peers.filter(({ id, isActive }) => isActive && voters.includes(id) && !names.includes(roster.nameOf(id)))
-      .sort((a, b) => b.matchIndex - a.matchIndex)
+      .peers.filter(({ isActive, isStateless }) => isActive && !isStateless)
+      .filter(({ id }) => voters.includes(id) && !names.includes(roster.nameOf(id)))
+      .sort(bySuccession)
     const [next] = staying
     if (next === undefined)
-      throw new QuorateError('WOULD_LOSE_QUORUM', 'No other voter that stays answers, so nobody could lead.')
+      throw new QuorateError(
+        'WOULD_LOSE_QUORUM',
+        'No other voter that stays answers and has a state, so nobody could lead.',
+      )
     await transferLeadership(roster.nameOf(next.id))
   }
 }

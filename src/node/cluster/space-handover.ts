@@ -2,6 +2,7 @@
 // decides whether writes are accepted. The member must have reported enough space in this term. If no member has,
 // leadership stays.
 import type { NodeId, RaftNode, Term } from '../../raft/index.ts'
+import { bySuccession } from '../../raft/transfer.ts'
 import type { Clock } from '../ports.ts'
 import type { SpaceLevel } from '../writes/space-guard.ts'
 
@@ -83,6 +84,6 @@ export function memberWithSpace(raft: Pick<RaftNode, 'status' | 'confState'>, la
       const isKnown = isActive && !isStateless && matchIndex > 0 && matchIndex >= commitIndex
       return isKnown && !isSpaceLow && raft.confState.voters.includes(id)
     })
-    .sort((a, b) => Number(a.id === last) - Number(b.id === last) || b.matchIndex - a.matchIndex)
+    .sort((a, b) => Number(a.id === last) - Number(b.id === last) || bySuccession(a, b))
   return fit[0]?.id
 }

@@ -184,7 +184,7 @@ const LEADING: readonly Bug[] = [
   {
     id: 'M18',
     what: 'a leader hands over to a voter without a state, which cannot lead',
-    patches: [core('transfer.ts', ' || progress.isStateless', '')],
+    patches: [core('transfer.ts', ' && !isStateless', '')],
     suites: [MEMBERSHIP],
   },
   {

@@ -11,6 +11,14 @@ export const SECOND_TIME_BUGS: readonly Bug[] = [
     suites: ['test/node/later-leadership.test.ts'],
   },
   {
+    id: 'M38',
+    what: 'after each check of the quorum the leader knows of nobody who could take over',
+    patches: [
+      src('raft/progress.ts', 'return this.silentTicks <= this.#limits.electionTimeoutTicks', 'return this.isHeard'),
+    ],
+    suites: ['test/node/handover.test.ts'],
+  },
+  {
     id: 'S9',
     what: 'a received state forgets that the one before it was wrong, so that a broken disk gets one state after another',
     patches: [

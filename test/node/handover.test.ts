@@ -1,0 +1,66 @@
+// A leader that hands over finds a successor at every moment, also just after its check of the quorum, which comes once in each election
+// timeout.
+import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { TICK_MS } from '../../src/node/driver/node-driver.ts'
+import { MemoryCluster } from '../support/memory-cluster.ts'
+
+const ELECTION_TIMEOUT_MS = 300
+const TICKS = Array.from({ length: ELECTION_TIMEOUT_MS / TICK_MS }, (_, at) => at)
+
+let cluster: MemoryCluster
+
+beforeEach(async () => {
+  cluster = await MemoryCluster.started(3, { isNew: true })
+  await cluster.advance(2 * ELECTION_TIMEOUT_MS)
+})
+afterEach(() => cluster.close())
+
+const order = (change) => cluster.settled(cluster.node(cluster.leader!).changeMembers(change, 5_000))
+
+/** Each leader leads for one tick longer than the one before it. Resolves with its name. */
+async function leadFor(ticks: number): Promise<string> {
+  await cluster.until(() => cluster.leader !== undefined)
+  await cluster.advance(ELECTION_TIMEOUT_MS + ticks * TICK_MS)
+  return cluster.leader!
+}
+
+describe('at each tick of an election timeout', () => {
+  // Answers take some ticks, in which the leader has heard of nobody since its check.
+  beforeEach(() => void (cluster.latencyMs = 12))
+
+  it('leadership can be transferred to anybody', async () => {
+    for (const ticks of TICKS) {
+      const leader = await leadFor(ticks)
+      await cluster.settled(cluster.node(leader).transferLeadership(undefined))
+      expect(cluster.node(leader).status().role).toBe('follower')
+    }
+  })
+
+  it('the leader can be demoted', async () => {
+    for (const ticks of TICKS) {
+      const names = [await leadFor(ticks)]
+      expect(await order({ action: 'demote', names })).toMatchObject({ voters: 2 })
+      expect(await order({ action: 'promote', names })).toMatchObject({ voters: 3 })
+    }
+  })
+})
+
+it.each([0, 1])('follower %i has just died: the other one takes over', async (at) => {
+  const { leader, followers } = cluster
+  cluster.crash(followers[at]!)
+  await cluster.advance(ELECTION_TIMEOUT_MS / 3)
+  await cluster.settled(cluster.node(leader!).transferLeadership(undefined))
+  expect(cluster.node(followers[1 - at]!).status().role).toBe('leader')
+})
+
+it('the leader is demoted though its first successor does not take over', async () => {
+  const leader = cluster.leader!
+  // Their disks are late: they lack the last entry, so the transfer runs out of time.
+  for (const name of cluster.followers) cluster.disk(name).appends.shut()
+  cluster.put(leader, 'k', 'v')
+  const answer = cluster.node(leader).changeMembers({ action: 'demote', names: [leader] }, 10_000)
+  await cluster.advance(2 * ELECTION_TIMEOUT_MS)
+  expect(cluster.leader).toBe(leader)
+  for (const name of cluster.followers) cluster.disk(name).appends.open()
+  expect(await cluster.settled(answer)).toMatchObject({ voters: 2 })
+})
