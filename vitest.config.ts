@@ -57,6 +57,7 @@ export default defineConfig(({ mode }) => {
       name: 'unit',
       include: ['test/**/*.test.ts'],
       exclude: ['test/cluster/**', 'test/raft/exploration/**', 'test/zoo/hunts.test.ts', ...APART],
+      setupFiles: ['test/support/fast-check.setup.ts'],
       isolate: false,
       maxWorkers: CORES,
       testTimeout: 60_000,
@@ -72,6 +73,7 @@ export default defineConfig(({ mode }) => {
       maxWorkers: CORES,
       testTimeout: 60_000,
       hookTimeout: 60_000,
+      setupFiles: ['test/support/fast-check.setup.ts'],
       env: { QUORATE_TESTS: mode },
     },
   }

@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest'
 import { diffParts } from '../../src/cli/history/line-diff.ts'
 import { Prng } from '../../src/lib/prng.ts'
+import { SEED } from '../support/seed.ts'
 
 const shown = (before, after) =>
   diffParts(before, after).map((part) => part.map(({ sign, text }) => `${sign}${text}`).join('|'))
@@ -18,7 +19,7 @@ it('shows changed lines with three lines around them, and parts that are far apa
 })
 
 it('leads from any text to any other', () => {
-  const seed = `diff ${Date.now()}`
+  const seed = `diff ${SEED}`
   const prng = new Prng(seed)
   // So short that no more than six equal lines are between two differences.
   const text = () => Array.from({ length: prng.below(7) + 1 }, () => prng.pick(['a', 'b', 'c'])).join('\n')

@@ -2,6 +2,7 @@
 import { describe, expect, test } from 'vitest'
 import { keyPath } from '../../src/client/values/key-path.ts'
 import { Prng } from '../../src/lib/prng.ts'
+import { SEED } from '../support/seed.ts'
 
 /** The key that a node decodes from the target. */
 function decode(target: string): Buffer {
@@ -67,7 +68,7 @@ describe('the request target of a key', () => {
   })
 
   test('names random keys, each differently', () => {
-    const seed = `keys ${process.env['SEED'] ?? Math.random().toString(36).slice(2)}`
+    const seed = `keys ${SEED}`
     const prng = new Prng(seed)
     const alphabet = Buffer.from('ab./~-_%+é?#', 'latin1')
     const seen = new Map<string, string>()

@@ -9,6 +9,7 @@ import { Prng } from '../../src/lib/prng.ts'
 import { put, Replica } from '../kv/replica.ts'
 import type { Fate } from './model-cluster.ts'
 import { BIG, ReplicaNode } from './replica-node.ts'
+import { SEED } from '../support/seed.ts'
 
 const big = (name: string | number): string => `${name}`.padEnd(BIG, '.')
 const nameOf = (value: string | undefined): string | undefined => value?.replace(/\.+$/, '')
@@ -56,7 +57,7 @@ describe('a write that answers with a large value', () => {
   })
 
   test('of many at once, under faults, each replaced value is given to exactly one', async () => {
-    const seed = `large answers ${Date.now()}`
+    const seed = `large answers ${SEED}`
     const prng = new Prng(seed)
     const fates: [Fate, ...Fate[]] = ['lost answer', 'lost request', 'not sent']
     const node = new ReplicaNode()
@@ -123,7 +124,7 @@ describe('a transaction with a large answer', () => {
   })
 
   test('whatever it holds answers as the same at once would, and changes the same, under faults', async () => {
-    const seed = `large transactions ${Date.now()}`
+    const seed = `large transactions ${SEED}`
     const prng = new Prng(seed)
     const fates: [Fate, ...Fate[]] = ['lost answer', 'lost request', 'not sent']
     const node = new ReplicaNode()

@@ -10,6 +10,7 @@ import { FakeTransport, healthyNode, neverAnswers } from '../support/fake-transp
 import type { FakeEndpoint } from '../support/fake-transport.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
 import { ModelCluster } from './model-cluster.ts'
+import { SEED } from '../support/seed.ts'
 
 const A = 'http://a:1'
 const healthy = healthyNode('a', { leader: 'a', term: 1 })
@@ -159,7 +160,7 @@ describe('calls beyond inflightMax', () => {
 
   test('of all kinds are all answered, and never more than so many are under way', async () => {
     await using cluster = await ModelCluster.start()
-    const seed = `limits ${Date.now()}`
+    const seed = `limits ${SEED}`
     const prng = new Prng(seed)
     await using client = cluster.client({ inflightMax: 5, waitingMax: 1_000, timeoutMs: 60_000 }, { seed })
     let begun = 0

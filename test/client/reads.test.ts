@@ -13,6 +13,7 @@ import { FakeTransport } from '../support/fake-transport.ts'
 import type { FakeEndpoint } from '../support/fake-transport.ts'
 import { ModelCluster } from './model-cluster.ts'
 import type { Fate } from './model-cluster.ts'
+import { SEED } from '../support/seed.ts'
 
 let cluster: ModelCluster
 beforeEach(async () => {
@@ -45,7 +46,7 @@ describe('the reads of one turn', () => {
   })
 
   test('of many under random faults, each is answered with its own value', async () => {
-    const seed = `reads ${Date.now()}`
+    const seed = `reads ${SEED}`
     const prng = new Prng(seed)
     await using client = cluster.client({ timeoutMs: 20_000, readFrom: 'any' }, { seed })
     for (const key of keys(20)) await client.put(key, key)

@@ -4,9 +4,10 @@ import { KV_LIMITS } from '../../src/kv/limits.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import type { Fate } from './model-cluster.ts'
 import { ReplicaNode } from './replica-node.ts'
+import { SEED } from '../support/seed.ts'
 
 test('several times as many writes at once as a session remembers are each applied once, under faults, and again', async () => {
-  const seed = `session life ${Date.now()}`
+  const seed = `session life ${SEED}`
   const prng = new Prng(seed)
   const fates: [Fate, ...Fate[]] = ['lost answer', 'lost request', 'not sent']
   const node = new ReplicaNode()

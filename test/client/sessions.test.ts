@@ -5,6 +5,7 @@ import { Session, SESSION } from '../../src/client/batches/session.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import { ModelCluster } from './model-cluster.ts'
 import type { Fate } from './model-cluster.ts'
+import { SEED } from '../support/seed.ts'
 
 let cluster: ModelCluster
 beforeEach(async () => {
@@ -27,7 +28,7 @@ describe('a write in a session', () => {
   })
 
   test('of many under random faults, each is applied once and each answer is its own', async () => {
-    const seed = `sessions ${Date.now()}`
+    const seed = `sessions ${SEED}`
     const prng = new Prng(seed)
     await using client = cluster.client({ timeoutMs: 20_000 }, { seed })
     const fates: readonly [Fate, ...Fate[]] = ['answered', 'answered', 'lost answer', 'lost request', 'not sent']

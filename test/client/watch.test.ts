@@ -5,6 +5,7 @@ import type { Client, WatchEvent } from '../../src/client/index.ts'
 import { LineReader } from '../../src/client/network/streams.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import { ModelCluster } from './model-cluster.ts'
+import { SEED } from '../support/seed.ts'
 
 let cluster: ModelCluster
 let client: Client
@@ -71,7 +72,7 @@ describe('a watch', () => {
   })
 
   test('connections that break anywhere lose nothing and repeat nothing', async () => {
-    const seed = `watch ${Date.now()}`
+    const seed = `watch ${SEED}`
     const prng = new Prng(seed)
     // Revisions with several events, as of transactions.
     for (let round = 0; round < 12; round++) {

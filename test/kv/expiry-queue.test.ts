@@ -3,6 +3,7 @@ import { describe, expect, test } from 'vitest'
 import { ExpiryQueue } from '../../src/kv/expiry-queue.ts'
 import type { Expiring } from '../../src/kv/expiry-queue.ts'
 import { Prng } from '../../src/lib/prng.ts'
+import { SEED } from '../support/seed.ts'
 
 const item = (id: number, expiresAtMs: number): Expiring => ({
   id: id.toString(16).padStart(16, '0'),
@@ -59,7 +60,7 @@ describe('the queue of what expires', () => {
   })
 
   test('finds what is due, as a list that is looked through does', () => {
-    const seed = Math.floor(Math.random() * 2 ** 32)
+    const seed = `expiry ${SEED}`
     const prng = new Prng(seed)
     const queue = new ExpiryQueue<Expiring>()
     const all: Expiring[] = []

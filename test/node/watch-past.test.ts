@@ -7,6 +7,7 @@ import type { StateStore } from '../../src/node/ports.ts'
 import { behindCompacted, Deletions } from '../../src/node/watches/watch-past.ts'
 import { FakeHistory } from './fake-history.ts'
 import { WatchBench } from './watch-bench.ts'
+import { SEED } from '../support/seed.ts'
 
 const quiet = rangeOfPrefix('quiet/')
 
@@ -77,7 +78,7 @@ describe('a watch that resumes after a compaction', () => {
   })
 
   it('never skips a change, under random writes, compactions and disconnections', async () => {
-    const seed = `quiet watches ${Date.now()}`
+    const seed = `quiet watches ${SEED}`
     const prng = new Prng(seed)
     const range = rangeOfPrefix('a')
     const wanted: string[] = []
