@@ -104,7 +104,6 @@ class Call implements Outlet<object> {
   #serveMany(method: StreamMethod, needsLeader: boolean): void {
     const stream = this.#stream
     const { store } = this.#connection
-    if (needsLeader && store.node.vitals().leaderName === undefined) return this.end(ETCD.noLeader())
     this.#work.waits()
     const inlet: Inlet<object> = method.open(this)
     const forget = this.#connection.register(this)

@@ -68,14 +68,17 @@ export function timeoutOf(header: string | string[] | undefined): number {
 }
 
 const LEADERLESS_MS = 3_000
+/** The streams of a dead leader come to the others while they elect the next one. Refused, their programs would read all keys anew. */
+const ELECTION_MS = 1_000
 const CHECK_MS = 500
 
-/** Calls `onLost` once when there has been no leader for a while. Returns how to stop. */
-export function needLeader(store: Store, onLost: () => void): () => void {
-  let seenAtMs = performance.now()
+/** Calls `onLost` once when there has been no leader for a while; sooner, if there was none from the beginning. Returns how to stop. */
+export function needLeader({ node }: Store, onLost: () => void): () => void {
+  const hasLeader = (): boolean => node.vitals().leaderName !== undefined
+  let endMs = performance.now() + (hasLeader() ? LEADERLESS_MS : ELECTION_MS)
   const timer = setInterval(() => {
-    if (store.node.vitals().leaderName !== undefined) seenAtMs = performance.now()
-    else if (performance.now() - seenAtMs >= LEADERLESS_MS) {
+    if (hasLeader()) endMs = performance.now() + LEADERLESS_MS
+    else if (performance.now() >= endMs) {
       clearInterval(timer)
       onLost()
     }

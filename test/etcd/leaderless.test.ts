@@ -1,0 +1,66 @@
+// Streams that ask for a leader, as those of Go's client do, on a node that has none.
+import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest'
+import { needLeader } from '../../src/etcd/work.ts'
+import { LOCAL, RealCluster, until } from '../support/real-cluster.ts'
+import { bytes, Client } from './harness.ts'
+
+const NO_LEADER = { code: 14, message: 'etcdserver: no leader' }
+
+afterEach(() => vi.useRealTimers())
+
+describe('a node whose peers stop', () => {
+  let cluster
+  let etcd
+
+  beforeAll(async () => {
+    cluster = await RealCluster.start({ bin: LOCAL })
+    etcd = new Client(cluster.urls[0])
+  })
+  afterAll(async () => {
+    etcd.close()
+    await cluster.close()
+  })
+
+  const watch = (metadata) => {
+    const stream = etcd.stream('Watch/Watch', metadata)
+    stream.send({ create_request: { key: bytes('k') } })
+    return stream
+  }
+
+  it('ends the streams that ask for a leader, but not one that sees the next leader in time', async () => {
+    const [asking, patient] = [watch({ hasleader: 'true' }), watch()]
+    await Promise.all([asking.next(), patient.next()])
+    const [node, ...peers] = cluster.nodes
+    for (const peer of peers) await peer.stop()
+    await until('nobody leads', async () => (await node.status()).leader === null)
+    expect(await asking.result).toEqual(NO_LEADER)
+    expect(await watch({ hasleader: 'true' }).result).toEqual(NO_LEADER)
+
+    // The time of this one stands still until there is a leader again.
+    vi.useFakeTimers({ toFake: ['setInterval'] })
+    const early = etcd.stream('Watch/Watch', { hasleader: 'true' })
+    await until('the node has the stream', () => vi.getTimerCount() > 0)
+    vi.useRealTimers()
+    await cluster.whole()
+    early.send({ create_request: { key: bytes('k') } })
+    expect(await early.next()).toMatchObject({ created: true })
+    await etcd.call('KV/Put', { key: bytes('k'), value: bytes('v') })
+    for (const stream of [early, patient]) expect((await stream.next()).events).toHaveLength(1)
+  })
+})
+
+describe('the time without a leader', () => {
+  /** Milliseconds until the stream ends, where there is a leader while `leads` says so. */
+  function endOf(leads: (ms: number) => boolean): number | undefined {
+    vi.useFakeTimers()
+    let endedMs
+    const node = { vitals: () => ({ leaderName: leads(performance.now()) ? 'n2' : undefined }) }
+    needLeader({ node }, () => (endedMs = performance.now()))
+    vi.advanceTimersByTime(60_000)
+    return endedMs
+  }
+
+  it('is a second for a new stream', () => expect(endOf(() => false)).toBe(1_000))
+  it('is three seconds after the last leader', () => expect(endOf((ms) => ms > 300 && ms <= 10_000)).toBe(13_000))
+  it('begins anew with each leader', () => expect(endOf((ms) => ms % 2_500 === 0)).toBeUndefined())
+})
