@@ -4,6 +4,7 @@ import type { KeyEntry } from '../../api/command-results.ts'
 import type { Origin } from '../../api/origin.ts'
 import { asBuffer, keyToBytes } from '../../lib/bytes.ts'
 import type { KeyString } from '../../lib/bytes.ts'
+import { isoTime } from '../../lib/iso-time.ts'
 import type { ListedItem } from '../../node/facade.ts'
 import type { OpenNode } from './edge.ts'
 
@@ -66,7 +67,7 @@ export function entryDocument(entry: KeyEntry, { keysOnly = false, valueBytes, t
 
 /** Members without information are absent. */
 export function originDocument({ atMs, account, client, note }: Origin): object {
-  const document: Record<string, string> = { modifiedAt: new Date(atMs).toISOString() }
+  const document: Record<string, string> = { modifiedAt: isoTime(atMs) }
   if (account !== '') document['account'] = account
   if (client !== '') document['client'] = client
   if (note !== '') document['note'] = note
@@ -116,7 +117,7 @@ export function entryText(entry: KeyEntry, { keysOnly = false, valueBytes }: Ent
 function originMembers(origin: Origin): string {
   const { atMs, account, client, note } = origin
   if (account !== '' || client !== '' || note !== '') return memberOf(originDocument(origin))
-  return `"modifiedAt":"${new Date(atMs).toISOString()}"`
+  return `"modifiedAt":"${isoTime(atMs)}"`
 }
 
 const keyMember = (name: string, key: KeyString): string =>

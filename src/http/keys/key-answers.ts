@@ -2,6 +2,7 @@
 import type { CommandResult, KeyEntry } from '../../api/command-results.ts'
 import type { QuorateError } from '../../api/errors.ts'
 import { asBuffer } from '../../lib/bytes.ts'
+import { isoTime } from '../../lib/iso-time.ts'
 import type { ReadAnswer } from '../../node/facade.ts'
 import { unexpected } from '../commands.ts'
 import { entityTag, readVerdict } from '../parsing/conditions.ts'
@@ -91,7 +92,7 @@ function pushMetadata(edge: Edge, headers: FlatHeaders, entry: KeyEntry, isNow: 
   )
   const { origin } = entry
   if (origin !== undefined) {
-    headers.push('Quorate-Modified-At', new Date(origin.atMs).toISOString())
+    headers.push('Quorate-Modified-At', isoTime(origin.atMs))
     const author = origin.account === '' ? origin.client : origin.account
     if (author !== '') headers.push('Quorate-Modified-By', encodeURIComponent(author))
   }

@@ -1,0 +1,31 @@
+// Times as text, for each key that is read or listed: `toISOString` takes a fifteenth of the time of a GET.
+const DAY_MS = 86_400_000
+/** History reaches back 90 days by default, so most times have one of these days. */
+const DAYS_MAX = 1_024
+
+const dates = new Map<number, string>()
+const padded = (count: number, digits: number): readonly string[] =>
+  Array.from({ length: count }, (_, number) => String(number).padStart(digits, '0'))
+const TWO = padded(60, 2)
+const THREE = padded(1_000, 3)
+
+/** The same as `new Date(atMs).toISOString()`, for whole milliseconds. */
+export function isoTime(atMs: number): string {
+  const day = Math.floor(atMs / DAY_MS)
+  const ms = (atMs - day * DAY_MS) | 0
+  const hours = TWO[(ms / 3_600_000) | 0]
+  const minutes = TWO[((ms / 60_000) | 0) % 60]
+  const seconds = TWO[((ms / 1_000) | 0) % 60]
+  return `${dateOf(day)}${hours}:${minutes}:${seconds}.${THREE[ms % 1_000]}Z`
+}
+
+/** With the `T` that follows it. */
+function dateOf(day: number): string {
+  let date = dates.get(day)
+  if (date === undefined) {
+    if (dates.size >= DAYS_MAX) dates.clear()
+    date = new Date(day * DAY_MS).toISOString().slice(0, -'00:00:00.000Z'.length)
+    dates.set(day, date)
+  }
+  return date
+}
