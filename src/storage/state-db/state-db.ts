@@ -98,6 +98,8 @@ export class StateDb implements StateStore {
   readonly #views = new OpenViews(() => this.#history.goOn())
   readonly #size: SizeMeter
   #changesMade = 0
+  /** Reads of keys and of changes, and views. */
+  #readsBegun = 0
   readonly #persistedCallbacks: ((persisted: EntryId) => void)[] = []
   readonly #failureCallbacks: ((error: Error) => void)[] = []
   /** Calls in progress. The engine is closed after they have ended. */
@@ -113,7 +115,8 @@ export class StateDb implements StateStore {
     this.#rows = stored.rows
     this.#filter = new KeyFilter(Math.max(1, limits.cacheBytesMax * FILTER_SHARE))
     this.#cache = new Cache(limits.cacheBytesMax, this.#filter)
-    this.#pace = new Pace(clock)
+    const uses = (): number => this.#readsBegun + this.#meta.index
+    this.#pace = new Pace(clock, uses)
     const table = this.#table
     const meta = (): KvMeta => this.#meta
     const parts = { engine, where, gate, clock, table, limits, stored, meta }
@@ -150,7 +153,7 @@ export class StateDb implements StateStore {
     const onFailure = (error: unknown): void => this.#fail(error)
     this.#size = new SizeMeter({ engine, clock, logger, cacheBytesMax: limits.cacheBytesMax, run, onFailure })
     this.#size.refresh(stored.meta.liveKeys)
-    this.#snapshots = new Snapshots({ ...options, run: (call) => this.#runGated(call), uses: () => this.#uses })
+    this.#snapshots = new Snapshots({ ...options, run: (call) => this.#runGated(call), uses })
     const compactRevision = (): Revision => this.#meta.compactRevision
     const [state, views, filter] = [this.#pin(run), this.#views, this.#filter] as const
     this.#census = new KeyCensus({ ...options, state, views, filter, compactRevision, onFailure })
@@ -239,6 +242,7 @@ export class StateDb implements StateStore {
   read(key: KeyString, done: (outcome: Found | Error) => void): void {
     const refusal = this.#refusal
     if (refusal !== undefined) return done(refusal)
+    this.#readsBegun++
     this.#calls.begin()
     this.#keys.read(key, (outcome) => {
       this.#calls.end()
@@ -250,11 +254,13 @@ export class StateDb implements StateStore {
   openView(): StateView {
     this.#assertUsable()
     if (this.#closing !== undefined) throw new StateClosedError()
+    this.#readsBegun++
     const pinned = this.#pin((call) => this.#runGated(call))
     return new PinnedView(pinned, this.#meta, this.#pace, this.#views)
   }
 
   changesFrom(from: Revision, bounds: HistoryBounds): Promise<HistoryPage | undefined> {
+    this.#readsBegun++
     return this.#run(() => this.#changes.changesFrom(from, bounds))
   }
 
@@ -369,10 +375,6 @@ export class StateDb implements StateStore {
     } finally {
       this.#calls.end()
     }
-  }
-
-  get #uses(): number {
-    return this.#calls.begun + this.#meta.index
   }
 
   get #refusal(): Error | undefined {

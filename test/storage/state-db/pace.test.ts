@@ -1,4 +1,4 @@
-// The pace of long scans: together they rest about as long as they work. Short ones never wait.
+// The pace of long scans: together they rest about as long as they work. Short ones never wait, nor do those that disturb nobody.
 import { describe, expect, it } from 'vitest'
 import { Pace, Walker } from '../../../src/storage/state-db/reads/pace.ts'
 import { VirtualClock } from '../../support/virtual-clock.ts'
@@ -10,13 +10,15 @@ interface Road {
   readonly turn: (walker: Walker, tookMs: number, ended?: string[], name?: string) => Promise<void>
 }
 
-function road(): Road {
+/** By default somebody else uses the state all the time. */
+function road(uses?: () => number): Road {
+  let count = 0
   const clock = new VirtualClock()
   const turn: Road['turn'] = async (walker, tookMs, ended = [], name = '') => {
     await walker.turn(async () => clock.stall(tookMs))
     ended.push(name)
   }
-  return { clock, pace: new Pace(clock), turn }
+  return { clock, pace: new Pace(clock, uses ?? (() => count++)), turn }
 }
 
 /** A walker that has worked long enough to need rests. */
@@ -64,6 +66,24 @@ describe('the pace of walks', () => {
     way.clock.advance(1)
     await Promise.all(both)
     expect(ended).toEqual(['short', 'one', 'other'])
+  })
+
+  it('has a long walk rest only for a second after somebody else has used the state, each time', async () => {
+    let uses = 7
+    const way = road(() => uses)
+    const walker = await longWalker(way)
+    const restsAfterWork = async (): Promise<boolean> => {
+      for (const _ of [1, 2]) await way.turn(walker, 0.5)
+      return way.pace.rest !== undefined
+    }
+    for (const _ of [1, 2]) {
+      expect(await restsAfterWork()).toBe(false)
+      uses++
+      expect(await restsAfterWork()).toBe(true)
+      way.clock.advance(900)
+      expect(await restsAfterWork()).toBe(true)
+      way.clock.advance(100)
+    }
   })
 
   it('does not count what a turn waited for the disk', async () => {

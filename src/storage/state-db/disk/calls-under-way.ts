@@ -3,13 +3,10 @@ import { deferred } from '../../../lib/deferred.ts'
 import type { Deferred } from '../../../lib/deferred.ts'
 
 export class CallsUnderWay {
-  /** All calls so far. */
-  begun = 0
   #count = 0
   #over: Deferred<void> | undefined
 
   begin(): void {
-    this.begun++
     this.#count++
   }
 

@@ -22,6 +22,7 @@ import {
   encodeTrailer,
 } from './snapshot-format.ts'
 import { openValue } from '../format/stored-value.ts'
+import { Bystanders } from '../reads/bystanders.ts'
 import { Scrub } from './scrub.ts'
 import { LiveSum } from './state-check.ts'
 import type { DigestShares } from './state-check.ts'
@@ -31,8 +32,6 @@ import type { StoredMeta } from '../disk/stored-state.ts'
 /** Twice as many need fewer calls, but 70 MiB more memory. The receiver also takes so many at once. */
 const ROWS_PER_CALL = 512
 const REST_FACTOR = 2
-/** Who has used the state so recently may do so again at any time. */
-const BESIDE_MS = 1_000
 /** After a read from a disk that hangs, a rest in proportion would exceed the timeout of the transfer. */
 const REST_MS_MAX = 1_000
 
@@ -52,7 +51,7 @@ export interface SnapshotSource extends DigestShares {
   readonly copy: () => Promise<CopiedState>
   /** Runs a call of the engine. Any error stops the store. */
   readonly run: <T>(call: () => Promise<T>) => Promise<T>
-  /** Grows by one with each call of `run`, and whenever somebody else uses the state. */
+  /** See {@link Bystanders}. */
   readonly uses: () => number
   readonly clock: Clock
 }
@@ -99,12 +98,10 @@ class SnapshotSender implements StateSnapshot {
   readonly #onClosed: () => void
   readonly #stored: StoredMeta
   readonly #work: BackgroundWork
+  readonly #bystanders: Bystanders
   #closing: Promise<void> | undefined
   /** The read in progress. The copy is closed after it. */
   #reading: Promise<unknown> | undefined
-  /** All uses of the state that were seen, its own included. */
-  #usesSeen: number
-  #besideUntilMs = -Infinity
 
   constructor(source: SnapshotSource, copy: CopiedState, stored: StoredMeta, onClosed: () => void) {
     this.#source = source
@@ -112,7 +109,7 @@ class SnapshotSender implements StateSnapshot {
     this.#copy = copy
     this.#stored = stored
     this.#work = new BackgroundWork(source.clock, REST_FACTOR)
-    this.#usesSeen = source.uses()
+    this.#bystanders = new Bystanders(source.clock, source.uses)
     const { term, index } = stored.meta
     this.meta = { term, index, confState: stored.configuration.confState }
   }
@@ -159,7 +156,7 @@ class SnapshotSender implements StateSnapshot {
     const { gte, lt } = keyspaceRange(prefix)
     let next: Promise<readonly EngineRow[]> | undefined
     for (let from = gte; ;) {
-      const isBeside = this.#isBeside()
+      const isBeside = this.#bystanders.areThere()
       const startedMs = clock.now()
       const rows = await (next ?? this.#read(from, lt))
       const last = rows.at(-1)
@@ -176,20 +173,10 @@ class SnapshotSender implements StateSnapshot {
   #read(gte: Buffer, lt: Buffer): Promise<readonly EngineRow[]> {
     if (this.#closing !== undefined) throw new StateClosedError()
     const reading = this.#source.run(() => this.#copy.engine.rows({ gte, lt }, ROWS_PER_CALL))
-    this.#usesSeen++
     // Nobody waits for the next piece when the receiver leaves.
     reading.catch(() => {})
     this.#reading = reading
     return reading
-  }
-
-  /** Whether others use the state. */
-  #isBeside(): boolean {
-    const { clock, uses } = this.#source
-    const seen = uses()
-    if (seen !== this.#usesSeen) this.#besideUntilMs = clock.now() + BESIDE_MS
-    this.#usesSeen = seen
-    return clock.now() < this.#besideUntilMs
   }
 
   /** Damage stops the store. */
