@@ -46,7 +46,7 @@ async function start(dir: string, options: StartOptions): Promise<RunningSystem>
     const secure = tls === undefined ? [] : ['--tls-cert', tls.certFile, '--tls-key', tls.keyFile]
     const rest = ['--ballast-size', '0', '--log-level', 'warn', ...secure, ...(options.flags ?? [])]
     const runtime = options.nodeArguments?.(at) ?? []
-    const args = [...runtime, BIN, 'serve', ...names, ...addresses, ...rest]
+    const args = [...runtime, options.bin ?? BIN, 'serve', ...names, ...addresses, ...rest]
     const server = new ServerProcess(execPath, args, ENVIRONMENT)
     return node(name, `http://${listen}`, dataDir, server.start(), tls && `https://${listen}`)
   })

@@ -14,6 +14,8 @@ export interface StartOptions {
   readonly nodes: 1 | 3 | 5 | 7
   /** Additional command-line arguments for each node, in the syntax of the store. */
   readonly flags?: readonly string[]
+  /** Another build of Quorate than this one: its executable. */
+  readonly bin?: string
   /** Arguments for Node.js itself for node number `node`, if the store runs on it. */
   readonly nodeArguments?: (node: number) => readonly string[]
   /**
