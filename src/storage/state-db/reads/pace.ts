@@ -2,7 +2,7 @@
 // rest about as long as they work. Their turns are short, but without rests every request would be delayed by several of them.
 // Short scans are not counted, nor are those that have the state to themselves.
 import type { Clock } from '../../../node/ports.ts'
-import { Bystanders } from './bystanders.ts'
+import { Bystanders } from '../disk/bystanders.ts'
 
 /** Working time after which a scan counts as long: several pages of a thousand keys. */
 const SHORT_WALK_MS = 30
