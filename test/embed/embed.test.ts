@@ -87,8 +87,11 @@ test('three starts make a cluster, and only the named ports are open', async () 
   expect(servers()).toBe(before)
 })
 
-test('listens for other processes where it is told', async () => {
-  await using node = await startNode({ dataDir: join(folder, 'http'), listen: '127.0.0.1:0', logger })
+test.each([
+  ['an option', { listen: '127.0.0.1:0' }],
+  ['a setting', { settings: { listen: '127.0.0.1:0' } }],
+])('listens for other processes where %s tells it', async (name, address) => {
+  await using node = await startNode({ dataDir: join(folder, name), ...address, logger })
   const { host, port } = node.httpAddress
   await node.client().put('a', 'x')
   const answer = await fetch(`http://${host}:${port}/v1/kv/a`)

@@ -1,4 +1,5 @@
 // Connections that send nonsense, too much or nothing: they end, take little memory, and others notice nothing.
+import { constants } from 'node:http2'
 import { connect } from 'node:net'
 import { beforeAll, expect, it, onTestFinished } from 'vitest'
 import { METHODS } from '../../src/etcd/methods.ts'
@@ -133,9 +134,9 @@ it('ends a stream whose answers nobody reads before they fill the memory', async
   await works()
 })
 
-it('leaves watches for the other connections', async () => {
+it('leaves watches for the other connections, and gives back those of a stream that closes', async () => {
   const greedy = node.open()
-  const call = greedy.stream('Watch/Watch')
+  let call = greedy.stream('Watch/Watch')
   const last = async (count) => {
     for (let at = 0; at < count; at++) call.send({ create_request: { key: bytes('w'), start_revision: 1_000_000 } })
     let answer
@@ -147,6 +148,9 @@ it('leaves watches for the other connections', async () => {
   const other = etcd.stream('Watch/Watch')
   other.send({ create_request: { key: bytes('w') } })
   expect(await other.next()).toMatchObject({ created: true, canceled: false })
+  call.stream.close(constants.NGHTTP2_CANCEL)
+  call = greedy.stream('Watch/Watch')
+  await expect.poll(() => last(1), { timeout: 20_000 }).toMatchObject({ created: true, canceled: false })
   greedy.close()
 })
 

@@ -2,7 +2,7 @@
 /* oxlint-disable unicorn/no-thenable -- transactions of the client say `then` */
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test } from 'vitest'
 import { folderWith } from './folder.ts'
 
 const COMPILED = new URL('../../dist/mapreduce/attempts.js', import.meta.url).href
@@ -21,7 +21,8 @@ export function* map(_, text) {
 export const reduce = (_, values) => [...values].length
 `
 
-test('an attempt that has ended does not end the next one in its thread', async () => {
+/** The attempts of a worker with the job `j`. */
+async function working() {
   const { Attempts } = await import(COMPILED)
   const folder = folderWith({ one: 'one', two: 'two' })
   writeFileSync(join(folder, 'job.mjs'), moduleIn(folder))
@@ -45,7 +46,11 @@ test('an attempt that has ended does not end the next one in its thread', async 
       { job, task: { name, kind: 'map' }, given: { attempt: '1', worker: 'w', revision: 1 } },
       { unwanted, signal: never },
     )
+  return { attempts, folder, run, told }
+}
 
+test('an attempt that has ended does not end the next one in its thread', async () => {
+  const { attempts, folder, run, told } = await working()
   const first = new AbortController()
   await run('one', first.signal)
   const second = run('two', never)
@@ -55,4 +60,19 @@ test('an attempt that has ended does not end the next one in its thread', async 
   await second
   await attempts.end()
   expect(told).toEqual(['done', 'done'])
+})
+
+test('the thread of a job waits for more tasks, and ends with the job', async () => {
+  const { attempts, run } = await working()
+  const threads = []
+  const note = (thread) => void threads.push(thread)
+  process.on('worker', note)
+  onTestFinished(() => void process.off('worker', note))
+  await run('one', never)
+  attempts.keep(new Set(['j']))
+  await run('one', never)
+  expect(threads).toHaveLength(1)
+  attempts.keep(new Set(['another']))
+  await expect.poll(() => threads[0].threadId, { timeout: 20_000 }).toBe(-1)
+  await attempts.end()
 })

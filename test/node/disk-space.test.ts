@@ -166,6 +166,7 @@ const peer = (id: string, more: Partial<RaftStatus['peers'][number]> = {}): Raft
   nextIndex: 10,
   isActive: true,
   isSpaceLow: false,
+  silentTicks: 0,
   ...more,
 })
 
@@ -204,7 +205,7 @@ class Bench {
 }
 
 describe('the member that takes over from a low disk', () => {
-  it('is a voter with enough space and all committed entries that has reported both in this term', () => {
+  it('is a voter with enough space, a state and all committed entries that has reported both in this term', () => {
     const bench = new Bench()
     const chosen = (...peers: RaftStatus['peers'][number][]): string | undefined => {
       bench.peers = peers
@@ -212,6 +213,7 @@ describe('the member that takes over from a low disk', () => {
     }
     expect(chosen(peer('2'), peer('3', { matchIndex: 12 }))).toBe('3')
     expect(chosen(peer('2', { isSpaceLow: true }), peer('3'))).toBe('3')
+    expect(chosen(peer('2', { isStateless: true }), peer('3'))).toBe('3')
     expect(chosen(peer('2', { matchIndex: 8 }), peer('3', { isActive: false }), peer('4'))).toBe(undefined)
   })
 

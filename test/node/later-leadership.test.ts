@@ -1,6 +1,9 @@
 // A member leads, follows, and leads again: nothing that it saw or gave out the first time counts later.
 import { afterEach, expect, it } from 'vitest'
 import { BackupDuty } from '../../src/node/cluster/backup-duty.ts'
+import { Comparison } from '../../src/node/integrity/comparison.ts'
+import { stateSums } from '../../src/node/integrity/state-sums.ts'
+import { initialMeta } from '../../src/kv/index.ts'
 import { Health } from '../../src/node/members/health.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
@@ -34,6 +37,32 @@ it('a member that was silent then has not been silent since', () => {
   health.observe()
   clock.advance(1_000)
   expect(health.silentMs('b')).toBe(1_000)
+})
+
+it('a difference between states is counted and told anew', async () => {
+  const clock = new VirtualClock()
+  const confState = { voters: ['a', 'b'], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false }
+  const raft = { isLeader: true, term: 1, confState }
+  const current = { meta: { ...initialMeta(), index: 5 }, checkpoints: [], configuration: { confState, members: [] } }
+  const states = { current, receivedIndex: 0 }
+  const told = []
+  const comparison = new Comparison({
+    raft,
+    states,
+    clock,
+    roster: { self: { id: 'a' }, others: [{ id: 'b' }], nameOf: String },
+    transport: { hello: () => ({}), control: async () => ({ ...stateSums(states, raft), states: [[5, 'another']] }) },
+    logger: { error: (_, text) => told.push(text) },
+  })
+  const undecidedAfterComparing = async () => {
+    clock.advance(10_000)
+    comparison.sweep()
+    await clock.drain()
+    return comparison.report.undecided
+  }
+  expect([await undecidedAfterComparing(), await undecidedAfterComparing(), told.length]).toEqual([1, 2, 1])
+  raft.term = 3
+  expect([await undecidedAfterComparing(), told.length]).toEqual([1, 2])
 })
 
 it('who answered before one order is asked again before the next', async () => {

@@ -54,6 +54,18 @@ describe('a slow reader', () => {
     expect(again.heard.slice(1).map((line) => line.slice(0, 4))).toEqual(['4: a', '5: a'])
   })
 
+  it('may miss as much in each pause, if it catches up in between', async () => {
+    const reader = await bench.started()
+    for (let pause = 0; pause < 3; pause++) {
+      reader.isBusy = true
+      bench.change(['a', '1'])
+      bench.change(['a', 'x'.repeat(LIMITS.watcherLagBytesMax / 2)])
+      reader.resume()
+      await bench.clock.drain()
+    }
+    expect(reader.heard.slice(1).map((line) => line.slice(0, 4))).toEqual([2, 3, 4, 5, 6, 7].map((at) => `${at}: a`))
+  })
+
   it('that has missed no event survives a compaction, and gets the revision to resume from', async () => {
     const reader = await bench.started({ range: rangeOfKey('a') })
     reader.isBusy = true

@@ -54,6 +54,14 @@ describe('a queue of lines', () => {
     })
   })
 
+  it('closes each outlet that is replaced, so that the space of a removed file is free', async () => {
+    const disks = [disk, new Disk(), new Disk()]
+    for (const next of disks.slice(1)) queue.replaceOutlet(next)
+    expect(disks.map(({ isClosed }) => isClosed)).toEqual([true, true, false])
+    await queue.close()
+    expect(disks[2].isClosed).toBe(true)
+  })
+
   it('goes on in the middle of a line when the disk has room again, and counts the lost lines in their place', async () => {
     disk.room = 5
     for (let at = 10; at < 60; at++) queue.write(`line ${at}\n`)

@@ -20,6 +20,11 @@ it.each([
   expect(firstNumber(before, NOW_MS)).toBeGreaterThan(7e14)
 })
 
+it.each([1970, 2020, 2026])('a clock that is set back to %i leaves room above the backup all the same', (year) => {
+  const highest = begin(5, NOW_MS)
+  expect(begin(highest, Date.UTC(year)) - highest).toBeGreaterThan(7 * DAY_MS * WRITES_PER_MS)
+})
+
 it('restores of restores begin above all clusters that there were', () => {
   const prng = new Prng('lives')
   for (let round = 0; round < 100; round++) {
