@@ -1,10 +1,11 @@
 // The option timeoutMs reaches each call: where no node can be reached, the call fails in this time, and not in that of the client.
 import { expect, test } from 'vitest'
-import { Client } from '../../src/client/index.ts'
-import { FakeTransport } from '../support/fake-transport.ts'
+import { Client, TransportError } from '../../src/client/index.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
 
 const OPTIONS = { timeoutMs: 1_000 }
+const refuse = () => Promise.reject(new TransportError('not-sent', 'it refuses connections'))
+const transport = { send: refuse, stream: refuse, close: async () => {} }
 const first = (stream) => stream[Symbol.asyncIterator]().next()
 
 const CALLS = {
@@ -57,7 +58,7 @@ const CALLS = {
 
 test.each(Object.entries(CALLS))('%s', async (_, call) => {
   const clock = new VirtualClock()
-  const client = new Client({ endpoints: 'http://a:1', timeoutMs: 60_000 }, { transport: new FakeTransport({}), clock })
+  const client = new Client({ endpoints: 'http://a:1', timeoutMs: 60_000 }, { transport, clock })
   let failure
   call(client).catch((error) => (failure = error))
   await clock.drain()
@@ -66,5 +67,6 @@ test.each(Object.entries(CALLS))('%s', async (_, call) => {
     await clock.drain()
   }
   expect(failure).toMatchObject({ code: 'UNAVAILABLE' })
+  expect(clock.now(), 'it has tried again').toBeGreaterThan(0)
   await client.close()
 })
