@@ -62,7 +62,8 @@ test.each(Object.entries(CALLS))('%s', async (_, call) => {
   let failure
   call(client).catch((error) => (failure = error))
   await clock.drain()
-  while (failure === undefined && clock.now() < 2 * OPTIONS.timeoutMs) {
+  while (clock.now() < 2 * OPTIONS.timeoutMs) {
+    if (failure !== undefined) break
     clock.advance(50)
     await clock.drain()
   }

@@ -49,17 +49,17 @@ describe('a node whose peers stop', () => {
   })
 })
 
-describe('the time without a leader', () => {
-  /** Milliseconds until the stream ends, where there is a leader while `leads` says so. */
-  function endOf(leads: (ms: number) => boolean): number | undefined {
-    vi.useFakeTimers()
-    let endedMs
-    const node = { vitals: () => ({ leaderName: leads(performance.now()) ? 'n2' : undefined }) }
-    needLeader({ node }, () => (endedMs = performance.now()))
-    vi.advanceTimersByTime(60_000)
-    return endedMs
-  }
+/** Milliseconds until the stream ends, where there is a leader while `leads` says so. */
+function endOf(leads: (ms: number) => boolean): number | undefined {
+  vi.useFakeTimers()
+  let endedMs
+  const node = { vitals: () => ({ leaderName: leads(performance.now()) ? 'n2' : undefined }) }
+  needLeader({ node }, () => (endedMs = performance.now()))
+  vi.advanceTimersByTime(60_000)
+  return endedMs
+}
 
+describe('the time without a leader', () => {
   it('is a second for a new stream', () => expect(endOf(() => false)).toBe(1_000))
   it('is three seconds after the last leader', () => expect(endOf((ms) => ms > 300 && ms <= 10_000)).toBe(13_000))
   it('begins anew with each leader', () => expect(endOf((ms) => ms % 2_500 === 0)).toBeUndefined())

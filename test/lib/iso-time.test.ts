@@ -3,7 +3,9 @@ import { assert, integer, oneof, property } from 'fast-check'
 import { expect, it } from 'vitest'
 import { isoTime } from '../../src/lib/iso-time.ts'
 
-const expectSame = (atMs) => void expect(isoTime(atMs)).toBe(new Date(atMs).toISOString())
+function expectSame(atMs) {
+  expect(isoTime(atMs)).toBe(new Date(atMs).toISOString())
+}
 
 it('is right at the ends of days, in leap years, and before 1970', () => {
   for (const day of ['1969-12-31', '1970-01-01', '2024-02-29', '2027-01-01', '+010000-01-01'])
