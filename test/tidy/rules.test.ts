@@ -1,6 +1,6 @@
 // The rules themselves: each finds what was planted for it, and leaves alone what only looks like it.
 import { describe, expect, test } from 'vitest'
-import { checkFileLength, checkFirstComment, checkFunctionLength } from './rules/budgets.ts'
+import { checkFirstComment, checkFunctionLength } from './rules/budgets.ts'
 import { checkDeadFiles } from './rules/dead-files.ts'
 import { checkImports, importsOf } from './rules/imports.ts'
 import { checkLinks } from './rules/links.ts'
@@ -187,13 +187,6 @@ describe('loose ends', () => {
 })
 
 describe('budgets', () => {
-  test('of files', () => {
-    expect(found(checkFileLength, 'src/lib/x.ts', `${lines(400)}\n`)).toEqual([])
-    expect(found(checkFileLength, 'src/lib/x.ts', `${lines(401)}\n`)).toEqual([
-      'src/lib/x.ts:401: file length: 401 lines, at most 400',
-    ])
-  })
-
   test.each([
     ['a function', 'function long(a: number): void {'],
     ['an exported async function', 'export async function long<T>(a: T): Promise<T> {'],

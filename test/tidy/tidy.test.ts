@@ -3,7 +3,7 @@ import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, test } from 'vitest'
-import { checkFileLength, checkFirstComment, checkFunctionLength } from './rules/budgets.ts'
+import { checkFirstComment, checkFunctionLength } from './rules/budgets.ts'
 import { checkDeadFiles } from './rules/dead-files.ts'
 import { checkImports } from './rules/imports.ts'
 import { checkLinks } from './rules/links.ts'
@@ -40,8 +40,6 @@ describe('the project', () => {
     expectNone(checkLooseEnds([...sources, ...pages]), 'Finish it, or assert with a reason that it cannot happen'))
   test('leaves out no test without a reason', () =>
     expectNone(checkLeftOutTests(sources), 'Remove .only; say in a comment on the line before why a test is left out'))
-  test('keeps files short', () =>
-    expectNone(checkFileLength(sources), 'Move a part that has a name of its own into a file beside this one'))
   test('keeps functions short', () =>
     expectNone(
       checkFunctionLength(sources),

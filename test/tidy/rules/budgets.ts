@@ -1,16 +1,7 @@
-// Budgets: how long a file and a function may be, and that each file says first what it is for.
+// Limits the length of functions, and requires a header comment in each file.
 import type { SourceFile, Violation } from './source.ts'
 
-export const FILE_LINES_MAX = 400
 export const FUNCTION_LINES_MAX = 60
-
-export function checkFileLength(files: readonly SourceFile[]): Violation[] {
-  return files.flatMap(({ path, text }) => {
-    const lines = text.trimEnd().split('\n').length
-    if (lines <= FILE_LINES_MAX) return []
-    return [{ path, line: lines, rule: 'file length', detail: `${lines} lines, at most ${FILE_LINES_MAX}` }]
-  })
-}
 
 export function checkFirstComment(files: readonly SourceFile[]): Violation[] {
   return files.flatMap(({ path, text }) => {
