@@ -9,13 +9,14 @@ import type {
   TxnOperation,
 } from '../api/commands.ts'
 import type { TxnOperationResult } from '../api/command-results.ts'
+import { QuorateError } from '../api/errors.ts'
 import { WIRE_LIMITS } from '../api/limits.ts'
 import { OPERATIONS } from '../api/operations.ts'
 import { isEmptyRange } from '../api/ranges.ts'
 import { assert } from '../lib/assert.ts'
 import { EMPTY_BYTES } from '../lib/bytes.ts'
 import type { ListAnswer } from '../node/facade.ts'
-import { ask, keyValue, rangeOf, recent, write } from './context.ts'
+import { ask, keyValue, rangeOf, recent, timeLeft, write } from './context.ts'
 import type { Context } from './context.ts'
 import { SORT_ORDER } from './messages.ts'
 import type {
@@ -45,8 +46,8 @@ type Answer = Given<ResponseOp>
 /** What an operation of etcd becomes. */
 interface Step {
   readonly operations: readonly TxnOperation[]
-  /** Gets as many results as there are operations. */
-  readonly answer: (results: readonly TxnOperationResult[], revision: number) => Answer
+  /** Gets one result for each operation, and the revisions of the store after and before this step. */
+  readonly answer: (results: readonly TxnOperationResult[], revision: number, before: number) => Answer
 }
 
 /** What is known before anything is written. */
@@ -66,12 +67,15 @@ export async function txn(context: Context, request: TxnRequest): Promise<Given<
   checkSize(request)
   const { compare, success, failure } = request
   const isPlain = compare.length === 0 && failure.length === 0 && success.length > 0
-  if (isPlain && success.every((one) => one.request_range !== undefined)) return readOnly(context, success)
+  const reads = isPlain ? success.flatMap((one) => one.request_range ?? []) : []
+  if (isPlain && reads.length === success.length) return readOnly(context, reads)
   const plan = planFor(context)
   const { command, answer } = compile(request, plan)
   await checkWholes(context, plan)
   const result = await write(context, command, 'txn')
-  return { ...answer(result, result.revision), header: context.store.header(result.revision) }
+  const { revision } = result
+  const before = hasChanges(result) ? revision - 1 : revision
+  return { ...answer(result, revision, before), header: context.store.header(revision) }
 }
 
 export async function deleteRange(context: Context, request: DeleteRangeRequest): Promise<Given<DeleteRangeResponse>> {
@@ -81,7 +85,7 @@ export async function deleteRange(context: Context, request: DeleteRangeRequest)
   const alone = operations.length === 1 ? (operations[0] as DeleteCommand | DeleteRangeCommand) : undefined
   const command: TxnCommand = { op: 'txn', compares: [], success: operations, failure: [] }
   const result = await write(context, alone ?? command, 'txn', 'deleted')
-  const answered = answer(result.kind === 'txn' ? result.results : [result], result.revision)
+  const answered = answer(result.kind === 'txn' ? result.results : [result], result.revision, result.revision)
   return { ...answered.response_delete_range, header: context.store.header(result.revision) }
 }
 
@@ -89,17 +93,42 @@ function checkSize({ compare, success, failure }: TxnRequest): void {
   if (Math.max(compare.length, success.length, failure.length) > BRANCH_MAX) throw ETCD.tooManyOperations()
 }
 
-/** Reads alone need no entry in the log: all of them show the revision of the first. */
-async function readOnly(context: Context, operations: readonly RequestOp[]): Promise<Given<TxnResponse>> {
-  const responses: Answer[] = []
-  let revision = 0
-  for (const { request_range: request } of operations) {
-    assert(request !== undefined, 'only reads come here')
-    const found = await range(context, request.revision > 0 ? request : { ...request, revision })
-    if (revision === 0) revision = found.header?.revision ?? 0
-    responses.push({ response_range: { ...found, header: { revision } } })
+/**
+ * A transaction that only reads needs no log entry. As in etcd, it is serializable only if all of its reads are.
+ * An attempt is retried if the revision that it started with cannot serve all reads.
+ */
+async function readOnly(context: Context, reads: readonly RangeRequest[]): Promise<Given<TxnResponse>> {
+  const serializable = reads.every((read) => read.serializable)
+  do {
+    const response = await readSnapshot(context, reads, serializable)
+    if (response !== undefined) return response
+  } while (timeLeft(context) > 1)
+  throw ETCD.timedOut()
+}
+
+/** The first read determines the revision, and the others read at that revision. Undefined if they cannot. */
+async function readSnapshot(
+  context: Context,
+  [first, ...others]: readonly RangeRequest[],
+  serializable: boolean,
+): Promise<Given<TxnResponse> | undefined> {
+  const head = await range(context, { ...first!, serializable })
+  const revision = head.header!.revision!
+  const responses: Answer[] = [{ response_range: { ...head, header: { revision } } }]
+  for (const read of others) {
+    const isPinned = read.revision <= 0
+    try {
+      // This node has applied the revision, so no further read index is needed.
+      const found = await range(context, { ...read, serializable: true, revision: isPinned ? revision : read.revision })
+      // Revision 0, that of an empty store, cannot be pinned: in a request it means the latest.
+      if (isPinned ? revision === 0 && found.header?.revision !== 0 : read.revision > revision) return undefined
+      responses.push({ response_range: { ...found, header: { revision } } })
+    } catch (error) {
+      if (isPinned && error instanceof QuorateError && error.code === 'COMPACTED') return undefined
+      throw error
+    }
   }
-  return { header: context.store.header(), succeeded: true, responses }
+  return { header: context.store.header(revision), succeeded: true, responses }
 }
 
 /** An answer has at most 1,000 keys of a range. Refuses the transaction before it writes anything. */
@@ -118,7 +147,12 @@ async function checkWholes(context: Context, { wholes }: Plan): Promise<void> {
 
 interface Compiled {
   readonly command: TxnCommand
-  readonly answer: (result: TxnOperationResult, revision: number) => Given<TxnResponse>
+  readonly answer: (result: TxnOperationResult, revision: number, before: number) => Given<TxnResponse>
+}
+
+function hasChanges(result: TxnOperationResult): boolean {
+  if (result.kind === 'txn') return result.results.some(hasChanges)
+  return result.kind === 'put' || (result.kind === 'deleted' && result.count > 0)
 }
 
 const operationsOf = (steps: readonly Step[]): TxnOperation[] => steps.flatMap(({ operations }) => operations)
@@ -134,12 +168,17 @@ function compile(request: TxnRequest, plan: Plan): Compiled {
       success: operationsOf(success),
       failure: operationsOf(failure),
     },
-    answer: (result, revision) => {
+    answer: (result, revision, before) => {
       assert(result.kind === 'txn', 'a transaction has the result of one')
       let at = 0
-      const responses = (result.succeeded ? success : failure).map(({ operations, answer }) =>
-        answer(result.results.slice(at, (at += operations.length)), revision),
-      )
+      // As in etcd, operations before the first change report the previous revision, which is the one that they saw.
+      let current = before
+      const responses = (result.succeeded ? success : failure).map(({ operations, answer }) => {
+        const results = result.results.slice(at, (at += operations.length))
+        const previous = current
+        if (results.some(hasChanges)) current = revision
+        return answer(results, current, previous)
+      })
       return { header: { revision }, succeeded: result.succeeded, responses }
     },
   }
@@ -151,7 +190,10 @@ function stepOf(operation: RequestOp, plan: Plan): Step {
   if (operation.request_delete_range !== undefined) return deleteStep(operation.request_delete_range, plan)
   if (operation.request_txn === undefined) throw ETCD.keyMissing()
   const { command, answer } = compile(operation.request_txn, plan)
-  return { operations: [command], answer: ([result], revision) => ({ response_txn: answer(result!, revision) }) }
+  return {
+    operations: [command],
+    answer: ([result], ...revisions) => ({ response_txn: answer(result!, ...revisions) }),
+  }
 }
 
 function putStep(request: PutRequest, { isUpgraded }: Plan): Step {
@@ -182,10 +224,10 @@ function findStep(request: RangeRequest, { wholes }: Plan): Step {
     range,
     order,
     descending: request.sort_order === SORT_ORDER.descend,
-    createdFrom: Math.max(0, request.min_create_revision),
-    createdTo: Math.max(0, request.max_create_revision),
-    modifiedFrom: Math.max(0, request.min_mod_revision),
-    modifiedTo: Math.max(0, request.max_mod_revision),
+    createdFrom: clamped(request.min_create_revision),
+    createdTo: clamped(request.max_create_revision),
+    modifiedFrom: clamped(request.min_mod_revision),
+    modifiedTo: clamped(request.max_mod_revision),
     limit: isCut ? limit : KEYS_MAX,
     keysOnly: request.keys_only,
   }
@@ -295,21 +337,32 @@ function deleteStep({ key, range_end: end, prev_kv: wantsPrevious }: DeleteRange
 // ---------------------------------------------------------------------------------------------------------- comparisons
 
 const OPERATORS = ['=', '>', '<', '!='] as const
+const TARGETS = ['version', 'createRevision', 'modRevision', 'value', 'lease'] as const
+
+/** No revision or version reaches this number, so it compares like any larger int64. */
+const NUMBER_MAX = Number.MAX_SAFE_INTEGER
+
+const clamped = (value: number): number => Math.min(Math.max(0, value), NUMBER_MAX)
 
 /** An operand that was not sent is zero or empty. */
 function comparison(compare: Compare): Comparison {
   if (compare.key.length === 0) throw ETCD.keyMissing()
   const operator = OPERATORS[compare.result]
-  const common = { range: rangeOf(compare.key, compare.range_end), operator: operator ?? '=' }
-  const lease = compare.lease ?? ZERO_ID
-  const targets: readonly Comparison[] = [
-    { ...common, target: 'version', operand: compare.version ?? 0 },
-    { ...common, target: 'createRevision', operand: compare.create_revision ?? 0 },
-    { ...common, target: 'modRevision', operand: compare.mod_revision ?? 0 },
-    { ...common, target: 'value', operand: compare.value ?? EMPTY_BYTES },
-    { ...common, target: 'lease', operand: lease === ZERO_ID ? '' : lease },
-  ]
-  const found = targets[compare.target]
-  if (operator === undefined || found === undefined) throw unsupported('This comparison is not known.')
-  return found
+  const target = TARGETS[compare.target]
+  if (operator === undefined || target === undefined) throw unsupported('This comparison is not known.')
+  const range = rangeOf(compare.key, compare.range_end)
+  if (target === 'value') return { range, operator, target, operand: compare.value ?? EMPTY_BYTES }
+  if (target === 'lease') {
+    const lease = compare.lease ?? ZERO_ID
+    if (lease >= '8') return withNegative(range, operator)
+    return { range, operator, target, operand: lease === ZERO_ID ? '' : lease }
+  }
+  const operand = [compare.version, compare.create_revision, compare.mod_revision][compare.target] ?? 0
+  return operand < 0 ? withNegative(range, operator) : { range, operator, target, operand: clamped(operand) }
+}
+
+/** Commands have no negative operands. Every key is greater than one, so the result depends on the operator alone. */
+function withNegative(range: KeyRange, operator: Comparison['operator']): Comparison {
+  const holds = operator === '>' || operator === '!='
+  return { range, operator: '<', target: 'version', operand: holds ? NUMBER_MAX : 0 }
 }

@@ -148,3 +148,30 @@ it('writes nothing when it cannot do all of it', async () => {
   const oldest = await txn({ success: [put('whole', 'after'), find('big/', { sort_target: 2, limit: 1 })] })
   expect(oldest.responses[1].response_range).toMatchObject({ count: 1_001, more: true, kvs: [{ key: bytes('big/0') }] })
 })
+
+it('compares with any int64, as the STM of the Go client does', async () => {
+  const key = bytes('int64')
+  await etcd.call('KV/Put', { key })
+  const holds = async (result, target, operand) =>
+    (await etcd.call('KV/Txn', { compare: [{ key, result, target, ...operand }] })).succeeded
+  const byOperator = (target, operand) => Promise.all([0, 1, 2, 3].map((result) => holds(result, target, operand)))
+  // Equal, greater, less, not equal.
+  for (const [target, field] of ['version', 'create_revision', 'mod_revision'].entries()) {
+    expect(await byOperator(target, { [field]: 2 ** 62 })).toEqual([false, false, true, true])
+    expect(await byOperator(target, { [field]: -1 })).toEqual([false, true, false, true])
+  }
+  expect(await byOperator(4, { lease: 'f'.repeat(16) })).toEqual([false, true, false, true])
+  const bounded = { key, range_end: bytes('int65'), max_mod_revision: 2 ** 62, limit: 1 }
+  const { responses } = await etcd.call('KV/Txn', { compare: [{ key }], failure: [{ request_range: bounded }] })
+  expect(responses[0].response_range.kvs).toHaveLength(1)
+})
+
+it('reports for each operation the revision that it saw', async () => {
+  const key = bytes('inner')
+  const [read, remove] = [{ request_range: { key } }, { request_delete_range: { key: bytes('inner-missing') } }]
+  const nested = { request_txn: { success: [read, { request_put: { key } }, read] } }
+  const { header, responses } = await etcd.call('KV/Txn', { success: [read, remove, nested, read] })
+  const flat = responses.flatMap((one) => one.response_txn?.responses ?? one)
+  const revisions = flat.map((one) => Object.values(one).find(Boolean).header.revision - header.revision)
+  expect(revisions).toEqual([-1, -1, -1, 0, 0, 0])
+})
