@@ -8,6 +8,7 @@ import { ETCD_VERSION } from './etcd/version.ts'
 import { buildApp } from './http/app.ts'
 import type { App, AppOptions } from './http/app.ts'
 import { assert } from './lib/assert.ts'
+import type { Clock } from './node/ports.ts'
 import type { QuorateNode } from './node/quorate-node.ts'
 import type { MetricsPage } from './observability/metrics.ts'
 import type { RequestReports } from './observability/slow-requests.ts'
@@ -21,6 +22,7 @@ interface Companions {
   readonly archivist: Archivist | undefined
   readonly certificates: Certificates | undefined
   readonly reports: RequestReports
+  readonly clock: Clock
 }
 
 /** Loads the library for metrics with the first request for them. */
@@ -47,14 +49,14 @@ function metricsOf(
 
 export function appOf(config: NodeConfig, node: QuorateNode, logger: PinoLogger, companions: Companions): App {
   const { advertise, listen, allowedOrigins = [], tls } = config
-  const { archivist, certificates, reports } = companions
+  const { archivist, certificates, reports, clock } = companions
   const app = buildApp({
     node,
     nodeFor: (credentials, caller) => node.nodeFor(credentials, caller),
     backupStatus: () => archivist?.status,
     metrics: metricsOf(config, node, companions),
     observer: reports,
-    guest: openEtcd,
+    guest: (host) => openEtcd(host, clock),
     log: logger,
     versions: { release: VERSION, node: process.version, etcd: ETCD_VERSION },
     isLoopback: isLoopback(listen.host),

@@ -131,7 +131,7 @@ async function start(
 
   const archivist = await archivistOf(config, node, logger)
   const http = hasHttp ? await import('./http-port.ts') : undefined
-  const app = http?.appOf(config, node, logger, { archivist, certificates, reports })
+  const app = http?.appOf(config, node, logger, { archivist, certificates, reports, clock: systemClock })
   closers.push(async () => app?.server.close())
   await node.start()
   await app?.listen(config.listen)

@@ -4,14 +4,22 @@ import type { Grant } from '../api/auth.ts'
 import { rangeOfKey, rangeOfPrefix } from '../api/ranges.ts'
 import { EMPTY_BYTES, keyToBytes } from '../lib/bytes.ts'
 import type { Permissions } from '../node/facade.ts'
+import { ask, recent } from './context.ts'
 import type { Context } from './context.ts'
 import type { AuthenticateRequest, RoleGetRequest, UserGetRequest } from './messages.ts'
 import type { Of } from './schema.ts'
 import { ETCD } from './status.ts'
 
 /** The token of the client is the password itself. So it is valid on all nodes, and nothing has to be renewed. */
-export async function authenticate({ store }: Context, { name, password }: Of<typeof AuthenticateRequest>) {
-  const { account, mode } = await store.nodeFor(password).self()
+export async function authenticate(context: Context, { name, password }: Of<typeof AuthenticateRequest>) {
+  const { store } = context
+  let { account, mode } = await store.nodeFor(password).self()
+  if (account === '') {
+    // Go's client logs in whenever it reopens a watch stream, and closes all watches if that is rejected. A node that
+    // has restarted may not know the token yet, so only a current state may reject it.
+    await ask((done) => store.node.inspect(recent(context), () => undefined, done))
+    ;({ account, mode } = await store.nodeFor(password).self())
+  }
   if (account === '' && mode === 'off') throw ETCD.authOff()
   if (account === '' || account !== name) throw ETCD.authFailed()
   return { header: store.header(), token: password }

@@ -60,7 +60,7 @@ class Call implements Outlet<object> {
   serve(method: Method, headers: IncomingHttpHeaders): void {
     this.#method = method
     if ('answer' in method) this.#serveOne(method, timeoutOf(headers['grpc-timeout']))
-    else this.#serveMany(method, headers['hasleader'] === 'true')
+    else this.#serveMany(method)
   }
 
   /** One request, one answer. */
@@ -79,6 +79,7 @@ class Call implements Outlet<object> {
       if (this.#isOver) return
       this.#guard(() => {
         if (request === undefined || !this.#frames.isEmpty) throw new Status(CODE.internal, 'The request is cut off.')
+        this.#work.checkLeader()
         const context = this.#work.context(timeoutMs)
         method.answer(context, decode(method.request, request)).then(
           (answer) => this.#guard(() => this.#answer(method, answer)),
@@ -101,13 +102,13 @@ class Call implements Outlet<object> {
     this.#stream.end(bytes)
   }
 
-  #serveMany(method: StreamMethod, needsLeader: boolean): void {
+  #serveMany(method: StreamMethod): void {
     const stream = this.#stream
     const { store } = this.#connection
     this.#work.waits()
     const inlet: Inlet<object> = method.open(this)
     const forget = this.#connection.register(this)
-    const unneeded = needsLeader ? needLeader(store, () => this.end(ETCD.noLeader())) : () => {}
+    const unneeded = this.#work.requiresLeader ? needLeader(store, () => this.end(ETCD.noLeader())) : () => {}
     stream.on('drain', () => {
       stream.resume()
       inlet.drained()

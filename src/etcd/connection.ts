@@ -76,6 +76,7 @@ export class Connection {
       caller: { remoteAddress: this.#socket.remoteAddress },
       localUrl: this.#visit.localUrl,
       measured,
+      requiresLeader: headers['hasleader'] === 'true',
     })
   }
 

@@ -15,11 +15,12 @@ import type { Allowance, Store } from './store.ts'
 export interface Context {
   /** The node as this caller may use it. */
   readonly node: NodeFacade
+  readonly hasToken: boolean
   readonly store: Store
   readonly memory: Allowance
   /** The watches of its connection. */
   readonly watches: Allowance
-  /** `performance.now()` when the caller gives up. */
+  /** When the caller gives up, on the clock of the store. */
   readonly deadlineMs: number
   /** The address and port by which the caller has reached this node, with its scheme. */
   readonly localUrl: string
@@ -28,7 +29,8 @@ export interface Context {
 }
 
 /** Time that is left for this call. At least 1. */
-export const timeLeft = ({ deadlineMs }: Context): number => Math.max(1, Math.ceil(deadlineMs - performance.now()))
+export const timeLeft = ({ deadlineMs, store }: Context): number =>
+  Math.max(1, Math.ceil(deadlineMs - store.clock.now()))
 
 export const recent = (context: Context): ReadOptions => ({
   consistency: 'linearizable',

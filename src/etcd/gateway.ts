@@ -8,7 +8,7 @@ import type { Given } from './schema.ts'
 import { CODE, ETCD, Status } from './status.ts'
 import { Allowance } from './store.ts'
 import type { Store } from './store.ts'
-import { asStatus, timeoutOf, Work } from './work.ts'
+import { asStatus, needLeader, timeoutOf, Work } from './work.ts'
 
 const BY_PATH: ReadonlyMap<string, Method> = new Map(
   [...METHODS.values()].flatMap((method) => method.paths.map((path): [string, Method] => [path, method])),
@@ -31,7 +31,8 @@ export function serveExchange(host: Host, store: Store, exchange: Exchange): voi
   const { localUrl, caller, measured } = exchange
   const token = authorization?.replace(/^bearer +/i, '')
   const [memory, watches] = [store.allowance(), new Allowance(1)]
-  const work = new Work({ host, store, memory, watches, token, caller, localUrl, measured })
+  const requiresLeader = exchange.headers['grpc-metadata-hasleader'] === 'true'
+  const work = new Work({ host, store, memory, watches, token, caller, localUrl, measured, requiresLeader })
   const call = new GatewayCall(exchange, work)
   const method = BY_PATH.get(exchange.path)
   if (method === undefined) return call.end(new Status(CODE.notFound, `There is no path /v3/${exchange.path}.`))
@@ -44,6 +45,7 @@ class GatewayCall implements Outlet<object> {
   readonly #work: Work
   #method: StreamMethod | undefined
   #inlet: Inlet<object> | undefined
+  #stopLeaderCheck: (() => void) | undefined
   #hasBegun = false
   #isOver = false
 
@@ -55,6 +57,7 @@ class GatewayCall implements Outlet<object> {
   serveOne(method: UnaryMethod, timeoutMs: number): void {
     const answer = async (): Promise<void> => {
       const request = fromJson(method.request, this.#exchange.body)
+      this.#work.checkLeader()
       const found = await method.answer(this.#work.context(timeoutMs), request)
       this.#exchange.answer(200, toJson(method.response, found))
     }
@@ -66,8 +69,11 @@ class GatewayCall implements Outlet<object> {
     this.#method = method
     try {
       const request = fromJson(method.request, this.#exchange.body)
+      this.#work.checkLeader()
       const inlet = method.open(this)
       this.#inlet = inlet
+      const { store } = this.context()
+      if (this.#work.requiresLeader) this.#stopLeaderCheck = needLeader(store, () => this.end(ETCD.noLeader()))
       this.#exchange.listen({
         onDrain: () => inlet.drained(),
         onGone: () => this.#close(),
@@ -108,6 +114,7 @@ class GatewayCall implements Outlet<object> {
 
   #close(): void {
     this.#isOver = true
+    this.#stopLeaderCheck?.()
     this.#inlet?.closed()
   }
 }

@@ -2,6 +2,7 @@
 import type { Socket } from 'node:net'
 import type { Served } from '../http/connections/connections.ts'
 import type { Exchange, Guest, Host, Visit } from '../http/guest.ts'
+import type { Clock } from '../node/ports.ts'
 import type { Connection } from './connection.ts'
 
 /** A connection whose code is still being loaded, or what serves it since. */
@@ -26,14 +27,14 @@ class Arrival implements Served {
   }
 }
 
-export function openEtcd(host: Host): Guest {
+export function openEtcd(host: Host, clock: Clock): Guest {
   const load = async () => {
     const [{ Connection }, { serveExchange }, { Store }] = await Promise.all([
       import('./connection.ts'),
       import('./gateway.ts'),
       import('./store.ts'),
     ])
-    return { Connection, serveExchange, store: new Store(host) }
+    return { Connection, serveExchange, store: new Store(host, clock) }
   }
   let loading: ReturnType<typeof load> | undefined
   return {

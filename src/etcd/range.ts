@@ -34,9 +34,9 @@ async function read(context: Context, request: RangeRequest): Promise<Answer> {
   const revision = request.revision > 0 ? request.revision : undefined
   if (request.range_end.length === 0) return oneKey(context, request, options, revision)
   const keys = rangeOf(request.key, request.range_end)
-  if (isEmptyRange(keys)) return { header: context.store.header(), count: 0 }
   const all: ListRequest = { range: keys, limit: 0, reverse: false, countOnly: false, separator: undefined, revision }
-  if (request.count_only) {
+  // An empty range is counted as well, so that its header has a confirmed revision.
+  if (request.count_only || isEmptyRange(keys)) {
     const counted = await count(context, all, options)
     return { header: context.store.header(counted.revision), count: counted.count }
   }

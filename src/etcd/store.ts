@@ -1,6 +1,7 @@
 // What all calls share: the node without the limits of a caller, the ids of cluster and member, and the memory that calls may take.
 import { CredentialReader } from '../http/parsing/credentials.ts'
 import type { Caller, NodeFacade } from '../node/facade.ts'
+import type { Clock } from '../node/ports.ts'
 import type { Host } from '../http/guest.ts'
 import type { Header } from './messages.ts'
 import { Status, CODE } from './status.ts'
@@ -42,13 +43,16 @@ const TOO_MUCH = 'This node holds too many requests and answers; retry later or 
 export class Store {
   /** For facts that everybody may know. */
   readonly node: NodeFacade
+  /** The source of time and timers for all services, so that they run in the simulation. */
+  readonly clock: Clock
   readonly #host: Host
   readonly #credentials = new CredentialReader()
   readonly #memory = new Allowance(HELD_BYTES_MAX)
   #ids: Pick<Header, 'cluster_id' | 'member_id'> | undefined
 
-  constructor(host: Host) {
+  constructor(host: Host, clock: Clock) {
     this.node = host.node
+    this.clock = clock
     this.#host = host
   }
 
@@ -56,6 +60,11 @@ export class Store {
   nodeFor(token: string | undefined, caller?: Caller): NodeFacade {
     const authorization = token === undefined ? undefined : `Bearer ${token}`
     return this.#host.nodeFor(this.#credentials.of({ authorization }), caller)
+  }
+
+  /** Whether this node currently knows a leader. */
+  get hasLeader(): boolean {
+    return this.node.vitals().leaderName !== undefined
   }
 
   /** For the calls of one connection. */

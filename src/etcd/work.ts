@@ -15,18 +15,22 @@ export interface WorkOptions {
   readonly caller: Caller
   readonly localUrl: string
   readonly measured: Measured
+  /** The caller set the metadata `hasleader`. */
+  readonly requiresLeader: boolean
 }
 
 /** A call, from its arrival to its answer. */
 export class Work {
   readonly host: Host
   readonly hasToken: boolean
+  readonly requiresLeader: boolean
   readonly measured: Measured
-  readonly #base: Omit<Context, 'deadlineMs'>
+  readonly #base: Omit<Context, 'deadlineMs' | 'hasToken'>
 
-  constructor({ host, store, memory, watches, token, caller, localUrl, measured }: WorkOptions) {
+  constructor({ host, store, memory, watches, token, caller, localUrl, measured, requiresLeader }: WorkOptions) {
     this.host = host
     this.hasToken = token !== undefined
+    this.requiresLeader = requiresLeader
     this.measured = measured
     this.#base = { store, memory, watches, localUrl, measured, node: store.nodeFor(token, caller) }
   }
@@ -34,7 +38,13 @@ export class Work {
   context(timeoutMs: number = WIRE_LIMITS.timeoutMsDefault): Context {
     // Each call has one, and a spread takes several times as long.
     const { store, memory, watches, localUrl, measured, node } = this.#base
-    return { store, memory, watches, localUrl, measured, node, deadlineMs: performance.now() + timeoutMs }
+    const deadlineMs = store.clock.now() + timeoutMs
+    return { store, memory, watches, localUrl, measured, node, hasToken: this.hasToken, deadlineMs }
+  }
+
+  /** Throws if the caller requires a leader and this node knows none. Unary calls check this before they start. */
+  checkLeader(): void {
+    if (this.requiresLeader && !this.#base.store.hasLeader) throw ETCD.noLeader()
   }
 
   /** It waits on purpose. */
@@ -48,12 +58,16 @@ export class Work {
   }
 }
 
+const NO_LEADER = ETCD.noLeader().message
+
 /** How a call ends that fails. An error that is a bug is logged, and the client learns no details. */
-export function asStatus({ host, hasToken, measured }: Work, error: unknown): Status {
+export function asStatus({ host, hasToken, requiresLeader, measured }: Work, error: unknown): Status {
   const known = knownStatus(error)
   if (known === undefined) host.report(error)
   const status = known ?? new Status(CODE.internal, 'Internal error; the log of this node has the details.')
   measured.code = errorCodeOf(status)
+  // Go's client treats "no leader" as permanent, so only callers that asked for it get it. In etcd the others time out.
+  if (!requiresLeader && status.message === NO_LEADER) return ETCD.timedOut()
   // Go's client would repeat the call a hundred times with the token that it does not have.
   return status.code === CODE.unauthenticated && !hasToken ? ETCD.userMissing() : status
 }
@@ -73,15 +87,14 @@ const ELECTION_MS = 1_000
 const CHECK_MS = 500
 
 /** Calls `onLost` once when there has been no leader for a while; sooner, if there was none from the beginning. Returns how to stop. */
-export function needLeader({ node }: Store, onLost: () => void): () => void {
-  const hasLeader = (): boolean => node.vitals().leaderName !== undefined
-  let endMs = performance.now() + (hasLeader() ? LEADERLESS_MS : ELECTION_MS)
-  const timer = setInterval(() => {
-    if (hasLeader()) endMs = performance.now() + LEADERLESS_MS
-    else if (performance.now() >= endMs) {
-      clearInterval(timer)
-      onLost()
-    }
-  }, CHECK_MS).unref()
-  return () => clearInterval(timer)
+export function needLeader(store: Store, onLost: () => void): () => void {
+  const { clock } = store
+  let endMs = clock.now() + (store.hasLeader ? LEADERLESS_MS : ELECTION_MS)
+  const checkLeader = (): void => {
+    if (store.hasLeader) endMs = clock.now() + LEADERLESS_MS
+    else if (clock.now() >= endMs) return onLost()
+    timer = clock.after(CHECK_MS, checkLeader)
+  }
+  let timer = clock.after(CHECK_MS, checkLeader)
+  return () => timer.cancel()
 }

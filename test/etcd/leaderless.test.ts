@@ -1,6 +1,8 @@
 // Streams that ask for a leader, as those of Go's client do, on a node that has none.
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest'
+import { Store } from '../../src/etcd/store.ts'
 import { needLeader } from '../../src/etcd/work.ts'
+import { systemClock } from '../../src/start-node.ts'
 import { LOCAL, RealCluster, until } from '../support/real-cluster.ts'
 import { bytes, Client } from './harness.ts'
 
@@ -36,12 +38,34 @@ describe('a node whose peers stop', () => {
     expect(await asking.result).toEqual(NO_LEADER)
     expect(await watch({ hasleader: 'true' }).result).toEqual(NO_LEADER)
 
-    // The time of this one stands still until there is a leader again.
-    vi.useFakeTimers({ toFake: ['setInterval'] })
+    // Unary calls fail immediately, even serializable reads, but only for callers that require a leader.
+    const stale = { key: bytes('k'), serializable: true }
+    await expect(etcd.call('KV/Range', stale, { hasleader: 'true' })).rejects.toMatchObject(NO_LEADER)
+    expect((await etcd.call('KV/Range', stale)).kvs).toEqual([])
+    for (const name of ['KV/Range', 'KV/Put']) {
+      const call = etcd.call(name, { key: bytes('k') }, { 'grpc-timeout': '200m' })
+      await expect(call).rejects.toMatchObject({ code: 14, message: 'etcdserver: request timed out' })
+    }
+    const viaGateway = await fetch(`${cluster.urls[0]}/v3/kv/range`, {
+      method: 'POST',
+      headers: { 'grpc-metadata-hasleader': 'true' },
+      body: '{"key":"aw==","serializable":true}',
+    })
+    expect(await viaGateway.json()).toMatchObject(NO_LEADER)
+
+    // The leader check of this stream is held back until there is a leader again.
+    const realTimeout = setTimeout
+    let check
+    const timers = vi.spyOn(globalThis, 'setTimeout').mockImplementation((callback, ...rest) => {
+      if (callback.name !== 'checkLeader') return realTimeout(callback, ...rest)
+      check = callback
+      return undefined
+    })
     const early = etcd.stream('Watch/Watch', { hasleader: 'true' })
-    await until('the node has the stream', () => vi.getTimerCount() > 0)
-    vi.useRealTimers()
+    await until('the node has the stream', () => check !== undefined)
+    timers.mockRestore()
     await cluster.whole()
+    check()
     early.send({ create_request: { key: bytes('k') } })
     expect(await early.next()).toMatchObject({ created: true })
     await etcd.call('KV/Put', { key: bytes('k'), value: bytes('v') })
@@ -54,7 +78,7 @@ function endOf(leads: (ms: number) => boolean): number | undefined {
   vi.useFakeTimers()
   let endedMs
   const node = { vitals: () => ({ leaderName: leads(performance.now()) ? 'n2' : undefined }) }
-  needLeader({ node }, () => (endedMs = performance.now()))
+  needLeader(new Store({ node }, systemClock), () => (endedMs = performance.now()))
   vi.advanceTimersByTime(60_000)
   return endedMs
 }

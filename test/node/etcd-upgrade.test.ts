@@ -4,6 +4,7 @@ import { Store } from '../../src/etcd/store.ts'
 import { TxnRequest } from '../../src/etcd/messages.ts'
 import { decode, encode } from '../../src/etcd/protobuf.ts'
 import { txn } from '../../src/etcd/txn.ts'
+import { systemClock } from '../../src/start-node.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
 
 let cluster
@@ -11,7 +12,7 @@ let context
 beforeAll(async () => {
   cluster = await MemoryCluster.started(1)
   const node = cluster.node('n1')
-  const store = new Store({ node, nodeFor: () => node })
+  const store = new Store({ node, nodeFor: () => node }, systemClock)
   context = {
     node,
     store,

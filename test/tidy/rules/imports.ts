@@ -96,7 +96,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
   },
   etcd: {
     inside: ['lib', 'api', 'http/parsing/credentials.ts'],
-    types: ['node/facade.ts', 'http/guest.ts', 'http/connections/connections.ts'],
+    types: ['node/facade.ts', 'node/ports.ts', 'http/guest.ts', 'http/connections/connections.ts'],
     outside: ['node:crypto', 'node:http2', 'node:net'],
   },
   tls: { inside: [], outside: ['pino', 'node:crypto', 'node:fs/promises', 'node:net', 'node:tls'] },
