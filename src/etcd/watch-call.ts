@@ -1,87 +1,135 @@
-// Watch.Watch: many watches on one stream.
+// Watch.Watch: many watches on one stream. Clients match responses to create requests by their order, so watches start
+// concurrently but are confirmed in request order.
 import type { Inlet, Outlet } from './context.ts'
 import type { WatchCreateRequest, WatchRequest, WatchResponse } from './messages.ts'
 import type { Given } from './schema.ts'
+import { CODE, ETCD, Status } from './status.ts'
+import { WATCHES_MAX } from './store.ts'
+import type { Store } from './store.ts'
 import { Watch } from './watch.ts'
 import type { WatchStream } from './watch.ts'
 
-/** Stands for no watch, and for all of them. */
+/** The id in rejections, and in progress responses that apply to all watches. */
 const NO_WATCH = -1
+/** Maximum number of create requests without a response. Rejected ones count too, while they wait for their turn. */
+const UNCONFIRMED_MAX = 2 * WATCHES_MAX
+/** Events are postponed while this many bytes wait for the client. A single revision may be larger. */
+const UNREAD_BYTES_MAX = 32 * 1_048_576
 
 export class WatchCall implements Inlet<WatchRequest>, WatchStream {
   readonly #outlet: Outlet<WatchResponse>
+  readonly #store: Store
   readonly #watches = new Map<number, Watch>()
+  /** Create requests without a response, oldest first. */
+  #unconfirmed: Pick<Watch, 'isReady' | 'confirm'>[] = []
+  #isConfirming = false
   #nextId = 0
-  /** The client waits until all watches have delivered everything up to this revision. */
+  /** The revision of the node at the latest progress request, until that has its response. */
   #awaited: number | undefined
+  #isCheckScheduled = false
+  /** Size of the events sent since the client last kept up. */
+  #unreadBytes = 0
 
   constructor(outlet: Outlet<WatchResponse>) {
     this.#outlet = outlet
+    this.#store = outlet.context().store
   }
 
   take(request: WatchRequest): void {
     if (request.create_request !== undefined) this.#create(request.create_request)
-    if (request.cancel_request !== undefined) this.#cancel(request.cancel_request.watch_id)
-    if (request.progress_request !== undefined) this.#report()
+    if (request.cancel_request !== undefined) this.#watches.get(request.cancel_request.watch_id)?.cancel()
+    if (request.progress_request !== undefined) {
+      this.#awaited = this.#store.node.vitals().revision
+      this.moved()
+    }
   }
 
   #create(request: WatchCreateRequest): void {
-    const { watch_id: wanted } = request
-    if (wanted !== 0 && this.#watches.has(wanted))
-      return this.#refuse('mvcc: duplicate watch ID provided on the WatchStream')
-    while (this.#watches.has(this.#nextId)) this.#nextId++
-    const { node, watches } = this.#outlet.context()
-    const watch = new Watch(wanted === 0 ? this.#nextId++ : wanted, request, node, this)
-    if (watch.isEmpty) return this.#refuse('mvcc: watcher range is empty')
-    try {
-      watches.hold(1)
-    } catch {
-      return this.#refuse('This connection has too many watches: use fewer, or another one.')
+    if (this.#unconfirmed.length >= UNCONFIRMED_MAX)
+      throw new Status(CODE.unavailable, 'Too many watches of this stream are waiting to be created.')
+    const watch = this.#admit(request)
+    if (typeof watch === 'string') {
+      this.#unconfirmed.push({ isReady: true, confirm: () => this.reject(watch) })
+      return this.ready()
     }
     this.#watches.set(watch.id, watch)
+    this.#unconfirmed.push(watch)
     watch.start()
   }
 
-  #refuse(reason: string): void {
-    this.send({ watch_id: NO_WATCH, created: true, canceled: true, cancel_reason: reason })
+  /** Returns the new watch, or the reason to reject the request. */
+  #admit(request: WatchCreateRequest): Watch | string {
+    const { watch_id: wanted } = request
+    if (request.start_revision < 0) return ETCD.compacted().message
+    if (wanted !== 0 && this.#watches.has(wanted)) return 'mvcc: duplicate watch ID provided on the WatchStream'
+    while (this.#watches.has(this.#nextId)) this.#nextId++
+    const context = this.#outlet.context()
+    const watch = new Watch(wanted === 0 ? this.#nextId : wanted, request, context, this)
+    if (watch.isEmpty) return 'mvcc: watcher range is empty'
+    try {
+      context.watches.hold(1)
+    } catch {
+      return 'This connection has too many watches: use fewer, or another one.'
+    }
+    if (wanted === 0) this.#nextId++
+    return watch
   }
 
-  #cancel(id: number): void {
-    const watch = this.#watches.get(id)
-    if (watch === undefined) return
-    watch.cancel()
-    this.#forget(watch)
-    this.send({ watch_id: id, canceled: true })
-    this.moved()
-  }
-
-  #report(): void {
-    this.#awaited = this.#outlet.context().store.header().revision
-    for (const watch of this.#watches.values()) watch.report()
-    this.moved()
+  /**
+   * Clients resume every watch after the revision of a progress response. So all watches must have sent everything up
+   * to that revision, and none may have sent anything later.
+   */
+  #checkProgress(): void {
+    if (this.#awaited === undefined || this.#unconfirmed.length > 0) return
+    const watches = [...this.#watches.values()]
+    const revision = watches.reduce((latest, { position }) => Math.max(latest, position), this.#awaited)
+    // As in etcd, there is no progress while a watch starts in the future.
+    if (revision > this.#store.node.vitals().revision) return
+    for (const watch of watches) if (watch.through < revision) watch.report()
+    if (watches.some(({ through }) => through < revision)) return
+    this.#awaited = undefined
+    this.send({ watch_id: NO_WATCH }, revision)
   }
 
   // ---------------------------------------------------------------------------------------------------- for the watches
 
   send(response: Given<WatchResponse>, revision?: number): boolean {
-    return this.#outlet.send({ header: this.#outlet.context().store.header(revision), ...response })
+    const hasRoom = this.#outlet.send({ header: this.#store.header(revision), ...response })
+    if (hasRoom) this.#unreadBytes = 0
+    return hasRoom
   }
 
-  moved(): void {
-    const awaited = this.#awaited
-    if (awaited === undefined) return
-    for (const { through } of this.#watches.values()) if (through < awaited) return
-    this.#awaited = undefined
-    this.send({ watch_id: NO_WATCH }, awaited)
+  reserve(bytes: number): boolean {
+    if (this.#unreadBytes > 0 && this.#unreadBytes + bytes > UNREAD_BYTES_MAX) return false
+    this.#unreadBytes += bytes
+    return true
   }
 
-  left(watch: Watch): void {
-    this.#forget(watch)
+  reject(reason: string): void {
+    this.send({ watch_id: NO_WATCH, created: true, canceled: true, cancel_reason: reason })
+  }
+
+  ready(): void {
+    if (this.#isConfirming) return
+    this.#isConfirming = true
+    while (this.#unconfirmed[0]?.isReady === true) this.#unconfirmed.shift()!.confirm()
+    this.#isConfirming = false
     this.moved()
   }
 
-  #forget({ id }: Watch): void {
+  /** The check is deferred, because the node may be in the middle of offering a revision to its watches. */
+  moved(): void {
+    if (this.#awaited === undefined || this.#isCheckScheduled) return
+    this.#isCheckScheduled = true
+    this.#store.clock.soon(() => {
+      this.#checkProgress()
+      this.#isCheckScheduled = false
+    })
+  }
+
+  left({ id }: Watch): void {
     if (this.#watches.delete(id)) this.#outlet.context().watches.release(1)
+    this.moved()
   }
 
   fail(error: unknown): void {
@@ -90,17 +138,20 @@ export class WatchCall implements Inlet<WatchRequest>, WatchStream {
 
   // ------------------------------------------------------------------------------------------------------ of the stream
 
-  /** Its watches go on, as in etcd. */
+  /** The watches continue, as in etcd. */
   ended(): void {}
 
   drained(): void {
+    this.#unreadBytes = 0
     for (const watch of this.#watches.values()) watch.resume()
   }
 
   closed(): void {
+    this.#awaited = undefined
+    this.#unconfirmed = []
     for (const watch of this.#watches.values()) {
-      watch.cancel()
-      this.#forget(watch)
+      watch.stop()
+      this.left(watch)
     }
   }
 }

@@ -1,51 +1,78 @@
-// One watch of a stream: turns the events of the node into answers, and goes on by itself where the node gives up a slow reader.
-import type { QuorateError } from '../api/errors.ts'
+// One watch of a stream. It turns the events of the node into responses, and restarts the node's watch when that ends
+// for a temporary reason. Its errors never end the stream, unless the node stops or the token is revoked.
+import type { ErrorCode, QuorateError } from '../api/errors.ts'
 import { isEmptyRange } from '../api/ranges.ts'
 import { keyToBytes } from '../lib/bytes.ts'
-import type { NodeFacade, WatchEvent, WatchHandle, WatchSink } from '../node/facade.ts'
+import type { WatchEvent, WatchHandle, WatchSink } from '../node/facade.ts'
+import type { Timer } from '../node/ports.ts'
 import { keyValue, rangeOf } from './context.ts'
+import type { Context } from './context.ts'
 import { EVENT_TYPE, FILTER } from './messages.ts'
 import type { Event, WatchCreateRequest, WatchResponse } from './messages.ts'
 import type { Given } from './schema.ts'
-import { CODE, ETCD, knownStatus } from './status.ts'
+import { ETCD } from './status.ts'
 
-/** Answers above this size are cut if the client can join them. Bytes. */
+/**
+ * Maximum size of a fragment with several events. A single event has at most two values of 1.5 MiB, so every fragment
+ * fits gRPC's default limit of 4 MiB.
+ */
 const FRAGMENT_BYTES = 1.5 * 1_048_576
+/** Upper bound on the encoded size of an event without its keys and values. */
+const EVENT_OVERHEAD_BYTES = 160
+/** Maximum size of the previous values in one revision. They are all in memory at the same time. */
+const PREVIOUS_BYTES_MAX = 64 * 1_048_576
 const TIMEOUT_MS = 5_000
+const RETRY_MS = 250
 const FROM_FIRST_KEY = Buffer.alloc(1)
+
+/** Errors of a node that stops. They end the stream, and the client resumes its watches on another node. */
+const FATAL: ReadonlySet<ErrorCode> = new Set(['SHUTTING_DOWN', 'INTERNAL'])
 
 /** The stream that the watch belongs to. */
 export interface WatchStream {
-  /** Adds the header of this revision; by default that of now. Returns false when the client reads too slowly. */
+  /** Adds a header with this revision, by default the latest. Returns false when the client reads too slowly. */
   send(response: Given<WatchResponse>, revision?: number): boolean
-  /** Everything up to its position was delivered. */
+  /** Reserves room for events of this size. If there is none, `resume` follows when there is. */
+  reserve(bytes: number): boolean
+  /** Sends the response that rejects a create request. */
+  reject(reason: string): void
+  /** A watch has become ready to be confirmed. */
+  ready(): void
+  /** A watch has advanced. */
   moved(): void
-  /** The watch is over. */
+  /** The watch has sent its last response. */
   left(watch: Watch): void
-  /** Ends the stream with all watches: the client goes on elsewhere. */
+  /** Ends the stream with all of its watches. */
   fail(error: unknown): void
 }
 
 export class Watch implements WatchSink {
   readonly id: number
-  /** Everything up to this revision was delivered. */
-  through = 0
+  /** All events up to this revision were sent. -1 until the node has started the watch. */
+  through = -1
+  /** A client would resume the watch after this revision, so no progress response may name an earlier one. */
+  position: number
   readonly #request: WatchCreateRequest
-  readonly #node: NodeFacade
+  readonly #context: Pick<Context, 'node' | 'store' | 'hasToken'>
   readonly #stream: WatchStream
   readonly #range: ReturnType<typeof rangeOf>
   readonly #only: 'put' | 'delete' | undefined
   readonly #isMute: boolean
+  /** Undefined while the node has no watch for this one. */
   #handle: WatchHandle | undefined
-  #isCreated = false
-  #isOver = false
-  /** The node has given up this watch: it begins again here when there is room. */
-  #restartAt: number | undefined
+  #retry: Timer | undefined
+  #isConfirmed = false
+  /** The next progress of the node was requested by this class, and is not a periodic notification. */
+  #expectsProgress = false
+  /** How the watch has ended. Sent once it is confirmed. */
+  #outcome: Given<WatchResponse> | undefined
+  #rejection: string | undefined
 
-  constructor(id: number, request: WatchCreateRequest, node: NodeFacade, stream: WatchStream) {
+  constructor(id: number, request: WatchCreateRequest, context: Context, stream: WatchStream) {
     this.id = id
+    this.position = request.start_revision - 1
     this.#request = request
-    this.#node = node
+    this.#context = context
     this.#stream = stream
     this.#range = rangeOf(request.key.length === 0 ? FROM_FIRST_KEY : request.key, request.range_end)
     const hides = (filter: number): boolean => request.filters.includes(filter)
@@ -57,57 +84,81 @@ export class Watch implements WatchSink {
     return isEmptyRange(this.#range)
   }
 
-  /** From now on, the answer that the watch exists names the revision after which it begins. Others wait for that answer first. */
-  start(): void {
-    const { start_revision: from } = this.#request
-    if (from > 0) this.#create()
-    this.#watch(from > 0 ? from : undefined)
+  /** Whether the response to the create request is known. The watch sends nothing until `confirm`. */
+  get isReady(): boolean {
+    return this.through >= 0 || this.#outcome !== undefined || this.#rejection !== undefined
   }
 
-  #watch(fromRevision: number | undefined): void {
-    const handle = this.#node.watch(
+  /** Starts the node's watch after what was sent so far. `fromRevision` applies to a watch that has no position yet. */
+  start(fromRevision?: number): void {
+    const reached = Math.max(this.through, this.position)
+    this.#retry = undefined
+    this.#expectsProgress = true
+    const handle = this.#context.node.watch(
       {
         range: this.#range,
-        fromRevision,
+        fromRevision: reached >= 0 ? reached + 1 : fromRevision,
         wantsInitial: false,
         wantsPrevious: this.#request.prev_kv,
+        previousBytesMax: PREVIOUS_BYTES_MAX,
         only: this.#only,
         timeoutMs: TIMEOUT_MS,
       },
       this,
     )
-    if (this.#isOver) handle.cancel()
-    else this.#handle = handle
+    // The node may have called onFailure already.
+    if (!this.#isWaiting) this.#handle = handle
   }
 
-  /** There is room for answers. */
+  /** Responds to the create request. A watch without a start revision names the revision after which it starts. */
+  confirm(): void {
+    this.#isConfirmed = true
+    if (this.#rejection !== undefined) {
+      this.#stream.reject(this.#rejection)
+      return this.#stream.left(this)
+    }
+    const isFromNow = this.#request.start_revision === 0 && this.position >= 0
+    this.#stream.send({ watch_id: this.id, created: true }, isFromNow ? this.position : undefined)
+    if (this.#outcome === undefined) this.resume()
+    else this.#end(this.#outcome)
+  }
+
+  /** The stream has room for responses. */
   resume(): void {
-    const from = this.#restartAt
-    this.#restartAt = undefined
-    if (from === undefined) this.#handle?.resume()
-    else this.#watch(from)
+    if (!this.#isConfirmed || this.#isWaiting) return
+    if (this.#handle === undefined) this.start()
+    else this.#handle.resume()
   }
 
-  /** Asks for its position as soon as everything is delivered. */
+  /** Updates `through`: immediately if the watch is current, otherwise when it has caught up. */
   report(): void {
+    this.#expectsProgress = true
     this.#handle?.report()
   }
 
-  /** By the client, or because the stream is over. */
+  /** Ends the watch at the request of the client. */
   cancel(): void {
-    this.#isOver = true
+    this.#end({})
+  }
+
+  /** Stops the node's watch without a response. */
+  stop(): void {
+    this.#retry?.cancel()
     this.#handle?.cancel()
+    this.#retry = undefined
+    this.#handle = undefined
   }
 
-  #create(revision?: number): void {
-    if (this.#isCreated) return
-    this.#isCreated = true
-    this.#stream.send({ watch_id: this.id, created: true }, revision)
+  /** Whether the watch waits for a retry, or has ended. */
+  get #isWaiting(): boolean {
+    return this.#retry !== undefined || this.#outcome !== undefined || this.#rejection !== undefined
   }
 
-  #end(response: Given<WatchResponse>): void {
-    this.#isOver = true
-    this.#stream.send({ watch_id: this.id, canceled: true, ...response })
+  #end(outcome: Given<WatchResponse>): void {
+    this.stop()
+    this.#outcome ??= outcome
+    if (!this.#isConfirmed) return this.#stream.ready()
+    this.#stream.send({ watch_id: this.id, canceled: true, ...this.#outcome })
     this.#stream.left(this)
   }
 
@@ -122,48 +173,97 @@ export class Watch implements WatchSink {
   }
 
   onEvents(revision: number, events: readonly WatchEvent[]): boolean {
-    this.#create(revision - 1)
-    this.through = revision
-    const hasRoom = this.#isMute || this.#sendEvents(revision, events.map(eventOf))
-    this.#stream.moved()
-    return hasRoom
-  }
-
-  #sendEvents(revision: number, events: readonly Given<Event>[]): boolean {
+    if (this.#isMute) return this.#advance(revision, true)
+    if (events.some(({ isPreviousOmitted }) => isPreviousOmitted === true)) {
+      // A compact revision is the only reason that Go's client reports, and clients recover from it by reading again.
+      this.#end({ compact_revision: revision + 1, cancel_reason: previousTooLarge(revision) })
+      return false
+    }
+    if (!this.#stream.reserve(events.reduce((bytes, event) => bytes + sizeOf(event), 0))) {
+      this.through = revision - 1
+      this.stop()
+      return false
+    }
     const pieces = this.#request.fragment ? fragments(events) : [events]
     let hasRoom = true
     for (const [nth, piece] of pieces.entries()) {
       const fragment = nth < pieces.length - 1
-      hasRoom = this.#stream.send({ watch_id: this.id, events: piece, fragment }, revision)
+      hasRoom = this.#stream.send({ watch_id: this.id, events: piece.map(eventOf), fragment }, revision)
     }
-    return hasRoom
+    this.position = revision
+    return this.#advance(revision, hasRoom)
   }
 
   onProgress(revision: number): boolean {
-    const isFirst = this.through === 0
-    this.#create(revision)
-    this.through = Math.max(1, revision)
-    const hasRoom = isFirst || !this.#request.progress_notify || this.#stream.send({ watch_id: this.id }, revision)
+    const isPeriodic = !this.#expectsProgress
+    this.#expectsProgress = false
+    if (!this.#isConfirmed) {
+      this.through = revision
+      if (this.position < 0) this.position = revision
+      this.#stream.ready()
+      // Pauses until the earlier create requests of the stream have their responses.
+      return this.#isConfirmed
+    }
+    // A watch that starts in the future is ahead of the node, and has no progress to report yet.
+    const notifies = isPeriodic && this.#request.progress_notify && revision <= this.#latest
+    if (!notifies) return this.#advance(revision, true)
+    this.position = revision
+    return this.#advance(revision, this.#stream.send({ watch_id: this.id }, revision))
+  }
+
+  #advance(revision: number, hasRoom: boolean): boolean {
+    this.through = revision
     this.#stream.moved()
     return hasRoom
   }
 
+  get #latest(): number {
+    return this.#context.store.node.vitals().revision
+  }
+
   onCompacted(compactRevision: number): void {
-    this.#create()
     this.#end({ compact_revision: compactRevision, cancel_reason: ETCD.compacted().message })
   }
 
+  /** Only paused watches lag, so `resume` follows. */
   onLagging(revision: number): void {
-    this.#restartAt = revision
+    this.through = revision - 1
+    this.#handle = undefined
   }
 
-  /** A missing permission ends this watch alone. */
   onFailure(error: QuorateError): void {
-    if (knownStatus(error)?.code !== CODE.permissionDenied) return this.#stream.fail(error)
-    const reason = `rpc error: code = PermissionDenied desc = ${ETCD.denied().message}`
-    this.#end({ created: !this.#isCreated, cancel_reason: reason })
+    this.#handle = undefined
+    // All watches of a stream share its token, so they all end when that is revoked.
+    const isRevoked = error.code === 'UNAUTHENTICATED' && this.#isConfirmed
+    if (isRevoked || FATAL.has(error.code)) return this.#stream.fail(error)
+    const reason = this.#reasonFor(error)
+    if (reason === undefined) return this.#retryAfter(error)
+    // After a plain "created", Go's client would drop the reason.
+    if (!this.#isConfirmed) this.#rejection = reason
+    this.#end({ cancel_reason: reason })
+  }
+
+  /** The reason to cancel the watch with, in etcd's words where it has any. Undefined if the error is temporary. */
+  #reasonFor({ code, message }: QuorateError): string | undefined {
+    if (code === 'PERMISSION_DENIED') return rpcError('PermissionDenied', ETCD.denied())
+    if (code === 'OVERLOADED') return this.#isConfirmed ? undefined : message
+    if (code !== 'UNAUTHENTICATED') return undefined
+    if (this.#context.hasToken) return rpcError('Unauthenticated', ETCD.badToken())
+    return rpcError('InvalidArgument', ETCD.userMissing())
+  }
+
+  /** Without a leader, a watch from now on starts at the revision of this node, as every watch does in etcd. */
+  #retryAfter({ code }: QuorateError): void {
+    const isLeaderless = code === 'NO_LEADER' || code === 'TIMEOUT'
+    const restart = (): void => this.start(isLeaderless ? this.#latest + 1 : undefined)
+    this.#retry = this.#context.store.clock.after(RETRY_MS, restart)
   }
 }
+
+const rpcError = (code: string, { message }: Error): string => `rpc error: code = ${code} desc = ${message}`
+
+const previousTooLarge = (revision: number): string =>
+  `The previous values of revision ${revision} exceed ${PREVIOUS_BYTES_MAX / 1_048_576} MiB. Watch without prev_kv, or from the next revision.`
 
 /** A deletion has only the key and its revision. */
 function eventOf({ kind, entry, previous }: WatchEvent): Given<Event> {
@@ -172,11 +272,14 @@ function eventOf({ kind, entry, previous }: WatchEvent): Given<Event> {
   return { type: EVENT_TYPE.delete, kv: { key: keyToBytes(entry.key), mod_revision: entry.modRevision }, prev_kv }
 }
 
-const sizeOf = ({ kv, prev_kv }: Given<Event>): number =>
-  (kv?.key?.length ?? 0) + (kv?.value?.length ?? 0) + (prev_kv?.value?.length ?? 0)
+/** Upper bound on the encoded size. */
+function sizeOf({ entry, previous }: WatchEvent): number {
+  const previousBytes = previous === undefined ? 0 : previous.key.length + previous.value.length
+  return EVENT_OVERHEAD_BYTES + entry.key.length + entry.value.length + previousBytes
+}
 
-function fragments(events: readonly Given<Event>[]): Given<Event>[][] {
-  const pieces: Given<Event>[][] = [[]]
+function fragments(events: readonly WatchEvent[]): WatchEvent[][] {
+  const pieces: WatchEvent[][] = [[]]
   let bytes = 0
   for (const event of events) {
     const size = sizeOf(event)

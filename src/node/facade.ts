@@ -127,6 +127,8 @@ export interface WatchEvent {
   readonly entry: KeyEntry
   /** Only if requested. Undefined when there was no previous entry, or it was compacted. */
   readonly previous: KeyEntry | undefined
+  /** There is a previous entry, but those of this revision together exceed `previousBytesMax`. */
+  readonly isPreviousOmitted?: true
 }
 
 export interface WatchRequest {
@@ -136,6 +138,8 @@ export interface WatchRequest {
   /** Delivers the current entries first, then `onSync`, then events. Excludes `fromRevision`. */
   readonly wantsInitial: boolean
   readonly wantsPrevious: boolean
+  /** Maximum size of the previous values in one revision; by default LIMITS.watchPreviousBytesMax. */
+  readonly previousBytesMax?: number
   readonly only: 'put' | 'delete' | undefined
   readonly timeoutMs: number
 }

@@ -90,6 +90,14 @@ it('takes an account for a user and one of its tokens for the password', async (
   const answers = [await watch.next(), await watch.next()]
   const denied = answers.find(({ canceled }) => canceled)
   expect(denied).toMatchObject({ created: true, cancel_reason: expect.stringContaining('permission denied') })
+  watch.send({ create_request: { key: bytes('bank/a'), start_revision: 1 } })
+  expect(await watch.next()).toMatchObject({ ...denied, header: {}, watch_id: -1 })
+  const anonymous = etcd.stream('Watch/Watch')
+  anonymous.send({ create_request: { key: bytes('shop/a'), start_revision: 1 } })
+  expect(await anonymous.next()).toMatchObject({
+    created: true,
+    cancel_reason: expect.stringContaining('user name is empty'),
+  })
   await order('', { revoke: [id] })
   expect(await watch.result).toEqual({ code: 16, message: 'etcdserver: invalid auth token' })
 })

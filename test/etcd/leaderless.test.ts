@@ -38,6 +38,10 @@ describe('a node whose peers stop', () => {
     expect(await asking.result).toEqual(NO_LEADER)
     expect(await watch({ hasleader: 'true' }).result).toEqual(NO_LEADER)
 
+    // A watch is created without a leader, and the other watches of its stream continue.
+    patient.send({ create_request: { key: bytes('other') } })
+    expect(await patient.next()).toMatchObject({ created: true, canceled: false, watch_id: 1 })
+
     // Unary calls fail immediately, even serializable reads, but only for callers that require a leader.
     const stale = { key: bytes('k'), serializable: true }
     await expect(etcd.call('KV/Range', stale, { hasleader: 'true' })).rejects.toMatchObject(NO_LEADER)

@@ -1,5 +1,7 @@
 // Watch.Watch over gRPC: many watches on one stream, from now on or from the past, for slow readers too.
 import { beforeAll, expect, it } from 'vitest'
+import { WatchResponse } from '../../src/etcd/messages.ts'
+import { encode } from '../../src/etcd/protobuf.ts'
 import { bytes, openNode, under } from './harness.ts'
 
 let etcd
@@ -76,7 +78,7 @@ it('has many watches on a stream, with ids of their own, filters and an end for 
   stream.send({ create_request: { key: bytes('b'), range_end: bytes('a') } })
   const opened = [await stream.next(), await stream.next(), await stream.next(), await stream.next()]
   const ids = opened.map(({ watch_id: id, canceled }) => (canceled ? 'refused' : id))
-  expect(new Set(ids)).toEqual(new Set([0, 7, 'refused']))
+  expect(ids).toEqual([0, 7, 'refused', 'refused'])
   await put('m/a')
   expect(await stream.next()).toMatchObject({ watch_id: 7, events: [{ type: 0 }] })
   await remove('m/a')
@@ -128,5 +130,46 @@ it('cuts large revisions for clients that can join them', async () => {
   expect([first.fragment, second.fragment]).toEqual([true, false])
   expect([...described(first), ...described(second)]).toEqual(['put f/a', 'put f/b'])
   expect(second.header.revision).toBe(first.header.revision)
+  stream.stream.close()
+})
+
+it('confirms watches in request order, whichever is ready first', async () => {
+  const stream = etcd.stream('Watch/Watch')
+  const starts = [0, (await put('order')) + 1, -1, 0, 2 ** 40]
+  for (const [at, start_revision] of starts.entries())
+    stream.send({ create_request: { key: bytes('order'), start_revision, watch_id: at + 1 } })
+  stream.send({ cancel_request: { watch_id: 4 } })
+  const responses = []
+  while (responses.length <= starts.length) responses.push(await stream.next())
+  expect(responses.filter(({ created }) => created).map(({ watch_id: id }) => id)).toEqual([1, 2, -1, 4, 5])
+  const ofFourth = responses.filter(({ watch_id: id }) => id === 4)
+  expect(ofFourth).toMatchObject([{ created: true, canceled: false }, { canceled: true }])
+  stream.stream.close()
+})
+
+it('sends all previous values of a large revision, in fragments below 4 MiB', async () => {
+  for (let at = 0; at < 18; at++) await put(`large/${at}`, 'x'.repeat(1_000_000))
+  const stream = watch({ ...under('large/'), prev_kv: true, fragment: true })
+  await stream.next()
+  await etcd.call('KV/DeleteRange', under('large/'))
+  const pieces = [await stream.next()]
+  while (pieces.at(-1).fragment) pieces.push(await stream.next())
+  const sizes = pieces.flatMap(({ events }) => events.map(({ prev_kv }) => prev_kv?.value.length))
+  expect(sizes).toEqual(Array.from({ length: 18 }, () => 1_000_000))
+  for (const piece of pieces) expect(encode(WatchResponse, piece).length).toBeLessThan(4 * 1_048_576)
+  stream.stream.close()
+})
+
+it('cancels only the watch whose previous values exceed 64 MiB, and says why', async () => {
+  for (let at = 0; at < 68; at++) await put(`huge/${at}`, 'x'.repeat(1_000_000))
+  const stream = watch({ ...under('huge/'), prev_kv: true })
+  stream.send({ create_request: under('huge/') })
+  await stream.next()
+  await stream.next()
+  const { header } = await etcd.call('KV/DeleteRange', under('huge/'))
+  const [withPrevious, plain] = [await stream.next(), await stream.next()].sort((a, b) => a.watch_id - b.watch_id)
+  expect(withPrevious).toMatchObject({ canceled: true, events: [], compact_revision: header.revision + 1 })
+  expect(withPrevious.cancel_reason).toContain('exceed 64 MiB')
+  expect(plain.events).toHaveLength(68)
   stream.stream.close()
 })

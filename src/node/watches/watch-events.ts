@@ -3,7 +3,6 @@ import { EMPTY_BYTES } from '../../lib/bytes.ts'
 import type { KeyEntry } from '../../api/command-results.ts'
 import type { KeyRecord, Revision } from '../../kv/types.ts'
 import type { WatchEvent } from '../facade.ts'
-import { LIMITS } from '../limits.ts'
 import type { StateStore } from '../ports.ts'
 import { toEntry } from '../reads/reads.ts'
 
@@ -28,23 +27,31 @@ export class RevisionEvents {
   }
 
   /**
-   * The events that match `wants`, with their previous values. A previous value is left out if it was compacted, or if
-   * all of them together exceed LIMITS.watchPreviousBytesMax.
+   * The events that match `wants`, with their previous values. A previous value is left out if it was compacted. Those
+   * beyond `bytesMax` are marked as omitted.
    */
-  async withPrevious(wants: (event: WatchEvent) => boolean, store: StateStore): Promise<readonly WatchEvent[]> {
+  async withPrevious(
+    wants: (event: WatchEvent) => boolean,
+    store: StateStore,
+    bytesMax: number,
+  ): Promise<readonly WatchEvent[]> {
     const picked: number[] = []
     for (let at = 0; at < this.events.length; at++) if (wants(this.events[at]!)) picked.push(at)
     const found: WatchEvent[] = []
     let bytes = 0
     for (let from = 0; from < picked.length; from += PREVIOUS_AT_ONCE) {
       const some = picked.slice(from, from + PREVIOUS_AT_ONCE)
-      const isFull = bytes >= LIMITS.watchPreviousBytesMax
+      const isFull = bytes > bytesMax
       const values = isFull ? [] : await Promise.all(some.map((at) => this.#previousOf(at, store)))
       for (const [order, at] of some.entries()) {
         const entry = values[order]
         bytes += entry?.value.length ?? 0
-        const previous = bytes <= LIMITS.watchPreviousBytesMax ? entry : undefined
-        found.push({ ...this.events[at]!, previous })
+        const event = this.events[at]!
+        if (bytes <= bytesMax) found.push({ ...event, previous: entry })
+        else
+          found.push(
+            this.#records[at]!.predecessor?.isTombstone === false ? { ...event, isPreviousOmitted: true } : event,
+          )
       }
     }
     return found

@@ -294,7 +294,9 @@ export class Watcher implements WatchHandle, GroupMember {
 
   async #sendWithPrevious(revision: RevisionEvents): Promise<void> {
     const { store } = this.#source
-    const events = await this.#reading(store, () => revision.withPrevious((event) => this.group.wants(event), store))
+    const bytesMax = this.#request.previousBytesMax ?? LIMITS.watchPreviousBytesMax
+    const wants = (event: WatchEvent): boolean => this.group.wants(event)
+    const events = await this.#reading(store, () => revision.withPrevious(wants, store, bytesMax))
     if (events !== 'replaced' && this.#stage === 'catching-up') this.#send(revision.revision, events)
   }
 
