@@ -45,7 +45,7 @@ const SLOW_UNITS = [
   'test/sim/determinism.test.ts',
 ]
 /** Each mode has some of their cases (test/support/cases.ts). */
-const SHARED_UNITS = ['test/sim/seeds.test.ts', 'test/sweep/sweep.test.ts']
+const SHARED_UNITS = ['test/sim/seeds.test.ts', 'test/sim/etcd/seeds.test.ts', 'test/sweep/sweep.test.ts']
 
 export default defineConfig(({ mode }) => {
   // A file that is named on the command line runs, whatever the mode.

@@ -19,6 +19,7 @@ how many seeds passed and failed, which ones failed, and how to repeat one.
   --minutes 10            as many seeds as fit into this time
   --seed 17 [--trace]     one seed; --trace prints all of its events
   --changes               little but changes of members, in bad moments
+  --etcd                  short seeds with clients of the etcd API
   --nodes 5               number of nodes; by default each seed draws its own
   --workers 2             seeds run at a time; by default one on each core
   --check-determinism     run each seed twice and compare the events; by default one in twenty
@@ -32,6 +33,7 @@ const values = parseCommandLine(HELP, {
     from: { type: 'string', default: '1' },
     nodes: { type: 'string' },
     changes: { type: 'boolean', default: false },
+    etcd: { type: 'boolean', default: false },
     workers: { type: 'string' },
     trace: { type: 'boolean', default: false },
     'check-determinism': { type: 'boolean', default: false },
@@ -58,13 +60,14 @@ function number(name: 'seed' | 'seeds' | 'minutes' | 'from' | 'nodes' | 'workers
 
 const nodes = number('nodes')
 const seed = number('seed')
-const choice = { nodes, isAboutChanges: values.changes }
+const choice = { nodes, isAboutChanges: values.changes, isAboutEtcd: values.etcd }
 
 function repeat({ seed, isNondeterministic }: SeedResult): string {
   const options = [
     `--seed ${seed}`,
     nodes === undefined ? '' : `--nodes ${nodes}`,
     values.changes ? '--changes' : '',
+    values.etcd ? '--etcd' : '',
     isNondeterministic ? '--check-determinism' : '--trace',
   ]
   return `npm run simulate -- ${options.filter((option) => option !== '').join(' ')}`

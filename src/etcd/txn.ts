@@ -120,8 +120,7 @@ async function readSnapshot(
     try {
       // This node has applied the revision, so no further read index is needed.
       const found = await range(context, { ...read, serializable: true, revision: isPinned ? revision : read.revision })
-      // Revision 0, that of an empty store, cannot be pinned: in a request it means the latest.
-      if (isPinned ? revision === 0 && found.header?.revision !== 0 : read.revision > revision) return undefined
+      if (read.revision > revision) return undefined
       responses.push({ response_range: { ...found, header: { revision } } })
     } catch (error) {
       if (isPinned && error instanceof QuorateError && error.code === 'COMPACTED') return undefined

@@ -1,8 +1,10 @@
 // Turns a failed seed into a failed test that says how to see it again.
 import type { SeedResult } from './run-seed.ts'
 
-export function expectPassed({ seed, failure, lastEvents }: SeedResult): void {
+export function expectPassed({ seed, failure, lastEvents }: SeedResult, flags = ''): void {
   if (failure === undefined) return
   const events = lastEvents.slice(-40).join('\n')
-  throw new Error(`seed ${seed}: ${failure}\n${events}\nTo reproduce: npm run simulate -- --seed ${seed} --trace`)
+  throw new Error(
+    `seed ${seed}: ${failure}\n${events}\nTo reproduce: npm run simulate -- ${flags}--seed ${seed} --trace`,
+  )
 }

@@ -9,6 +9,7 @@ import { aboutChanges } from './bad-moments.ts'
 import { SimulatedCluster } from './cluster.ts'
 import type { Member } from './member.ts'
 import { depose } from './depose.ts'
+import { aboutEtcd, runEtcdClients } from './etcd/scenario.ts'
 import { chooseCore, dueChange, heal, healOnly, reinforce } from './healing.ts'
 import { Nemesis } from './nemesis.ts'
 import { Operators } from './operators.ts'
@@ -63,8 +64,7 @@ const SUPERVISE_MS = 20
 
 export async function runSeed(seed: number, options: SeedOptions = {}): Promise<SeedResult> {
   const prng = new Prng(seed)
-  const drawn = drawSwarm(prng.fork('swarm'), options)
-  const swarm = options.isAboutChanges === true ? aboutChanges(drawn, prng.fork('changes')) : drawn
+  const swarm = swarmOf(prng, options)
   const cluster = new SimulatedCluster(swarm, prng.fork('cluster'))
   const workload = new Workload(cluster, prng.fork('workload'))
   const nemesis = new Nemesis(cluster, workload, prng.fork('nemesis'))
@@ -78,31 +78,10 @@ export async function runSeed(seed: number, options: SeedOptions = {}): Promise<
   try {
     await cluster.prepare()
     supervise(cluster)
-    const watchers = Array.from(
-      { length: swarm.load.watchers },
-      (_, at) => new Watcher(cluster, prng.fork('watcher'), `w${at + 1}`),
-    )
-    const readers = Array.from(
-      { length: swarm.load.readers },
-      (_, at) => new RangeReader(cluster, prng.fork('reader'), `r${at + 1}`),
-    )
-    const observers = readers.map((_, at) => new ElectionObserver(cluster, prng.fork('observer'), `o${at + 1}`))
-    const programs = Array.from(
-      { length: swarm.load.programs },
-      (_, at) => new LibraryProgram(cluster, prng.fork('program'), `p${at + 1}`),
-    )
-    await form(cluster, workload, nemesis)
-    for (const each of [...watchers, ...readers, ...observers, ...programs]) each.start()
-    operators.start()
-    await world.run(swarm.safetyMs)
-    nemesis.stop()
-    operators.stop()
-    const healed = await recover(cluster, workload, prng.fork('liveness'))
-    await finishUpgrade(cluster, healed)
-    const core = await settleMembers(cluster, healed)
-    for (const each of [...readers, ...programs]) each.stop()
-    await settle(cluster, core, [...watchers, ...programs], observers)
-    if (swarm.load.isLong) await outlive(cluster, workload)
+    if (options.isAboutEtcd === true) {
+      await form(cluster, workload, nemesis)
+      await runEtcdClients(cluster, workload, nemesis, prng.fork('etcd clients'))
+    } else await runNativeClients(cluster, { workload, nemesis, operators }, prng)
     verdict = checkOperations(cluster, workload)
   } finally {
     process.off('unhandledRejection', failed)
@@ -123,6 +102,45 @@ export async function runSeed(seed: number, options: SeedOptions = {}): Promise<
     ...verdict,
     situations: cluster.situations.counts,
   }
+}
+
+function swarmOf(prng: Prng, choice: SwarmChoice): Swarm {
+  const drawn = drawSwarm(prng.fork('swarm'), choice)
+  if (choice.isAboutEtcd === true) return aboutEtcd(drawn, prng.fork('etcd'), choice.nodes)
+  return choice.isAboutChanges === true ? aboutChanges(drawn, prng.fork('changes')) : drawn
+}
+
+async function runNativeClients(
+  cluster: SimulatedCluster,
+  { workload, nemesis, operators }: { workload: Workload; nemesis: Nemesis; operators: Operators },
+  prng: Prng,
+): Promise<void> {
+  const { world, swarm } = cluster
+  const watchers = Array.from(
+    { length: swarm.load.watchers },
+    (_, at) => new Watcher(cluster, prng.fork('watcher'), `w${at + 1}`),
+  )
+  const readers = Array.from(
+    { length: swarm.load.readers },
+    (_, at) => new RangeReader(cluster, prng.fork('reader'), `r${at + 1}`),
+  )
+  const observers = readers.map((_, at) => new ElectionObserver(cluster, prng.fork('observer'), `o${at + 1}`))
+  const programs = Array.from(
+    { length: swarm.load.programs },
+    (_, at) => new LibraryProgram(cluster, prng.fork('program'), `p${at + 1}`),
+  )
+  await form(cluster, workload, nemesis)
+  for (const each of [...watchers, ...readers, ...observers, ...programs]) each.start()
+  operators.start()
+  await world.run(swarm.safetyMs)
+  nemesis.stop()
+  operators.stop()
+  const healed = await recover(cluster, workload, prng.fork('liveness'))
+  await finishUpgrade(cluster, healed)
+  const core = await settleMembers(cluster, healed)
+  for (const each of [...readers, ...programs]) each.stop()
+  await settle(cluster, core, [...watchers, ...programs], observers)
+  if (swarm.load.isLong) await outlive(cluster, workload)
 }
 
 /** Starts what is down and may run, as an init system does, and looks at what the nodes count. */

@@ -23,7 +23,8 @@ describe('a cluster under faults keeps its promises', () => {
   }
 
   for (const seed of CHANGES) {
-    it(`seed ${seed} with --changes`, async () => expectPassed(await runSeed(seed, { isAboutChanges: true })))
+    it(`seed ${seed} with --changes`, async () =>
+      expectPassed(await runSeed(seed, { isAboutChanges: true }), '--changes '))
   }
 
   if (isWanted(true))

@@ -140,6 +140,8 @@ export interface SwarmChoice {
   readonly isCalm?: boolean | undefined
   /** Little happens but changes of members, in bad moments. */
   readonly isAboutChanges?: boolean | undefined
+  /** A short, dense scenario with clients of the etcd API. */
+  readonly isAboutEtcd?: boolean | undefined
 }
 
 export function drawSwarm(prng: Prng, choice: SwarmChoice = {}): Swarm {

@@ -3,6 +3,7 @@ import type { Bug, Waiting } from './bug.ts'
 import { DATA_MODEL_BUGS } from './bugs/data-model.ts'
 import { DIVERGENCE_BUGS } from './bugs/divergence.ts'
 import { ENCRYPTION_BUGS } from './bugs/encryption.ts'
+import { ETCD_BUGS } from './bugs/etcd.ts'
 import { HTTPS_BUGS } from './bugs/https.ts'
 import { INTEGRITY_BUGS } from './bugs/integrity.ts'
 import { MEMBERSHIP_BUGS } from './bugs/membership.ts'
@@ -24,6 +25,7 @@ export const BUGS: readonly Bug[] = [
   ...VERSION_BUGS,
   ...ENCRYPTION_BUGS,
   ...HTTPS_BUGS,
+  ...ETCD_BUGS,
   ...MEMBER_BUGS,
   ...SECOND_TIME_BUGS,
 ]

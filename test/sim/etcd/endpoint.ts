@@ -1,0 +1,153 @@
+// The etcd services of one simulated process. Messages pass through the production codec, handlers and error mapping;
+// only HTTP/2 is left out.
+import type { Inlet } from '../../../src/etcd/context.ts'
+import { METHODS } from '../../../src/etcd/methods.ts'
+import { decode, encode } from '../../../src/etcd/protobuf.ts'
+import type { Given, Message } from '../../../src/etcd/schema.ts'
+import { ETCD } from '../../../src/etcd/status.ts'
+import type { Status } from '../../../src/etcd/status.ts'
+import { Allowance, Store, WATCHES_MAX } from '../../../src/etcd/store.ts'
+import { asStatus, needLeader, Work } from '../../../src/etcd/work.ts'
+import type { Host as Server } from '../../../src/http/guest.ts'
+import { assert } from '../../../src/lib/assert.ts'
+import type { Prng } from '../../../src/lib/prng.ts'
+import type { NodeFacade } from '../../../src/node/facade.ts'
+import type { QuorateNode } from '../../../src/node/quorate-node.ts'
+import type { SimulatedCluster } from '../cluster.ts'
+import type { Host } from '../host.ts'
+import type { World } from '../world.ts'
+
+export interface StreamEvents<A> {
+  /** Returns false if the client reads too slowly. */
+  onMessage(message: A): boolean
+  onEnd(status: Status | undefined): void
+}
+
+export interface Stream<Q> {
+  send(request: Given<Q>): void
+  drained(): void
+  close(): void
+}
+
+const ENDPOINTS = new WeakMap<Host, Endpoint>()
+
+/** The endpoint of a random member; undefined if that member is down. */
+export function anyEndpoint({ members, world }: SimulatedCluster, prng: Prng): Endpoint | undefined {
+  const { isUp, host, node, name } = members[prng.below(members.length)]!
+  if (!isUp || host === undefined || node === undefined) return undefined
+  if (!ENDPOINTS.has(host)) ENDPOINTS.set(host, new Endpoint(world, name, host, node))
+  return ENDPOINTS.get(host)
+}
+
+const overWire = (message: Message<object>, value: Given<object>): object => decode(message, encode(message, value))
+
+/** Scales the node's default limit on previous values to the values of the simulation. etcd's watches set their own. */
+function withSmallDefaultLimit(node: NodeFacade): NodeFacade {
+  const watch = node.watch.bind(node)
+  node.watch = (request, sink) => watch({ previousBytesMax: 8, ...request }, sink)
+  return node
+}
+
+export class Endpoint {
+  readonly name: string
+  readonly host: Host
+  readonly #world: World
+  readonly #server: Server
+  readonly #store: Store
+
+  constructor(world: World, name: string, host: Host, node: QuorateNode) {
+    this.name = name
+    this.host = host
+    this.#world = world
+    this.#server = {
+      node,
+      nodeFor: (credentials, caller) => withSmallDefaultLimit(node.nodeFor(credentials, caller)),
+      measure: () => ({ isWaiting: false, code: 'OK', course: undefined, answered: () => {} }),
+      report: (error) => world.violate(`${name} has an internal error: ${(error as Error).stack}`),
+    }
+    this.#store = new Store(this.#server, host.clock)
+  }
+
+  /** Calls back at most once: a process that dies does not respond. */
+  call(
+    name: string,
+    request: Given<object>,
+    { timeoutMs, requiresLeader }: { readonly timeoutMs: number; readonly requiresLeader: boolean },
+    done: (outcome: object | Status) => void,
+  ): void {
+    const method = METHODS.get(`/etcdserverpb.${name}`)
+    assert(method !== undefined && 'answer' in method, `${name} is a unary method`)
+    const work = this.#work(name, requiresLeader)
+    const serve = async (): Promise<void> => {
+      let outcome: object
+      try {
+        work.checkLeader()
+        const response = await method.answer(work.context(timeoutMs), overWire(method.request, request))
+        outcome = overWire(method.response, response)
+      } catch (error) {
+        if (!this.host.isAlive) return
+        outcome = this.#status(work, error)
+      }
+      if (this.host.isAlive) done(outcome)
+    }
+    this.host.input(() => void serve())
+  }
+
+  open<Q, A>(name: string, requiresLeader: boolean, events: StreamEvents<A>): Stream<Q> {
+    const method = METHODS.get(`/etcdserverpb.${name}`)
+    assert(method !== undefined && 'open' in method, `${name} is a streaming method`)
+    const work = this.#work(name, requiresLeader)
+    let isOver = false
+    const close = (): void => {
+      if (isOver) return
+      isOver = true
+      this.#world.after(0, () =>
+        this.host.input(() => {
+          stopLeaderCheck?.()
+          inlet.closed()
+        }),
+      )
+    }
+    const end = (error?: unknown): void => {
+      if (isOver || !this.host.isAlive) return
+      close()
+      events.onEnd(error === undefined ? undefined : this.#status(work, error))
+    }
+    const stopLeaderCheck = requiresLeader ? needLeader(this.#store, () => end(ETCD.noLeader())) : undefined
+    const inlet: Inlet<object> = method.open({
+      context: () => work.context(),
+      send: (message) => !isOver && this.host.isAlive && events.onMessage(overWire(method.response, message) as A),
+      end,
+    })
+    const input = (act: () => void): void =>
+      this.host.input(() => {
+        if (!isOver) act()
+      })
+    return {
+      send: (request) => input(() => inlet.take(overWire(method.request, request))),
+      drained: () => input(() => inlet.drained()),
+      close,
+    }
+  }
+
+  #work(name: string, requiresLeader: boolean): Work {
+    return new Work({
+      host: this.#server,
+      store: this.#store,
+      memory: this.#store.allowance(),
+      watches: new Allowance(WATCHES_MAX),
+      token: undefined,
+      caller: {},
+      localUrl: `http://${this.name}`,
+      measured: this.#server.measure(name, undefined),
+      requiresLeader,
+    })
+  }
+
+  #status(work: Work, error: unknown): Status {
+    const status = asStatus(work, error)
+    if (!work.requiresLeader && status.message === ETCD.noLeader().message)
+      this.#world.violate(`${this.name} sends "no leader" to a caller that does not require one`)
+    return status
+  }
+}
