@@ -52,7 +52,7 @@ export function appOf(config: NodeConfig, node: QuorateNode, logger: PinoLogger,
   const { archivist, certificates, reports, clock } = companions
   const app = buildApp({
     node,
-    nodeFor: (credentials, caller) => node.nodeFor(credentials, caller),
+    nodeFor: (credentials, caller, onFault) => node.nodeFor(credentials, caller, onFault),
     backupStatus: () => archivist?.status,
     metrics: metricsOf(config, node, companions),
     observer: reports,

@@ -19,7 +19,7 @@ export const MEMBER_PREFIX = '/v1/members/'
 export const PAGE_PREFIX = '/ui/'
 
 /** The part of a request target before a call of etcd's JSON gateway. */
-export const GATEWAY_PREFIX = '/v3/'
+export const GATEWAY_PREFIXES = ['/v3/', '/v3beta/'] as const
 
 /** Internal paths for the router: all requests with a key, lease or name in their target share one. */
 export const KEY_ROUTE = '/v1/kv/_'

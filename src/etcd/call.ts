@@ -31,8 +31,12 @@ export function serveCall(connection: Connection, stream: ServerHttp2Stream, hea
   call.serve(method, headers)
 }
 
+/** After RST_STREAM(NO_ERROR) a stream is closed but not yet destroyed, and it still emits `end`. */
+const isGone = (stream: ServerHttp2Stream): boolean => stream.closed || stream.destroyed
+
 /** Everything else than gRPC is served over HTTP/1.1. */
 function refuseForeign(stream: ServerHttp2Stream): void {
+  if (isGone(stream)) return
   stream.respond({ ':status': 415, 'content-type': 'text/plain' })
   stream.end('Over HTTP/2 this port serves only clients of etcd (gRPC). Use HTTP/1.1 for everything else.\n')
   stream.resume()
@@ -76,7 +80,7 @@ class Call implements Outlet<object> {
       )
     })
     stream.on('end', () => {
-      if (this.#isOver) return
+      if (this.#isOver || isGone(stream)) return
       this.#guard(() => {
         if (request === undefined || !this.#frames.isEmpty) throw new Status(CODE.internal, 'The request is cut off.')
         this.#work.checkLeader()
@@ -91,7 +95,7 @@ class Call implements Outlet<object> {
   }
 
   #answer(method: UnaryMethod, answer: Given<object>): void {
-    if (this.#isOver) return
+    if (this.#isOver || isGone(this.#stream)) return
     const bytes = frame(method, answer)
     const { memory } = this.#connection
     memory.hold(bytes.length)
@@ -134,7 +138,7 @@ class Call implements Outlet<object> {
   }
 
   send(message: Given<object>): boolean {
-    if (this.#isOver || this.#method === undefined) return false
+    if (this.#isOver || isGone(this.#stream) || this.#method === undefined) return false
     const bytes = frame(this.#method, message)
     try {
       this.#connection.memory.hold(bytes.length)
@@ -156,16 +160,25 @@ class Call implements Outlet<object> {
     this.#connection.memory.release(released)
   }
 
+  /** Never throws: it is the last handler of every promise and timer of the call. */
   end(error?: unknown): void {
     if (this.#isOver) return
     this.#isOver = true
+    try {
+      this.#finish(error)
+    } catch (fault) {
+      this.#connection.abort(fault)
+    }
+  }
+
+  #finish(error: unknown): void {
     const stream = this.#stream
-    if (stream.destroyed) return
     if (error !== undefined) {
       const { code, message } = asStatus(this.#work, error)
       this.#result = { 'grpc-status': String(code), 'grpc-message': percentEncoded(message) }
     }
     this.#work.done()
+    if (isGone(stream)) return void stream.resume()
     if (this.#hasBegun) stream.end()
     else {
       // The whole answer is one block of headers.
@@ -181,7 +194,9 @@ class Call implements Outlet<object> {
     if (this.#hasBegun) return
     this.#hasBegun = true
     const stream = this.#stream
-    stream.on('wantTrailers', () => stream.sendTrailers(this.#result))
+    stream.on('wantTrailers', () => {
+      if (!isGone(stream)) stream.sendTrailers(this.#result)
+    })
     stream.respond({ ':status': 200, 'content-type': GRPC }, { waitForTrailers: true })
   }
 

@@ -4,6 +4,8 @@ import type { IncomingHttpHeaders, ServerHttp2Session } from 'node:http2'
 import type { Socket } from 'node:net'
 import type { QuorateError } from '../api/errors.ts'
 import type { Host, Visit } from '../http/guest.ts'
+import { contained, containEvents } from '../lib/contain.ts'
+import type { FaultHandler } from '../lib/contain.ts'
 import { serveCall } from './call.ts'
 import type { Outlet } from './context.ts'
 import { ETCD } from './status.ts'
@@ -29,6 +31,8 @@ export class Connection {
   readonly #watches = new Allowance(WATCHES_MAX)
   /** Why this connection may ask nothing. */
   readonly refusal: QuorateError | undefined
+  /** Logs an unexpected exception and closes the connection. */
+  readonly abort: FaultHandler
   readonly #host: Host
   readonly #visit: Visit
   readonly #socket: Socket
@@ -44,18 +48,21 @@ export class Connection {
     this.#socket = socket
     this.#visit = visit
     this.refusal = visit.refusal
+    this.abort = visit.abort
     // Otherwise the session would stay when its client leaves.
     socket.allowHalfOpen = false
     this.#session = performServerHandshake(socket, SETTINGS)
+    containEvents(this.#session, this.abort)
     this.#session.setLocalWindowSize(4 * WINDOW_BYTES)
     this.#session.on('error', () => {})
     this.#session.on('stream', (stream, headers) => {
+      containEvents(stream, this.abort)
       this.#calls++
       this.#visit.used()
       stream.on('close', () => this.#calls--)
       serveCall(this, stream, headers)
     })
-    this.#pinging = setTimeout(() => this.#ping(), FIRST_PING_MS).unref()
+    this.#pinging = this.#after(FIRST_PING_MS, () => this.#ping())
     this.#session.on('close', () => clearTimeout(this.#pinging))
   }
 
@@ -73,7 +80,7 @@ export class Connection {
       memory: this.memory,
       watches: this.#watches,
       token: token === undefined ? undefined : String(token),
-      caller: { remoteAddress: this.#socket.remoteAddress },
+      caller: this.#socket,
       localUrl: this.#visit.localUrl,
       measured,
       requiresLeader: headers['hasleader'] === 'true',
@@ -96,11 +103,15 @@ export class Connection {
   #ping(): void {
     const session = this.#session
     if (session.destroyed) return
-    this.#pinging = setTimeout(() => session.destroy(), PONG_MS).unref()
+    this.#pinging = this.#after(PONG_MS, () => session.destroy())
     session.ping((error) => {
       if (error !== null) return
       clearTimeout(this.#pinging)
-      this.#pinging = setTimeout(() => this.#ping(), PING_MS).unref()
+      this.#pinging = this.#after(PING_MS, () => this.#ping())
     })
+  }
+
+  #after(delayMs: number, callback: () => void): NodeJS.Timeout {
+    return setTimeout(contained(callback, this.abort), delayMs).unref()
   }
 }

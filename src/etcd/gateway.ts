@@ -1,12 +1,12 @@
 // The calls of etcd's API as JSON over HTTP/1.1, below /v3/. Streams answer one line for each message.
 import type { Exchange, Host } from '../http/guest.ts'
 import type { Context, Inlet, Outlet } from './context.ts'
-import { fromJson, toJson } from './json.ts'
+import { fromJson, sequenceFromJson, toJson } from './json.ts'
 import { METHODS } from './methods.ts'
 import type { Method, StreamMethod, UnaryMethod } from './methods.ts'
 import type { Given } from './schema.ts'
 import { CODE, ETCD, Status } from './status.ts'
-import { Allowance } from './store.ts'
+import { Allowance, WATCHES_MAX } from './store.ts'
 import type { Store } from './store.ts'
 import { asStatus, needLeader, timeoutOf, Work } from './work.ts'
 
@@ -30,7 +30,7 @@ export function serveExchange(host: Host, store: Store, exchange: Exchange): voi
   const { authorization, 'grpc-timeout': timeout } = exchange.headers
   const { localUrl, caller, measured } = exchange
   const token = authorization?.replace(/^bearer +/i, '')
-  const [memory, watches] = [store.allowance(), new Allowance(1)]
+  const [memory, watches] = [store.allowance(), new Allowance(WATCHES_MAX)]
   const requiresLeader = exchange.headers['grpc-metadata-hasleader'] === 'true'
   const work = new Work({ host, store, memory, watches, token, caller, localUrl, measured, requiresLeader })
   const call = new GatewayCall(exchange, work)
@@ -64,11 +64,12 @@ class GatewayCall implements Outlet<object> {
     answer().catch((error: unknown) => this.end(error))
   }
 
-  /** The body is the only message of the client. */
+  /** The body holds all messages of the client. None takes effect if one is invalid. */
   serveMany(method: StreamMethod): void {
     this.#method = method
     try {
-      const request = fromJson(method.request, this.#exchange.body)
+      const { body } = this.#exchange
+      const requests = method.isSingle ? [fromJson(method.request, body)] : sequenceFromJson(method.request, body)
       this.#work.checkLeader()
       const inlet = method.open(this)
       this.#inlet = inlet
@@ -79,8 +80,8 @@ class GatewayCall implements Outlet<object> {
         onGone: () => this.#close(),
         onShutdown: () => this.end(ETCD.stopped()),
       })
-      inlet.take(request)
-      inlet.ended()
+      for (const request of requests) if (!this.#isOver) inlet.take(request)
+      if (!this.#isOver) inlet.ended()
     } catch (error) {
       this.end(error)
     }
@@ -101,8 +102,17 @@ class GatewayCall implements Outlet<object> {
     return this.#exchange.write(`{"result":${toJson(this.#method.response, message)}}\n`)
   }
 
+  /** Never throws: it is the last handler of every promise and timer of the call. */
   end(error?: unknown): void {
     if (this.#isOver) return
+    try {
+      this.#finish(error)
+    } catch (fault) {
+      this.#exchange.abort(fault)
+    }
+  }
+
+  #finish(error: unknown): void {
     this.#close()
     if (error === undefined) return this.#exchange.end()
     const { code, message } = asStatus(this.#work, error)

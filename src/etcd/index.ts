@@ -40,16 +40,11 @@ export function openEtcd(host: Host, clock: Clock): Guest {
   return {
     connect(socket: Socket, visit: Visit): Served {
       const arrival = new Arrival()
-      // Node's HTTP/2 listens for errors only once it has the socket.
-      socket.on('error', () => void socket.destroy())
       const begin = async (): Promise<void> => {
         const { Connection, store } = await (loading ??= load())
         if (!socket.destroyed) arrival.serveBy(new Connection(host, store, socket, visit))
       }
-      begin().catch((error: unknown) => {
-        host.report(error)
-        socket.destroy()
-      })
+      begin().catch(visit.abort)
       return arrival
     },
     answer(exchange: Exchange): void {
@@ -57,10 +52,7 @@ export function openEtcd(host: Host, clock: Clock): Guest {
         const { serveExchange, store } = await (loading ??= load())
         serveExchange(host, store, exchange)
       }
-      begin().catch((error: unknown) => {
-        host.report(error)
-        exchange.answer(500, '{}')
-      })
+      begin().catch((error: unknown) => exchange.abort(error))
     },
   }
 }

@@ -4,6 +4,9 @@ import type { Given, Message, NamedField } from './schema.ts'
 import { ZERO_ID } from './schema.ts'
 
 const DEPTH_MAX = 32
+/** Bounds the work that one request starts at once. */
+const SEQUENCE_MAX = 10_000
+const NOT_SPACE = /[^ \t\r\n]/g
 
 // ------------------------------------------------------------------------------------------------------------- encoding
 
@@ -54,6 +57,34 @@ export function fromJson<T extends object>(message: Message<T>, text: string): T
     throw new DecodeError('the body is not valid JSON')
   }
   return read(message, document, 'the body', 0) as T
+}
+
+/** The messages of a stream: JSON objects, one after another. Throws a DecodeError. */
+export function sequenceFromJson<T extends object>(message: Message<T>, text: string): T[] {
+  const messages: T[] = []
+  let start = 0
+  do {
+    if (messages.length === SEQUENCE_MAX) throw new DecodeError(`the body has more than ${SEQUENCE_MAX} messages`)
+    const end = endOfObject(text, start)
+    messages.push(fromJson(message, text.slice(start, end)))
+    NOT_SPACE.lastIndex = end
+    start = NOT_SPACE.exec(text)?.index ?? text.length
+  } while (start < text.length)
+  return messages
+}
+
+/** The position after the brace that closes the first object, or the end of the text. */
+function endOfObject(text: string, start: number): number {
+  let depth = 0
+  let isInString = false
+  for (let at = start; at < text.length; at++) {
+    const unit = text[at]
+    if (unit === '"') isInString = !isInString
+    else if (isInString) at += unit === '\\' ? 1 : 0
+    else if (unit === '{') depth++
+    else if (unit === '}' && --depth === 0) return at + 1
+  }
+  return text.length
 }
 
 const camelCase = (name: string): string => name.replaceAll(/_([a-z])/g, (_, letter: string) => letter.toUpperCase())

@@ -1,6 +1,7 @@
 // Builds the HTTP server: Fastify with routes, limits and error handling. It uses the node only through its facade, and neither the
 // process nor the environment.
 import Fastify from 'fastify'
+import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import type { FastifyBaseLogger, FastifyInstance } from 'fastify'
 import type { LeaseId } from '../api/commands.ts'
@@ -8,7 +9,8 @@ import { ROUTES } from '../api/routes.ts'
 import type { RoutePath } from '../api/routes.ts'
 import { assert } from '../lib/assert.ts'
 import type { AssertionError } from '../lib/assert.ts'
-import type { Caller, Credentials, NodeFacade } from '../node/facade.ts'
+import { containEvents } from '../lib/contain.ts'
+import type { NodeFacade } from '../node/facade.ts'
 import { BodyReader, Continuations } from './parsing/body.ts'
 import { systemAfter } from './context.ts'
 import type { HttpContext } from './context.ts'
@@ -17,6 +19,7 @@ import type { HandlerOptions, Handlers, MethodHandlers } from './handlers.ts'
 import { Connections } from './connections/connections.ts'
 import type { Served } from './connections/connections.ts'
 import { Edge } from './answers/edge.ts'
+import type { NodeFor } from './answers/edge.ts'
 import { serveOnFastLane } from './server/fast-lane.ts'
 import { FirstByte } from './connections/first-byte.ts'
 import type { TlsOptions } from './connections/first-byte.ts'
@@ -33,7 +36,7 @@ import { authorityOf, routeOf } from './parsing/target.ts'
 export interface AppOptions extends HandlerOptions {
   readonly node: NodeFacade
   /** The node as a client with these credentials may use it. By default each client may do everything. */
-  readonly nodeFor?: (credentials: Credentials | undefined, caller?: Caller) => NodeFacade
+  readonly nodeFor?: NodeFor
   readonly log: FastifyBaseLogger
   readonly observer?: RequestObserver
   /** Whether the server will listen on a loopback address. */
@@ -85,7 +88,8 @@ export function buildApp(options: AppOptions): App {
   const streams = new Streams()
   const onSilence = (socket: Socket): void =>
     connections.isClosing ? connections.expired(socket) : rawErrors.onSilence(socket)
-  const entrance = options.tls === undefined ? undefined : new FirstByte(options.tls, options.log, onSilence)
+  const abort = edge.abort.bind(edge)
+  const entrance = options.tls && new FirstByte(options.tls, options.log, { onSilence, abort })
   const meter = new RequestMeter(options.observer)
   const guest = options.guest?.(hostOf(options, edge, meter))
   const connections = new Connections({
@@ -96,6 +100,7 @@ export function buildApp(options: AppOptions): App {
     endStreams: (count) => streams.drain(count),
     entrance,
     onSilence,
+    abort,
     serveHttp2: guest && ((socket) => connect(guest, socket, connections, entrance)),
   })
   const hosts = new HostRule(options)
@@ -103,6 +108,7 @@ export function buildApp(options: AppOptions): App {
   server.decorateRequest('record')
   server.addHook('onRequest', (request, reply, done) => {
     const { url = '', headers } = request.raw
+    containExchange(edge, request.raw, reply.raw)
     request.record = new RequestRecord(meter)
     request.record.begin(meter.countsOf(url, request.method), request.originalUrl, headers['traceparent'] as string)
     connections.used(request.raw.socket)
@@ -117,16 +123,7 @@ export function buildApp(options: AppOptions): App {
   addRoutes(server, handlersOf(context, { ...options, gateway: guest }, meter))
   rawErrors.attach(server, continuations)
   // The fast lane runs no hooks, so its requests could not be logged.
-  if (!isLogging) {
-    serveOnFastLane({
-      connections,
-      edge,
-      hosts,
-      meter,
-      onSilence: (socket) => rawErrors.onSilence(socket),
-      onBreak: (socket) => rawErrors.onBreak(socket),
-    })
-  }
+  if (!isLogging) serveOnFastLane({ connections, edge, hosts, meter, rawErrors })
   server.addHook('preClose', () => connections.close())
   const drain = async (): Promise<void> => {
     await connections.stopListening()
@@ -138,9 +135,17 @@ export function buildApp(options: AppOptions): App {
   return { server, listen, drain, useCredentials: (credentials) => entrance?.useCredentials(credentials) }
 }
 
-const hostOf = ({ node, nodeFor = () => node }: AppOptions, edge: Edge, meter: RequestMeter): Host => ({
+/** Node's parser emits the events of a request directly, outside those of its socket. */
+function containExchange(edge: Edge, request: IncomingMessage, response: ServerResponse): void {
+  const { socket } = request
+  const onFault = (error: unknown): void => edge.abort(socket, error)
+  containEvents(request, onFault)
+  containEvents(response, onFault)
+}
+
+const hostOf = ({ node }: AppOptions, edge: Edge, meter: RequestMeter): Host => ({
   node,
-  nodeFor,
+  nodeFor: (credentials, caller) => edge.nodeOf(credentials, caller),
   measure: (name, traceparent) => {
     const record = new RequestRecord(meter)
     record.begin(meter.countsOfGuest(name), name, traceparent)
@@ -154,6 +159,7 @@ const connect = (guest: Guest, socket: Socket, connections: Connections, entranc
     refusal: entrance?.refusalOf(socket),
     localUrl: localUrl(socket),
     used: () => connections.used(socket),
+    abort: (error) => connections.abort(socket, error),
   })
 
 /** For `localhost`, Fastify would open a second server without our hooks and limits. */

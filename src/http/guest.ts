@@ -14,6 +14,7 @@ export type Measured = Pick<RequestRecord, 'isWaiting' | 'code' | 'course' | 'an
 export interface Host {
   /** For facts that need no permission. */
   readonly node: NodeFacade
+  /** If `caller` is a socket, an exception in a callback of the node closes it. */
   nodeFor(credentials: Credentials | undefined, caller?: Caller): NodeFacade
   /** A call begins. `name` stands for its route in the metrics, so there may be only a few. */
   measure(name: string, traceparent: string | undefined): Measured
@@ -28,6 +29,8 @@ export interface Visit {
   readonly localUrl: string
   /** Call it for each request. */
   used(): void
+  /** Logs an unexpected exception and closes the connection. */
+  readonly abort: (error: unknown) => void
 }
 
 /** What happens to a stream. */
@@ -55,6 +58,8 @@ export interface Exchange {
   /** Returns false when the client reads too slowly. */
   write(line: string): boolean
   end(): void
+  /** Logs an unexpected exception and closes the connection. */
+  abort(error: unknown): void
 }
 
 export interface Guest {

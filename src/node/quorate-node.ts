@@ -163,8 +163,8 @@ export class QuorateNode implements facade.NodeFacade {
   }
 
   /** The node as the client with these credentials may use it. Ask again for each request. */
-  nodeFor(credentials: facade.Credentials | undefined, caller?: facade.Caller): facade.NodeFacade {
-    return this.#gate.nodeFor(credentials, caller)
+  nodeFor(...client: Parameters<Gate['nodeFor']>): facade.NodeFacade {
+    return this.#gate.nodeFor(...client)
   }
 
   write(command: ClientCommand, timeoutMs: number, done: Done<CommandResult>, author?: WriteAuthor): void {

@@ -81,6 +81,32 @@ it('sends a watch as lines, each in a chunk of its own', async () => {
   await reader.cancel()
 })
 
+it('responds to each message in the body of a stream', async () => {
+  for (const ID of ['77', '78']) await ask('lease/grant', { ID, TTL: 600 })
+  const renewed = await (await post('lease/keepalive', '{"ID":"77","note":"\\"}{"}{"ID":"78"}\n')).text()
+  const lines = renewed.trim().split('\n')
+  expect(lines.map((line) => JSON.parse(line).result)).toMatchObject([{ ID: '77' }, { ID: '78' }])
+
+  const watches = ['m', 'n'].map((key) => JSON.stringify({ create_request: { key: base64(key) } }))
+  const reader = (await post('watch', watches.join('\n'))).body.getReader()
+  let text = ''
+  while (text.split('\n').length < 3) text += Buffer.from((await reader.read()).value).toString()
+  expect(text.match(/"created":true/g)).toHaveLength(2)
+  expect(text).not.toContain('canceled')
+  await reader.cancel()
+})
+
+it('rejects the body of a stream if one of its messages is invalid', async () => {
+  for (const body of ['{"ID":"77"} x', '{"ID":"77"}{"ID":', '{"ID":"77"},{"ID":"78"}', '{}'.repeat(10_001)])
+    expect((await post('lease/keepalive', body)).status).toBe(400)
+})
+
+it('serves /v3beta/ too, and ignores a query', async () => {
+  const body = JSON.stringify({ key: base64('beta'), value: base64('1') })
+  expect((await fetch(`${base}/v3beta/kv/put`, { method: 'POST', body })).status).toBe(200)
+  expect((await ask('kv/range?pretty', { key: base64('beta') })).count).toBe('1')
+})
+
 it('tells the version and the health as etcd does, beside those of Quorate', async () => {
   expect(await get('/version')).toMatchObject({ api: 1, etcdserver: '3.5.21', etcdcluster: '3.5.21' })
   expect(await get('/health')).toEqual({ health: 'true' })

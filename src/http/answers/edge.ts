@@ -1,11 +1,13 @@
 // Writes all answers, with the headers that every answer has. It writes to Node's response directly, with a flat list of headers and a body
 // of known length, which is faster than Fastify's reply.
 import type { IncomingHttpHeaders } from 'node:http'
+import { Socket } from 'node:net'
 import type { FastifyBaseLogger, FastifyReply } from 'fastify'
 import { QuorateError } from '../../api/errors.ts'
 import { AssertionError } from '../../lib/assert.ts'
+import type { FaultHandler } from '../../lib/contain.ts'
 import type { Caller, Credentials, NodeFacade } from '../../node/facade.ts'
-import { breakOff } from '../connections/connections.ts'
+import { breakOff, responseOf } from '../connections/connections.ts'
 import type { Breakable } from '../connections/connections.ts'
 import { CredentialReader } from '../parsing/credentials.ts'
 import { problem, problemOf, retryHeaders } from './problems.ts'
@@ -43,10 +45,13 @@ export interface ResponseLike {
   } & Breakable
 }
 
+/** Returns the node as a client with these credentials may use it. `onFault` receives exceptions of its callbacks. */
+export type NodeFor = (credentials: Credentials | undefined, caller?: Caller, onFault?: FaultHandler) => NodeFacade
+
 export interface EdgeOptions {
   readonly node: NodeFacade
   /** The node as a client with these credentials may use it. By default each client may do everything. */
-  readonly nodeFor?: ((credentials: Credentials | undefined, caller?: Caller) => NodeFacade) | undefined
+  readonly nodeFor?: NodeFor | undefined
   readonly log: FastifyBaseLogger
   readonly onBrokenClaim?: ((error: AssertionError) => void) | undefined
   /** Pages of other origins may show values, such as pictures. They send no Origin for these. */
@@ -62,7 +67,7 @@ export class Edge {
   /** Headers of values: they run no scripts with the rights of this origin, and are no part of other sites. */
   readonly isolation: FlatHeaders = ['Content-Security-Policy', "sandbox; frame-ancestors 'none'"]
   readonly #credentials = new CredentialReader()
-  readonly #gate: (credentials: Credentials | undefined, caller?: Caller) => NodeFacade
+  readonly #gate: NodeFor
   readonly #log: FastifyBaseLogger
   readonly #onBrokenClaim: (error: AssertionError) => void
   #isDraining = false
@@ -78,7 +83,19 @@ export class Edge {
   /** The node as the client of this request may use it. */
   nodeFor(request: RequestLike): NodeFacade {
     const { headers, socket } = request.raw
-    return this.#gate(this.#credentials.of(headers), socket ?? undefined)
+    return this.nodeOf(this.#credentials.of(headers), socket ?? undefined)
+  }
+
+  /** The node for a client of any protocol. An exception in one of its callbacks closes the connection `caller`. */
+  nodeOf(credentials: Credentials | undefined, caller: Caller | undefined): NodeFacade {
+    return this.#gate(credentials, caller, (error) => this.abort(caller, error))
+  }
+
+  /** Handles an exception that no response can report: logs it and closes the connection. */
+  abort(caller: Caller | null | undefined, error: unknown): void {
+    this.report(error, 'closed a client connection after an internal error')
+    // An injected request has no socket.
+    if (caller instanceof Socket) breakOff(responseOf(caller) ?? caller)
   }
 
   get isDraining(): boolean {
@@ -155,6 +172,14 @@ export class Edge {
 
   /** Answers any error. An unexpected one is logged in full, and the client gets INTERNAL without its details. */
   fail(request: RequestLike, reply: ResponseLike, error: unknown, extra: FlatHeaders = []): void {
+    try {
+      this.#respondWithError(request, reply, error, extra)
+    } catch (fault) {
+      this.abort(request.raw.socket, fault)
+    }
+  }
+
+  #respondWithError(request: RequestLike, reply: ResponseLike, error: unknown, extra: FlatHeaders): void {
     const isRead = request.method === 'GET' || request.method === 'HEAD'
     if (error instanceof QuorateError) {
       if (error.code === 'FORBIDDEN') this.nodeFor(request).refused?.(error)

@@ -3,7 +3,10 @@ import type { Server, ServerResponse } from 'node:http'
 import { createServer, Server as TcpServer } from 'node:net'
 import type { AddressInfo, Socket } from 'node:net'
 import type { FastifyBaseLogger } from 'fastify'
+import { containEvents } from '../../lib/contain.ts'
 import { HTTP_LIMITS } from '../limits.ts'
+import { containServer } from './faults.ts'
+import type { Abort } from './faults.ts'
 import { awaitBytes, speaksHttp2 } from './first-bytes.ts'
 
 /** The state of a connection, from the fast lane, from Node's server or from the guest. */
@@ -33,6 +36,8 @@ export interface ConnectionOptions {
   readonly serveHttp2?: ((socket: Socket) => Served) | undefined
   /** Answers a client that sends nothing. */
   readonly onSilence: (socket: Socket) => void
+  /** Receives every exception from an event of a connection. */
+  readonly abort: Abort
 }
 
 /** Tells https from plain HTTP. See first-byte.ts. */
@@ -48,6 +53,9 @@ export function responseOf(socket: Socket): ServerResponse | undefined {
   const { _httpMessage: response } = socket as Socket & { readonly _httpMessage?: ServerResponse | null }
   return response ?? undefined
 }
+
+/** An error destroys the socket, and `close` follows. */
+const ignore = (): void => {}
 
 class ServedByNode implements Served {
   lastUse: number
@@ -105,6 +113,7 @@ export class Connections {
     this.#toNode = (socket) => {
       for (const listener of listeners) listener.call(server, socket)
     }
+    containServer(server, options.abort)
     server.removeAllListeners('connection')
     server.on('connection', (socket: Socket) => this.#arrived(socket))
     server.on('timeout', (socket: Socket) => this.expired(socket))
@@ -124,6 +133,7 @@ export class Connections {
   async listenAlso(host: string): Promise<void> {
     const { port } = this.server.address() as AddressInfo
     const listener = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => this.#arrived(socket))
+    containServer(listener, this.#options.abort)
     await new Promise<void>((resolve, reject) => {
       listener.once('error', reject)
       listener.listen({ host, port }, resolve)
@@ -191,6 +201,11 @@ export class Connections {
     if (served !== undefined) served.lastUse = this.nextUse()
   }
 
+  /** Logs an unexpected exception and closes its connection. */
+  abort(socket: Socket, error: unknown): void {
+    this.#options.abort(socket, error)
+  }
+
   /** Called after the idle timeout. It is short while the server closes, so a connection that waits for the node's answer is spared then. */
   expired(socket: Socket): void {
     if (!this.#isClosing || this.#served.get(socket)?.isAwaited !== true) breakOff(responseOf(socket) ?? socket)
@@ -210,6 +225,7 @@ export class Connections {
   }
 
   #arrived(socket: Socket): void {
+    this.#contain(socket)
     if (++this.#arrivals % HTTP_LIMITS.arrivalsPerCheck === 0) this.#checkLimit()
     if (this.size >= this.#allowed) this.#makeRoom(this.size + 1 - this.#allowed)
     if (this.size >= this.#allowed) {
@@ -219,10 +235,23 @@ export class Connections {
     const { entrance } = this.#options
     if (entrance === undefined) return this.#admit(socket, this.#serve)
     this.#hold(socket, new Arriving(this.nextUse()))
-    entrance.receive(socket, (admitted) => {
+    this.#receive(entrance, socket, (admitted) => {
       if (admitted !== socket) this.#served.delete(socket)
       this.#admit(admitted, entrance.mayAskAll(admitted) ? this.#serve : (checked) => this.#serveUnknown(checked))
     })
+  }
+
+  #receive(entrance: Entrance, socket: Socket, admit: (socket: Socket) => void): void {
+    entrance.receive(socket, (admitted) => {
+      if (admitted !== socket) this.#contain(admitted)
+      admit(admitted)
+    })
+  }
+
+  #contain(socket: Socket): void {
+    // A socket has no other error listener while it passes from one protocol handler to the next.
+    socket.on('error', ignore)
+    containEvents(socket, (error) => this.abort(socket, error))
   }
 
   #admit(socket: Socket, serve: (socket: Socket) => Served): void {
@@ -271,7 +300,7 @@ export class Connections {
     socket.on('close', () => this.#refusals--)
     const { refuse, entrance } = this.#options
     if (entrance === undefined) refuse(socket)
-    else entrance.receive(socket, refuse)
+    else this.#receive(entrance, socket, refuse)
   }
 
   #warn(error?: Error): void {

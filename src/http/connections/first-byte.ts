@@ -5,9 +5,10 @@ import { Server as TlsServer } from 'node:tls'
 import type { SecureContextOptions, TLSSocket } from 'node:tls'
 import type { FastifyBaseLogger, FastifyReply, FastifyRequest } from 'fastify'
 import { QuorateError } from '../../api/errors.ts'
-import { assert } from '../../lib/assert.ts'
 import { HTTP_LIMITS } from '../limits.ts'
 import { certificateRefusal } from './client-certificate.ts'
+import type { ConnectionOptions } from './connections.ts'
+import { containServer } from './faults.ts'
 import { awaitBytes } from './first-bytes.ts'
 
 export interface TlsOptions {
@@ -48,8 +49,11 @@ export class FirstByte {
   readonly #plainClients = new Set<string>()
   #namedFromMs = 0
 
-  /** `onSilence`: the connection has sent nothing for a while. */
-  constructor(options: TlsOptions, log: FastifyBaseLogger, onSilence: (socket: Socket) => void) {
+  constructor(
+    options: TlsOptions,
+    log: FastifyBaseLogger,
+    { onSilence, abort }: Pick<ConnectionOptions, 'onSilence' | 'abort'>,
+  ) {
     this.#options = options
     this.#log = log
     this.#onSilence = onSilence
@@ -61,6 +65,7 @@ export class FirstByte {
       // The first that the client offers, too: browsers offer all of them, and clients of a guest only the last.
       ALPNProtocols: ['http/1.1', 'http/1.0', 'h2'],
     })
+    containServer(this.#tls, abort)
     this.#tls.on('secureConnection', (socket) => this.#secured(socket))
     this.#tls.on('tlsClientError', (error, socket) => {
       this.#report(error)
@@ -94,7 +99,7 @@ export class FirstByte {
   #secured(socket: TLSSocket): void {
     const { _parent: raw } = socket as TLSSocket & { readonly _parent?: Socket }
     const admit = raw === undefined ? undefined : this.#admissions.get(raw)
-    assert(raw !== undefined && admit !== undefined, 'a TLS connection that was not received here')
+    if (raw === undefined || admit === undefined) throw new Error('a TLS connection that was not received here')
     // Node resets only sockets of TCP. See breakOff.
     socket.resetAndDestroy = () => {
       raw.resetAndDestroy()

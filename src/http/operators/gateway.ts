@@ -2,7 +2,6 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { QuorateError } from '../../api/errors.ts'
-import { GATEWAY_PREFIX } from '../../api/routes.ts'
 import { asBuffer } from '../../lib/bytes.ts'
 import type { Caller } from '../../node/facade.ts'
 import { afterBody } from '../commands.ts'
@@ -11,6 +10,7 @@ import { localUrl } from '../connections/local-url.ts'
 import type { Handler, HttpContext } from '../context.ts'
 import type { Exchange, ExchangeEvents, Guest, Measured } from '../guest.ts'
 import { HTTP_LIMITS } from '../limits.ts'
+import { gatewayPathOf } from '../parsing/target.ts'
 
 export function gatewayRoute(context: HttpContext, gateway: Pick<Guest, 'answer'> | undefined): Handler {
   return (request, reply) => {
@@ -35,7 +35,7 @@ class HttpExchange implements Exchange {
 
   constructor(context: HttpContext, request: FastifyRequest, reply: FastifyReply, body: string) {
     const { headers, socket } = request.raw
-    this.path = request.originalUrl.slice(request.originalUrl.indexOf(GATEWAY_PREFIX) + GATEWAY_PREFIX.length)
+    this.path = gatewayPathOf(request.originalUrl) ?? ''
     this.headers = headers
     this.body = body
     this.caller = socket
@@ -69,5 +69,9 @@ class HttpExchange implements Exchange {
     this.#registration?.leave()
     if (this.#hasBegun) this.#reply.raw.end()
     else this.answer(200, '{}')
+  }
+
+  abort(error: unknown): void {
+    this.#context.edge.abort(this.caller, error)
   }
 }

@@ -6,7 +6,7 @@ import {
   ALLOW,
   ELECTION_PREFIX,
   ELECTION_ROUTE,
-  GATEWAY_PREFIX,
+  GATEWAY_PREFIXES,
   GATEWAY_ROUTE,
   KEEP_ALIVE_ROUTE,
   KEEP_ALIVE_SUFFIX,
@@ -56,9 +56,16 @@ export function routeOf(target: string): string {
   if (path.startsWith(ELECTION_PREFIX)) return ELECTION_ROUTE
   if (path.startsWith(LEASE_PREFIX)) return path.endsWith(KEEP_ALIVE_SUFFIX) ? KEEP_ALIVE_ROUTE : LEASE_ROUTE
   if (path.startsWith(PAGE_PREFIX)) return PAGE_ROUTE
-  if (path.startsWith(GATEWAY_PREFIX)) return GATEWAY_ROUTE
+  if (gatewayPathOf(path) !== undefined) return GATEWAY_ROUTE
   const route = path.startsWith(MEMBER_PREFIX) ? memberRoute(path) : path
   return ALLOW.has(route) ? route : NOWHERE
+}
+
+/** The part of the path after `/v3/` or `/v3beta/`. Undefined for other targets. */
+export function gatewayPathOf(target: string): string | undefined {
+  const path = pathOf(originForm(target))
+  const prefix = GATEWAY_PREFIXES.find((one) => path.startsWith(one))
+  return prefix === undefined ? undefined : path.slice(prefix.length)
 }
 
 function pathOf(origin: string): string {

@@ -7,9 +7,11 @@ import type { IncomingHttpHeaders } from 'node:http'
 import type { Socket } from 'node:net'
 import { BATCH_MEDIA_TYPE } from '../../api/batch-codec.ts'
 import { KEY_ROUTE } from '../../api/routes.ts'
+import { contained } from '../../lib/contain.ts'
 import { executePlainBatch } from '../keys/batch.ts'
 import type { Connections, Served } from '../connections/connections.ts'
 import type { ResponseLike, RequestLike, Edge, FlatHeaders } from '../answers/edge.ts'
+import type { RawErrors } from '../answers/raw-errors.ts'
 import type { HostRule } from './guard.ts'
 import { contentTypeOf, deleteUnconditional, putUnconditional, readUnconditional } from '../keys/keys.ts'
 import { HTTP_LIMITS } from '../limits.ts'
@@ -53,10 +55,7 @@ export interface FastLaneOptions {
   readonly edge: Edge
   readonly hosts: HostRule
   readonly meter: RequestMeter
-  /** Answers a client that sends no request. */
-  readonly onSilence: (socket: Socket) => void
-  /** Answers a client that has closed its side before the end of its request. */
-  readonly onBreak: (socket: Socket) => void
+  readonly rawErrors: RawErrors
 }
 
 /** New connections begin on the fast lane. */
@@ -68,15 +67,14 @@ export function serveOnFastLane(options: FastLaneOptions): void {
 class FastLane {
   readonly edge: Edge
   readonly connections: Connections
-  readonly onSilence: (socket: Socket) => void
-  readonly onBreak: (socket: Socket) => void
+  readonly rawErrors: RawErrors
   readonly meter: RequestMeter
   readonly counts: Readonly<Record<string, RouteCounts>>
   readonly #hosts: HostRule
   #dateText = ''
   #dateAtMs = 0
 
-  constructor({ connections, edge, hosts, meter, onSilence, onBreak }: FastLaneOptions) {
+  constructor({ connections, edge, hosts, meter, rawErrors }: FastLaneOptions) {
     this.meter = meter
     this.counts = {
       GET: meter.countsOf(KEY_ROUTE, 'GET'),
@@ -86,8 +84,7 @@ class FastLane {
     }
     this.edge = edge
     this.connections = connections
-    this.onSilence = onSilence
-    this.onBreak = onBreak
+    this.rawErrors = rawErrors
     this.#hosts = hosts
   }
 
@@ -222,11 +219,12 @@ class LaneConnection implements RequestLike, ResponseLike, Served {
   /** TLS gives out 16 KiB at a time. So what arrived together comes in several pieces, but in one turn of the event loop. */
   #awaitRest(bytes: Buffer): void {
     this.#part = bytes
-    setImmediate(() => {
+    const giveUp = (): void => {
       if (this.#part !== bytes || this.#socket.destroyed) return
       this.#part = undefined
       this.#handOver(bytes)
-    })
+    }
+    setImmediate(contained(giveUp, (error) => this.#lane.edge.abort(this.#socket, error)))
   }
 
   #handOver(bytes: Buffer): void {
@@ -324,7 +322,7 @@ class LaneConnection implements RequestLike, ResponseLike, Served {
     if (this.#part !== undefined) {
       this.#part = undefined
       this.#leave()
-      this.#lane.onBreak(this.#socket)
+      this.#lane.rawErrors.onBreak(this.#socket)
       return
     }
     this.#isClosing = true
@@ -334,13 +332,13 @@ class LaneConnection implements RequestLike, ResponseLike, Served {
   /** The socket was idle for too long. A request that waits for the node has its own timeout. */
   readonly #onTimeout = (): void => {
     if (this.isAwaited) return
-    const { connections, onSilence } = this.#lane
+    const { connections, rawErrors } = this.#lane
     if (this.#heading !== undefined || connections.isClosing) {
       connections.expired(this.#socket)
       return
     }
     this.#leave()
-    onSilence(this.#socket)
+    rawErrors.onSilence(this.#socket)
   }
 
   readonly #onError = (): void => {

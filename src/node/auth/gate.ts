@@ -2,6 +2,8 @@
 import type { AuthState } from '../../kv/index.ts'
 import type { Caller, Credentials, NodeFacade, Permissions } from '../facade.ts'
 import type { Audit } from './audit.ts'
+import type { FaultHandler } from '../../lib/contain.ts'
+import { ContainedNode } from './contained-node.ts'
 import { GuardedClient } from './guarded-client.ts'
 import { GuardedNode } from './guarded-node.ts'
 import type { Common, UnguardedNode } from './guarded-node.ts'
@@ -44,10 +46,11 @@ export class Gate {
     this.#common = { open: this.#open, shares: facts.shares, spread }
   }
 
-  /** Undefined without a token. Ask again for each request. */
-  nodeFor(credentials: Credentials | undefined, caller?: Caller): NodeFacade {
+  /** `credentials` is undefined without a token. `onFault` receives exceptions of callbacks. Call it for each request. */
+  nodeFor(credentials: Credentials | undefined, caller?: Caller, onFault?: FaultHandler): NodeFacade {
     const client = new GuardedClient(this.#facts, credentials, caller, this.#missing)
-    return new GuardedNode(this.#node, client, this.#common)
+    if (onFault === undefined) return new GuardedNode(this.#node, client, this.#common)
+    return new ContainedNode(onFault, this.#node, client, this.#common)
   }
 
   permissions(): Permissions {

@@ -1,0 +1,115 @@
+// The node invokes the callbacks of its clients while it applies entries, and stops if anything throws there. This
+// subclass keeps an exception in such a callback out of the node, and passes it to the owner of the connection.
+import type { KeyEntry } from '../../api/command-results.ts'
+import type { QuorateError } from '../../api/errors.ts'
+import { contained } from '../../lib/contain.ts'
+import type { FaultHandler } from '../../lib/contain.ts'
+import type { CoordinationFacts, Freshness, ReadOptions, WatchEvent, WatchHandle, WatchSink } from '../facade.ts'
+import { GuardedNode } from './guarded-node.ts'
+
+type Args<Method extends keyof GuardedNode> = Parameters<GuardedNode[Method]>
+
+export class ContainedNode extends GuardedNode {
+  readonly #onFault: FaultHandler
+
+  constructor(onFault: FaultHandler, ...parts: ConstructorParameters<typeof GuardedNode>) {
+    super(...parts)
+    this.#onFault = onFault
+  }
+
+  override write(command: Args<'write'>[0], timeoutMs: number, done: Args<'write'>[2]): void {
+    super.write(command, timeoutMs, contained(done, this.#onFault))
+  }
+
+  override read(key: Args<'read'>[0], options: Args<'read'>[1], done: Args<'read'>[2]): void {
+    super.read(key, options, contained(done, this.#onFault))
+  }
+
+  override acquire(...[command, timeoutMs, done]: Args<'acquire'>): { abandon(): void } {
+    return super.acquire(command, timeoutMs, contained(done, this.#onFault))
+  }
+
+  override readPast(...[key, revision, options, done]: Args<'readPast'>): void {
+    super.readPast(key, revision, options, contained(done, this.#onFault))
+  }
+
+  override list(...[request, options, done]: Args<'list'>): void {
+    super.list(request, options, contained(done, this.#onFault))
+  }
+
+  override history(...[request, options, done]: Args<'history'>): void {
+    super.history(request, options, contained(done, this.#onFault))
+  }
+
+  override revisionAt(...[atMs, options, done]: Args<'revisionAt'>): void {
+    super.revisionAt(atMs, options, contained(done, this.#onFault))
+  }
+
+  override stream(...[request, options, done]: Args<'stream'>): void {
+    super.stream(request, options, contained(done, this.#onFault))
+  }
+
+  override inspect<T>(
+    options: ReadOptions,
+    look: (facts: CoordinationFacts) => T,
+    done: (outcome: (Freshness & { readonly found: T }) | QuorateError) => void,
+  ): void {
+    super.inspect(options, look, contained(done, this.#onFault))
+  }
+
+  override observe(...[kind, name, onHolder, onFailure]: Args<'observe'>): { cancel(): void } {
+    return super.observe(kind, name, contained(onHolder, this.#onFault), contained(onFailure, this.#onFault))
+  }
+
+  override watch(...[request, sink]: Args<'watch'>): WatchHandle {
+    return super.watch(request, new ContainedSink(sink, this.#onFault))
+  }
+}
+
+/** A method that throws pauses the watch, which is cancelled when its connection has closed. */
+class ContainedSink implements WatchSink {
+  readonly #sink: WatchSink
+  readonly #onFault: FaultHandler
+
+  constructor(sink: WatchSink, onFault: FaultHandler) {
+    this.#sink = sink
+    this.#onFault = onFault
+  }
+
+  onInitial(items: readonly KeyEntry[]): boolean {
+    return this.#run(() => this.#sink.onInitial(items)) ?? false
+  }
+
+  onSync(revision: number): boolean {
+    return this.#run(() => this.#sink.onSync(revision)) ?? false
+  }
+
+  onEvents(revision: number, events: readonly WatchEvent[]): boolean {
+    return this.#run(() => this.#sink.onEvents(revision, events)) ?? false
+  }
+
+  onProgress(revision: number): boolean {
+    return this.#run(() => this.#sink.onProgress(revision)) ?? false
+  }
+
+  onCompacted(compactRevision: number): void {
+    this.#run(() => this.#sink.onCompacted(compactRevision))
+  }
+
+  onLagging(revision: number): void {
+    this.#run(() => this.#sink.onLagging(revision))
+  }
+
+  onFailure(error: QuorateError): void {
+    this.#run(() => this.#sink.onFailure(error))
+  }
+
+  #run<T>(deliver: () => T): T | undefined {
+    try {
+      return deliver()
+    } catch (error) {
+      this.#onFault(error)
+      return undefined
+    }
+  }
+}
