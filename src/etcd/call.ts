@@ -48,6 +48,7 @@ class Call implements Outlet<object> {
   readonly #work: Work
   readonly #frames: Frames
   #method: Method | undefined
+  #inlet: Inlet<object> | undefined
   #hasBegun = false
   #isOver = false
   /** Bytes of the answers that wait for the client. */
@@ -111,16 +112,17 @@ class Call implements Outlet<object> {
     const { store } = this.#connection
     this.#work.waits()
     const inlet: Inlet<object> = method.open(this)
+    this.#inlet = inlet
     const forget = this.#connection.register(this)
     const unneeded = this.#work.requiresLeader ? needLeader(store, () => this.end(ETCD.noLeader())) : () => {}
     stream.on('drain', () => {
-      stream.resume()
+      this.resume()
       inlet.drained()
     })
     stream.on('data', (chunk: Buffer) => {
       this.#guard(() => this.#frames.push(chunk, (message) => inlet.take(decode(method.request, message))))
       // Who does not read answers gets no more of them.
-      if (stream.writableNeedDrain) stream.pause()
+      if (stream.writableNeedDrain || inlet.isFull === true) stream.pause()
     })
     stream.on('end', () => {
       if (!this.#isOver) inlet.ended()
@@ -131,6 +133,10 @@ class Call implements Outlet<object> {
       this.#closed()
       inlet.closed()
     })
+  }
+
+  resume(): void {
+    if (!this.#stream.writableNeedDrain && this.#inlet?.isFull !== true) this.#stream.resume()
   }
 
   context(): Context {

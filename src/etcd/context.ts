@@ -92,10 +92,14 @@ export interface Outlet<T> {
   send(message: Given<T>): boolean
   /** Without an error the stream ends well. */
   end(error?: unknown): void
+  /** The inlet is no longer full. Absent where all requests arrive at once. */
+  resume?(): void
 }
 
 /** Gets what happens to a stream. */
 export interface Inlet<T> {
+  /** While this is true, no more requests are read. The inlet calls `Outlet.resume` when it has room again. */
+  readonly isFull?: boolean
   /** Errors that it throws end the stream. */
   take(message: T): void
   /** The client sends nothing more. */

@@ -4,12 +4,14 @@ import { NO_CONDITION } from '../api/commands.ts'
 import type { TxnOperation } from '../api/commands.ts'
 import type { KeyEntry } from '../api/command-results.ts'
 import { afterPrefix, rangeOfKey } from '../api/ranges.ts'
+import { present } from '../lib/assert.ts'
 import { EMPTY_BYTES, keyFromBytes, keyToBytes } from '../lib/bytes.ts'
 import type { KeyString } from '../lib/bytes.ts'
-import { keyValue, write } from './context.ts'
+import type { Freshness } from '../node/facade.ts'
+import { ask, keyValue, recent, write } from './context.ts'
 import type { Context, Inlet, Outlet } from './context.ts'
 import { grant } from './leases.ts'
-import { Line } from './line.ts'
+import type { Subscription } from './lock-queues.ts'
 import { PutRequest, RangeRequest, SORT_ORDER, SORT_TARGET } from './messages.ts'
 import type {
   CampaignRequest,
@@ -25,7 +27,7 @@ import type {
 import { range } from './range.ts'
 import type { Given } from './schema.ts'
 import { ZERO_ID } from './schema.ts'
-import { ETCD } from './status.ts'
+import { CODE, ETCD, Status } from './status.ts'
 import { putCommand } from './writes.ts'
 
 /** Of the lease for a client that names none. Seconds. */
@@ -41,61 +43,66 @@ interface Place {
 
 type Request = Pick<CampaignRequest, 'name' | 'lease'> & Partial<Pick<CampaignRequest, 'value'>>
 
-/** Waits in a line until its place comes first. A client that goes before that gives its place up. */
+/** Waits until the caller's key is the oldest of its queue. The key is deleted if the call ends before that. */
 class Waiting<A> implements Inlet<Request> {
   readonly #outlet: Outlet<A>
-  readonly #answerFor: (place: Place, request: Request) => Given<A>
+  readonly #responseFor: (place: Place, name: Uint8Array) => Given<A>
   #place: Place | undefined
-  #line: Line | undefined
+  #subscription: Subscription | undefined
   #isOver = false
 
-  constructor(outlet: Outlet<A>, answerFor: (place: Place, request: Request) => Given<A>) {
+  constructor(outlet: Outlet<A>, responseFor: (place: Place, name: Uint8Array) => Given<A>) {
     this.#outlet = outlet
-    this.#answerFor = answerFor
+    this.#responseFor = responseFor
   }
 
   take(request: Request): void {
-    this.#join(request).catch((error: unknown) => this.#fail(error))
+    if (this.#subscription !== undefined) throw new Status(CODE.invalidArgument, 'This method takes one request.')
+    const context = this.#outlet.context()
+    const subscription = context.store.lockQueues.open(prefixOf(request.name), 'waiter')
+    this.#subscription = subscription
+    // The name is copied, so that the request and its value are not retained during the wait.
+    const name = Buffer.from(request.name)
+    this.#enqueue(context, request)
+      .then((revision) => this.#wait(subscription, name, revision))
+      .catch((error: unknown) => this.#fail(error))
   }
 
-  async #join(request: Request): Promise<void> {
-    const { name, value = EMPTY_BYTES } = request
-    const context = this.#outlet.context()
-    const lease = request.lease === ZERO_ID ? (await grant(context, { TTL, ID: ZERO_ID })).ID : request.lease
+  /** Writes the caller's key, and returns the revision of that write. */
+  async #enqueue(context: Context, { name, lease: given, value = EMPTY_BYTES }: Request): Promise<number> {
+    const lease = given === ZERO_ID ? (await grant(context, { TTL, ID: ZERO_ID })).ID : given
     const key = `${prefixOf(name)}${BigInt(`0x${lease}`).toString(16)}`
     const command = putCommand({ ...PutRequest.empty, key: keyToBytes(key), value, lease, prev_kv: true })
     const { previous, revision } = await write(context, command, 'put')
     this.#place = { key, lease, createRevision: previous?.createRevision ?? revision }
-    if (this.#isOver) return this.#giveUp()
-    this.#line = new Line(context.node, prefixOf(name), {
-      onChange: (seen) => this.#look(request, seen),
-      onFailure: (error) => this.#fail(error),
-    })
-    this.#line.begin()
+    return revision
   }
 
-  #look(request: Request, revision: number): boolean {
-    const [place, line] = [this.#place, this.#line]
-    if (this.#isOver || place === undefined || line === undefined) return true
-    const { first } = line
-    if (line.get(place.key)?.createRevision !== place.createRevision) this.#fail(ETCD.leaseNotFound())
-    else if (first?.key === place.key) {
-      this.#end()
-      this.#outlet.send({ header: this.#outlet.context().store.header(revision), ...this.#answerFor(place, request) })
-      this.#outlet.end()
-    }
-    return true
+  #wait(subscription: Subscription, name: Uint8Array, minRevision: number): void {
+    if (this.#isOver) return this.#giveUp()
+    const place = present(this.#place, 'the key of a waiter')
+    const { node, store } = this.#outlet.context()
+    subscription.start(node, {
+      key: place.key,
+      createRevision: place.createRevision,
+      minRevision,
+      onAcquired: (revision) => {
+        // First, because sending may close the call, which would delete the key.
+        this.#end()
+        this.#outlet.send({ header: store.header(revision), ...this.#responseFor(place, name) })
+        this.#outlet.end()
+      },
+      onFailure: (error) => this.#fail(error),
+    })
   }
 
   #end(): void {
     this.#isOver = true
-    this.#line?.cancel()
+    this.#subscription?.close()
   }
 
   #fail(error: unknown): void {
-    if (this.#isOver) return
-    this.#end()
-    this.#giveUp()
+    this.closed()
     this.#outlet.end(error)
   }
 
@@ -129,7 +136,7 @@ export async function unlock(context: Context, { key }: UnlockRequest) {
 }
 
 export const campaign = (outlet: Outlet<CampaignResponse>): Inlet<CampaignRequest> =>
-  new Waiting(outlet, ({ key, lease, createRevision: rev }, { name }) => ({
+  new Waiting(outlet, ({ key, lease, createRevision: rev }, name) => ({
     leader: { name, key: keyToBytes(key), rev, lease },
   }))
 
@@ -179,24 +186,29 @@ export async function leader(context: Context, { name }: LeaderRequest): Promise
   return { header, kv: kvs[0] }
 }
 
-/** Answers each leader, and each value that it proclaims. */
+/** Sends each leader, and each value that it proclaims. A client that reads too slowly gets only the latest one. */
 export function observe(outlet: Outlet<LeaderResponse>): Inlet<LeaderRequest> {
-  let line: Line | undefined
-  let last: KeyEntry | undefined
-  const onChange = (revision: number): boolean => {
-    const first = line?.first
-    if (first === undefined || (first.key === last?.key && first.modRevision === last.modRevision)) return true
-    last = first
-    return outlet.send({ header: outlet.context().store.header(revision), kv: keyValue(first) })
+  let subscription: Subscription | undefined
+  const onFailure = (error: unknown): void => {
+    subscription?.close()
+    outlet.end(error)
   }
   return {
     take({ name }) {
-      line?.cancel()
-      line = new Line(outlet.context().node, prefixOf(name), { onChange, onFailure: (error) => outlet.end(error) })
-      line.begin()
+      subscription?.close()
+      const context = outlet.context()
+      const { node, store } = context
+      const opened = store.lockQueues.open(prefixOf(name), 'observer')
+      subscription = opened
+      const onLeader = (entry: KeyEntry, revision: number): boolean =>
+        outlet.send({ header: store.header(revision), kv: keyValue(entry) })
+      // The read makes the first response linearizable.
+      ask<Freshness>((done) => node.inspect(recent(context), () => undefined, done))
+        .then(({ revision }) => opened.start(node, { minRevision: revision, onLeader, onFailure }))
+        .catch(onFailure)
     },
     ended: () => {},
-    drained: () => line?.resume(),
-    closed: () => line?.cancel(),
+    drained: () => subscription?.resume(),
+    closed: () => subscription?.close(),
   }
 }

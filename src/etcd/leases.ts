@@ -5,24 +5,22 @@ import { WIRE_LIMITS } from '../api/limits.ts'
 import { keyToBytes } from '../lib/bytes.ts'
 import type { CoordinationFacts, Freshness, LeaseSummary } from '../node/facade.ts'
 import { ask, recent, write } from './context.ts'
-import type { Context, Inlet, Outlet } from './context.ts'
-import type { LeaseGrantRequest, LeaseKeepAliveResponse, LeaseRequest, LeaseTimeToLiveRequest } from './messages.ts'
+import type { Context } from './context.ts'
+import type { LeaseGrantRequest, LeaseRequest, LeaseTimeToLiveRequest } from './messages.ts'
 import type { Of } from './schema.ts'
 import { ZERO_ID } from './schema.ts'
-import { CODE, ETCD, knownStatus, Status } from './status.ts'
+import { CODE, ETCD, Status } from './status.ts'
 
 /** Shorter ones are made this long, as etcd does. Seconds. */
 const TTL_MIN = 2
 const TTL_MAX = 9_000_000_000
 /** Read at a time. */
 const LEASES_PAGE = 1_000
-/** Renewals of one stream that wait for their turn. */
-const WAITING_MAX = 1_000
 
 /** etcd knows negative ids, too. Nobody can have got one here. */
-const canExist = (id: string): boolean => id !== ZERO_ID && id < '8'
+export const canExist = (id: string): boolean => id !== ZERO_ID && id < '8'
 
-const seconds = (ms: number): number => Math.ceil(ms / 1_000)
+export const seconds = (ms: number): number => Math.ceil(ms / 1_000)
 
 /** Below 2^53: some clients read ids as JSON numbers. */
 function newLeaseId(): LeaseId {
@@ -84,42 +82,5 @@ function allLeases(facts: CoordinationFacts): LeaseSummary[] {
     const page = facts.leases(all.at(-1)?.lease ?? '', LEASES_PAGE)
     all.push(...page)
     if (page.length < LEASES_PAGE) return all
-  }
-}
-
-/** Undefined if the lease does not exist. */
-async function renewal(context: Context, lease: LeaseId) {
-  try {
-    return await write(context, { op: 'lease-keep-alive', lease }, 'lease')
-  } catch (error) {
-    if (knownStatus(error)?.code !== CODE.notFound) throw error
-    return undefined
-  }
-}
-
-/** Renews leases one after the other, and answers in this order. A lease that does not exist has 0 seconds, which is no error. */
-export function keepAlive(outlet: Outlet<LeaseKeepAliveResponse>): Inlet<LeaseRequest> {
-  let waiting = 0
-  let last = Promise.resolve()
-  let isOver = false
-  const renew = async ({ ID: lease }: LeaseRequest): Promise<void> => {
-    waiting--
-    if (isOver) return
-    // Of the time before the renewal, as etcd's: a lease that is gone had ended by then.
-    const context = outlet.context()
-    const header = context.store.header()
-    const renewed = canExist(lease) ? await renewal(context, lease) : undefined
-    outlet.send({ header, ID: lease, TTL: renewed === undefined ? 0 : seconds(renewed.ttlMs) })
-  }
-  return {
-    take(request) {
-      if (++waiting > WAITING_MAX) throw ETCD.busy()
-      last = last.then(() => renew(request)).catch((error: unknown) => outlet.end(error))
-    },
-    ended: () => void last.then(() => outlet.end()),
-    drained: () => {},
-    closed: () => {
-      isOver = true
-    },
   }
 }

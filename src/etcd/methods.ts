@@ -3,6 +3,7 @@ import * as auth from './auth.ts'
 import * as cluster from './cluster.ts'
 import type { Context, Inlet, Outlet } from './context.ts'
 import * as elections from './elections.ts'
+import { KeepAliveCall } from './keep-alive.ts'
 import * as leases from './leases.ts'
 import * as m from './messages.ts'
 import { range } from './range.ts'
@@ -74,7 +75,12 @@ const KV: Readonly<Record<string, Method>> = {
 const LEASE: Readonly<Record<string, Method>> = {
   LeaseGrant: unary('lease/grant', m.LeaseGrantRequest, m.LeaseGrantResponse, leases.grant),
   LeaseRevoke: unary('lease/revoke kv/lease/revoke', m.LeaseRequest, m.Done, leases.revoke),
-  LeaseKeepAlive: stream('lease/keepalive', m.LeaseRequest, m.LeaseKeepAliveResponse, leases.keepAlive),
+  LeaseKeepAlive: stream(
+    'lease/keepalive',
+    m.LeaseRequest,
+    m.LeaseKeepAliveResponse,
+    (outlet) => new KeepAliveCall(outlet),
+  ),
   LeaseTimeToLive: unary(
     'lease/timetolive kv/lease/timetolive',
     m.LeaseTimeToLiveRequest,

@@ -3,7 +3,9 @@ import { CredentialReader } from '../http/parsing/credentials.ts'
 import type { Caller, NodeFacade } from '../node/facade.ts'
 import type { Clock } from '../node/ports.ts'
 import type { Host } from '../http/guest.ts'
+import { LockQueues } from './lock-queues.ts'
 import type { Header } from './messages.ts'
+import { RenewalScheduler } from './renewal-scheduler.ts'
 import { Status, CODE } from './status.ts'
 
 /** Of all calls together. Bytes. */
@@ -45,6 +47,8 @@ export class Store {
   readonly node: NodeFacade
   /** The source of time and timers for all services, so that they run in the simulation. */
   readonly clock: Clock
+  readonly lockQueues: LockQueues
+  readonly renewals: RenewalScheduler
   readonly #host: Host
   readonly #credentials = new CredentialReader()
   readonly #memory = new Allowance(HELD_BYTES_MAX)
@@ -53,6 +57,8 @@ export class Store {
   constructor(host: Host, clock: Clock) {
     this.node = host.node
     this.clock = clock
+    this.lockQueues = new LockQueues(host.node)
+    this.renewals = new RenewalScheduler(clock)
     this.#host = host
   }
 

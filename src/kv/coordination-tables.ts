@@ -73,6 +73,10 @@ export class CoordinationTables implements CoordinationState {
     })
   }
 
+  hasGrantedLease(key: KeyString): boolean {
+    return this.leaseTable.get(this.leaseTable.leaseOf(key))?.isPrivate === false
+  }
+
   session(id: SessionId): { readonly expiresAtMs: number } | undefined {
     const session = this.sessions.get(id)
     return session && { expiresAtMs: session.expiresAtMs }

@@ -241,6 +241,8 @@ export interface CoordinationState {
   ): { readonly holder: LockPlaceState | undefined; readonly queue: readonly LockPlaceState[] }
   /** Locks and elections whose holders have tokens above `after`, in the order of these tokens, at most `max`. */
   heldLocks(after: number, max: number): readonly HeldLockState[]
+  /** Whether the key is attached to a lease other than that of a time to live. */
+  hasGrantedLease(key: KeyString): boolean
   session(id: SessionId): { readonly expiresAtMs: number } | undefined
   readonly leaseCount: number
   readonly sessionCount: number

@@ -141,6 +141,8 @@ export interface WatchRequest {
   /** Maximum size of the previous values in one revision; by default LIMITS.watchPreviousBytesMax. */
   readonly previousBytesMax?: number
   readonly only: 'put' | 'delete' | undefined
+  /** The watch serves callers that wait for a lock, and may use the watches reserved for them. */
+  readonly isForLock?: boolean
   readonly timeoutMs: number
 }
 
@@ -397,6 +399,12 @@ export interface NodeFacade {
   self(): Promise<SelfReport>
   /** The edge does not let this caller in: for the audit trail. Only of a node for one client. */
   refused?(error: QuorateError): void
+  /**
+   * Checks permissions for data that the protocol adapter shares between clients. Throws if this node's state denies
+   * one of them. Otherwise calls `onDenied` when one is revoked, until the returned function is called. Absent on a
+   * node that does not check permissions.
+   */
+  guard?(needs: readonly Need[], onDenied: (error: QuorateError) => void): () => void
   liveness(): HealthReport
   readiness(): HealthReport
 }

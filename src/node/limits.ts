@@ -18,6 +18,9 @@ export const LIMITS = {
   inflightCommandsMax: 20_000,
   /** Bytes of these commands. Also limits the uncommitted entries of a leader. */
   inflightBytesMax: 64 * MiB,
+  /** Coordination commands may exceed these two limits by this much, so that other writes cannot block them. */
+  reservedCommands: 1_000,
+  reservedCommandBytes: 4 * MiB,
   /** Requests that wait while there is no leader. */
   heldRequestsMax: 10_000,
   /** Reads that wait for a read index or for a revision. */
@@ -42,6 +45,8 @@ export const LIMITS = {
 
   /** Open watches; beyond it OVERLOADED. */
   watchersMax: 10_000,
+  /** Additional watches for clients of etcd's API that wait for a lock or an election. */
+  reservedWatchers: 1_000,
   /** Undelivered events of a paused watch; beyond it the watch ends with the revision to resume from. */
   watcherLagBytesMax: 1 * MiB,
   /** Recent revisions kept as events while there are watches, for readers that pause briefly. */
@@ -60,6 +65,8 @@ export const LIMITS = {
 
   /** Callers waiting for a lock; beyond it OVERLOADED. */
   waitingLocksMax: 10_000,
+  /** Additional callers, each of which is the only one on this node that asks for its lock. */
+  reservedWaitingLocks: 1_000,
   /** Observers of locks and elections; beyond it OVERLOADED. */
   lockObserversMax: 10_000,
 

@@ -64,6 +64,8 @@ export class Locks {
   readonly #writes: Pick<Writes, 'submit'>
   readonly #listeners = new Map<string, LockListeners>()
   readonly #waiters = new Set<Waiter>()
+  /** The number of `#waiters` of each lock that has any. */
+  readonly #waiterCounts = new Map<string, number>()
   #observerCount = 0
   #isClosed = false
 
@@ -90,7 +92,7 @@ export class Locks {
   ): { abandon(): void } {
     const refusal = this.#isClosed
       ? shuttingDown()
-      : this.#isFull()
+      : this.#isFull(command)
         ? overloaded('callers waiting for locks')
         : undefined
     if (refusal !== undefined) {
@@ -109,6 +111,7 @@ export class Locks {
       timer: undefined,
     }
     this.#waiters.add(waiter)
+    this.#countWaiter(command, 1)
     const patientUntilMs = this.#clock.now() + command.waitMs
     this.#writes.submit(command, timeoutMs, (outcome) => this.#onPlace(waiter, outcome, patientUntilMs), author)
     return { abandon: () => this.#abandon(waiter) }
@@ -154,8 +157,17 @@ export class Locks {
     for (const waiter of this.#waiters) if (waiter.stage === 'waiting') this.#leave(waiter, shuttingDown())
   }
 
-  #isFull(): boolean {
-    return this.#waiters.size >= LIMITS.waitingLocksMax
+  /** The first caller of a lock may use the reserve, so that contention for some locks does not block the others. */
+  #isFull({ kind, name }: LockCommand): boolean {
+    const reserve = this.#waiterCounts.has(idOf(kind, name)) ? 0 : LIMITS.reservedWaitingLocks
+    return this.#waiters.size >= LIMITS.waitingLocksMax + reserve
+  }
+
+  #countWaiter({ kind, name }: LockCommand, change: 1 | -1): void {
+    const id = idOf(kind, name)
+    const count = (this.#waiterCounts.get(id) ?? 0) + change
+    if (count === 0) this.#waiterCounts.delete(id)
+    else this.#waiterCounts.set(id, count)
   }
 
   /** The command that joins the queue has its result, or failed. */
@@ -260,6 +272,7 @@ export class Locks {
     waiter.stage = 'done'
     this.#removeWaiter(waiter)
     this.#waiters.delete(waiter)
+    this.#countWaiter(waiter.command, -1)
     if (!waiter.isAbandoned) waiter.done(outcome)
   }
 

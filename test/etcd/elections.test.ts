@@ -76,6 +76,8 @@ async function ask(path, body) {
 it('answers a lock over the gateway as one document', async () => {
   const [status, { key }] = await ask('lock/lock', { name: 'Z2F0ZQ==' })
   expect([status, String(Buffer.from(key, 'base64'))]).toEqual([200, expect.stringMatching(/^gate\/[0-9a-f]+$/)])
+  await etcd.call('KV/Put', { key: bytes('after-gate') })
+  expect(await keys('gate/')).toHaveLength(1)
   expect((await ask('lock/unlock', { key }))[0]).toBe(200)
   expect(await keys('gate/')).toEqual([])
 })
@@ -105,4 +107,66 @@ it('elects the oldest candidate, and tells observers of each leader and each val
   await expect(call('Proclaim', { leader: first })).rejects.toMatchObject({ message: 'election: not leader' })
   await expect(call('Resign', {})).rejects.toMatchObject({ code: 2 })
   expect((await call('Leader', { name })).kv.key).toEqual(leader.key)
+})
+
+it('serves a long queue in order of arrival', async () => {
+  const calls = []
+  for (let count = 1; count <= 100; count++) {
+    calls.push(lock('long'))
+    await expect.poll(async () => (await keys('long/')).length, { interval: 1, timeout: 20_000 }).toBe(count)
+  }
+  for (const [at, call] of calls.entries()) {
+    const { key } = await call.answer
+    expect(calls.filter((other) => other.isAnswered())).toHaveLength(at + 1)
+    await unlock(key)
+  }
+}, 60_000)
+
+it('sends observers the large values that the queue does not keep in memory', async () => {
+  const name = bytes('large')
+  const values = ['a', 'b', 'c'].map((letter) => letter.repeat(5_000))
+  const campaign = (value) => begin('v3electionpb.Election/Campaign', { name, value: bytes(value) })
+  const { leader } = await campaign(values[0]).answer
+  campaign(values[2])
+  await queued('large/', 2)
+  const observer = etcd.stream('v3electionpb.Election/Observe')
+  observer.send({ name })
+  const nextValue = async () => String((await observer.next()).kv.value)
+  expect(await nextValue()).toBe(values[0])
+  await etcd.call('v3electionpb.Election/Proclaim', { leader, value: bytes(values[1]) })
+  expect(await nextValue()).toBe(values[1])
+  await etcd.call('v3electionpb.Election/Resign', { leader })
+  expect(await nextValue()).toBe(values[2])
+})
+
+const allow = (...permissions) => ({ roles: { app: { grants: [{ prefix: 'own/', allow: permissions }] } } })
+
+it('checks the permissions of each client that shares a queue', async () => {
+  const secured = await openNode()
+  let admin
+  const auth = async (path, body) => {
+    const headers = admin === undefined ? {} : { Authorization: `Bearer ${admin}` }
+    const url = `http://127.0.0.1:${secured.port}/v1/auth${path}`
+    return (await fetch(url, { method: 'POST', headers, body: JSON.stringify(body) })).json()
+  }
+  admin = (await auth('/init', {})).token
+  await auth('', { ...allow('read', 'write'), accounts: { app: { roles: ['app'] } } })
+  const { token } = await auth('/tokens', { account: 'app' })
+  await auth('', { mode: 'enforce' })
+  const client = secured.open()
+  const observe = (name, as) => {
+    const stream = client.stream('v3electionpb.Election/Observe', { token: as })
+    stream.send({ name: bytes(name) })
+    return stream
+  }
+  const put = (key, value) => client.call('KV/Put', { key: bytes(key), value: bytes(value) }, { token: admin })
+  await Promise.all([put('own/1', 'first'), put('other/1', 'secret')])
+  const [own, adminsOwn, adminsOther] = [observe('own', token), observe('own', admin), observe('other', admin)]
+  await Promise.all([own.next(), adminsOwn.next(), adminsOther.next()])
+  const denied = observe('other', token)
+  expect([await denied.result, denied.heard]).toMatchObject([{ code: 7 }, []])
+  await auth('', allow('write'))
+  await put('own/1', 'second')
+  expect(String((await adminsOwn.next()).kv.value)).toBe('second')
+  expect([await own.result, own.heard]).toMatchObject([{ code: 7 }, []])
 })

@@ -1,6 +1,8 @@
 // The Lease service over gRPC.
 import { beforeAll, expect, it } from 'vitest'
-import { bytes, openNode } from './harness.ts'
+import { UNANSWERED_MAX } from '../../src/etcd/keep-alive.ts'
+import { LeaseRequest } from '../../src/etcd/messages.ts'
+import { bytes, frame, openNode } from './harness.ts'
 
 let etcd
 const lease = (name, request = {}) => etcd.call(`Lease/Lease${name}`, request)
@@ -53,3 +55,17 @@ it('renews leases of one stream in order, and answers zero seconds for one that 
   stream.end()
   expect(await stream.result).toEqual({ code: 0, message: '' })
 })
+
+it('responds to every renewal of a long backlog in order, with few log entries', async () => {
+  const ids = await Promise.all(Array.from({ length: 500 }, async () => (await lease('Grant', { TTL: 600 })).ID))
+  const index = async () => Number((await etcd.call('Maintenance/Status')).raftIndex)
+  const before = await index()
+  // The Go client resends all due leases until it gets their responses.
+  const sent = Array.from({ length: (3 * UNANSWERED_MAX) / ids.length }, () => ids).flat()
+  const stream = etcd.stream('Lease/LeaseKeepAlive')
+  stream.stream.end(Buffer.concat(sent.map((ID) => frame(LeaseRequest, { ID }))))
+  expect(await stream.result).toEqual({ code: 0, message: '' })
+  expect(stream.heard.map(({ ID }) => ID)).toEqual(sent)
+  expect(stream.heard.every(({ TTL }) => TTL === 600)).toBe(true)
+  expect((await index()) - before).toBeLessThan(100)
+}, 60_000)

@@ -14,6 +14,8 @@ export class WatchBench implements WatchPort {
   state: FakeHistory
   confirmed = 0
   canServe = true
+  readonly leasedKeys = new Set<string>()
+  readonly coordination = { hasGrantedLease: (key: string) => this.leasedKeys.has(key) }
   refusal: QuorateError | undefined
   readonly failures: unknown[] = []
   readonly hub: WatchHub

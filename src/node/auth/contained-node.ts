@@ -61,6 +61,10 @@ export class ContainedNode extends GuardedNode {
     return super.observe(kind, name, contained(onHolder, this.#onFault), contained(onFailure, this.#onFault))
   }
 
+  override guard(...[needs, onDenied]: Args<'guard'>): () => void {
+    return super.guard(needs, contained(onDenied, this.#onFault))
+  }
+
   override watch(...[request, sink]: Args<'watch'>): WatchHandle {
     return super.watch(request, new ContainedSink(sink, this.#onFault))
   }

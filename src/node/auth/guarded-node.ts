@@ -227,6 +227,11 @@ export class GuardedNode implements facade.NodeFacade {
     return leavingWith(leave, () => handle)
   }
 
+  guard(needs: readonly Need[], onDenied: (error: QuorateError) => void): () => void {
+    this.#check(needs)
+    return this.#open.add({ refusal: () => this.#client.decide(needs), end: onDenied })
+  }
+
   observe(
     kind: LockKind,
     name: KeyString,

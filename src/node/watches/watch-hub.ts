@@ -1,7 +1,8 @@
 // All watches of this node, served from its own applied state. Each revision is delivered whole, in order, and once.
 import type { QuorateError } from '../../api/errors.ts'
+import { singleKeyOf } from '../../api/ranges.ts'
 import { Semaphore } from '../../lib/semaphore.ts'
-import type { Revision } from '../../kv/types.ts'
+import type { CoordinationState, Revision } from '../../kv/types.ts'
 import type { Applied } from '../driver/applier.ts'
 import type { WatchHandle, WatchRequest, WatchSink } from '../facade.ts'
 import { LIMITS } from '../limits.ts'
@@ -19,6 +20,7 @@ import { Watcher, type WatchEnd, type WatchSource } from './watcher.ts'
 export interface WatchPort extends PinPort {
   /** Whether the state is usable. */
   readonly canServe: boolean
+  readonly coordination: Pick<CoordinationState, 'hasGrantedLease'>
 }
 
 /** An idle watch receives its position this often. Milliseconds. */
@@ -66,7 +68,7 @@ export class WatchHub {
 
   /** Does not call the sink before it returns. */
   watch(request: WatchRequest, sink: WatchSink): WatchHandle {
-    const refusal = this.#refusal()
+    const refusal = this.#refusal(request)
     if (refusal !== undefined) return this.#refuse(sink, refusal)
     if (this.#watchers.size === 0) this.#window.reset(this.#revision)
     const watcher = new Watcher(request, sink, this.#source, (member) => this.#index.join(request, member))
@@ -118,10 +120,17 @@ export class WatchHub {
     for (const watcher of this.#watchers) watcher.shutDown(shuttingDown())
   }
 
-  #refusal(): QuorateError | undefined {
+  #refusal(request: WatchRequest): QuorateError | undefined {
     if (this.#isClosed) return shuttingDown()
     if (this.#watchers.size < LIMITS.watchersMax) return undefined
-    return overloaded('open watches')
+    const hasReserve = this.#watchers.size < LIMITS.watchersMax + LIMITS.reservedWatchers
+    return hasReserve && this.#isForLock(request) ? undefined : overloaded('open watches')
+  }
+
+  /** etcd's client libraries wait for a lock by watching the key of their predecessor, which has a granted lease. */
+  #isForLock({ isForLock = false, range }: WatchRequest): boolean {
+    const key = singleKeyOf(range)
+    return isForLock || (key !== undefined && this.#port.coordination.hasGrantedLease(key))
   }
 
   #refuse(sink: WatchSink, refusal: QuorateError): WatchHandle {
