@@ -164,8 +164,8 @@ describe('an export of Quorate', () => {
 
 describe('a file that is not whole', () => {
   const entries = [
-    { key: 'a', value: '1' },
-    { key: 'b', value: '2' },
+    { key: 'a', value: '1', modRevision: 7 },
+    { key: 'b', value: '2', modRevision: 7 },
   ]
 
   test.each([
@@ -192,7 +192,8 @@ describe('a file that is not whole', () => {
     expect(refused).toMatchObject({ exitCode: 1, stderr: expect.stringMatching(expected) })
     expect(refused.stderr).toMatch(/nothing was written \(--incomplete imports the others\)/)
     expect(await content()).toEqual({})
-    expect(await imported(text, '--incomplete')).toMatchObject({ exitCode: 0, stderr: '' })
+    const warning = expect.stringMatching(expected)
+    expect(await imported(text, '--incomplete')).toMatchObject({ exitCode: 0, stderr: warning })
     expect(Object.keys(await content())).toEqual(keys)
   })
 
@@ -228,8 +229,8 @@ describe('input that is no export', () => {
     ['greeting\thello\n', /line 1, column 1: this is not JSON/],
     [gzipSync(good), /this is compressed; use gunzip -c/],
     ['[\n\t{"key": "a", "value": "MQ=="}\n\t{}]', /line 3, column 2: this is not JSON/],
-    ['[{"key": "a", "value": "1"}]', /the "value" of entry 1 is not base64/],
-    ['[{"value": "MQ=="}]', /entry 1 has no "key"/],
+    ['[{"key": "a", "flags": 0, "value": "1"}]', /the "value" of entry 1 is not base64/],
+    ['[{"flags": 0, "value": "MQ=="}]', /entry 1 has no "key"/],
     ['{"kvs": [{"key": "a"}]}', /the "key" of entry 1 is not base64/],
     ['{"kvs": [5]}', /entry 1 is not an object/],
   ])('%j is refused before anything is written', async (text, expected) => {

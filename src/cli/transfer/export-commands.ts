@@ -30,7 +30,8 @@ Examples:
 Exit codes: 0 complete, 1 not complete, 2 wrong usage, 5 no node could answer.`
 
 const IMPORT_HELP = `
-FILE is an export of Quorate, of etcd (etcdctl get --prefix '' -w json) or of Consul (consul kv export). A file is checked
+FILE is an export of Quorate, of etcd (etcdctl get --prefix '' -w json) or of Consul (consul kv export), or your own
+JSON: a flat object, or entries with "key" and "value", one per line or in an array. A file is checked
 as a whole before anything is written; standard input cannot be. Keys that are equal already are skipped, so after an
 interruption the same command goes on.
 

@@ -4,6 +4,7 @@ import type { JsonObject } from '../../client/values/json.ts'
 import { InputError } from './import-entry.ts'
 import type { EntryReader, ImportedEntry, InputEnd } from './import-entry.ts'
 import { JsonChunks } from './import-json.ts'
+import { entryOf } from './import-lines.ts'
 
 const CUT_SHORT = 'ends within the document'
 
@@ -50,8 +51,12 @@ export class EtcdReader implements EntryReader {
   }
 }
 
-/** `[{"key": "text", "flags": 0, "value": "base64"}]`. */
-export class ConsulReader implements EntryReader {
+/**
+ * An array of entries. Consul's exports, `[{"key": "text", "flags": 0, "value": "base64"}]`, are recognized by `flags`.
+ * Entries without it are in Quorate's format, where `value` is text.
+ */
+export class ArrayReader implements EntryReader {
+  #isConsul: boolean | undefined
   readonly #json = new JsonChunks(['$.*'], (value) => this.#take(value))
   #entries: ImportedEntry[] = []
   #entryCount = 0
@@ -69,6 +74,16 @@ export class ConsulReader implements EntryReader {
   #take(value: unknown): void {
     this.#entryCount++
     const entry = objectOf(value, this.#entryCount)
+    this.#isConsul ??= 'flags' in entry
+    if (this.#isConsul !== 'flags' in entry)
+      throw new InputError(
+        `entry ${this.#entryCount}: either all entries have "flags", as in an export of Consul, or none`,
+      )
+    if (this.#isConsul) this.#takeFromConsul(entry)
+    else this.#entries.push(entryOf(entry, `entry ${this.#entryCount}`))
+  }
+
+  #takeFromConsul(entry: JsonObject): void {
     const { key } = entry
     if (typeof key !== 'string') throw new InputError(`entry ${this.#entryCount} has no "key"`)
     const isDamaged = key.includes('\ufffd')

@@ -1,15 +1,15 @@
 // Recognises what an input is by its content: the encoding of its text, and which store has written it.
 import { encodingOf } from '../../config/file-text.ts'
-import { ConsulReader, EtcdReader } from './import-documents.ts'
+import { ArrayReader, EtcdReader } from './import-documents.ts'
 import { InputError } from './import-entry.ts'
 import type { EntryReader, ImportedEntry, InputEnd } from './import-entry.ts'
-import { LineReader } from './import-lines.ts'
+import { FlatReader } from './import-flat.ts'
+import { membersOf } from './import-json.ts'
+import { ENTRY_MEMBERS, LineReader } from './import-lines.ts'
 
 /** Enough to tell the formats apart, whatever white space an editor has added. Bytes. */
 const BEGINNING_MAX = 4_096
 const GZIP = Buffer.of(0x1f, 0x8b)
-/** Of the document that etcd writes, in any order. */
-const ETCD_MEMBERS = new Set(['header', 'kvs', 'more', 'count'])
 
 export class InputReader implements EntryReader {
   #beginning = Buffer.alloc(0)
@@ -41,7 +41,7 @@ export class InputReader implements EntryReader {
     if (encoding !== 'utf-8') this.#decoder = new TextDecoder(encoding, { fatal: true })
     const text = this.#utf8(bytes)
     const body = text.subarray(0, 3).equals(BYTE_ORDER_MARK) ? text.subarray(3) : text
-    const reader = readerOf(body.toString('utf8', 0, BEGINNING_MAX))
+    const reader = readerOf(body.toString('utf8', 0, BEGINNING_MAX), isEnough)
     if (reader === undefined && !isEnough) {
       this.#decoder = undefined
       return []
@@ -63,10 +63,26 @@ export class InputReader implements EntryReader {
 
 const BYTE_ORDER_MARK = Buffer.of(0xef, 0xbb, 0xbf)
 
-/** Undefined if the beginning does not tell. */
-function readerOf(beginning: string): EntryReader | undefined {
-  const [, bracket, name] = /^\s*(?:(\[)|\{\s*"(\w+)")/.exec(beginning) ?? []
-  if (bracket !== undefined) return new ConsulReader()
-  if (name === undefined) return undefined
-  return ETCD_MEMBERS.has(name) ? new EtcdReader() : new LineReader()
+const ENTRY_CORE = /^"(?:key|value)(?:64)?"$/
+/** Members that only a document of etcd has, with the first token of their values. */
+const ETCD_MARK = /^(?:"header"\{|"kvs"\[)$/
+
+/** Undefined if the beginning does not tell. `isEnough`: no more of the input is going to be inspected. */
+function readerOf(beginning: string, isEnough: boolean): EntryReader | undefined {
+  const first = beginning.trimStart()[0]
+  if (first === undefined) return undefined
+  if (first === '[') return new ArrayReader()
+  if (first !== '{') return new LineReader()
+  const members = membersOf(beginning)
+  let hasOwnName = false
+  for (let next = members.next(); ; next = members.next()) {
+    if (next.done === true) {
+      if (!next.value && !isEnough) return undefined
+      return next.value || hasOwnName ? new FlatReader() : new LineReader()
+    }
+    const [name, token] = next.value
+    if (ETCD_MARK.test(name + token)) return new EtcdReader()
+    if (ENTRY_CORE.test(name) || name + token === '"end"true') return new LineReader()
+    hasOwnName ||= !ENTRY_MEMBERS.has(name.slice(1, -1))
+  }
 }

@@ -7,6 +7,8 @@ const STRING_BUFFER = 65_536
 
 export class JsonChunks {
   readonly #parser: JSONParser
+  /** The parser would silently replace bytes that are not UTF-8. */
+  readonly #utf8 = new TextDecoder('utf-8', { fatal: true })
   /** Bytes of all chunks before this one. */
   #before = 0
   /** Offset of the token that is being parsed. */
@@ -26,6 +28,7 @@ export class JsonChunks {
 
   /** Throws an {@link InputError} where the text stops being JSON. */
   write(chunk: Buffer): void {
+    this.#checkEncoding(chunk)
     try {
       this.#parser.write(chunk)
     } catch (error) {
@@ -46,6 +49,16 @@ export class JsonChunks {
       return true
     } catch {
       return false
+    }
+  }
+
+  #checkEncoding(chunk: Buffer): void {
+    try {
+      this.#utf8.decode(chunk, { stream: true })
+    } catch {
+      const valid = chunk.toString('utf8').split('\ufffd', 1)[0]!
+      this.#count(chunk, Buffer.byteLength(valid))
+      throw new InputError(`line ${this.#line}: this is not UTF-8`)
     }
   }
 
@@ -79,4 +92,24 @@ export function faultIn(text: Buffer): number {
 function offsetOf({ message }: Error, token: number): number {
   const byte = /absolute position "(\d+)"/.exec(message)?.[1]
   return byte === undefined ? token : Number(byte)
+}
+
+/** A string, which may be cut off, a punctuation mark, or a literal. */
+const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"?|[{}[\]:,]|[^\s"{}[\]:,]+/g
+
+/**
+ * The members of the object with which `text` begins, as source text: the quoted name, and the first token of the value.
+ * Does not validate the text, which may be cut off. Returns whether the object is closed.
+ */
+export function* membersOf(text: string): Generator<readonly [name: string, token: string], boolean> {
+  let depth = 0
+  let [name, previous] = ['', '']
+  for (const [token] of text.matchAll(TOKEN)) {
+    if (depth === 1 && token === ':') name = previous
+    else if (depth === 1 && previous === ':') yield [name, token]
+    if (token === '{' || token === '[') depth++
+    else if ((token === '}' || token === ']') && --depth === 0) return true
+    previous = token
+  }
+  return false
 }

@@ -1,4 +1,5 @@
 // Exports of Quorate: an entry a line, as `GET /v1/kv` has them, and a last line by which a complete file is known.
+// Hand-written entries have no revisions and need no last line.
 import { isUtf8 } from 'node:buffer'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { isCount, isObject, keyOfJson, valueOfJson } from '../../client/values/json.ts'
@@ -6,12 +7,12 @@ import type { JsonObject } from '../../client/values/json.ts'
 import { LONE_SURROGATE } from '../../client/values/key-path.ts'
 import { InputError } from './import-entry.ts'
 import type { EntryReader, ImportedEntry, InputEnd } from './import-entry.ts'
-import { faultIn } from './import-json.ts'
+import { faultIn, membersOf } from './import-json.ts'
 
 /** A key and a value of the largest size, each byte escaped as \u0000, with room for the rest. */
 const LINE_BYTES_MAX = 8 * WIRE_LIMITS.valueBytesMax
 
-const ENTRY_MEMBERS: ReadonlySet<string> = new Set([
+export const ENTRY_MEMBERS: ReadonlySet<string> = new Set([
   'key',
   'key64',
   'value',
@@ -36,10 +37,14 @@ export class LineReader implements EntryReader {
   #line = 0
   /** Entries since the last line that ends an export. */
   #count = 0
-  #isEnded = false
+  /** An exported entry was read, and the last line of its export was not. */
+  #isInExport = false
+  #isEmpty = true
+  #endsWithReturn = false
   #lack: string | undefined
 
-  push(chunk: Buffer): readonly ImportedEntry[] {
+  push(bytes: Buffer): readonly ImportedEntry[] {
+    const chunk = this.#withNewlines(bytes)
     const end = chunk.lastIndexOf(NEWLINE)
     if (end === -1) {
       this.#keep(chunk)
@@ -58,10 +63,20 @@ export class LineReader implements EntryReader {
     try {
       entries = this.#entriesOf(rest)
     } catch (error) {
-      if (!(error instanceof InputError)) throw error
+      const isCutOff = error instanceof InputError && this.#isInExport && isUnfinished(rest)
+      if (!isCutOff) throw error
       return { entries: [], lack: `ends within line ${this.#line}` }
     }
-    return { entries, lack: this.#lack ?? (this.#isEnded ? undefined : 'does not end with {"end":true,…}') }
+    if (this.#isEmpty) return { entries, lack: 'is empty' }
+    return { entries, lack: this.#lack ?? (this.#isInExport ? 'does not end with {"end":true,…}' : undefined) }
+  }
+
+  /** Replaces CR and CRLF with LF. Neither can occur within a JSON string. */
+  #withNewlines(bytes: Buffer): Buffer {
+    if (bytes.length === 0) return bytes
+    const chunk = this.#endsWithReturn && bytes[0] === NEWLINE ? bytes.subarray(1) : bytes
+    this.#endsWithReturn = chunk.at(-1) === RETURN
+    return chunk.includes(RETURN) ? Buffer.from(chunk.toString('latin1').replaceAll(/\r\n?/g, '\n'), 'latin1') : chunk
   }
 
   #entriesOf(lines: Buffer): readonly ImportedEntry[] {
@@ -73,13 +88,14 @@ export class LineReader implements EntryReader {
       const line = text.startsWith('\ufeff') ? text.slice(1) : text
       if (/^\s*$/.test(line)) continue
       const document = this.#parse(line)
+      this.#isEmpty = false
       if (document['end'] === true) {
         this.#endExport(document)
         continue
       }
-      entries.push(this.#entryOf(document, line))
+      entries.push(entryOf(document, `line ${this.#line}`))
       this.#count++
-      this.#isEnded = false
+      this.#isInExport ||= 'modRevision' in document
     }
     return entries
   }
@@ -102,23 +118,7 @@ export class LineReader implements EntryReader {
     if (count !== this.#count)
       this.#lack ??= `lacks entries before line ${this.#line}: it has ${this.#count} of ${String(count)}`
     this.#count = 0
-    this.#isEnded = true
-  }
-
-  #entryOf(document: JsonObject, line: string): ImportedEntry {
-    for (const name in document)
-      if (!ENTRY_MEMBERS.has(name)) throw this.#refusal(`an entry has no member ${JSON.stringify(name)}`)
-    const [key, value] = [keyOfJson(document), valueOfJson(document)]
-    const { contentType, lease, ttlMs } = document
-    if (key === undefined) throw this.#refusal('there is no "key", and no "key64" in base64url')
-    if (value === undefined) throw this.#refusal('there is no "value", and no "value64" in base64url')
-    // Only an escape can bring one into a line that is UTF-8.
-    if (line.includes('\\u') && (LONE_SURROGATE.test(String(key)) || LONE_SURROGATE.test(String(document['value']))))
-      throw this.#refusal('there is a lone surrogate, which no UTF-8 can hold')
-    if (contentType !== undefined && typeof contentType !== 'string')
-      throw this.#refusal('the "contentType" is not a text')
-    if (ttlMs !== undefined && !isCount(ttlMs)) throw this.#refusal('the "ttlMs" is not a number of milliseconds')
-    return { key, value, contentType, ttlMs, hasLease: lease !== undefined || ttlMs !== undefined }
+    this.#isInExport = false
   }
 
   #refuseBytes(lines: Buffer): never {
@@ -147,3 +147,29 @@ export class LineReader implements EntryReader {
 }
 
 const NEWLINE = 0x0a
+const RETURN = 0x0d
+
+/** Whether a line is the beginning of a JSON text, rather than malformed. */
+function isUnfinished(line: Buffer): boolean {
+  const text = line.toString('utf8')
+  const members = membersOf(text)
+  let next = members.next()
+  while (next.done !== true) next = members.next()
+  return !next.value && faultIn(Buffer.from(text)) === Buffer.byteLength(text)
+}
+
+/** Checks an entry in Quorate's format. `where` names its position in the input, for errors. */
+export function entryOf(document: JsonObject, where: string): ImportedEntry {
+  const invalid = (why: string): InputError => new InputError(`${where}: ${why}`)
+  for (const name in document)
+    if (!ENTRY_MEMBERS.has(name)) throw invalid(`an entry has no member ${JSON.stringify(name)}`)
+  const [key, value] = [keyOfJson(document), valueOfJson(document)]
+  const { contentType, lease, ttlMs } = document
+  if (key === undefined) throw invalid('there is no "key", and no "key64" in base64url')
+  if (value === undefined) throw invalid('there is no "value", and no "value64" in base64url')
+  if (LONE_SURROGATE.test(String(key)) || LONE_SURROGATE.test(String(document['value'])))
+    throw invalid('there is a lone surrogate, which no UTF-8 can hold')
+  if (contentType !== undefined && typeof contentType !== 'string') throw invalid('the "contentType" is not a text')
+  if (ttlMs !== undefined && !isCount(ttlMs)) throw invalid('the "ttlMs" is not a number of milliseconds')
+  return { key, value, contentType, ttlMs, hasLease: lease !== undefined || ttlMs !== undefined }
+}

@@ -129,6 +129,7 @@ async function report(
   if (refusals.length > 0) await write(io.stderr, refusals.map((refusal) => `left out: ${refusal}\n`).join(''))
   if (lack !== undefined && options.incomplete !== true)
     throw new CommandFailure('INCOMPLETE', EXIT.notApplied, `${lack}, so entries are missing`)
+  if (lack !== undefined) await write(io.stderr, `warning: ${lack}, so entries are missing\n`)
   return isWhole ? EXIT.ok : EXIT.notApplied
 }
 

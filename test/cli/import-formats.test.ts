@@ -1,0 +1,54 @@
+// How `quorate import` recognizes and reads hand-written files, in chunks of any size.
+import { describe, expect, test } from 'vitest'
+import { InputReader } from '../../src/cli/transfer/import-input.ts'
+
+const line = (key, value, more = {}) => JSON.stringify({ key, value, ...more })
+const EXPORTED = line('a', '1', { modRevision: 2 })
+
+describe.each([1, 65_536])('in chunks of %i bytes', (size) => {
+  function read(text) {
+    const bytes = Buffer.from(text)
+    const reader = new InputReader()
+    const entries = []
+    for (let at = 0; at < bytes.length; at += size) entries.push(...reader.push(bytes.subarray(at, at + size)))
+    const { entries: last, lack } = reader.end()
+    const pairs = [...entries, ...last].map(({ key, value }) => `${String(key)}=${Buffer.from(value).toString()}`)
+    return { pairs, lack }
+  }
+
+  test.each([
+    [line('a', 'dark'), ['a=dark']],
+    ...['\n', '\r\n', '\r'].map((end) => [line('a', 'ä') + end + line('b', '2') + end, ['a=ä', 'b=2']]),
+    [`[${line('a', 'dark')}]`, ['a=dark']],
+    [`[${line('a', 'ZGFyaw==', { flags: 0 })}]`, ['a=dark']],
+    ['{"a/b": "x\\"}", "id": 12345678901234567890, "on": true}', ['a/b=x"}', 'id=12345678901234567890', 'on=true']],
+    ['{\n "version": 1.10,\n "count": 2\n}\n', ['version=1.10', 'count=2']],
+    ['{"header": "text"}', ['header=text']],
+    ['{"note": "n", "value": "1", "key": "a"}', ['a=1']],
+    ['{"header":{"revision":1}}', []],
+  ])('reads %j', (text, pairs) => expect(read(text)).toEqual({ pairs, lack: undefined }))
+
+  test.each([
+    ['', 'is empty'],
+    [' \n', 'is empty'],
+    ['{}', 'is empty'],
+    [`${EXPORTED}\n`, 'does not end with'],
+    [`${EXPORTED}\n{"key":"b","val`, 'ends within line 2'],
+  ])('reports %j as incomplete', (text, lack) => expect(read(text).lack).toContain(lack))
+
+  test.each([
+    [`${line('a', '1')}\n{"key":"b","value":"2"`, 'line 2'],
+    [`${EXPORTED}\n{"key":"b","value":2}`, 'line 2'],
+    [`${EXPORTED}\n{key:"b"}`, 'line 2'],
+    ['{"key":"a","vlaue":"1"}', 'no member "vlaue"'],
+    [`[${line('a', 'eA==', { flags: 0 })},${line('b', 'dark')}]`, 'entry 2'],
+    [Buffer.from(`[${line('a', 'ä')}]`, 'latin1'), 'not UTF-8'],
+    [Buffer.from('{"a":"ä"}', 'latin1'), 'not UTF-8'],
+    ['{"a":"\\ud800"}', 'lone surrogate'],
+    [`[${line('a', '\ud800')}]`, 'lone surrogate'],
+    ['{"a":{"b":1}}', 'must be a string'],
+    ['{"a":null}', 'must be a string'],
+    ['{"a":"1"}\n{"b":"2"}', 'line 2'],
+    ['{"a":"1",', 'not closed'],
+  ])('rejects %j', (text, message) => expect(() => read(text)).toThrow(message))
+})
