@@ -3,6 +3,7 @@ import { truncateSync } from 'node:fs'
 import { join } from 'node:path'
 import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
+import { decoded } from '../../src/mapreduce/encoding.ts'
 import { LIMITS } from '../../src/mapreduce/limits.ts'
 import { lineNumberAt, readPiece } from '../../src/mapreduce/read-piece.ts'
 import { splitInputs } from '../../src/mapreduce/splits.ts'
@@ -94,4 +95,8 @@ test('a line of 100 MB is refused with its number, by the task where it begins',
 test('lines are numbered from 1', () => {
   const path = join(folderWith({ file: 'a\n\nb' }), 'file')
   expect([0, 2, 3].map((offset) => lineNumberAt(path, offset))).toEqual([1, 2, 3])
+})
+
+test.each(['windows-1252', 'cp1252', 'latin1'])('%s decodes the bytes 0x80 to 0x9f', (encoding) => {
+  expect(decoded(Uint8Array.of(0x80, 0x93, 0x94, 0x96, 0x9c, 0x9f, 0xe4), encoding)).toBe('€“”–œŸä')
 })
