@@ -328,3 +328,29 @@ test('trusts an etcd by its CA, and shows it a certificate', async () => {
   expect(await content('tls/')).toEqual({ a: '1' })
   rmSync(folder, { recursive: true })
 })
+
+test('Ctrl-C copies what etcd received up to that time', async () => {
+  const { text, exitCode } = await following('last/', () => put('last/a', '1'))
+  expect([exitCode, await content('last/')]).toEqual([0, { a: '1' }])
+  expect(text).toContain('ended: 0 behind')
+})
+
+test('Ctrl-C fails while etcd is unreachable', async () => {
+  const sockets = []
+  const proxy = createServer((near) => {
+    const far = connect(source.port, '127.0.0.1')
+    for (const socket of [near, far]) sockets.push(socket.on('error', () => {}))
+    near.pipe(far).pipe(near)
+  })
+  await new Promise<void>((resolve) => proxy.listen(0, '127.0.0.1', resolve))
+  const work = async () => {
+    await put('outage/first', '1')
+    await arrival('outage/first', '1')
+    proxy.close()
+    for (const socket of sockets) socket.destroy()
+    await put('outage/last', '2')
+  }
+  const { text, exitCode } = await following('outage/', work, [], (proxy.address() as { port: number }).port)
+  expect(exitCode).toBe(1)
+  expect(text).toMatch(/ended: copied up to revision \d+ of etcd; later changes may be missing/)
+})

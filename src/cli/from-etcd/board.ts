@@ -36,6 +36,12 @@ export class Board {
     await write(this.#io.stderr, `${printable(text)}\n`)
   }
 
+  /** After an outage, the next state is shown even if it has not changed. */
+  forget(): void {
+    this.#last = ''
+    this.#lastBehind = undefined
+  }
+
   async show(course: Course): Promise<void> {
     const text = textOf(course)
     if (this.#isLive) {

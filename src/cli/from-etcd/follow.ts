@@ -70,6 +70,16 @@ export class Follower {
     }
   }
 
+  /** After `run` has ended: copies the remaining changes up to `revision`, through a new connection. */
+  async catchUp(source: EtcdSource, signal: AbortSignal, revision: number): Promise<void> {
+    const rest = new Follower({ ...this.#ports, source, signal }, this.#moment)
+    for await (const delivery of source.changes(this.#moment.revision)) {
+      await rest.#take(delivery)
+      this.#moment = rest.#moment
+      if (this.#moment.revision >= revision) return
+    }
+  }
+
   async #copy(): Promise<never> {
     for await (const delivery of this.#ports.source.changes(this.#moment.revision)) await this.#take(delivery)
     throw new Error('the changes of etcd have no end')

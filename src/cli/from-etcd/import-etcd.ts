@@ -30,7 +30,9 @@ const TIMES = {
   /** Between two attempts while etcd or this store does not answer. */
   again: 1_000,
   /** For writes that are under way at Ctrl-C. */
-  grace: 5_000,
+  grace: 10_000,
+  /** For the check at Ctrl-C that etcd has no further changes. */
+  lastCheck: 8_000,
 } as const
 
 export const importFromEtcd = (io: DataIo, options: EtcdImportOptions): Promise<void> =>
@@ -40,18 +42,23 @@ export const importFromEtcd = (io: DataIo, options: EtcdImportOptions): Promise<
     async ({ signal }) => {
       const client = openClient(options, { sessions: true })
       const timeoutMs = options.timeout ?? PATIENCE_MS
-      const connection = new EtcdConnection(accessOf(options, timeoutMs, options.timeout !== undefined), signal)
+      const access = accessOf(options, timeoutMs, options.timeout !== undefined)
       const naming = { ...(prefixOf(options) ?? ALL), copiesLeased: options.leaseTtl !== undefined }
       const { replace, dryRun, leaseTtl: leaseTtlMs, note } = options
       const rules = { naming, replaces: replace === true, isDryRun: dryRun === true, leaseTtlMs, note, timeoutMs }
       const place = new Place(client, rules, laterThan(signal, TIMES.grace))
-      const source = new EtcdSource(connection, naming.from)
+      const connect = (until: AbortSignal): EtcdSource => {
+        const connection = new EtcdConnection(access, until)
+        until.addEventListener('abort', () => connection.close(), { once: true })
+        return new EtcdSource(connection, naming.from)
+      }
+      const source = connect(signal)
       try {
-        return await new EtcdImport({ io, options, naming, place, source, signal }).run()
+        return await new EtcdImport({ io, options, naming, place, source, connect, signal }).run()
       } catch (error) {
         throw failureOf(ofEtcd(error), place.written, signal)
       } finally {
-        connection.close()
+        source.close()
         await client.close()
       }
     },
@@ -70,6 +77,8 @@ interface Parts {
   readonly naming: Naming
   readonly place: Place
   readonly source: EtcdSource
+  /** Opens another connection to etcd, which the signal closes. */
+  readonly connect: (until: AbortSignal) => EtcdSource
   readonly signal: AbortSignal
 }
 
@@ -174,19 +183,48 @@ class EtcdImport {
     const text = failure instanceof Error ? failure.message : String(failure)
     if (text !== '' && text !== this.#trouble) await this.#board.remark(`${text}; tries again`)
     this.#trouble = text
+    if (text !== '') this.#board.forget()
     await pause(TIMES.again, undefined, { signal }).catch(() => {})
   }
 
   /** The end by a signal. */
   async #stop(): Promise<number> {
     const { signal, place } = this.#parts
-    const { course } = this.#follower!
+    const { course, failure } = await this.#lastCheck(this.#follower!)
     const { written, deleted, losses, hasEarlierLosses } = place
     const isWhole = losses.areUsual && !hasEarlierLosses
     const earlier = hasEarlierLosses ? ['left out: keys of an earlier run (--no-follow names them)'] : []
-    const lines = [`ended: ${textOf(course)}`, ...losses.lines(), ...earlier]
+    const state =
+      failure === undefined
+        ? textOf(course)
+        : `copied up to revision ${course.revision} of etcd; later changes may be missing: ${failure}`
+    const lines = [`ended: ${state}`, ...losses.lines(), ...earlier]
     await this.#board.tell(lines, { ended: true, ...course, written, deleted, leftOut: losses.counts(), isWhole })
     return course.behind === 0 && isWhole ? exitCodeOfStop(signal) : EXIT.notApplied
+  }
+
+  /** The last known revision of etcd may be stale, so success requires a fresh response and all changes up to it. */
+  async #lastCheck(follower: Follower): Promise<{ course: Course; failure?: string }> {
+    const { place, naming, connect } = this.#parts
+    const deadline = AbortSignal.timeout(TIMES.lastCheck)
+    const source = connect(deadline)
+    try {
+      let { revision } = await source.now(0)
+      if (revision < follower.course.revision) throw new Error(`etcd went back to revision ${revision}`)
+      if (revision > follower.course.revision) {
+        if (this.#parts.source.seesAll) await follower.catchUp(source, deadline, revision)
+        else ({ revision } = await compare(source, place, naming, () => {}))
+      }
+      revision = Math.max(revision, follower.course.revision)
+      return { course: { revision, latest: revision, behind: 0 } }
+    } catch (error) {
+      const failure = deadline.aborted
+        ? `the last check did not finish within ${TIMES.lastCheck / 1_000} s`
+        : (error as Error).message
+      return { course: { ...follower.course, behind: undefined }, failure }
+    } finally {
+      source.close()
+    }
   }
 }
 
