@@ -1,28 +1,63 @@
 // `quorate/keyv`: a store for Keyv, and so for cache-manager, cacheable and what else keeps its data in Keyv. Typed by its shape alone, so
 // that no version of Keyv is needed here.
+import { op } from '../client/index.ts'
 import type { Client } from '../client/index.ts'
+import { deletePrefix } from './delete-prefix.ts'
 
 export interface KeyvStoreOptions {
   /** What all keys begin with in the store. Default: keyv/ */
   readonly prefix?: string
 }
 
+/** Marks entries whose key Keyv passed without its namespace, so that the iterator returns it in the same form. */
+const UNPREFIXED = 'text/plain; charset=utf-8; keyv-prefix=none'
+const SHARED =
+  'This KeyvQuorate is shared by several namespaces, and Keyv does not say which one clear() or iterator() is for. ' +
+  'Give each Keyv its own KeyvQuorate; they can share the client.'
+
 /** `new Keyv({ store: new KeyvQuorate(client) })`. Closing the client is up to you. */
 export class KeyvQuorate {
   /** Keyv iterates only over stores that look like one of its own, and reads both. */
   readonly opts = { dialect: 'redis', url: '' }
-  /** Set by Keyv, which puts it before its keys. */
-  namespace: string | undefined
+  #namespace: string | undefined
+  readonly #namespaces = new Set<string | undefined>()
+  #keyvCount = 0
   readonly #client: Client
   readonly #prefix: string
 
-  constructor(client: Client, { prefix = 'keyv/' }: KeyvStoreOptions = {}) {
+  constructor(client: Client, { prefix = 'keyv/', ...others }: KeyvStoreOptions = {}) {
+    const [unknown] = Object.keys(others)
+    if (unknown !== undefined)
+      throw new TypeError(`KeyvQuorate has no option ${unknown}, only prefix. Pass namespace and ttl to Keyv itself.`)
     this.#client = client
     this.#prefix = prefix
   }
 
+  /** Set by Keyv. */
+  get namespace(): string | undefined {
+    return this.#namespace
+  }
+
+  set namespace(namespace: string | undefined) {
+    // A single Keyv may change its namespace.
+    if (this.#keyvCount === 1) this.#namespaces.clear()
+    if (this.#namespaces.size === 1 && !this.#namespaces.has(namespace)) process.emitWarning(SHARED)
+    this.#namespaces.add(namespace)
+    this.#namespace = namespace
+  }
+
+  /** Each Keyv subscribes once, which reveals whether the store is shared. Errors are rejections, never events. */
+  on(_event: string, _listener: (...args: never[]) => void): this {
+    this.#keyvCount++
+    return this
+  }
+
   async get(key: string): Promise<string | undefined> {
-    return (await this.#client.get(this.#prefix + key))?.text()
+    for (const name of this.#namesOf(key)) {
+      const entry = await this.#client.get(name)
+      if (entry !== undefined) return entry.text()
+    }
+    return undefined
   }
 
   getMany(keys: readonly string[]): Promise<(string | undefined)[]> {
@@ -31,16 +66,24 @@ export class KeyvQuorate {
 
   /** `ttl` in milliseconds. */
   async set(key: string, value: string, ttl?: number): Promise<boolean> {
-    await this.#client.put(this.#prefix + key, value, ttl === undefined || ttl <= 0 ? {} : { ttlMs: Math.ceil(ttl) })
+    const lifetime = ttl === undefined || ttl <= 0 ? {} : { ttlMs: Math.ceil(ttl) }
+    const [name, legacy] = this.#namesOf(key)
+    if (legacy === undefined) await this.#client.put(name, value, lifetime)
+    else
+      await this.#client
+        .txn()
+        .then(op.put(name, value, { ...lifetime, contentType: UNPREFIXED }), op.delete(legacy))
+        .commit()
     return true
   }
 
   async has(key: string): Promise<boolean> {
-    return (await this.#client.get(this.#prefix + key)) !== undefined
+    return (await this.get(key)) !== undefined
   }
 
   async delete(key: string): Promise<boolean> {
-    return (await this.#client.delete(this.#prefix + key)).deleted
+    const results = await Promise.all(this.#namesOf(key).map((name) => this.#client.delete(name)))
+    return results.some(({ deleted }) => deleted)
   }
 
   async deleteMany(keys: readonly string[]): Promise<boolean> {
@@ -49,12 +92,33 @@ export class KeyvQuorate {
   }
 
   async clear(): Promise<void> {
-    await this.#client.deleteRange({ prefix: this.#prefix + this.#of(this.namespace) })
+    this.#checkUnshared()
+    await deletePrefix(this.#client, this.#prefix + this.#of(this.namespace))
   }
 
   async *iterator(namespace?: string): AsyncGenerator<[string, string], void, undefined> {
-    for await (const entry of this.#client.list({ prefix: this.#prefix + this.#of(namespace) }))
-      yield [String(entry.key).slice(this.#prefix.length), entry.text()]
+    this.#checkUnshared()
+    const prefix = this.#prefix + this.#of(namespace)
+    for await (const entry of this.#client.list({ prefix })) {
+      const { length } = entry.contentType === UNPREFIXED ? prefix : this.#prefix
+      yield [String(entry.key).slice(length), entry.text()]
+    }
+  }
+
+  /**
+   * The key in the store. With `useKeyPrefix: false`, Keyv omits the namespace and it is added here; `legacy` is then
+   * where release 0.3.0 stored the key.
+   */
+  #namesOf(key: string): readonly [name: string] | readonly [name: string, legacy: string] {
+    const name = this.#prefix + key
+    const namespaces = [...this.#namespaces]
+    if (namespaces.length === 0 || namespaces.some((namespace) => key.startsWith(this.#of(namespace)))) return [name]
+    this.#checkUnshared()
+    return [this.#prefix + this.#of(this.namespace) + key, name]
+  }
+
+  #checkUnshared(): void {
+    if (this.#namespaces.size > 1) throw new Error(SHARED)
   }
 
   #of(namespace: string | undefined): string {

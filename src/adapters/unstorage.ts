@@ -1,11 +1,28 @@
 // `quorate/unstorage`: a driver for unstorage, and so for Nitro and Nuxt. Typed by its shape alone, so that no version of unstorage is needed here.
-import type { Client } from '../client/index.ts'
+import { Client } from '../client/index.ts'
+import type { ClientOptions } from '../client/index.ts'
+import { deletePrefix } from './delete-prefix.ts'
+import { KeyChanges } from './key-changes.ts'
 
-export interface StorageDriverOptions {
-  readonly client: Client
+interface CommonOptions {
   /** What all keys begin with in the store. Default: storage/ */
   readonly prefix?: string
+  /** A namespace below the prefix, as in the other drivers of unstorage. */
+  readonly base?: string
+  /** Default time to live of items. Seconds. */
+  readonly ttl?: number
+  /** Receives errors of a watch, which is retried, and of its callback. Default: a process warning. */
+  readonly onError?: (error: unknown) => void
+  /** The name of this module, which Nitro passes along with the options. */
+  readonly driver?: string
 }
+
+export interface StorageDriverOptions extends CommonOptions {
+  readonly client: Client
+}
+
+/** For configuration files such as Nitro's: the driver creates its own client, and `dispose` closes it. */
+export type StorageDriverSettings = CommonOptions & ClientOptions
 
 export interface SetItemOptions {
   /** Time to live. Seconds. */
@@ -24,11 +41,27 @@ export interface StorageDriver {
   clear(base?: string): Promise<void>
   /** Resolves with what ends it. */
   watch(callback: (event: 'update' | 'remove', key: string) => unknown): Promise<() => Promise<void>>
+  /** Stops all watches, and closes the client if the driver created it. */
+  dispose?(): Promise<void>
 }
 
 /** `createStorage({ driver: quorateDriver({ client }) })`. Closing the client is up to you. */
-export function quorateDriver({ client, prefix = 'storage/' }: StorageDriverOptions): StorageDriver {
-  const put = async (key: string, value: string | Uint8Array, { ttl }: SetItemOptions = {}): Promise<void> => {
+export function quorateDriver(options: StorageDriverOptions | StorageDriverSettings): StorageDriver {
+  const {
+    prefix: root = 'storage/',
+    base: namespace = '',
+    ttl: defaultTtl,
+    onError = warn,
+    driver: _,
+    ...rest
+  } = options
+  if (defaultTtl !== undefined && !(Number.isFinite(defaultTtl) && defaultTtl >= 0))
+    throw new TypeError(`The option ttl must be a number of seconds, not ${JSON.stringify(defaultTtl)}.`)
+  const prefix = root + (namespace === '' ? '' : namespace.replace(/:?$/, ':'))
+  const client = clientOf(rest)
+  const watches = new Set<KeyChanges>()
+  const put = async (key: string, value: string | Uint8Array, item?: SetItemOptions): Promise<void> => {
+    const ttl = item?.ttl ?? defaultTtl
     await client.put(prefix + key, value, ttl === undefined || ttl <= 0 ? {} : { ttlMs: Math.ceil(ttl * 1_000) })
   }
   const ownKey = (key: unknown): string => String(key).slice(prefix.length)
@@ -42,24 +75,40 @@ export function quorateDriver({ client, prefix = 'storage/' }: StorageDriverOpti
     removeItem: async (key) => void (await client.delete(prefix + key)),
     getKeys: async (base = '') => {
       const keys: string[] = []
-      for await (const { key } of client.list({ prefix: prefix + base })) keys.push(ownKey(key))
+      for await (const { key } of client.list({ prefix: prefix + base, keysOnly: true })) keys.push(ownKey(key))
       return keys
     },
-    clear: async (base = '') => void (await client.deleteRange({ prefix: prefix + base })),
+    clear: (base = '') => deletePrefix(client, prefix + base),
     watch: async (callback) => {
-      // All changes from now on, also those before the watch has its connection.
-      await client.count({ prefix })
-      const watcher = client.watch({ prefix, revision: client.lastRevision + 1 })
-      const reading = (async () => {
-        for await (const event of watcher)
-          if (event.kind !== 'sync') callback(event.kind === 'put' ? 'update' : 'remove', ownKey(event.key))
-      })()
-      return async () => {
-        await watcher.return?.()
-        await reading
+      const changes = new KeyChanges(client, prefix, callback, onError)
+      await changes.start()
+      watches.add(changes)
+      return () => {
+        watches.delete(changes)
+        return changes.stop()
       }
+    },
+    dispose: async () => {
+      await Promise.all([...watches].map((changes) => changes.stop()))
+      if (!('client' in rest)) await client.close()
     },
   }
 }
+
+/** A new client rejects unknown options itself. */
+function clientOf(options: { readonly client: Client } | ClientOptions): Client {
+  if (!('client' in options)) {
+    if (!('endpoints' in options)) throw new TypeError('The Quorate driver needs the option client or endpoints.')
+    return new Client(options)
+  }
+  const { client, ...others } = options
+  const [unknown] = Object.keys(others)
+  if (unknown !== undefined) throw new TypeError(`The Quorate driver has no option ${unknown} when a client is given.`)
+  if (typeof client?.get !== 'function')
+    throw new TypeError('The option client must be a Client. In a configuration file, use endpoints instead.')
+  return client
+}
+
+const warn = (error: unknown): void => process.emitWarning(`A watch of quorate/unstorage failed: ${String(error)}`)
 
 export default quorateDriver

@@ -142,7 +142,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
     outside: ['node:process', 'node:timers'],
   },
   /** Stores for other libraries, which know no more than the client. */
-  adapters: { inside: [], types: ['client/index.ts'], outside: [] },
+  adapters: { inside: ['client/index.ts'], outside: ['node:timers/promises'] },
   /** Nodes inside another program. */
   embed: EVERYTHING,
   restore: EVERYTHING,
