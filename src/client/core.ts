@@ -2,6 +2,7 @@
 import { encodeBatchRequest } from '../api/batch-codec.ts'
 import type { ClientCommand } from '../api/commands.ts'
 import type { CommandResult } from '../api/command-results.ts'
+import { isCoordination } from '../api/coordination-operations.ts'
 import { present } from '../lib/assert.ts'
 import type { Prng } from '../lib/prng.ts'
 import { TransientSet } from '../lib/transient.ts'
@@ -164,6 +165,23 @@ export class ClientCore implements CallHost {
 
   /** Executes a command in the client's session. Not `async`: each further promise makes small writes measurably slower. */
   writeNumbered(command: ClientCommand, options: WriteOptions): Promise<Written> {
+    return isCoordination(command) ? this.#writeCoordination(command, options) : this.#writeInSession(command, options)
+  }
+
+  /**
+   * Other clients may have used up the store's sessions. A lock holder must still be able to write, so the command is
+   * then sent without a session: it is applied at most once, and its outcome is `unknown` if the response is lost.
+   */
+  async #writeCoordination(command: ClientCommand, options: WriteOptions): Promise<Written> {
+    const { clock } = this.context
+    const deadlineMs = clock.now() + (options.timeoutMs ?? this.timeoutMs)
+    const written = await this.#writeInSession(command, options)
+    if (written.result.kind !== 'refused' || written.result.reason !== 'too-many-sessions') return written
+    const timeoutMs = Math.max(1, Math.floor(deadlineMs - clock.now()))
+    return this.writeAlone(command, { ...options, timeoutMs, kind: 'write' })
+  }
+
+  #writeInSession(command: ClientCommand, options: WriteOptions): Promise<Written> {
     this.#refuseClosed()
     const sessions = present(this.sessions, 'the session writer of a client with sessions')
     if (!this.#turns.mustWait) return sessions.write(command, options)

@@ -2,6 +2,7 @@
 // Writes keep the session alive. An idle client lets it expire, and opens another with its next write.
 import { encodeBatchRequest } from '../../api/batch-codec.ts'
 import type { ClientCommand } from '../../api/commands.ts'
+import type { CommandResult } from '../../api/command-results.ts'
 import { ERRORS } from '../../api/errors.ts'
 import { FailedAnswer, unexpected } from '../network/answers.ts'
 import { Call } from '../network/call.ts'
@@ -19,11 +20,14 @@ const LEAVE_MS_MAX = 500
 
 export class SessionOpener {
   readonly #host: CallHost
+  readonly #onFull: (rejection: CommandResult) => void
   #session: Session | undefined
   #opening: Call<Session> | undefined
 
-  constructor(host: CallHost) {
+  /** `onFull` is called for each attempt that the store rejects because it has too many sessions. */
+  constructor(host: CallHost, onFull: (rejection: CommandResult) => void) {
     this.#host = host
+    this.#onFull = onFull
   }
 
   /** The session for new writes. Undefined if one has to be opened. */
@@ -87,6 +91,7 @@ export class SessionOpener {
       const answer = commandAnswers(response, 1)[0]!
       if (answer.kind === 'error') throw new FailedAnswer(failureOfAnswer(answer))
       if (answer.result.kind === 'refused') {
+        if (answer.result.reason === 'too-many-sessions') this.#onFull(answer.result)
         const { code, message, outcome, retryable, details } = refusalError('a session', answer.result.reason, 1)
         if (!(code in ERRORS)) throw unexpected(response, message)
         throw new FailedAnswer({ kind: code as keyof typeof ERRORS, code, message, outcome, retryable, details })

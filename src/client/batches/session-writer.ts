@@ -47,7 +47,7 @@ export class SessionWriter implements Gatherer<PendingWrite> {
 
   constructor(host: CallHost) {
     this.#host = host
-    this.#opener = new SessionOpener(host)
+    this.#opener = new SessionOpener(host, (rejection) => this.#onFull(rejection))
     this.#all = new Deadlines(host.context.clock)
     this.#gate = new Gate(host.context.clock, REQUESTS_MAX, () => this.#plan())
   }
@@ -128,6 +128,11 @@ export class SessionWriter implements Gatherer<PendingWrite> {
       for (const pending of waiting) pending.failUnsent(error)
     }
     this.#plan()
+  }
+
+  /** Coordination writes do not wait for a free session. ClientCore sends them without one. */
+  #onFull(rejection: CommandResult): void {
+    for (const pending of this.#queue) if (pending.isCoordination) pending.succeed(rejection)
   }
 
   #takeBatch(session: Session): PendingWrite[] {

@@ -57,7 +57,8 @@ export async function standInLine(
   const lease = await grantLease(core, { ttlMs, timeoutMs, signal })
   try {
     const key = `${place.prefix}${place.kind}/${lease.id}`
-    await core.write(putCommand(key, '', { lease: lease.id, ifAbsent: true }), { name: 'put', timeoutMs, signal })
+    // A retry keeps the key's position and cannot outlive the lease, so the write needs no session.
+    await core.write(putCommand(key, '', { lease: lease.id }), { name: 'put', isRepeatable: true, timeoutMs, signal })
     await waitForTurn(core, { ...place, key, lease }, options)
     return new Hold(lease)
   } catch (error) {
@@ -96,15 +97,16 @@ async function watchLine(core: ClientCore, { prefix, key, isTurn }: Place, optio
   const line = new Map<string, number>()
   let isComplete = false
   try {
-    for await (const event of new Watcher(core, { prefix, initial: true, ...options }).untilClosed) {
+    const watcher = new Watcher(core, { prefix, initial: true, ...options })
+    for await (const event of watcher.untilClosed) {
       if (event.kind === 'sync') isComplete = true
       else {
         const name = String(event.key)
-        if (!PLACE.test(name.slice(prefix.length))) continue
-        if (event.kind === 'put') line.set(name, event.entry.createRevision)
-        else line.delete(name)
+        if (event.kind === 'delete') line.delete(name)
+        else if (PLACE.test(name.slice(prefix.length))) line.set(name, event.entry.createRevision)
       }
-      if (!isComplete) continue
+      // The revision that deletes the predecessor's key may delete this client's key, too.
+      if (!isComplete || (watcher.revision ?? 0) < event.revision) continue
       const mine = line.get(key)
       // The lease may live on: somebody has deleted the key.
       if (mine === undefined) throw lostPlace(undefined)
