@@ -43,13 +43,16 @@ function jsonOf({ kind, names, message }: NamedField, value: unknown): unknown {
 
 // ------------------------------------------------------------------------------------------------------------- decoding
 
+/** The member that holds the digits of a long integer. A plain string would also pass as text or base64. */
+const DIGITS = '#digits'
+
 /** Text, which stays as it is, or an integer that JSON.parse may round. */
-const LONG_NUMBERS = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d{16,}/gs
+const LONG_NUMBERS = /"[^"\\]*(?:\\.[^"\\]*)*"|(?<=:\s{0,64})-?\d{16,}(?![\d.eE])/gs
 
 /** Accepts what etcd's gateway does: numbers or text, names of fields in both spellings, and fields that do not exist. Throws a DecodeError. */
 export function fromJson<T extends object>(message: Message<T>, text: string): T {
   if (text.trim() === '') return message.empty
-  const exact = text.replaceAll(LONG_NUMBERS, (found) => (found.startsWith('"') ? found : `"${found}"`))
+  const exact = text.replaceAll(LONG_NUMBERS, (found) => (found.startsWith('"') ? found : `{"${DIGITS}":"${found}"}`))
   let document: unknown
   try {
     document = JSON.parse(exact)
@@ -91,12 +94,15 @@ const camelCase = (name: string): string => name.replaceAll(/_([a-z])/g, (_, let
 
 function read({ fields, empty }: Message<object>, document: unknown, place: string, depth: number): object {
   if (depth > DEPTH_MAX) throw new DecodeError('the body is nested too deeply')
-  if (typeof document !== 'object' || document === null || Array.isArray(document))
+  if (typeof document !== 'object' || document === null || Array.isArray(document) || DIGITS in document)
     throw new DecodeError(`${place} must be an object`)
   const members = document as Readonly<Record<string, unknown>>
   const message: Record<string, unknown> = { ...empty }
   for (const field of fields) {
-    const value = members[field.name] ?? members[camelCase(field.name)]
+    const alias = camelCase(field.name)
+    if (alias !== field.name && alias in members && field.name in members)
+      throw new DecodeError(`${field.name} is given twice, also as ${alias}`)
+    const value = members[field.name] ?? members[alias]
     if (value === undefined || value === null) continue
     const valueOf = (one: unknown): unknown =>
       field.message === undefined ? scalar(field, one) : read(field.message(), one, field.name, depth + 1)
@@ -107,20 +113,45 @@ function read({ fields, empty }: Message<object>, document: unknown, place: stri
   return message
 }
 
-const BASE64 = /^[A-Za-z0-9+/_-]*={0,2}$/
+const BASE64 = /^(?:[A-Za-z0-9+/]*|[A-Za-z0-9_-]*)(={0,2})$/
+
+/**
+ * Follows Go's protojson: either alphabet but no mixture, and line breaks are skipped. The text must be padded if its
+ * length is a multiple of four, and must not be padded otherwise. Undefined if it is invalid.
+ */
+function fromBase64(text: string): Buffer | undefined {
+  const digits = text.replaceAll(/[\r\n]/g, '')
+  const padding = BASE64.exec(digits)?.[1]
+  if (padding === undefined) return undefined
+  const isValid = text.length % 4 === 0 ? digits.length % 4 === 0 : padding === '' && digits.length % 4 !== 1
+  return isValid ? Buffer.from(digits, 'base64') : undefined
+}
+
+const JSON_NUMBER = /^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?$/
+
+/** Undefined unless the value is an integer that fits the field. Ids are signed in some messages, unsigned in others. */
+function integerOf(kind: NamedField['kind'], value: unknown): bigint | undefined {
+  if ((typeof value !== 'string' && typeof value !== 'number') || !JSON_NUMBER.test(String(value))) return undefined
+  const isExact = /^-?\d{1,20}$/.test(String(value)) || Number.isSafeInteger(Number(value))
+  if (!isExact) return undefined
+  const integer = /[.eE]/.test(String(value)) ? BigInt(Number(value)) : BigInt(value)
+  return integer >= -(2n ** 63n) && integer < 2n ** (kind === 'id' ? 64n : 63n) ? integer : undefined
+}
 
 function scalar(field: NamedField, value: unknown): unknown {
-  const { kind, name, names } = field
-  if (kind === 'bytes' && typeof value === 'string' && BASE64.test(value)) return Buffer.from(value, 'base64')
-  if (kind === 'text' && typeof value === 'string') return value
-  if (kind === 'bool' && typeof value === 'boolean') return value
+  const decoded = decodeScalar(field, value)
+  if (decoded === undefined) throw new DecodeError(`${field.name} must be ${WANTED[field.kind]}`)
+  return decoded
+}
+
+function decodeScalar({ kind, names }: NamedField, value: unknown): unknown {
+  if (kind === 'bytes') return typeof value === 'string' ? fromBase64(value) : undefined
+  if (kind === 'text') return typeof value === 'string' ? value : undefined
+  if (kind === 'bool') return typeof value === 'boolean' ? value : undefined
   if (kind === 'choice' && names.includes(value as string)) return names.indexOf(value as string)
-  const isNumber = kind === 'int' || kind === 'small' || kind === 'id' || kind === 'choice'
-  if (!isNumber || !/^-?\d{1,20}$/.test(String(value))) throw new DecodeError(`${name} must be ${WANTED[kind]}`)
-  if (kind !== 'id') return Number(value)
-  return BigInt.asUintN(64, BigInt(value as string | number))
-    .toString(16)
-    .padStart(16, '0')
+  const integer = integerOf(kind, (value as Record<string, unknown> | null)?.[DIGITS] ?? value)
+  if (integer === undefined) return undefined
+  return kind === 'id' ? BigInt.asUintN(64, integer).toString(16).padStart(16, '0') : Number(integer)
 }
 
 const WANTED: Readonly<Record<NamedField['kind'], string>> = {

@@ -107,6 +107,30 @@ it('serves /v3beta/ too, and ignores a query', async () => {
   expect((await ask('kv/range?pretty', { key: base64('beta') })).count).toBe('1')
 })
 
+// The verdicts are those of etcd 3.5.30.
+it.each([
+  ...['YQ', 'YQ==', 'YR==', 'YWI', '-_-_', '-w==', '-w', 'YW\nJj', 'YW\r\nJj\r\n', ''].map((value) => [value, 200]),
+  ...['5', 'YQ=', 'hello', '+/-_', 'YQ==YQ==', 'YQ==\n', 'YQ\n\n', '====', 'YWJj=', 'YW Jj'].map((value) => [
+    value,
+    400,
+  ]),
+  [1234567890123456, 400],
+])('responds to the value %j with %i', async (value, status) => {
+  expect((await post('kv/put', { key: base64('b64'), value })).status).toBe(status)
+})
+
+it.each([
+  ...['1.0', '"1.0"', '1e2', '"1e2"', '"9223372036854775807"', '1.0000000000000000'].map((limit) => [limit, 200]),
+  ...['1.5', '"01"', '" 1"', '[1]', '"9223372036854775808"'].map((limit) => [limit, 400]),
+])('responds to the integer %s with %i', async (limit, status) => {
+  expect((await post('kv/range', `{"key":"YQ==","limit":${limit}}`)).status).toBe(status)
+})
+
+it("accepts the parameters of etcd's health probes", async () => {
+  for (const query of ['serializable=true&exclude=NOSPACE&exclude=CORRUPT', 'serializable=false', 'other'])
+    expect(await get(`/health?${query}`)).toEqual({ health: 'true' })
+})
+
 it('tells the version and the health as etcd does, beside those of Quorate', async () => {
   expect(await get('/version')).toMatchObject({ api: 1, etcdserver: '3.5.21', etcdcluster: '3.5.21' })
   expect(await get('/health')).toEqual({ health: 'true' })
