@@ -2,8 +2,9 @@
 // channels; a `FrameHandler` handles the frames.
 import type { Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
-import { assert } from '../lib/assert.ts'
+import { assert, AssertionError } from '../lib/assert.ts'
 import { DecodeError } from '../lib/bytes.ts'
+import { containEvents } from '../lib/contain.ts'
 import type { Clock, Timer } from '../node/ports.ts'
 import type { Counters } from './counters.ts'
 import { encodeFrame, FRAME, FrameReader, MAGIC } from './frame.ts'
@@ -66,6 +67,7 @@ export class Connection {
     this.#receivedAtMs = clock.now()
     this.#reader = new FrameReader(limits.handshakeBytesMax)
     this.#queue = new OutgoingQueue({ socket, writeBytesMax: limits.writeBytesMax })
+    containEvents(socket, this.#onFault)
     socket.setNoDelay(true)
     socket.setKeepAlive(true)
     socket.on('data', (chunk: Buffer) => this.#received(chunk))
@@ -141,6 +143,14 @@ export class Connection {
     }
   }
 
+  /** An unexpected exception closes only this connection. A failed assertion stays fatal. */
+  readonly #onFault = (error: unknown): void => {
+    if (error instanceof AssertionError) throw error
+    const reason = `internal error: ${error instanceof Error ? error.stack : String(error)}`
+    this.#options.onCorrupt(reason)
+    this.close(reason)
+  }
+
   #received(chunk: Buffer): void {
     this.#noteReceived()
     if (!this.isOpen) return
@@ -175,7 +185,7 @@ export class Connection {
       if (progress !== undefined) this.#conclude(progress)
       return
     }
-    void this.#awaitAdmission(progress)
+    this.#awaitAdmission(progress).catch(this.#onFault)
   }
 
   async #awaitAdmission(progress: Promise<HandshakeProgress>): Promise<void> {

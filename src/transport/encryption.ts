@@ -4,6 +4,8 @@ import { constants, hkdfSync } from 'node:crypto'
 import type { Socket } from 'node:net'
 import { connect, createServer } from 'node:tls'
 import type { ConnectionOptions, SecureContextOptions, TlsOptions, TLSSocket } from 'node:tls'
+import { AssertionError } from '../lib/assert.ts'
+import { containEvents } from '../lib/contain.ts'
 import type { Clock } from '../node/ports.ts'
 
 const PROTOCOL: SecureContextOptions = {
@@ -96,6 +98,12 @@ export function receiveCall(socket: Socket, options: ReceptionOptions): void {
   const timer = clock.after(timeoutMs, () =>
     fail({ reason: `no handshake within ${timeoutMs} ms`, isOtherSecret: false }),
   )
+  const onFault = (error: unknown): void => {
+    if (error instanceof AssertionError) throw error
+    fail({ reason: `internal error: ${String(error)}`, isOtherSecret: false })
+    socket.destroy()
+  }
+  containEvents(socket, onFault)
   socket.on('error', (error) => fail(failureOf(error)))
   socket.on('close', () => fail({ reason: 'the peer closed the connection', isOtherSecret: false }))
   socket.once('data', (piece: Buffer) => {
@@ -104,6 +112,7 @@ export function receiveCall(socket: Socket, options: ReceptionOptions): void {
     if (piece[0] === TLS_HANDSHAKE) {
       // Not resumed: the TLS server reads it.
       const server = createServer(calleeOptions(options))
+      containEvents(server, onFault)
       server.once('secureConnection', (encrypted) => end(() => options.onReady(encrypted, true)))
       server.once('tlsClientError', (error) => fail(failureOf(error)))
       server.emit('connection', socket)
