@@ -44,18 +44,18 @@ export const changeMember =
     return members(context)
   }
 
-export async function status({ store }: Context) {
+/** Responds without a token, because clients probe with it, but then omits sizes and indexes. */
+export async function status({ store, node }: Context) {
+  const { mode, account } = await node.self()
   const { leader, dbBytes, commitIndex, appliedIndex, term, role } = store.node.status()
   const { members: all } = await store.node.cluster()
+  const figures = { dbSize: dbBytes, dbSizeInUse: dbBytes, raftIndex: commitIndex, raftAppliedIndex: appliedIndex }
   return {
     header: store.header(),
     version: ETCD_VERSION,
-    dbSize: dbBytes,
-    dbSizeInUse: dbBytes,
+    ...(mode !== 'enforce' || account !== '' ? figures : {}),
     leader: all.find(({ name }) => name === leader?.name)?.id ?? ZERO_ID,
-    raftIndex: commitIndex,
     raftTerm: term,
-    raftAppliedIndex: appliedIndex,
     errors: leader === null ? [ETCD.noLeader().message] : [],
     isLearner: role === 'learner',
   }

@@ -3,6 +3,7 @@ import * as auth from './auth.ts'
 import * as cluster from './cluster.ts'
 import type { Context, Inlet, Outlet } from './context.ts'
 import * as elections from './elections.ts'
+import * as health from './health.ts'
 import { KeepAliveCall } from './keep-alive.ts'
 import * as leases from './leases.ts'
 import * as m from './messages.ts'
@@ -140,6 +141,10 @@ const SERVICES: Readonly<Record<string, Readonly<Record<string, Method>>>> = {
   'etcdserverpb.Cluster': CLUSTER,
   'etcdserverpb.Maintenance': MAINTENANCE,
   'etcdserverpb.Auth': AUTH,
+  'grpc.health.v1.Health': {
+    Check: unary('', health.HealthRequest, health.HealthResponse, health.check),
+    Watch: { ...stream('', health.HealthRequest, health.HealthResponse, health.watch), paths: [] },
+  },
   'v3lockpb.Lock': {
     Lock: waiting('lock/lock', m.LockRequest, m.LockResponse, elections.lock),
     Unlock: unary('lock/unlock', m.UnlockRequest, m.Done, elections.unlock),

@@ -23,8 +23,8 @@ export interface TlsOptions {
 const HANDSHAKE = 0x16
 
 /** Answered in any case: orchestrators and load balancers ask them, often without TLS. */
-const PROBES = new Set(['/livez', '/readyz'])
-const PROBE = /^\S+ \/(?:livez|readyz)\b/
+const PROBES = new Set(['/livez', '/readyz', '/health'])
+const PROBE = /^\S+ \/(?:livez|readyz|health)\b/
 const PROBE_BYTES = 16
 const OPEN_TO_ALL = new Set([...PROBES, '/version'])
 

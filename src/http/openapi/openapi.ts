@@ -84,7 +84,12 @@ const OPERATIONS: Readonly<Record<RoutePath, Readonly<Record<string, Json>>>> = 
       'Check whether this node can serve requests: it knows a leader, its state is current, its disk is writable',
     ),
   },
-  '/health': { get: page('Check whether this node can serve requests, as etcd says it', 'EtcdHealthAnswer') },
+  '/health': {
+    get: page(
+      'Check whether this node can serve requests, as etcd does; serializable=true needs no leader, exclude=NOSPACE ignores a full disk',
+      'EtcdHealthAnswer',
+    ),
+  },
   '/version': { get: page('Read the versions of Quorate, Node.js and this API', 'VersionAnswer') },
   '/': { get: page('List links to other paths. Browsers, which accept text/html, get the web page', 'RootAnswer') },
   [PAGE_ROUTE]: {},

@@ -64,10 +64,7 @@ export function pages(
       const checks = { ...report.checks, http: edge.isDraining ? 'shutting down' : 'ok' }
       answerHealth(edge, request, reply, { ok: report.ok && !edge.isDraining, checks })
     },
-    health: plain((_, reply) => {
-      const isHealthy = edge.node.readiness().ok && !edge.isDraining
-      edge.json(reply, isHealthy ? 200 : 503, { health: String(isHealthy) })
-    }),
+    health: (request, reply) => answerEtcdHealth(edge, request, reply),
     status: plain((request, reply) => {
       const node = edge.nodeFor(request)
       edge.later(request, reply, node.admit(), () => {
@@ -88,6 +85,20 @@ function plain(handler: Handler): Handler {
     parseQuery(queryOf(request.originalUrl), [])
     handler(request, reply)
   }
+}
+
+/** As in etcd, `serializable=true` needs no leader, `exclude=NOSPACE` ignores a full disk, and other parameters are ignored. */
+function answerEtcdHealth(edge: Edge, request: FastifyRequest, reply: FastifyReply): void {
+  const query = new URLSearchParams(queryOf(request.originalUrl))
+  const { ok, checks } = edge.node.readiness()
+  const failed = Object.keys(checks).filter((name) => checks[name] !== 'ok')
+  const excused = query.getAll('exclude').includes('NOSPACE') ? ['disk'] : []
+  const isServing =
+    query.get('serializable') === 'true'
+      ? edge.node.liveness().ok && (!failed.includes('disk') || excused.includes('disk'))
+      : ok || (failed.length > 0 && failed.every((name) => excused.includes(name)))
+  const isHealthy = isServing && !edge.isDraining
+  edge.json(reply, isHealthy ? 200 : 503, { health: String(isHealthy) })
 }
 
 /** Reports the failed checks, and all of them with `verbose`. */

@@ -85,7 +85,7 @@ export class HostRule {
 }
 
 /** Answered also during shutdown, so that an orchestrator does not take the node for dead. */
-const ALWAYS = new Set(['/livez', '/readyz'])
+const ALWAYS = new Set(['/livez', '/readyz', '/health'])
 
 export type GuardHook = (request: FastifyRequest, reply: FastifyReply, done: (error?: Error) => void) => void
 
