@@ -7,6 +7,7 @@ import type { Host, Visit } from '../http/guest.ts'
 import { contained, containEvents } from '../lib/contain.ts'
 import type { FaultHandler } from '../lib/contain.ts'
 import { serveCall } from './call.ts'
+import { RESET_LIMITS, retireBeforeResetLimit } from './cancellations.ts'
 import type { Outlet } from './context.ts'
 import { ETCD } from './status.ts'
 import { Allowance, WATCHES_MAX } from './store.ts'
@@ -20,6 +21,7 @@ const FIRST_PING_MS = 1_000
 const PONG_MS = 10_000
 const WINDOW_BYTES = 1_048_576
 const SETTINGS = {
+  ...RESET_LIMITS,
   maxSessionMemory: 64,
   maxHeaderListPairs: 64,
   settings: { initialWindowSize: WINDOW_BYTES, maxConcurrentStreams: 1_000, maxHeaderListSize: 16_384 },
@@ -53,6 +55,7 @@ export class Connection {
     socket.allowHalfOpen = false
     this.#session = performServerHandshake(socket, SETTINGS)
     containEvents(this.#session, this.abort)
+    retireBeforeResetLimit(this.#session)
     this.#session.setLocalWindowSize(4 * WINDOW_BYTES)
     this.#session.on('error', () => {})
     this.#session.on('stream', (stream, headers) => {

@@ -1,0 +1,31 @@
+// nghttp2 fails a connection with INTERNAL_ERROR when its client cancels more than 1,000 streams in a burst, or more
+// than 33 a second. etcd's Go client cancels a stream for every KeepAliveOnce, lock wait and closed watch.
+import type { ServerHttp2Session } from 'node:http2'
+
+/** Session options that lift the limit. Node.js 20 ignores them. */
+export const RESET_LIMITS = { streamResetBurst: 1_000_000, streamResetRate: 1_000_000 }
+
+const CAN_LIFT_LIMIT = Number.parseInt(process.versions.node, 10) >= 22
+/** Below the limits of nghttp2, because a stream emits `close` some time after its reset. */
+const [BURST, PER_MS] = [700, 0.03]
+
+/**
+ * Where the limit cannot be lifted, shuts the session down gracefully before it is reached: calls in progress
+ * continue, and the client opens another connection for new ones.
+ */
+export function retireBeforeResetLimit(session: ServerHttp2Session): void {
+  if (CAN_LIFT_LIMIT) return
+  let recent = 0
+  let countedAtMs = performance.now()
+  const count = (): void => {
+    const nowMs = performance.now()
+    recent = Math.max(0, recent - (nowMs - countedAtMs) * PER_MS) + 1
+    countedAtMs = nowMs
+    if (recent > BURST) session.close()
+  }
+  session.on('stream', (stream) => {
+    stream.on('close', () => {
+      if (stream.aborted || stream.rstCode !== 0) count()
+    })
+  })
+}
