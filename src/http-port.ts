@@ -7,6 +7,7 @@ import { openEtcd } from './etcd/index.ts'
 import { ETCD_VERSION } from './etcd/version.ts'
 import { buildApp } from './http/app.ts'
 import type { App, AppOptions } from './http/app.ts'
+import { commonNameOf } from './http/connections/client-certificate.ts'
 import { assert } from './lib/assert.ts'
 import type { Clock } from './node/ports.ts'
 import type { QuorateNode } from './node/quorate-node.ts'
@@ -50,9 +51,13 @@ function metricsOf(
 export function appOf(config: NodeConfig, node: QuorateNode, logger: PinoLogger, companions: Companions): App {
   const { advertise, listen, allowedOrigins = [], tls } = config
   const { archivist, certificates, reports, clock } = companions
+  const certifiedOf = (connection: unknown) => {
+    const commonName = tls?.clientAccount === 'common-name' ? commonNameOf(connection) : undefined
+    return commonName === undefined ? undefined : { commonName }
+  }
   const app = buildApp({
     node,
-    nodeFor: (credentials, caller, onFault) => node.nodeFor(credentials, caller, onFault),
+    nodeFor: (credentials, caller, onFault) => node.nodeFor(credentials ?? certifiedOf(caller), caller, onFault),
     backupStatus: () => archivist?.status,
     metrics: metricsOf(config, node, companions),
     observer: reports,

@@ -73,6 +73,8 @@ export interface TlsConfig {
   readonly keyFile: string
   /** Undefined: clients need no certificate. */
   readonly clientCaFile: string | undefined
+  /** `common-name`: a request without a token uses the account that its certificate names. */
+  readonly clientAccount?: 'common-name'
   readonly mode: 'accept' | 'require'
 }
 
@@ -275,8 +277,14 @@ class Checks {
   tls(): TlsConfig | undefined {
     const { values } = this.#settings
     const { 'tls-cert': certFile, 'tls-key': keyFile, 'tls-client-ca': clientCaFile, tls: mode } = values
+    const clientAccount = values['tls-client-account']
+    const mapping = clientAccount === 'common-name' ? { clientAccount } : {}
+    if (clientAccount === 'common-name' && clientCaFile === undefined)
+      this.problem(
+        `${this.#settings.sourceOf('tls-client-account')} needs --tls-client-ca, which verifies certificates`,
+      )
     if (certFile !== undefined && keyFile !== undefined)
-      return mode === undefined ? undefined : { certFile, keyFile, clientCaFile, mode }
+      return mode === undefined ? undefined : { certFile, keyFile, clientCaFile, mode, ...mapping }
     const given = (['tls-cert', 'tls-key', 'tls-client-ca'] as const).find((name) => values[name] !== undefined)
     const name = given ?? (mode === 'require' ? 'tls' : undefined)
     if (name !== undefined)

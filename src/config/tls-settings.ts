@@ -28,6 +28,15 @@ export const TLS_SETTINGS = {
     description: 'requests over https need a client certificate from a CA in this file, except health checks',
     shownDefault: 'clients need no certificate',
   },
+  'tls-client-account': {
+    type: 'string',
+    enum: ['none', 'common-name'],
+    default: 'none',
+    kind: 'text',
+    group: 'tls',
+    placeholder: 'MODE',
+    description: 'common-name: a request without a token uses the account that its client certificate names',
+  },
   tls: {
     type: 'string',
     enum: ['accept', 'require'],

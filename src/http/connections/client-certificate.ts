@@ -1,7 +1,7 @@
 // Whether the client of a TLS connection has a valid certificate, and what to tell it otherwise. `socket.authorized` alone does not say so: Node.js
 // sets it for each resumed session of TLS 1.3 without a certificate, and a resumed session keeps the verdict of the first handshake, also when the
 // certificate has expired since.
-import type { TLSSocket } from 'node:tls'
+import { TLSSocket } from 'node:tls'
 
 const NEEDED = 'This node needs a client certificate from a CA that it trusts (--tls-client-ca)'
 
@@ -16,4 +16,20 @@ export function certificateRefusal(socket: TLSSocket): string | undefined {
   const error: unknown = socket.authorizationError
   const reason = error instanceof Error ? ((error as NodeJS.ErrnoException).code ?? error.message) : String(error)
   return `${NEEDED}, and does not accept that of this client: ${reason}.`
+}
+
+/** The common name of each connection's certificate, and when that expires. Parsing it takes longer than a request. */
+const subjects = new WeakMap<TLSSocket, { readonly name: string | undefined; readonly expiresAtMs: number }>()
+
+/** The common name of a certificate that is valid now. Undefined without one, or if it has several common names. */
+export function commonNameOf(connection: unknown): string | undefined {
+  if (!(connection instanceof TLSSocket)) return undefined
+  let subject = subjects.get(connection)
+  if (subject === undefined) {
+    const certificate = certificateRefusal(connection) === undefined ? connection.getPeerX509Certificate() : undefined
+    const name: unknown = certificate?.toLegacyObject().subject?.CN
+    subject = { name: typeof name === 'string' ? name : undefined, expiresAtMs: Date.parse(certificate?.validTo ?? '') }
+    subjects.set(connection, subject)
+  }
+  return Date.now() < subject.expiresAtMs ? subject.name : undefined
 }

@@ -1,10 +1,11 @@
 // Gives each client the node as it may use it. Also while nobody needs permission: a request may last until that has changed.
 import type { AuthState } from '../../kv/index.ts'
-import type { Caller, Credentials, NodeFacade, Permissions } from '../facade.ts'
+import type { Caller, NodeFacade, Permissions } from '../facade.ts'
 import type { Audit } from './audit.ts'
 import type { FaultHandler } from '../../lib/contain.ts'
 import { ContainedNode } from './contained-node.ts'
 import { GuardedClient } from './guarded-client.ts'
+import type { Proof } from './guarded-client.ts'
 import { GuardedNode } from './guarded-node.ts'
 import type { Common, UnguardedNode } from './guarded-node.ts'
 import { Missing } from './missing.ts'
@@ -47,7 +48,7 @@ export class Gate {
   }
 
   /** `credentials` is undefined without a token. `onFault` receives exceptions of callbacks. Call it for each request. */
-  nodeFor(credentials: Credentials | undefined, caller?: Caller, onFault?: FaultHandler): NodeFacade {
+  nodeFor(credentials: Proof | undefined, caller?: Caller, onFault?: FaultHandler): NodeFacade {
     const client = new GuardedClient(this.#facts, credentials, caller, this.#missing)
     if (onFault === undefined) return new GuardedNode(this.#node, client, this.#common)
     return new ContainedNode(onFault, this.#node, client, this.#common)

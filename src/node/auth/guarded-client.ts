@@ -11,29 +11,38 @@ import type { AuthFacts } from './gate.ts'
 import { describeNeed } from './describe-need.ts'
 import type { Missing } from './missing.ts'
 
+/** A token, or the common name of a verified client certificate. */
+export type Proof = Credentials | { readonly commonName: string }
+
 export class GuardedClient implements WriteAuthor {
   readonly #facts: AuthFacts
-  readonly #credentials: Credentials | undefined
+  readonly #credentials: Proof | undefined
   readonly #caller: Caller | undefined
   readonly #missing: Missing
   /** What this request was counted for in permissive mode. */
   #counted: Set<string> | undefined
 
   /** One for each request. `missing` notes what permissive mode lets pass. */
-  constructor(facts: AuthFacts, credentials: Credentials | undefined, caller: Caller | undefined, missing: Missing) {
+  constructor(facts: AuthFacts, credentials: Proof | undefined, caller: Caller | undefined, missing: Missing) {
     this.#facts = facts
     this.#credentials = credentials
     this.#caller = caller
     this.#missing = missing
   }
 
-  /** '' without a valid token. */
+  /** '' without a valid token or the certificate of an account. */
   get account(): string {
     if (this.#credentials === undefined) return ''
+    if ('commonName' in this.#credentials)
+      return this.#facts.auth.accounts.has(this.#credentials.commonName) ? this.#credentials.commonName : ''
     const { tokenId, hash } = this.#credentials
     const token = this.#facts.auth.tokens.get(tokenId)
     if (token?.hash !== hash) return ''
     return token.expiresAtMs !== 0 && this.#facts.timeMs >= token.expiresAtMs ? '' : token.account
+  }
+
+  get #tokenId(): string | undefined {
+    return this.#credentials !== undefined && 'tokenId' in this.#credentials ? this.#credentials.tokenId : undefined
   }
 
   /** It has a token that this node does not know, or not any more. */
@@ -49,7 +58,7 @@ export class GuardedClient implements WriteAuthor {
   report(): SelfReport {
     const { mode, accounts } = this.#facts.auth
     const { account } = this
-    const tokenId = account === '' ? null : this.#credentials!.tokenId
+    const tokenId = account === '' ? null : (this.#tokenId ?? null)
     return { mode, account, tokenId, roles: accounts.get(account)?.roles ?? [] }
   }
 
@@ -100,7 +109,7 @@ export class GuardedClient implements WriteAuthor {
     const { audit } = this.#facts
     if (audit === undefined) return
     const { account } = this
-    audit.onDenied({ account, token: this.#credentials?.tokenId, address: this.#caller?.remoteAddress }, on, outcome)
+    audit.onDenied({ account, token: this.#tokenId, address: this.#caller?.remoteAddress }, on, outcome)
   }
 
   /** The first need that is not met. Without needs, any account will do. */
