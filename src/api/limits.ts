@@ -5,7 +5,9 @@ export const WIRE_LIMITS = {
   /** A key must fit into a request line of 16 KiB, percent-encoded. Bytes. */
   keyBytesMax: 4_096,
   /** An entry is sent as one message: a larger value would delay heartbeats on a slow link. Bytes. */
-  valueBytesMax: 1_048_576,
+  valueBytesMax: 1_572_864,
+  /** The same limit below cluster version 6. */
+  valueBytesMaxV5: 1_048_576,
   /** Bytes. */
   contentTypeBytesMax: 255,
   /** Time for a request without the parameter `timeout`. Milliseconds. */
@@ -14,6 +16,8 @@ export const WIRE_LIMITS = {
   timeoutMsMax: 60_000,
   /** Operations of a transaction, in both branches and all nested transactions together. Comparisons have the same limit. */
   txnOperationsMax: 128,
+  /** The same for any protocol: etcd allows 128 in each branch, and some of its operations translate into two. */
+  anyTxnOperationsMax: 512,
   /** Levels of nested transactions, the outermost included. Apply recurses for each level. */
   txnDepthMax: 8,
   /** Commands and reads of one batch. */

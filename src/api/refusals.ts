@@ -88,7 +88,11 @@ export const REFUSALS = {
   /** Answer to `onlyWaiting`: the token already holds the lock. */
   held: row(19, 'CONFLICT', 'The token holds the lock; only a waiting token was to be released.'),
   /** `append` past the size that a value may have. */
-  'value-too-large': row(20, 'VALUE_TOO_LARGE', 'The value would be larger than 1 MiB.'),
+  'value-too-large': row(
+    20,
+    'VALUE_TOO_LARGE',
+    'The value would exceed the limit of 1.5 MiB (1 MiB until quorate upgrade finish has been run).',
+  ),
   /** The operation is newer than the cluster version. */
   'upgrade-pending': row(
     21,

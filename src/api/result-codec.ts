@@ -1,9 +1,10 @@
 // The encoding of results (FORMAT.md), for sessions and for the answers to batches. It is canonical, like that of commands.
 import { assert } from '../lib/assert.ts'
 import { ByteReader, ByteWriter, DecodeError, varintLength } from '../lib/bytes.ts'
-import type { CommandResult } from './command-results.ts'
+import type { CommandResult, KeyEntry } from './command-results.ts'
 import * as e from './elements.ts'
 import { decodeAny, encodeAny, RESULTS } from './results.ts'
+import type { AnyResult } from './results.ts'
 
 export function encodeResult(result: CommandResult): Buffer {
   assert(result.kind !== 'replayed' || result.result.kind !== 'replayed', 'a repeat of a repeat')
@@ -12,6 +13,22 @@ export function encodeResult(result: CommandResult): Buffer {
   encodeAny(writer, result)
   return writer.finish()
 }
+
+/**
+ * Whether the encoding of a result is longer than `bytesMax`. A transaction can return the same values many times, so
+ * the encoding may be thousands of times larger than the result in memory. It is built only if its entries fit.
+ */
+export const isResultLongerThan = (result: CommandResult, bytesMax: number): boolean =>
+  entryBytesOf(result) > bytesMax || encodeResult(result).length > bytesMax
+
+/** A lower bound of the encoded length: the keys and values that a result contains. */
+function entryBytesOf(result: AnyResult): number {
+  if (result.kind === 'txn') return result.results.reduce((sum, inner) => sum + entryBytesOf(inner), 0)
+  if (result.kind === 'range') return result.entries.reduce((sum, entry) => sum + bytesOf(entry), 0)
+  return 'previous' in result && result.previous !== undefined ? bytesOf(result.previous) : 0
+}
+
+const bytesOf = ({ key, value }: KeyEntry): number => key.length + value.length
 
 /** Appends the length of the result and the result. */
 export function appendResult(writer: ByteWriter, result: CommandResult): void {

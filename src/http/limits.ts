@@ -33,11 +33,11 @@ export const HTTP_LIMITS = {
   jsonBytesMax: 65_536,
   jsonDepthMax: 32,
   /** Body of a transaction. One value of maximum size fits, also in base64url. Bytes. */
-  txnBytesMax: 2 * 1_048_576,
+  txnBytesMax: 3 * 1_048_576,
   /** Body of a request of etcd's gateway. A value of maximum size fits, in base64. Bytes. */
   gatewayBytesMax: 3 * 1_048_576,
   /** Body of a batch. Bytes. */
-  batchBytesMax: 2 * 1_048_576,
+  batchBytesMax: 3 * 1_048_576,
   /** The connection of a waiting request may be idle for this much longer than its wait. */
   waitGraceMs: 30_000,
   /** HTTP/1.1 answers in order, so a second stream could not send anything. */

@@ -7,7 +7,7 @@ import { CLUSTER_VERSION_MAX, HISTORY_VERSION } from '../api/cluster-version.ts'
 import type { Origin } from '../api/origin.ts'
 import { answersWithEntries, isLone, versionNeededBy } from '../api/operations.ts'
 import type { LoneCommand } from '../api/operations.ts'
-import { encodeResult } from '../api/result-codec.ts'
+import { isResultLongerThan } from '../api/result-codec.ts'
 import { assert, unreachable } from '../lib/assert.ts'
 import { Author } from './author.ts'
 import { KeyCommands } from './key-commands.ts'
@@ -256,7 +256,7 @@ export class EntryExecution implements Execution {
 
   /** Rolls the gathered changes back if the command is refused or its result exceeds `bytesMax`. Returns the refusal then. */
   #takenBack(result: CommandResult, bytesMax: number): CommandResult | undefined {
-    const isTooLarge = bytesMax < Infinity && encodeResult(result).length > bytesMax
+    const isTooLarge = bytesMax < Infinity && isResultLongerThan(result, bytesMax)
     if (!isTooLarge && result.kind !== 'refused') return undefined
     this.#keys.rollback()
     this.#tables.undo.rollback()

@@ -11,6 +11,7 @@ import type {
   PutCommand,
   ReviseOperation,
 } from '../api/commands.ts'
+import { LIMITS_VERSION } from '../api/cluster-version.ts'
 import type { AddedResult, CommandResult, DeletedResult, KeyResult, PutResult } from '../api/command-results.ts'
 import type { RefusalReason } from '../api/refusals.ts'
 import { singleKeyOf } from '../api/ranges.ts'
@@ -18,6 +19,7 @@ import { assert, unreachable } from '../lib/assert.ts'
 import { EMPTY_BYTES } from '../lib/bytes.ts'
 import type { KeyString } from '../lib/bytes.ts'
 import { Hasher64, hashToHex } from '../lib/hash.ts'
+import { AppendBuffer } from './append-buffer.ts'
 import type { Author } from './author.ts'
 import { KeyWriter, living } from './key-writer.ts'
 import type { LeaseTable } from './lease-table.ts'
@@ -45,6 +47,7 @@ export class KeyCommands {
   readonly #leases: LeaseTable
   readonly #moment: Moment
   readonly #author: Author
+  readonly #appendBuffer = new AppendBuffer()
   #privateLeases = 0
 
   constructor(keys: KeyWriter, leases: LeaseTable, moment: Moment, author: Author) {
@@ -129,8 +132,10 @@ export class KeyCommands {
     const current = living(last)
     if (!holds(command.condition, current)) return this.#failed(current)
     const record = current && this.keys.record(key, current)
-    const value = Buffer.concat([record?.value ?? EMPTY_BYTES, command.value])
-    if (value.length > KV_LIMITS.valueBytesMax) return this.refused('value-too-large')
+    const before = record?.value ?? EMPTY_BYTES
+    const bytesMax = this.#moment.clusterVersion < LIMITS_VERSION ? KV_LIMITS.valueBytesMaxV5 : KV_LIMITS.valueBytesMax
+    if (before.length + command.value.length > bytesMax) return this.refused('value-too-large')
+    const value = this.#appendBuffer.concat(before, command.value)
     this.keys.change(last, { key, value, contentType: record?.contentType ?? '' }, record?.lease ?? '')
     return { kind: 'put', revision: this.keys.revision, isCreated: current === undefined, previous: undefined }
   }

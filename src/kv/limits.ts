@@ -3,7 +3,9 @@
 
 export const KV_LIMITS = {
   /** The largest value that `append` makes. Bytes. */
-  valueBytesMax: 1_048_576,
+  valueBytesMax: 1_572_864,
+  /** The same limit below cluster version 6. */
+  valueBytesMaxV5: 1_048_576,
   /** Keys that one command may change, or read in one range. */
   commandKeysMax: 50_000,
   /** Keys that all ranges of one transaction may read together. */

@@ -78,7 +78,8 @@ export function valuesOf(past: Past | undefined): readonly PastValue[] {
 export const weightOf = ({ key, value, contentType }: Pick<KeyRecord, 'key' | 'value' | 'contentType'>): number =>
   Math.ceil((KV_LIMITS.pastValueBytes + key.length + contentType.length + (value?.length ?? 0)) / UNIT_BYTES)
 
-const UNIT_BYTES = 256
+/** The unit of weights. */
+export const UNIT_BYTES = 256
 const WEIGHT_MAX = KV_LIMITS.pastBytesMax / UNIT_BYTES
 const BRIEF_WEIGHT_MAX = KV_LIMITS.pastBriefBytesMax / UNIT_BYTES
 

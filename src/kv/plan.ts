@@ -10,7 +10,7 @@ import type { KeyString } from '../lib/bytes.ts'
 import { KV_LIMITS } from './limits.ts'
 import type { RangeRead, ReadSet } from './types.ts'
 
-/** Records fetched in one step. Values have up to 1 MiB, and stay in memory until the end of the entry. */
+/** Records fetched in one step. Values have up to 1.5 MiB, and stay in memory until the end of the entry. */
 const RECORDS_TOGETHER_MAX = 64
 
 /** Collects the reads of commands that name their keys. */

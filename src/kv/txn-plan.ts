@@ -12,12 +12,13 @@ import { compareHolds } from './compare.ts'
 import { keysInOrder } from './find.ts'
 import type { KeyCommands } from './key-commands.ts'
 import { KV_LIMITS } from './limits.ts'
+import { UNIT_BYTES } from './past.ts'
 import { KEYS_PER_SLICE } from './slices.ts'
 import type { Steps } from './slices.ts'
 import type { KvState, RangeRead, ReadSet } from './types.ts'
 
-/** Records in the first fetch, while their average size is unknown. Also the minimum of later ones. */
-const RECORDS_AT_FIRST = 16
+/** Assumed size of a record whose pointer has no size, as before cluster version 5. At most 16 are fetched at once. */
+const UNKNOWN_RECORD_BYTES = KV_LIMITS.txnReadBytesMax / 16
 const RECORDS_AT_ONCE_MAX = 1_000
 
 type Reader = Compare | TxnGet | FindOperation | (TxnOperation & { op: 'delete-range' })
@@ -53,7 +54,6 @@ export class TxnPlan {
   #fetching = 0
   #keysLeft: number = KV_LIMITS.txnKeysMax
   #bytesLeft: number = KV_LIMITS.txnReadBytesMax
-  #recordsRead = 0
   readonly #recordsKnown = new Set<KeyString>()
   /** Those of the chosen branches, up to the one that is being planned. */
   #operations = 0
@@ -97,9 +97,12 @@ export class TxnPlan {
       this.reads.set(look.reader, read)
       return { pointers, records: [], ranges: [read] }
     }
-    this.#fetching = Math.min(this.#records.length, this.#recordsAtOnce())
+    // The sizes of records are in their pointers, so these come first unless the records fit in any case.
+    const needsSizes = pointers.length > 0
+    const mayFit = this.#records.length * KV_LIMITS.valueBytesMax <= this.#bytesLeft
+    this.#fetching = mayFit ? this.#records.length : needsSizes ? 0 : this.#recordsAtOnce()
     const records = this.#records.slice(0, this.#fetching)
-    return { pointers: pointers.length > 0 ? [...pointers, ...records] : records, records, ranges: [] }
+    return { pointers: needsSizes ? [...pointers, ...records] : records, records, ranges: [] }
   }
 
   #fetched(look: Look | undefined): void {
@@ -140,18 +143,24 @@ export class TxnPlan {
   #countRecords(): void {
     for (const key of this.#records.splice(0, this.#fetching)) {
       this.#bytesLeft -= this.#state.latestRecord(key)?.value?.length ?? 0
-      this.#recordsRead += 1
     }
     this.#fetching = 0
     if (this.#bytesLeft < 0) this.#refusal = 'result-too-large'
   }
 
-  /** Number of records in the next fetch: as many as fit into the remaining bytes, by the average size so far. */
+  /**
+   * Number of records in the next fetch: those that fit into the remaining bytes, and one more. The number affects
+   * only memory and speed, never the result.
+   */
   #recordsAtOnce(): number {
-    if (this.#recordsRead === 0) return RECORDS_AT_FIRST
-    const bytesRead = KV_LIMITS.txnReadBytesMax - this.#bytesLeft
-    const fitting = Math.floor((this.#bytesLeft * this.#recordsRead) / Math.max(bytesRead, 1))
-    return Math.min(Math.max(fitting, RECORDS_AT_FIRST), RECORDS_AT_ONCE_MAX)
+    const countMax = Math.min(this.#records.length, RECORDS_AT_ONCE_MAX)
+    let count = 0
+    for (let bytes = 0; count < countMax && bytes <= this.#bytesLeft; count++) {
+      const pointer = this.#state.pointer(this.#records[count]!)
+      if (pointer === undefined || pointer.isTombstone) continue
+      bytes += pointer.weight === undefined ? UNKNOWN_RECORD_BYTES : pointer.weight * UNIT_BYTES
+    }
+    return count
   }
 
   // -------------------------------------------------------------------------------------------------------------- choosing

@@ -213,6 +213,11 @@ export class ByteWriter {
     return this.#bytes.subarray(from, to)
   }
 
+  /** Makes room for this many more bytes, without writing any. */
+  reserve(length: number): void {
+    this.#length = this.#grow(length)
+  }
+
   /** Starts over in the same memory, which overwrites the views returned so far. */
   reset(): this {
     this.#length = 0

@@ -10,7 +10,7 @@ import { readStdin } from './read-stdin.ts'
 import { argumentBytes, runCommand } from '../shared/run-command.ts'
 
 /** The limit of a request. Bytes. */
-const TXN_BYTES_MAX = 2 * 1_048_576
+const TXN_BYTES_MAX = 3 * 1_048_576
 
 export const add = (io: DataIo, key: string, by: bigint, options: AddCommandOptions): Promise<void> =>
   runCommand(io, options, async ({ client, signal }) => {

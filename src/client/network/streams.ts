@@ -18,8 +18,8 @@ const STREAM = {
   connectMsMax: 5_000,
   /** Nodes send a line at least every five seconds. After three missing ones the connection counts as dead. Milliseconds. */
   silenceMsMax: 16_000,
-  /** The largest event has two values of 1 MiB, with up to six bytes for each escaped byte. Bytes. */
-  lineBytesMax: 16 * 1_048_576,
+  /** The largest event has two values of 1.5 MiB, with up to six bytes for each escaped byte. Bytes. */
+  lineBytesMax: 24 * 1_048_576,
   /** Maximum part of an error's body that is read. Bytes. */
   problemBytesMax: 65_536,
 } as const

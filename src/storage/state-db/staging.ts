@@ -20,6 +20,11 @@ import type { EntryChanges, Table } from './table/table.ts'
 
 /** Buffers up to this size are kept for the next entry. */
 const KEPT_BYTES_MAX = 2 * 1024 * 1024
+/**
+ * Changes are encoded as they are made, which spreads the work over the steps of a long entry, until their values
+ * exceed this size. The table encodes the rest directly, to avoid a second copy of large values.
+ */
+const ENCODED_VALUE_BYTES_MAX = 2 * 1024 * 1024
 /** Keys of a range that are scanned before other events get their turn. */
 const KEYS_PER_TURN = 512
 
@@ -38,6 +43,7 @@ export class Staging implements EntryChanges {
   changes: Change[] = []
   readonly encoded = new EncodedChanges()
   rows: RowChange[] = []
+  #valueBytes = 0
   /** The keys that the entry's commands can see: fetched ones, and those it has written, whose records are always present. */
   #known = new Map<KeyString, KnownKey>()
   #ranges = new Map<RangeRead, readonly KeyString[]>()
@@ -75,7 +81,8 @@ export class Staging implements EntryChanges {
       this.#options.views.noteNewHistory(at, this.#known.get(change.record.key)?.pointer)
     this.#known.set(change.record.key, change)
     this.changes.push(change)
-    this.encoded.add(change)
+    this.#valueBytes += change.record.value?.length ?? 0
+    if (this.#valueBytes <= ENCODED_VALUE_BYTES_MAX) this.encoded.add(change)
   }
 
   putRow(row: StateRow, value: Uint8Array | undefined, isNew: boolean): void {
@@ -87,14 +94,17 @@ export class Staging implements EntryChanges {
   commit(meta: KvMeta): void {
     const { table, cache, views } = this.#options
     const { changes, encoded } = this
+    const committed = table.gathering.changes
+    const first = committed.count
     table.commit(this, meta)
     for (let nth = 0; nth < changes.length; nth++) {
       const { record } = changes[nth]!
-      cache.set(record.key, encoded.keyBytes(nth))
+      cache.set(record.key, committed.keyBytes(first + nth))
       views.counts.note(record)
     }
     this.#known = new Map()
     this.changes = []
+    this.#valueBytes = 0
     encoded.clear(KEPT_BYTES_MAX)
     this.rows = []
     this.#ranges = new Map()

@@ -45,6 +45,11 @@ export class StoredPairs {
     return start
   }
 
+  /** Makes room for this many more bytes. */
+  reserve(length: number): void {
+    this.#writer.reserve(length)
+  }
+
   /** Removes all pairs. Keeps the buffer. */
   clear(): void {
     this.#writer.reset()

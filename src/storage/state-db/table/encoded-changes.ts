@@ -19,6 +19,9 @@ const EXPECTED_GROWTH = 1.25
 const EXPECTED_BYTES_MIN = 4_096
 const EXPECTED_BYTES_MAX = 8 * 1024 * 1024
 
+/** Typical upper bound of an encoded change without its key and value. */
+const CHANGE_BYTES = 512
+
 export class EncodedChanges {
   #pairs: StoredPairs
   /** Four offsets per change. The first offset of the next change is the end of the stored pointer. */
@@ -65,6 +68,13 @@ export class EncodedChanges {
     encodePointer(pairs, record.key, pointer)
     this.#marks[at++] = pairs.valueAt
     this.#marks[at] = pairs.length
+  }
+
+  /** Adds changes with large values. Allocates once, because repeated doubling would leave as much garbage again. */
+  addAll(changes: readonly Change[]): void {
+    const bytesOf = ({ record }: Change): number => 2 * record.key.length + (record.value?.length ?? 0) + CHANGE_BYTES
+    this.#pairs.reserve(changes.reduce((sum, change) => sum + bytesOf(change), 0))
+    for (const change of changes) this.add(change)
   }
 
   /** Adds copies of all the others. */

@@ -86,6 +86,7 @@ export class Generation {
   /** Adds one entry. */
   add({ changes, encoded, rows }: EntryChanges, meta: KvMeta): void {
     this.changes.append(encoded)
+    if (encoded.count < changes.length) this.changes.addAll(changes.slice(encoded.count))
     for (const { record } of changes) {
       if (record.predecessor !== undefined) this.changes.replace(record.predecessor)
       this.purgeLists.add(purgeItemOf(record))
@@ -157,7 +158,7 @@ export interface FrozenTable {
 export interface EntryChanges {
   /** In order. */
   readonly changes: readonly Change[]
-  /** The same changes, encoded. */
+  /** The first of these changes, usually all, encoded. */
   readonly encoded: EncodedChanges
   /** In order. */
   readonly rows: readonly RowChange[]
