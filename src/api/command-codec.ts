@@ -6,6 +6,7 @@ import { checkClientCommand } from './client-command.ts'
 import type { ClientCommand, Command } from './commands.ts'
 import type { CommandGroup, EntryBatch, GroupTag } from './log-entries.ts'
 import { natural } from './elements.ts'
+import { WIRE_LIMITS } from './limits.ts'
 import { REMARK_NUMBER, VOUCH_NUMBER } from './operation.ts'
 import type { Operation } from './operation.ts'
 import { operationOf, OPERATIONS } from './operations.ts'
@@ -144,10 +145,10 @@ export function decodeGroup(bytes: Uint8Array): { vouch: Vouch | undefined; comm
 
 export const decodeCommands = (bytes: Uint8Array): Command[] => decodeGroup(bytes).commands
 
-/** Decodes and checks the body of a group that came from a client or a peer. */
+/** Decodes and checks the body of a group that a peer has forwarded. */
 export function decodeClientCommands(bytes: Uint8Array): ClientCommand[] {
   const commands = decodeCommands(bytes)
-  for (const command of commands) checkClientCommand(command)
+  for (const command of commands) checkClientCommand(command, WIRE_LIMITS.anyTxnOperationsMax)
   return commands as ClientCommand[]
 }
 

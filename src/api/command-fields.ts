@@ -127,7 +127,10 @@ export const condition: Field<Condition> = {
   flagsOf: e.conditionFlags,
   encode: e.encodeCondition,
   decode: e.decodeCondition,
-  check: () => {},
+  check(given) {
+    if (given.kind === 'revision' && !isNatural(given.revision))
+      throw new DecodeError(`the revision of a condition must be an integer of 0 or more, not ${given.revision}`)
+  },
 }
 
 export const key = field<KeyString>(e.encodeKey, e.decodeKey, checkKey)

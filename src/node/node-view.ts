@@ -13,11 +13,18 @@ import type { ForwardAnswer, Found, StateStore } from './ports.ts'
 import { ClusterClock } from './time/cluster-clock.ts'
 import { WallClock } from './time/wall-clock.ts'
 
+/** Decides whether client writes may be proposed now. */
+export interface WriteAdmission {
+  readonly refusal: (command: ClientCommand) => QuorateError | undefined
+  readonly isBootstrapping: () => boolean
+}
+
 export class NodeView {
   readonly clusterClock: ClusterClock
   readonly wallClock: WallClock
   /** Why a command may not be proposed by this node at present (disk space). */
   readonly refusal: (command: ClientCommand) => QuorateError | undefined
+  readonly #admission: WriteAdmission
   readonly #driver: NodeDriver
   readonly #ports: NodePorts
   readonly #electionTimeoutMs: number
@@ -26,11 +33,12 @@ export class NodeView {
     { electionTimeoutMs, timeStepMsMax = electionTimeoutMs }: NodeOptions,
     ports: NodePorts,
     driver: NodeDriver,
-    refusal: (command: ClientCommand) => QuorateError | undefined,
+    admission: WriteAdmission,
   ) {
     this.clusterClock = new ClusterClock(timeStepMsMax)
     this.wallClock = new WallClock(ports.wallMs)
-    this.refusal = refusal
+    this.refusal = admission.refusal
+    this.#admission = admission
     this.#driver = driver
     this.#ports = ports
     this.#electionTimeoutMs = electionTimeoutMs
@@ -91,6 +99,10 @@ export class NodeView {
 
   get clusterVersion(): number {
     return this.store.meta.clusterVersion
+  }
+
+  get isBootstrapping(): boolean {
+    return this.#admission.isBootstrapping()
   }
 
   /** For the next entry. Older releases do not know it. */

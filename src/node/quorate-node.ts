@@ -100,7 +100,10 @@ export class QuorateNode implements facade.NodeFacade {
         onFailure: (error) => queueMicrotask(() => void this.#fail(error)),
       },
     )
-    this.#services = new NodeServices(options, ports, this.#driver, (command) => this.#refusal(command))
+    this.#services = new NodeServices(options, ports, this.#driver, {
+      refusal: (command) => this.#refusal(command),
+      isBootstrapping: () => this.#cluster.upgrade.isBootstrapping,
+    })
     this.#cluster = new ClusterServices(options, ports, {
       driver: this.#driver,
       roster: this.#roster,
@@ -348,6 +351,7 @@ export class QuorateNode implements facade.NodeFacade {
     if (this.#ports.states.isDistrusted) return 'the state is wrong: this node starts again, to receive another one'
     if (this.#driver.raft.standing === 'stateless') return 'no usable state; waiting for a snapshot from the leader'
     if (this.#services.reads.freshAtMs === undefined) return 'not yet caught up with the leader'
+    if (this.#cluster.upgrade.isBootstrapping) return 'the new cluster is still raising its cluster version'
     return backlog > LIMITS.inflightCommandsMax ? `${backlog} entries behind` : 'ok'
   }
 

@@ -5,7 +5,6 @@ import { timesOf } from '../api/command-codec.ts'
 import type { CoordinationFacts, Freshness, ReadOptions } from './facade.ts'
 import { shuttingDown } from './refusals.ts'
 import { coordinationFacts } from './time/coordination-facts.ts'
-import type { ClientCommand } from '../api/commands.ts'
 import { QuorateError } from '../api/errors.ts'
 import type { AuthState } from '../kv/index.ts'
 import type { Revision } from '../kv/types.ts'
@@ -24,6 +23,7 @@ import type { DriverListener, NodeDriver } from './driver/node-driver.ts'
 import type { Measures } from './driver/measures.ts'
 import type { NodeOptions, NodePorts } from './node-options.ts'
 import { NodeView } from './node-view.ts'
+import type { WriteAdmission } from './node-view.ts'
 import type { Clock } from './ports.ts'
 import { Proposer } from './writes/proposer.ts'
 import { Reads } from './reads/reads.ts'
@@ -67,14 +67,9 @@ export class NodeServices implements DriverListener {
   /** Permissions have changed. */
   onAuthChange = (): void => {}
 
-  constructor(
-    options: NodeOptions,
-    ports: NodePorts,
-    driver: NodeDriver,
-    refusal: (command: ClientCommand) => QuorateError | undefined,
-  ) {
+  constructor(options: NodeOptions, ports: NodePorts, driver: NodeDriver, admission: WriteAdmission) {
     const { clock, states } = ports
-    const view = new NodeView(options, ports, driver, refusal)
+    const view = new NodeView(options, ports, driver, admission)
     const self = { id: options.self.id, boot: options.boot }
     this.#clock = clock
     this.#raft = driver.raft

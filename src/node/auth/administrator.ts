@@ -1,7 +1,6 @@
 // The administrator that needs no other one: the first, and the one for the day when no administrator's token is left.
 import { ADMIN_ROLE } from '../../api/auth.ts'
 import type { AuthChange } from '../../api/auth.ts'
-import { checkClientCommand } from '../../api/client-command.ts'
 import { SECURITY_VERSION } from '../../api/cluster-version.ts'
 import type { AuthCommand } from '../../api/commands.ts'
 import { QuorateError } from '../../api/errors.ts'
@@ -85,10 +84,8 @@ const NOT_USED =
   'If no administrator is left, run quorate auth rescue'
 
 /** Ordered by somebody who has the secret of the nodes, and could do everything anyway. */
-export async function rescue(writes: Pick<Writes, 'submit'>, hash: string, createdAtMs: number): Promise<void> {
+export function rescue(writes: Pick<Writes, 'submit'>, hash: string, createdAtMs: number): Promise<void> {
   const command: AuthCommand = { op: 'auth', isFirst: false, changes: administrator(hash, 'rescue', createdAtMs) }
-  // No node could read an entry with an invalid one.
-  checkClientCommand(command)
   return new Promise((resolve, reject) => {
     const author = { account: '', refusal: () => undefined }
     writes.submit(

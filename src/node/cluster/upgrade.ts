@@ -1,9 +1,10 @@
 // The upgrade of a cluster. The leader raises the cluster version when every member supports it. Until then, newer operations are
 // refused, so that the older release can read everything that is written.
-import { CLUSTER_VERSION_MAX, MEMBERSHIP_VERSION } from '../../api/cluster-version.ts'
+import { CLUSTER_VERSION_MAX, LIMITS_VERSION, MEMBERSHIP_VERSION } from '../../api/cluster-version.ts'
 import type { ClientCommand, Command } from '../../api/commands.ts'
 import { QuorateError } from '../../api/errors.ts'
-import { versionNeededBy } from '../../api/operations.ts'
+import { WIRE_LIMITS } from '../../api/limits.ts'
+import { largestValueOf, versionNeededBy } from '../../api/operations.ts'
 import { REFUSALS } from '../../api/refusals.ts'
 import type { NodeId, RaftNode } from '../../raft/index.ts'
 import type { Roster } from '../members/roster.ts'
@@ -13,6 +14,12 @@ import { noLeader } from '../refusals.ts'
 
 /** After this time the outcome of a raise is unknown to its caller. */
 const RAISE_TIMEOUT_MS = 5_000
+
+/**
+ * How long a new cluster with a leader waits for its version to be raised. The raise needs every initial member, and a
+ * cluster that has a quorum must not stay unavailable because one of them is missing.
+ */
+const BOOTSTRAP_WAIT_MS = 5_000
 
 export interface UpgradeParts {
   readonly roster: Pick<Roster, 'self' | 'members'>
@@ -40,6 +47,8 @@ export class Upgrade {
   /** Members that have shown a directory without a way back to an older release. One may be lost before the version is raised. */
   readonly #newMembers = new Set<NodeId>()
   #waiters: Waiter[] = []
+  /** When bootstrap ends at the latest. Set when this node first knows a leader. */
+  #bootstrapDeadlineMs: number | undefined
 
   constructor(parts: UpgradeParts) {
     this.#parts = parts
@@ -71,21 +80,35 @@ export class Upgrade {
   refusal(command: ClientCommand): QuorateError | undefined {
     const { version } = this
     if (version === CLUSTER_VERSION_MAX) return undefined
-    const needed = versionNeededBy(command)
+    const valueBytes = largestValueOf(command)
+    const isValueTooLarge = valueBytes > WIRE_LIMITS.valueBytesMaxV5
+    const needed = Math.max(versionNeededBy(command), isValueTooLarge ? LIMITS_VERSION : 1)
     if (needed <= version) return undefined
+    const error = isValueTooLarge && version < LIMITS_VERSION ? valueTooLarge(valueBytes) : pending()
     const { raft, states, transport } = this.#parts
     if (raft.isLeader) {
       // An entry that raises the version may be among those that it has yet to apply.
       if (states.current.meta.term < raft.term) return noLeader()
-      return this.isRising ? rising() : pending()
+      return this.isRising ? rising() : error
     }
     const leader = raft.leaderId === undefined ? undefined : transport.hello(raft.leaderId)
-    return leader !== undefined && supportOf(leader) < needed ? pending() : undefined
+    return leader !== undefined && supportOf(leader) < needed ? error : undefined
   }
 
   /** On the leader of a new cluster: it raises the version by itself in a moment. */
   get isRising(): boolean {
     return this.version < CLUSTER_VERSION_MAX && (this.#proposed > this.version || this.#mayRaiseByItself())
+  }
+
+  /**
+   * Whether this is a new cluster that has yet to raise its version. Until it has, a write would lose its author and
+   * time, so writes wait and the node is not ready. This is false in a cluster that an earlier release has created.
+   */
+  get isBootstrapping(): boolean {
+    const { options, clock } = this.#parts
+    if (this.version > 1 || !isNew(options?.foundedVersion)) return false
+    if (clock.now() >= (this.#bootstrapDeadlineMs ?? Infinity)) return false
+    return this.#others.every(({ hello }) => hello === undefined || isNew(hello.foundedVersion))
   }
 
   /** Resolves with the new cluster version. `without` has the names of members that are gone for good. */
@@ -111,6 +134,7 @@ export class Upgrade {
   sweep(): void {
     const { raft, clock } = this.#parts
     this.#waiters = this.#waiters.filter((waiter) => !this.#isAnswered(waiter, clock.now()))
+    if (raft.leaderId !== undefined) this.#bootstrapDeadlineMs ??= clock.now() + BOOTSTRAP_WAIT_MS
     if (this.version === CLUSTER_VERSION_MAX || !raft.isLeader || this.#proposed > this.version) return
     if (this.#mayRaiseByItself()) this.#propose(CLUSTER_VERSION_MAX)
   }
@@ -190,6 +214,14 @@ const isNew = (version: number | undefined): boolean => (version ?? 1) >= CLUSTE
 const supportOf = ({ clusterVersionMax = 1 }: PeerHello): number => clusterVersionMax
 
 const pending = (): QuorateError => new QuorateError('UPGRADE_PENDING', REFUSALS['upgrade-pending'].detail)
+
+/** Has the code that earlier releases return for such a value. */
+const valueTooLarge = (bytes: number): QuorateError =>
+  new QuorateError(
+    'VALUE_TOO_LARGE',
+    `The value has ${bytes} bytes; the limit is ${WIRE_LIMITS.valueBytesMaxV5}. ` +
+      `It rises to ${WIRE_LIMITS.valueBytesMax} when you run quorate upgrade finish.`,
+  )
 
 /** With the code of a missing leader, callers try again, and so do members that forward a write. */
 const rising = (): QuorateError =>

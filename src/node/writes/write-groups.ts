@@ -1,7 +1,8 @@
 // Groups of writes: which ones fit into an entry, for whom they are, and which ones a refused group can go on without.
 import type { ClientCommand } from '../../api/commands.ts'
+import { WIRE_LIMITS } from '../../api/limits.ts'
 import type { Growth } from '../../api/operation.ts'
-import { applyCostOf, growthOf, versionNeededBy } from '../../api/operations.ts'
+import { applyCostOf, growthOf, largestValueOf, versionNeededBy } from '../../api/operations.ts'
 import type { Vouch } from '../../api/vouch.ts'
 import { LIMITS } from '../limits.ts'
 import type { PendingWrite } from './pending-write.ts'
@@ -36,7 +37,13 @@ export function vouchFor(writes: readonly PendingWrite[], authRevision: number):
 
 /** The writes because of which the leader refused their whole group; the others may go on without them. */
 export function refusedFor(code: string, writes: readonly PendingWrite[]): readonly PendingWrite[] {
-  if (code === 'UPGRADE_PENDING') return writes.filter(({ command }) => versionNeededBy(command) > 1)
+  if (code === 'VALUE_TOO_LARGE')
+    return writes.filter(({ command }) => largestValueOf(command) > WIRE_LIMITS.valueBytesMaxV5)
+  if (code === 'UPGRADE_PENDING') {
+    // Only the newest operations are certain to be unavailable. The others are forwarded again.
+    const newest = writes.reduce((max, { command }) => Math.max(max, versionNeededBy(command)), 2)
+    return writes.filter(({ command }) => versionNeededBy(command) === newest)
+  }
   if (code !== 'NO_SPACE') return []
   const ofGrowth = (growth: Growth) => writes.filter(({ command }) => growthOf(command) === growth)
   const adding = ofGrowth('adds')

@@ -1,6 +1,7 @@
 // The write path of a node: collects the commands of a turn, proposes them in one entry on the leader or forwards them
 // as one group elsewhere, and answers each caller when this node has applied the group.
 // A write is answered `not-applied` only when that is certain. If time remains, it is sent again instead.
+import { checkClientCommand } from '../../api/client-command.ts'
 import { HISTORY_VERSION } from '../../api/cluster-version.ts'
 import type { ClientCommand } from '../../api/commands.ts'
 import type { CommandResult } from '../../api/command-results.ts'
@@ -9,8 +10,9 @@ import type { AuthState } from '../../kv/index.ts'
 import { encodeCommand, encodedCommandLength } from '../../api/command-codec.ts'
 import { encodeVouch } from '../../api/vouch.ts'
 import { type ErrorCode, ERRORS, QuorateError } from '../../api/errors.ts'
+import { WIRE_LIMITS } from '../../api/limits.ts'
 import { assert } from '../../lib/assert.ts'
-import { ByteWriter } from '../../lib/bytes.ts'
+import { ByteWriter, DecodeError } from '../../lib/bytes.ts'
 import { TransientMap, TransientSet } from '../../lib/transient.ts'
 import type { Boot, EntryId, LogIndex, NodeId, Term } from '../../raft/index.ts'
 import { LIMITS } from '../limits.ts'
@@ -31,6 +33,8 @@ export interface WritePort {
   readonly appliedIndex: LogIndex
   readonly auth: AuthState
   readonly clusterVersion: number
+  /** A new cluster has yet to raise its cluster version. */
+  readonly isBootstrapping: boolean
   /** That of the leader, if there is one. */
   readonly term: Term
   /** Calls `flush` at the end of this turn. */
@@ -83,9 +87,13 @@ export class Writes {
     return this.#outstanding.size
   }
 
-  /** `author` has been asked whether the command is allowed. By default it is a client without an account. */
-  submit(asked: ClientCommand, timeoutMs: number, done: WriteCallback, author = this.#anyone): void {
-    const command = this.#port.clusterVersion < HISTORY_VERSION ? withoutClient(asked) : asked
+  /**
+   * The only entry point for client writes, so it validates them: an invalid command in the log would stop every node.
+   * The caller has checked the permissions of `author`, which defaults to a client without an account.
+   */
+  submit(command: ClientCommand, timeoutMs: number, done: WriteCallback, author = this.#anyone): void {
+    const invalid = validationError(command)
+    if (invalid !== undefined) return done(invalid)
     const sizeBytes = encodedCommandLength(command)
     const refusal = this.#admission(command, sizeBytes)
     if (refusal !== undefined) return done(refusal)
@@ -105,7 +113,7 @@ export class Writes {
     this.#outstanding.add(write)
     this.#outstandingBytes += write.sizeBytes
     this.#queue.push(write)
-    if (!this.#port.isLeader) this.#isAdmissionDue = true
+    if (!this.#port.isLeader || this.#port.isBootstrapping) this.#isAdmissionDue = true
     this.#requestFlush()
   }
 
@@ -214,7 +222,8 @@ export class Writes {
     }
     const isLeaderless = !this.#port.isLeader && this.#port.leaderId === undefined
     if (isLeaderless && this.#queue.length >= LIMITS.heldRequestsMax) return noLeader()
-    return this.#port.refusal(command)
+    // The cluster version is about to change, so the write is checked when it leaves the queue.
+    return this.#port.isBootstrapping ? undefined : this.#port.refusal(command)
   }
 
   #requestFlush(): void {
@@ -222,12 +231,12 @@ export class Writes {
     this.#port.requestTurn()
   }
 
-  /** The turn ends: sends the queued writes. Without a leader they stay queued. */
+  /** The turn ends: sends the queued writes. They stay queued without a leader and during bootstrap. */
   flush(): void {
     if (!this.#isFlushDue) return
     this.#isFlushDue = false
     const leader = this.#port.leaderId
-    if (!this.#port.isLeader && leader === undefined) return
+    if ((!this.#port.isLeader && leader === undefined) || this.#port.isBootstrapping) return
     if (this.#isAdmissionDue) this.#admitAgain()
     if (this.#checkedChanges !== this.#port.auth.changes) this.#checkAgain()
     const queue = this.#queue
@@ -268,8 +277,9 @@ export class Writes {
     const body = new ByteWriter(sizeBytes)
     const { mode, revision } = this.#port.auth
     if (mode !== 'off') encodeVouch(body, vouchFor(writes, revision))
+    const hasAuthors = this.#port.clusterVersion >= HISTORY_VERSION
     for (const write of writes) {
-      encodeCommand(body, write.command)
+      encodeCommand(body, hasAuthors ? write.command : withoutClient(write.command))
       write.isProposed = true
     }
     const submission: Submission = {
@@ -392,6 +402,16 @@ export class Writes {
     this.#outstanding.delete(write)
     this.#outstandingBytes -= write.sizeBytes
     write.done(outcome, course)
+  }
+}
+
+function validationError(command: ClientCommand): QuorateError | undefined {
+  try {
+    checkClientCommand(command, WIRE_LIMITS.anyTxnOperationsMax)
+    return undefined
+  } catch (error) {
+    if (!(error instanceof DecodeError)) throw error
+    return new QuorateError('BAD_REQUEST', `Invalid request: ${error.message}.`)
   }
 }
 
