@@ -84,21 +84,21 @@ const IS_UNKNOWN = 1
 const HAS_RETRY_AFTER = 1 << 1
 
 /** One answer for each command or read, in the same order. */
-export function encodeBatchResponse(answers: readonly BatchAnswer[]): Buffer {
+export function encodeBatchResponse(answers: readonly BatchAnswer[], withOrigins = false): Buffer {
   const writer = new ByteWriter(1024)
   writer.uint8(BATCH_FORMAT_VERSION)
-  for (const answer of answers) encodeAnswer(writer, answer)
+  for (const answer of answers) encodeAnswer(writer, answer, withOrigins)
   return writer.finish()
 }
 
-function encodeAnswer(writer: ByteWriter, answer: BatchAnswer): void {
+function encodeAnswer(writer: ByteWriter, answer: BatchAnswer, withOrigins: boolean): void {
   switch (answer.kind) {
     case 'result':
       return appendResult(writer.uint8(ANSWER_RESULT), answer.result)
     case 'error':
       return encodeError(writer.uint8(ANSWER_ERROR), answer)
     case 'read':
-      return encodeReadAnswer(writer.uint8(ANSWER_READ), answer)
+      return encodeReadAnswer(writer.uint8(ANSWER_READ), answer, withOrigins)
     case 'left-out':
       writer.uint8(ANSWER_LEFT_OUT)
   }

@@ -7,6 +7,7 @@ import type { KeyEntry } from './command-results.ts'
 import * as e from './elements.ts'
 import { decodeFlags } from './layout.ts'
 import { READ_NUMBER } from './operation.ts'
+import type { Origin } from './origin.ts'
 
 export interface BatchRead {
   readonly op: 'read'
@@ -66,25 +67,54 @@ export function decodeRead(reader: ByteReader): BatchRead {
 const IS_FOUND = 1
 const HAS_STALENESS = 1 << 1
 const HAS_TTL = 1 << 2
+const HAS_ORIGIN = 1 << 3
 
-export function encodeReadAnswer(writer: ByteWriter, { revision, stalenessMs, entry, ttlMs }: BatchReadAnswer): void {
+/** The request header with which a client asks for the time, author and note of entries. Older clients cannot decode them. */
+export const ORIGINS_HEADER = 'quorate-origins'
+
+export function encodeReadAnswer(
+  writer: ByteWriter,
+  { revision, stalenessMs, entry, ttlMs }: BatchReadAnswer,
+  withOrigin = false,
+): void {
+  const origin = withOrigin ? entry?.origin : undefined
   const flags =
     (entry === undefined ? 0 : IS_FOUND) |
     (stalenessMs === undefined ? 0 : HAS_STALENESS) |
-    (ttlMs === undefined ? 0 : HAS_TTL)
+    (ttlMs === undefined ? 0 : HAS_TTL) |
+    (origin === undefined ? 0 : HAS_ORIGIN)
   writer.uint8(flags).varint(e.natural(revision, 'a revision'))
   if (stalenessMs !== undefined) writer.varint(e.natural(stalenessMs, 'a staleness'))
   if (entry !== undefined) e.encodeEntryFacts(writer, entry)
+  if (origin !== undefined) encodeOrigin(writer, origin)
   if (ttlMs !== undefined) writer.varint(e.natural(ttlMs, 'a time to live'))
 }
 
 export function decodeReadAnswer(reader: ByteReader): BatchReadAnswer {
-  const flags = decodeFlags(reader, IS_FOUND | HAS_STALENESS | HAS_TTL)
+  const flags = decodeFlags(reader, IS_FOUND | HAS_STALENESS | HAS_TTL | HAS_ORIGIN)
   const revision = reader.varint()
   const stalenessMs = (flags & HAS_STALENESS) === 0 ? undefined : reader.varint()
   const entry = (flags & IS_FOUND) === 0 ? undefined : e.decodeEntryFacts(reader)
+  if ((flags & HAS_ORIGIN) !== 0) {
+    if (entry === undefined) throw new DecodeError(`an origin without an entry, before offset ${reader.offset}`)
+    Object.assign(entry, { origin: decodeOrigin(reader) })
+  }
   if ((flags & HAS_TTL) === 0) return { kind: 'read', revision, stalenessMs, entry, ttlMs: undefined }
   if (entry === undefined || entry.lease === '')
     throw new DecodeError(`a time to live without a lease, before offset ${reader.offset}`)
   return { kind: 'read', revision, stalenessMs, entry, ttlMs: reader.varint() }
 }
+
+function encodeOrigin(writer: ByteWriter, { atMs, account, client, note }: Origin): void {
+  writer.varint(e.natural(atMs, 'a time'))
+  e.encodeText(writer, account === '' ? client : account)
+  e.encodeText(writer, note)
+}
+
+/** The response does not distinguish an account from the name of a client: the author is returned as `client`. */
+const decodeOrigin = (reader: ByteReader): Origin => ({
+  atMs: reader.varint(),
+  account: '',
+  client: e.decodeText(reader),
+  note: e.decodeText(reader),
+})

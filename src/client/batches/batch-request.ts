@@ -2,6 +2,7 @@
 import { BATCH_MEDIA_TYPE, decodeBatchResponse } from '../../api/batch-codec.ts'
 import type { BatchAnswer } from '../../api/batch-codec.ts'
 import type { BatchReadAnswer } from '../../api/batch-reads.ts'
+import { ORIGINS_HEADER } from '../../api/batch-reads.ts'
 import { checkClientCommand } from '../../api/client-command.ts'
 import { encodedCommandLength } from '../../api/command-codec.ts'
 import type { ClientCommand } from '../../api/commands.ts'
@@ -18,7 +19,7 @@ import type { HttpRequest } from '../network/requests.ts'
 import type { RequestKind } from '../network/retry-policy.ts'
 import type { TransportResponse } from '../network/transport.ts'
 
-const HEADERS = { 'content-type': BATCH_MEDIA_TYPE, accept: BATCH_MEDIA_TYPE } as const
+const HEADERS = { 'content-type': BATCH_MEDIA_TYPE, accept: BATCH_MEDIA_TYPE, [ORIGINS_HEADER]: '1' } as const
 const NO_QUERY: readonly string[] = []
 
 /**

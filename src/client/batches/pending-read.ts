@@ -45,7 +45,7 @@ export class PendingRead extends PendingCall<GetResult | undefined> {
 
   found({ revision, stalenessMs, entry, ttlMs }: BatchReadAnswer): void {
     if (entry === undefined) return this.resolve(undefined)
-    const { value, contentType, createRevision, modRevision, version, lease } = entry
+    const { value, contentType, createRevision, modRevision, version, lease, origin } = entry
     const facts = {
       key: this.#key,
       // Copied, so that a small value does not keep the whole answer in memory.
@@ -56,6 +56,9 @@ export class PendingRead extends PendingCall<GetResult | undefined> {
       version,
       lease: lease === '' ? undefined : lease,
       ttlMs,
+      modifiedAt: origin && new Date(origin.atMs),
+      modifiedBy: origin?.client === '' ? undefined : origin?.client,
+      note: origin?.note === '' ? undefined : origin?.note,
     }
     this.resolve(new GetResult(facts, { storeRevision: revision, stalenessMs }))
   }

@@ -126,10 +126,13 @@ export function parseGet(response: TransportResponse, key: Key): GetResult | und
 }
 
 /** Nodes add these headers to entries that have a time. */
-function originIn(response: Head): Pick<EntryFacts, 'modifiedAt' | 'modifiedBy'> {
+function originIn(response: Head): Pick<EntryFacts, 'modifiedAt' | 'modifiedBy' | 'note'> {
   const at = header(response, 'quorate-modified-at')
   const by = header(response, 'quorate-modified-by')
-  return isTime(at) ? { modifiedAt: new Date(at), modifiedBy: by && decodeURIComponent(by) } : {}
+  const note = header(response, 'quorate-note')
+  return isTime(at)
+    ? { modifiedAt: new Date(at), modifiedBy: by && decodeURIComponent(by), note: note && decodeURIComponent(note) }
+    : {}
 }
 
 export interface PutResult {

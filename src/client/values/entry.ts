@@ -34,11 +34,11 @@ export class Entry implements EntryFacts {
   readonly lease: string | undefined
   /** Remaining time of that lease when the entry was read, if the answer contains it. Milliseconds. */
   readonly ttlMs: number | undefined
-  /** When the latest change was made. Known for listings, watches, differences and reads of the past, if the change has a time. */
+  /** When the latest change was made. Known for `get`, listings, watches and differences, if the change has a time. */
   readonly modifiedAt: Date | undefined
   /** Known as `modifiedAt` is: the account that made the change, or the `name` that a client without an account gave. */
   readonly modifiedBy: string | undefined
-  /** Why, if the change has a note. Known for listings, watches and differences. */
+  /** Why, if the change has a note. Known as `modifiedAt` is. */
   readonly note: string | undefined
 
   constructor(facts: EntryFacts) {

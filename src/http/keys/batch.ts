@@ -2,6 +2,7 @@
 // transaction.
 import { BATCH_MEDIA_TYPE, decodeBatchRequest, encodeBatchResponse } from '../../api/batch-codec.ts'
 import type { BatchAnswer, BatchItem } from '../../api/batch-codec.ts'
+import { ORIGINS_HEADER } from '../../api/batch-reads.ts'
 import { QuorateError } from '../../api/errors.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { valuesReadBy } from '../../api/operations.ts'
@@ -48,7 +49,7 @@ function answerBody(edge: Edge, request: RequestLike, reply: ResponseLike, body:
       const failure = answers.find(({ kind }) => kind === 'error')
       if (failure?.kind === 'error') request.record.code = failure.code
     }
-    edge.guarded(request, reply, () => answer(edge, reply, answers, revision))
+    edge.guarded(request, reply, () => answer(edge, request, reply, answers, revision))
   })
 }
 
@@ -79,12 +80,18 @@ function checkValues(items: readonly BatchItem[]): void {
     )
 }
 
-function answer(edge: Edge, reply: ResponseLike, answers: readonly BatchAnswer[], revision: number): void {
+function answer(
+  edge: Edge,
+  request: RequestLike,
+  reply: ResponseLike,
+  answers: readonly BatchAnswer[],
+  revision: number,
+): void {
   // The client looks for another token when a request is refused as a whole.
   const [first] = answers
   if (first?.kind === 'error' && answers.every((one) => one.kind === 'error' && one.code === 'UNAUTHENTICATED'))
     throw new QuorateError('UNAUTHENTICATED', first.detail)
   const headers = edge.head(revision)
   headers.push('Content-Type', BATCH_MEDIA_TYPE, 'Cache-Control', 'no-store')
-  edge.finish(reply, 200, headers, encodeBatchResponse(answers))
+  edge.finish(reply, 200, headers, encodeBatchResponse(answers, request.raw.headers[ORIGINS_HEADER] !== undefined))
 }

@@ -95,6 +95,7 @@ function pushMetadata(edge: Edge, headers: FlatHeaders, entry: KeyEntry, isNow: 
     headers.push('Quorate-Modified-At', isoTime(origin.atMs))
     const author = origin.account === '' ? origin.client : origin.account
     if (author !== '') headers.push('Quorate-Modified-By', encodeURIComponent(author))
+    if (origin.note !== '') headers.push('Quorate-Note', encodeURIComponent(origin.note))
   }
   if (entry.lease === '') return
   headers.push('Quorate-Lease', entry.lease)

@@ -6,6 +6,7 @@ import { STATUS_CODES } from 'node:http'
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Socket } from 'node:net'
 import { BATCH_MEDIA_TYPE } from '../../api/batch-codec.ts'
+import { ORIGINS_HEADER } from '../../api/batch-reads.ts'
 import { KEY_ROUTE } from '../../api/routes.ts'
 import { contained } from '../../lib/contain.ts'
 import { executePlainBatch } from '../keys/batch.ts'
@@ -39,7 +40,7 @@ const IDLE_HEADERS = new Set([
 ])
 
 /** Headers that the edge reads. */
-const EDGE_HEADERS = new Set(['content-type', 'authorization', 'traceparent'])
+const EDGE_HEADERS = new Set(['content-type', 'authorization', 'traceparent', ORIGINS_HEADER])
 
 /** A parsed block of headers. */
 interface Heading {
