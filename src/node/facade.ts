@@ -12,8 +12,10 @@ import type { RevisionId } from '../kv/types.ts'
 import type { KeyString } from '../lib/bytes.ts'
 import type { Entry } from '../raft/index.ts'
 import type { Course } from './course.ts'
+import type { ChangedKeysPage, ChangedKeysQuery } from './state-ports.ts'
 
 export type { Course, Stage } from './course.ts'
+export type { ChangedKey, ChangedKeysQuery } from './state-ports.ts'
 
 export interface ReadOptions {
   readonly consistency: 'linearizable' | 'stale'
@@ -73,6 +75,8 @@ export interface HistoryAnswer extends Freshness {
   /** No deletion since this revision is missing, except those by the end of a lease. */
   readonly deletionsFrom: number
 }
+
+export type ChangedKeysResult = ChangedKeysPage & Freshness & Pick<HistoryAnswer, 'compactRevision' | 'deletionsFrom'>
 
 /** The latest revision at a time of day. */
 export interface Moment {
@@ -337,6 +341,8 @@ export interface NodeFacade {
   readPast(key: KeyString, revision: number, options: ReadOptions, done: Done<ReadAnswer>): void
   list(request: ListRequest, options: ReadOptions, done: Done<ListAnswer>): void
   history(request: HistoryRequest, options: ReadOptions, done: Done<HistoryAnswer>): void
+  /** The keys of a range that were written or deleted after a revision, in key order. Reads no values. */
+  changedKeys(query: ChangedKeysQuery, options: ReadOptions, done: Done<ChangedKeysResult>): void
   /** The revision that was current at a time of day, in milliseconds since 1970. */
   revisionAt(atMs: number, options: ReadOptions, done: Done<Freshness & Moment>): void
   stream(request: ListRequest, options: ReadOptions, done: Done<EntryStream>): void
@@ -395,6 +401,8 @@ export interface NodeFacade {
    * methods that answer at once: they know only tokens that have reached this node.
    */
   admit(right?: ClusterRight): Promise<void>
+  /** Rejects unless the caller may write all keys of these ranges. Writes nothing. */
+  admitWrites(ranges: readonly KeyRange[]): Promise<void>
   /** Who the caller is. */
   self(): Promise<SelfReport>
   /** The edge does not let this caller in: for the audit trail. Only of a node for one client. */

@@ -126,6 +126,28 @@ export interface ChangesQuery {
   readonly recordsMax: number
   /** Limit on the bytes of keys and values. A page has at least one record, however large. */
   readonly bytesMax: number
+  /** Gives up if more keys than this must be scanned. By default, the limit of the store applies. */
+  readonly keysMax?: number
+}
+
+export interface ChangedKeysQuery {
+  readonly range: KeyRange
+  /** Only keys that were written or deleted after this revision. */
+  readonly after: Revision
+  readonly limit: number
+}
+
+export interface ChangedKey {
+  readonly key: KeyString
+  /** False if the range has no key, existing or deleted, that starts with this key and a slash. */
+  readonly mayHaveChildren: boolean
+}
+
+export interface ChangedKeysPage {
+  /** In key order. A page can be empty although `rest` is set. */
+  readonly keys: readonly ChangedKey[]
+  /** The part of the range that has not been scanned yet. */
+  readonly rest: KeyRange | undefined
 }
 
 export interface ChangesPage {
@@ -158,6 +180,8 @@ export interface StateView {
    * Undefined if the range has too many keys.
    */
   changes(query: ChangesQuery): Promise<ChangesPage | undefined>
+  /** Includes deleted keys whose deletion is still known. May include keys that were changed after the view's revision. */
+  changedKeys(query: ChangedKeysQuery): Promise<ChangedKeysPage>
   close(): Promise<void>
 }
 

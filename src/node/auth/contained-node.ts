@@ -41,6 +41,10 @@ export class ContainedNode extends GuardedNode {
     super.history(request, options, contained(done, this.#onFault))
   }
 
+  override changedKeys(...[query, options, done]: Args<'changedKeys'>): void {
+    super.changedKeys(query, options, contained(done, this.#onFault))
+  }
+
   override revisionAt(...[atMs, options, done]: Args<'revisionAt'>): void {
     super.revisionAt(atMs, options, contained(done, this.#onFault))
   }

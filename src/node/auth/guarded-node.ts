@@ -3,7 +3,7 @@
 // Reads are checked when they are answered, because the state may have been behind when they arrived. What is refused by an older state is
 // checked once more when this state is current: a new token works at once on all nodes.
 import type { ClusterRight } from '../../api/auth.ts'
-import type { ClientCommand, LeaseId, LockCommand, LockKind } from '../../api/commands.ts'
+import type { ClientCommand, KeyRange, LeaseId, LockCommand, LockKind } from '../../api/commands.ts'
 import type { CommandResult } from '../../api/command-results.ts'
 import { QuorateError } from '../../api/errors.ts'
 import type { MemberOrder, MembersAnswer } from '../../api/documents/members.ts'
@@ -153,6 +153,12 @@ export class GuardedNode implements facade.NodeFacade {
     const answer = this.#shared(this.#shares.reads, done)
     if (answer !== undefined)
       this.#node.history(request, options, this.#checked([reading(request.range)], options, answer))
+  }
+
+  changedKeys(query: facade.ChangedKeysQuery, options: facade.ReadOptions, done: Done<facade.ChangedKeysResult>): void {
+    const respond = this.#shared(this.#shares.reads, done)
+    if (respond !== undefined)
+      this.#node.changedKeys(query, options, this.#checked([reading(query.range)], options, respond))
   }
 
   revisionAt(atMs: number, options: facade.ReadOptions, done: Done<facade.Freshness & facade.Moment>): void {
@@ -306,6 +312,10 @@ export class GuardedNode implements facade.NodeFacade {
 
   admit(right?: ClusterRight): Promise<void> {
     return this.#admitted(right === undefined ? [] : [onCluster(right)])
+  }
+
+  admitWrites(ranges: readonly KeyRange[]): Promise<void> {
+    return this.#admitted(ranges.map((range) => ({ kind: 'write', range })))
   }
 
   /** The token may be newer than the state of this node. Without a leader, that is all it knows. */

@@ -5,14 +5,17 @@ import { compareIds } from '../../kv/skip-list.ts'
 import type { KeyRecord, Revision, RevisionId } from '../../kv/types.ts'
 import type { HistoryRequest, Moment, PastChange } from '../facade.ts'
 import { LIMITS } from '../limits.ts'
-import type { StateStore, StateView } from '../ports.ts'
+import type { ChangesPage, StateStore, StateView } from '../ports.ts'
 import { compacted } from './revision-pin.ts'
 
 /** Records read for one page of a range with too many keys. The page may then have fewer changes than wanted, or none. */
 const SCANNED_MAX = 50_000
+/** A range with at most this many keys is always read by its keys. */
+const FEW_KEYS = 512
+/** Records that are read to find out whether a larger range has enough recent changes to fill a page. */
+const PROBED_MAX = 4_096
 /** Revisions that are read at once, from the earliest to the latest: first a few, because their values may be large, then more. */
-const WINDOW = { first: 16, max: 1_024, growth: 4 }
-const SCAN = { recordsMax: WINDOW.max, bytesMax: LIMITS.pageBytesMax }
+const WINDOW = { first: 4, max: 1_024, growth: 4 }
 
 export interface HistoryPart {
   readonly changes: readonly PastChange[]
@@ -20,42 +23,71 @@ export interface HistoryPart {
   readonly rest: RevisionId | undefined
 }
 
+/**
+ * A page can be read by keys or by revisions. Reading by keys first scans the range, unless the store has saved a cursor
+ * for this page. Reading by revisions also passes the changes of all other keys. Both are tried within a small limit
+ * before either runs to its end.
+ */
 export async function historyPage(view: StateView, store: StateStore, request: HistoryRequest): Promise<HistoryPart> {
   const { range, limit, since } = request
   const below = request.below ?? { revision: view.revision + 1, sub: 0 }
-  // Of all keys, what is in the history is read by revisions.
-  const isWhole = range.from === '' && range.to === undefined && below.revision > view.compactRevision
-  const bounds = { recordsMax: limit, bytesMax: LIMITS.pageBytesMax }
-  const page = isWhole ? undefined : await view.changes({ range, below, since, ...bounds })
-  if (page === undefined) {
-    // Too many keys to look at their pasts.
-    if (below.revision <= view.compactRevision) return { changes: [], rest: undefined }
-    return byRevision(store, request, below)
+  const query = { range, below, since, recordsMax: limit, bytesMax: LIMITS.pageBytesMax }
+  const partOf = ({ records, isMore }: ChangesPage): HistoryPart => ({
+    changes: records.map((record) => changeOf(record, request)),
+    rest: isMore ? records.at(-1)!.at : undefined,
+  })
+  if (below.revision <= view.compactRevision) {
+    const retained = await view.changes(query)
+    return retained === undefined ? { changes: [], rest: undefined } : partOf(retained)
   }
-  const changes = page.records.map((record) => changeOf(record, request))
-  return { changes, rest: page.isMore ? page.records.at(-1)!.at : undefined }
+  if (range.from === '' && range.to === undefined) return byRevision(store, request, below)
+  const ofFewKeys = await view.changes({ ...query, keysMax: FEW_KEYS })
+  if (ofFewKeys !== undefined) return partOf(ofFewKeys)
+  const recent = await probe(store, request, below)
+  if (recent !== undefined) return recent
+  const page = await view.changes(query)
+  return page === undefined ? byRevision(store, request, below) : partOf(page)
 }
 
-/** Reads the changes of all keys, back from `below`. */
-async function byRevision(store: StateStore, request: HistoryRequest, below: RevisionId): Promise<HistoryPart> {
+/** The page, if the latest revisions fill it cheaply. */
+async function probe(store: StateStore, request: HistoryRequest, below: RevisionId): Promise<HistoryPart | undefined> {
+  const budget = { records: PROBED_MAX }
+  try {
+    const part = await byRevision(store, request, below, budget)
+    // A revision is read whole. If it exceeds the budget, each of its pages would read all of it again.
+    const isComplete = part.rest === undefined || part.changes.length === request.limit
+    return isComplete && budget.records >= 0 ? part : undefined
+  } catch (error) {
+    // The revisions were compacted during the read. The view still has them.
+    if (error instanceof QuorateError && error.code === 'COMPACTED') return undefined
+    throw error
+  }
+}
+
+/** Reads the changes of all keys, back from `below`. Subtracts the records that it reads from `budget`. */
+async function byRevision(
+  store: StateStore,
+  request: HistoryRequest,
+  below: RevisionId,
+  budget = { records: SCANNED_MAX },
+): Promise<HistoryPart> {
   const first = Math.max(store.meta.compactRevision, request.since, 1)
   const changes: PastChange[] = []
   let bytesLeft = LIMITS.pageBytesMax
-  let scanned = 0
   let end = below
   let size = WINDOW.first
-  while (end.revision >= first && changes.length < request.limit && scanned < SCANNED_MAX) {
+  while (end.revision >= first && changes.length < request.limit && budget.records > 0) {
     const from = Math.max(first, end.revision - size + 1)
     size = Math.min(WINDOW.max, size * WINDOW.growth)
     const latest = new Latest(request.limit - changes.length, bytesLeft, changes.length === 0)
     const last = Math.min(end.revision, store.meta.revision)
     for (let next = from; next <= last;) {
-      const page = await store.changesFrom(next, SCAN)
+      const page = await store.changesFrom(next, { recordsMax: last - next + 1, bytesMax: LIMITS.pageBytesMax })
       if (page === undefined) throw compacted(next, store.meta.compactRevision)
       for (const record of page.records)
         if (compareIds(record.at, end) < 0 && isInRange(request.range, record.key))
           latest.add(changeOf(record, request))
-      scanned += page.records.length
+      budget.records -= page.records.length
       next = page.through + 1
     }
     changes.push(...latest.changes.reverse())

@@ -7,6 +7,8 @@ import { present } from '../../lib/assert.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import type { Revision } from '../../kv/types.ts'
 import type {
+  ChangedKeysQuery,
+  ChangedKeysResult,
   EntryStream,
   Freshness,
   HistoryAnswer,
@@ -95,6 +97,15 @@ export class Listings {
       const { store } = this.#port
       const page = await state.use((view) => historyPage(view, store, request))
       const { compactRevision, past } = store.meta
+      return { ...freshness, ...page, compactRevision, deletionsFrom: past.deletionsFrom }
+    })
+  }
+
+  changedKeys(query: ChangedKeysQuery, options: ReadOptions, done: Done<ChangedKeysResult>): void {
+    this.#begin(undefined, options, done, async (state, freshness) => {
+      const page = await state.use((view) => view.changedKeys(query))
+      // Read after the scan, because a compaction during it may have removed deletions.
+      const { compactRevision, past } = this.#port.store.meta
       return { ...freshness, ...page, compactRevision, deletionsFrom: past.deletionsFrom }
     })
   }

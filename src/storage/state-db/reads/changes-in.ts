@@ -1,41 +1,63 @@
-// The history of a range, newest change first. Keys are found by their pointers, deleted ones too; then each record names the one before it, and below
-// the compact revision the past of the key names its values. So the cost depends on the keys of the range, and not on what else was written.
+// The history of a range, newest change first. Keys are found by their pointers, including deleted keys. Each record
+// then names its predecessor, and below the compact revision the pointer names the retained versions. The cost
+// therefore depends on the keys of the range, not on unrelated writes. Only the first page scans the range: later pages
+// continue from a saved cursor (history-cursors.ts).
 import { compareIds } from '../../../kv/skip-list.ts'
 import type { Past } from '../../../kv/past.ts'
 import type { KeyString } from '../../../lib/bytes.ts'
 import type { KeyRecord, RevisionId } from '../../../kv/types.ts'
 import type { ChangesPage, ChangesQuery } from '../../../node/ports.ts'
+import type { HistoryCursors, KeyPosition } from './history-cursors.ts'
 import { valueBefore } from './kept-values.ts'
 import type { Reach } from './kept-values.ts'
+import type { ScannedKey } from './key-scan.ts'
 import type { Walker } from './pace.ts'
-import type { PinnedState } from './pinned-state.ts'
+import type { LatestChange, PinnedState } from './pinned-state.ts'
 
 /** 0.3 s of CPU time. */
 const KEYS_MAX = 100_000
 const KEYS_PER_TURN = 256
 const RECORDS_PER_TURN = 32
 
-/** A change that is not read yet. */
+/** The next change of a key, which has not been read yet. */
 interface Head {
   readonly key: KeyString
   readonly at: RevisionId
   readonly past: Past | undefined
 }
 
-export async function changesIn(
-  state: PinnedState,
-  reach: Reach,
-  query: ChangesQuery,
-  walker: Walker,
-): Promise<ChangesPage | undefined> {
-  const heads = await headsOf(state, reach, query, walker)
+export interface HistorySource {
+  readonly state: PinnedState
+  readonly reach: Reach
+  readonly walker: Walker
+  readonly cursors: HistoryCursors
+}
+
+/** Returns undefined if the range has too many keys. */
+export async function changesIn(source: HistorySource, query: ChangesQuery): Promise<ChangesPage | undefined> {
+  const { cursors } = source
+  const saved = cursors.take(query)
+  const heads = saved === undefined ? await scanHeads(source, query) : []
   if (heads === undefined) return undefined
-  const { below, recordsMax, bytesMax } = query
+  const queue = new HeadQueue(source, query, heads, saved ?? [])
+  const page = await readPage(source, query, queue)
+  if (page.isMore) cursors.save({ ...query, below: page.records.at(-1)!.at }, queue.remaining())
+  return page
+}
+
+async function readPage(
+  { state, reach, walker }: HistorySource,
+  { below, since, recordsMax, bytesMax }: ChangesQuery,
+  queue: HeadQueue,
+): Promise<ChangesPage> {
   const records: KeyRecord[] = []
   const known = new Map<Head, KeyRecord>()
+  const { heads } = queue
   let bytes = 0
-  while (heads.length > 0) {
-    const head = heads.at(-1)!
+  for (;;) {
+    while (queue.isNextUnresolved) await queue.resolve()
+    const head = heads.at(-1)
+    if (head === undefined) return { records, isMore: false }
     if (!known.has(head)) {
       const next = heads.slice(-RECORDS_PER_TURN).reverse()
       const places = next
@@ -53,39 +75,97 @@ export async function changesIn(
     heads.pop()
     known.delete(head)
     const at = before(record, head.past, reach)
-    if (at !== undefined && at.revision >= query.since) insert(heads, { key: record.key, at, past: head.past })
+    if (at !== undefined && at.revision >= since) insert(heads, { key: record.key, at, past: head.past })
   }
-  return { records, isMore: false }
 }
 
-/** The latest change of each key, the newest last. */
-async function headsOf(
-  state: PinnedState,
-  reach: Reach,
-  { range, below, since }: ChangesQuery,
-  walker: Walker,
-): Promise<Head[] | undefined> {
+/**
+ * The next change of each key. Positions saved by an earlier page come from another view, and their records may have
+ * been removed since. They are only upper bounds, and are resolved in this view when their turn comes.
+ */
+class HeadQueue {
+  /** Newest last. */
+  readonly heads: Head[]
+  readonly #source: HistorySource
+  readonly #query: ChangesQuery
+  /** Newest last. */
+  readonly #unresolved: KeyPosition[]
+
+  constructor(source: HistorySource, query: ChangesQuery, heads: Head[], unresolved: KeyPosition[]) {
+    this.#source = source
+    this.#query = query
+    this.heads = heads
+    this.#unresolved = unresolved
+  }
+
+  /** True if an unresolved key may have a newer change than all heads. */
+  get isNextUnresolved(): boolean {
+    const [saved, head] = [this.#unresolved.at(-1), this.heads.at(-1)]
+    return saved !== undefined && (head === undefined || compareIds(saved.at, head.at) > 0)
+  }
+
+  async resolve(): Promise<void> {
+    const { state, walker } = this.#source
+    const names = this.#unresolved.splice(-RECORDS_PER_TURN).map(({ key }) => key)
+    const found = await walker.turn(() => state.findAll(names))
+    const keys = found.flatMap((known, nth) => (known?.pointer === undefined ? [] : [{ key: names[nth]!, known }]))
+    for (const head of await headsOf(this.#source, this.#query, keys)) insert(this.heads, head)
+  }
+
+  /** The positions from which the next page continues, newest last. */
+  remaining(): KeyPosition[] {
+    const positions = this.heads.map(({ key, at }) => ({ key, at }))
+    if (this.#unresolved.length === 0) return positions
+    for (const position of positions) insert(this.#unresolved, position)
+    return this.#unresolved
+  }
+}
+
+/** The heads of all keys of the range, newest last. Undefined if there are too many keys. */
+async function scanHeads(source: HistorySource, query: ChangesQuery): Promise<Head[] | undefined> {
+  const { state, walker, cursors } = source
+  const { range, keysMax = KEYS_MAX } = query
+  if (cursors.isTooLarge(query)) return undefined
   const heads: Head[] = []
-  const { compactRevision } = reach
-  // Records lead back to what was current at the compact revision, and not further.
-  const from = Math.max(below.revision, compactRevision)
   const scan = state.scan(range, false)
   for (let count = 0; ;) {
     const keys = await walker.turn(() => scan.next(KEYS_PER_TURN))
-    if (keys.length === 0) break
+    if (keys.length === 0) return heads.sort((a, b) => compareIds(a.at, b.at))
     count += keys.length
-    if (count > KEYS_MAX) return undefined
-    for (const [nth, change] of (await state.changesAt(keys, from)).entries()) {
-      // The record of a deletion below the compact revision may be gone.
-      if (change === undefined || (change.isTombstone && change.at.revision < compactRevision)) continue
-      const { key, known } = keys[nth]!
-      const past = known.pointer?.past
-      const isPast = below.revision < compactRevision && compareIds(change.at, below) >= 0
-      const at = isPast ? valueBefore(past, below, reach) : change.at
-      if (at !== undefined && at.revision >= since) heads.push({ key, at, past })
-    }
+    if (count > KEYS_MAX) cursors.markTooLarge(query)
+    if (count > keysMax) return undefined
+    heads.push(...(await headsOf(source, query, keys)))
   }
-  return heads.sort((a, b) => compareIds(a.at, b.at))
+}
+
+async function headsOf(
+  { state, reach }: HistorySource,
+  { below, since }: ChangesQuery,
+  keys: readonly ScannedKey[],
+): Promise<Head[]> {
+  // Records lead back to the version that was current at the compact revision, and no further.
+  const changes = await state.changesAt(keys, Math.max(below.revision, reach.compactRevision))
+  const heads: Head[] = []
+  for (const [nth, { key, known }] of keys.entries()) {
+    const past = known.pointer?.past
+    const at = startOf(changes[nth], past, below, reach)
+    if (at !== undefined && at.revision >= since) heads.push({ key, at, past })
+  }
+  return heads
+}
+
+/** The change of a key from which a page starts. `change` is its latest one up to `below` or the compact revision. */
+function startOf(
+  change: LatestChange | undefined,
+  past: Past | undefined,
+  below: RevisionId,
+  reach: Reach,
+): RevisionId | undefined {
+  const { compactRevision } = reach
+  // The record of a deletion below the compact revision may have been removed.
+  if (change === undefined || (change.isTombstone && change.at.revision < compactRevision)) return undefined
+  const isRetained = below.revision < compactRevision && compareIds(change.at, below) >= 0
+  return isRetained ? valueBefore(past, below, reach) : change.at
 }
 
 /** The change before a record, if it is kept: in the history, as what was current at its beginning, or in the past of the key. */
@@ -97,13 +177,13 @@ function before({ at, predecessor }: KeyRecord, past: Past | undefined, reach: R
   return isInHistory ? predecessor : valueBefore(past, at, reach)
 }
 
-function insert(heads: Head[], head: Head): void {
+function insert<T extends KeyPosition>(sorted: T[], item: T): void {
   let low = 0
-  let high = heads.length
+  let high = sorted.length
   while (low < high) {
     const middle = (low + high) >>> 1
-    if (compareIds(heads[middle]!.at, head.at) < 0) low = middle + 1
+    if (compareIds(sorted[middle]!.at, item.at) < 0) low = middle + 1
     else high = middle
   }
-  heads.splice(low, 0, head)
+  sorted.splice(low, 0, item)
 }

@@ -3,6 +3,7 @@
 // kept for the next ones (key-counts.ts).
 import type { KeyPointer, Revision, RevisionId } from '../../../kv/types.ts'
 import { BuriedHistories } from './buried-histories.ts'
+import { HistoryCursors } from './history-cursors.ts'
 import { KeyCounts } from './key-counts.ts'
 
 export interface OpenView {
@@ -15,6 +16,7 @@ export interface OpenView {
 export class OpenViews {
   readonly buried = new BuriedHistories()
   readonly counts = new KeyCounts()
+  readonly cursors = new HistoryCursors()
   readonly #views = new Set<OpenView>()
   readonly #onClosed: () => void
 

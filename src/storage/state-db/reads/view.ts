@@ -6,8 +6,18 @@ import type { KeyRange } from '../../../api/commands.ts'
 import { assert } from '../../../lib/assert.ts'
 import type { KeyString } from '../../../lib/bytes.ts'
 import type { KeyRecord, KvMeta, Revision } from '../../../kv/types.ts'
-import type { ChangesPage, ChangesQuery, ListItem, ListPage, ListQuery, StateView } from '../../../node/ports.ts'
+import type {
+  ChangedKeysPage,
+  ChangedKeysQuery,
+  ChangesPage,
+  ChangesQuery,
+  ListItem,
+  ListPage,
+  ListQuery,
+  StateView,
+} from '../../../node/ports.ts'
 import { StateClosedError } from '../format/errors.ts'
+import { changedKeys } from './changed-keys.ts'
 import { changesIn } from './changes-in.ts'
 import type { Survey } from './key-counts.ts'
 import type { KeyScan, ScannedKey } from './key-scan.ts'
@@ -120,7 +130,12 @@ export class PinnedView implements StateView {
   }
 
   changes(query: ChangesQuery): Promise<ChangesPage | undefined> {
-    return this.#call(this.revision, () => changesIn(this.#state, this, query, this.#walker))
+    const source = { state: this.#state, reach: this, walker: this.#walker, cursors: this.#views.cursors }
+    return this.#call(this.revision, () => changesIn(source, query))
+  }
+
+  changedKeys(query: ChangedKeysQuery): Promise<ChangedKeysPage> {
+    return this.#call(this.revision, () => changedKeys(this.#state, query, this.#walker))
   }
 
   /** Waits for running calls, then releases the history that the view needs. */

@@ -1,0 +1,30 @@
+// Finds the keys of a range that were written or deleted after a revision, in key order. Only pointers are read, so the
+// cost depends neither on the size of the values nor on how often a key was changed.
+import type { ChangedKey, ChangedKeysPage, ChangedKeysQuery } from '../../../node/ports.ts'
+import { lowerBound } from '../table/overlay.ts'
+import type { Walker } from './pace.ts'
+import type { PinnedState } from './pinned-state.ts'
+
+const KEYS_PER_TURN = 256
+/** A page ends after this many keys, changed or not: about 50 ms of work. */
+const SCANNED_MAX = 16_384
+
+export async function changedKeys(
+  state: PinnedState,
+  { range, after, limit }: ChangedKeysQuery,
+  walker: Walker,
+): Promise<ChangedKeysPage> {
+  const scan = state.scan(range, false)
+  const keys: ChangedKey[] = []
+  for (let scanned = 0; ;) {
+    const found = await walker.turn(() => scan.next(KEYS_PER_TURN))
+    if (found.length === 0) return { keys, rest: undefined }
+    const names = found.map(({ key }) => key)
+    for (const { key, known } of found) {
+      if (keys.length === limit || scanned++ === SCANNED_MAX) return { keys, rest: { from: key, to: range.to } }
+      if (known.pointer!.at.revision <= after) continue
+      const next = names[lowerBound(names, `${key}/`)]
+      keys.push({ key, mayHaveChildren: next === undefined || next.startsWith(`${key}/`) })
+    }
+  }
+}
