@@ -44,7 +44,7 @@ export const EDITING: Steps = {
     const changes = page.getByRole('listbox', { name: 'changes of the folder' })
     await changes.getByRole('option', { name: 'color bad' }).click()
     await page.getByRole('checkbox', { name: 'Restore count' }).uncheck()
-    await visit.button('Restore 3 keys').click()
+    await visit.button('Restore 2 keys, delete 1 key').click()
     await visit.hasValue('folder/color', 'good')
     assert.deepEqual(
       [await visit.value('folder/size'), await visit.value('folder/count'), await visit.value('folder/new')],

@@ -27,7 +27,7 @@ describe('a line of a timeline', () => {
     ])
   })
 
-  it('has repeated changes of a key by one author, unless there was a pause or a reason', () => {
+  it('never folds revisions, so that every version can be selected', () => {
     const changes = [
       change(9, 'n', 59),
       change(8, 'n', 52),
@@ -37,7 +37,9 @@ describe('a line of a timeline', () => {
       change(4, 'n', 18, { client: 'ben', note: 'why' }),
     ]
     expect(shown(changes)).toEqual([
-      [9, 7, 'n', 3],
+      [9, 9, 'n', 1],
+      [8, 8, 'n', 1],
+      [7, 7, 'n', 1],
       [6, 6, 'n', 1],
       [5, 5, 'n', 1],
       [4, 4, 'n', 1],

@@ -58,21 +58,13 @@ export function changeOf(document: ChangeDocument): PastChange {
   return { key: keyOfDocument(key, key64), isDeletion, revision, bytes, line, ...originOf(document) }
 }
 
-/** Changes that are one line of a timeline: those of one revision, or one after another of one key by one author. */
+/** Changes that are one line of a timeline: those of one revision. */
 export interface Step {
   readonly newest: PastChange
   /** The revision of its oldest change. */
   readonly first: number
   readonly keys: ReadonlySet<KeyName>
   readonly count: number
-}
-
-/** Between changes of one line, where they have different revisions. Milliseconds. */
-const PAUSE_MS = 600_000
-
-function isRepeated(later: PastChange, earlier: PastChange): boolean {
-  const isSame = later.key === earlier.key && later.by === earlier.by && later.note === earlier.note
-  return isSame && (later.atMs ?? 0) - (earlier.atMs ?? 0) < PAUSE_MS
 }
 
 /** `changes`: newest first. */
@@ -86,9 +78,7 @@ export function stepsOf(changes: readonly PastChange[]): readonly Step[] {
     if (newest !== undefined && last !== undefined) steps.push({ newest, first: last.revision, keys, count })
   }
   for (const change of changes) {
-    const belongs =
-      last !== undefined && (change.revision === last.revision || (keys.size === 1 && isRepeated(last, change)))
-    if (!belongs) {
+    if (change.revision !== last?.revision) {
       end()
       newest = change
       keys = new Set()

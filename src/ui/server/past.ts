@@ -53,6 +53,7 @@ export interface Difference {
 }
 
 interface DiffDocument {
+  readonly more: boolean
   readonly to: { readonly revision: number }
   readonly keys: readonly {
     readonly key?: string
@@ -66,12 +67,14 @@ export interface Differences {
   /** The revision of the store that was compared. */
   readonly revision: number
   readonly keys: readonly Difference[]
+  /** More keys differ than are listed. */
+  readonly isPartial: boolean
 }
 
 /** What differs now from what was at a revision. */
 export async function readDifferences(range: PastRange, at: number, signal: AbortSignal): Promise<Differences> {
-  const path = `/v1/diff?${queryOf(range)}&since=r${at}&valueBytes=${LINE_BYTES}`
-  const { to, keys } = await readJson<DiffDocument>(path, { signal, timeoutMs: TIMEOUT_MS })
+  const path = `/v1/diff?${queryOf(range)}&since=r${at}&limit=1000&valueBytes=${LINE_BYTES}`
+  const { to, keys, more } = await readJson<DiffDocument>(path, { signal, timeoutMs: TIMEOUT_MS })
   const found = keys.map(({ key: text, key64, before, after }): Difference => {
     const key = keyOfDocument(text, key64)
     return {
@@ -82,7 +85,7 @@ export async function readDifferences(range: PastRange, at: number, signal: Abor
       isText: text !== undefined && !text.endsWith('/'),
     }
   })
-  return { revision: to.revision, keys: found }
+  return { revision: to.revision, keys: found, isPartial: more }
 }
 
 export interface Return {
@@ -95,19 +98,28 @@ export interface Return {
   readonly note: string
 }
 
-/** Writes all keys in one revision, or none. It is not repeated: what differs afterwards shows what happened. */
-export async function goBack({ prefix, to, seen, except, note }: Return): Promise<void> {
+/** Restores the keys, in batches if necessary, and returns their number. Failed requests are not retried. */
+export async function goBack({ prefix, to, seen, except, note }: Return): Promise<number> {
   const order = {
     prefix64: toBase64url(prefix),
     to: `r${to}`,
     ifRevision: seen,
+    batches: true,
     except: except.map((key) => textOfKey(key)),
     ...remark(note),
   }
-  await request('/v1/revert?timeout=30s', {
-    method: 'POST',
-    body: JSON.stringify(order),
-    timeoutMs: TIMEOUT_MS + 5_000,
-  })
-  listVersion.set(listVersion.value + 1)
+  let done = 0
+  let cursor: string | undefined
+  do {
+    const response = await request('/v1/revert?timeout=30s', {
+      method: 'POST',
+      body: JSON.stringify({ ...order, cursor }),
+      timeoutMs: TIMEOUT_MS + 5_000,
+    })
+    const page = (await response.json()) as { keys: unknown[]; cursor?: string }
+    done += page.keys.length
+    cursor = page.cursor
+    listVersion.set(listVersion.value + 1)
+  } while (cursor !== undefined)
+  return done
 }

@@ -5,6 +5,7 @@ import { IconButton } from '../parts/icons.ts'
 import { List } from '../parts/list.ts'
 import { tell } from '../parts/notices.ts'
 import { addressOf } from '../pure/address.ts'
+import { decodeText } from '../pure/bytes.ts'
 import { folderOf, labelOf, parentOf } from '../pure/names.ts'
 import type { KeyName } from '../pure/names.ts'
 import { stepsOf } from '../pure/past.ts'
@@ -13,6 +14,7 @@ import { count, plural } from '../pure/words.ts'
 import { goBack, readDifferences } from '../server/past.ts'
 import type { Difference, Differences } from '../server/past.ts'
 import { messageOf } from '../server/request.ts'
+import { Texts, useValueAt } from './key-history.ts'
 import { PastLine, Restore, Untimed, usePast } from './past.ts'
 
 interface Props {
@@ -65,21 +67,13 @@ export function FolderHistory({ prefix, onClose }: Props) {
 const namesOf = (keys: Iterable<KeyName>, folder: KeyName): string =>
   Array.from(keys, (key) => labelOf(key.slice(folder.length))).join(', ')
 
-function StepLine({
-  step: { newest, keys, count: changes },
-  folder,
-  isUndone,
-}: {
-  step: Step
-  folder: KeyName
-  isUndone: boolean
-}) {
+function StepLine({ step: { newest, keys }, folder, isUndone }: { step: Step; folder: KeyName; isUndone: boolean }) {
   const isOne = keys.size === 1
   return html`
     <${PastLine} origin=${newest} isUndone=${isUndone}>
       <span class="name">${isOne ? '' : `${count(keys.size)} keys: `}${namesOf([...keys].slice(0, 10), folder)}</span>
       ${isOne && html`<span class=${newest.isDeletion ? 'hint' : 'value'}>${newest.line}</span>`}
-      ${isOne && changes > 1 && html`<span class="hint number">${plural(changes, 'change')}</span>`}
+      <span class="hint number">r${newest.revision}</span>
     <//>
   `
 }
@@ -102,8 +96,8 @@ function Before({ prefix, step, version, onChanged }: BeforeProps) {
   const wanted = found.keys.filter(({ key, hasLease }) => !hasLease && !left.has(key))
   const restore = async (note: string): Promise<void> => {
     try {
-      await goBack({ prefix, to: at, seen: found.revision, except: [...left], note })
-      tell(`Restored ${plural(wanted.length, 'key')}`)
+      const done = await goBack({ prefix, to: at, seen: found.revision, except: [...left], note })
+      tell(`Reverted ${plural(done, 'key')}`)
     } catch (error) {
       tell(messageOf(error), { isError: true })
     }
@@ -118,9 +112,9 @@ function Before({ prefix, step, version, onChanged }: BeforeProps) {
   return html`
     <div class="comparison">
       <div class="strip">
-        <span>Green comes back, red goes.</span>
+        <span>${summaryOf(found, wanted)}</span>
         <${Restore}
-          text=${`Restore ${plural(wanted.length, 'key')}`}
+          text=${found.isPartial ? 'Revert all changed keys' : actionOf(wanted)}
           isDisabled=${wanted.length === 0}
           onRestore=${restore}
         />
@@ -132,6 +126,8 @@ function Before({ prefix, step, version, onChanged }: BeforeProps) {
             key=${key}
             difference=${difference}
             folder=${folderOf(prefix)}
+            revisions=${[at, found.revision]}
+            isAlone=${found.keys.length === 1}
             isLeft=${left.has(key)}
             onToggle=${() => toggle(key)}
           />`
@@ -139,6 +135,32 @@ function Before({ prefix, step, version, onChanged }: BeforeProps) {
       </ul>
     </div>
   `
+}
+
+/** Keys that one transaction can write. */
+const ATOMIC_KEYS = 128
+
+const summaryOf = ({ isPartial }: Differences, wanted: readonly Difference[]): string =>
+  isPartial || wanted.length > ATOMIC_KEYS
+    ? `Current value → restored value. ${isPartial ? 'More keys differ than are listed. ' : ''}This revert runs in batches and is not atomic.`
+    : 'Current value → restored value'
+
+/** What the button does, such as `Restore 2 keys, delete 1 key`. */
+function actionOf(wanted: readonly Difference[]): string {
+  const deleted = wanted.filter(({ earlier }) => earlier === undefined).length
+  const restore = `Restore ${plural(wanted.length - deleted, 'key')}`
+  if (deleted === 0) return restore
+  return deleted === wanted.length ? `Delete ${plural(deleted, 'key')}` : `${restore}, delete ${plural(deleted, 'key')}`
+}
+
+/** The full line diff of one key. */
+function ValueDiff({ name, revisions }: { name: KeyName; revisions: readonly [number, number] }) {
+  const reads = [useValueAt(name, revisions[0]), useValueAt(name, revisions[1])]
+  if (reads.includes(undefined)) return html`<p class="empty">Loading …</p>`
+  const failure = reads[0]!.failure || reads[1]!.failure
+  if (failure !== '') return html`<p class="empty">${failure}</p>`
+  const [earlier, now] = reads.map((read) => decodeText(read?.earlier?.value ?? new Uint8Array(0)))
+  return html`<${Texts} id=${`${name} ${revisions.join(' ')}`} earlier=${earlier} now=${now} />`
 }
 
 function useDifferences(
@@ -160,16 +182,22 @@ function useDifferences(
   return read?.id === id ? read : { found: undefined, failure: '' }
 }
 
-const NOT_THERE = html`<span class="hint">not there</span>`
+const NOT_THERE = html`<span class="hint">absent</span>`
 
 interface LineProps {
   readonly difference: Difference
   readonly folder: KeyName
+  /** The target of the revert, and the present. */
+  readonly revisions: readonly [number, number]
+  /** The only key that differs: its diff is open from the start. */
+  readonly isAlone: boolean
   readonly isLeft: boolean
   readonly onToggle: () => void
 }
 
-function Line({ difference: { key, now, earlier, hasLease, isText }, folder, isLeft, onToggle }: LineProps) {
+function Line({ difference, folder, revisions, isAlone, isLeft, onToggle }: LineProps) {
+  const { key, now, earlier, hasLease, isText } = difference
+  const [isOpen, setOpen] = useState(isAlone)
   const label = labelOf(key.slice(folder.length))
   return html`<li class=${isLeft || hasLease ? 'left' : ''}>
     <input
@@ -182,7 +210,11 @@ function Line({ difference: { key, now, earlier, hasLease, isText }, folder, isL
     <a class="name" href=${addressOf({ view: 'keys', prefix: parentOf(key), key, isPast: true })}>${label}</a>
     ${now === undefined ? NOT_THERE : html`<del>${now}</del>`}
     <span class="hint">→</span>
-    ${earlier === undefined ? NOT_THERE : now === earlier ? html`<ins>another end</ins>` : html`<ins>${earlier}</ins>`}
+    ${earlier === undefined ? NOT_THERE : html`<ins>${earlier}</ins>`}
     ${hasLease && html`<span class="hint">stays, because it has a lease</span>`}
+    <button type="button" aria-expanded=${isOpen} aria-label=${`Diff of ${label}`} onClick=${() => setOpen(!isOpen)}>
+      Diff
+    </button>
+    ${isOpen && html`<div class="value-diff"><${ValueDiff} name=${key} revisions=${revisions} /></div>`}
   </li>`
 }

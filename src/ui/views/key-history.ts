@@ -7,12 +7,11 @@ import { tell } from '../parts/notices.ts'
 import { decodeText } from '../pure/bytes.ts'
 import { comparable } from '../pure/json-text.ts'
 import type { KeyName } from '../pure/names.ts'
-import { dateOf } from '../pure/past.ts'
 import type { PastChange } from '../pure/past.ts'
-import { count, shortSize } from '../pure/words.ts'
+import { shortSize } from '../pure/words.ts'
 import { readKey, saveKey } from '../server/keys.ts'
 import type { Entry } from '../server/keys.ts'
-import { messageOf, nodeNow } from '../server/request.ts'
+import { messageOf } from '../server/request.ts'
 import { PastLine, Restore, Untimed, usePast } from './past.ts'
 
 interface Props {
@@ -27,9 +26,8 @@ export function KeyHistory({ name, entry, onRestored }: Props) {
   const { changes, isLoading, failure, loadMore } = usePast({ name, isKey: true }, now)
   const [revision, choose] = useState<number>()
   useEffect(() => choose(undefined), [now])
-  // The value before the latest change is the one that people look for most often.
-  const chosen =
-    changes.find((change) => change.revision === revision) ?? changes.slice(1).find(({ isDeletion }) => !isDeletion)
+  // As in the history of a folder, selecting a change shows the state before it.
+  const chosen = changes.find((change) => change.revision === revision) ?? changes[0]
   return html`
     <${Untimed} />
     <div class="history">
@@ -69,7 +67,7 @@ interface ComparisonProps extends Props {
 }
 
 /** Undefined until the value is there. */
-function useValueAt(name: KeyName, at: number): { earlier: Entry | undefined; failure: string } | undefined {
+export function useValueAt(name: KeyName, at: number): { earlier: Entry | undefined; failure: string } | undefined {
   const [read, setRead] = useState<{ at: number; earlier: Entry | undefined; failure: string }>()
   useEffect(() => {
     const ending = new AbortController()
@@ -84,31 +82,28 @@ function useValueAt(name: KeyName, at: number): { earlier: Entry | undefined; fa
 }
 
 function Comparison({ name, entry, chosen, onRestored }: ComparisonProps) {
-  const { revision, isDeletion, atMs } = chosen
+  const revision = chosen.revision - 1
   const read = useValueAt(name, revision)
   if (read === undefined) return html`<p class="empty">Loading …</p>`
   const { earlier, failure } = read
-  if (earlier === undefined)
-    return html`<p class="empty">${failure || (isDeletion ? 'The key was deleted here.' : 'It did not exist.')}</p>`
+  if (earlier === undefined) return html`<p class="empty">${failure || 'The key did not exist before this change.'}</p>`
   const restore = async (note: string): Promise<void> => {
     const { value, contentType } = earlier
     try {
       await saveKey(name, { value, contentType, replaces: entry?.revision ?? 0, note }, () => {})
-      tell(
-        `Restored the value ${atMs === undefined ? `of revision ${count(revision)}` : `from ${dateOf(atMs, nodeNow())}`}`,
-      )
+      tell(`Restored the value of r${earlier.revision}`)
       onRestored()
     } catch (error) {
       tell(messageOf(error), { isError: true })
     }
   }
   const texts = [decodeText(earlier.value), decodeText(entry?.value ?? new Uint8Array(0))]
-  const isNow = revision === entry?.revision
+  const isNow = earlier.revision === entry?.revision
   return html`
     <div class="comparison">
       <div class="strip">
         <span
-          >${isNow ? 'This is the value now.' : entry === undefined ? 'The key does not exist now.' : 'Green comes back, red goes.'}</span
+          >${isNow ? 'This is the value now.' : entry === undefined ? 'The key does not exist now.' : 'Current value → value before this change'}</span
         >
         ${!isNow && html`<${Restore} text="Restore this value" onRestore=${restore} />`}
       </div>
@@ -117,7 +112,7 @@ function Comparison({ name, entry, chosen, onRestored }: ComparisonProps) {
   `
 }
 
-function Texts({ id, earlier, now }: { id: string; earlier: string | undefined; now: string | undefined }) {
+export function Texts({ id, earlier, now }: { id: string; earlier: string | undefined; now: string | undefined }) {
   if (earlier === undefined || now === undefined) return html`<p class="empty">One of the values is not text.</p>`
   const [text, original] = comparable(earlier, now)
   return html`<${Editor} id=${id} text=${text} original=${original} label="Comparison" isReadOnly=${true} />`
