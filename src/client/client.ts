@@ -177,8 +177,8 @@ export class Client {
   }
 
   /**
-   * Puts a key, or all keys with a prefix, back to what they were at a moment: in one transaction of at most 127 changed keys. Rejects with
-   * PRECONDITION_FAILED if somebody changes them meanwhile.
+   * Puts a key, or all keys with a prefix, back to what they were at a moment: atomically for up to 128 changed keys, beyond that
+   * only with `batches`. Rejects with PRECONDITION_FAILED if an affected key changes meanwhile.
    */
   async revert(keys: PastKeys, options: RevertOptions): Promise<RevertResult> {
     return revert(this.#core, keys, options)

@@ -39,3 +39,12 @@ const longText = (name) => Array.from({ length: 3_000 }, (_, at) => `${name} ${a
 it('shows very long texts without a common beginning as replaced', () => {
   expect(diffParts(longText('old'), longText('new'))[0]).toHaveLength(6_000)
 })
+
+it('shows two distant changes in a long text as two changes', () => {
+  const changed = longText('old').split('\n').with(1, 'a').with(2_998, 'b').join('\n')
+  expect(
+    diffParts(longText('old'), changed)
+      .flat()
+      .filter(({ sign }) => sign !== ' '),
+  ).toHaveLength(4)
+})

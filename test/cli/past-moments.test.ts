@@ -88,3 +88,12 @@ describe('what is not one moment of the past is refused', () => {
     expect(readMoment(typed, now())).toBeUndefined()
   })
 })
+
+it('every printed time is read back exactly, also in the hour that occurs twice', () => {
+  for (const start of ['2025-11-02T05:30:00Z', '2025-11-02T06:30:00Z'])
+    for (let ms = 0; ms < 1_000; ms++) {
+      const time = new Date(Date.parse(start) + ms)
+      expect(readMoment(localTime(time), now()).moment).toEqual(time)
+    }
+  expect(readMoment('2026-07-15 10:30:00, revision 812', now()).moment).toBe(812)
+})

@@ -83,6 +83,9 @@ describe('history', () => {
     expect(entry).toMatchObject({ modifiedBy: 'ada@laptop', note: 'ticket 4711' })
     const [change] = await listed(ada.history('entries/color', { limit: 1 }))
     expect(entry.modifiedAt).toEqual(change.modifiedAt)
+    const { modifiedAt, modifiedBy, note } = entry
+    for (const got of await Promise.all([ada.get('entries/color'), ada.get('entries/color', { at: '0ms' })]))
+      expect(got).toMatchObject({ modifiedAt, modifiedBy, note })
     const past = await ada.get('entries/color', { revision: entry.revision })
     expect(past).toMatchObject({ modifiedAt: entry.modifiedAt, modifiedBy: 'ada@laptop' })
   })
@@ -155,10 +158,10 @@ describe('the command line', () => {
     await quorate(['put', 'shop/timeout', '30', '-m', 'ticket 4711'])
     for (let count = 0; count < 3; count++) await ada.add('shop/visits')
     const lines = (await printed('log', 'shop/')).trim().split('\n')
-    const time = String.raw`\d{4}-\d\d-\d\d \d\d:\d\d:\d\d`
+    const time = String.raw`\d{4}-\d\d-\d\d \d\d:\d\d:\d\d(?:\.\d{3})?`
     expect(lines).toEqual([
-      expect.stringMatching(new RegExp(`^${time}  ada@laptop +r\\d+  shop/visits +1 byte +8 changes since ${time}$`)),
-      expect.stringMatching(new RegExp(`^${time}  \\S+@\\S+ +r\\d+  shop/timeout +2 bytes +ticket 4711$`)),
+      expect.stringMatching(new RegExp(`^${time} +ada@laptop +r\\d+  shop/visits +1 byte +8 changes since ${time}$`)),
+      expect.stringMatching(new RegExp(`^${time} +\\S+@\\S+ +r\\d+  shop/timeout +2 bytes +ticket 4711$`)),
       expect.stringMatching(/shop\/timeout +3 bytes$/),
     ])
     expect((await printed('log', 'shop/visits')).trim().split('\n')).toHaveLength(8)
@@ -180,7 +183,7 @@ describe('the command line', () => {
     )
     const past = await quorate(['get', 'told/color', '--at', 'now'])
     expect(past.stdout.toString()).toBe('blue')
-    expect(past.stderr).toMatch(/^as of \d{4}-\d\d-\d\d \d\d:\d\d:\d\d, revision \d+\n$/)
+    expect(past.stderr).toMatch(/^as of \d{4}-\d\d-\d\d \d\d:\d\d:\d\d(?:\.\d{3})?, revision \d+\n$/)
     expect(await printed('get', '--prefix', 'told/', '--at', `r${monday}`)).toBe(
       'told/app\t{"port":80}\ntold/color\tred\n',
     )

@@ -3,9 +3,7 @@ import { describe, expect, it, onTestFinished } from 'vitest'
 import pino from 'pino'
 import { Value } from 'typebox/value'
 import { DiffAnswer, EntryPage, HistoryAnswer } from '../../src/api/documents/schemas.ts'
-import { ALL_KEYS } from '../../src/api/ranges.ts'
 import { buildApp } from '../../src/http/app.ts'
-import { differences } from '../../src/http/history/differences.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
 import { WALL_MS } from '../../src/testing/memory-member.ts'
 
@@ -120,23 +118,16 @@ it('GET /v1/diff names the keys that differ, and no others', async () => {
   expect(await get('/v1/diff?prefix=config/')).toMatchObject({ code: 'BAD_PARAMETER' })
 })
 
-it.each([
-  [{ keys: 1_001, bytes: 1 }, 'More than 1000 keys differ'],
-  [{ keys: 40, bytes: 1_048_576 }, 'More than 64 MiB of values differ'],
-])('a difference of %o is too large for one answer', async ({ keys, bytes }, message) => {
-  const value = Buffer.alloc(bytes)
-  const node = {
-    history: async () => ({
-      changes: Array.from({ length: keys }, (_, nth) => ({ key: `k${nth}` })),
-      compactRevision: 0,
-      deletionsFrom: 0,
-    }),
-    entryAt: async (_key, revision) => ({
-      modRevision: revision,
-      value: revision === 1 ? value : Buffer.alloc(bytes, 1),
-    }),
+it('a difference of more than 1,000 keys needs pages', async () => {
+  const { ask, get } = await openStore()
+  for (let part = 0; part < 11; part++) {
+    const puts = Array.from({ length: 91 }, (_, nth) => ({ put: { key: `k${part}-${nth}`, value: 'x' } }))
+    await ask('POST', '/v1/txn', `{"then":${JSON.stringify(puts)}}`)
   }
-  await expect(differences(node, ALL_KEYS, 1, 2)).rejects.toThrow(message)
+  expect(await get('/v1/diff?since=r1')).toMatchObject({ code: 'RANGE_TOO_LARGE' })
+  const first = await get('/v1/diff?since=r1&limit=1000', DiffAnswer)
+  expect(first.keys).toHaveLength(1_000)
+  expect(await get(`/v1/diff?cursor=${first.cursor}`, DiffAnswer)).toMatchObject({ keys: [{}], more: false })
 })
 
 it.each(['/v1/kv/config/color?at', '/v1/history?since', '/v1/history?until', '/v1/diff?since=r4&until'])(

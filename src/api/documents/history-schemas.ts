@@ -55,6 +55,8 @@ export const DiffAnswer = Type.Object(
         description: 'Keys that were changed, but what they were is no longer known',
       }),
     ),
+    more: Type.Optional(Type.Boolean({ description: 'With limit: whether another page follows' })),
+    cursor: Type.Optional(Type.String({ description: 'For the next page; opaque' })),
   },
   closed,
 )
@@ -67,8 +69,12 @@ export const RevertRequest = Type.Object(
     prefix: Type.Optional(Type.String({ description: 'All keys that begin with it' })),
     prefix64: Type.Optional(Type.String()),
     to: Type.String({ description: MOMENT }),
-    ifRevision: Type.Optional(Type.Integer({ minimum: 0, description: 'Refuse if a key was changed after it' })),
+    ifRevision: Type.Optional(
+      Type.Integer({ minimum: 0, description: 'Reject if an affected key was changed after it' }),
+    ),
     dryRun: Type.Optional(Type.Boolean({ description: 'Write nothing, and answer what would change' })),
+    batches: Type.Optional(Type.Boolean({ description: 'Allow several transactions; repeat with each cursor' })),
+    cursor: Type.Optional(Type.String({ description: 'The cursor of the previous response' })),
     except: Type.Optional(Type.Array(Type.String(), { description: 'Keys, and prefixes that end in a slash' })),
     note: Type.Optional(Type.String({ description: 'Why' })),
     client: Type.Optional(Type.String({ description: 'Who, for clients without an account' })),
@@ -80,10 +86,27 @@ export const RevertAnswer = Type.Object(
   {
     revision: count('The revision of the store after it'),
     to: Moment,
-    keys: Type.Array(Type.Object({ ...key, type: Type.Union([Type.Literal('put'), Type.Literal('delete')]) }, closed), {
-      description: 'The keys that were written',
-    }),
-    skipped: Type.Array(Type.Object(key, closed), { description: 'Keys with a lease, now or then' }),
+    keys: Type.Array(
+      Type.Object(
+        {
+          ...key,
+          type: Type.Union([Type.Literal('put'), Type.Literal('delete')]),
+          precedenceOnly: Type.Optional(
+            Type.Boolean({ description: 'Rewritten with its current value, to restore its precedence' }),
+          ),
+        },
+        closed,
+      ),
+      {
+        description: 'The keys that were written',
+      },
+    ),
+    skipped: Type.Array(Type.Object(key, closed), { description: 'Keys with a lease, now or then; the first 1,000' }),
+    skippedCount: count('Number of such keys'),
+    excluded: Type.Array(Type.Object(key, closed), { description: 'Changed keys that except names; the first 1,000' }),
+    excludedCount: count('Number of such keys'),
+    transactions: count('Number of transactions of this request'),
+    cursor: Type.Optional(Type.String({ description: 'More keys remain: repeat the request with this cursor' })),
   },
   closed,
 )

@@ -23,7 +23,7 @@ export const diff = (io: DataIo, name: string | undefined, options: DiffCommandO
     if (options.json === true) {
       const rest = unknown.length === 0 ? {} : { unknown: unknown.map(keyJson) }
       await writeJson(io, { from: momentJson(from), to: momentJson(to), keys: keys.map(differenceJson), ...rest })
-      return EXIT.ok
+      return exitCodeOf(unknown)
     }
     const end = until === undefined ? '' : ` until ${understood(until, to)}`
     await write(
@@ -34,8 +34,11 @@ export const diff = (io: DataIo, name: string | undefined, options: DiffCommandO
     for (const difference of keys) if (!(await write(io.stdout, differenceText(difference, paint)))) break
     for (const key of unknown)
       await write(io.stderr, `changed, but what it was is no longer known: ${shownBytes(key)}\n`)
-    return EXIT.ok
+    return exitCodeOf(unknown)
   })
+
+/** A script must not mistake an incomplete difference for an empty one. */
+const exitCodeOf = (unknown: readonly unknown[]): number => (unknown.length === 0 ? EXIT.ok : EXIT.notApplied)
 
 export const momentJson = ({ revision, at }: FoundMoment): object => ({ revision, at: at?.toISOString() })
 

@@ -33,8 +33,9 @@ Examples:
 Exit codes: 0 done, 1 the history does not go back that far, 2 wrong usage, 5 no node could answer.`
 
 const REVERT_HELP = `
-Shows the difference and asks. All keys are written in one revision, at most 127 of them, or none if somebody changes them
-meanwhile. Keys with a lease stay as they are. A KEY that ends with a slash means all keys below it.
+Shows the difference and asks. Up to 128 keys are restored atomically. More keys are restored in batches; if that is
+interrupted, run the same revert again to resume. Keys with a lease stay as they are.
+A KEY that ends with a slash means all keys below it.
 ${MOMENTS}
 
 Examples:
@@ -101,6 +102,7 @@ function registerRevert(program: Command, io: DataIo): void {
     .addOption(prefixOption())
     .addOption(momentOption('--to <MOMENT>', 'what to go back to').makeOptionMandatory())
     .option('--except <KEY...>', 'keys, and folders such as config/cache/, that stay as they are')
+    .option('--dry-run', 'show what would be written, and write nothing')
     .option('-y, --yes', 'do not ask')
     .addOption(noteOption())
   withKeyOptions(command)

@@ -42,12 +42,15 @@ export function typedMoment(text: string): TypedMoment {
 /** Undefined if the text does not say one moment that has passed. */
 export function readMoment(typed: string, now: Date): TypedMoment | undefined {
   const text = typed.trim().toLowerCase().replaceAll(/\s+/g, ' ')
-  const revision = /^r(\d{1,15})$/.exec(text)?.[1]
+  // The commands also print `revision 812`, alone or after a time.
+  const revision = /^(?:r|(?:.+, )?revision )(\d{1,15})$/.exec(text)?.[1]
   if (revision !== undefined) return { moment: Number(revision), text: `revision ${revision}` }
   const agoMs = text === 'now' ? 0 : durationIn(text.replace(/ ago$/, ''))
   if (agoMs !== undefined) return { moment: `${agoMs}ms`, text: localTime(new Date(now.getTime() - agoMs)) }
   const time = localMoment(typed.trim()) ?? dayAndClock(text, now)
-  return time === undefined || time > now ? undefined : { moment: time, text: localTime(time) }
+  // A time with milliseconds was printed by the leader's clock, which may be ahead of this one.
+  const isPrinted = /:\d\d\.\d{3}/.test(text)
+  return time === undefined || (time > now && !isPrinted) ? undefined : { moment: time, text: localTime(time) }
 }
 
 /** `2h`, `1 hour 30 minutes`, `a day`. Milliseconds. */
@@ -139,10 +142,15 @@ const daysBefore = (day: Date, days: number): Date =>
 
 const two = (number: number): string => String(number).padStart(2, '0')
 
-/** `2026-12-18 10:30:00`. The same text is understood as a moment. */
+/** `2026-12-18 10:30:00.123`. As input, the text means exactly this time, so it includes a change made at that time. */
 export function localTime(date: Date): string {
   const day = `${date.getFullYear()}-${two(date.getMonth() + 1)}-${two(date.getDate())}`
-  return `${day} ${two(date.getHours())}:${two(date.getMinutes())}:${two(date.getSeconds())}`
+  const fraction = date.getMilliseconds() === 0 ? '' : `.${String(date.getMilliseconds()).padStart(3, '0')}`
+  const text = `${day} ${two(date.getHours())}:${two(date.getMinutes())}:${two(date.getSeconds())}${fraction}`
+  if (localMoment(text)?.getTime() === date.getTime()) return text
+  // An hour occurs twice when daylight saving time ends.
+  const offset = Math.abs(date.getTimezoneOffset())
+  return `${text}${date.getTimezoneOffset() > 0 ? '-' : '+'}${two(Math.floor(offset / 60))}:${two(offset % 60)}`
 }
 
 /** `yesterday`, as it was understood: the time and the revision that was current. */

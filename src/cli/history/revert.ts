@@ -1,9 +1,11 @@
 // `quorate revert`: puts a key or a folder back to what it was at a moment. Shows the difference and asks before it writes.
-import type { Client, Difference, RevertResult } from '../../client/index.ts'
+import { ClientError } from '../../client/index.ts'
+import type { RevertResult } from '../../client/index.ts'
 import { write } from '../shared/data-io.ts'
 import { readUntil } from '../data/read-stdin.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import { CommandFailure, EXIT, keyJson, shownBytes, writeJson } from '../shared/output.ts'
+import { Progress } from '../shared/progress.ts'
 import { runCommand } from '../shared/run-command.ts'
 import type { CommandContext } from '../shared/run-command.ts'
 import { differenceText, paintFor } from './difference-text.ts'
@@ -17,62 +19,101 @@ export interface RevertCommandOptions extends PastKeysOptions {
   readonly to: TypedMoment
   readonly except?: readonly string[]
   readonly yes?: true
+  readonly dryRun?: true
   readonly note?: string
 }
+
+/** Keys whose values are compared in the preview. The others are only named. */
+const DIFFS_MAX = 128
 
 export const revert = (io: DataIo, name: string | undefined, options: RevertCommandOptions): Promise<void> =>
   runCommand(io, options, async (context) => {
     const { client, signal } = context
-    const { except, note, json, yes } = options
-    if (json === true && yes !== true)
+    const { except, note, json, yes, dryRun } = options
+    if (json === true && yes !== true && dryRun !== true)
       throw new CommandFailure('BAD_PARAMETER', EXIT.usage, 'with --json nobody is asked: give --yes, too')
     const keys = pastKeys(name, options)
-    const preview = await client.revert(keys, { to: options.to.moment, except, dryRun: true, signal })
+    const { preview, batches } = await plan(context, keys, options)
     if (json !== true) {
-      await write(io.stderr, `back to ${understood(options.to, preview.to)}\n${skippedText(preview)}`)
+      await write(io.stderr, `back to ${understood(options.to, preview.to)}\n${unchangedText(preview)}`)
       if (preview.keys.length === 0) {
         await write(io.stdout, 'nothing to revert: no key differs\n')
         return EXIT.ok
       }
-      await show(context, keys, preview)
-      if (yes !== true && !(await isConfirmed(context, preview)))
-        throw new CommandFailure('ABORTED', EXIT.notApplied, 'nothing was written; --yes reverts without a question')
+      await show(context, preview)
+      if (batches === true) await write(io.stderr, batchesText(preview))
     }
-    // What was shown is what is written: the moment is fixed, and a change since then refuses the whole.
-    const order = { to: preview.to.revision, ifRevision: preview.revision, except, note, signal }
-    const { revision, to, keys: written, skipped } = await client.revert(keys, order)
-    if (json === true)
-      await writeJson(io, {
-        revision,
-        to: momentJson(to),
-        keys: written.map(({ key, type }) => ({ ...keyJson(key), type })),
-        skipped: skipped.map(keyJson),
-      })
-    else await write(io.stdout, `${countOf(written)} reverted at revision ${revision}\n`)
+    if (dryRun === true) {
+      if (json === true) await writeJson(io, resultJson(preview))
+      else await write(io.stdout, `dry run: ${countOf(preview.keys)} would be reverted\n`)
+      return EXIT.ok
+    }
+    if (json !== true && yes !== true && !(await isConfirmed(context, preview)))
+      throw new CommandFailure('ABORTED', EXIT.notApplied, 'nothing was written; --yes reverts without a question')
+    // Only what was shown is written: the target is fixed, and a later change of an affected key rejects the revert.
+    const request = { to: preview.to.revision, ifRevision: preview.revision, except, note, batches, signal }
+    const progress = new Progress(io.stderr, { verb: 'reverted', unit: 'keys', total: preview.keys.length })
+    let result: RevertResult
+    try {
+      result = await client.revert(keys, { ...request, onProgress: (done) => progress.update(done) })
+    } finally {
+      await progress.end()
+    }
+    if (json === true) await writeJson(io, resultJson(result))
+    else await write(io.stdout, `${countOf(result.keys)} reverted at revision ${result.revision}\n`)
     return EXIT.ok
   })
 
-const countOf = ({ length }: readonly unknown[]): string => `${length} ${length === 1 ? 'key' : 'keys'}`
-
-const skippedText = ({ skipped }: RevertResult): string =>
-  skipped.map((key) => `stays as it is, because it has a lease: ${shownBytes(key)}\n`).join('')
-
-/** Shows what will change: from what is there now to what was. */
-async function show({ client, io, signal }: CommandContext, keys: PastRange, preview: RevertResult): Promise<void> {
-  const paint = paintFor(io)
-  const wanted = new Set(preview.keys.map(({ key }) => shownBytes(key)))
-  for (const difference of await differencesSince(client, keys, preview, signal))
-    if (wanted.has(shownBytes(difference.key))) await write(io.stdout, differenceText(difference, paint))
+/** A dry run. Batches are requested only if one transaction is not enough. */
+async function plan(
+  { client, signal }: CommandContext,
+  keys: PastRange,
+  { to, except, note }: RevertCommandOptions,
+): Promise<{ preview: RevertResult; batches?: true }> {
+  const request = { to: to.moment, except, note, dryRun: true, signal }
+  try {
+    return { preview: await client.revert(keys, request) }
+  } catch (error) {
+    if (!(error instanceof ClientError) || error.code !== 'RANGE_TOO_LARGE') throw error
+    return { preview: await client.revert(keys, { ...request, batches: true }), batches: true }
+  }
 }
 
-async function differencesSince(
-  client: Client,
-  keys: PastRange,
-  { to, revision }: RevertResult,
-  signal: AbortSignal,
-): Promise<readonly Difference[]> {
-  const found = await client.diff(keys, { since: to.revision, until: revision, signal })
-  return found.keys.map(({ key, before, after }) => ({ key, before: after, after: before }))
+const resultJson = ({ revision, to, keys, skipped, excluded, ...counts }: RevertResult): object => ({
+  revision,
+  to: momentJson(to),
+  keys: keys.map(({ key, ...facts }) => ({ ...keyJson(key), ...facts })),
+  skipped: skipped.map(keyJson),
+  excluded: excluded.map(keyJson),
+  ...counts,
+})
+
+const countOf = ({ length }: readonly unknown[]): string => `${length} ${length === 1 ? 'key' : 'keys'}`
+
+const batchesText = ({ keys, transactions, to }: RevertResult): string =>
+  `${countOf(keys)} need ${transactions} transactions, so this revert is not atomic. If it is interrupted, run it again with --to r${to.revision} to resume.\n`
+
+function unchangedText({ skipped, skippedCount, excluded, excludedCount }: RevertResult): string {
+  const lines = [
+    ...skipped.map((key) => `stays as it is, because it has a lease: ${shownBytes(key)}\n`),
+    ...excluded.map((key) => `excluded: ${shownBytes(key)}\n`),
+  ]
+  const others = skippedCount + excludedCount - lines.length
+  return lines.join('') + (others === 0 ? '' : `and ${others} more leased or excluded keys\n`)
+}
+
+/** Shows what will change: from the current value to the restored one. */
+async function show({ client, io, signal }: CommandContext, { keys, to, revision }: RevertResult): Promise<void> {
+  const paint = paintFor(io)
+  for (const [nth, { key, type, precedenceOnly }] of keys.entries()) {
+    if (precedenceOnly === true) await write(io.stdout, `rewrite to restore its precedence: ${shownBytes(key)}\n`)
+    else if (nth >= DIFFS_MAX) await write(io.stdout, `${type === 'put' ? 'restore' : 'delete'}: ${shownBytes(key)}\n`)
+    else {
+      const found = await client.diff({ key }, { since: to.revision, until: revision, signal })
+      for (const { before, after } of found.keys)
+        await write(io.stdout, differenceText({ key, before: after, after: before }, paint))
+    }
+  }
 }
 
 async function isConfirmed({ io, signal }: CommandContext, { keys }: RevertResult): Promise<boolean> {

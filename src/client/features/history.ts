@@ -5,7 +5,7 @@ import { readRequest } from '../network/requests.ts'
 import type { HttpRequest } from '../network/requests.ts'
 import type { TransportResponse } from '../network/transport.ts'
 import type { ClientCore } from '../core.ts'
-import { refusal } from '../values/client-error.ts'
+import { ClientError, refusal } from '../values/client-error.ts'
 import type { Entry } from '../values/entry.ts'
 import { entryOfJson, isCount, isObject, isTime, keyOfJson, textOf, valueOfJson } from '../values/json.ts'
 import type { JsonObject } from '../values/json.ts'
@@ -74,9 +74,16 @@ export interface RevertResult {
   /** What the keys went back to. */
   readonly to: FoundMoment
   /** The keys that were written, or would be with `dryRun`. */
-  readonly keys: readonly { readonly key: Key; readonly type: 'put' | 'delete' }[]
+  readonly keys: readonly { readonly key: Key; readonly type: 'put' | 'delete'; readonly precedenceOnly?: true }[]
   /** Keys with a lease, now or then. They stay as they are. */
   readonly skipped: readonly Key[]
+  /** Changed keys that `except` names. */
+  readonly excluded: readonly Key[]
+  /** A response names at most 1,000 skipped and 1,000 excluded keys. These are the full numbers. */
+  readonly skippedCount: number
+  readonly excludedCount: number
+  /** The number of transactions, also with `dryRun`. */
+  readonly transactions: number
 }
 
 /** Reads the changes page by page, the newest first. */
@@ -106,28 +113,85 @@ export async function diff(core: ClientCore, keys: PastKeys, options: DiffOption
   if ((options.since as unknown) === undefined)
     throw refusal('BAD_PARAMETER', 'diff needs the option since: what to compare with')
   const query = [...keysQuery(keys), ...momentsQuery(options)]
-  return core.run(readRequest('diff', '/v1/diff', parseDiff, { query }), options)
+  const read = (paging: readonly string[]): Promise<Paged<DiffResult>> =>
+    core.run(readRequest('diff', '/v1/diff', parseDiff, { query: [...query, ...paging] }), options)
+  const limit = `limit=${WIRE_LIMITS.pageEntriesMax}`
+  let page = await read([limit]).catch((error: unknown) => {
+    // Nodes of release 0.3.0 reject the parameter limit.
+    if (error instanceof ClientError && error.code === 'BAD_PARAMETER' && /limit/.test(error.message)) return read([])
+    throw error
+  })
+  const pages = [page]
+  while (page.cursor !== undefined) {
+    page = await read([limit, `cursor=${page.cursor}`])
+    pages.push(page)
+  }
+  const { from, to } = pages[0]!
+  return { from, to, keys: pages.flatMap((one) => one.keys), unknown: pages.flatMap((one) => one.unknown) }
 }
 
 export async function revert(core: ClientCore, keys: PastKeys, options: RevertOptions): Promise<RevertResult> {
   // Elsewhere `to` is a key.
   checkOptions(isObject(options) ? { ...options, to: undefined } : options, ALLOWED.revert)
-  const { to, ifRevision, dryRun, except, note } = options
+  const { to, ifRevision, dryRun, batches, except, note, onProgress } = options
   if ((to as unknown) === undefined)
     throw refusal('BAD_PARAMETER', 'revert needs the option to: the moment to go back to')
-  const order = { ...keysMember(keys), to: momentText(to), ifRevision, dryRun, except, ...core.remarks.members(note) }
-  const request: HttpRequest<RevertResult> = {
+  const order = {
+    ...keysMember(keys),
+    to: momentText(to),
+    ifRevision,
+    dryRun,
+    batches,
+    except,
+    ...core.remarks.members(note),
+  }
+  const request = (cursor: string | undefined): HttpRequest<Paged<RevertResult>> => ({
     name: 'revert',
     kind: dryRun === true ? 'read' : 'write',
     method: 'POST',
     path: '/v1/revert',
     query: [],
     headers: { 'content-type': 'application/json' },
-    body: () => Buffer.from(JSON.stringify(order)),
+    body: () => Buffer.from(JSON.stringify({ ...order, cursor })),
     takesTimeout: true,
     parse: parseRevert,
+  })
+  const pages: RevertResult[] = []
+  let done = 0
+  let cursor: string | undefined
+  do {
+    const page: Paged<RevertResult> = await core.run(request(cursor), options).catch((error: unknown) => {
+      throw dryRun === true || done === 0 ? error : incomplete(error, done, pages[0]!.to)
+    })
+    pages.push(page)
+    done += page.keys.length
+    onProgress?.(done)
+    cursor = page.cursor
+  } while (cursor !== undefined)
+  return merged(pages)
+}
+
+function merged(pages: readonly RevertResult[]): RevertResult {
+  const sum = (name: 'skippedCount' | 'excludedCount' | 'transactions'): number =>
+    pages.reduce((total, page) => total + page[name], 0)
+  return {
+    revision: pages.reduce((max, { revision }) => Math.max(max, revision), 0),
+    to: pages[0]!.to,
+    keys: pages.flatMap((page) => page.keys),
+    skipped: pages.flatMap((page) => page.skipped),
+    excluded: pages.flatMap((page) => page.excluded),
+    skippedCount: sum('skippedCount'),
+    excludedCount: sum('excludedCount'),
+    transactions: sum('transactions'),
   }
-  return core.run(request, options)
+}
+
+/** Earlier batches were applied, so the outcome of the call is never `not-applied`. */
+function incomplete(error: unknown, done: number, { revision }: FoundMoment): unknown {
+  if (!(error instanceof ClientError)) return error
+  const { code, retryable, status, details, attempts } = error
+  const message = `the revert stopped after at least ${done} keys; to resume it, revert to r${revision} again: ${error.message}`
+  return new ClientError(code, message, { outcome: 'unknown', retryable, status, details, attempts, cause: error })
 }
 
 // ------------------------------------------------------------------------------------------------------------ requests
@@ -182,6 +246,8 @@ const momentsQuery = (options: {
 
 // ------------------------------------------------------------------------------------------------------------- answers
 
+type Paged<T> = T & { readonly cursor: string | undefined }
+
 interface ChangePage {
   readonly changes: readonly Change[]
   readonly cursor: string | undefined
@@ -200,9 +266,10 @@ function parsePage(response: TransportResponse): ChangePage {
   }
 }
 
-function parseDiff(response: TransportResponse): DiffResult {
-  const { from, to, keys, unknown = [] } = successfulJson(response)
+function parseDiff(response: TransportResponse): Paged<DiffResult> {
+  const { from, to, keys, unknown = [], cursor } = successfulJson(response)
   return {
+    cursor: textOf(cursor),
     from: momentIn(response, from),
     to: momentIn(response, to),
     keys: listed(response, 'keys', keys, differenceOfJson),
@@ -210,17 +277,25 @@ function parseDiff(response: TransportResponse): DiffResult {
   }
 }
 
-function parseRevert(response: TransportResponse): RevertResult {
-  const { revision, to, keys, skipped } = successfulJson(response)
+function parseRevert(response: TransportResponse): Paged<RevertResult> {
+  const { revision, to, keys, skipped, excluded = [], ...rest } = successfulJson(response)
   if (!isCount(revision)) throw unexpected(response, 'the body has no "revision"')
   return {
     revision,
     to: momentIn(response, to),
     keys: listed(response, 'keys', keys, (item) => {
       const key = keyOfJson(item)
-      return key !== undefined && isType(item['type']) ? { key, type: item['type'] } : undefined
+      return key !== undefined && isType(item['type'])
+        ? { key, type: item['type'], ...(item['precedenceOnly'] === true && { precedenceOnly: true as const }) }
+        : undefined
     }),
     skipped: listed(response, 'skipped', skipped, keyOfJson),
+    excluded: listed(response, 'excluded', excluded, keyOfJson),
+    // Nodes of release 0.3.0 send none of these.
+    skippedCount: countIn(rest['skippedCount']) ?? (skipped as unknown[]).length,
+    excludedCount: countIn(rest['excludedCount']) ?? 0,
+    transactions: countIn(rest['transactions']) ?? Math.min(1, (keys as unknown[]).length),
+    cursor: textOf(rest['cursor']),
   }
 }
 

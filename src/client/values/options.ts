@@ -100,10 +100,14 @@ export interface DiffOptions extends CallOptions {
 export interface RevertOptions extends NotedOptions {
   /** The moment to go back to. */
   readonly to: Moment
-  /** Writes only if no key of the range was changed after this revision, such as that of a `dryRun`. */
+  /** Writes only if no affected key was changed after this revision, such as that of a `dryRun`. */
   readonly ifRevision?: number | undefined
   /** Writes nothing, and tells what would be written. */
   readonly dryRun?: boolean | undefined
+  /** Allows several transactions if one is not enough. After a failure, repeat the call to resume. */
+  readonly batches?: boolean | undefined
+  /** With `batches`: called after each request with the number of keys done so far. */
+  readonly onProgress?: ((keys: number) => void) | undefined
   /** Keys, and prefixes that end with a slash, that stay as they are. */
   readonly except?: readonly string[] | undefined
 }

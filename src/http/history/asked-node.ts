@@ -1,9 +1,18 @@
 // The reads of the past that a request needs, as promises.
 import { QuorateError } from '../../api/errors.ts'
-import type { ClientCommand } from '../../api/commands.ts'
+import type { ClientCommand, KeyRange } from '../../api/commands.ts'
 import type { CommandResult, KeyEntry } from '../../api/command-results.ts'
 import type { KeyString } from '../../lib/bytes.ts'
-import type { Freshness, HistoryAnswer, HistoryRequest, Moment, NodeFacade, ReadOptions } from '../../node/facade.ts'
+import type {
+  ChangedKeysQuery,
+  ChangedKeysResult,
+  Freshness,
+  HistoryAnswer,
+  HistoryRequest,
+  Moment,
+  NodeFacade,
+  ReadOptions,
+} from '../../node/facade.ts'
 
 export class AskedNode {
   readonly #node: NodeFacade
@@ -16,6 +25,14 @@ export class AskedNode {
 
   history(request: HistoryRequest): Promise<HistoryAnswer> {
     return answerOf((done) => this.#node.history(request, this.#options, done))
+  }
+
+  changedKeys(query: ChangedKeysQuery): Promise<ChangedKeysResult> {
+    return answerOf((done) => this.#node.changedKeys(query, this.#options, done))
+  }
+
+  admitWrites(ranges: readonly KeyRange[]): Promise<void> {
+    return this.#node.admitWrites(ranges)
   }
 
   revisionAt(atMs: number): Promise<Freshness & Moment> {

@@ -1,16 +1,41 @@
-// GET /v1/diff: the keys of a range that differ from what they were at a moment.
+// GET /v1/diff: the keys of a range whose values differ between two points in time.
 import { QuorateError } from '../../api/errors.ts'
+import { WIRE_LIMITS } from '../../api/limits.ts'
+import type { KeyString } from '../../lib/bytes.ts'
+import { entryOrNull } from '../answers/entry-json.ts'
 import type { Handler, HttpContext } from '../context.ts'
-import { integer, parseQuery } from '../parsing/query.ts'
+import { integer, limitOf, parseQuery } from '../parsing/query.ts'
+import type { QueryParameters } from '../parsing/query.ts'
 import { EVERYTHING } from '../parsing/range-parameters.ts'
 import { READ_PARAMETERS, readOptions } from '../parsing/read-options.ts'
 import { queryOf } from '../parsing/target.ts'
 import { AskedNode } from './asked-node.ts'
 import { PAST_RANGE_PARAMETERS, pastRange } from './changes.ts'
-import { differenceDocument, differences, named } from './differences.ts'
-import { momentDocument, momentParameter } from './moments.ts'
+import { compare, isSameValue, named } from './differences.ts'
+import type { CompareRequest } from './differences.ts'
+import { checkNotFuture, momentDocument, momentParameter } from './moments.ts'
+import type { FoundMoment } from './moments.ts'
+import { decodeCursor, encodeCursor } from './page-cursor.ts'
 
-const PARAMETERS = [...PAST_RANGE_PARAMETERS, ...READ_PARAMETERS, 'since', 'until', 'valueBytes']
+const PARAMETERS = [...PAST_RANGE_PARAMETERS, ...READ_PARAMETERS, 'since', 'until', 'valueBytes', 'limit', 'cursor']
+
+const MiB = 1_048_576
+/** Values of one page. A page has at least one key, however large its values are. */
+const PAGE_BYTES = 4 * MiB
+/** Without `limit` the client does not expect pages, so the whole difference must fit into one response. */
+const UNPAGED = { keys: WIRE_LIMITS.pageEntriesMax, bytes: 64 * MiB }
+
+interface Bounds {
+  readonly keys: number
+  readonly bytes: number
+}
+
+interface Page {
+  readonly keys: object[]
+  readonly unknown: object[]
+  /** The first key of the next page. */
+  readonly next?: KeyString
+}
 
 export function diffRoute({ edge, wallMs }: HttpContext): Handler {
   return (request, reply) => {
@@ -18,18 +43,79 @@ export function diffRoute({ edge, wallMs }: HttpContext): Handler {
     const options = readOptions(parameters)
     const range = pastRange(parameters) ?? EVERYTHING.range
     const valueBytes = integer(parameters, 'valueBytes')
+    const cursor = parameters.has('cursor') ? decodeCursor(parameters.get('cursor') ?? '', range) : undefined
+    const isPaged = parameters.has('limit') || cursor !== undefined
+    const bounds = isPaged ? { keys: limitOf(parameters, WIRE_LIMITS.pageEntriesDefault), bytes: PAGE_BYTES } : UNPAGED
     const node = new AskedNode(edge.nodeFor(request), options)
-    const answer = async (): Promise<void> => {
-      const from = await momentParameter(node, parameters, 'since', wallMs())
-      if (from === undefined)
-        throw new QuorateError('BAD_PARAMETER', 'The parameter since is missing: it says what to compare with.')
-      const to = (await momentParameter(node, parameters, 'until', wallMs())) ?? (await node.now())
-      if (to.revision < from.revision) throw new QuorateError('BAD_PARAMETER', 'until is before since.')
-      const { known, unknown } = await differences(node, range, from.revision, to.revision)
-      const keys = known.map((difference) => differenceDocument(difference, { valueBytes }))
-      const rest = unknown.length === 0 ? {} : { unknown: unknown.map(named) }
-      edge.json(reply, 200, { from: momentDocument(from), to: momentDocument(to), keys, ...rest }, to.revision)
+    const respond = async (): Promise<void> => {
+      const [from, to] =
+        cursor === undefined
+          ? await momentsOf(node, parameters, wallMs())
+          : [{ revision: cursor.from }, { revision: cursor.to }]
+      const now = await node.now()
+      checkNotFuture(to, now)
+      const comparison = { range, rest: cursor?.rest, from: from.revision, to: to.revision }
+      const { keys, unknown, next } = await readPage(node, comparison, bounds, valueBytes)
+      if (next !== undefined && !isPaged) throw tooLarge()
+      const document = {
+        from: momentDocument(from),
+        to: momentDocument(to),
+        keys,
+        ...(unknown.length === 0 ? {} : { unknown }),
+        ...(isPaged ? { more: next !== undefined } : {}),
+        ...(next === undefined ? {} : { cursor: encodeCursor(from.revision, to.revision, next) }),
+      }
+      edge.json(reply, 200, document, to.revision)
     }
-    answer().catch((error: unknown) => edge.fail(request, reply, error))
+    respond().catch((error: unknown) => edge.fail(request, reply, error))
   }
 }
+
+async function momentsOf(
+  node: AskedNode,
+  parameters: QueryParameters,
+  nowMs: number,
+): Promise<readonly [FoundMoment, FoundMoment]> {
+  const from = await momentParameter(node, parameters, 'since', nowMs)
+  if (from === undefined)
+    throw new QuorateError('BAD_PARAMETER', 'The parameter since is missing: it says what to compare with.')
+  const until = await momentParameter(node, parameters, 'until', nowMs)
+  const to = until ?? (await node.now())
+  if (until === undefined) checkNotFuture(from, to)
+  if (to.revision < from.revision) throw new QuorateError('BAD_PARAMETER', 'until is before since.')
+  return [from, to]
+}
+
+async function readPage(
+  node: AskedNode,
+  request: CompareRequest,
+  bounds: Bounds,
+  valueBytes: number | undefined,
+): Promise<Page> {
+  const page: Page = { keys: [], unknown: [] }
+  const shown = (entry: { value: Uint8Array } | undefined): number =>
+    Math.min(entry?.value.length ?? 0, valueBytes ?? Infinity)
+  let bytes = 0
+  for await (const { key, before, after } of compare(node, request)) {
+    const isKnown = before !== 'unknown' && after !== 'unknown'
+    if (isKnown && isSameValue(before, after)) continue
+    const count = page.keys.length + page.unknown.length
+    if (isKnown) bytes += shown(before) + shown(after)
+    if (count === bounds.keys || (count > 0 && bytes > bounds.bytes)) return { ...page, next: key }
+    if (!isKnown) page.unknown.push(named(key))
+    else
+      page.keys.push(
+        Object.assign(named(key), {
+          before: entryOrNull(before, { valueBytes }),
+          after: entryOrNull(after, { valueBytes }),
+        }),
+      )
+  }
+  return page
+}
+
+const tooLarge = (): QuorateError =>
+  new QuorateError(
+    'RANGE_TOO_LARGE',
+    `More than ${UNPAGED.keys} keys or ${UNPAGED.bytes / MiB} MiB of values differ. Add the parameter limit to read the difference in pages.`,
+  )

@@ -1,115 +1,114 @@
-// What differs between two revisions: for each key that was changed between them, its entry at both. Before the history, an entry is exact, or it is not
-// known and the answer says so.
+// Compares a range at two revisions, key by key in key order. Only a few values are in memory at a time. Below the
+// compact revision an entry is either exact or reported as unknown.
 import { QuorateError } from '../../api/errors.ts'
 import type { KeyRange } from '../../api/commands.ts'
 import type { KeyEntry } from '../../api/command-results.ts'
-import { singleKeyOf } from '../../api/ranges.ts'
+import { rangeOfKey, singleKeyOf } from '../../api/ranges.ts'
 import { keyToBytes } from '../../lib/bytes.ts'
 import type { KeyString } from '../../lib/bytes.ts'
-import type { HistoryAnswer, PastChange } from '../../node/facade.ts'
-import { entryOrNull, namedBytes } from '../answers/entry-json.ts'
-import type { EntryShape } from '../answers/entry-json.ts'
+import type { ChangedKey, ChangedKeysResult, HistoryAnswer } from '../../node/facade.ts'
+import { namedBytes } from '../answers/entry-json.ts'
 import type { AskedNode } from './asked-node.ts'
 
-/** Keys in one answer. */
-const KEYS_MAX = 1_000
-/** Changes that are looked through. */
-const CHANGES_MAX = 100_000
-const PAGE = 1_000
-/** Values in one answer, before and after. */
-const BYTES_MAX = 67_108_864
+const KEYS_PER_PAGE = 1_000
+/** Keys whose values are read concurrently. */
+const KEYS_AT_ONCE = 4
 
-export interface Difference {
-  readonly key: KeyString
-  readonly before: KeyEntry | undefined
-  readonly after: KeyEntry | undefined
+/** A key at one revision: undefined if it did not exist, `unknown` if that version is no longer retained. */
+export type Version = KeyEntry | undefined | 'unknown'
+
+export interface Comparison extends ChangedKey {
+  readonly before: Version
+  readonly after: Version
 }
 
-export interface Differences {
-  readonly known: readonly Difference[]
-  /** Keys that were changed, and whose entry at one of the revisions is no longer known. */
-  readonly unknown: readonly KeyString[]
+export interface CompareRequest {
+  readonly range: KeyRange
+  readonly from: number
+  readonly to: number
+  /** The part of the range to compare, when an earlier page has covered the beginning. */
+  readonly rest?: KeyRange | undefined
+  /** Keys for which this returns false are left out, and their values are not read. */
+  readonly filter?: ((key: KeyString) => boolean | Promise<boolean>) | undefined
+  /** Also yields keys that have not been written since `from`. */
+  readonly includesUnchanged?: boolean
 }
 
-/** The changes of a range since a revision. */
-interface Changes {
-  /** Of each key, the newest first. Of a single key there is a list even if no change is known. */
-  readonly byKey: ReadonlyMap<KeyString, readonly PastChange[]>
-  /** No deletion since this revision is missing. */
-  readonly deletionsFrom: number
-}
-
-export async function differences(node: AskedNode, range: KeyRange, from: number, to: number): Promise<Differences> {
-  const { byKey, deletionsFrom } = await changesSince(node, range, from, to)
-  const entryAt = async (key: KeyString, revision: number): Promise<KeyEntry | 'unknown' | undefined> => {
-    try {
-      return await node.entryAt(key, revision)
-    } catch (error) {
-      if (!(error instanceof QuorateError) || error.code !== 'COMPACTED') throw error
-      const next = byKey.get(key)!.findLast(({ at }) => at.revision > revision)
-      const isAbsent = revision >= deletionsFrom && (next === undefined || next.createRevision > revision)
-      return isAbsent ? undefined : 'unknown'
-    }
+/** Yields each key that was written or deleted after `from`, even if its value is the same at both revisions. */
+export async function* compare(node: AskedNode, request: CompareRequest): AsyncGenerator<Comparison> {
+  const { from, to, filter } = request
+  const read = async ({ key, mayHaveChildren }: ChangedKey): Promise<Comparison> => {
+    const [before, after] = await Promise.all([versionAt(node, key, from), versionAt(node, key, to)])
+    return { key, mayHaveChildren, before, after }
   }
-  const known: Difference[] = []
-  const unknown: KeyString[] = []
-  let bytes = 0
-  for (const key of [...byKey.keys()].sort()) {
-    const [before, after] = await Promise.all([entryAt(key, from), entryAt(key, to)])
-    if (before === 'unknown' || after === 'unknown') unknown.push(key)
-    else if (!isSame(before, after)) {
-      known.push({ key, before, after })
-      bytes += (before?.value.length ?? 0) + (after?.value.length ?? 0)
-      if (bytes > BYTES_MAX) throw tooLarge(`${BYTES_MAX / 1_048_576} MiB of values`)
-    }
+  for await (const page of changedKeys(node, request)) {
+    const keys: ChangedKey[] = []
+    for (const changed of page) if (filter === undefined || (await filter(changed.key))) keys.push(changed)
+    for (let at = 0; at < keys.length; at += KEYS_AT_ONCE)
+      yield* await Promise.all(keys.slice(at, at + KEYS_AT_ONCE).map(read))
   }
-  return { known, unknown }
 }
 
-async function changesSince(node: AskedNode, range: KeyRange, from: number, to: number): Promise<Changes> {
+/** Yields pages of the keys that were written or deleted after `from`. Throws COMPACTED if some may be missing. */
+export async function* changedKeys(
+  node: AskedNode,
+  { range, from, rest: start = range, includesUnchanged = false }: Omit<CompareRequest, 'to' | 'filter'>,
+): AsyncGenerator<readonly ChangedKey[]> {
+  // A single key is always compared: it may have been deleted without a trace.
   const single = singleKeyOf(range)
-  const byKey = new Map<KeyString, PastChange[]>(single === undefined ? [] : [[single, []]])
-  let seen = 0
-  for (let below: HistoryAnswer['rest'] = { revision: to + 1, sub: 0 }; ;) {
-    const page = await node.history({ range, below, since: from + 1, limit: PAGE, wantsValues: false })
-    // Before the history, some changes up to `to` may be missing. Then later ones tell which keys were changed.
-    if (to < page.compactRevision) return await changesSince(node, range, from, page.revision)
-    if (single === undefined) checkDeletions(page, from)
-    for (const change of page.changes) {
-      const changes = byKey.get(change.key)
-      if (changes === undefined) byKey.set(change.key, [change])
-      else changes.push(change)
-    }
-    seen += page.changes.length
-    if (byKey.size > KEYS_MAX) throw tooLarge(`${KEYS_MAX} keys`)
-    if (seen > CHANGES_MAX) throw tooLarge(`${CHANGES_MAX} changes`)
-    if (page.rest === undefined) return { byKey, deletionsFrom: page.deletionsFrom }
+  if (single !== undefined) {
+    yield [{ key: single, mayHaveChildren: false }]
+    return
+  }
+  for (let rest: KeyRange | undefined = start; rest !== undefined;) {
+    const query = { range: rest, after: includesUnchanged ? 0 : from, limit: KEYS_PER_PAGE }
+    const page: ChangedKeysResult = await node.changedKeys(query)
+    checkDeletions(page, from)
+    yield page.keys
+    rest = page.rest
+  }
+}
+
+export async function versionAt(node: AskedNode, key: KeyString, revision: number): Promise<Version> {
+  try {
+    return await node.entryAt(key, revision)
+  } catch (error) {
+    if (!(error instanceof QuorateError) || error.code !== 'COMPACTED') throw error
+    // The key existed, but its value was purged.
+    if (error.details['purgedBelow'] !== undefined) return 'unknown'
+    const isAbsent = await wasAbsent(node, key, revision, Number(error.details['compactRevision']))
+    return isAbsent ? undefined : 'unknown'
+  }
+}
+
+/** True if no deletion since `revision` is missing, and the key's next known version was created after `revision`. */
+async function wasAbsent(node: AskedNode, key: KeyString, revision: number, compactRevision: number): Promise<boolean> {
+  const request = { range: rangeOfKey(key), since: revision + 1, limit: KEYS_PER_PAGE, wantsValues: false }
+  let createRevision = Infinity
+  for (let below: HistoryAnswer['rest'] = { revision: compactRevision + 1, sub: 0 }; below !== undefined;) {
+    const page: HistoryAnswer = await node.history({ ...request, below })
+    if (page.compactRevision > compactRevision) return await wasAbsent(node, key, revision, page.compactRevision)
+    if (revision < page.deletionsFrom) return false
+    createRevision = page.changes.at(-1)?.createRevision ?? createRevision
     below = page.rest
   }
+  return createRevision > revision
 }
 
-/** A deleted key is not found any more once the history has passed its deletion. */
-function checkDeletions({ compactRevision, deletionsFrom }: HistoryAnswer, from: number): void {
-  if (from >= Math.min(compactRevision, deletionsFrom)) return
+function checkDeletions({ compactRevision, deletionsFrom }: ChangedKeysResult, from: number): void {
+  const earliest = Math.min(compactRevision, deletionsFrom)
+  if (from >= earliest) return
   throw new QuorateError(
     'COMPACTED',
-    `Which keys were deleted is known from revision ${deletionsFrom} on, not from ${from}. Name a single key, or a later moment.`,
+    `Deletions before revision ${earliest} are no longer known, so the keys that existed at revision ${from} cannot be listed. Specify a single key, or r${earliest} or later.`,
     { details: { compactRevision } },
   )
 }
 
-const tooLarge = (what: string): QuorateError =>
-  new QuorateError('RANGE_TOO_LARGE', `More than ${what} differ; give a longer prefix or a later moment.`)
-
-const isSame = (a: KeyEntry | undefined, b: KeyEntry | undefined): boolean =>
+/** True if a reader sees the same value and content type in both entries. */
+export const isSameValue = (a: KeyEntry | undefined, b: KeyEntry | undefined): boolean =>
   a === undefined || b === undefined
     ? a === b
     : a.modRevision === b.modRevision || (a.contentType === b.contentType && Buffer.compare(a.value, b.value) === 0)
-
-export const differenceDocument = ({ key, before, after }: Difference, shape: EntryShape): object => ({
-  ...named(key),
-  before: entryOrNull(before, shape),
-  after: entryOrNull(after, shape),
-})
 
 export const named = (key: KeyString): object => ({ ...namedBytes('key', keyToBytes(key)) })

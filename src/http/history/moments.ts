@@ -32,6 +32,11 @@ export async function resolveMoment(node: AskedNode, name: string, text: string,
   return node.revisionAt(timeOf(name, text, nowMs))
 }
 
+export function checkNotFuture({ revision }: FoundMoment, now: FoundMoment): void {
+  if (revision > now.revision)
+    throw new QuorateError('BAD_PARAMETER', `Revision ${revision} is in the future; the latest is ${now.revision}.`)
+}
+
 export const momentDocument = ({ revision, atMs }: FoundMoment): object =>
   atMs === undefined ? { revision } : { revision, at: new Date(atMs).toISOString() }
 

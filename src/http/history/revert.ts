@@ -1,14 +1,12 @@
-// POST /v1/revert: puts the keys of a range back to what they were at a moment, in one transaction, unless somebody changes them meanwhile.
+// POST /v1/revert: restores the keys of a range to a point in time. The values are written in one transaction if they
+// fit. With `batches`, each request writes one page of keys and returns a cursor for the next.
 import { QuorateError } from '../../api/errors.ts'
-import type { KeyRange, TxnCommand, TxnOperation } from '../../api/commands.ts'
-import { NO_CONDITION } from '../../api/commands.ts'
+import type { KeyRange } from '../../api/commands.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import type { Remark } from '../../api/origin.ts'
-import { REFUSALS } from '../../api/refusals.ts'
-import { isInRange, rangeOfKey, rangeOfPrefix } from '../../api/ranges.ts'
-import { keyFromBytes, keyToBytes } from '../../lib/bytes.ts'
-import type { KeyString } from '../../lib/bytes.ts'
-import { unexpected, withJson } from '../commands.ts'
+import { rangeOfKey, rangeOfPrefix } from '../../api/ranges.ts'
+import { keyFromBytes } from '../../lib/bytes.ts'
+import { withJson } from '../commands.ts'
 import type { Handler, HttpContext } from '../context.ts'
 import type { JsonObject } from '../parsing/json-object.ts'
 import { parseQuery } from '../parsing/query.ts'
@@ -16,25 +14,29 @@ import { readOptions } from '../parsing/read-options.ts'
 import { remarkIn } from '../parsing/remark.ts'
 import { queryOf } from '../parsing/target.ts'
 import { AskedNode } from './asked-node.ts'
-import { differences, named } from './differences.ts'
-import type { Difference } from './differences.ts'
-import { momentDocument, resolveMoment } from './moments.ts'
+import { named } from './differences.ts'
+import { checkNotFuture, momentDocument, resolveMoment } from './moments.ts'
+import { decodeCursor, encodeCursor } from './page-cursor.ts'
+import type { PageCursor } from './page-cursor.ts'
+import { RevertPlanner } from './revert-plan.ts'
+import type { PlannedWrite, RevertPlan } from './revert-plan.ts'
+import { batchesOf, writeBatches } from './revert-writes.ts'
 
-interface Order {
+interface RevertRequest {
   readonly range: KeyRange
   readonly to: string
   /** The revision at which the client saw the difference. */
   readonly ifRevision: number | undefined
   readonly isDryRun: boolean
+  readonly allowsBatches: boolean
+  readonly cursor: PageCursor | undefined
   /** Keys, and prefixes that end in a slash. */
   readonly except: readonly KeyRange[]
   readonly remark: Remark | undefined
 }
 
-/** One comparison is for the range as a whole. */
-const KEYS_MAX = WIRE_LIMITS.txnOperationsMax - 1
-/** Keys in the text of an error. */
-const NAMED_MAX = 10
+/** Keys that one request writes in batches. */
+const PAGE_KEYS = 8 * WIRE_LIMITS.txnOperationsMax
 
 export function revertRoute(context: HttpContext): Handler {
   const { edge, wallMs } = context
@@ -42,45 +44,86 @@ export function revertRoute(context: HttpContext): Handler {
     const options = readOptions(parseQuery(queryOf(request.originalUrl), ['timeout']))
     const node = new AskedNode(edge.nodeFor(request), options)
     withJson(context, request, reply, {}, (document) => {
-      const order = orderOf(document)
-      const answer = async (): Promise<void> => {
-        const to = await resolveMoment(node, 'to', order.to, wallMs())
-        const now = await node.now()
-        await checkUnchanged(node, order)
-        const { known, unknown } = await differences(node, order.range, to.revision, now.revision)
-        const isWanted = (key: KeyString): boolean => !order.except.some((range) => isInRange(range, key))
-        checkKnown(unknown.filter(isWanted), to.revision)
-        const wanted = known.filter(({ key }) => isWanted(key))
-        const [leased, changed] = [wanted.filter(isLeased), wanted.filter((difference) => !isLeased(difference))]
-        const revision = order.isDryRun ? now.revision : await revert(node, order, now.revision, changed)
-        const keys = changed.map(writtenDocument)
-        const skipped = leased.map(({ key }) => named(key))
-        edge.json(reply, 200, { revision, to: momentDocument(to), keys, skipped }, revision)
-      }
-      answer().catch((error: unknown) => edge.fail(request, reply, error))
+      revert(node, requestOf(document), wallMs())
+        .then((result) => edge.json(reply, 200, result, result.revision))
+        .catch((error: unknown) => edge.fail(request, reply, error))
     })
   }
 }
 
-const isLeased = ({ before, after }: Difference): boolean => (before?.lease ?? '') !== '' || (after?.lease ?? '') !== ''
+async function revert(node: AskedNode, request: RevertRequest, nowMs: number): Promise<{ revision: number }> {
+  const { range, except, cursor, ifRevision, isDryRun, allowsBatches, remark } = request
+  const target = cursor === undefined ? await resolveMoment(node, 'to', request.to, nowMs) : { revision: cursor.from }
+  const now = await node.now()
+  checkNotFuture(target, now)
+  const scope = { range, except, from: target.revision, to: cursor?.to ?? now.revision }
+  const planner = new RevertPlanner(node, scope)
+  if (cursor === undefined && ifRevision !== undefined) await planner.checkUnchangedSince(ifRevision)
+  const plan = await planner.page(cursor?.rest, PAGE_KEYS)
+  const passes = batchesOf(plan.writes)
+  if (!allowsBatches && (plan.next !== undefined || (passes[0]?.length ?? 0) > 1)) throw tooLarge()
+  await admit(node, plan)
+  // A dry run checks the later pages when it reaches them.
+  if (cursor === undefined && !isDryRun) await checkLaterPages(node, planner, range, plan)
+  const batches = passes.flat()
+  const written = isDryRun ? undefined : await writeBatches(node, batches, scope.from, remark)
+  const document = {
+    revision: written ?? scope.to,
+    to: momentDocument(target),
+    keys: plan.writes.map(writeDocument),
+    skipped: plan.leased.keys.map(named),
+    skippedCount: plan.leased.count,
+    excluded: plan.excluded.keys.map(named),
+    excludedCount: plan.excluded.count,
+    transactions: batches.length,
+    ...(plan.next === undefined ? {} : { cursor: encodeCursor(scope.from, scope.to, plan.next) }),
+  }
+  return document
+}
 
-const writtenDocument = ({ key, before }: Difference): object =>
-  Object.assign(named(key), { type: before === undefined ? 'delete' : 'put' })
+const admit = (node: AskedNode, { writes }: RevertPlan): Promise<void> =>
+  node.admitWrites(writes.map(({ key }) => rangeOfKey(key)))
 
-function orderOf(document: JsonObject): Order {
+/** Plans all later pages, so that a missing version or permission fails the revert before its first write. */
+async function checkLaterPages(
+  node: AskedNode,
+  planner: RevertPlanner,
+  range: KeyRange,
+  first: RevertPlan,
+): Promise<void> {
+  for (let plan = first; plan.next !== undefined;) {
+    plan = await planner.page({ from: plan.next, to: range.to }, PAGE_KEYS)
+    await admit(node, plan)
+  }
+}
+
+const tooLarge = (): QuorateError =>
+  new QuorateError(
+    'RANGE_TOO_LARGE',
+    `This revert does not fit into one transaction (${WIRE_LIMITS.txnOperationsMax} keys, 3 MiB). Nothing was written. Set the option batches to true to revert in several transactions, or use quorate revert.`,
+  )
+
+const writeDocument = ({ key, type, isPrecedenceOnly }: PlannedWrite): object =>
+  Object.assign(named(key), { type }, isPrecedenceOnly ? { precedenceOnly: true } : {})
+
+function requestOf(document: JsonObject): RevertRequest {
   const range = rangeIn(document)
   const to = document.text('to', 64)
   if (to === undefined) throw document.error('must have the moment to go back to, such as "2h"', 'to')
-  const order = {
+  const cursor = document.text('cursor', 2 * WIRE_LIMITS.keyBytesMax)
+  const request = {
     range,
     to,
     ifRevision: document.integer('ifRevision', 0, Number.MAX_SAFE_INTEGER),
     isDryRun: document.flag('dryRun'),
+    allowsBatches: document.flag('batches'),
+    cursor: cursor === undefined ? undefined : decodeCursor(cursor, range),
     except: exceptions(document),
     remark: remarkIn(document),
   }
+  if (cursor !== undefined && !request.allowsBatches) throw document.error('requires batches to be true', 'cursor')
   document.close()
-  return order
+  return request
 }
 
 function rangeIn(document: JsonObject): KeyRange {
@@ -99,63 +142,3 @@ function exceptions(document: JsonObject): readonly KeyRange[] {
     return text.endsWith('/') ? rangeOfPrefix(key) : rangeOfKey(key)
   })
 }
-
-function checkKnown(unknown: readonly KeyString[], revision: number): void {
-  if (unknown.length === 0) return
-  const names = unknown.slice(0, NAMED_MAX).map((key) => keyToBytes(key).toString())
-  const others = unknown.length > NAMED_MAX ? ` and ${unknown.length - NAMED_MAX} others` : ''
-  throw new QuorateError(
-    'COMPACTED',
-    `What was at revision ${revision} is no longer known of ${names.join(', ')}${others}. Nothing was written: leave them out with except, or name a later moment.`,
-  )
-}
-
-/** A deletion after `ifRevision` shows in no revision of a present key. */
-async function checkUnchanged(node: AskedNode, { range, ifRevision }: Order): Promise<void> {
-  if (ifRevision === undefined) return
-  const later = { range, below: undefined, since: ifRevision + 1, limit: 1, wantsValues: false }
-  const { changes } = await node.history(later)
-  if (changes.length > 0) throw changedMeanwhile()
-}
-
-/** Returns the revision of the store after it. */
-async function revert(node: AskedNode, order: Order, now: number, changed: readonly Difference[]): Promise<number> {
-  if (changed.length === 0) return now
-  if (changed.length > KEYS_MAX)
-    throw new QuorateError(
-      'RANGE_TOO_LARGE',
-      `${changed.length} keys differ, and one transaction can write ${KEYS_MAX}. Revert a longer prefix, one after another.`,
-    )
-  const command: TxnCommand = {
-    op: 'txn',
-    compares: [
-      { range: order.range, operator: '<', target: 'modRevision', operand: now + 1 },
-      ...changed.map(({ key, after }) => ({
-        range: rangeOfKey(key),
-        operator: '=' as const,
-        target: 'modRevision' as const,
-        operand: after?.modRevision ?? 0,
-      })),
-    ],
-    success: changed.map(writeBack),
-    failure: [],
-    ...(order.remark === undefined ? {} : { remark: order.remark }),
-  }
-  const result = await node.write(command)
-  if (result.kind === 'refused') throw new QuorateError(REFUSALS[result.reason].code, REFUSALS[result.reason].detail)
-  if (result.kind !== 'txn') throw unexpected(result, 'revert')
-  if (!result.succeeded) throw changedMeanwhile()
-  return result.revision
-}
-
-function writeBack({ key, before }: Difference): TxnOperation {
-  if (before === undefined) return { op: 'delete', key, condition: NO_CONDITION, wantsPrevious: false }
-  const { value, contentType } = before
-  return { op: 'put', key, value, contentType, condition: NO_CONDITION, wantsPrevious: false }
-}
-
-const changedMeanwhile = (): QuorateError =>
-  new QuorateError(
-    'PRECONDITION_FAILED',
-    'Somebody changed these keys meanwhile. Nothing was written: look at the difference again.',
-  )

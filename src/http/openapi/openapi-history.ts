@@ -41,13 +41,15 @@ export const historyOperations = {
       ...range,
       query('since', `The earlier moment: ${MOMENT}`, text),
       query('until', 'The later moment; by default now', text),
+      query('limit', 'Keys on a page; without it, the difference must fit into one response', text),
+      query('cursor', 'The cursor of the previous page', text),
       beginnings,
       ...freshness,
     ],
     responses: { 200: ok('The keys that differ', json(ref('DiffAnswer'))), ...problems(409, 410, ...READ_PROBLEMS) },
   },
   revert: {
-    summary: 'Put the keys of a range back to a moment, in one transaction, unless somebody changes them meanwhile',
+    summary: 'Restore the keys of a range to a point in time, atomically or in batches',
     parameters: [timeout],
     requestBody: { required: true, content: json(ref('RevertRequest')) },
     responses: {

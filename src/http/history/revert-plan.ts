@@ -1,0 +1,195 @@
+// Plans a revert one page at a time: which keys must be written so that a range reads as it did at an earlier revision.
+// A plan holds key names and small values only, so its size does not depend on the folder or its values.
+import type { KeyRange } from '../../api/commands.ts'
+import type { KeyEntry } from '../../api/command-results.ts'
+import { QuorateError } from '../../api/errors.ts'
+import { isInRange } from '../../api/ranges.ts'
+import { keyToBytes } from '../../lib/bytes.ts'
+import type { KeyString } from '../../lib/bytes.ts'
+import type { AskedNode } from './asked-node.ts'
+import { changedKeys, compare, isSameValue, versionAt } from './differences.ts'
+import type { Comparison, Version } from './differences.ts'
+import { isEntry, Overlaps, passesOf } from './overlaps.ts'
+import type { Member } from './overlaps.ts'
+
+/** Leased keys, and excluded keys, that one response names. */
+const NAMES_MAX = 1_000
+/** Keys in the text of an error. */
+const NAMES_IN_ERROR = 10
+/** Larger values are read again when they are written. Bytes. */
+const HELD_VALUE_BYTES = 2_048
+
+export interface RevertScope {
+  readonly range: KeyRange
+  readonly except: readonly KeyRange[]
+  /** The revision to return to. */
+  readonly from: number
+  /** The revision that the plan takes as the present. */
+  readonly to: number
+}
+
+export interface PlannedWrite {
+  readonly key: KeyString
+  readonly type: 'put' | 'delete'
+  /** The entry to restore, if its value is small. */
+  readonly entry: KeyEntry | undefined
+  /** Size of the value and content type to restore. */
+  readonly bytes: number
+  /** The revision that the key must still have; 0 if it must be absent. */
+  readonly expected: number
+  /** The key has the right value already, and is written only to restore its precedence. */
+  readonly isPrecedenceOnly: boolean
+  /** Values are restored in pass 1. A higher number means that the key is written (again) in that pass. */
+  readonly pass: number
+}
+
+/** The first names of a set of keys, and its size. */
+export class Names {
+  readonly keys: KeyString[] = []
+  count = 0
+
+  add(key: KeyString): void {
+    if (this.count++ < NAMES_MAX) this.keys.push(key)
+  }
+}
+
+export interface RevertPlan {
+  /** In key order. */
+  readonly writes: readonly PlannedWrite[]
+  readonly leased: Names
+  readonly excluded: Names
+  /** The first key of the next page. */
+  readonly next: KeyString | undefined
+}
+
+export class RevertPlanner {
+  readonly #node: AskedNode
+  readonly #scope: RevertScope
+  readonly #overlaps: Overlaps
+
+  constructor(node: AskedNode, scope: RevertScope) {
+    this.#node = node
+    this.#scope = scope
+    this.#overlaps = new Overlaps(node, scope)
+  }
+
+  /**
+   * Plans about `writesMax` writes, starting at `rest`. A group of overlapping keys is never split, so a page can have
+   * more. Throws COMPACTED if a version is no longer known.
+   */
+  async page(rest: KeyRange | undefined, writesMax: number): Promise<RevertPlan> {
+    const writes: PlannedWrite[] = []
+    const [leased, unknown] = [new Names(), new Names()]
+    const groups = new Map<KeyString, Group>()
+    let next: KeyString | undefined
+    for await (const comparison of compare(this.#node, { ...this.#scope, rest, filter: this.#isWanted })) {
+      const { key, before, after } = comparison
+      if (writes.length >= writesMax) {
+        next = key
+        break
+      }
+      if (before === 'unknown' || after === 'unknown') unknown.add(key)
+      else if (isLeased(before) || isLeased(after)) {
+        if (!isSameValue(before, after) || before?.lease !== after?.lease) leased.add(key)
+      } else if (before?.modRevision !== after?.modRevision) writes.push(...(await this.#writesFor(comparison, groups)))
+    }
+    if (unknown.count > 0) throw unknownVersions(unknown, this.#scope.from)
+    const excluded = rest === undefined ? await this.#excluded() : new Names()
+    return { writes: writes.sort((a, b) => (a.key < b.key ? -1 : 1)), leased, excluded, next }
+  }
+
+  /** Throws if a key was changed after `seen` and the revert writes it now, or would have written it then. */
+  async checkUnchangedSince(seen: number): Promise<void> {
+    const { range, from, to } = this.#scope
+    if (seen >= to) return
+    for await (const { key, before, after } of compare(this.#node, { range, from: seen, to, filter: this.#isWanted })) {
+      if (before !== 'unknown' && after !== 'unknown' && before?.modRevision === after?.modRevision) continue
+      const target = await versionAt(this.#node, key, from)
+      if (needsWrite(target, before) || needsWrite(target, after))
+        throw new QuorateError(
+          'PRECONDITION_FAILED',
+          `The key ${textOf(key)} was changed after revision ${seen}. Nothing was written: review the difference again.`,
+        )
+    }
+  }
+
+  readonly #isWanted = (key: KeyString): boolean => !this.#scope.except.some((range) => isInRange(range, key))
+
+  async #excluded(): Promise<Names> {
+    const names = new Names()
+    if (this.#scope.except.length === 0) return names
+    for await (const page of changedKeys(this.#node, this.#scope))
+      for (const { key } of page) if (!this.#isWanted(key)) names.add(key)
+    return names
+  }
+
+  /** The writes of a group are planned at its first changed key, whichever page that is on. */
+  async #writesFor(comparison: Comparison, groups: Map<KeyString, Group>): Promise<readonly PlannedWrite[]> {
+    const { key, before, after, mayHaveChildren } = comparison
+    const root = isEntry(before) ? await this.#overlaps.rootOf(key) : key
+    if (root === key && !(mayHaveChildren && isEntry(before)))
+      return needsWrite(before, after) ? [writeOf(comparison, 1)] : []
+    const group = groups.get(root) ?? (await this.#groupOf(root))
+    // The scan has left all groups whose root is not a prefix of this key.
+    for (const other of groups.keys()) if (!key.startsWith(other)) groups.delete(other)
+    groups.set(root, group)
+    return group.first === key ? group.writes : []
+  }
+
+  async #groupOf(root: KeyString): Promise<Group> {
+    const { from, to } = this.#scope
+    const members = new Map<Member, PlannedWrite>()
+    const add = (comparison: Comparison): void => {
+      const { key, before, after } = comparison
+      if (!isEntry(before) || after === 'unknown' || isLeased(before) || isLeased(after) || !this.#isWanted(key)) return
+      const write = writeOf(comparison, 0)
+      members.set({ key, target: before.modRevision, now: write.expected, hasSameValue: write.isPrecedenceOnly }, write)
+    }
+    const [before, after] = await Promise.all([versionAt(this.#node, root, from), versionAt(this.#node, root, to)])
+    add({ key: root, mayHaveChildren: true, before, after })
+    for await (const comparison of this.#overlaps.below(root)) add(comparison)
+    const all = [...members.keys()]
+    const passes = passesOf(await this.#overlaps.parentsAmong(all))
+    const writes: PlannedWrite[] = []
+    for (const [member, pass] of passes) if (pass > 0) writes.push({ ...members.get(member)!, pass })
+    return { first: all.find((member) => member.target !== member.now)?.key, writes }
+  }
+}
+
+interface Group {
+  /** Its first key that was changed. */
+  readonly first: KeyString | undefined
+  readonly writes: readonly PlannedWrite[]
+}
+
+const isLeased = (version: Version): boolean => isEntry(version) && version.lease !== ''
+
+const needsWrite = (target: Version, current: Version): boolean =>
+  !isLeased(target) &&
+  !isLeased(current) &&
+  (target === 'unknown' || current === 'unknown' || !isSameValue(target, current))
+
+function writeOf({ key, before, after }: Comparison, pass: number): PlannedWrite {
+  const entry = isEntry(before) ? before : undefined
+  const bytes = entry === undefined ? 0 : entry.value.length + entry.contentType.length
+  return {
+    key,
+    type: entry === undefined ? 'delete' : 'put',
+    entry: bytes <= HELD_VALUE_BYTES ? entry : undefined,
+    bytes,
+    expected: isEntry(after) ? after.modRevision : 0,
+    isPrecedenceOnly: !needsWrite(before, after),
+    pass,
+  }
+}
+
+const textOf = (key: KeyString): string => keyToBytes(key).toString()
+
+function unknownVersions({ keys, count }: Names, revision: number): QuorateError {
+  const names = keys.slice(0, NAMES_IN_ERROR).map(textOf).join(', ')
+  const others = count > NAMES_IN_ERROR ? ` and ${count - NAMES_IN_ERROR} other keys` : ''
+  return new QuorateError(
+    'COMPACTED',
+    `The value at revision ${revision} is no longer known for ${names}${others}. Nothing was written: exclude these keys with except, or choose a later point in time.`,
+  )
+}
