@@ -190,6 +190,10 @@ export class QuorateNode implements facade.NodeFacade {
     this.#services.listings.history(request, options, done)
   }
 
+  changedKeys(query: facade.ChangedKeysQuery, options: facade.ReadOptions, done: Done<facade.ChangedKeysResult>): void {
+    this.#services.listings.changedKeys(query, options, done)
+  }
+
   revisionAt(atMs: number, options: facade.ReadOptions, done: Done<facade.Freshness & facade.Moment>): void {
     this.#services.listings.revisionAt(atMs, options, done)
   }
@@ -291,6 +295,8 @@ export class QuorateNode implements facade.NodeFacade {
   }
 
   async admit(): Promise<void> {}
+
+  async admitWrites(): Promise<void> {}
 
   liveness(): HealthReport {
     return { ok: true, checks: { process: 'ok' } }
