@@ -26,6 +26,7 @@ import { AuditFile } from './observability/audit-file.ts'
 import { openAmnesiaNote } from './storage/amnesia-note.ts'
 import type { DataDirectory } from './storage/data-directory.ts'
 import { nodeFileSystem } from './storage/node-file-system.ts'
+import { eraseRetired } from './storage/erase-retired.ts'
 import { openStateStorage, prepareLevelDb, sharing, staggered } from './storage/state-db/index.ts'
 import { openRaftLog } from './storage/wal/index.ts'
 import { Certificates } from './tls/certificates.ts'
@@ -244,6 +245,7 @@ async function openStorage(config: NodeConfig, directory: DataDirectory, logger:
     clock: systemClock,
     cacheBytesMax: config.cacheBytes,
     mayWait: members.length > 1,
+    eraseRetired: (index) => eraseRetired(directory.path, index, logger),
     leveldb: {
       ...staggered(Math.max(0, voters.indexOf(nodeId))),
       ...sharing(fileShares(openFilesLimit()).data),

@@ -257,6 +257,12 @@ export interface CompactCommand extends Repeatable {
   readonly sparesPasts?: boolean | undefined
 }
 
+/** Erases all earlier values of one key. It does not write the key, so the field is not named `key`. */
+export interface PurgeCommand extends Repeatable {
+  readonly op: 'purge'
+  readonly purgedKey: KeyString
+}
+
 /** Changes accounts, roles, tokens and the mode: all of it or nothing. */
 export interface AuthCommand extends Repeatable {
   readonly op: 'auth'
@@ -312,6 +318,7 @@ export type ClientCommand =
   | SessionKeepAliveCommand
   | SessionCloseCommand
   | CompactCommand
+  | PurgeCommand
   | AuthCommand
 
 export type Command = ClientCommand | ExpireCommand | RaiseVersionCommand | BeginLifeCommand

@@ -1,6 +1,6 @@
 // The rows of the table of operations for compaction, leases, locks and elections, sessions, and expiry.
 import { changesInText, textOfChanges } from './auth.ts'
-import { MEMBERSHIP_VERSION, SECURITY_VERSION } from './cluster-version.ts'
+import { MEMBERSHIP_VERSION, PURGE_VERSION, SECURITY_VERSION } from './cluster-version.ts'
 import * as f from './command-fields.ts'
 import type {
   AuthCommand,
@@ -13,6 +13,7 @@ import type {
   LeaseRevokeCommand,
   LockCommand,
   ProclaimCommand,
+  PurgeCommand,
   RaiseVersionCommand,
   SessionCloseCommand,
   SessionKeepAliveCommand,
@@ -64,6 +65,17 @@ export const COORDINATION_OPERATIONS = {
     touches: nothing,
     isLone: false,
     work: 0,
+    growth: 'keeps',
+  },
+  purge: {
+    number: 27,
+    since: PURGE_VERSION,
+    place: 'alone',
+    codec: layout<PurgeCommand, 'op'>({ op: 'purge' }, { once, purgedKey: f.key }),
+    touches: nothing,
+    isLone: true,
+    // It searches all stored results.
+    work: SCAN,
     growth: 'keeps',
   },
   'lease-grant': {

@@ -52,6 +52,8 @@ export const ERRORS = {
   COMPACTED: refused(410, 'The revision has been compacted'),
   // An earlier attempt of the write may have been applied.
   SESSION_EXPIRED: { status: 410, outcome: 'unknown', isRetryable: false, title: 'The session has expired' },
+  // An earlier attempt was executed. Whether it changed anything was in the erased response.
+  RESPONSE_PURGED: { status: 410, outcome: 'unknown', isRetryable: false, title: 'The stored response was purged' },
   PRECONDITION_FAILED: refused(412, 'The condition is not met'),
   VALUE_TOO_LARGE: refused(413, 'The value or body is too large'),
   UNSUPPORTED_MEDIA_TYPE: refused(415, 'The media type or encoding is not supported'),

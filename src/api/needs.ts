@@ -31,6 +31,7 @@ export function needsOf(command: ClientCommand): readonly Need[] {
     case 'proclaim':
       return [locking(command.name)]
     case 'compact':
+    case 'purge':
       return [onCluster('admin')]
     case 'auth':
       return [{ kind: 'accounts' }]

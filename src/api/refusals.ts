@@ -130,6 +130,12 @@ export const REFUSALS = {
   ),
   /** `revise` of a key that has nothing to keep. */
   'key-missing': row(30, 'NOT_FOUND', 'The key does not exist, so there is no value or lease to keep.'),
+  /** The tombstone of a stored result. Unlike other reasons, it stands for a command that was executed. */
+  'result-purged': row(
+    31,
+    'RESPONSE_PURGED',
+    'The request was already executed and is not executed again, but its response contained a purged value and was erased. Read the keys to see the effect.',
+  ),
 } as const satisfies Readonly<Record<string, Refusal>>
 
 export type RefusalReason = keyof typeof REFUSALS

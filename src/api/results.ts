@@ -104,6 +104,14 @@ export const RESULTS = {
     codec: layout<Of<'refused'>, 'kind'>({ kind: 'refused' }, { revision, reason }),
   },
   compacted: { number: 7, place: 'alone', codec: layout<Of<'compacted'>, 'kind'>({ kind: 'compacted' }, { revision }) },
+  purged: {
+    number: 19,
+    place: 'alone',
+    codec: layout<Of<'purged'>, 'kind'>(
+      { kind: 'purged' },
+      { revision, index: number('an index'), currentRevision: revision },
+    ),
+  },
   lease: {
     number: 8,
     place: 'alone',

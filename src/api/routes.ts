@@ -51,6 +51,7 @@ export const ROUTES = {
   [LOCK_ROUTE]: ['GET', 'HEAD', 'POST', 'DELETE'],
   [ELECTION_ROUTE]: ['GET', 'HEAD', 'POST', 'DELETE'],
   '/v1/compact': ['POST'],
+  '/v1/purge': ['GET', 'HEAD', 'POST'],
   '/v1/digest': ['GET', 'HEAD'],
   '/v1/backup': ['GET', 'HEAD'],
   '/v1/status': ['GET', 'HEAD'],

@@ -34,6 +34,7 @@ export interface Source {
   takeBackupDuty(): Promise<boolean>
   copyState(timeoutMs: number): Promise<StateCopy>
   copyLog(index: number): Promise<LogCopy | 'compacted' | undefined>
+  lastPurgeIndex(): number
 }
 
 /** The duty ends soon after the last request for it. */
@@ -140,6 +141,7 @@ export class Archivist {
     const { everyMs, logEveryMs } = this.#schedule
     if (!this.#hasDuty) await this.#begin(cluster)
     else if (this.#isDue(this.#logAtMs, logEveryMs)) await this.#confirmReach(cluster)
+    this.#skipPurged()
     const isBaseDue = this.#archivedIndex === undefined || this.#isDue(this.#baseAtMs, everyMs)
     if (isBaseDue && this.#writingBase === undefined) {
       this.#writingBase = this.#writeBase(cluster)
@@ -151,6 +153,20 @@ export class Archivist {
 
   #isDue(lastMs: number | undefined, everyMs: number): boolean {
     return lastMs === undefined || this.#clock.now() >= lastMs + everyMs
+  }
+
+  /**
+   * Entries from before a purge may have the purged values, and so does their base. They are not copied any more: the
+   * backups continue from a new base. Returns whether that is due now.
+   */
+  #skipPurged(): boolean {
+    if (this.#archivedIndex === undefined || this.#archivedIndex >= this.#source.lastPurgeIndex()) return false
+    this.#logger.info(
+      { place: this.#archive.place.name },
+      'a key was purged: the backups continue from a new base. Earlier backups still contain the purged values',
+    )
+    this.#archivedIndex = undefined
+    return true
   }
 
   /** Finds out how far the archive reaches. */
@@ -221,6 +237,7 @@ export class Archivist {
     while (this.#archivedIndex !== undefined && !this.#closing.signal.aborted) {
       const startedAtMs = this.#clock.now()
       const copy = await this.#source.copyLog(this.#archivedIndex)
+      if (this.#skipPurged()) return
       if (copy === 'compacted') {
         this.#logger.warn(
           { after: this.#archivedIndex },

@@ -9,6 +9,7 @@ import {
   registerTxn,
   registerWatch,
 } from './data/key-commands.ts'
+import { registerPurge } from './data/purge-command.ts'
 import { registerHistory } from './history/history-commands.ts'
 import { registerElect, registerLease, registerLock } from './data/coordination-commands.ts'
 import {
@@ -38,6 +39,7 @@ export function registerDataCommands(program: Command, io: DataIo = processIo())
   registerLock(program, io)
   registerElect(program, io)
   registerCompact(program, io)
+  registerPurge(program, io)
   registerExport(program, io)
   registerImport(program, io)
   registerStatus(program, io)

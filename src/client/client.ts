@@ -1,6 +1,9 @@
 // The class `Client`: its public calls. They check their options and pass the request on to ClientCore.
 import type { MemberOrder, MembersAnswer } from '../api/documents/members.ts'
 import { readBackup } from './features/backup.ts'
+import { purge, purgeStatus } from './features/purge.ts'
+import type { PurgeResult } from './features/purge.ts'
+import type { PurgeStatus } from '../api/documents/purge.ts'
 import type { ClusterStatus, NodeStatus } from '../api/documents/status.ts'
 import type { VersionInfo } from './network/admin-answers.ts'
 import type { DeleteResult, PutResult } from './network/answers.ts'
@@ -370,6 +373,22 @@ export class Client {
   async compact(revision: number, options: CallOptions = {}): Promise<number> {
     checkOptions({ ...options, revision }, ALLOWED.compact)
     return writes.compact(this.#core, revision, options)
+  }
+
+  /**
+   * Erases all earlier values of a key from the files of every member. The current value stays, and existing backups
+   * keep the earlier ones. Resolves when no reachable member is still erasing: check `complete` in the result.
+   * `timeoutMs` limits each request; use `signal` to limit the whole wait.
+   */
+  async purge(key: Key, options: CallOptions = {}): Promise<PurgeResult> {
+    checkOptions(options, ALLOWED.call)
+    return purge(this.#core, key, options)
+  }
+
+  /** Reads which members have erased the values of all purges. */
+  async purgeStatus(options: CallOptions = {}): Promise<PurgeStatus> {
+    checkOptions(options, ALLOWED.call)
+    return purgeStatus(this.#core, options)
   }
 
   /** Reads a backup of the whole state, with everything that was acknowledged before. Write the bytes to a file for `quorate restore`. */

@@ -82,4 +82,6 @@ export type {
 export type { Outcome } from '../api/errors.ts'
 export type { Compare, CompareOperator } from '../api/commands.ts'
 export type { MembersAnswer } from '../api/documents/members.ts'
+export type { MemberPurgeStatus, PurgeStatus } from '../api/documents/purge.ts'
+export type { PurgeResult } from './features/purge.ts'
 export type { ClusterStatus, MemberStatus, NodeRole, NodeStatus } from '../api/documents/status.ts'

@@ -34,6 +34,7 @@ import { backupRoute } from './operators/backup.ts'
 import type { Guest } from './guest.ts'
 import { gatewayRoute } from './operators/gateway.ts'
 import { maintenanceRoutes } from './operators/maintenance.ts'
+import { purgeRoutes } from './operators/purge.ts'
 import { memberRoutes } from './operators/members.ts'
 import { metricsRoute } from './operators/metrics.ts'
 import type { MetricsSource } from './operators/metrics.ts'
@@ -102,6 +103,7 @@ export function handlersOf(
     [LOCK_ROUTE]: lockRoutes(context),
     [ELECTION_ROUTE]: electionRoutes(context),
     '/v1/compact': { post: maintenance.compact },
+    '/v1/purge': purgeRoutes(context),
     '/v1/digest': { get: maintenance.digest },
     '/v1/backup': { get: backupRoute(context, versions.release) },
     '/v1/cluster/version': { post: maintenance.raiseVersion },

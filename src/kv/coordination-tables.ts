@@ -32,6 +32,8 @@ export class CoordinationTables implements CoordinationState {
   readonly sessions = new SessionTable()
   readonly idempotency = new IdempotencyTable()
   readonly auth = new AuthTable()
+  /** The row of each purged key. */
+  readonly purgeRows = new Map<KeyString, Row>()
 
   constructor(rows: ReadonlyMap<RowKey, Uint8Array>) {
     const loaded = sortRows(rows)
@@ -46,6 +48,7 @@ export class CoordinationTables implements CoordinationState {
         decodeIdempotency(value),
       ]),
     )
+    for (const { parsed, row } of loaded.purge) this.purgeRows.set(parsed.key, row)
     this.auth.load(loaded.auth.map(({ parsed, row, value }) => ({ row, kind: parsed.what, name: parsed.name, value })))
     for (const place of loaded.place.sort((a, b) => a.parsed.token - b.parsed.token)) this.#loadPlace(place)
   }
@@ -146,7 +149,16 @@ export class CoordinationTables implements CoordinationState {
 
 /** Groups the rows by kind, because some kinds refer to others that must be loaded first. */
 function sortRows(rows: ReadonlyMap<RowKey, Uint8Array>): Loaded {
-  const loaded: Loaded = { lease: [], attachment: [], session: [], results: [], idempotency: [], auth: [], place: [] }
+  const loaded: Loaded = {
+    lease: [],
+    attachment: [],
+    session: [],
+    results: [],
+    idempotency: [],
+    auth: [],
+    place: [],
+    purge: [],
+  }
   for (const [key, value] of rows) {
     const parsed = parseRow(key)
     assert(parsed !== undefined, `a row of an unknown kind: ${JSON.stringify(key.slice(0, 2))}`)

@@ -16,6 +16,7 @@ import { KeyWriter } from './key-writer.ts'
 import { KV_LIMITS } from './limits.ts'
 import { OnceGuard } from './once.ts'
 import { rangeToDelete, SharedReads } from './plan.ts'
+import { executePurge } from './purge-command.ts'
 import { RowWriter } from './rows.ts'
 import { CoordinationCommands } from './coordination-commands.ts'
 import type { CoordinationTables } from './coordination-tables.ts'
@@ -288,6 +289,10 @@ export class EntryExecution implements Execution {
         return yield* this.#coordination.expire(command)
       case 'session-close':
         return yield* this.#coordination.closeSession(command.session)
+      case 'purge': {
+        const context = { keys: this.#keys, tables: this.#tables, writer: this.#writer, index: this.#before.index }
+        return yield* executePurge(command.purgedKey, context)
+      }
       case 'begin-life':
         return yield* this.#coordination.beginLife(command)
       default:

@@ -3,6 +3,7 @@
 import { assert } from '../lib/assert.ts'
 import { rowShare } from './digest.ts'
 import { KV_LIMITS } from './limits.ts'
+import type { ResultFilter } from './result-page.ts'
 import { encodeIdempotency, idempotencyRow, rowOf } from './rows.ts'
 import type { IdempotencyFields, RowWriter } from './rows.ts'
 import { KEYS_PER_SLICE } from './slices.ts'
@@ -45,6 +46,21 @@ export class IdempotencyTable {
     this.#keys.set(key, fields)
     this.#resultBytes += fields.result.length
     writer.write(rowOf(idempotencyRow(key)), encodeIdempotency(fields))
+  }
+
+  /** Replaces stored results, also expired ones, in slices. The keys keep their order. */
+  *replaceResults(filter: ResultFilter, writer: RowWriter): Steps<void> {
+    let searched = 0
+    for (const [key, fields] of this.#keys) {
+      if (++searched % KEYS_PER_SLICE === 0) yield 'pause'
+      const result = filter(fields.result)
+      if (result === undefined) continue
+      const replaced = { ...fields, result }
+      this.#keys.set(key, replaced)
+      this.#resultBytes += result.length - fields.result.length
+      const row = idempotencyRow(key)
+      writer.write(rowOf(row, rowShare(row, encodeIdempotency(fields))), encodeIdempotency(replaced))
+    }
   }
 
   /** Forgets all keys, in slices. */

@@ -10,6 +10,9 @@ import type { Row } from './rows.ts'
 /** Maximum bytes of a result's sequence and length. */
 const AROUND_BYTES_MAX = 16
 
+/** Takes an encoded result. Returns the encoded result that replaces it, or undefined to keep it. */
+export type ResultFilter = (encoded: Uint8Array) => Uint8Array | undefined
+
 export class ResultPage {
   readonly row: Row
   /** The entry that executed them. */
@@ -77,6 +80,29 @@ export class ResultPage {
       reader.skip(length)
     }
     return undefined
+  }
+
+  /** Whether the page belongs to the entry that is being applied. Its row is written at the end of the entry. */
+  get isOpen(): boolean {
+    return this.#writer !== undefined
+  }
+
+  /** Replaces results, also acknowledged ones. Returns whether any was replaced. */
+  replace(filter: ResultFilter): boolean {
+    const reader = new ByteReader(this.bytes)
+    const writer = new ByteWriter(reader.remaining)
+    let isChanged = false
+    while (reader.remaining > 0) {
+      const sequence = reader.varint()
+      const stored = reader.bytes(reader.varint())
+      const result = filter(stored) ?? stored
+      isChanged ||= result !== stored
+      writer.varint(sequence).varint(result.length).bytes(result)
+    }
+    if (!isChanged) return false
+    if (this.isOpen) this.#writer = writer
+    else this.#bytes = Buffer.from(writer.finish())
+    return true
   }
 
   #count(sequence: number): void {

@@ -6,6 +6,7 @@ import type { KeyString } from '../lib/bytes.ts'
 import { HashSum } from '../lib/hash.ts'
 import type { Hash64 } from '../lib/hash.ts'
 import { rowShare } from './digest.ts'
+import { PURGE_ROW_PREFIX } from './purges.ts'
 import type { KvState, RowKey, StateRow } from './types.ts'
 
 /** A row, with its share of the digest. `share` is undefined while the state does not have the row. */
@@ -80,6 +81,7 @@ export type ParsedRow =
   | { readonly kind: 'session'; readonly session: SessionId }
   | { readonly kind: 'results'; readonly session: SessionId; readonly index: number }
   | { readonly kind: 'idempotency'; readonly key: string }
+  | { readonly kind: 'purge'; readonly key: KeyString }
   | { readonly kind: 'auth'; readonly what: AuthKind; readonly name: string }
   | { readonly kind: 'place'; readonly lock: LockKind; readonly name: KeyString; readonly token: number }
 
@@ -97,6 +99,8 @@ export function parseRow(row: RowKey): ParsedRow | undefined {
       return { kind: 'results', session: id, index: Number.parseInt(unitsId(rest), 16) }
     case 'sk':
       return { kind: 'idempotency', key: row.slice(2) }
+    case PURGE_ROW_PREFIX:
+      return { kind: 'purge', key: row.slice(2) }
     case 'ql':
     case 'qe': {
       const name = row.slice(4, -ID_UNITS)

@@ -7,6 +7,7 @@ import { ExpiryQueue } from './expiry-queue.ts'
 import type { Expiring } from './expiry-queue.ts'
 import { KV_LIMITS } from './limits.ts'
 import { ResultPage } from './result-page.ts'
+import type { ResultFilter } from './result-page.ts'
 import { encodeSession, resultsRow, rowOf, sessionRow } from './rows.ts'
 import type { Row, RowWriter, SessionFields } from './rows.ts'
 import { KEYS_PER_SLICE } from './slices.ts'
@@ -118,6 +119,22 @@ export class SessionTable {
       if (result !== undefined) return result
     }
     return undefined
+  }
+
+  /** Replaces stored results of all sessions, in slices. The outcome does not depend on their order. */
+  *replaceResults(filter: ResultFilter, writer: RowWriter): Steps<void> {
+    let searched = 0
+    for (const { pages } of this.#sessions.values()) {
+      for (const page of pages) {
+        const bytesBefore = page.bytes.length
+        if (page.replace(filter) && !page.isOpen) writer.write(page.row, page.bytes)
+        this.#resultBytes += page.bytes.length - bytesBefore
+        searched += page.left
+        if (searched < KEYS_PER_SLICE) continue
+        searched = 0
+        yield 'pause'
+      }
+    }
   }
 
   /** Removes a session and its results, in slices. Nothing reads the session between them. */

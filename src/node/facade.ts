@@ -6,6 +6,7 @@ import type { Account, AuthMode, ClusterRight, Role } from '../api/auth.ts'
 import type { QuorateError } from '../api/errors.ts'
 import type { Need } from '../api/needs.ts'
 import type { MemberOrder, MembersAnswer } from '../api/documents/members.ts'
+import type { PurgeStatus } from '../api/documents/purge.ts'
 import type { ClusterStatus, HealthReport, NodeStatus } from '../api/documents/status.ts'
 import type { Origin } from '../api/origin.ts'
 import type { RevisionId } from '../kv/types.ts'
@@ -52,6 +53,8 @@ export interface PastChange {
   readonly at: RevisionId
   readonly key: KeyString
   readonly isDeletion: boolean
+  /** The value was purged: `value` is undefined and `bytes` is 0. */
+  readonly isErased?: boolean | undefined
   /** Size of the value. */
   readonly bytes: number
   /** Only if wanted; deletions have none. */
@@ -394,6 +397,8 @@ export interface NodeFacade {
   changeMembers(order: MemberOrder, timeoutMs: number): Promise<MembersAnswer>
   /** Transfers leadership to the named member, or to the most up-to-date one. Rejects with a QuorateError. */
   transferLeadership(to: string | undefined): Promise<void>
+  /** Which members have erased the values of all acknowledged purges. Rejects with a QuorateError. */
+  purgeStatus(request: PurgeStatusRequest): Promise<PurgeStatus>
   /** Accounts, roles and tokens, without anything that is secret. */
   permissions(): Permissions
   /**
@@ -415,4 +420,10 @@ export interface NodeFacade {
   guard?(needs: readonly Need[], onDenied: (error: QuorateError) => void): () => void
   liveness(): HealthReport
   readiness(): HealthReport
+}
+
+export interface PurgeStatusRequest {
+  readonly timeoutMs: number
+  /** Waits up to `timeoutMs` while a member is erasing. */
+  readonly waits: boolean
 }

@@ -98,6 +98,16 @@ export interface RaftStorage {
    * is space reused. Never above an index that the state has made durable.
    */
   compactTo(marker: SnapshotMeta): void
+  /**
+   * Continues the log in a new file, and marks all earlier files for removal. Resolves with the last entry that they
+   * can contain. Appends may continue during an erasure.
+   */
+  beginErasure(): Promise<LogIndex>
+  /**
+   * Makes a requested compaction durable. Resolves with true when the marked files are removed, and with false while
+   * they have entries that are needed or being read.
+   */
+  finishErasure(): Promise<boolean>
   /** The lowest index that `read` can give (last index + 1 when empty). */
   readonly firstIndex: LogIndex
   /** Bytes of the live log on disk, preallocated space not counted. */
@@ -187,6 +197,7 @@ export type ControlKind =
   | 'state-sums'
   | 'distrust'
   | 'backup-duty'
+  | 'purge-progress'
 
 export interface PeerHandlers {
   /**

@@ -4,6 +4,7 @@ import type { ClientCommand, LeaseId, LockCommand, LockKind } from '../api/comma
 import type { CommandResult } from '../api/command-results.ts'
 import { QuorateError } from '../api/errors.ts'
 import type { MemberOrder, MembersAnswer } from '../api/documents/members.ts'
+import type { PurgeStatus } from '../api/documents/purge.ts'
 import type { ClusterStatus, HealthReport, NodeStatus } from '../api/documents/status.ts'
 import type { KeyString } from '../lib/bytes.ts'
 import { type Deferred, deferred } from '../lib/deferred.ts'
@@ -255,6 +256,15 @@ export class QuorateNode implements facade.NodeFacade {
     const hasDuty = this.readiness().ok && (await this.#cluster.control.takeBackupDuty())
     if (!hasDuty) this.#driver.backedUpIndex = Infinity
     return hasDuty
+  }
+
+  /** The entry of the latest purge that this node has applied; 0 if there is none. */
+  lastPurgeIndex(): LogIndex {
+    return this.#ports.states.current.purges.lastIndex
+  }
+
+  purgeStatus(request: facade.PurgeStatusRequest): Promise<PurgeStatus> {
+    return this.#cluster.purgeStatus(this.#services.reads, request)
   }
 
   identity(): facade.Identity {

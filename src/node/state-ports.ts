@@ -1,6 +1,7 @@
 // Ports to the state on disk: the state machine's database, and the directory of states.
 import type { KeyString } from '../lib/bytes.ts'
 import type { KeyRange } from '../api/commands.ts'
+import type { Purges } from '../kv/purges.ts'
 import type { Change, Digest, KeyRecord, KvMeta, KvState, ReadSet, Revision, RevisionId, RowKey } from '../kv/types.ts'
 import type { ClusterConfiguration, MemberInfo } from './configuration.ts'
 import type { EntryId, LogIndex, SnapshotMeta } from '../raft/index.ts'
@@ -17,6 +18,8 @@ export interface StateStore extends KvState {
   readonly configuration: ClusterConfiguration
   /** After the last committed entry. */
   readonly meta: KvMeta
+  /** As of the last committed entry. Check each past record against them after reading it. */
+  readonly purges: Purges
   /** The rows of leases, sessions and locks as of opening. Call it once; the caller owns them. */
   takeRows(): ReadonlyMap<RowKey, Uint8Array>
   /**
@@ -159,6 +162,8 @@ export interface ChangesPage {
 
 /** A pinned state: readable at its revision and at earlier ones that are not compacted, while writes go on. */
 export interface StateView {
+  /** Those of the state, including later ones than the view. */
+  readonly purges: Purges
   readonly revision: Revision
   readonly compactRevision: Revision
   /**
@@ -234,4 +239,16 @@ export interface StateStorage {
   install(received: ReceivedSnapshot): Promise<StateStore>
   /** Call when the log's marker is durable: clears the note, and closes and removes the old state. */
   finishInstall(): Promise<void>
+  /** No file of this node has a value that a purge up to this entry has erased. */
+  readonly erasedIndex: LogIndex
+  /**
+   * Moves the current state to new files without the values that are purged so far, and removes its old files. The
+   * state stays in use. A received state needs no rewrite for the purges that it came with.
+   */
+  rewrite(): Promise<void>
+  /**
+   * Call when the log and the current state have no values that a purge up to `index` has erased. Removes states that
+   * were set aside, and raises `erasedIndex`. Resolves with false, and does nothing, while an older copy is in use.
+   */
+  finishErasure(index: LogIndex): Promise<boolean>
 }

@@ -280,6 +280,9 @@ export class MemoryStore implements EngineStore {
     await this.remove(number)
   }
 
+  /** `setAside` keeps nothing. */
+  async removeSetAside(): Promise<void> {}
+
   async remove(number: number): Promise<void> {
     this.#states.delete(number)
   }

@@ -118,6 +118,18 @@ class MemoryRaftLog implements RaftStorage {
     if (compaction !== undefined && compaction.index >= this.firstIndex) this.#compaction = compaction
   }
 
+  async beginErasure(): Promise<LogIndex> {
+    return this.#disk.last.index
+  }
+
+  /** The simulated disk keeps no remains of compacted entries. */
+  async finishErasure(): Promise<boolean> {
+    const marker = this.#compaction
+    await this.#outstanding
+    if (marker !== undefined && marker.index > this.#disk.base.index) this.#disk.take({ kind: 'compaction', marker })
+    return true
+  }
+
   async close(): Promise<void> {
     this.#isClosed = true
     await this.#outstanding?.catch(() => {}) // Reported to the caller of append.

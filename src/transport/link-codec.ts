@@ -22,6 +22,7 @@ const CONTROL_KINDS: readonly string[] = [
   'state-sums',
   'distrust',
   'backup-duty',
+  'purge-progress',
 ] satisfies ControlKind[]
 
 export const isControlKind = (kind: string): kind is ControlKind => CONTROL_KINDS.includes(kind)

@@ -64,6 +64,7 @@ const SAMPLES = {
   descending: fc.boolean(),
   fence: rarely(fc.record({ lock: name, token: positive })),
   key,
+  purgedKey: key,
   keysOnly: fc.boolean(),
   kind: fc.constantFrom('lock', 'election'),
   lease,

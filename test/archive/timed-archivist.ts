@@ -27,6 +27,7 @@ export class TimedArchivist {
     const own = {
       identity: () => source.identity(),
       takeBackupDuty: () => source.takeBackupDuty(),
+      lastPurgeIndex: () => source.lastPurgeIndex(),
       copyLog: (index: number): Promise<LogCopy | 'compacted' | undefined> => source.copyLog(index),
       copyState: async (timeoutMs: number): Promise<StateCopy> => {
         this.#working++

@@ -123,6 +123,10 @@ export class WrittenState implements Source {
     return this.#copies.make(timeoutMs, this.clusterTimeMs)
   }
 
+  lastPurgeIndex(): number {
+    return this.#states.current.purges.lastIndex
+  }
+
   copyLog(index: number) {
     const read = ({ first, last }: { first: number; last: number }) =>
       Promise.resolve(

@@ -86,6 +86,7 @@ const SAMPLES = {
   onlyWaiting: fc.constantFrom(undefined, true),
   order: fc.constantFrom('key', 'version', 'createRevision', 'modRevision', 'value'),
   owner: fc.constantFrom('', 'ö'),
+  purgedKey: key,
   'put.lease': rarely(lease),
   'put.ttlMs': rarely(ttlMs),
   range,

@@ -74,6 +74,27 @@ export const history = {
     state.forgottenBelow = state.revision
   },
 
+  /** Stored results with an earlier value of the key become tombstones. */
+  purge(state: State, key: string, index: number): CommandResult {
+    const current = state.live.get(key)
+    const hasEarlier = (part: unknown): boolean => {
+      if (typeof part !== 'object' || part === null || part instanceof Uint8Array) return false
+      if (!('modRevision' in part)) return Object.values(part).some(hasEarlier)
+      const entry = part as KeyEntry
+      const isCurrent = entry.modRevision === current?.modRevision && entry.version === current.version
+      return entry.key === key && entry.value.length > 0 && !isCurrent
+    }
+    const purged = (result: CommandResult): CommandResult =>
+      hasEarlier(result) ? { kind: 'refused', revision: result.revision, reason: 'result-purged' } : result
+    // In place, because the command that is being executed adds its own result to one of these maps afterwards.
+    for (const { results } of state.sessions.values())
+      for (const [sequence, result] of results) (results as Map<number, CommandResult>).set(sequence, purged(result))
+    state.idempotency = new Map(
+      [...state.idempotency].map(([id, known]) => [id, { ...known, result: purged(known.result) }]),
+    )
+    return { kind: 'purged', revision: state.revision, index, currentRevision: current?.modRevision ?? 0 }
+  },
+
   compact(state: State, { revision, sparesPasts = false }: CompactCommand): void {
     if (revision > state.revision) throw new Refusal('future-revision')
     if (revision <= (sparesPasts ? state.compactRevision : state.forgottenBelow)) throw new Refusal('compacted')

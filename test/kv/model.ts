@@ -116,6 +116,8 @@ export class Model {
       case 'compact':
         history.compact(this.state, command)
         return { kind: 'compacted', revision: this.compactRevision }
+      case 'purge':
+        return history.purge(this.state, command.purgedKey, this.#index)
       case 'auth':
         throw new Error('permissions are not in this model')
       case 'begin-life':
@@ -257,7 +259,7 @@ export class Model {
   #coordination(
     command: Exclude<
       Command,
-      { op: 'put' | 'delete' | 'delete-range' | 'add' | 'append' | 'txn' | 'compact' | 'auth' }
+      { op: 'put' | 'delete' | 'delete-range' | 'add' | 'append' | 'txn' | 'compact' | 'purge' | 'auth' }
     >,
   ): CommandResult {
     const { revision, state } = this

@@ -1,4 +1,5 @@
 // A state in memory for tests of listings and watches: records by revision, views, history, compaction. No consensus, no disk.
+import { PurgeIndex } from '../../src/kv/purges.ts'
 import { isInRange } from '../../src/api/ranges.ts'
 import { initialMeta } from '../../src/kv/index.ts'
 import { ZERO_HASH } from '../../src/lib/hash.ts'
@@ -12,6 +13,7 @@ export type FakeWrite = readonly [key: string, value?: string | Uint8Array]
 export class FakeHistory {
   meta: KvMeta = { ...initialMeta(), revision: 1 }
   records: KeyRecord[] = []
+  readonly purges = new PurgeIndex()
   openViews = 0
   missesBuriedKeys = false
   /** Number of reads of history. */
@@ -64,6 +66,7 @@ export class FakeHistory {
         return { items, rest: next === undefined ? undefined : rest }
       },
       count: async (range, at) => this.#keys(at).filter((key) => isInRange(range, key)).length,
+      purges: this.purges,
       close: async () => void this.openViews--,
     }
   }

@@ -60,6 +60,8 @@ export function observedLog(watch: Watch, log: RaftStorage): RaftStorage {
       situations.met('log-compaction')
       log.compactTo(marker)
     },
+    beginErasure: () => log.beginErasure(),
+    finishErasure: () => log.finishErasure(),
     close: () => log.close(),
   }
 }
@@ -86,6 +88,11 @@ export function observedStates(watch: Watch, states: StateStorage): StateStorage
     get isDistrusted() {
       return states.isDistrusted
     },
+    get erasedIndex() {
+      return states.erasedIndex
+    },
+    rewrite: () => states.rewrite(),
+    finishErasure: (index) => states.finishErasure(index),
     distrust: (reason) => states.distrust(reason),
     receive: async () => {
       watch.onReceiving()

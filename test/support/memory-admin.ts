@@ -1,6 +1,7 @@
 // What the node in memory tells operators, and what they order: status, health, members, versions, leadership.
 import { QuorateError } from '../../src/api/errors.ts'
 import type { MemberOrder, MembersAnswer } from '../../src/api/documents/members.ts'
+import type { PurgeStatus } from '../../src/api/documents/purge.ts'
 import type { ClusterStatus, HealthReport, NodeStatus } from '../../src/api/documents/status.ts'
 import type { Identity } from '../../src/node/facade.ts'
 
@@ -55,6 +56,11 @@ export class MemoryAdmin {
         { ...unknown, name: 'n2', id: '0000000000000002', peer: '127.0.0.1:7711', kind: 'voter', role: null },
       ],
     })
+  }
+
+  purgeStatus(): Promise<PurgeStatus> {
+    if (this.failure !== undefined) return Promise.reject(this.failure)
+    return Promise.resolve({ complete: true, members: [{ name: 'n1', state: 'erased' }] })
   }
 
   raiseClusterVersion(to: number | undefined, without: readonly string[]): Promise<number> {

@@ -15,6 +15,7 @@ const Change = Type.Object(
     revision: count('The revision that the change made'),
     version: Type.Optional(count('Number of changes since the creation, which counts as 1')),
     bytes: Type.Optional(count('Size of the value')),
+    erased: Type.Optional(Type.Literal(true, { description: 'The value was purged: it is missing, and bytes is 0' })),
     value: Type.Optional(Type.String({ description: 'With values, if it is valid UTF-8' })),
     value64: Type.Optional(Type.String({ description: 'Otherwise in base64url without padding' })),
     contentType: Type.Optional(Type.String()),

@@ -12,6 +12,7 @@ import { closed, count, literals, orNull } from './schema-parts.ts'
 export * from './auth-schemas.ts'
 export * from './cluster-schemas.ts'
 export * from './history-schemas.ts'
+export * from './purge-schemas.ts'
 export { Entry }
 
 const INT64 = '^-?[0-9]{1,19}$'
@@ -73,6 +74,7 @@ export const Problem = Type.Object({
   outcome: literals('not-applied', 'unknown'),
   retryable: Type.Boolean({ description: 'The same request may succeed later, perhaps on another node' }),
   compactRevision: Type.Optional(count('With COMPACTED: the oldest revision that can still be read')),
+  purgedBelow: Type.Optional(count('With COMPACTED because of a purge: the key can be read from this revision on')),
   currentRevision: Type.Optional(count('With a failed condition: the modRevision of the key, 0 if it does not exist')),
   retryAfterMs: Type.Optional(count('With 429 and 503: when to retry')),
 })

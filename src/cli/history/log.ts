@@ -90,9 +90,11 @@ function cellsOf({ newest, oldest, count }: Line, hasKey: boolean): readonly str
   const { key, type, revision, modifiedAt, account, client, lease, bytes, note, value } = newest
   const size =
     type === 'put'
-      ? bytes === 1
-        ? '1 byte'
-        : `${bytes ?? 0} bytes`
+      ? newest.erased === true
+        ? 'purged'
+        : bytes === 1
+          ? '1 byte'
+          : `${bytes ?? 0} bytes`
       : lease === undefined
         ? 'deleted'
         : 'deleted with its lease'

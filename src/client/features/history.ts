@@ -30,6 +30,8 @@ export interface Change {
   readonly version: number | undefined
   /** Size of the value. Undefined for a deletion. */
   readonly bytes: number | undefined
+  /** The value was purged: it is missing, and `bytes` is 0. */
+  readonly erased?: true
   /** With `values: true`. */
   readonly value: Uint8Array | undefined
   readonly contentType: string | undefined
@@ -342,6 +344,7 @@ function changeOfJson(item: JsonObject): Change | undefined {
     revision,
     version: countIn(item['version']),
     bytes: countIn(item['bytes']),
+    ...(item['erased'] === true ? { erased: true as const } : {}),
     value: valueOfJson(item),
     contentType: textOf(item['contentType']),
     lease: textOf(item['lease']),

@@ -87,7 +87,7 @@ function cursorOf(parameters: QueryParameters): { revision: number; sub: number 
 }
 
 function changeDocument(
-  { at, key, isDeletion, bytes, value, version, contentType, lease, origin }: PastChange,
+  { at, key, isDeletion, isErased, bytes, value, version, contentType, lease, origin }: PastChange,
   valueBytes = Infinity,
 ): object {
   return {
@@ -95,6 +95,7 @@ function changeDocument(
     type: isDeletion ? 'delete' : 'put',
     revision: at.revision,
     ...(isDeletion ? {} : { version, bytes }),
+    ...(isErased === true ? { erased: true } : {}),
     ...(value === undefined ? {} : namedBytes('value', beginningOf(value, valueBytes))),
     ...(contentType === '' ? {} : { contentType }),
     ...(lease === '' ? {} : { lease }),

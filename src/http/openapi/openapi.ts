@@ -20,6 +20,7 @@ import {
 import type { RoutePath } from '../../api/routes.ts'
 import * as schemas from '../../api/documents/schemas.ts'
 import { authOperations } from './openapi-auth.ts'
+import { purgeOperations } from './openapi-purge.ts'
 import { batchOperation, keyOperations, rangeOperations, txnOperation, watchOperation } from './openapi-keys.ts'
 import { historyOperations } from './openapi-history.ts'
 import { inPath } from './openapi-parts.ts'
@@ -56,6 +57,7 @@ const OPERATIONS: Readonly<Record<RoutePath, Readonly<Record<string, Json>>>> = 
   [LOCK_ROUTE]: lockOperations,
   [ELECTION_ROUTE]: electionOperations,
   '/v1/compact': { post: compactOperation },
+  '/v1/purge': purgeOperations,
   '/v1/digest': { get: page('Read the digest of the state, to compare nodes', 'DigestAnswer') },
   '/v1/backup': { get: backupOperation },
   '/v1/status': { get: page('Read the status of this node', 'StatusAnswer') },

@@ -3,10 +3,11 @@
 import type { ClientCommand } from '../../api/commands.ts'
 import type { CommandResult } from '../../api/command-results.ts'
 import { needsOf } from '../../api/needs.ts'
+import { rangeOfKey } from '../../api/ranges.ts'
 import { accountOf } from '../../api/vouch.ts'
 import type { Applied } from '../driver/applier.ts'
 import type { AuditSink, Clock } from '../ports.ts'
-import { describeNeed } from './describe-need.ts'
+import { describeNeed, describeRange } from './describe-need.ts'
 
 /** Refused requests with a line of their own in a second. Otherwise anybody could fill the file, until earlier lines are removed. */
 const DENIED_MAX = 100
@@ -81,6 +82,7 @@ function describeCommand(command: ClientCommand): { readonly op: string; readonl
   const { op } = command
   if (op === 'auth') return { op, on: command.changes.map(({ kind, ...change }) => nameOf(kind, change)) }
   if (op === 'lease-grant' || op === 'lease-keep-alive' || op === 'lease-revoke') return { op, on: [command.lease] }
+  if (op === 'purge') return { op, on: [describeRange(rangeOfKey(command.purgedKey))] }
   return { op, on: needsOf(command).map(describeNeed) }
 }
 

@@ -27,7 +27,7 @@ const NEEDS_OF_CLUSTER = {
   admin: 'do what only the role admin allows',
 } as const
 
-function describeRange(range: KeyRange): string {
+export function describeRange(range: KeyRange): string {
   const key = singleKeyOf(range)
   if (key !== undefined) return `the key ${quoted(key)}`
   const end = range.to === undefined ? 'the end' : quoted(range.to)

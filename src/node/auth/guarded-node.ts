@@ -10,6 +10,7 @@ import type { MemberOrder, MembersAnswer } from '../../api/documents/members.ts'
 import { locking, needsOf, onCluster, reading } from '../../api/needs.ts'
 import type { Need } from '../../api/needs.ts'
 import { rangeOfKey } from '../../api/ranges.ts'
+import type { PurgeStatus } from '../../api/documents/purge.ts'
 import type { ClusterStatus, HealthReport, NodeStatus } from '../../api/documents/status.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import type * as facade from '../facade.ts'
@@ -288,6 +289,11 @@ export class GuardedNode implements facade.NodeFacade {
     if (refusal === undefined) return checkedCopy(copy, () => this.#client.decide(needs))
     await copy.close()
     throw refusal
+  }
+
+  async purgeStatus(request: facade.PurgeStatusRequest): Promise<PurgeStatus> {
+    await this.#ordered()
+    return this.#node.purgeStatus(request)
   }
 
   async raiseClusterVersion(to: number | undefined, without: readonly string[]): Promise<number> {

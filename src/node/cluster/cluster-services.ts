@@ -1,5 +1,6 @@
 // What a node does for the cluster itself: registration and starts, members that join, leave and move, versions, requests of operators.
 import type { ClientCommand } from '../../api/commands.ts'
+import type { PurgeStatus } from '../../api/documents/purge.ts'
 import { QuorateError } from '../../api/errors.ts'
 import type { ClusterConfiguration, PeerHandlers } from '../ports.ts'
 import { TICK_MS } from '../driver/node-driver.ts'
@@ -13,6 +14,10 @@ import { Membership } from '../members/membership.ts'
 import type { Roster } from '../members/roster.ts'
 import { rescue } from '../auth/administrator.ts'
 import type { NodeOptions, NodePorts } from '../node-options.ts'
+import type { PurgeStatusRequest } from '../facade.ts'
+import { Eraser } from '../purge/eraser.ts'
+import { purgeStatus } from '../purge/purge-status.ts'
+import type { Reads } from '../reads/reads.ts'
 import type { Proposer } from '../writes/proposer.ts'
 import type { Writes } from '../writes/writes.ts'
 import { ControlPlane } from './control.ts'
@@ -49,6 +54,7 @@ export class ClusterServices {
   readonly #membership: Membership
   readonly #joining: Joining | undefined
   readonly #finder: Finder
+  readonly #eraser: Eraser
   readonly #lostClusters: LostClusters
   readonly #hasSecret: boolean
   readonly #tokenMark: string | undefined
@@ -80,12 +86,8 @@ export class ClusterServices {
     })
     // A member that joins has an id that nobody had before, so nobody needs to register it.
     const founders = joined === undefined ? options.members.filter(({ id }) => id !== roster.self.id) : []
-    this.#registration = new Registration(
-      registry,
-      founders.map(({ id }) => id),
-      transport,
-      logger,
-    )
+    const founderIds = founders.map(({ id }) => id)
+    this.#registration = new Registration(registry, founderIds, transport, logger)
     this.#joining = joined && new Joining({ ...shared, isRejoining: joined.isRejoining })
     this.#finder = new Finder({ ...shared, clusterId, places })
     this.#lostClusters = new LostClusters({ ...shared, clusterId, lostClusters: options.lostClusters ?? [] })
@@ -94,11 +96,13 @@ export class ClusterServices {
       transferLeadership: (to) => this.control.transferLeadership(to),
       fail: (error) => driver.fail(error),
     })
+    this.#eraser = new Eraser({ ...shared, isActive: () => driver.isActive, reserveBytes: options.spaceReserveBytes })
     this.control = new ControlPlane(options, ports, driver, {
       upgrade: this.upgrade,
       roster,
       membership: this.#membership,
       integrity: this.integrity,
+      eraser: this.#eraser,
       isFormed: () => this.#registration.isDone && this.memberCheck === 'ok',
       rescue: (hash, createdAtMs) => this.#rescue(hash, createdAtMs),
       onDeclaredLost: (reason) => this.#declaredLost(reason),
@@ -124,6 +128,14 @@ export class ClusterServices {
     const { driver, roster } = this.#parts
     const others = roster.others.map(({ id }) => id)
     return spread(driver.applier.appliedIndex, others, this.#ports)
+  }
+
+  purgeStatus(reads: Pick<Reads, 'confirm'>, request: PurgeStatusRequest): Promise<PurgeStatus> {
+    const { driver, roster } = this.#parts
+    return purgeStatus(
+      { ...this.#ports, roster, reads, eraser: this.#eraser, isActive: () => driver.isActive },
+      request,
+    )
   }
 
   get isRegistered(): boolean {
@@ -196,6 +208,7 @@ export class ClusterServices {
     roster.sweep(clock.now(), (id) => transport.hello(id) !== undefined)
     this.#lostClusters.sweep()
     this.integrity.sweep()
+    this.#eraser.sweep()
   }
 
   onConfiguration(configuration: ClusterConfiguration): void {

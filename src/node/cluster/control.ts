@@ -11,6 +11,7 @@ import type { Integrity } from '../integrity/integrity.ts'
 import { stateSums } from '../integrity/state-sums.ts'
 import type { Membership } from '../members/membership.ts'
 import type { Roster } from '../members/roster.ts'
+import type { Eraser } from '../purge/eraser.ts'
 import type { TransferOutcome } from '../../raft/index.ts'
 import { noLeader } from '../refusals.ts'
 import type { ControlKind, PeerHello } from '../ports.ts'
@@ -42,6 +43,7 @@ export interface ControlParts {
   readonly roster: Roster
   readonly membership: Membership
   readonly integrity: Integrity
+  readonly eraser: Eraser
   /** This node takes part in a cluster. */
   readonly isFormed: () => boolean
   /** Makes a token for an administrator. `hash`: of the token. */
@@ -58,6 +60,7 @@ export class ControlPlane {
   readonly #roster: Roster
   readonly #membership: Membership
   readonly #integrity: Integrity
+  readonly #eraser: Eraser
   readonly #members: MemberRequests
   readonly #backupDuty: BackupDuty
   readonly #rescue: ControlParts['rescue']
@@ -72,6 +75,7 @@ export class ControlPlane {
     this.#roster = parts.roster
     this.#membership = parts.membership
     this.#integrity = parts.integrity
+    this.#eraser = parts.eraser
     this.#rescue = parts.rescue
     this.#onDeclaredLost = parts.onDeclaredLost
     this.#backupDuty = new BackupDuty(ports.clock, options.self, () => parts.roster.others)
@@ -173,6 +177,8 @@ export class ControlPlane {
         return stateSums(this.#ports.states, this.#driver.raft)
       case 'distrust':
         return this.#integrity.repair.onOrder(from, body)
+      case 'purge-progress':
+        return this.#eraser.progress
       case 'backup-duty':
         return this.#respond(() => Promise.resolve(this.#driver.raft.isLeader && this.#backupDuty.grant(from.id)))
       default:

@@ -33,7 +33,7 @@ export async function historyPage(view: StateView, store: StateStore, request: H
   const below = request.below ?? { revision: view.revision + 1, sub: 0 }
   const query = { range, below, since, recordsMax: limit, bytesMax: LIMITS.pageBytesMax }
   const partOf = ({ records, isMore }: ChangesPage): HistoryPart => ({
-    changes: records.map((record) => changeOf(record, request)),
+    changes: records.map((record) => changeOf(record, request, store)),
     rest: isMore ? records.at(-1)!.at : undefined,
   })
   if (below.revision <= view.compactRevision) {
@@ -86,7 +86,7 @@ async function byRevision(
       if (page === undefined) throw compacted(next, store.meta.compactRevision)
       for (const record of page.records)
         if (compareIds(record.at, end) < 0 && isInRange(request.range, record.key))
-          latest.add(changeOf(record, request))
+          latest.add(changeOf(record, request, store))
       budget.records -= page.records.length
       next = page.through + 1
     }
@@ -130,8 +130,12 @@ class Latest {
 
 const sizeOf = ({ key, value }: PastChange): number => key.length + (value?.length ?? 0)
 
-function changeOf(record: KeyRecord, { wantsValues }: HistoryRequest): PastChange {
+function changeOf(record: KeyRecord, { wantsValues }: HistoryRequest, { purges }: StateStore): PastChange {
   const { at, key, value, contentType, createRevision, version, lease, origin } = record
+  if (purges.of(record) !== undefined) {
+    const erased = { isDeletion: false, isErased: true, bytes: 0, value: undefined }
+    return { at, key, ...erased, contentType, createRevision, version, lease, origin }
+  }
   const [bytes, isDeletion, shown] = [value?.length ?? 0, value === undefined, wantsValues ? value : undefined]
   return { at, key, isDeletion, bytes, value: shown, contentType, createRevision, version, lease, origin }
 }

@@ -22,6 +22,7 @@ import type {
 } from '../facade.ts'
 import { historyPage, revisionAt } from './history.ts'
 import { LIMITS } from '../limits.ts'
+import { unlessPurged, withoutPurged } from './purged.ts'
 import { compacted, type PinPort, RevisionPin } from './revision-pin.ts'
 import type { Clock, ListItem, ListPage, StateView } from '../ports.ts'
 import { overloaded, shuttingDown, stateUnreadable } from '../refusals.ts'
@@ -62,11 +63,12 @@ export class Listings {
 
   readPast(key: KeyString, revision: Revision, options: ReadOptions, done: Done<ReadAnswer>): void {
     const orKept = (outcome: ReadAnswer | QuorateError): void => {
-      if (outcome instanceof QuorateError && outcome.code === 'COMPACTED') this.#readKept(key, revision, options, done)
+      const isCompacted = outcome instanceof QuorateError && outcome.code === 'COMPACTED'
+      if (isCompacted && outcome.details['purgedBelow'] === undefined) this.#readKept(key, revision, options, done)
       else done(outcome)
     }
     this.#begin(revision, options, orKept, async (state, freshness) => {
-      const record = await state.use((view) => view.get(key, revision))
+      const record = await state.use(async (view) => unlessPurged(view.purges, await view.get(key, revision)))
       return { ...freshness, entry: toEntry(record) }
     })
   }
@@ -74,7 +76,7 @@ export class Listings {
   /** The history does not reach back to the revision, but the past of the key may. */
   #readKept(key: KeyString, revision: Revision, options: ReadOptions, done: Done<ReadAnswer>): void {
     this.#begin(undefined, options, done, async (state, freshness) => {
-      const record = await state.use((view) => view.kept(key, revision))
+      const record = await state.use(async (view) => unlessPurged(view.purges, await view.kept(key, revision)))
       if (record === undefined) throw compacted(revision, this.#port.store.meta.compactRevision)
       return { ...freshness, entry: toEntry(record) }
     })
@@ -257,15 +259,16 @@ export class Pages {
   }
 }
 
-function pageOf(
+async function pageOf(
   view: StateView,
   { reverse, keysOnly, separator, matches }: Shape,
   range: KeyRange,
   revision: Revision,
   bounds: Bounds,
 ): Promise<ListPage> {
-  if (isEmptyRange(range)) return Promise.resolve({ items: [], rest: undefined })
-  return view.list({ range, revision, reverse, keysOnly, separator, matches, ...bounds })
+  if (isEmptyRange(range)) return { items: [], rest: undefined }
+  const page = await view.list({ range, revision, reverse, keysOnly, separator, matches, ...bounds })
+  return withoutPurged(view.purges, page, keysOnly === true)
 }
 
 const countIn = (view: StateView, range: KeyRange, revision: Revision): Promise<number> =>

@@ -4,6 +4,7 @@ import type { KeyEntry } from '../../api/command-results.ts'
 import type { KeyRecord, Revision } from '../../kv/types.ts'
 import type { WatchEvent } from '../facade.ts'
 import type { StateStore } from '../ports.ts'
+import { readableFrom } from '../reads/purged.ts'
 import { toEntry } from '../reads/reads.ts'
 
 /** Approximate overhead of an event. */
@@ -57,13 +58,25 @@ export class RevisionEvents {
     return found
   }
 
+  /** If the value of an event that matches `wants` is purged: the first revision from which its key can be watched. */
+  purgedBelow(wants: (event: WatchEvent) => boolean, { purges }: StateStore): Revision | undefined {
+    if (purges.lastIndex === 0) return undefined
+    for (const [at, record] of this.#records.entries()) {
+      const purge = purges.of(record)
+      if (purge !== undefined && wants(this.events[at]!)) return readableFrom(purge, record)
+    }
+    return undefined
+  }
+
   #previousOf(at: number, store: StateStore): Promise<KeyEntry | undefined> {
     const record = this.#records[at]!
     const { predecessor } = record
     if (predecessor === undefined || predecessor.isTombstone) return Promise.resolve(undefined)
     const known = this.#previous.get(record)
     if (known !== undefined) return known
-    const fetching = store.recordAt(predecessor).then(toEntry)
+    const fetching = store
+      .recordAt(predecessor)
+      .then((found) => (found && store.purges.of(found) ? undefined : toEntry(found)))
     this.#previous.set(record, fetching)
     const forget = (): void => void this.#previous.delete(record)
     fetching.then(forget, forget)

@@ -93,7 +93,7 @@ const markOf = ({ store }: PastSource): Revision => store.meta.compactRevision
 async function isOlder(source: PastSource, range: KeyRange, from: Revision, at: Revision): Promise<boolean> {
   const state = new RevisionPin(source, at)
   try {
-    const pages = new Pages(state, { range, reverse: false, separator: undefined }, PAGE)
+    const pages = new Pages(state, { range, reverse: false, keysOnly: true, separator: undefined }, PAGE)
     let keys = 0
     for (let items = await pages.next(); items !== undefined; items = await pages.next()) {
       keys += items.length

@@ -256,6 +256,7 @@ export class Watcher implements WatchHandle, GroupMember {
         }
         const next = this.#source.window.after(this.#position)
         if (next === undefined) await this.#source.pageReads.run(() => this.#readPage())
+        else if (this.#endsAtPurge(next)) break
         else if (this.group.wantsPrevious) await this.#sendWithPrevious(next)
         else this.#send(next.revision, this.group.pick(next))
       }
@@ -276,6 +277,7 @@ export class Watcher implements WatchHandle, GroupMember {
     assert(page.through > this.#position, `history after revision ${this.#position} ends at ${page.through}`)
     for (const events of byRevision(page.records)) {
       if (events.revision <= this.#position) continue
+      if (this.#endsAtPurge(events)) return
       if (this.group.wantsPrevious) await this.#sendWithPrevious(events)
       else this.#send(events.revision, this.group.pick(events))
       // If the state was replaced while previous values were read, nothing was sent and the page is void.
@@ -283,6 +285,13 @@ export class Watcher implements WatchHandle, GroupMember {
     }
     this.#position = Math.max(this.#position, page.through)
     this.#pageRecords = Math.min(2 * this.#pageRecords, LIMITS.watchPageRecordsMax)
+  }
+
+  /** Ends the watch if it would receive a purged value from this past revision. Skipping the event would be a gap. */
+  #endsAtPurge(revision: RevisionEvents): boolean {
+    const from = revision.purgedBelow((event) => this.group.wants(event), this.#source.store)
+    if (from !== undefined) this.#endCompacted(from)
+    return from !== undefined
   }
 
   async #skipCompacted(): Promise<void> {

@@ -41,6 +41,8 @@ export interface OpenStateOptions extends Partial<StateDbLimits> {
   readonly leveldb?: Partial<LevelDbOptions>
   /** A damaged state is replaced by an empty one, which waits for a state from the leader. Default: it is refused. */
   readonly mayWait?: boolean
+  /** Called at the end of a purge, with its entry, to remove earlier contents of the data directory. */
+  readonly eraseRetired?: (index: number) => Promise<void>
   /** For the pointer file. Default: the operating system's. */
   readonly fileSystem?: FileSystem
   /** The databases. Default: LevelDB in `directory`. The simulator uses a {@link MemoryStore}. */
@@ -87,5 +89,6 @@ export async function openStateStorage(options: OpenStateOptions): Promise<State
     logger,
     limits,
     mayWait: options.mayWait ?? false,
+    eraseRetired: options.eraseRetired,
   })
 }

@@ -2,6 +2,7 @@
 // (staging), the table of committed changes that are not yet on disk, the cache, and the databases.
 import { assert, present } from '../../lib/assert.ts'
 import type { KeyString } from '../../lib/bytes.ts'
+import { PurgeIndex } from '../../kv/purges.ts'
 import type {
   Change,
   KeyPointer,
@@ -27,13 +28,16 @@ import type {
 } from '../../node/ports.ts'
 import type { EntryId } from '../../raft/types.ts'
 import { asError } from '../errors.ts'
+import { Bystanders } from './disk/bystanders.ts'
 import { Cache, KEY_BYTES } from './cache/cache.ts'
 import type { CallGate } from './disk/call-gate.ts'
 import { CallsUnderWay } from './disk/calls-under-way.ts'
 import { ChangeReader } from './reads/change-reader.ts'
 import type { HistoryBounds } from './reads/change-reader.ts'
-import type { StateEngine } from './disk/engine.ts'
-import { StateClosedError, StateFailedError } from './format/errors.ts'
+import type { EngineRow, StateEngine } from './disk/engine.ts'
+import { decodeStored } from './format/decode-stored.ts'
+import { withoutPurgedValue } from './format/erased-record.ts'
+import { StateClosedError, StateCorruptionError, StateFailedError } from './format/errors.ts'
 import { HistoryRemover } from './history/history-remover.ts'
 import { KeyCensus } from './key-census.ts'
 import { KeyFilter } from './cache/key-filter.ts'
@@ -58,6 +62,8 @@ import { WriteBehind } from './table/write-behind.ts'
 /** Interval of entries between stored digests, which members compare. */
 export const CHECKPOINT_INTERVAL = 1_024
 export const CHECKPOINTS_KEPT = 16
+/** While others use the state, a rewrite rests after each step as long as the step took, up to this. Milliseconds. */
+const REWRITE_REST_MS_MAX = 200
 /** Size of the key filter as a share of the cache's limit, in addition to it. */
 const FILTER_SHARE = 1 / 16
 
@@ -75,6 +81,7 @@ export interface StateDbOptions extends DigestShares {
 }
 
 export class StateDb implements StateStore {
+  readonly purges = new PurgeIndex()
   #configuration: ClusterConfiguration
   readonly #options: StateDbOptions
   readonly #table = new Table()
@@ -104,6 +111,7 @@ export class StateDb implements StateStore {
   readonly #failureCallbacks: ((error: Error) => void)[] = []
   /** Calls in progress. The engine is closed after they have ended. */
   readonly #calls = new CallsUnderWay()
+  readonly #uses = (): number => this.#readsBegun + this.#meta.index
 
   constructor(options: StateDbOptions) {
     const { engine, stored, gate, clock, limits, where, logger } = options
@@ -113,9 +121,10 @@ export class StateDb implements StateStore {
     this.#persistedMeta = stored.meta
     this.#checkpoints = stored.checkpoints
     this.#rows = stored.rows
+    for (const [row, value] of stored.rows) this.purges.addRow(row, value)
     this.#filter = new KeyFilter(Math.max(1, limits.cacheBytesMax * FILTER_SHARE))
     this.#cache = new Cache(limits.cacheBytesMax, this.#filter)
-    const uses = (): number => this.#readsBegun + this.#meta.index
+    const uses = this.#uses
     this.#pace = new Pace(clock, uses)
     const table = this.#table
     const meta = (): KvMeta => this.#meta
@@ -216,6 +225,7 @@ export class StateDb implements StateStore {
       `entry ${meta.index} at revision ${meta.revision} was committed after entry ${this.#meta.index} at revision ${this.#meta.revision}`,
     )
     this.#changesMade += this.#staging.changes.length
+    for (const { row, value } of this.#staging.rows) this.purges.addRow(row.key, value)
     this.#staging.commit(meta)
     this.#meta = meta
     if (configuration !== undefined) {
@@ -256,7 +266,7 @@ export class StateDb implements StateStore {
     if (this.#closing !== undefined) throw new StateClosedError()
     this.#readsBegun++
     const pinned = this.#pin((call) => this.#runGated(call))
-    return new PinnedView(pinned, this.#meta, this.#pace, this.#views)
+    return new PinnedView(pinned, this.#meta, this.#pace, this.#views, this.purges)
   }
 
   changesFrom(from: Revision, bounds: HistoryBounds): Promise<HistoryPage | undefined> {
@@ -311,6 +321,46 @@ export class StateDb implements StateStore {
     await this.#writeBehind.drain()
   }
 
+  /**
+   * Moves this store to the databases of a new state, without the values that are purged so far. `commit` makes that
+   * state the current one on disk, and calls `fail` if it cannot tell which one is current. Other errors, except
+   * damage, leave the store usable.
+   */
+  async rewrite(
+    open: () => Promise<StateEngine>,
+    commit: (fail: (error: unknown) => void) => Promise<void>,
+  ): Promise<void> {
+    const { engine, gate, clock } = this.#options
+    const bystanders = new Bystanders(clock, this.#uses)
+    const step = async (copy: () => Promise<void>): Promise<void> => {
+      const refusal = this.#refusal
+      if (refusal !== undefined) throw refusal
+      const startedMs = clock.now()
+      await gate.run(copy)
+      const restMs = Math.min(clock.now() - startedMs, REWRITE_REST_MS_MAX)
+      if (bystanders.areThere()) await new Promise<void>((resolve) => void clock.after(restMs, resolve))
+    }
+    this.#calls.begin()
+    try {
+      await step(() => Promise.resolve())
+      // The table may hold purged values: in changes, and in records that are copied by the batch after the next one.
+      await this.drain()
+      await this.drain()
+      await engine.rewrite(await open(), {
+        step,
+        transform: (row) => this.#withoutPurgedValue(row),
+        settle: () => this.drain(),
+        commit: () => commit((error) => this.#fail(error)),
+      })
+    } catch (error) {
+      if (error instanceof StateCorruptionError) this.#fail(error)
+      throw error
+    } finally {
+      this.#calls.end()
+    }
+    this.#snapshots.restartScrub()
+  }
+
   stats(): ReturnType<StateStore['stats']> {
     return {
       dbBytes: this.#size.dbBytes,
@@ -345,9 +395,15 @@ export class StateDb implements StateStore {
   }
 
   #removed(removal: HistoryRemoval): void {
-    this.#table.remove(removal)
+    // Records that were read before a rewrite may be written after it.
+    const kept = removal.kept?.map((row): EngineRow => [row[0], this.#withoutPurgedValue(row)])
+    this.#table.remove(kept === undefined ? removal : { ...removal, kept })
     for (const key of removal.keys ?? []) this.#cache.set(key)
     this.#writeBehind.changed()
+  }
+
+  #withoutPurgedValue([key, stored]: EngineRow): Buffer {
+    return decodeStored(this.#options.where, key, stored, () => withoutPurgedValue(this.purges, key, stored))
   }
 
   /** The state as of the last committed entry, with `staged` on top. */

@@ -53,6 +53,8 @@ export interface StateStorageOptions {
   readonly limits: StateDbLimits
   /** A damaged state is replaced by an empty one, which waits for a state from the leader. For clusters of several members. */
   readonly mayWait: boolean
+  /** Removes the earlier contents of the data directory that may have values which a purge up to this entry has erased. */
+  readonly eraseRetired?: ((index: LogIndex) => Promise<void>) | undefined
 }
 
 interface Opening {
@@ -99,7 +101,13 @@ async function giveUp(
 ): Promise<StatePointer> {
   const state = pointer?.state ?? Math.max(1, ...(await options.store.list()))
   const found = distrusted(state, reason, pointer?.distrusted)
-  const next = { state, pendingMarker: undefined, receivedIndex: 0, distrusted: found }
+  const next = {
+    state,
+    pendingMarker: undefined,
+    receivedIndex: 0,
+    distrusted: found,
+    erasedIndex: pointer?.erasedIndex,
+  }
   await pointerFile.write(next)
   refuseRepeated(found)
   return next
@@ -110,7 +118,14 @@ async function replace({ options, pointerFile }: Opening, given: StatePointer): 
   const state = given.state + 1
   if ((await options.store.list()).includes(state)) await options.store.remove(state)
   await createEmpty(options, state)
-  const next = { state, pendingMarker: undefined, receivedIndex: 0, isWaiting: true, distrusted: given.distrusted }
+  const next = {
+    state,
+    pendingMarker: undefined,
+    receivedIndex: 0,
+    isWaiting: true,
+    distrusted: given.distrusted,
+    erasedIndex: given.erasedIndex,
+  }
   await pointerFile.write(next)
   options.logger.error(
     { reason: given.distrusted?.reason },
@@ -188,9 +203,19 @@ class Numbers {
     this.#last = last
   }
 
+  get last(): number {
+    return this.#last
+  }
+
   next(): number {
     return ++this.#last
   }
+}
+
+/** An open state, and the number of its directory. A rewrite changes the number. */
+interface OpenState {
+  readonly db: StateDb
+  number: number
 }
 
 async function openState(
@@ -198,16 +223,17 @@ async function openState(
   gate: CallGate,
   numbers: Numbers,
   number: number,
-): Promise<StateDb> {
+): Promise<OpenState> {
   const { store, clock, logger, limits, rowDigest, recordDigest } = options
   const engine: StateEngine = await store.open(number, 'existing')
   const where = store.describe(number)
   try {
     const stored = await openStoredState({ engine, gate, where, rowDigest, logger })
-    const copy = (): Promise<CopiedState> => copyState(store, engine, number, numbers.next())
+    const copy = (): Promise<CopiedState> => copyState(store, engine, state, numbers.next())
     const db = new StateDb({ engine, stored, where, gate, clock, logger, limits, recordDigest, rowDigest, copy })
+    const state: OpenState = { db, number }
     await db.opened
-    return db
+    return state
   } catch (error) {
     await engine.close()
     throw error
@@ -217,9 +243,9 @@ async function openState(
 /**
  * Copies a state for a snapshot. A crash leaves the copy as a state that is not the current one, which the next start removes.
  */
-async function copyState(store: EngineStore, engine: StateEngine, from: number, to: number): Promise<CopiedState> {
+async function copyState(store: EngineStore, engine: StateEngine, from: OpenState, to: number): Promise<CopiedState> {
   try {
-    await engine.withoutWrites(() => store.copy(from, to))
+    await engine.withoutWrites(() => store.copy(from.number, to))
     const copied = await store.open(to, 'existing')
     const dispose = async (): Promise<void> => {
       await copied.close()
@@ -236,7 +262,7 @@ interface Opened {
   readonly gate: CallGate
   readonly pointerFile: PointerFile
   readonly numbers: Numbers
-  readonly current: StateDb
+  readonly current: OpenState
   readonly pointer: StatePointer
 }
 
@@ -244,12 +270,14 @@ class StateDirectory implements StateStorage {
   readonly #options: StateStorageOptions
   readonly #gate: CallGate
   readonly #pointerFile: PointerFile
-  #current: StateDb
+  #current: OpenState
   #pointer: StatePointer
   readonly #changes = new OneAtATime()
   #isDistrusted = false
   /** The previous state, until the log's marker is durable. */
-  #previous: { readonly db: StateDb; readonly number: number } | undefined
+  #previous: OpenState | undefined
+  /** States up to this number, except the current one, are from before the last rewrite or installation. */
+  #outdatedNumber = 0
   readonly #numbers: Numbers
   readonly #receivers = new Set<StateReceiver>()
 
@@ -263,7 +291,7 @@ class StateDirectory implements StateStorage {
   }
 
   get current(): StateStore {
-    return this.#current
+    return this.#current.db
   }
 
   get pendingMarker(): SnapshotMeta | undefined {
@@ -309,23 +337,25 @@ class StateDirectory implements StateStorage {
     assert(this.#previous === undefined, 'install was called before finishInstall of the previous state')
     const { number, meta } = received
     const next = await openState(this.#options, this.#gate, this.#numbers, number)
-    const previous = { db: this.#current, number: this.#pointer.state }
+    const previous = this.#current
     try {
-      const { index, term } = next.meta
+      const { index, term } = next.db.meta
       assert(index === meta.index && term === meta.term, `state ${number} is at ${index}, not at ${meta.index}`)
-      await this.#point(({ distrusted: earlier }) => ({
+      await this.#point(({ distrusted: earlier, erasedIndex }) => ({
         state: number,
         pendingMarker: meta,
         receivedIndex: index,
         distrusted: earlier,
+        erasedIndex,
       }))
     } catch (error) {
-      await next.close()
+      await next.db.close()
       throw error
     }
     this.#previous = previous
     this.#current = next
-    return next
+    this.#outdatedNumber = this.#numbers.last
+    return next.db
   }
 
   async finishInstall(): Promise<void> {
@@ -335,6 +365,50 @@ class StateDirectory implements StateStorage {
     this.#previous = undefined
     await previous.db.close()
     await this.#options.store.remove(previous.number)
+  }
+
+  get erasedIndex(): LogIndex {
+    return this.#pointer.erasedIndex ?? 0
+  }
+
+  async rewrite(): Promise<void> {
+    const { store } = this.#options
+    const state = this.#current
+    const [from, to] = [state.number, this.#numbers.next()]
+    /** The pointer file may name the new state. */
+    let mayBeCurrent = false
+    const commit = async (fail: (error: unknown) => void): Promise<void> => {
+      await store.sync(to)
+      try {
+        await this.#point((pointer) => {
+          if (pointer.state !== from || this.#isDistrusted) throw new Error('the state was replaced during its rewrite')
+          mayBeCurrent = true
+          return { ...pointer, state: to }
+        })
+      } catch (error) {
+        if (mayBeCurrent) fail(error)
+        throw error
+      }
+      state.number = to
+      this.#outdatedNumber = this.#numbers.last
+    }
+    try {
+      await state.db.rewrite(() => store.open(to, 'new'), commit)
+    } finally {
+      // If the outcome of the commit is unknown, the next start removes the state that is not the current one.
+      if (state.number === to) await store.remove(from)
+      else if (!mayBeCurrent) await store.remove(to)
+    }
+  }
+
+  async finishErasure(index: LogIndex): Promise<boolean> {
+    const { store, eraseRetired } = this.#options
+    const numbers = await store.list()
+    if (numbers.some((number) => number <= this.#outdatedNumber && number !== this.#current.number)) return false
+    await store.removeSetAside()
+    await eraseRetired?.(index)
+    await this.#point((pointer) => ({ ...pointer, erasedIndex: index }))
+    return true
   }
 
   #point(change: (pointer: StatePointer) => StatePointer): Promise<void> {

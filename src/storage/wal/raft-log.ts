@@ -57,6 +57,10 @@ export class RaftLog implements RaftStorage {
   /** Requested; becomes durable with the next append. */
   #compaction: SnapshotMeta | undefined
   #outstanding: Promise<void> | undefined
+  /** A write of an erasure, which does not come from `append`. An append waits for it. */
+  #ownWrite: Promise<void> | undefined
+  /** The next write starts a new segment. */
+  #mustRotate = false
   #reads = 0
   #readsDone: (() => void) | undefined
   #failure: LogFailedError | undefined
@@ -100,11 +104,30 @@ export class RaftLog implements RaftStorage {
     assert(!this.#isClosed, 'append to a closed log')
     assert(this.#outstanding === undefined, 'append while another one is outstanding')
     if (this.#failure !== undefined) return Promise.reject(this.#failure)
-    const records = planWrite(this.#positions, write, this.#compaction)
-    if (records.length === 0) return Promise.resolve()
-    this.#compaction = undefined
-    this.#outstanding = this.#persist(records)
+    const written = this.#ownWrite?.then(() => this.#start(write)) ?? this.#start(write)
+    if (written === undefined) return Promise.resolve()
+    this.#outstanding = written.finally(() => (this.#outstanding = undefined))
     return this.#outstanding
+  }
+
+  async beginErasure(): Promise<LogIndex> {
+    this.#assertUsable()
+    this.#files.reusedFrom = Infinity
+    await this.#files.discardSpares(this.#segments.at(-1)!.sequence + 1)
+    await this.#writeOwn(() => {
+      this.#mustRotate = true
+      this.#files.reusedFrom = this.#segments.at(-1)!.sequence + 1
+    })
+    return this.#positions.last.index
+  }
+
+  async finishErasure(): Promise<boolean> {
+    if (this.#compaction !== undefined) await this.#writeOwn(() => {})
+    this.#assertUsable()
+    this.#recycle()
+    if (this.#segments[0]!.sequence < this.#files.reusedFrom) return false
+    await this.#files.syncRemovals()
+    return true
   }
 
   async read(range: ReadRange): Promise<LogSlice | undefined> {
@@ -146,7 +169,7 @@ export class RaftLog implements RaftStorage {
   async close(): Promise<void> {
     if (this.#isClosed) return
     this.#isClosed = true
-    await this.#outstanding?.catch(() => {}) // Reported to the caller of append.
+    await Promise.allSettled([this.#outstanding, this.#ownWrite]) // Failures are reported to their callers.
     if (this.#reads > 0) {
       await new Promise<void>((resolve) => {
         this.#readsDone = () => {
@@ -159,14 +182,38 @@ export class RaftLog implements RaftStorage {
     for (const segment of this.#segments) await segment.handle.close()
   }
 
+  #assertUsable(): void {
+    if (this.#isClosed) throw new Error('the log is closed')
+    if (this.#failure !== undefined) throw this.#failure
+  }
+
+  /** Undefined if there is nothing to write. */
+  #start(write: LogWrite): Promise<void> | undefined {
+    const records = planWrite(this.#positions, write, this.#compaction)
+    if (records.length === 0) return undefined
+    this.#compaction = undefined
+    return this.#persist(records)
+  }
+
+  /** Between two appends, calls `prepare` and writes the hard state again, with a requested compaction. */
+  async #writeOwn(prepare: () => void): Promise<void> {
+    const write = async (after: Promise<void> | undefined): Promise<void> => {
+      await after
+      this.#assertUsable()
+      prepare()
+      await this.#start({ hardState: this.#hardState, entries: [], snapshot: undefined })
+    }
+    assert(this.#ownWrite === undefined, 'two erasures of the log at a time')
+    this.#ownWrite = write(this.#outstanding).finally(() => (this.#ownWrite = undefined))
+    await this.#ownWrite
+  }
+
   async #persist(records: readonly LogRecord[]): Promise<void> {
     try {
       await this.#write(records)
       this.#recycle()
     } catch (error) {
       throw this.fail(asError(error))
-    } finally {
-      this.#outstanding = undefined
     }
   }
 
@@ -229,13 +276,15 @@ export class RaftLog implements RaftStorage {
   /** Undefined if the current segment has no room for the frame. */
   #currentSegment(frameBytes: number): Placement | undefined {
     const current = this.#segments.at(-1)
-    if (current === undefined || current.usedBytes + frameBytes > current.sizeBytes) return undefined
+    if (current === undefined || this.#mustRotate || current.usedBytes + frameBytes > current.sizeBytes)
+      return undefined
     return { segment: current, isNew: false, position: current.usedBytes }
   }
 
   async #nextSegment(frameBytes: number): Promise<Placement> {
     const current = this.#segments.at(-1)
     const sequence = (current?.sequence ?? 0) + 1
+    this.#mustRotate = false
     const file: ReadyFile = await this.#files.take(sequence, frameBytes + this.#startBytesMax())
     const epoch = current?.nextEpoch ?? this.#newEpoch()
     const segment: Segment = { ...file, sequence, epoch, nextEpoch: this.#newEpoch(), usedBytes: 0, readers: 0 }

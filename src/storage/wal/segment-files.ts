@@ -54,6 +54,8 @@ export class SegmentFiles {
   /** Background tasks run one at a time. After a failure none is started. */
   #work: Promise<void> = Promise.resolve()
   #hasFailed = false
+  /** Segments below this sequence may contain purged values: their files are removed instead of reused. */
+  reusedFrom = 0
 
   constructor(options: {
     fileSystem: FileSystem
@@ -83,23 +85,42 @@ export class SegmentFiles {
   async take(sequence: number, bytes: number): Promise<ReadyFile> {
     if (bytes > this.#segmentBytes) return this.#enqueue(() => this.#create(this.#freeName(sequence), bytes))
     this.prepareNext(sequence)
-    const ready = await this.#next!
+    const ready = this.#next!
     this.#next = undefined
     return ready
+  }
+
+  /**
+   * Removes the spares and the prepared file, which contain remains of earlier segments, and prepares a new file.
+   * Resolves when that is ready.
+   */
+  async discardSpares(sequence: number): Promise<void> {
+    const prepared = this.#next
+    this.#next = undefined
+    const discarded = this.#enqueue(async () => {
+      const ready = await prepared
+      await ready?.handle.close()
+      for (const { path } of [...this.#spares.splice(0), ...(ready === undefined ? [] : [ready])])
+        await this.#remove(path)
+    })
+    this.prepareNext(sequence)
+    await Promise.all([discarded, this.#next])
+  }
+
+  /** Resolves when all removals so far are durable. */
+  syncRemovals(): Promise<void> {
+    return this.#enqueue(() => this.#fileSystem.syncDirectory(this.#directory))
   }
 
   /** Call this once it is durable that the segment's entries are not needed. The file becomes a spare or is removed. */
   recycle(segment: Segment): void {
     const recycled = this.#enqueue(async () => {
-      const isSpare = segment.sizeBytes === this.#segmentBytes && this.#spares.length < SPARES_MAX
+      const isReusable = segment.sequence >= this.reusedFrom
+      const isSpare = isReusable && segment.sizeBytes === this.#segmentBytes && this.#spares.length < SPARES_MAX
       if (isSpare) await segment.handle.write(Buffer.alloc(SECTOR_BYTES), 0)
       await segment.handle.close()
-      if (isSpare) {
-        this.#spares.push({ path: segment.path, sizeBytes: segment.sizeBytes })
-      } else {
-        await this.#fileSystem.remove(segment.path)
-        this.#namesTaken.delete(segment.path)
-      }
+      if (isSpare) this.#spares.push({ path: segment.path, sizeBytes: segment.sizeBytes })
+      else await this.#remove(segment.path)
     })
     recycled.catch(() => {}) // Reported through onFailure.
   }
@@ -120,6 +141,11 @@ export class SegmentFiles {
       this.#namesTaken.delete(spare.path)
     }
     return this.#openReady(path)
+  }
+
+  async #remove(path: string): Promise<void> {
+    await this.#fileSystem.remove(path)
+    this.#namesTaken.delete(path)
   }
 
   async #create(path: string, sizeBytes: number): Promise<ReadyFile> {

@@ -50,7 +50,7 @@ export const ROOMS: Readonly<Record<string, readonly Floor[]>> = {
     ['node-options.ts'],
     ['writes', 'status.ts'],
     ['reads', 'time', 'members', 'auth'],
-    ['integrity'],
+    ['integrity', 'purge'],
     ['watches', 'cluster', 'locks.ts'],
     ['node-view.ts'],
     ['services.ts'],

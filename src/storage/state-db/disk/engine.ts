@@ -75,6 +75,23 @@ export interface StateEngine extends Engine {
   dropPartitionsBelow(revision: Revision): Promise<void>
   /** Runs `work` while no write is in progress and no partition is created or dropped. */
   withoutWrites<T>(work: () => Promise<T>): Promise<T>
+  /**
+   * Copies all rows into a new, empty state while reads and writes continue, then continues with the databases of that
+   * state and closes its own. Takes ownership of `target`. If it rejects before the commit, nothing has changed.
+   */
+  rewrite(target: StateEngine, task: RewriteTask): Promise<void>
+}
+
+/** What the owner of a state contributes to its rewrite. */
+export interface RewriteTask {
+  /** The value to store for an existing row. */
+  readonly transform: (row: EngineRow) => Buffer
+  /** Runs one step of the copy. Rejects to cancel the rewrite. */
+  readonly step: (copy: () => Promise<void>) => Promise<void>
+  /** Resolves when all batches that have been created are written. */
+  readonly settle: () => Promise<void>
+  /** Makes the new state the current one on disk. No write is in progress during the call. */
+  readonly commit: () => Promise<void>
 }
 
 /** Numbered states: the current one, received ones, and copies for snapshots. */
@@ -99,6 +116,8 @@ export interface EngineStore {
    * location, or undefined.
    */
   setAside(number: number): Promise<string | undefined>
+  /** Removes the state that `setAside` has kept, if there is one. */
+  removeSetAside(): Promise<void>
   /** Removes a state. Does nothing if it does not exist. */
   remove(number: number): Promise<void>
 }

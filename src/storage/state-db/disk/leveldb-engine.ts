@@ -4,6 +4,7 @@ import { promises as fs } from 'node:fs'
 import type { ClassicLevel } from 'classic-level'
 import { Level } from 'level'
 import { FileSystemError } from '../../errors.ts'
+import { directoryOf } from '../../file-system.ts'
 import type { FileSystem } from '../../file-system.ts'
 import type { Engine, EngineBatch, EngineRow, EngineStore, PartitionName, RangeOptions, StateEngine } from './engine.ts'
 import { StateCorruptionError, StateDirectoryError } from '../format/errors.ts'
@@ -306,7 +307,7 @@ export class LevelDbStore implements EngineStore {
   }
 
   async setAside(number: number): Promise<string | undefined> {
-    const kept = `${this.#directory}-distrusted`
+    const kept = this.#setAsidePath
     await removeFolder(kept)
     const size = await sizeOf(this.describe(number))
     // The state that replaces it needs about the same space.
@@ -319,9 +320,18 @@ export class LevelDbStore implements EngineStore {
     return kept
   }
 
+  async removeSetAside(): Promise<void> {
+    await removeFolder(this.#setAsidePath)
+    await this.#fileSystem.syncDirectory(directoryOf(this.#directory))
+  }
+
   async remove(number: number): Promise<void> {
     await removeFolder(this.describe(number))
     await this.#fileSystem.syncDirectory(this.#directory)
+  }
+
+  get #setAsidePath(): string {
+    return `${this.#directory}-distrusted`
   }
 
   #partitionsOf(number: number): LevelDbPartitions {
@@ -352,7 +362,7 @@ async function sizeOf(folder: string): Promise<number> {
   return sizes.reduce((sum, size) => sum + size, 0)
 }
 
-async function removeFolder(path: string): Promise<void> {
+export async function removeFolder(path: string): Promise<void> {
   try {
     await fs.rm(path, { recursive: true, force: true })
   } catch (error) {

@@ -5,12 +5,11 @@
 // records (docs/decisions/partitions.md).
 import { assert } from '../../../lib/assert.ts'
 import type { Revision } from '../../../kv/types.ts'
-import { CallsUnderWay } from './calls-under-way.ts'
+import { Database } from './database.ts'
 import type { Engine, EngineBatch, EngineRow } from './engine.ts'
-import type { PartitionName, RangeOptions, StateBatch, StateEngine } from './engine.ts'
+import type { PartitionName, RangeOptions, RewriteTask, StateBatch, StateEngine } from './engine.ts'
 import { StateCorruptionError } from '../format/errors.ts'
 import { isRecordKey, recordKey, revisionOfKey } from '../format/keys.ts'
-import { ReadFence } from './read-fence.ts'
 
 export const FIRST_PARTITION: PartitionName = { number: 0, from: 0, hasOwnDatabase: false }
 
@@ -26,57 +25,6 @@ export interface PartitionStore {
   open(name: PartitionName): Promise<Engine>
   /** Atomic. The database must be closed. */
   remove(name: PartitionName): Promise<void>
-}
-
-/** A database with the ordering rule of the read fence. It is closed only after its users have released it. */
-class Database implements Omit<Engine, 'close'> {
-  readonly #engine: Engine
-  readonly #fence = new ReadFence()
-  readonly #uses = new CallsUnderWay()
-
-  constructor(engine: Engine) {
-    this.#engine = engine
-  }
-
-  async getMany(keys: readonly Buffer[]): Promise<readonly (Buffer | undefined)[]> {
-    return await this.#fence.read(() => this.#engine.getMany(keys))
-  }
-
-  async rows(range: RangeOptions, rowsMax: number): Promise<readonly EngineRow[]> {
-    return await this.#fence.read(() => this.#engine.rows(range, rowsMax))
-  }
-
-  batch(): EngineBatch {
-    const batch = this.#engine.batch()
-    return {
-      put: (key, value) => batch.put(key, value),
-      delete: (key) => batch.delete(key),
-      write: () => this.#fence.write(() => batch.write()),
-    }
-  }
-
-  async approximateSize(): Promise<number> {
-    return await this.#engine.approximateSize()
-  }
-
-  /** Treated as a write, because LevelDB writes its buffer to a file. */
-  async flushMemtable(): Promise<void> {
-    await this.#fence.write(() => this.#engine.flushMemtable())
-  }
-
-  hold(): void {
-    this.#uses.begin()
-  }
-
-  release(): void {
-    this.#uses.end()
-  }
-
-  /** No new calls may start. */
-  async close(): Promise<void> {
-    await this.#uses.over()
-    await this.#engine.close()
-  }
 }
 
 interface Partition {
@@ -174,9 +122,11 @@ class PartitionedBatch implements StateBatch {
 }
 
 export class PartitionedEngine implements StateEngine {
-  readonly #store: PartitionStore
+  #store: PartitionStore
   #layout: Layout
-  /** Partitions are removed one at a time, in order: a gap after a crash would look like damage. */
+  /** The partitions on disk: those of the layout, and dropped ones that are not removed yet. */
+  readonly #stored: Set<Partition>
+  /** Partitions are removed one at a time, in order: a gap after a crash would look like damage. A rewrite delays removals. */
   #removing: Promise<void> = Promise.resolve()
   /** The database of the previous partition. */
   #previous: Database
@@ -188,6 +138,7 @@ export class PartitionedEngine implements StateEngine {
     this.#store = store
     this.#layout = layout
     this.#previous = layout.partitions[0]!.database
+    this.#stored = new Set(layout.partitions)
   }
 
   /** Creates the first partition or opens the existing ones, then opens the main database. */
@@ -224,11 +175,14 @@ export class PartitionedEngine implements StateEngine {
     const last = partitions.at(-1)!
     assert(from > last.name.from, `a partition would begin at ${from}, and the one before it at ${last.name.from}`)
     const name = { number: last.name.number + 1, from, hasOwnDatabase }
-    const database = await this.withoutWrites(async () => {
+    const partition = await this.withoutWrites(async () => {
       await this.#store.make(name)
-      return hasOwnDatabase ? new Database(await this.#store.open(name)) : partitions[0]!.database
+      const database = hasOwnDatabase ? new Database(await this.#store.open(name)) : partitions[0]!.database
+      const made = partitionIn(database, name)
+      this.#stored.add(made)
+      return made
     })
-    this.#layout = new Layout(this.#layout.main, [...this.#layout.partitions, partitionIn(database, name)])
+    this.#layout = new Layout(this.#layout.main, [...this.#layout.partitions, partition])
     this.#previous = last.database
   }
 
@@ -297,6 +251,15 @@ export class PartitionedEngine implements StateEngine {
     return await task
   }
 
+  async rewrite(target: StateEngine, task: RewriteTask): Promise<void> {
+    assert(target instanceof PartitionedEngine, 'a state is rewritten into an engine of another kind')
+    const removals = this.#removing
+    const rewriting = Promise.allSettled([removals]).then(() => this.#rewrite(target, task))
+    this.#removing = Promise.allSettled([rewriting]).then(() => removals)
+    this.#removing.catch(() => {}) // A failed removal was reported to the caller of `dropPartitionsBelow`.
+    await rewriting
+  }
+
   async approximateSize(): Promise<number> {
     const { databases } = this.#layout
     return await using(databases, async () => {
@@ -311,7 +274,52 @@ export class PartitionedEngine implements StateEngine {
     for (const database of this.#layout.databases) await database.close()
   }
 
-  async #remove({ name, database }: Partition): Promise<void> {
+  async #rewrite(target: PartitionedEngine, task: RewriteTask): Promise<void> {
+    const { main, partitions } = this.#layout
+    const first = partitions[0]!
+    /** For each database, the engine that it does not use: its mirror, and after the switch its previous engine. */
+    const unused = new Map([
+      [main, target.#layout.main.engine],
+      [first.database, target.#layout.partitions[0]!.database.engine],
+    ])
+    const made = new Set([first])
+    const filled = new Set<Database>()
+    const trySwitch = async (): Promise<boolean> => {
+      if (made.size < this.#stored.size) return false // A partition was begun during the copy.
+      for (const database of filled) database.checkMirror()
+      await task.commit()
+      for (const database of filled) unused.set(database, database.switchToMirror())
+      this.#store = target.#store
+      return true
+    }
+    try {
+      do {
+        for (const partition of this.#stored) {
+          if (made.has(partition)) continue
+          const { name, database } = partition
+          await target.#store.make(name)
+          if (name.hasOwnDatabase) unused.set(database, await target.#store.open(name))
+          made.add(partition)
+        }
+        const due = [...unused].filter(([database]) => !filled.has(database))
+        for (const [database, mirror] of due) database.beginMirror(mirror)
+        await task.settle()
+        for (const [database] of due) {
+          await database.fillMirror(task)
+          filled.add(database)
+        }
+      } while (!(await this.withoutWrites(trySwitch)))
+    } finally {
+      for (const database of unused.keys()) database.abandonMirror()
+      await task.settle().finally(async () => {
+        for (const [database, engine] of unused) await database.closeUnused(engine)
+      })
+    }
+  }
+
+  async #remove(partition: Partition): Promise<void> {
+    const { name, database } = partition
+    this.#stored.delete(partition)
     if (name.hasOwnDatabase) await database.close()
     await this.withoutWrites(() => this.#store.remove(name))
   }

@@ -19,6 +19,8 @@ export interface StatePointer {
   readonly isWaiting?: boolean | undefined
   /** The last state that was given up. */
   readonly distrusted?: Distrusted | undefined
+  /** No file of this node has a value that a purge up to this entry has erased. Undefined before the first purge. */
+  readonly erasedIndex?: LogIndex | undefined
 }
 
 export class PointerFile {
@@ -75,6 +77,7 @@ function parse(path: string, text: string): StatePointer {
     receivedIndex?: number
     isWaiting?: boolean
     distrusted?: Distrusted
+    erasedIndex?: number
   }
   if (content.format !== POINTER_FORMAT) {
     throw new StateDirectoryError(
@@ -82,13 +85,13 @@ function parse(path: string, text: string): StatePointer {
       `${path} has format ${content.format}; this release reads format ${POINTER_FORMAT}. Use the release that wrote it.`,
     )
   }
-  const { state, pendingMarker, receivedIndex = 0, isWaiting = false, distrusted } = content
+  const { state, pendingMarker, receivedIndex = 0, isWaiting = false, distrusted, erasedIndex } = content
   if (!Number.isSafeInteger(state) || state < 1)
     throw new StateCorruptionError(path, `it refers to the invalid state number ${state}`)
   if (pendingMarker !== null && !isSnapshotMeta(pendingMarker)) {
     throw new StateCorruptionError(path, 'its pending marker is malformed')
   }
-  return { state, pendingMarker: pendingMarker ?? undefined, receivedIndex, isWaiting, distrusted }
+  return { state, pendingMarker: pendingMarker ?? undefined, receivedIndex, isWaiting, distrusted, erasedIndex }
 }
 
 const checksum = (line: string): string => crc32(Buffer.from(line, 'utf8')).toString(16).padStart(8, '0')

@@ -5,6 +5,7 @@ import { ALL_KEYS, afterPrefix, isInRange } from '../../../api/ranges.ts'
 import type { KeyRange } from '../../../api/commands.ts'
 import { assert } from '../../../lib/assert.ts'
 import type { KeyString } from '../../../lib/bytes.ts'
+import type { Purges } from '../../../kv/purges.ts'
 import type { KeyRecord, KvMeta, Revision } from '../../../kv/types.ts'
 import type {
   ChangedKeysPage,
@@ -43,6 +44,7 @@ type Place =
   | { readonly kind: 'end'; readonly key: KeyString }
 
 export class PinnedView implements StateView {
+  readonly purges: Purges
   readonly revision: Revision
   readonly compactRevision: Revision
   readonly forgottenBelow: Revision
@@ -57,7 +59,8 @@ export class PinnedView implements StateView {
   readonly #calls = new Set<Promise<unknown>>()
   #closing: Promise<void> | undefined
 
-  constructor(state: PinnedState, meta: KvMeta, pace: Pace, views: OpenViews) {
+  constructor(state: PinnedState, meta: KvMeta, pace: Pace, views: OpenViews, purges: Purges) {
+    this.purges = purges
     this.#state = state
     this.#views = views
     this.revision = meta.revision

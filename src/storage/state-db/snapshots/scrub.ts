@@ -15,6 +15,7 @@ export class Scrub {
   readonly #source: SnapshotSource
   readonly #work: BackgroundWork
   #running: Promise<void> | undefined
+  #mustRestart = false
 
   constructor(source: SnapshotSource) {
     this.#source = source
@@ -23,8 +24,13 @@ export class Scrub {
 
   /** Resolves when all of the state was read, or after `stop`. Damage stops the store, like that which a read meets. */
   run(): Promise<void> {
-    this.#running ??= this.#run().finally(() => (this.#running = undefined))
+    this.#running ??= this.#runToEnd().finally(() => (this.#running = undefined))
     return this.#running
+  }
+
+  /** Makes a scrub in progress release its copy of the state and start again. */
+  restart(): void {
+    this.#mustRestart = true
   }
 
   async stop(): Promise<void> {
@@ -32,12 +38,19 @@ export class Scrub {
     await this.#running
   }
 
+  async #runToEnd(): Promise<void> {
+    do {
+      this.#mustRestart = false
+      await this.#run()
+    } while (this.#mustRestart && !this.#work.isStopped)
+  }
+
   async #run(): Promise<void> {
     const { copy, run, clock, where } = this.#source
     const copied = await copy()
     const { engine } = copied
     const paced = async <T>(call: () => Promise<T>): Promise<T> => {
-      if (this.#work.isStopped) throw new StateClosedError()
+      if (this.#work.isStopped || this.#mustRestart) throw new StateClosedError()
       const startedMs = clock.now()
       const result = await run(call)
       await this.#work.restAfter(clock.now() - startedMs, REST_MS_MIN)

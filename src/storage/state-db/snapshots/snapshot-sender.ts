@@ -2,16 +2,21 @@
 // the metadata of the copy. The checksum of each value is verified, and the digest of all keys, so that damage is found here and not
 // sent on or kept in a backup. It reads one piece whenever the receiver asks for more. While others use the state it rests after each, because
 // their requests have priority over a follower that is far behind; otherwise it reads the next piece meanwhile.
+// Purged values are left out, also while the copy still has them.
+import { afterPrefix } from '../../../api/ranges.ts'
 import { ByteWriter, DecodeError } from '../../../lib/bytes.ts'
+import { PURGE_ROW_PREFIX, PurgeIndex } from '../../../kv/purges.ts'
 import type { KvMeta } from '../../../kv/types.ts'
 import type { Clock, MemberInfo, StateSnapshot } from '../../../node/ports.ts'
 import type { SnapshotMeta } from '../../../raft/types.ts'
 import { BackgroundWork } from '../../background-work.ts'
 import { Bystanders } from '../disk/bystanders.ts'
-import { keyAfter } from '../disk/engine.ts'
+import { keyAfter, scanRows } from '../disk/engine.ts'
 import type { Engine, EngineRow } from '../disk/engine.ts'
+import { decodeStored } from '../format/decode-stored.ts'
+import { withoutPurgedValue } from '../format/erased-record.ts'
 import { StateClosedError, StateCorruptionError } from '../format/errors.ts'
-import { KEYSPACE, ROW_KEYSPACES, describeKey, keyspaceRange, rowKeyOf } from '../format/keys.ts'
+import { KEYSPACE, ROW_KEYSPACES, describeKey, keyspaceRange, rowKeyBytes, rowKeyOf } from '../format/keys.ts'
 import { decodePointer } from '../format/record-codec.ts'
 import { decodeRow } from '../disk/rows.ts'
 import {
@@ -72,11 +77,22 @@ export class Snapshots {
     return this.#scrub.run()
   }
 
+  /** Makes a scrub in progress release its copy of the state and start again. */
+  restartScrub(): void {
+    this.#scrub.restart()
+  }
+
   async open(): Promise<StateSnapshot> {
     const copy = await this.#source.copy()
     try {
       const stored = await this.#source.run(() => readStoredMeta(copy.engine, copy.where))
-      const snapshot = new SnapshotSender(this.#source, copy, stored, () => void this.#open.delete(snapshot))
+      const purges = await readPurges(copy, this.#source.run)
+      const snapshot = new SnapshotSender(
+        this.#source,
+        copy,
+        { ...stored, purges },
+        () => void this.#open.delete(snapshot),
+      )
       this.#open.add(snapshot)
       return snapshot
     } catch (error) {
@@ -91,19 +107,31 @@ export class Snapshots {
   }
 }
 
+type CopyContent = StoredMeta & { readonly purges: PurgeIndex }
+
+async function readPurges({ engine, where }: CopiedState, run: SnapshotSource['run']): Promise<PurgeIndex> {
+  const purges = new PurgeIndex()
+  const range = { gte: rowKeyBytes(PURGE_ROW_PREFIX), lt: rowKeyBytes(afterPrefix(PURGE_ROW_PREFIX)!) }
+  await run(async () => {
+    for await (const rows of scanRows(engine, { run: (call) => call() }, range, ROWS_PER_CALL))
+      for (const [key, stored] of rows) purges.addRow(rowKeyOf(key), decodeStored(where, key, stored, decodeRow))
+  })
+  return purges
+}
+
 class SnapshotSender implements StateSnapshot {
   readonly meta: SnapshotMeta
   readonly #source: SnapshotSource
   readonly #copy: CopiedState
   readonly #onClosed: () => void
-  readonly #stored: StoredMeta
+  readonly #stored: CopyContent
   readonly #work: BackgroundWork
   readonly #bystanders: Bystanders
   #closing: Promise<void> | undefined
   /** The read in progress. The copy is closed after it. */
   #reading: Promise<unknown> | undefined
 
-  constructor(source: SnapshotSource, copy: CopiedState, stored: StoredMeta, onClosed: () => void) {
+  constructor(source: SnapshotSource, copy: CopiedState, stored: CopyContent, onClosed: () => void) {
     this.#source = source
     this.#onClosed = onClosed
     this.#copy = copy
@@ -123,7 +151,7 @@ class SnapshotSender implements StateSnapshot {
   }
 
   async *chunks(): AsyncGenerator<Uint8Array> {
-    const { meta, configuration } = this.#stored
+    const { meta, configuration, purges } = this.#stored
     let number = 0
     yield encodeFrame(FRAME_KIND.header, number++, encodeHeader({ meta, configuration }))
     const trailer = { pointers: 0, records: 0, rows: 0, metas: 0, live: meta.digest.live }
@@ -132,7 +160,7 @@ class SnapshotSender implements StateSnapshot {
     for (const [prefix, counted] of STREAMED_KEYSPACES) {
       for await (const rows of this.#pieces(prefix, live)) {
         trailer[counted] += rows.length
-        for (const payload of packRows(rows, writer)) yield encodeFrame(FRAME_KIND.rows, number++, payload)
+        for (const payload of packRows(rows, writer, purges)) yield encodeFrame(FRAME_KIND.rows, number++, payload)
       }
     }
     await this.#confirm(live)
@@ -215,9 +243,10 @@ class SnapshotSender implements StateSnapshot {
 }
 
 /** Packs rows into payloads of about {@link FRAME_BYTES}. Each is valid until the next one is asked for. */
-function* packRows(rows: readonly EngineRow[], writer: ByteWriter): Generator<Uint8Array> {
+function* packRows(rows: readonly EngineRow[], writer: ByteWriter, purges: PurgeIndex): Generator<Uint8Array> {
   writer.reset()
-  for (const [key, stored] of rows) {
+  for (const [key, read] of rows) {
+    const stored = withoutPurgedValue(purges, key, read)
     writer.varint(key.length).varint(stored.length).bytes(key).bytes(stored)
     if (writer.length < FRAME_BYTES) continue
     yield writer.finish()

@@ -1,0 +1,37 @@
+// Schemas of the requests and responses of purges.
+import { Type } from 'typebox'
+import { PURGE_STATES } from './purge.ts'
+import { closed, count, literals, orNull } from './schema-parts.ts'
+
+export const PurgeRequest = Type.Object(
+  {
+    key: Type.Optional(Type.String({ minLength: 1 })),
+    key64: Type.Optional(Type.String({ pattern: '^[A-Za-z0-9_-]+$', description: 'The key as base64url' })),
+  },
+  closed,
+)
+
+const status = {
+  complete: Type.Boolean({ description: 'No file of any member has a purged value' }),
+  members: Type.Array(
+    Type.Object(
+      {
+        name: Type.String(),
+        state: literals(...PURGE_STATES),
+        error: Type.Optional(Type.String({ description: 'With failing: why the last attempt failed' })),
+      },
+      closed,
+    ),
+  ),
+}
+
+export const PurgeStatusAnswer = Type.Object(status, closed)
+
+export const PurgeAnswer = Type.Object(
+  {
+    revision: count('The revision of the store, which a purge does not change'),
+    currentRevision: orNull(count('The modRevision of the current value, which stays. Null if the key does not exist')),
+    ...status,
+  },
+  closed,
+)

@@ -1,0 +1,36 @@
+// The OpenAPI description of purges.
+import {
+  BODY_PROBLEMS,
+  idempotencyKey,
+  json,
+  ok,
+  problems,
+  READ_PROBLEMS,
+  ref,
+  timeout,
+  WRITE_PROBLEMS,
+} from './openapi-parts.ts'
+import type { Json } from './openapi-parts.ts'
+
+export const purgeOperations: { readonly get: Json; readonly post: Json } = {
+  get: {
+    summary: 'Read which members have erased the values of all purges',
+    parameters: [timeout],
+    responses: { 200: ok('The state of each member', json(ref('PurgeStatusAnswer'))), ...problems(...READ_PROBLEMS) },
+  },
+  post: {
+    summary: 'Erase all earlier values of one key from every member',
+    description:
+      'The current value stays, and existing backups keep the earlier ones. Waits up to the timeout for the members.',
+    parameters: [timeout, idempotencyKey],
+    requestBody: { required: true, content: json(ref('PurgeRequest')) },
+    responses: {
+      200: ok('No file of any member has the values', json(ref('PurgeAnswer'))),
+      202: ok(
+        'The values can no longer be read, but some members have not finished erasing them',
+        json(ref('PurgeAnswer')),
+      ),
+      ...problems(...WRITE_PROBLEMS, ...BODY_PROBLEMS, 409),
+    },
+  },
+}

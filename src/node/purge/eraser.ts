@@ -1,0 +1,118 @@
+// Removes purged values from the files of this node. The state says which purges were applied, and the pointer file up
+// to which one the files are clean. Each step can be repeated, so after a crash the work simply starts again.
+import type { LogIndex, RaftNode, SnapshotMeta } from '../../raft/index.ts'
+import type { Clock, DiskSpace, Logger, RaftStorage, StateStorage } from '../ports.ts'
+
+const POLL_MS = 20
+const RETRY_MS = 10_000
+/** A leader keeps entries this long for followers that still need them. After that they get a snapshot. */
+const FOLLOWER_WAIT_MS = 30_000
+const MiB = 1_048_576
+
+export interface EraserParts {
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly log: RaftStorage
+  readonly states: StateStorage
+  readonly diskSpace: DiskSpace
+  readonly raft: Pick<RaftNode, 'status' | 'lastIndex'>
+  readonly isActive: () => boolean
+  /** Free space that a rewrite of the state must leave. Bytes. */
+  readonly reserveBytes: number
+}
+
+/** What a member reports about its own files. */
+export interface ErasureProgress {
+  readonly erasedIndex: LogIndex
+  /** Why the last attempt failed. */
+  readonly error: string | undefined
+}
+
+export class Eraser {
+  readonly #parts: EraserParts
+  #isRunning = false
+  #retryAtMs = -Infinity
+  #error: string | undefined
+  /** The last purge for which this process has erased the log. */
+  #logIndex: LogIndex = 0
+
+  constructor(parts: EraserParts) {
+    this.#parts = parts
+  }
+
+  get progress(): ErasureProgress {
+    return { erasedIndex: this.#parts.states.erasedIndex, error: this.#error }
+  }
+
+  /** Starts an erasure if one is due. Call often. */
+  sweep(): void {
+    const { states, clock, isActive } = this.#parts
+    const { lastIndex } = states.current.purges
+    if (lastIndex <= states.erasedIndex || this.#isRunning || !isActive() || clock.now() < this.#retryAtMs) return
+    this.#isRunning = true
+    void this.#attempt(lastIndex)
+  }
+
+  async #attempt(index: LogIndex): Promise<void> {
+    const { states, clock, logger, isActive } = this.#parts
+    const store = states.current
+    try {
+      if (this.#logIndex < index) await this.#eraseLog()
+      this.#logIndex = index
+      // A sender leaves purged values out of its snapshot.
+      if (states.receivedIndex < index) await this.#rewriteState()
+      await this.#until(() => states.finishErasure(index))
+      this.#error = undefined
+      logger.info({ index }, 'erased the purged values from the files of this node')
+    } catch (error) {
+      // An erasure is expected to fail when the node stops, or when a snapshot replaces its state.
+      if (!isActive() || store !== states.current) return
+      this.#error = error instanceof Error ? error.message : String(error)
+      this.#retryAtMs = clock.now() + RETRY_MS
+      logger.warn({ index, error: this.#error }, `erasing purged values failed; retrying in ${RETRY_MS / 1_000} s`)
+    } finally {
+      this.#isRunning = false
+    }
+  }
+
+  /**
+   * Removes every file that the log has now. Dropping the entries up to the purge would not be enough: a file also has
+   * superseded entries, and remains of its earlier use. Entries that scheduled backups have not copied are dropped too.
+   */
+  async #eraseLog(): Promise<void> {
+    const { log, states, raft, clock } = this.#parts
+    const last = await log.beginErasure()
+    // Entries that are not committed may be truncated instead of applied.
+    const isApplied = (): boolean => states.current.meta.index >= Math.min(last, raft.lastIndex)
+    await this.#until(() => isApplied() && states.pendingMarker === undefined)
+    const store = states.current
+    const { term, index } = store.meta
+    const marker: SnapshotMeta = { term, index, confState: store.configuration.confState }
+    await store.drain()
+    const giveUpAtMs = clock.now() + FOLLOWER_WAIT_MS
+    const isNeeded = (): boolean => raft.status().peers.some((peer) => peer.isActive && peer.matchIndex < index)
+    await this.#until(() => !isNeeded() || clock.now() >= giveUpAtMs)
+    log.compactTo(marker)
+    await this.#until(() => log.finishErasure())
+  }
+
+  async #rewriteState(): Promise<void> {
+    const { states, diskSpace, reserveBytes } = this.#parts
+    const needed = states.current.stats().dbBytes + reserveBytes
+    const free = await diskSpace.freeBytes()
+    if (free < needed) {
+      const [neededMiB, freeMiB] = [Math.ceil(needed / MiB), Math.floor(free / MiB)]
+      throw new Error(`rewriting the state needs ${neededMiB} MiB of free disk space, but there are ${freeMiB} MiB`)
+    }
+    await states.rewrite()
+  }
+
+  async #until(condition: () => boolean | Promise<boolean>): Promise<void> {
+    const { clock, isActive } = this.#parts
+    for (;;) {
+      if (!isActive()) throw new Error('this node is shutting down')
+      if (await condition()) return
+      await new Promise<void>((resolve) => void clock.after(POLL_MS, resolve))
+    }
+  }
+}

@@ -1,0 +1,34 @@
+// Keeps purged values out of reads of past revisions. Check a record after reading it: the purge may be applied during
+// the read.
+import { QuorateError } from '../../api/errors.ts'
+import type { Purge, Purges } from '../../kv/purges.ts'
+import type { KeyRecord, Revision } from '../../kv/types.ts'
+import { EMPTY_BYTES } from '../../lib/bytes.ts'
+import type { ListItem, ListPage } from '../ports.ts'
+
+/** The first revision from which on the key can be read and watched, for a reader that has met this erased record. */
+export const readableFrom = ({ before }: Purge, { at }: KeyRecord): Revision =>
+  Math.max(before.revision, at.revision + 1)
+
+/** Returns the record. Throws COMPACTED if its value is purged. */
+export function unlessPurged<R extends KeyRecord | undefined>(purges: Purges, record: R): R {
+  const purge = record && purges.of(record)
+  if (record === undefined || purge === undefined) return record
+  const from = readableFrom(purge, record)
+  throw new QuorateError(
+    'COMPACTED',
+    `The value written at revision ${record.at.revision} has been purged; its key can be read from revision ${from} on.`,
+    { details: { compactRevision: from, purgedBelow: from } },
+  )
+}
+
+/** Throws COMPACTED if the page has a purged value, unless only its keys are needed. */
+export function withoutPurged(purges: Purges, page: ListPage, keysOnly: boolean): ListPage {
+  if (purges.lastIndex === 0) return page
+  const checked = (item: ListItem): ListItem => {
+    if (item.kind === 'prefix' || purges.of(item.record) === undefined) return item
+    const record = keysOnly ? { ...item.record, value: EMPTY_BYTES } : unlessPurged(purges, item.record)
+    return { kind: 'record', record }
+  }
+  return { items: page.items.map(checked), rest: page.rest }
+}

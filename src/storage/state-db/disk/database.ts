@@ -1,0 +1,151 @@
+// One database of a state. It applies the ordering rule of the read fence, and can move to another engine while it is
+// in use: writes go to both engines while the existing rows are copied.
+import { present } from '../../../lib/assert.ts'
+import { CallsUnderWay } from './calls-under-way.ts'
+import { keyAfter } from './engine.ts'
+import type { Engine, EngineBatch, EngineRow, RangeOptions, RewriteTask } from './engine.ts'
+import { ReadFence } from './read-fence.ts'
+
+/** Writes to the database wait while one step copies this many rows. */
+const ROWS_PER_STEP = 1_024
+const FIRST_KEY = Buffer.of(0)
+const KEYS_END = Buffer.of(255)
+
+/** The engine that is about to replace the current one. */
+interface Mirror {
+  readonly engine: Engine
+  /** Set when a write failed, so that the mirror is incomplete. */
+  failure?: { readonly error: unknown }
+}
+
+/** It is closed only after its users have released it. */
+export class Database implements Omit<Engine, 'close'> {
+  #engine: Engine
+  #mirror: Mirror | undefined
+  readonly #fence = new ReadFence()
+  readonly #uses = new CallsUnderWay()
+
+  constructor(engine: Engine) {
+    this.#engine = engine
+  }
+
+  get engine(): Engine {
+    return this.#engine
+  }
+
+  async getMany(keys: readonly Buffer[]): Promise<readonly (Buffer | undefined)[]> {
+    return await this.#fence.read(() => this.#engine.getMany(keys))
+  }
+
+  async rows(range: RangeOptions, rowsMax: number): Promise<readonly EngineRow[]> {
+    return await this.#fence.read(() => this.#engine.rows(range, rowsMax))
+  }
+
+  batch(): EngineBatch {
+    const batch = this.#engine.batch()
+    if (this.#mirror !== undefined) return this.#mirrored(batch, this.#mirror)
+    return {
+      put: (key, value) => batch.put(key, value),
+      delete: (key) => batch.delete(key),
+      write: () => this.#fence.write(() => batch.write()),
+    }
+  }
+
+  async approximateSize(): Promise<number> {
+    return await this.#engine.approximateSize()
+  }
+
+  /** Treated as a write, because LevelDB writes its buffer to a file. */
+  async flushMemtable(): Promise<void> {
+    await this.#fence.write(() => this.#engine.flushMemtable())
+  }
+
+  hold(): void {
+    this.#uses.begin()
+  }
+
+  release(): void {
+    this.#uses.end()
+  }
+
+  /** No new calls may start. */
+  async close(): Promise<void> {
+    await this.#uses.over()
+    await this.#engine.close()
+  }
+
+  /** Batches that are created from now on also write to this engine, which must be empty. */
+  beginMirror(engine: Engine): void {
+    this.#mirror = { engine }
+  }
+
+  /** Copies all rows to the mirror. Batches that were created before `beginMirror` must have been written. */
+  async fillMirror({ step, transform }: RewriteTask): Promise<void> {
+    const { engine } = present(this.#mirror, 'the mirror')
+    let from: Buffer | undefined = FIRST_KEY
+    // No write runs between the read and the write of a step, so a copied row never replaces a newer one.
+    const copySome = async (gte: Buffer): Promise<void> => {
+      this.checkMirror()
+      const rows = await this.#engine.rows({ gte, lt: KEYS_END }, ROWS_PER_STEP)
+      const values = rows.map(transform)
+      const batch = engine.batch()
+      for (const [nth, [key]] of rows.entries()) batch.put(key, values[nth]!)
+      await batch.write()
+      const last = rows.at(-1)
+      from = last && keyAfter(last[0])
+      if (last === undefined) await engine.flushMemtable()
+    }
+    while (from !== undefined) {
+      const gte = from
+      await step(() => this.#fence.write(() => copySome(gte)))
+    }
+  }
+
+  /** Throws if a write to the mirror has failed. */
+  checkMirror(): void {
+    const failure = this.#mirror?.failure
+    if (failure !== undefined) throw failure.error
+  }
+
+  /** Continues with the mirror, and returns the previous engine. */
+  switchToMirror(): Engine {
+    const previous = this.#engine
+    this.#engine = present(this.#mirror, 'the mirror').engine
+    this.#mirror = undefined
+    return previous
+  }
+
+  abandonMirror(): void {
+    this.#mirror = undefined
+  }
+
+  /** Closes an engine that this database no longer uses, after the calls that may still use it. */
+  async closeUnused(engine: Engine): Promise<void> {
+    // The fence lets the second write start only when all reads that began before the first one have ended.
+    await this.#fence.write(() => Promise.resolve())
+    await this.#fence.write(() => engine.close())
+  }
+
+  #mirrored(batch: EngineBatch, mirror: Mirror): EngineBatch {
+    const copy = mirror.engine.batch()
+    const writeBoth = async (): Promise<void> => {
+      await batch.write()
+      await copy.write().catch((error: unknown) => {
+        // Until the switch, a failed mirror only ends the rewrite.
+        if (this.#engine === mirror.engine) throw error
+        mirror.failure ??= { error }
+      })
+    }
+    return {
+      put: (key, value) => {
+        batch.put(key, value)
+        copy.put(key, value)
+      },
+      delete: (key) => {
+        batch.delete(key)
+        copy.delete(key)
+      },
+      write: () => this.#fence.write(writeBoth),
+    }
+  }
+}

@@ -1,0 +1,227 @@
+// The rewrite of a state for a purge: purged values leave all files, everything else stays, and the store remains in use.
+import { createHash } from 'node:crypto'
+import { mkdirSync, readdirSync, writeFileSync } from 'node:fs'
+import { describe, expect, it, onTestFinished } from 'vitest'
+import { encodePurge, purgeRow } from '../../../src/kv/purges.ts'
+import { Prng } from '../../../src/lib/prng.ts'
+import { eraseRetired } from '../../../src/storage/erase-retired.ts'
+import { nodeFileSystem } from '../../../src/storage/node-file-system.ts'
+import { PointerFile } from '../../../src/storage/state-db/disk/pointer-file.ts'
+import { MemoryStore } from '../../../src/testing/memory-engine.ts'
+import { filesWith } from '../../support/find-in-files.ts'
+import { SEED } from '../../support/seed.ts'
+import { HOMES, latestOf, levelHome, memoryHome, quiet, textOf, transfer, until, Writer } from './support.ts'
+
+const SECRET = createHash('sha256').update('secret').digest('base64url')
+/** A partition for about every 40 revisions. */
+const PARTITIONED = { partitions: { bytesMax: 1e9, revisionsMax: 40, historyMin: 1 }, batchDelayMs: 1 }
+
+async function open(makeHome, options = {}) {
+  const home = await makeHome()
+  const storage = await home.open(options)
+  onTestFinished(async () => {
+    await storage.current.close()
+    await home.dispose()
+  })
+  return { home, storage, store: storage.current, writer: new Writer(storage.current) }
+}
+
+const write = (writer, key, text) => writer.entry([[key, Buffer.from(text)]])
+
+/** Replaces the value of the key `secret`, and purges the earlier ones. */
+async function purge(writer) {
+  const { revision, index } = await write(writer, 'secret', 'current')
+  const row = encodePurge({ before: { revision, sub: 0 }, index: index + 1 })
+  return writer.rows([[purgeRow('secret'), undefined, row]]).index
+}
+
+async function historyOf(store) {
+  const { records } = await store.changesFrom(Math.max(2, store.meta.compactRevision), {
+    recordsMax: 1e6,
+    bytesMax: 1e9,
+  })
+  return records.map((record) => [record.at.revision, record.key, textOf(record)])
+}
+
+describe.each(HOMES)('a rewrite on %s', (_name, makeHome) => {
+  it('keeps all other data while writes, new partitions and the removal of history continue', async () => {
+    const { home, storage, store, writer } = await open(makeHome, PARTITIONED)
+    const prng = new Prng(`rewrite ${SEED}`)
+    const expected = []
+    const latest = new Map()
+    const writeOne = async (key, text) => {
+      const { revision } = await write(writer, key, text)
+      expected.push([revision, key, key === 'secret' ? '' : text])
+      latest.set(key, text)
+      if (revision % 5 === 0) await store.drain()
+      if (revision % 50 === 0 && revision > 200) writer.compact(revision - 200)
+    }
+    for (let nth = 0; nth < 300; nth++)
+      await (nth % 7 === 0 ? writeOne('secret', SECRET) : writeOne(`key ${prng.below(4)}`, `value ${nth}`))
+    const index = await purge(writer)
+    expected.push([store.meta.revision, 'secret', 'current'])
+    latest.set('secret', 'current')
+    const view = store.openView()
+    if (home.directory !== undefined) {
+      await store.drain()
+      const partitions = filesWith(home.directory, SECRET).map((path) => path.split('/')[3])
+      expect(new Set(partitions).size).toBeGreaterThan(2)
+    }
+
+    for (let round = 0; round < 3; round++) {
+      const rewrite = { isDone: false }
+      const rewriting = storage.rewrite().finally(() => (rewrite.isDone = true))
+      for (let nth = 0; nth < 150 && !rewrite.isDone; nth++)
+        await writeOne(`key ${prng.below(4)}`, `during ${expected.length}`)
+      await rewriting
+      if (round === 0) {
+        expect(textOf(await view.get('secret', view.revision))).toBe('current')
+        await view.close()
+      }
+      expect(await storage.finishErasure(index)).toBe(true)
+      if (home.directory !== undefined) expect(filesWith(home.directory, SECRET)).toEqual([])
+    }
+
+    await store.close()
+    const reopened = await home.open(PARTITIONED)
+    const { current } = reopened
+    expect(reopened.erasedIndex).toBe(index)
+    expect(await historyOf(current)).toEqual(expected.filter(([revision]) => revision >= current.meta.compactRevision))
+    for (const [key, text] of latest) expect(textOf(await latestOf(current, key))).toBe(text)
+    const failures = []
+    current.onFailure((error) => failures.push(error))
+    await current.scrub()
+    expect(failures).toEqual([])
+    await current.close()
+  })
+
+  it('leaves purged values out of a snapshot, and waits for the copy that it is read from', async () => {
+    const { storage, store, writer } = await open(makeHome)
+    await write(writer, 'secret', SECRET)
+    const index = await purge(writer)
+    await store.drain()
+    const { storage: other } = await open(makeHome)
+    const received = await transfer(store, other, (chunks) => {
+      expect(Buffer.concat(chunks).includes(SECRET)).toBe(false)
+      return chunks
+    })
+    expect((await other.install(received)).purges.lastIndex).toBe(index)
+    await other.finishInstall()
+
+    const snapshot = await store.openSnapshot()
+    await storage.rewrite()
+    expect(await storage.finishErasure(index)).toBe(false)
+    expect(storage.erasedIndex).toBe(0)
+    await snapshot.close()
+    expect(await storage.finishErasure(index)).toBe(true)
+    await (await store.openSnapshot()).close()
+  })
+
+  it('is cancelled when the store closes', async () => {
+    const { home, storage, store, writer } = await open(makeHome)
+    await write(writer, 'secret', SECRET)
+    await purge(writer)
+    const cancelled = expect(storage.rewrite()).rejects.toThrow(/closed/)
+    await store.close()
+    await cancelled
+    const reopened = await home.open()
+    expect(textOf(await latestOf(reopened.current, 'secret'))).toBe('current')
+    await reopened.current.close()
+  })
+})
+
+it('removes values that LevelDB still has although their records are deleted, and the state that was set aside', async () => {
+  const { home, storage, store, writer } = await open(levelHome)
+  const { revision } = await write(writer, 'secret', SECRET)
+  await write(writer, 'secret', 'replaced')
+  writer.compact((await write(writer, 'other', 'x')).revision)
+  await until(async () => (await store.recordAt({ revision, sub: 0 })) === undefined)
+  mkdirSync(`${home.directory}/state-distrusted`)
+  writeFileSync(`${home.directory}/state-distrusted/000003.log`, SECRET)
+  expect(filesWith(home.directory, SECRET)).toHaveLength(2)
+  const index = await purge(writer)
+  await storage.rewrite()
+  expect(await storage.finishErasure(index)).toBe(true)
+  expect(filesWith(home.directory, SECRET)).toEqual([])
+})
+
+it('makes a scrub release its copy', async () => {
+  const { home, storage, store, writer } = await open(levelHome)
+  await writer.entry(Array.from({ length: 3_000 }, (_, nth) => [`key ${nth}`, Buffer.from('x')]))
+  await write(writer, 'secret', SECRET)
+  const index = await purge(writer)
+  await store.drain()
+  let isScrubbed = false
+  const scrubbing = store.scrub().then(() => (isScrubbed = true))
+  await storage.rewrite()
+  await until(() => storage.finishErasure(index))
+  expect(isScrubbed).toBe(false)
+  expect(filesWith(home.directory, SECRET)).toEqual([])
+  await scrubbing
+})
+
+it('survives a crash, or a failed write to the new state, at every write', async () => {
+  let points = 0
+  for (let isReached = true; isReached; points++) {
+    let writesLeft = Infinity
+    let crashed
+    let home
+    const schedule = async (kind, work) => {
+      await Promise.resolve()
+      if (kind === 'write' && writesLeft-- === 0) {
+        crashed = {
+          fileSystem: home.fileSystem.clone().crash({ keep: 'none' }),
+          store: new MemoryStore({ from: home.store }),
+        }
+        throw new Error('no space left')
+      }
+      return work()
+    }
+    const opened = await open(async () => (home = await memoryHome(schedule)), PARTITIONED)
+    const { storage, store, writer } = opened
+    for (let nth = 0; nth < 100; nth++) {
+      await write(writer, 'secret', SECRET)
+      await store.drain()
+    }
+    const index = await purge(writer)
+    await store.drain()
+    writesLeft = points
+    const error = await storage.rewrite().catch((thrown) => thrown)
+    isReached = crashed !== undefined
+    writesLeft = Infinity
+    expect(error?.message).toBe(isReached ? 'no space left' : undefined)
+    expect(await home.store.list()).toHaveLength(1)
+    const survivors = isReached ? [storage, await home.open({ ...PARTITIONED, ...crashed })] : [storage]
+    for (const survivor of survivors) {
+      await survivor.rewrite()
+      expect(await survivor.finishErasure(index)).toBe(true)
+      expect((await historyOf(survivor.current)).map(([, , text]) => text)).toEqual([...Array(100).fill(''), 'current'])
+      await survivor.current.close()
+    }
+  }
+  expect(points).toBeGreaterThan(5)
+})
+
+it('does not undo the decision to give the state up', async () => {
+  const { home, storage, writer } = await open(memoryHome, { mayWait: true })
+  await purge(writer)
+  const rejected = expect(storage.rewrite()).rejects.toThrow(/replaced/)
+  await storage.distrust('a test')
+  await rejected
+  const reopened = await (await home.crash()).open({ mayWait: true })
+  expect(reopened.isWaiting).toBe(true)
+  await reopened.current.close()
+})
+
+it('removes retired data unless it had finished the purge', async () => {
+  const { directory, dispose } = await levelHome()
+  onTestFinished(dispose)
+  for (const [number, erasedIndex] of [undefined, 6, 7, 'damaged'].entries()) {
+    const group = `${directory}/retired-${number}/groups/0`
+    mkdirSync(group, { recursive: true })
+    if (erasedIndex === 'damaged') writeFileSync(`${group}/pointer`, 'x')
+    else await new PointerFile(nodeFileSystem, group).write({ state: 1, receivedIndex: 0, erasedIndex })
+  }
+  await eraseRetired(directory, 7, quiet)
+  expect(readdirSync(directory)).toEqual(['retired-2'])
+})
