@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import pino from 'pino'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
 import { buildProgram } from '../../src/cli/main.ts'
 import { loadConfig } from '../../src/config/index.ts'
 import { startNode } from '../../src/start-node.ts'
@@ -128,6 +128,12 @@ describe.concurrent('on a node', () => {
 })
 
 describe.concurrent('where no node answers', () => {
+  // `worker` writes a marker file into the current directory.
+  beforeAll(() => {
+    const cwd = vi.spyOn(process, 'cwd').mockReturnValue(file(''))
+    return () => cwd.mockRestore()
+  })
+
   const calls = CALLS.filter(([words, exitCode]) => exitCode !== 2 && !LOCAL.test(`${words.join(' ')} `))
   it.each([...calls, ...NEED_A_NODE.map((words) => [words])])('%j', async (words) => {
     expect(await codesOf(words, ['--endpoints', nobody])).toEqual([5, 5])
