@@ -25,6 +25,9 @@ export const LIMITS_VERSION = 6
 /** From this version on, the earlier values of a key can be purged. */
 export const PURGE_VERSION = 6
 
+/** From this version on, revisions can be skipped. */
+export const ADVANCE_VERSION = 6
+
 /** What each version brings, for `quorate upgrade status`. */
 export const CLUSTER_VERSION_BRINGS: Readonly<Record<number, string>> = {
   2: 'append, which adds to the end of a value',

@@ -72,6 +72,7 @@ export type CommandResult =
   | { readonly kind: 'compacted'; readonly revision: number }
   /** `index` is the entry of the purge, `currentRevision` the modRevision of the value that stays, or 0. */
   | { readonly kind: 'purged'; readonly revision: number; readonly index: number; readonly currentRevision: number }
+  | { readonly kind: 'advanced'; readonly revision: number }
   | { readonly kind: 'lease'; readonly revision: number; readonly lease: LeaseId; readonly ttlMs: number }
   /** `count` is the number of deleted keys. */
   | { readonly kind: 'lease-revoked'; readonly revision: number; readonly count: number }

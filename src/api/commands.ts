@@ -263,6 +263,15 @@ export interface PurgeCommand extends Repeatable {
   readonly purgedKey: KeyString
 }
 
+/**
+ * Raises the store's revision to `revision` unless it is already higher, and reserves all lower revisions for another
+ * store: the etcd API reports them as compacted. Keys, history and native watches are unaffected. Idempotent.
+ */
+export interface AdvanceRevisionCommand extends Repeatable {
+  readonly op: 'advance-revision'
+  readonly revision: number
+}
+
 /** Changes accounts, roles, tokens and the mode: all of it or nothing. */
 export interface AuthCommand extends Repeatable {
   readonly op: 'auth'
@@ -319,6 +328,7 @@ export type ClientCommand =
   | SessionCloseCommand
   | CompactCommand
   | PurgeCommand
+  | AdvanceRevisionCommand
   | AuthCommand
 
 export type Command = ClientCommand | ExpireCommand | RaiseVersionCommand | BeginLifeCommand

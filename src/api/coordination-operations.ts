@@ -1,8 +1,9 @@
 // The rows of the table of operations for compaction, leases, locks and elections, sessions, and expiry.
 import { changesInText, textOfChanges } from './auth.ts'
-import { MEMBERSHIP_VERSION, PURGE_VERSION, SECURITY_VERSION } from './cluster-version.ts'
+import { ADVANCE_VERSION, MEMBERSHIP_VERSION, PURGE_VERSION, SECURITY_VERSION } from './cluster-version.ts'
 import * as f from './command-fields.ts'
 import type {
+  AdvanceRevisionCommand,
   AuthCommand,
   BeginLifeCommand,
   Command,
@@ -29,6 +30,9 @@ import type { Operation } from './operation.ts'
 
 /** The work of ending a lease and deleting its keys. */
 const LEASE_END = 4
+
+/** The highest target of `advance-revision`. It leaves ample room below the largest safe integer. */
+export const ADVANCE_MAX = 1e15
 
 const { once } = f
 
@@ -76,6 +80,21 @@ export const COORDINATION_OPERATIONS = {
     isLone: true,
     // It searches all stored results.
     work: SCAN,
+    growth: 'keeps',
+  },
+  'advance-revision': {
+    number: 28,
+    since: ADVANCE_VERSION,
+    place: 'alone',
+    codec: layout<AdvanceRevisionCommand, 'op'>(
+      { op: 'advance-revision' },
+      { once, revision: f.revision },
+      ({ revision }) =>
+        f.check(revision <= ADVANCE_MAX, `the revision must be at most ${ADVANCE_MAX}, not ${revision}`),
+    ),
+    touches: nothing,
+    isLone: false,
+    work: 0,
     growth: 'keeps',
   },
   'lease-grant': {

@@ -32,6 +32,7 @@ export function needsOf(command: ClientCommand): readonly Need[] {
       return [locking(command.name)]
     case 'compact':
     case 'purge':
+    case 'advance-revision':
       return [onCluster('admin')]
     case 'auth':
       return [{ kind: 'accounts' }]

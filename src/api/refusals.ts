@@ -136,6 +136,7 @@ export const REFUSALS = {
     'RESPONSE_PURGED',
     'The request was already executed and is not executed again, but its response contained a purged value and was erased. Read the keys to see the effect.',
   ),
+  'too-many-gaps': row(32, 'CONFLICT', 'The revision has already been advanced 256 times, which is the maximum.'),
 } as const satisfies Readonly<Record<string, Refusal>>
 
 export type RefusalReason = keyof typeof REFUSALS

@@ -112,6 +112,7 @@ export const RESULTS = {
       { revision, index: number('an index'), currentRevision: revision },
     ),
   },
+  advanced: { number: 20, place: 'alone', codec: layout<Of<'advanced'>, 'kind'>({ kind: 'advanced' }, { revision }) },
   lease: {
     number: 8,
     place: 'alone',

@@ -52,6 +52,7 @@ export const ROUTES = {
   [ELECTION_ROUTE]: ['GET', 'HEAD', 'POST', 'DELETE'],
   '/v1/compact': ['POST'],
   '/v1/purge': ['GET', 'HEAD', 'POST'],
+  '/v1/revision': ['POST'],
   '/v1/digest': ['GET', 'HEAD'],
   '/v1/backup': ['GET', 'HEAD'],
   '/v1/status': ['GET', 'HEAD'],

@@ -391,6 +391,15 @@ export class Client {
     return purgeStatus(this.#core, options)
   }
 
+  /**
+   * Raises the revision of the store to `revision` unless it is already higher, and resolves with the store's revision.
+   * From then on the etcd API reports lower revisions as compacted. Requires the admin permission and cluster version 6.
+   */
+  async advanceRevision(revision: number, options: CallOptions = {}): Promise<number> {
+    checkOptions({ ...options, revision }, ALLOWED.compact)
+    return writes.advanceRevision(this.#core, revision, options)
+  }
+
   /** Reads a backup of the whole state, with everything that was acknowledged before. Write the bytes to a file for `quorate restore`. */
   backup(options: CallOptions = {}): AsyncGenerator<Uint8Array, void, undefined> {
     checkOptions(options, ALLOWED.call)

@@ -36,6 +36,7 @@ export const recent = (context: Context): ReadOptions => ({
   consistency: 'linearizable',
   maxStaleMs: undefined,
   minRevision: undefined,
+  honorsFloor: true,
   timeoutMs: timeLeft(context),
 })
 

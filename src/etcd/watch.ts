@@ -102,6 +102,7 @@ export class Watch implements WatchSink {
         wantsPrevious: this.#request.prev_kv,
         previousBytesMax: PREVIOUS_BYTES_MAX,
         only: this.#only,
+        honorsFloor: true,
         timeoutMs: TIMEOUT_MS,
       },
       this,

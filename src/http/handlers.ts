@@ -104,6 +104,7 @@ export function handlersOf(
     [ELECTION_ROUTE]: electionRoutes(context),
     '/v1/compact': { post: maintenance.compact },
     '/v1/purge': purgeRoutes(context),
+    '/v1/revision': { post: maintenance.advanceRevision },
     '/v1/digest': { get: maintenance.digest },
     '/v1/backup': { get: backupRoute(context, versions.release) },
     '/v1/cluster/version': { post: maintenance.raiseVersion },

@@ -315,6 +315,10 @@ export class EntryExecution implements Execution {
     switch (command.op) {
       case 'compact':
         return this.#compact(command)
+      case 'advance-revision':
+        return this.#keys.advance(command.revision)
+          ? { kind: 'advanced', revision: this.#keys.revision }
+          : this.#commands.refused('too-many-gaps')
       case 'lease-grant':
         return this.#coordination.grant(command)
       case 'lease-keep-alive':

@@ -12,6 +12,7 @@ import { HISTORY_VERSION } from '../api/cluster-version.ts'
 import { marksWithoutPasts, RunningMarks } from './past-marks.ts'
 import { endOfPast, NO_PAST, pastAfter, weightOf } from './past.ts'
 import type { PastChange } from './past.ts'
+import { advanceTo } from './revision-gaps.ts'
 import { nextSkips } from './skip-list.ts'
 import { KEYS_PER_SLICE } from './slices.ts'
 import type { Steps } from './slices.ts'
@@ -50,6 +51,7 @@ export class KeyWriter {
   readonly #digest: RunningDigest
   #liveKeys: number
   #compactRevision: Revision
+  #advance: KvMeta['advance']
   #gathered: Gathered | undefined
   /** Number of changes since `beginTogether`, which share the next revision. Undefined while each change has a revision of its own. */
   #together: number | undefined
@@ -67,6 +69,7 @@ export class KeyWriter {
     this.#digest = new RunningDigest(before.digest)
     this.#liveKeys = before.liveKeys
     this.#compactRevision = before.compactRevision
+    this.#advance = before.advance
   }
 
   /** The latest revision, including that of gathered changes and of changes since `beginTogether`. */
@@ -103,6 +106,16 @@ export class KeyWriter {
     if (this.#keepsPasts) return
     this.#keepsPasts = true
     this.#marks = new RunningMarks({ ...marksWithoutPasts(this.#compactRevision), lastDeletion: this.#revision })
+  }
+
+  /** Skips revisions up to `floor` and keeps the history. Returns false, without effect, if there are too many gaps. */
+  advance(floor: Revision): boolean {
+    if (floor <= (this.#advance?.floor ?? 0)) return true
+    const advance = advanceTo(this.#advance, this.#revision, floor)
+    if (advance === undefined) return false
+    this.#advance = advance
+    this.#revision = Math.max(this.#revision, floor)
+    return true
   }
 
   /** Continues from a higher revision. What was there before can no longer be read or watched. */
@@ -289,6 +302,7 @@ export class KeyWriter {
       liveKeys: this.#liveKeys,
       lastToken,
       past: this.#keepsPasts ? this.#marks.finish() : marksWithoutPasts(this.#compactRevision),
+      advance: this.#advance,
     }
   }
 }

@@ -1,5 +1,6 @@
 // Decides how much history to keep: the limits are age, number of revisions and bytes, and the strictest one counts. Retention observes applied
 // entries and proposes a revision for the `compact` command. Only that command, which goes through the log, changes the state.
+import { countWritten, writtenAtOrBefore } from './revision-gaps.ts'
 import type { Change, KeyRecord, KvMeta, Revision } from './types.ts'
 
 export interface RetentionLimits {
@@ -33,6 +34,12 @@ interface Sample {
   readonly bytes: number
 }
 
+const sampleOf = ({ clusterTimeMs, revision, advance }: KvMeta, bytes: number): Sample => ({
+  clusterTimeMs,
+  revision: writtenAtOrBefore(advance, revision),
+  bytes,
+})
+
 /** A revision from before this node was started. */
 export interface PastSample {
   readonly revision: Revision
@@ -53,10 +60,12 @@ export class Retention {
   readonly #start: Sample
   #now: Sample
   #compactRevision: Revision
+  #advance: KvMeta['advance']
 
   constructor(limits: RetentionLimits, meta: KvMeta) {
     this.#limits = limits
-    this.#start = { clusterTimeMs: meta.clusterTimeMs, revision: meta.revision, bytes: 0 }
+    this.#advance = meta.advance
+    this.#start = sampleOf(meta, 0)
     this.#now = this.#start
     this.#samples = [this.#now]
     this.#compactRevision = meta.compactRevision
@@ -83,7 +92,8 @@ export class Retention {
   observe(meta: KvMeta, changes: readonly Change[]): void {
     let { bytes } = this.#now
     for (const { record } of changes) bytes += historyBytesOf(record)
-    this.#now = { clusterTimeMs: meta.clusterTimeMs, revision: meta.revision, bytes }
+    this.#advance = meta.advance
+    this.#now = sampleOf(meta, bytes)
     this.#compactRevision = meta.compactRevision
     const last = this.#samples.at(-1)
     if (last === undefined || this.#isFar(last, this.#now)) this.#samples.push(this.#now)
@@ -114,7 +124,7 @@ export class Retention {
     const { ageMs, revisions, bytes } = this.#limits
     return (
       (now.clusterTimeMs - sample.clusterTimeMs) * parts >= ageMs ||
-      (now.revision - sample.revision) * parts >= revisions ||
+      countWritten(this.#advance, sample.revision, now.revision) * parts >= revisions ||
       (now.bytes - sample.bytes) * parts >= bytes
     )
   }

@@ -80,6 +80,7 @@ export class KvStateMachine {
       liveKeys: before.liveKeys,
       lastToken: before.lastToken,
       past: before.past,
+      advance: before.advance,
     }
   }
 }

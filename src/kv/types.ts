@@ -87,6 +87,16 @@ export interface KvMeta {
   /** The last assigned fencing token. Tokens grow over all locks and are never reused. */
   readonly lastToken: number
   readonly past: PastMarks
+  /** Undefined until the first `advance-revision` command. */
+  readonly advance?: RevisionAdvance | undefined
+}
+
+/** The combined effect of all `advance-revision` commands. See revision-gaps.ts. */
+export interface RevisionAdvance {
+  /** Lower revisions may have been issued by another store, so the etcd API reports them as compacted. */
+  readonly floor: Revision
+  /** Skipped revisions, which have no changes: those above `after` and up to `through`. Ascending and not adjacent. */
+  readonly gaps: readonly { readonly after: Revision; readonly through: Revision }[]
 }
 
 /** What is known of the time before the compact revision. Before cluster version 5 it is nothing. */

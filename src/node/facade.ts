@@ -24,6 +24,8 @@ export interface ReadOptions {
   readonly maxStaleMs: number | undefined
   /** Wait until this node has applied that revision. */
   readonly minRevision: number | undefined
+  /** Revisions below the floor that `advance-revision` has set count as compacted. */
+  readonly honorsFloor?: boolean
   readonly timeoutMs: number
 }
 
@@ -148,6 +150,8 @@ export interface WatchRequest {
   /** Maximum size of the previous values in one revision; by default LIMITS.watchPreviousBytesMax. */
   readonly previousBytesMax?: number
   readonly only: 'put' | 'delete' | undefined
+  /** The watch ends as compacted if `fromRevision` is below the floor, also when `advance-revision` sets it later. */
+  readonly honorsFloor?: boolean
   /** The watch serves callers that wait for a lock, and may use the watches reserved for them. */
   readonly isForLock?: boolean
   readonly timeoutMs: number

@@ -87,6 +87,7 @@ const SAMPLES = {
   remark: rarely(fc.record({ client: fc.constantFrom('', 'ädä@laptop'), note: fc.constantFrom('why', '✓') })),
   reverse: fc.boolean(),
   revision: fc.maxSafeNat(),
+  'advance-revision.revision': fc.integer({ min: 0, max: 1e15 }),
   'begin-life.revision': positive,
   session: id,
   sessions: fc.array(id, { maxLength: 3 }),

@@ -87,6 +87,7 @@ const REQUESTS = [
   ['see the status', ['GET', '/v1/status'], []],
   ['read the metrics', ['GET', '/metrics'], [{ cluster: ['metrics', 'status'] }]],
   ['compact', ['POST', '/v1/compact', { body: { revision: 1 } }], [ADMIN]],
+  ['advance the revision', ['POST', '/v1/revision', { body: { revision: 1 } }], [ADMIN]],
   ['back up', ['GET', '/v1/backup'], [{ cluster: ['backup'] }]],
   ['change members', ['POST', '/v1/members/n9/promote', { body: {} }], [ADMIN]],
   ['see accounts', ['GET', '/v1/auth'], [ADMIN]],

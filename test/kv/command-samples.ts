@@ -93,6 +93,7 @@ const SAMPLES = {
   remark: rarely(fc.record({ client: fc.constant('ada'), note: fc.constantFrom('', '', 'why') })),
   reverse: fc.boolean(),
   revision: fc.nat({ max: 20 }),
+  'advance-revision.revision': fc.nat({ max: 60 }),
   'begin-life.revision': fc.nat({ max: 40 }),
   session,
   sessions: fc.array(session, { maxLength: 2 }),

@@ -118,6 +118,9 @@ export class Model {
         return { kind: 'compacted', revision: this.compactRevision }
       case 'purge':
         return history.purge(this.state, command.purgedKey, this.#index)
+      case 'advance-revision':
+        this.state.revision = Math.max(this.revision, command.revision)
+        return { kind: 'advanced', revision: this.revision }
       case 'auth':
         throw new Error('permissions are not in this model')
       case 'begin-life':
@@ -259,7 +262,19 @@ export class Model {
   #coordination(
     command: Exclude<
       Command,
-      { op: 'put' | 'delete' | 'delete-range' | 'add' | 'append' | 'txn' | 'compact' | 'purge' | 'auth' }
+      {
+        op:
+          | 'put'
+          | 'delete'
+          | 'delete-range'
+          | 'add'
+          | 'append'
+          | 'txn'
+          | 'compact'
+          | 'purge'
+          | 'advance-revision'
+          | 'auth'
+      }
     >,
   ): CommandResult {
     const { revision, state } = this

@@ -3,6 +3,7 @@
 /* oxlint-disable unicorn/no-thenable */
 import { Type } from 'typebox'
 import type { TSchema } from 'typebox'
+import { ADVANCE_MAX } from '../coordination-operations.ts'
 import type { StepName } from '../commands.ts'
 import { ERRORS } from '../errors.ts'
 import { WIRE_LIMITS } from '../limits.ts'
@@ -306,6 +307,13 @@ export const CompactAnswer = Type.Object(
   { compactRevision: count('The oldest revision that can still be read') },
   closed,
 )
+
+export const AdvanceRevisionRequest = Type.Object(
+  { revision: Type.Integer({ minimum: 1, maximum: ADVANCE_MAX }) },
+  closed,
+)
+
+export const AdvanceRevisionAnswer = Type.Object({ revision: count('The revision of the store') }, closed)
 
 export const DigestAnswer = Type.Object(
   {

@@ -17,6 +17,7 @@ import { EtcdAway, EtcdConnection } from './connection.ts'
 import { Follower } from './follow.ts'
 import type { Course } from './follow.ts'
 import { Place } from './place.ts'
+import { RevisionFloor } from './revision-floor.ts'
 import { EtcdSource, Outdated } from './source.ts'
 import type { Moment } from './source.ts'
 import type { Naming } from './wanted.ts'
@@ -53,8 +54,9 @@ export const importFromEtcd = (io: DataIo, options: EtcdImportOptions): Promise<
         return new EtcdSource(connection, naming.from)
       }
       const source = connect(signal)
+      const floor = new RevisionFloor(client, naming, { timeoutMs, signal })
       try {
-        return await new EtcdImport({ io, options, naming, place, source, connect, signal }).run()
+        return await new EtcdImport({ io, options, naming, place, floor, source, connect, signal }).run()
       } catch (error) {
         throw failureOf(ofEtcd(error), place.written, signal)
       } finally {
@@ -76,6 +78,7 @@ interface Parts {
   readonly options: EtcdImportOptions
   readonly naming: Naming
   readonly place: Place
+  readonly floor: RevisionFloor
   readonly source: EtcdSource
   /** Opens another connection to etcd, which the signal closes. */
   readonly connect: (until: AbortSignal) => EtcdSource
@@ -127,7 +130,15 @@ class EtcdImport {
   async #open(): Promise<Moment> {
     const { source, place } = this.#parts
     const now = await source.now()
-    return { ...now, revision: await place.open(now) }
+    const revision = await place.open(now)
+    await this.#keepAbove(now.revision)
+    return { ...now, revision }
+  }
+
+  async #keepAbove(revision: number): Promise<void> {
+    if (this.#parts.options.dryRun === true) return
+    const warning = await this.#parts.floor.keepAbove(revision)
+    if (warning !== undefined) await this.#board.remark(warning)
   }
 
   async #compare(): Promise<Moment> {
@@ -166,6 +177,7 @@ class EtcdImport {
       await this.#board.remark(`follows etcd from revision ${moment.revision} on; ${HOW_TO_SWITCH}`)
     const onCourse = async (course: Course): Promise<void> => {
       this.#trouble = ''
+      await this.#keepAbove(course.latest)
       await this.#board.show(course)
     }
     const onDivided = (revision: number, keys: number): Promise<void> =>

@@ -78,3 +78,10 @@ export async function compact(core: ClientCore, revision: number, options: CallO
   if (result.kind !== 'compacted') throw wrongResult('compact', result)
   return result.revision
 }
+
+/** Resolves with the revision of the store. */
+export async function advanceRevision(core: ClientCore, revision: number, options: CallOptions): Promise<number> {
+  const result = await core.write({ op: 'advance-revision', revision }, { ...options, name: 'advanceRevision' })
+  if (result.kind !== 'advanced') throw wrongResult('advanceRevision', result)
+  return result.revision
+}

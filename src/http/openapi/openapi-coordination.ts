@@ -130,6 +130,12 @@ export const compactOperation: Json = write({
   answer: 'CompactAnswer',
 })
 
+export const advanceRevisionOperation: Json = write({
+  summary: 'Advance the revision of the store; the etcd API reports lower revisions as compacted',
+  request: 'AdvanceRevisionRequest',
+  answer: 'AdvanceRevisionAnswer',
+})
+
 export const transferOperation: Json = {
   summary: 'Transfer leadership to the named voter, or to the most up-to-date one',
   requestBody: { content: json(ref('TransferRequest')) },

@@ -26,6 +26,7 @@ import { historyOperations } from './openapi-history.ts'
 import { inPath } from './openapi-parts.ts'
 import type { Json } from './openapi-parts.ts'
 import {
+  advanceRevisionOperation,
   backupOperation,
   compactOperation,
   electionOperations,
@@ -58,6 +59,7 @@ const OPERATIONS: Readonly<Record<RoutePath, Readonly<Record<string, Json>>>> = 
   [ELECTION_ROUTE]: electionOperations,
   '/v1/compact': { post: compactOperation },
   '/v1/purge': purgeOperations,
+  '/v1/revision': { post: advanceRevisionOperation },
   '/v1/digest': { get: page('Read the digest of the state, to compare nodes', 'DigestAnswer') },
   '/v1/backup': { get: backupOperation },
   '/v1/status': { get: page('Read the status of this node', 'StatusAnswer') },

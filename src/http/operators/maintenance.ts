@@ -1,5 +1,6 @@
 // The routes for operators: transfer of leadership, compaction of history, and digests.
 import type { ClientCommand } from '../../api/commands.ts'
+import { ADVANCE_MAX } from '../../api/coordination-operations.ts'
 import { MEMBER_NAME } from '../../api/documents/members.ts'
 import { propose, timeoutOf, unexpected, withJson } from '../commands.ts'
 import type { Handler, HttpContext } from '../context.ts'
@@ -14,6 +15,7 @@ export interface MaintenanceRoutes {
   readonly transfer: Handler
   readonly raiseVersion: Handler
   readonly compact: Handler
+  readonly advanceRevision: Handler
   readonly digest: Handler
 }
 
@@ -66,6 +68,8 @@ export function maintenanceRoutes(context: HttpContext): MaintenanceRoutes {
       })
     },
 
+    advanceRevision: advanceRevisionRoute(context),
+
     digest(request, reply) {
       parseQuery(queryOf(request.originalUrl), [])
       const node = edge.nodeFor(request)
@@ -74,5 +78,22 @@ export function maintenanceRoutes(context: HttpContext): MaintenanceRoutes {
         edge.json(reply, 200, { digest, appliedIndex, revision, version }, revision)
       })
     },
+  }
+}
+
+function advanceRevisionRoute(context: HttpContext): Handler {
+  const { edge } = context
+  return (request, reply) => {
+    const timeout = timeoutOf(request.originalUrl)
+    withJson(context, request, reply, { isRepeatable: true }, (document, body) => {
+      const revision = document.integer('revision', 1, ADVANCE_MAX)
+      document.close()
+      if (revision === undefined) throw document.error('is missing', 'revision')
+      const command: ClientCommand = { op: 'advance-revision', revision, ...onceOf(request, body) }
+      propose(edge, request, reply, command, timeout, (result, extra) => {
+        if (result.kind !== 'advanced') throw unexpected(result, command.op)
+        edge.json(reply, 200, { revision: result.revision }, result.revision, extra)
+      })
+    })
   }
 }

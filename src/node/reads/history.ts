@@ -1,6 +1,7 @@
 // The changes of a range, newest first, and the revision that was current at a time of day.
 import { QuorateError } from '../../api/errors.ts'
 import { isInRange } from '../../api/ranges.ts'
+import { writtenAtOrBefore } from '../../kv/revision-gaps.ts'
 import { compareIds } from '../../kv/skip-list.ts'
 import type { KeyRecord, Revision, RevisionId } from '../../kv/types.ts'
 import type { HistoryRequest, Moment, PastChange } from '../facade.ts'
@@ -77,7 +78,7 @@ async function byRevision(
   let end = below
   let size = WINDOW.first
   while (end.revision >= first && changes.length < request.limit && budget.records > 0) {
-    const from = Math.max(first, end.revision - size + 1)
+    const from = Math.max(first, writtenAtOrBefore(store.meta.advance, end.revision - size + 1))
     size = Math.min(WINDOW.max, size * WINDOW.growth)
     const latest = new Latest(request.limit - changes.length, bytesLeft, changes.length === 0)
     const last = Math.min(end.revision, store.meta.revision)
@@ -147,14 +148,14 @@ const ONE = { recordsMax: 1, bytesMax: 1 }
 
 /** The last revision that was written up to `atMs`, milliseconds since 1970. Throws if nothing is known from so early. */
 export async function revisionAt(store: StateStore, atMs: number): Promise<Moment> {
-  const { revision, compactRevision, past } = store.meta
+  const { revision, compactRevision, past, advance } = store.meta
   const recordAt = async (from: Revision): Promise<KeyRecord | undefined> => {
     const page = await store.changesFrom(from, ONE)
     if (page === undefined) throw compacted(from, store.meta.compactRevision)
     return page.records[0]
   }
   const high = await firstAfter(atMs, { low: compactRevision, high: revision + 1 }, recordAt)
-  const low = high - 1
+  const low = Math.max(compactRevision, writtenAtOrBefore(advance, high - 1))
   const [found, next] = [await recordAt(Math.max(low, 1)), await recordAt(high)]
   const foundMs = found === undefined || found.at.revision > low ? undefined : found.origin?.atMs
   if (foundMs !== undefined && foundMs <= atMs) return { revision: low, atMs: foundMs }

@@ -64,7 +64,8 @@ export class Listings {
   readPast(key: KeyString, revision: Revision, options: ReadOptions, done: Done<ReadAnswer>): void {
     const orKept = (outcome: ReadAnswer | QuorateError): void => {
       const isCompacted = outcome instanceof QuorateError && outcome.code === 'COMPACTED'
-      if (isCompacted && outcome.details['purgedBelow'] === undefined) this.#readKept(key, revision, options, done)
+      const mayBeKept = isCompacted && outcome.details['purgedBelow'] === undefined
+      if (mayBeKept && revision >= this.#floorFor(options)) this.#readKept(key, revision, options, done)
       else done(outcome)
     }
     this.#begin(revision, options, orKept, async (state, freshness) => {
@@ -123,7 +124,7 @@ export class Listings {
     this.#reads.confirm(options, (outcome) => {
       if (outcome instanceof QuorateError) return done(outcome)
       // The revision of a stream is sent before its first entry, so it cannot change.
-      const state = this.#pin(request.revision, { isFloating: false })
+      const state = this.#pin(request.revision, this.#floorFor(options), { isFloating: false })
       if (state instanceof QuorateError) return done(state)
       const stream = new Stream(state, request, outcome, () => {
         if (this.#streams.delete(stream)) this.#pinnedCount--
@@ -152,7 +153,7 @@ export class Listings {
     const deadlineMs = this.#clock.now() + options.timeoutMs
     this.#reads.confirm(options, (outcome) => {
       if (outcome instanceof QuorateError) return done(outcome)
-      const state = this.#pin(revision, { isFloating: true })
+      const state = this.#pin(revision, this.#floorFor(options), { isFloating: true })
       if (state instanceof QuorateError) return done(state)
       const answer = (result: T | QuorateError): void => {
         if (this.#pending.delete(pending)) done(result)
@@ -172,8 +173,13 @@ export class Listings {
     }
   }
 
-  #pin(revision: Revision | undefined, options: { isFloating: boolean }): RevisionPin | QuorateError {
+  #floorFor({ honorsFloor = false }: ReadOptions): Revision {
+    return honorsFloor ? (this.#port.store.meta.advance?.floor ?? 0) : 0
+  }
+
+  #pin(revision: Revision | undefined, floor: Revision, options: { isFloating: boolean }): RevisionPin | QuorateError {
     if (this.#isClosed) return shuttingDown()
+    if (revision !== undefined && revision < floor) return compacted(revision, floor)
     if (this.#pinnedCount >= LIMITS.openListingsMax) {
       return overloaded('open listings')
     }

@@ -2,6 +2,7 @@
 // not seen being written; it is sampled on disk.
 import { historyBytesOf, Retention } from '../../kv/index.ts'
 import type { PastSample, RetentionLimits } from '../../kv/index.ts'
+import { addWritten, countWritten, writtenAtOrBefore } from '../../kv/revision-gaps.ts'
 import type { Change, KvMeta, Revision } from '../../kv/types.ts'
 import type { StateStore } from '../ports.ts'
 
@@ -58,20 +59,22 @@ export async function sampleHistory(
   store: Pick<StateStore, 'meta' | 'changesFrom'>,
   wallMs: number,
 ): Promise<readonly PastSample[]> {
-  const { revision: end, compactRevision, clusterTimeMs } = store.meta
+  const { compactRevision, clusterTimeMs, advance } = store.meta
+  const end = writtenAtOrBefore(advance, store.meta.revision)
   const first = Math.max(compactRevision, 1)
-  const count = Math.min(SAMPLES, end - first)
+  const written = countWritten(advance, first, end)
+  const count = Math.min(SAMPLES, written)
   const found: Reading[] = []
   for (let nth = 0; nth < count; nth++) {
-    const revision = first + Math.floor(((end - first) * nth) / count)
-    const next = first + Math.floor(((end - first) * (nth + 1)) / count)
+    const revision = addWritten(advance, first, Math.floor((written * nth) / count))
+    const next = addWritten(advance, first, Math.floor((written * (nth + 1)) / count))
     const page = await store.changesFrom(revision + 1, BOUNDS)
     // Compacted meanwhile.
     if (page === undefined) continue
     const ofOne = page.records.reduce((sum, record) => sum + historyBytesOf(record), 0)
     const isEmpty = (page.records[0]?.at.revision ?? Infinity) > next
     const atMs = page.records[0]?.origin?.atMs
-    found.push({ revision, bytes: isEmpty ? 0 : ofOne * (next - revision), atMs })
+    found.push({ revision, bytes: isEmpty ? 0 : ofOne * countWritten(advance, revision, next), atMs })
   }
   const latest = await store.changesFrom(end, BOUNDS)
   const endMs = Math.min(wallMs, latest?.records[0]?.origin?.atMs ?? 0)

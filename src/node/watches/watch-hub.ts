@@ -2,7 +2,7 @@
 import type { QuorateError } from '../../api/errors.ts'
 import { singleKeyOf } from '../../api/ranges.ts'
 import { Semaphore } from '../../lib/semaphore.ts'
-import type { CoordinationState, Revision } from '../../kv/types.ts'
+import type { CoordinationState, KvMeta, Revision } from '../../kv/types.ts'
 import type { Applied } from '../driver/applier.ts'
 import type { WatchHandle, WatchRequest, WatchSink } from '../facade.ts'
 import { LIMITS } from '../limits.ts'
@@ -43,6 +43,7 @@ export class WatchHub {
   readonly #source: WatchSource
   #revision: Revision
   #compactRevision: Revision
+  #floor: Revision = 0
   #nowMs: number
   #remindedAtMs: number
   #isClosed = false
@@ -78,6 +79,7 @@ export class WatchHub {
   }
 
   onApplied({ changes, meta }: Applied): void {
+    this.#raiseFloor(meta)
     this.#deletions.note(changes)
     if (this.#watchers.size > 0) {
       for (const events of byRevision(changes.map((change) => ownRecord(change.record)))) {
@@ -98,6 +100,7 @@ export class WatchHub {
    */
   onInstalled(): void {
     const { meta } = this.#port.store
+    this.#raiseFloor(meta)
     const before = this.#revision
     this.#revision = meta.revision
     this.#compactRevision = meta.compactRevision
@@ -131,6 +134,13 @@ export class WatchHub {
   #isForLock({ isForLock = false, range }: WatchRequest): boolean {
     const key = singleKeyOf(range)
     return isForLock || (key !== undefined && this.#port.coordination.hasGrantedLease(key))
+  }
+
+  /** Must run before any event above the floor is delivered. */
+  #raiseFloor({ advance }: KvMeta): void {
+    if (advance === undefined || advance.floor === this.#floor) return
+    this.#floor = advance.floor
+    for (const watcher of this.#watchers) watcher.onFloor(advance.floor)
   }
 
   #refuse(sink: WatchSink, refusal: QuorateError): WatchHandle {

@@ -78,6 +78,7 @@ export class Watcher implements WatchHandle, GroupMember {
   }
 
   start(): void {
+    this.onFloor(this.#source.store.meta.advance?.floor ?? 0)
     if (this.#stage !== 'starting') return
     const { fromRevision, wantsInitial, timeoutMs } = this.#request
     if (fromRevision !== undefined) return this.#startAt(fromRevision)
@@ -148,6 +149,13 @@ export class Watcher implements WatchHandle, GroupMember {
     this.#owesProgress = true
     const isStranded = this.#waitingBytes > 0 && this.#position + 1 < compactRevision
     if (isStranded && !this.#source.window.covers(this.#position)) this.#endCompacted(compactRevision)
+  }
+
+  /** Ends a watch that may have been resumed from a revision of another store. */
+  onFloor(floor: Revision): void {
+    const { honorsFloor = false, fromRevision = Infinity } = this.#request
+    if (honorsFloor && fromRevision < floor)
+      this.#endCompacted(Math.max(floor, this.#source.store.meta.compactRevision))
   }
 
   /** Sends the position of a watch that has received nothing since then. */

@@ -1,11 +1,11 @@
 // Encodes everything in the database except keys and the configuration: the applied metadata, the digests at checkpoints, and the node's own
 // notes.
-import { CLUSTER_VERSION_MAX, HISTORY_VERSION } from '../../../api/cluster-version.ts'
+import { ADVANCE_VERSION, CLUSTER_VERSION_MAX, HISTORY_VERSION } from '../../../api/cluster-version.ts'
 import { ByteReader, DecodeError } from '../../../lib/bytes.ts'
 import type { ByteWriter } from '../../../lib/bytes.ts'
 import type { Hash64 } from '../../../lib/hash.ts'
 import { marksWithoutPasts } from '../../../kv/past-marks.ts'
-import type { Digest, KvMeta, PastMarks, RevisionId } from '../../../kv/types.ts'
+import type { Digest, KvMeta, PastMarks, RevisionAdvance, RevisionId } from '../../../kv/types.ts'
 import type { DigestCheckpoint } from '../../../node/ports.ts'
 import { readConfState, writeConfState } from '../../../raft/conf-state-codec.ts'
 import type { SnapshotMeta } from '../../../raft/types.ts'
@@ -22,6 +22,7 @@ export function writeMeta(writer: ByteWriter, meta: KvMeta): void {
   if (meta.clusterVersion < HISTORY_VERSION) return
   const { forgottenBelow, deletionsFrom, lastDeletion, weight, weighedFrom } = meta.past
   writer.varint(forgottenBelow).varint(deletionsFrom).varint(lastDeletion).varint(weight).varint(weighedFrom)
+  if (meta.clusterVersion >= ADVANCE_VERSION) writeAdvance(writer, meta.advance)
 }
 
 export function readMeta(reader: ByteReader): KvMeta {
@@ -39,6 +40,7 @@ export function readMeta(reader: ByteReader): KvMeta {
   return {
     ...meta,
     past: meta.clusterVersion < HISTORY_VERSION ? marksWithoutPasts(meta.compactRevision) : readMarks(reader),
+    advance: meta.clusterVersion < ADVANCE_VERSION ? undefined : readAdvance(reader),
   }
 }
 
@@ -49,6 +51,17 @@ const readMarks = (reader: ByteReader): PastMarks => ({
   weight: reader.varint(),
   weighedFrom: reader.varint(),
 })
+
+function writeAdvance(writer: ByteWriter, advance: RevisionAdvance | undefined): void {
+  writer.varint(advance?.floor ?? 0)
+  writeList(writer, advance?.gaps ?? [], ({ after, through }) => writer.varint(after).varint(through))
+}
+
+function readAdvance(reader: ByteReader): RevisionAdvance | undefined {
+  const floor = reader.varint()
+  const gaps = readList(reader, () => ({ after: reader.varint(), through: reader.varint() }))
+  return floor === 0 ? undefined : { floor, gaps }
+}
 
 function writeDigest(writer: ByteWriter, digest: Digest): void {
   writeHash(writer, digest.live)

@@ -7,6 +7,7 @@
 // The walk reads the disk and therefore ends before changes that are not yet durable. It works in small slices, rests longer than
 // it works, and pauses while the table is busy. Rests are shortened if history would otherwise grow faster than it is removed.
 import { valuesIn } from '../../../kv/past.ts'
+import { countWritten } from '../../../kv/revision-gaps.ts'
 import type { Revision } from '../../../kv/types.ts'
 import type { Clock, Timer } from '../../../node/ports.ts'
 import { BackgroundWork } from '../../background-work.ts'
@@ -80,7 +81,7 @@ export class HistoryRemover {
     // After LevelDB has lost the end of its log, entries from before the latest partition are applied again.
     if (revision <= latest.from) return
     this.#meter.add(changes.count, changes.records.bytes)
-    const history = revision - this.#target
+    const history = countWritten(meta.advance, this.#target, revision)
     const liveKeys = meta.liveKeys + valuesIn(meta.past)
     const next = this.#meter.next({ latest, revision, liveKeys, history })
     if (next === undefined) return

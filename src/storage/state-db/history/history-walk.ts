@@ -7,6 +7,7 @@
 // next batches, and the last one stores the progress; after a crash the pass is repeated with the same result. Removals are
 // collected into few batches, because LevelDB merges a file that contains a few deleted records with all data between them.
 import type { KeyString } from '../../../lib/bytes.ts'
+import { writtenAtOrAfter } from '../../../kv/revision-gaps.ts'
 import type { KvMeta, Revision, RevisionId } from '../../../kv/types.ts'
 import type { CallGate } from '../disk/call-gate.ts'
 import { ChangeOrder } from '../table/change-order.ts'
@@ -65,8 +66,8 @@ export class HistoryWalk {
   readonly #records: RevisionId[] = []
   #at: RevisionId
   /**
-   * The next revision expected. Each revision of a partition has a change; a missing purge list would drop records that are still
-   * needed.
+   * The next revision expected. Each revision of a partition that was not skipped has a change; a missing purge list
+   * would drop records that are still needed.
    */
   #expected: Revision
 
@@ -129,7 +130,7 @@ export class HistoryWalk {
   }
 
   #checkRevision(revision: Revision): void {
-    if (revision > this.#expected) {
+    if (revision > this.#expected && revision > writtenAtOrAfter(this.#options.meta().advance, this.#expected)) {
       const key = purgeListKey({ revision: this.#expected, sub: 0 })
       throw damagedAt(this.#options.where, key, `the purge lists up to revision ${revision} are missing`)
     }

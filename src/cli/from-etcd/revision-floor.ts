@@ -1,0 +1,56 @@
+// Moves the revisions of this store far above those of etcd before keys are copied. A client that resumes from a
+// revision of etcd is then told "compacted" and lists again. Replaying the copied keys to it would not be enough: it
+// would miss the keys that etcd deleted after its revision.
+import { ClientError } from '../../client/index.ts'
+import type { CallOptions, Client } from '../../client/index.ts'
+import type { Naming } from './wanted.ts'
+
+const STEP = 1e9
+
+/** At least half a step above `revision`, so that etcd can continue to write. Rounded, so that a rerun changes nothing. */
+export const floorAbove = (revision: number): number => (Math.round(revision / STEP) + 1) * STEP
+
+const OBSTACLES: Readonly<Record<string, string>> = {
+  PERMISSION_DENIED: 'that requires the admin permission',
+  UPGRADE_PENDING: 'that requires cluster version 6 (quorate upgrade finish)',
+  // Nodes of earlier releases cannot decode the command.
+  BAD_REQUEST: 'that requires nodes of release 0.4.0 or later',
+}
+
+export class RevisionFloor {
+  readonly #client: Client
+  readonly #naming: Naming
+  readonly #options: CallOptions
+  /** The last floor that was requested. Infinity after a warning. */
+  #floor = 0
+
+  constructor(client: Client, naming: Naming, options: CallOptions) {
+    this.#client = client
+    this.#naming = naming
+    this.#options = options
+  }
+
+  /** Keeps this store above a revision of etcd. If that is impossible, resolves with a warning, once. */
+  async keepAbove(revision: number): Promise<string | undefined> {
+    const floor = floorAbove(revision)
+    if (floor <= this.#floor) return undefined
+    if (this.#naming.from !== '') return this.#giveUp('only a prefix is imported')
+    try {
+      await this.#client.advanceRevision(floor, this.#options)
+    } catch (error) {
+      const obstacle = error instanceof ClientError ? OBSTACLES[error.code] : undefined
+      if (obstacle === undefined) throw error
+      return this.#giveUp(obstacle)
+    }
+    this.#floor = floor
+    return undefined
+  }
+
+  #giveUp(reason: string): string {
+    this.#floor = Infinity
+    return (
+      `warning: the revision of this store is not advanced past that of etcd, because ${reason}. ` +
+      'Restart every client that remembers revisions of etcd, or it can miss changes'
+    )
+  }
+}
