@@ -50,9 +50,6 @@ export class JsonWire implements Wire {
   close(): void {}
 }
 
-/** A process of its own would have limits; here nothing is bounded. */
-const NO_LIMIT = { hold: (): void => {}, release: (): void => {} }
-
 export class GrpcWire implements Wire {
   readonly #url: string
   #session: ClientHttp2Session | undefined
@@ -112,7 +109,7 @@ function frame(method: Method, body: object): Buffer {
 
 /** Resolves with the refusal, '' without one. */
 function ended(stream: ClientHttp2Stream, method: Method, onMessage: (message: object) => void): Promise<string> {
-  const frames = new Frames(NO_LIMIT)
+  const frames = new Frames()
   let refusal = ''
   const note = (headers: Readonly<Record<string, unknown>>): void => {
     if ((headers['grpc-status'] ?? '0') !== '0') refusal = decodeURIComponent(String(headers['grpc-message']))

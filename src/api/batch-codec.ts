@@ -6,14 +6,14 @@ import type { BatchRead, BatchReadAnswer } from './batch-reads.ts'
 import { checkClientCommand } from './client-command.ts'
 import { decodeCommand, encodeCommand } from './command-codec.ts'
 import type { ClientCommand, Command } from './commands.ts'
-import type { CommandResult } from './command-results.ts'
+import type { CommandResult, TxnOperationResult } from './command-results.ts'
 import { ERRORS } from './errors.ts'
 import type { ErrorCode, Outcome } from './errors.ts'
 import * as e from './elements.ts'
 import { decodeFlags } from './layout.ts'
 import { WIRE_LIMITS } from './limits.ts'
 import { READ_NUMBER } from './operation.ts'
-import { appendResult, decodeResultIn } from './result-codec.ts'
+import { appendResult, decodeResultIn, encodeResult } from './result-codec.ts'
 
 export const BATCH_MEDIA_TYPE = 'application/vnd.quorate.batch'
 
@@ -89,6 +89,42 @@ export function encodeBatchResponse(answers: readonly BatchAnswer[], withOrigins
   writer.uint8(BATCH_FORMAT_VERSION)
   for (const answer of answers) encodeAnswer(writer, answer, withOrigins)
   return writer.finish()
+}
+
+/** The bytes of `encodeBatchResponse` in pieces that are encoded on demand: a transaction can return one value many times. */
+export function batchResponsePieces(
+  answers: readonly BatchAnswer[],
+  withOrigins: boolean,
+): { length: number; pieces: Iterable<Buffer> } {
+  const lengths = answers.map((one) => (one.kind === 'result' ? totalLength(resultPieces(one.result)) : 0))
+  function* pieces(withResults: boolean): Generator<Buffer> {
+    yield Buffer.of(BATCH_FORMAT_VERSION)
+    for (const [at, answer] of answers.entries()) {
+      const writer = new ByteWriter(64)
+      if (answer.kind === 'result') writer.uint8(ANSWER_RESULT).varint(lengths[at]!)
+      else encodeAnswer(writer, answer, withOrigins)
+      yield writer.finish()
+      if (answer.kind === 'result' && withResults) yield* resultPieces(answer.result)
+    }
+  }
+  return { length: lengths.reduce((sum, length) => sum + length, totalLength(pieces(false))), pieces: pieces(true) }
+}
+
+function* resultPieces(result: CommandResult | TxnOperationResult): Generator<Buffer> {
+  if (result.kind !== 'txn') {
+    yield encodeResult(result as CommandResult)
+    return
+  }
+  // A transaction ends with the number of its results, followed by each of them.
+  const head = encodeResult({ ...result, results: [] }).subarray(0, -1)
+  yield Buffer.concat([head, new ByteWriter(8).varint(result.results.length).finish()])
+  for (const inner of result.results) yield* resultPieces(inner)
+}
+
+function totalLength(pieces: Iterable<Buffer>): number {
+  let length = 0
+  for (const piece of pieces) length += piece.length
+  return length
 }
 
 function encodeAnswer(writer: ByteWriter, answer: BatchAnswer, withOrigins: boolean): void {

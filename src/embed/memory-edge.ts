@@ -3,6 +3,7 @@
 import { EventEmitter } from 'node:events'
 import { QuorateError } from '../api/errors.ts'
 import type { RoutePath } from '../api/routes.ts'
+import { MemoryBudget } from '../budget/memory-budget.ts'
 import type { TransportRequest } from '../client/network/transport.ts'
 import { Edge } from '../http/answers/edge.ts'
 import { RequestMeter } from '../http/answers/request-meter.ts'
@@ -55,7 +56,12 @@ export class MemoryEdge {
     const { node, logger, after = systemAfter, wallMs = Date.now } = options
     // The edge calls the methods that this logger has.
     const log = logger as AppOptions['log']
-    this.#edge = new Edge({ node, nodeFor: (credentials, caller) => node.nodeFor(credentials, caller), log })
+    this.#edge = new Edge({
+      node,
+      nodeFor: (credentials, caller) => node.nodeFor(credentials, caller),
+      log,
+      budget: new MemoryBudget(after),
+    })
     const parts = { edge: this.#edge, bodies: new BodyReader(), continuations: new Continuations() }
     const context = { ...parts, streams: this.#streams, newLeaseId: randomLeaseId, after, wallMs }
     this.#handlers = handlersOf(context, options, new RequestMeter())

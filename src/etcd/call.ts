@@ -1,13 +1,20 @@
 // One call over HTTP/2: reads its messages, and writes its answers and how it ended.
 import { constants } from 'node:http2'
 import type { IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2'
-import { decode, encode } from './protobuf.ts'
+import { SLICE_BYTES } from '../budget/limits.ts'
+import { Reservation } from '../budget/memory-budget.ts'
+import { writePieces } from '../budget/output.ts'
+import type { Pieces } from '../budget/output.ts'
+import { decode, encode, encodedLength } from './protobuf.ts'
 import type { Connection } from './connection.ts'
+import { MEMORY_WAIT_MS } from './context.ts'
 import type { Context, Inlet, Outlet } from './context.ts'
 import { Frames, HEAD_BYTES } from './frames.ts'
+import { enclosed, isLarge, protobufPieces } from './large-messages.ts'
 import { METHODS } from './methods.ts'
 import type { Method, StreamMethod, UnaryMethod } from './methods.ts'
 import type { Given } from './schema.ts'
+import { SendQueue } from './send-queue.ts'
 import { CODE, ETCD, Status, unsupported } from './status.ts'
 import { asStatus, needLeader, timeoutOf } from './work.ts'
 import type { Work } from './work.ts'
@@ -17,6 +24,10 @@ const GRPC = 'application/grpc'
 /** A call whose client neither sends its request nor reads its answer ends after this time. Longer than any deadline. */
 const STALLED_MS = 90_000
 const LINGER_MS = 5_000
+/** A request exists twice while it is processed: as it arrived, and encoded for the log. */
+const REQUEST_COPIES = 2
+/** The largest message that protobuf allows. */
+const RESPONSE_BYTES_MAX = 2 ** 31 - 1
 
 export function serveCall(connection: Connection, stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
   // Without a listener, the reset of a stream by its client would end the process. `close` follows.
@@ -24,8 +35,9 @@ export function serveCall(connection: Connection, stream: ServerHttp2Stream, hea
   const path = headers[':path'] ?? ''
   if (headers[':method'] !== 'POST' || headers['content-type']?.startsWith(GRPC) !== true) return refuseForeign(stream)
   const method = METHODS.get(path)
-  const work = connection.begin(method === undefined ? 'other' : path, headers)
-  const call = new Call(connection, stream, work)
+  const memory = new Reservation(connection.budget, { connection, disconnect: () => reset(stream) })
+  const work = connection.begin(method === undefined ? 'other' : path, headers, memory)
+  const call = new Call(connection, stream, work, memory)
   if (connection.refusal !== undefined) return call.end(new Status(CODE.unavailable, connection.refusal.message))
   if (method === undefined) return call.end(unsupported(`Unknown method ${path.slice(0, 100)}.`))
   call.serve(method, headers)
@@ -33,6 +45,9 @@ export function serveCall(connection: Connection, stream: ServerHttp2Stream, hea
 
 /** After RST_STREAM(NO_ERROR) a stream is closed but not yet destroyed, and it still emits `end`. */
 const isGone = (stream: ServerHttp2Stream): boolean => stream.closed || stream.destroyed
+
+/** Not REFUSED_STREAM, which tells clients that a write was not applied. Watches resume on a new stream. */
+const reset = (stream: ServerHttp2Stream): void => stream.close(constants.NGHTTP2_INTERNAL_ERROR)
 
 /** Everything else than gRPC is served over HTTP/1.1. */
 function refuseForeign(stream: ServerHttp2Stream): void {
@@ -46,20 +61,24 @@ class Call implements Outlet<object> {
   readonly #connection: Connection
   readonly #stream: ServerHttp2Stream
   readonly #work: Work
-  readonly #frames: Frames
+  readonly #memory: Reservation
+  readonly #frames = new Frames()
+  #queue: SendQueue | undefined
   #method: Method | undefined
   #inlet: Inlet<object> | undefined
   #hasBegun = false
   #isOver = false
-  /** Bytes of the answers that wait for the client. */
-  #unread = 0
+  /** Reserved for the message that is arriving. */
+  #uploadBytes = 0
+  #isWaitingForMemory = false
+  #bytesSinceProgress = 0
   #result: Readonly<Record<string, string>> = OK
 
-  constructor(connection: Connection, stream: ServerHttp2Stream, work: Work) {
+  constructor(connection: Connection, stream: ServerHttp2Stream, work: Work, memory: Reservation) {
     this.#connection = connection
     this.#stream = stream
     this.#work = work
-    this.#frames = new Frames(connection.memory)
+    this.#memory = memory
   }
 
   serve(method: Method, headers: IncomingHttpHeaders): void {
@@ -72,10 +91,12 @@ class Call implements Outlet<object> {
   #serveOne(method: UnaryMethod, timeoutMs: number): void {
     const stream = this.#stream
     let request: Buffer | undefined
-    stream.setTimeout(STALLED_MS, () => stream.close())
+    stream.setTimeout(STALLED_MS, () => (this.#hasBegun ? reset(stream) : stream.close()))
     stream.on('data', (chunk: Buffer) => {
       this.#guard(() =>
-        this.#frames.push(chunk, (message) => {
+        this.#receive(chunk, (message) => {
+          // Only the last message is kept.
+          if (request !== undefined) this.#memory.release(REQUEST_COPIES * request.length)
           request = message
         }),
       )
@@ -97,14 +118,56 @@ class Call implements Outlet<object> {
 
   #answer(method: UnaryMethod, answer: Given<object>): void {
     if (this.#isOver || isGone(this.#stream)) return
-    const bytes = frame(method, answer)
-    const { memory } = this.#connection
-    memory.hold(bytes.length)
-    this.#stream.on('close', () => memory.release(bytes.length))
+    const pieces = isLarge(method.response, answer) ? framePieces(method, answer) : undefined
     this.#begin()
-    this.#isOver = true
     this.#work.done()
-    this.#stream.end(bytes)
+    if (pieces !== undefined) {
+      writePieces(this.#memory, this.#stream, pieces).then(
+        () => this.#guard(() => this.#endResponse()),
+        (error: unknown) => this.end(error),
+      )
+      return
+    }
+    const bytes = frame(method, answer)
+    this.#memory.charge(bytes.length - this.#memory.bytes)
+    this.#endResponse(bytes)
+  }
+
+  #endResponse(bytes?: Buffer): void {
+    this.#isOver = true
+    this.#memory.awaitClient()
+    if (!isGone(this.#stream)) this.#stream.end(bytes)
+  }
+
+  /** The rest of an incomplete message is not read until its memory is reserved. `take` gets what was reserved for it. */
+  #receive(chunk: Buffer, take: (message: Buffer, reservedBytes: number) => void): void {
+    const memory = this.#memory
+    this.#frames.push(chunk, (message) => {
+      const reserved = this.#uploadBytes
+      this.#uploadBytes = 0
+      if (reserved > 0) memory.clientProgressed()
+      take(message, reserved)
+    })
+    const bytes = REQUEST_COPIES * this.#frames.incompleteLength
+    if (bytes === 0 || this.#isWaitingForMemory) return
+    if (this.#uploadBytes > 0) return this.#noteUpload(chunk.length)
+    this.#isWaitingForMemory = true
+    this.#stream.pause()
+    memory.reserveUpload(bytes, MEMORY_WAIT_MS, (error) => {
+      this.#isWaitingForMemory = false
+      if (error !== undefined) return this.end(error)
+      this.#uploadBytes = bytes
+      memory.awaitClient()
+      this.resume()
+    })
+  }
+
+  #noteUpload(length: number): void {
+    this.#bytesSinceProgress += length
+    if (this.#bytesSinceProgress < SLICE_BYTES) return
+    this.#bytesSinceProgress = 0
+    this.#memory.clientProgressed()
+    this.#memory.awaitClient()
   }
 
   #serveMany(method: StreamMethod): void {
@@ -115,14 +178,14 @@ class Call implements Outlet<object> {
     this.#inlet = inlet
     const forget = this.#connection.register(this)
     const unneeded = this.#work.requiresLeader ? needLeader(store, () => this.end(ETCD.noLeader())) : () => {}
-    stream.on('drain', () => {
-      this.resume()
-      inlet.drained()
-    })
+    const take = (message: Buffer, reservedBytes: number): void => {
+      this.#memory.release(reservedBytes)
+      inlet.take(decode(method.request, message))
+    }
     stream.on('data', (chunk: Buffer) => {
-      this.#guard(() => this.#frames.push(chunk, (message) => inlet.take(decode(method.request, message))))
+      this.#guard(() => this.#receive(chunk, take))
       // Who does not read answers gets no more of them.
-      if (stream.writableNeedDrain || inlet.isFull === true) stream.pause()
+      if (!this.#isOver && this.#mustPause) stream.pause()
     })
     stream.on('end', () => {
       if (!this.#isOver) inlet.ended()
@@ -136,7 +199,11 @@ class Call implements Outlet<object> {
   }
 
   resume(): void {
-    if (!this.#stream.writableNeedDrain && this.#inlet?.isFull !== true) this.#stream.resume()
+    if (!this.#mustPause) this.#stream.resume()
+  }
+
+  get #mustPause(): boolean {
+    return this.#isWaitingForMemory || this.#queue?.isBusy === true || this.#inlet?.isFull === true
   }
 
   context(): Context {
@@ -145,25 +212,21 @@ class Call implements Outlet<object> {
 
   send(message: Given<object>): boolean {
     if (this.#isOver || isGone(this.#stream) || this.#method === undefined) return false
-    const bytes = frame(this.#method, message)
-    try {
-      this.#connection.memory.hold(bytes.length)
-    } catch {
-      // Clients go on where they were, with another stream.
-      this.#isOver = true
-      this.#stream.close(constants.NGHTTP2_REFUSED_STREAM)
-      return false
-    }
-    this.#unread += bytes.length
+    const method = this.#method
     this.#begin()
-    return this.#stream.write(bytes, () => this.#read(bytes.length))
-  }
-
-  #read(length: number): void {
-    // All were released when the stream closed.
-    const released = Math.min(length, this.#unread)
-    this.#unread -= released
-    this.#connection.memory.release(released)
+    this.#queue ??= new SendQueue({
+      memory: this.#memory,
+      output: this.#stream,
+      type: method.response,
+      encodeWhole: (whole) => frame(method, whole),
+      encodePieces: (large) => framePieces(method, large),
+      onDrained: () => {
+        this.resume()
+        this.#inlet?.drained()
+      },
+      onError: this.#connection.abort,
+    })
+    return this.#queue.send(message)
   }
 
   /** Never throws: it is the last handler of every promise and timer of the call. */
@@ -185,7 +248,8 @@ class Call implements Outlet<object> {
     }
     this.#work.done()
     if (isGone(stream)) return void stream.resume()
-    if (this.#hasBegun) stream.end()
+    if (this.#queue !== undefined) this.#queue.finish(() => stream.end())
+    else if (this.#hasBegun) stream.end()
     else {
       // The whole answer is one block of headers.
       const identity = { 'grpc-accept-encoding': 'identity' }
@@ -193,7 +257,7 @@ class Call implements Outlet<object> {
     }
     // What the client still sends is thrown away, for a while.
     stream.resume()
-    stream.setTimeout(LINGER_MS, () => stream.close())
+    stream.setTimeout(LINGER_MS, () => (this.#queue?.isBusy === true ? reset(stream) : stream.close()))
   }
 
   #begin(): void {
@@ -219,7 +283,7 @@ class Call implements Outlet<object> {
   #closed(): void {
     this.#isOver = true
     this.#frames.clear()
-    this.#read(this.#unread)
+    this.#memory.close()
     this.#work.done()
   }
 }
@@ -229,6 +293,15 @@ function frame({ response }: Method, message: Given<object>): Buffer {
   const bytes = encode(response, message, HEAD_BYTES)
   bytes.writeUInt32BE(bytes.length - HEAD_BYTES, 1)
   return bytes
+}
+
+function framePieces({ response }: Method, message: Given<object>): Pieces {
+  const length = encodedLength(response, message)
+  if (length > RESPONSE_BYTES_MAX)
+    throw new Status(CODE.invalidArgument, 'The response would exceed 2 GiB; set a limit, or use RangeStream.')
+  const head = Buffer.alloc(HEAD_BYTES)
+  head.writeUInt32BE(length, 1)
+  return enclosed(head, protobufPieces(response, message))
 }
 
 const percentEncoded = (text: string): string =>

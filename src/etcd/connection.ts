@@ -3,6 +3,7 @@ import { performServerHandshake } from 'node:http2'
 import type { IncomingHttpHeaders, ServerHttp2Session } from 'node:http2'
 import type { Socket } from 'node:net'
 import type { QuorateError } from '../api/errors.ts'
+import type { MemoryBudget, Reservation } from '../budget/memory-budget.ts'
 import type { Host, Visit } from '../http/guest.ts'
 import { contained, containEvents } from '../lib/contain.ts'
 import type { FaultHandler } from '../lib/contain.ts'
@@ -19,17 +20,20 @@ const PING_MS = 20_000
 const FIRST_PING_MS = 1_000
 /** Longer than a busy client pauses. */
 const PONG_MS = 10_000
-const WINDOW_BYTES = 1_048_576
+/** A call that waits for the memory budget buffers this much of its request. */
+const STREAM_WINDOW_BYTES = 65_535
+const CONNECTION_WINDOW_BYTES = 4 * 1_048_576
 const SETTINGS = {
   ...RESET_LIMITS,
-  maxSessionMemory: 64,
+  // Beyond this, Node rejects new calls. The memory budget is reached first. Megabytes.
+  maxSessionMemory: 256,
   maxHeaderListPairs: 64,
-  settings: { initialWindowSize: WINDOW_BYTES, maxConcurrentStreams: 1_000, maxHeaderListSize: 16_384 },
+  settings: { initialWindowSize: STREAM_WINDOW_BYTES, maxConcurrentStreams: 1_000, maxHeaderListSize: 16_384 },
 }
 
 export class Connection {
   readonly store: Store
-  readonly memory: Allowance
+  readonly budget: MemoryBudget
   readonly #watches = new Allowance(WATCHES_MAX)
   /** Why this connection may ask nothing. */
   readonly refusal: QuorateError | undefined
@@ -46,7 +50,7 @@ export class Connection {
   constructor(host: Host, store: Store, socket: Socket, visit: Visit) {
     this.#host = host
     this.store = store
-    this.memory = store.allowance()
+    this.budget = host.budget
     this.#socket = socket
     this.#visit = visit
     this.refusal = visit.refusal
@@ -56,7 +60,7 @@ export class Connection {
     this.#session = performServerHandshake(socket, SETTINGS)
     containEvents(this.#session, this.abort)
     retireBeforeResetLimit(this.#session)
-    this.#session.setLocalWindowSize(4 * WINDOW_BYTES)
+    this.#session.setLocalWindowSize(CONNECTION_WINDOW_BYTES)
     this.#session.on('error', () => {})
     this.#session.on('stream', (stream, headers) => {
       containEvents(stream, this.abort)
@@ -74,13 +78,13 @@ export class Connection {
   }
 
   /** A call begins. */
-  begin(name: string, headers: IncomingHttpHeaders): Work {
+  begin(name: string, headers: IncomingHttpHeaders, memory: Reservation): Work {
     const token = headers['token'] ?? headers['authorization']?.replace(/^bearer +/i, '')
     const measured = this.#host.measure(name, headers['traceparent'] as string | undefined)
     return new Work({
       host: this.#host,
       store: this.store,
-      memory: this.memory,
+      memory,
       watches: this.#watches,
       token: token === undefined ? undefined : String(token),
       caller: this.#socket,

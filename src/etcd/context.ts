@@ -3,6 +3,10 @@ import { checkClientCommand } from '../api/client-command.ts'
 import type { ClientCommand } from '../api/commands.ts'
 import type { CommandResult, KeyEntry } from '../api/command-results.ts'
 import { QuorateError } from '../api/errors.ts'
+import { WIRE_LIMITS } from '../api/limits.ts'
+import { answersWithEntries } from '../api/operations.ts'
+import type { Reservation } from '../budget/memory-budget.ts'
+import { reserveResults, settleResult } from '../budget/writes.ts'
 import type { Measured } from '../http/guest.ts'
 import { EMPTY_BYTES, keyFromBytes, keyToBytes } from '../lib/bytes.ts'
 import type { NodeFacade, ReadOptions } from '../node/facade.ts'
@@ -17,7 +21,8 @@ export interface Context {
   readonly node: NodeFacade
   readonly hasToken: boolean
   readonly store: Store
-  readonly memory: Allowance
+  /** The share of the memory budget that the call holds until its response is sent. */
+  readonly memory: Reservation
   /** The watches of its connection. */
   readonly watches: Allowance
   /** When the caller gives up, on the clock of the store. */
@@ -46,6 +51,17 @@ export const ask = <T extends object>(start: (done: (outcome: T | QuorateError) 
     start((outcome) => (outcome instanceof QuorateError ? reject(outcome) : resolve(outcome)))
   })
 
+/** The longest wait for the memory budget. A client that gives up sooner cancels its call, which ends the wait. */
+export const MEMORY_WAIT_MS = WIRE_LIMITS.timeoutMsMax
+
+/** Reserves memory for the entries that the result of a command may contain. */
+const reserveFor = ({ memory, store }: Context, command: ClientCommand): Promise<number> =>
+  new Promise((resolve, reject) => {
+    reserveResults(memory, { node: store.node, commands: [command], timeoutMs: MEMORY_WAIT_MS }, (outcome) =>
+      typeof outcome === 'number' ? resolve(outcome) : reject(outcome),
+    )
+  })
+
 /** etcd allows 128 in each branch, and some of them become two here. */
 const OPERATIONS_MAX = 512
 
@@ -58,8 +74,12 @@ export async function write<K extends CommandResult['kind']>(
   ...kinds: readonly K[]
 ): Promise<Result<K>> {
   checkClientCommand(command, OPERATIONS_MAX)
+  // Waiting for memory must not shorten the time of the write: after a timeout its outcome would be unknown.
+  const timeoutMs = timeLeft(context)
+  const reserved = answersWithEntries(command) ? await reserveFor(context, command) : undefined
   const result = await ask<CommandResult>((done) =>
-    context.node.write(command, timeLeft(context), (outcome, course) => {
+    context.node.write(command, timeoutMs, (outcome, course) => {
+      if (reserved !== undefined) settleResult(context.memory, reserved, outcome)
       context.measured.course = course
       done(outcome)
     }),

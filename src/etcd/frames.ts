@@ -1,21 +1,18 @@
 // Cuts the bytes of a call into messages: each has a head of five bytes, with a flag and its length.
 import { CODE, Status, unsupported } from './status.ts'
-import type { Allowance } from './store.ts'
 
 export const HEAD_BYTES = 5
 /** A value of maximum size fits, with its key and others of a transaction. */
 const MESSAGE_BYTES_MAX = 2 * 1_048_576
 
 export class Frames {
-  readonly #memory: Pick<Allowance, 'hold' | 'release'>
   readonly #bytesMax: number
   #chunks: Buffer[] = []
   #length = 0
   /** Of the message at the front, with its head. Undefined until the head is there. */
   #needed: number | undefined
 
-  constructor(memory: Pick<Allowance, 'hold' | 'release'>, bytesMax = MESSAGE_BYTES_MAX) {
-    this.#memory = memory
+  constructor(bytesMax = MESSAGE_BYTES_MAX) {
     this.#bytesMax = bytesMax
   }
 
@@ -41,10 +38,14 @@ export class Frames {
 
   /** Call it when nothing more comes. */
   clear(): void {
-    this.#memory.release(this.#length)
     this.#chunks = []
     this.#length = 0
     this.#needed = undefined
+  }
+
+  /** The length of the message that has only partly arrived; 0 if there is none, or its head is incomplete. */
+  get incompleteLength(): number {
+    return this.#needed ?? 0
   }
 
   get isEmpty(): boolean {
@@ -52,7 +53,6 @@ export class Frames {
   }
 
   #keep(chunk: Buffer): void {
-    this.#memory.hold(chunk.length)
     this.#chunks.push(chunk)
     this.#length += chunk.length
   }

@@ -2,9 +2,11 @@
 import type { Exchange, Host } from '../http/guest.ts'
 import type { Context, Inlet, Outlet } from './context.ts'
 import { fromJson, sequenceFromJson, toJson } from './json.ts'
+import { enclosed, isLarge, jsonPieces } from './large-messages.ts'
 import { METHODS } from './methods.ts'
 import type { Method, StreamMethod, UnaryMethod } from './methods.ts'
 import type { Given } from './schema.ts'
+import { SendQueue } from './send-queue.ts'
 import { CODE, ETCD, Status } from './status.ts'
 import { Allowance, WATCHES_MAX } from './store.ts'
 import type { Store } from './store.ts'
@@ -28,9 +30,9 @@ const HTTP_STATUS: Readonly<Record<number, number>> = {
 
 export function serveExchange(host: Host, store: Store, exchange: Exchange): void {
   const { authorization, 'grpc-timeout': timeout } = exchange.headers
-  const { localUrl, caller, measured } = exchange
+  const { localUrl, caller, measured, memory } = exchange
   const token = authorization?.replace(/^bearer +/i, '')
-  const [memory, watches] = [store.allowance(), new Allowance(WATCHES_MAX)]
+  const watches = new Allowance(WATCHES_MAX)
   const requiresLeader = exchange.headers['grpc-metadata-hasleader'] === 'true'
   const work = new Work({ host, store, memory, watches, token, caller, localUrl, measured, requiresLeader })
   const call = new GatewayCall(exchange, work)
@@ -46,7 +48,8 @@ class GatewayCall implements Outlet<object> {
   #method: StreamMethod | undefined
   #inlet: Inlet<object> | undefined
   #stopLeaderCheck: (() => void) | undefined
-  #hasBegun = false
+  /** Undefined until the first message is sent. */
+  #queue: SendQueue | undefined
   #isOver = false
 
   constructor(exchange: Exchange, work: Work) {
@@ -59,7 +62,8 @@ class GatewayCall implements Outlet<object> {
       const request = fromJson(method.request, this.#exchange.body)
       this.#work.checkLeader()
       const found = await method.answer(this.#work.context(timeoutMs), request)
-      this.#exchange.answer(200, toJson(method.response, found))
+      if (isLarge(method.response, found)) this.#exchange.answerInPieces(jsonPieces(method.response, found))
+      else this.#exchange.answer(200, toJson(method.response, found))
     }
     answer().catch((error: unknown) => this.end(error))
   }
@@ -76,7 +80,6 @@ class GatewayCall implements Outlet<object> {
       const { store } = this.context()
       if (this.#work.requiresLeader) this.#stopLeaderCheck = needLeader(store, () => this.end(ETCD.noLeader()))
       this.#exchange.listen({
-        onDrain: () => inlet.drained(),
         onGone: () => this.#close(),
         onShutdown: () => this.end(ETCD.stopped()),
       })
@@ -98,8 +101,17 @@ class GatewayCall implements Outlet<object> {
       this.#close()
       return true
     }
-    this.#hasBegun = true
-    return this.#exchange.write(`{"result":${toJson(this.#method.response, message)}}\n`)
+    const type = this.#method.response
+    this.#queue ??= new SendQueue({
+      memory: this.#exchange.memory,
+      output: this.#exchange.begin(),
+      type,
+      encodeWhole: (whole) => Buffer.from(`{"result":${toJson(type, whole)}}\n`),
+      encodePieces: (large) => enclosed('{"result":', jsonPieces(type, large), '}\n'),
+      onDrained: () => this.#inlet?.drained(),
+      onError: (error) => this.#exchange.abort(error),
+    })
+    return this.#queue.send(message)
   }
 
   /** Never throws: it is the last handler of every promise and timer of the call. */
@@ -114,12 +126,14 @@ class GatewayCall implements Outlet<object> {
 
   #finish(error: unknown): void {
     this.#close()
-    if (error === undefined) return this.#exchange.end()
+    const queue = this.#queue
+    if (error === undefined)
+      return queue === undefined ? this.#exchange.end() : queue.finish(() => this.#exchange.end())
     const { code, message } = asStatus(this.#work, error)
     const status = HTTP_STATUS[code] ?? 500
-    if (!this.#hasBegun) return this.#exchange.answer(status, JSON.stringify({ error: message, message, code }))
-    this.#exchange.write(`${JSON.stringify({ error: { grpc_code: code, http_code: status, message } })}\n`)
-    this.#exchange.end()
+    if (queue === undefined) return this.#exchange.answer(status, JSON.stringify({ error: message, message, code }))
+    const line = `${JSON.stringify({ error: { grpc_code: code, http_code: status, message } })}\n`
+    queue.finish(() => this.#exchange.end(line))
   }
 
   #close(): void {

@@ -43,6 +43,9 @@ export type RangeRequest = Of<typeof RangeRequest>
 export const RangeResponse = message({ header, kvs: parts(2, () => KeyValue), more: bool(3), count: int(4) })
 export type RangeResponse = Of<typeof RangeResponse>
 
+export const RangeStreamResponse = message({ range_response: part(1, () => RangeResponse) })
+export type RangeStreamResponse = Of<typeof RangeStreamResponse>
+
 export const PutRequest = message({
   key: bytes(1),
   value: bytes(2),

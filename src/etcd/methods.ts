@@ -8,6 +8,7 @@ import { KeepAliveCall } from './keep-alive.ts'
 import * as leases from './leases.ts'
 import * as m from './messages.ts'
 import { range } from './range.ts'
+import { rangeStream } from './range-stream.ts'
 import type { Given, Message } from './schema.ts'
 import { unsupported } from './status.ts'
 import { deleteRange, txn } from './txn.ts'
@@ -67,6 +68,7 @@ const ACCOUNTS = 'Accounts, roles and tokens are changed with quorate auth; a to
 
 const KV: Readonly<Record<string, Method>> = {
   Range: unary('kv/range', m.RangeRequest, m.RangeResponse, range),
+  RangeStream: { ...stream('', m.RangeRequest, m.RangeStreamResponse, rangeStream), paths: [] },
   Put: unary('kv/put', m.PutRequest, m.PutResponse, put),
   DeleteRange: unary('kv/deleterange', m.DeleteRangeRequest, m.DeleteRangeResponse, deleteRange),
   Txn: unary('kv/txn', m.TxnRequest, m.TxnResponse, txn),

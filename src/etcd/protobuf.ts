@@ -1,8 +1,8 @@
 // Encodes and decodes messages as protobuf. Decoding is bounded: nonsense ends in a DecodeError, and never takes much more memory than it has
 // bytes.
-import { asBuffer, DecodeError } from '../lib/bytes.ts'
+import { asBuffer, ByteWriter, DecodeError } from '../lib/bytes.ts'
 import type { Given, Message, NamedField } from './schema.ts'
-import { ZERO_ID } from './schema.ts'
+import { Deferred, ZERO_ID } from './schema.ts'
 
 /** Wire types. */
 const VARINT = 0
@@ -241,3 +241,51 @@ const encoder = new Encoder()
 /** `headBytes` zero bytes come first. */
 export const encode = <T extends object>(message: Message<T>, value: Given<T>, headBytes = 0): Buffer =>
   encoder.whole(message, value, headBytes)
+
+// ------------------------------------------------------------------------------------------------------------ measuring
+
+/** The length of `encode(message, value)`, without encoding it. */
+export function encodedLength({ fields }: Message<object>, value: object): number {
+  let length = 0
+  for (const field of fields) {
+    const given = (value as Readonly<Record<string, unknown>>)[field.name]
+    if (given === undefined) continue
+    if (!field.isRepeated) length += fieldLength(field, given, field.isOptional)
+    else if (given instanceof Deferred) length += given.encodedLength
+    else for (const element of given as readonly unknown[]) length += fieldLength(field, element, true)
+  }
+  return length
+}
+
+/** The length of one value with its tag. A default value takes no bytes unless `isNeeded`. */
+export function fieldLength(field: NamedField, value: unknown, isNeeded: boolean): number {
+  const tagLength = varintLength(field.number * 8)
+  if (isDelimited(field)) {
+    const length = contentLength(field, value)
+    return length === 0 && !isNeeded ? 0 : tagLength + varintLength(length) + length
+  }
+  if (!isNeeded && (value === 0 || value === false || value === ZERO_ID)) return 0
+  if (field.kind !== 'id') return tagLength + varintLength(Number(value))
+  const high = parseInt((value as string).slice(0, 8), 16)
+  if (high === 0) return tagLength + varintLength(parseInt((value as string).slice(8), 16))
+  return tagLength + Math.ceil((64 - Math.clz32(high)) / 7)
+}
+
+function contentLength({ kind, message }: NamedField, value: unknown): number {
+  if (message !== undefined) return encodedLength(message(), value as object)
+  return kind === 'text' ? Buffer.byteLength(value as string) : (value as Uint8Array).length
+}
+
+function varintLength(value: number): number {
+  if (value < 0) return 10
+  let length = 1
+  for (let limit = 0x80; value >= limit; limit *= 0x80) length++
+  return length
+}
+
+/** The tag of a field with bytes or a message, and the length of its content. */
+export const delimitedHead = ({ number }: NamedField, length: number): Buffer =>
+  new ByteWriter(HEAD_BYTES_MAX)
+    .varint(number * 8 + DELIMITED)
+    .varint(length)
+    .finish()

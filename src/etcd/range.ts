@@ -1,47 +1,77 @@
-// KV.Range: one key, or a range with etcd's filters and orders, now or at a past revision.
-import type { KeyRange } from '../api/commands.ts'
+// KV.Range: one key, or a range with etcd's filters and orders, now or at a past revision. A large range is read twice
+// at one revision: once for the length of the response, which gRPC sends first, and again while it is sent.
 import { QuorateError } from '../api/errors.ts'
+import { WIRE_LIMITS } from '../api/limits.ts'
 import { isEmptyRange } from '../api/ranges.ts'
+import { ENTRY_BYTES, SMALL_BYTES } from '../budget/limits.ts'
+import { nextPageWithin, readWithinAsync } from '../budget/reads.ts'
+import { pageBytes, readBytes } from '../budget/sizes.ts'
 import { keyFromBytes } from '../lib/bytes.ts'
-import type { EntryStream, ListAnswer, ListRequest, ReadAnswer, ReadOptions } from '../node/facade.ts'
-import { ask, keyValue, rangeOf, recent } from './context.ts'
+import type { EntryStream, ListAnswer, ListedItem, ListRequest, ReadAnswer, ReadOptions } from '../node/facade.ts'
+import { ask, keyValue, MEMORY_WAIT_MS, rangeOf, recent } from './context.ts'
 import type { Context } from './context.ts'
-import { SORT_ORDER, SORT_TARGET } from './messages.ts'
-import type { KeyValue, RangeRequest, RangeResponse } from './messages.ts'
+import { RangeResponse, SORT_ORDER, SORT_TARGET } from './messages.ts'
+import type { KeyValue, RangeRequest } from './messages.ts'
+import { encodedLength } from './protobuf.ts'
+import { Deferred } from './schema.ts'
 import type { Given } from './schema.ts'
-import { ETCD } from './status.ts'
+import { CODE, ETCD, Status } from './status.ts'
 
 type Answer = Given<RangeResponse>
 type Found = readonly Given<KeyValue>[]
 
-/** What an entry costs besides its key and value. Bytes. */
-const ENTRY_BYTES = 200
+const MiB = 1_048_576
+/** A call keeps this many bytes of entries in memory. Further ones are read again while they are sent. */
+const KEPT_BYTES_MAX = 8 * MiB
+/** Entries that are not sorted by key must all be in memory. */
+const SORTED_BYTES_MAX = 128 * MiB
 
-export async function range(context: Context, request: RangeRequest): Promise<Answer> {
+/** The `kvs` of the result may be `Deferred`, unless the request sorts by something other than the key. */
+export const range = (context: Context, request: RangeRequest): Promise<Answer> =>
+  catchingUp(request, (current) => read(context, current))
+
+async function catchingUp<T>(request: RangeRequest, attempt: (request: RangeRequest) => Promise<T>): Promise<T> {
   if (request.key.length === 0) throw ETCD.keyMissing()
   try {
-    return await read(context, request)
+    return await attempt(request)
   } catch (error) {
     // Another node has answered with a revision that this one has not reached: it catches up first.
     const isBehind = request.serializable && error instanceof QuorateError && error.code === 'BAD_PARAMETER'
     if (!isBehind) throw error
-    return read(context, { ...request, serializable: false })
+    return attempt({ ...request, serializable: false })
   }
 }
 
+const optionsOf = (context: Context, request: RangeRequest): ReadOptions => ({
+  ...recent(context),
+  consistency: request.serializable ? 'stale' : 'linearizable',
+})
+
+const listingOf = (request: RangeRequest): ListRequest => ({
+  range: rangeOf(request.key, request.range_end),
+  limit: 0,
+  reverse: request.sort_target === SORT_TARGET.key && request.sort_order === SORT_ORDER.descend,
+  countOnly: false,
+  separator: undefined,
+  revision: request.revision > 0 ? request.revision : undefined,
+})
+
 async function read(context: Context, request: RangeRequest): Promise<Answer> {
-  const options: ReadOptions = { ...recent(context), consistency: request.serializable ? 'stale' : 'linearizable' }
-  const revision = request.revision > 0 ? request.revision : undefined
-  if (request.range_end.length === 0) return oneKey(context, request, options, revision)
-  const keys = rangeOf(request.key, request.range_end)
-  const all: ListRequest = { range: keys, limit: 0, reverse: false, countOnly: false, separator: undefined, revision }
+  const options = optionsOf(context, request)
+  const canKeep = context.memory.bytes < KEPT_BYTES_MAX
+  if (request.range_end.length === 0 && canKeep)
+    return oneKey(context, request, options, request.revision > 0 ? request.revision : undefined)
+  const all = listingOf(request)
+  const keys = all.range
   // An empty range is counted as well, so that its header has a confirmed revision.
   if (request.count_only || isEmptyRange(keys)) {
     const counted = await count(context, all, options)
     return { header: context.store.header(counted.revision), count: counted.count }
   }
-  if (request.limit > 0 && isInOrderOfKeys(request)) return firstKeys(context, request, all, options)
-  return wholeRange(context, request, all, options)
+  if (request.sort_target !== SORT_TARGET.key && request.range_end.length > 0) return sortedRange(context, request)
+  const isOnePage = request.limit > 0 && request.limit <= WIRE_LIMITS.pageEntriesMax && !hasFilter(request)
+  const page = isOnePage && canKeep ? await onePage(context, request, all, options) : undefined
+  return page ?? scannedRange(context, request)
 }
 
 async function oneKey(
@@ -52,9 +82,12 @@ async function oneKey(
 ): Promise<Answer> {
   const key = keyFromBytes(request.key)
   const { node } = context
-  const found = await ask<ReadAnswer>((done) =>
-    revision === undefined ? node.read(key, options, done) : node.readPast(key, revision, options, done),
-  )
+  const found = await readWithinAsync<ReadAnswer>(context.memory, {
+    timeoutMs: MEMORY_WAIT_MS,
+    sizeOf: readBytes,
+    start: (done) =>
+      revision === undefined ? node.read(key, options, done) : node.readPast(key, revision, options, done),
+  })
   const header = context.store.header(found.revision)
   if (found.entry === undefined) return { header }
   const kvs = select(request, [keyValue(found.entry, request.keys_only)]).kvs
@@ -64,92 +97,200 @@ async function oneKey(
 const count = ({ node }: Context, all: ListRequest, options: ReadOptions): Promise<ListAnswer> =>
   ask((done) => node.list({ ...all, countOnly: true }, options, done))
 
-/** Reads no more than it answers. */
-async function firstKeys(
+/** Reads no more entries than the limit. Undefined if they do not fit into one page. */
+async function onePage(
   context: Context,
   request: RangeRequest,
   all: ListRequest,
   options: ReadOptions,
-): Promise<Answer> {
-  const reverse = request.sort_order === SORT_ORDER.descend
-  const gathered = new Gathered(context)
+): Promise<Answer | undefined> {
+  const page = await readWithinAsync<ListAnswer>(context.memory, {
+    timeoutMs: MEMORY_WAIT_MS,
+    sizeOf: pageBytes,
+    start: (done) => context.node.list({ ...all, limit: request.limit }, options, done),
+  })
+  const more = page.rest !== undefined
+  if (more && page.items.length < request.limit) {
+    context.memory.release(pageBytes(page))
+    return undefined
+  }
+  const kvs = keyValues(page.items, request.keys_only)
+  const total = more ? (await count(context, { ...all, revision: page.listedRevision }, options)).count : kvs.length
+  return { header: context.store.header(page.revision), kvs, more, count: total }
+}
+
+const keyValues = (items: readonly ListedItem[], isKeyOnly: boolean): Given<KeyValue>[] =>
+  items.flatMap((item) => (item.kind === 'entry' ? [keyValue(item.entry, isKeyOnly)] : []))
+
+const sizeOf = (kvs: Found): number =>
+  kvs.reduce((bytes, { key, value }) => bytes + ENTRY_BYTES + key!.length + (value?.length ?? 0), 0)
+
+/** The entries of a range in the order of their keys, at one revision, with the filters and the limit of a request. */
+class Scan {
+  readonly #context: Context
+  readonly #request: RangeRequest
+  readonly #stream: EntryStream
+  readonly #rewind: () => void
+  readonly close: () => void
+  /** Entries of the range that were read, and those of them that passed the filters. */
+  #seen = 0
+  #matched = 0
+
+  /** The revision stays pinned until `close`, or until the call ends. */
+  static async open(context: Context, request: RangeRequest): Promise<Scan> {
+    const options = optionsOf(context, request)
+    return new Scan(context, request, await ask((done) => context.node.stream(listingOf(request), options, done)))
+  }
+
+  private constructor(context: Context, request: RangeRequest, stream: EntryStream) {
+    this.#context = context
+    this.#request = request
+    this.#stream = stream
+    this.#rewind = stream.mark()
+    const closeStream = (): void => void stream.close().catch((error: unknown) => context.store.report(error))
+    const forget = context.memory.onClose(closeStream)
+    this.close = () => {
+      forget()
+      closeStream()
+    }
+  }
+
+  /** Reads the next page without reserving memory: reserve or drop it immediately. Undefined at the end. */
+  async next(): Promise<Found | undefined> {
+    const items = await this.#stream.next()
+    return items && this.#accept(keyValues(items, this.#request.keys_only))
+  }
+
+  /** Each page is reserved until the next one is requested. */
+  async *reservedPages(): AsyncGenerator<Found> {
+    const { memory } = this.#context
+    const convert = (items: readonly ListedItem[]): Given<KeyValue>[] => keyValues(items, this.#request.keys_only)
+    while (!this.isPastLimit) {
+      const page = await nextPageWithin(memory, this.#stream, Infinity, convert, sizeOf)
+      if (page === undefined) return
+      const bytes = sizeOf(page)
+      const accepted = this.#accept(page)
+      yield accepted
+      // The suspended generator still refers to the arrays while it waits for the next page.
+      page.length = accepted.length = 0
+      memory.release(bytes)
+    }
+  }
+
+  get isPastLimit(): boolean {
+    return this.#request.limit > 0 && this.#matched > this.#request.limit
+  }
+
+  rewind(): void {
+    this.#rewind()
+    this.#seen = this.#matched = 0
+  }
+
+  /** The fields of the response besides the entries. Call it after the last page. */
+  async summary(): Promise<Answer> {
+    const { revision, listedRevision } = this.#stream
+    const more = this.isPastLimit
+    const all = { ...listingOf(this.#request), revision: listedRevision }
+    const options = { ...recent(this.#context), consistency: 'stale', timeoutMs: WIRE_LIMITS.timeoutMsMax } as const
+    const total = more ? (await count(this.#context, all, options)).count : this.#seen
+    return { header: this.#context.store.header(revision), more, count: total }
+  }
+
+  #accept(page: Found): Given<KeyValue>[] {
+    const { limit } = this.#request
+    const matching = filtered(this.#request, page)
+    const accepted = matching.slice(0, limit > 0 ? Math.max(0, limit - this.#matched) : Infinity)
+    this.#seen += page.length
+    this.#matched += matching.length
+    return accepted
+  }
+}
+
+/** Keeps the entries while they are few and the budget has room. Otherwise it only measures them. */
+async function scannedRange(context: Context, request: RangeRequest): Promise<Answer> {
+  const { memory } = context
+  const scan = await Scan.open(context, request)
+  let kept: Given<KeyValue>[] | undefined = []
+  let keptBytes = 0
+  let length = 0
+  const take = (kvs: Found | undefined): boolean => {
+    if (kvs === undefined) return false
+    length += encodedLength(RangeResponse, { kvs })
+    const bytes = sizeOf(kvs)
+    if (kept !== undefined && memory.bytes + bytes <= KEPT_BYTES_MAX && memory.tryReserve(bytes)) {
+      kept.push(...kvs)
+      keptBytes += bytes
+    } else if (kvs.length > 0) {
+      memory.release(keptBytes)
+      keptBytes = 0
+      kept = undefined
+    }
+    return !scan.isPastLimit
+  }
+  while (await scan.next().then(take));
+  const summary = await scan.summary()
+  if (kept !== undefined) {
+    scan.close()
+    return { ...summary, kvs: kept }
+  }
+  scan.rewind()
+  return { ...summary, kvs: new Deferred(length, () => scan.reservedPages()) as unknown as Found }
+}
+
+/** With a limit, only the best entries so far stay in memory. */
+async function sortedRange(context: Context, request: RangeRequest): Promise<Answer> {
+  const { memory } = context
+  const keys_only = request.keys_only && request.sort_target !== SORT_TARGET.value
+  const scan = await Scan.open(context, { ...request, limit: 0, keys_only })
+  let kept: Given<KeyValue>[] = []
+  let keptBytes = 0
+  let hasDropped = false
   try {
-    let revision = all.revision
-    let rest: KeyRange | undefined = all.range
-    let page: ListAnswer | undefined
-    while (rest !== undefined && gathered.kvs.length < request.limit) {
-      const next: ListRequest = {
-        ...all,
-        range: rest,
-        reverse,
-        revision,
-        limit: Math.min(PAGE, request.limit - gathered.kvs.length),
+    for await (const page of scan.reservedPages()) {
+      for (const entry of page) kept.push(entry)
+      let bytes = keptBytes + sizeOf(page)
+      if (request.limit > 0 && kept.length >= 2 * request.limit) {
+        kept = inOrder(request, kept).slice(0, request.limit)
+        bytes = sizeOf(kept)
+        hasDropped = true
       }
-      const found: ListAnswer = await ask((done) => context.node.list(next, options, done))
-      gathered.add(found.items, request.keys_only)
-      revision = found.listedRevision
-      rest = found.rest
-      page ??= found
+      if (bytes > SORTED_BYTES_MAX) throw tooLargeToSort()
+      memory.charge(bytes - keptBytes)
+      keptBytes = bytes
     }
-    const isMore = rest !== undefined
-    const total = isMore ? (await count(context, { ...all, revision }, options)).count : gathered.kvs.length
-    return { header: context.store.header(page?.revision), kvs: gathered.kvs, more: isMore, count: total }
+    const { kvs, more } = select(request, kept)
+    return { ...(await scan.summary()), kvs, more: more || hasDropped }
   } finally {
-    gathered.end()
+    scan.close()
+    // The caller encodes the entries without waiting if they are few. A stream must not accumulate reservations.
+    if (keptBytes <= SMALL_BYTES) memory.release(keptBytes)
   }
 }
 
-const PAGE = 1_000
+const tooLargeToSort = (): Status =>
+  new Status(
+    CODE.invalidArgument,
+    `A range that is not sorted by key can return at most ${SORTED_BYTES_MAX / MiB} MiB; set a limit, or sort by key.`,
+  )
 
-/** For requests without a limit, and for orders and filters that need all entries. */
-async function wholeRange(
-  context: Context,
-  request: RangeRequest,
-  all: ListRequest,
-  options: ReadOptions,
-): Promise<Answer> {
-  const stream = await ask<EntryStream>((done) => context.node.stream(all, options, done))
-  const gathered = new Gathered(context)
+/** The response in parts, for a request in key order. The last part has all fields besides the entries. */
+export async function* rangeInPages(context: Context, request: RangeRequest): AsyncGenerator<Answer> {
+  if (request.count_only) {
+    yield await range(context, request)
+    return
+  }
+  const scan = await catchingUp(request, (current) => Scan.open(context, current))
   try {
-    for (let page = await stream.next(); page !== undefined; page = await stream.next())
-      gathered.add(page, request.keys_only && request.sort_target !== SORT_TARGET.value)
-    const { kvs, more } = select(request, gathered.kvs)
-    return { header: context.store.header(stream.revision), kvs, more, count: gathered.kvs.length }
+    for await (const kvs of scan.reservedPages()) if (kvs.length > 0) yield { kvs }
+    yield await scan.summary()
   } finally {
-    gathered.end()
-    await stream.close()
-  }
-}
-
-/** Entries on their way into an answer, which count as held. */
-class Gathered {
-  readonly kvs: Given<KeyValue>[] = []
-  readonly #memory: Context['memory']
-  #bytes = 0
-
-  constructor({ memory }: Context) {
-    this.#memory = memory
-  }
-
-  add(items: ListAnswer['items'], isKeyOnly: boolean): void {
-    let bytes = 0
-    for (const item of items) {
-      if (item.kind !== 'entry') continue
-      this.kvs.push(keyValue(item.entry, isKeyOnly))
-      bytes += ENTRY_BYTES + item.entry.key.length + (isKeyOnly ? 0 : item.entry.value.length)
-    }
-    this.#memory.hold(bytes)
-    this.#bytes += bytes
-  }
-
-  end(): void {
-    this.#memory.release(this.#bytes)
+    scan.close()
   }
 }
 
 // ------------------------------------------------------------------------------------------------- order, filters, limit
 
-const hasFilter = (request: RangeRequest): boolean =>
+export const hasFilter = (request: RangeRequest): boolean =>
   request.min_mod_revision > 0 ||
   request.max_mod_revision > 0 ||
   request.min_create_revision > 0 ||
@@ -162,17 +303,19 @@ export const isInOrderOfKeys = (request: RangeRequest): boolean =>
 const isWithin = (revision = 0, min: number, max: number): boolean =>
   (min <= 0 || revision >= min) && (max <= 0 || revision <= max)
 
+function filtered(request: RangeRequest, all: Found): Found {
+  if (!hasFilter(request)) return all
+  const { min_mod_revision, max_mod_revision, min_create_revision, max_create_revision } = request
+  return all.filter(
+    ({ mod_revision, create_revision }) =>
+      isWithin(mod_revision, min_mod_revision, max_mod_revision) &&
+      isWithin(create_revision, min_create_revision, max_create_revision),
+  )
+}
+
 /** Filters, sorts and cuts the entries of a range, in this order. */
 export function select(request: RangeRequest, all: Found): { readonly kvs: Found; readonly more: boolean } {
-  const { min_mod_revision, max_mod_revision, min_create_revision, max_create_revision } = request
-  const found = hasFilter(request)
-    ? all.filter(
-        ({ mod_revision, create_revision }) =>
-          isWithin(mod_revision, min_mod_revision, max_mod_revision) &&
-          isWithin(create_revision, min_create_revision, max_create_revision),
-      )
-    : all
-  const sorted = inOrder(request, found)
+  const sorted = inOrder(request, filtered(request, all))
   const more = request.limit > 0 && sorted.length > request.limit
   const cut = more ? sorted.slice(0, request.limit) : sorted
   const kvs = request.keys_only ? cut.map((entry) => ({ ...entry, value: undefined })) : cut

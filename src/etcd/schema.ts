@@ -44,6 +44,19 @@ type GivenValue<V> = V extends Uint8Array
       ? Given<V>
       : V
 
+/** Stands in for the array of a repeated field that is too large to hold. Only large-messages.ts can encode it. */
+export class Deferred<T> {
+  /** The length of the whole field as protobuf. */
+  readonly encodedLength: number
+  /** Reads the elements. Call it once. */
+  readonly pages: () => AsyncIterable<readonly T[]>
+
+  constructor(encodedLength: number, pages: () => AsyncIterable<readonly T[]>) {
+    this.encodedLength = encodedLength
+    this.pages = pages
+  }
+}
+
 export const ZERO_ID = '0000000000000000'
 
 const single = <T>(number: number, kind: Kind, names: readonly string[] = []): Field<T> => ({

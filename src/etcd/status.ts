@@ -109,8 +109,8 @@ const BY_CODE: Partial<Record<ErrorCode, () => Status>> = {
 
 /** Codes for errors that keep their own sentence. Others are invalid arguments. */
 const OWN_SENTENCE: Partial<Record<ErrorCode, number>> = {
-  RANGE_TOO_LARGE: CODE.resourceExhausted,
-  LEASE_FULL: CODE.resourceExhausted,
+  // Not RESOURCE_EXHAUSTED, which clients retry: the same request would fail again.
+  LEASE_FULL: CODE.failedPrecondition,
   UPGRADE_PENDING: CODE.unimplemented,
   FORBIDDEN: CODE.permissionDenied,
   CONFLICT: CODE.failedPrecondition,

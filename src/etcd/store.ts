@@ -1,4 +1,4 @@
-// What all calls share: the node without the limits of a caller, the ids of cluster and member, and the memory that calls may take.
+// What all calls share: the node without the limits of a caller, and the ids of cluster and member.
 import { CredentialReader } from '../http/parsing/credentials.ts'
 import type { Caller, NodeFacade } from '../node/facade.ts'
 import type { Clock } from '../node/ports.ts'
@@ -6,41 +6,30 @@ import type { Host } from '../http/guest.ts'
 import { LockQueues } from './lock-queues.ts'
 import type { Header } from './messages.ts'
 import { RenewalScheduler } from './renewal-scheduler.ts'
-import { Status, CODE } from './status.ts'
-
-/** Of all calls together. Bytes. */
-const HELD_BYTES_MAX = 256 * 1_048_576
-/** Of one connection, so that none takes the place of all others. Bytes. */
-const CONNECTION_BYTES_MAX = 128 * 1_048_576
 
 /** Of one connection, which can have many streams with many watches each. A node has twice as many. */
 export const WATCHES_MAX = 5_000
 
-/** Counts the memory of requests that are still arriving, and of answers that are being gathered or read. */
+/** Counts the watches of a connection. */
 export class Allowance {
   readonly #max: number
-  readonly #whole: Allowance | undefined
-  #heldBytes = 0
+  #count = 0
 
-  constructor(max: number, whole?: Allowance) {
+  constructor(max: number) {
     this.#max = max
-    this.#whole = whole
   }
 
-  /** Until `release`. Throws if there is too much already. */
-  hold(bytes: number): void {
-    if (this.#heldBytes + bytes > this.#max) throw new Status(CODE.resourceExhausted, TOO_MUCH)
-    this.#whole?.hold(bytes)
-    this.#heldBytes += bytes
+  /** Returns false, and counts nothing, if the maximum is reached. */
+  tryAdd(): boolean {
+    if (this.#count >= this.#max) return false
+    this.#count++
+    return true
   }
 
-  release(bytes: number): void {
-    this.#heldBytes -= bytes
-    this.#whole?.release(bytes)
+  remove(): void {
+    this.#count--
   }
 }
-
-const TOO_MUCH = 'This node holds too many requests and answers; retry later or on another node.'
 
 export class Store {
   /** For facts that everybody may know. */
@@ -51,7 +40,6 @@ export class Store {
   readonly renewals: RenewalScheduler
   readonly #host: Host
   readonly #credentials = new CredentialReader()
-  readonly #memory = new Allowance(HELD_BYTES_MAX)
   #ids: Pick<Header, 'cluster_id' | 'member_id'> | undefined
 
   constructor(host: Host, clock: Clock) {
@@ -73,9 +61,9 @@ export class Store {
     return this.node.vitals().leaderName !== undefined
   }
 
-  /** For the calls of one connection. */
-  allowance(): Allowance {
-    return new Allowance(CONNECTION_BYTES_MAX, this.#memory)
+  /** Logs an error that is a bug. */
+  report(error: unknown): void {
+    this.#host.report(error)
   }
 
   /** `revision`: that of the state from which the answer comes. */

@@ -137,7 +137,7 @@ async function checkWholes(context: Context, { wholes }: Plan): Promise<void> {
     const { count } = await ask<ListAnswer>((done) => context.node.list(all, recent(context), done))
     if (count > KEYS_MAX) {
       const advice = 'give a limit, or read the range by itself'
-      throw new Status(CODE.resourceExhausted, `A transaction answers at most ${KEYS_MAX} keys of a range: ${advice}.`)
+      throw new Status(CODE.invalidArgument, `A transaction answers at most ${KEYS_MAX} keys of a range: ${advice}.`)
     }
   }
 }
@@ -301,7 +301,8 @@ function wholeOf(result: TxnOperationResult | undefined) {
   assert(result?.kind === 'range', 'a read has the result of one')
   if (result.isMore)
     throw new Status(
-      CODE.unknown,
+      // Some clients retry on UNKNOWN; none does on this code.
+      CODE.failedPrecondition,
       `The transaction was applied, but its answer has more than ${KEYS_MAX} keys: read them.`,
     )
   return result.entries.map((entry) => keyValue(entry))

@@ -1,5 +1,6 @@
 // Watch.Watch: many watches on one stream. Clients match responses to create requests by their order, so watches start
 // concurrently but are confirmed in request order.
+import type { Reservation } from '../budget/memory-budget.ts'
 import type { Inlet, Outlet } from './context.ts'
 import type { WatchCreateRequest, WatchRequest, WatchResponse } from './messages.ts'
 import type { Given } from './schema.ts'
@@ -29,10 +30,15 @@ export class WatchCall implements Inlet<WatchRequest>, WatchStream {
   #isCheckScheduled = false
   /** Size of the events sent since the client last kept up. */
   #unreadBytes = 0
+  readonly #memory: Reservation
+  #isWaitingForMemory = false
+  /** Reserved for events that were dropped because the memory budget had no room. */
+  #grantedBytes = 0
 
   constructor(outlet: Outlet<WatchResponse>) {
     this.#outlet = outlet
     this.#store = outlet.context().store
+    this.#memory = outlet.context().memory
   }
 
   take(request: WatchRequest): void {
@@ -66,11 +72,7 @@ export class WatchCall implements Inlet<WatchRequest>, WatchStream {
     const context = this.#outlet.context()
     const watch = new Watch(wanted === 0 ? this.#nextId : wanted, request, context, this)
     if (watch.isEmpty) return 'mvcc: watcher range is empty'
-    try {
-      context.watches.hold(1)
-    } catch {
-      return 'This connection has too many watches: use fewer, or another one.'
-    }
+    if (!context.watches.tryAdd()) return 'This connection has too many watches: use fewer, or another one.'
     if (wanted === 0) this.#nextId++
     return watch
   }
@@ -101,8 +103,37 @@ export class WatchCall implements Inlet<WatchRequest>, WatchStream {
 
   reserve(bytes: number): boolean {
     if (this.#unreadBytes > 0 && this.#unreadBytes + bytes > UNREAD_BYTES_MAX) return false
+    if (!this.#fitsBudget(bytes)) return false
     this.#unreadBytes += bytes
     return true
+  }
+
+  /** Only asks: the events are charged when they are sent. If they do not fit, the watches resume when they do. */
+  #fitsBudget(bytes: number): boolean {
+    if (this.#memory.budget.admitsUnreserved(bytes)) return true
+    const granted = this.#grantedBytes
+    this.#grantedBytes = 0
+    if (granted > 0 ? this.#memory.tryAdjust(granted, bytes) : this.#memory.tryReserve(bytes)) {
+      this.#memory.release(bytes)
+      return true
+    }
+    if (this.#isWaitingForMemory) return false
+    this.#isWaitingForMemory = true
+    this.#memory.reserve(bytes, Infinity, (error) => {
+      if (error !== undefined) return
+      this.#grantedBytes = bytes
+      this.#store.clock.soon(() => {
+        this.#isWaitingForMemory = false
+        if (this.#watches.size === 0) this.#releaseGrant()
+        for (const watch of this.#watches.values()) watch.resume()
+      })
+    })
+    return false
+  }
+
+  #releaseGrant(): void {
+    this.#memory.release(this.#grantedBytes)
+    this.#grantedBytes = 0
   }
 
   reject(reason: string): void {
@@ -128,7 +159,8 @@ export class WatchCall implements Inlet<WatchRequest>, WatchStream {
   }
 
   left({ id }: Watch): void {
-    if (this.#watches.delete(id)) this.#outlet.context().watches.release(1)
+    if (this.#watches.delete(id)) this.#outlet.context().watches.remove()
+    this.#releaseGrant()
     this.moved()
   }
 

@@ -1,5 +1,6 @@
 // What calls over both encodings share: contexts, deadlines, measuring, and errors that are bugs.
 import { WIRE_LIMITS } from '../api/limits.ts'
+import type { Reservation } from '../budget/memory-budget.ts'
 import type { Host, Measured } from '../http/guest.ts'
 import type { Caller } from '../node/facade.ts'
 import type { Context } from './context.ts'
@@ -9,7 +10,7 @@ import type { Allowance, Store } from './store.ts'
 export interface WorkOptions {
   readonly host: Host
   readonly store: Store
-  readonly memory: Allowance
+  readonly memory: Reservation
   readonly watches: Allowance
   readonly token: string | undefined
   readonly caller: Caller

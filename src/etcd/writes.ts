@@ -2,9 +2,11 @@
 import { NO_CONDITION } from '../api/commands.ts'
 import type { PutCommand, ReviseOperation } from '../api/commands.ts'
 import { WIRE_LIMITS } from '../api/limits.ts'
+import { readWithinAsync } from '../budget/reads.ts'
+import { readBytes } from '../budget/sizes.ts'
 import { keyFromBytes } from '../lib/bytes.ts'
 import type { ReadAnswer } from '../node/facade.ts'
-import { ask, keyValue, recent, timeLeft, write } from './context.ts'
+import { keyValue, recent, timeLeft, write } from './context.ts'
 import type { Context } from './context.ts'
 import type { PutRequest, PutResponse } from './messages.ts'
 import type { Given } from './schema.ts'
@@ -50,7 +52,11 @@ async function revise(context: Context, request: PutRequest): Promise<Given<PutR
   const command = putCommand(request)
   checkKept(request)
   while (timeLeft(context) > 1) {
-    const { entry } = await ask<ReadAnswer>((done) => context.node.read(command.key, recent(context), done))
+    const { entry } = await readWithinAsync<ReadAnswer>(context.memory, {
+      timeoutMs: timeLeft(context),
+      sizeOf: readBytes,
+      start: (done) => context.node.read(command.key, recent(context), done),
+    })
     const hasLease = request.lease === ZERO_ID || context.node.leaseTtlMs(request.lease) !== undefined
     if (entry === undefined) throw hasLease ? ETCD.keyNotFound() : ETCD.leaseNotFound()
     const { lease, ...rest } = command
@@ -62,7 +68,10 @@ async function revise(context: Context, request: PutRequest): Promise<Given<PutR
       condition: { kind: 'revision', revision: entry.modRevision },
     }
     const result = await write(context, revised, 'put', 'precondition-failed')
-    if (result.kind !== 'put') continue
+    if (result.kind !== 'put') {
+      context.memory.release(readBytes({ entry }))
+      continue
+    }
     return { header: context.store.header(result.revision), prev_kv: request.prev_kv ? keyValue(entry) : undefined }
   }
   throw ETCD.timedOut()

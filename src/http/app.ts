@@ -7,6 +7,7 @@ import type { FastifyBaseLogger, FastifyInstance } from 'fastify'
 import type { LeaseId } from '../api/commands.ts'
 import { ROUTES } from '../api/routes.ts'
 import type { RoutePath } from '../api/routes.ts'
+import type { MemoryBudget } from '../budget/memory-budget.ts'
 import { assert } from '../lib/assert.ts'
 import type { AssertionError } from '../lib/assert.ts'
 import { containEvents } from '../lib/contain.ts'
@@ -55,6 +56,8 @@ export interface AppOptions extends HandlerOptions {
   readonly newLeaseId?: () => LeaseId
   /** The time of day, for moments such as 2h ago. By default that of this machine. Milliseconds since 1970. */
   readonly wallMs?: () => number
+  /** By default, one with the standard limits. */
+  readonly budget?: MemoryBudget | undefined
   /** Serves another protocol on the same port. */
   readonly guest?: OpenGuest
   /** Undefined: plain HTTP only. */
@@ -145,6 +148,7 @@ function containExchange(edge: Edge, request: IncomingMessage, response: ServerR
 
 const hostOf = ({ node }: AppOptions, edge: Edge, meter: RequestMeter): Host => ({
   node,
+  budget: edge.memory.budget,
   nodeFor: (credentials, caller) => edge.nodeOf(credentials, caller),
   measure: (name, traceparent) => {
     const record = new RequestRecord(meter)

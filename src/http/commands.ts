@@ -3,6 +3,9 @@ import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { ClientCommand } from '../api/commands.ts'
 import type { CommandResult } from '../api/command-results.ts'
 import { QuorateError } from '../api/errors.ts'
+import { answersWithEntries } from '../api/operations.ts'
+import { reserveResults, settleResult } from '../budget/writes.ts'
+import type { NodeFacade } from '../node/facade.ts'
 import type { HttpContext } from './context.ts'
 import { isRefusal } from './answers/edge.ts'
 import type { ResponseLike, RequestLike, Edge, FlatHeaders } from './answers/edge.ts'
@@ -29,9 +32,31 @@ export function propose(
   timeoutMs: number,
   answer: Answer,
 ): void {
-  edge.nodeFor(request).write(command, timeoutMs, (outcome, course) => {
+  writeWithin(edge, reply, command, timeoutMs, (outcome, course) => {
     if (request.record !== undefined) request.record.course = course
     answerOutcome(edge, request, reply, outcome, answer)
+  })
+}
+
+/** Writes to the node. If the result can contain entries, their memory is reserved first. */
+export function writeWithin(
+  edge: Edge,
+  reply: ResponseLike,
+  command: ClientCommand,
+  timeoutMs: number,
+  done: Parameters<NodeFacade['write']>[2],
+): void {
+  const node = edge.nodeFor(reply.request)
+  if (!answersWithEntries(command)) return node.write(command, timeoutMs, done)
+  const memory = edge.memory.of(reply)
+  reserveResults(memory, { node: edge.sizes, commands: [command], timeoutMs }, (reserved) => {
+    if (typeof reserved !== 'number') return done(reserved)
+    edge.guarded(reply.request, reply, () =>
+      node.write(command, timeoutMs, (outcome, course) => {
+        settleResult(memory, reserved, outcome)
+        done(outcome, course)
+      }),
+    )
   })
 }
 
@@ -67,7 +92,8 @@ export function afterBody(
   then: (body: Uint8Array) => void,
 ): void {
   continuations.admit(request.raw, reply.raw, bytesMax)
-  bodies.read(request.raw, bytesMax, (body) => {
+  const memoryOf = () => edge.memory.of(reply)
+  bodies.read(request.raw, bytesMax, memoryOf, (body) => {
     request.record?.arrived()
     edge.guarded(request, reply, () => {
       if (isRefusal(body)) throw body

@@ -3,6 +3,8 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Socket } from 'node:net'
 import type { QuorateError } from '../api/errors.ts'
+import type { MemoryBudget, Reservation } from '../budget/memory-budget.ts'
+import type { Output, Pieces } from '../budget/output.ts'
 import type { Caller, Credentials, NodeFacade } from '../node/facade.ts'
 import type { RequestRecord } from './answers/request-meter.ts'
 import type { Served } from './connections/connections.ts'
@@ -14,6 +16,7 @@ export type Measured = Pick<RequestRecord, 'isWaiting' | 'code' | 'course' | 'an
 export interface Host {
   /** For facts that need no permission. */
   readonly node: NodeFacade
+  readonly budget: MemoryBudget
   /** If `caller` is a socket, an exception in a callback of the node closes it. */
   nodeFor(credentials: Credentials | undefined, caller?: Caller): NodeFacade
   /** A call begins. `name` stands for its route in the metrics, so there may be only a few. */
@@ -35,8 +38,6 @@ export interface Visit {
 
 /** What happens to a stream. */
 export interface ExchangeEvents {
-  /** There is room again. */
-  readonly onDrain: () => void
   /** The client has closed the connection. */
   readonly onGone: () => void
   /** The server shuts down: end the stream. */
@@ -52,12 +53,16 @@ export interface Exchange {
   readonly caller: Caller
   readonly localUrl: string
   readonly measured: Measured
+  /** Closed when the response is sent or the client has disconnected. */
+  readonly memory: Reservation
   answer(status: number, json: string): void
+  /** Sends a successful response whose text is produced as the client reads it. */
+  answerInPieces(json: Pieces): void
   /** Call it before the first line. Throws OVERLOADED. */
   listen(events: ExchangeEvents): void
-  /** Returns false when the client reads too slowly. */
-  write(line: string): boolean
-  end(): void
+  /** Begins a stream of lines. */
+  begin(): Output
+  end(lastLine?: string): void
   /** Logs an unexpected exception and closes the connection. */
   abort(error: unknown): void
 }

@@ -44,8 +44,8 @@ export const HTTP_LIMITS = {
   streamsPerConnectionMax: 1,
   /** Interval of progress events on a stream without other events. */
   streamIdleMs: 5_000,
-  /** Incomplete request bodies of all connections together, so that slow uploads cannot fill the memory. More are OVERLOADED. Bytes. */
-  receivingBytesMax: 128 * 1_048_576,
+  /** How long a request body waits for the memory budget before OVERLOADED. Leaves time to send it. */
+  uploadWaitMs: 20_000,
   /** How long a refused connection is still read before it is closed, so that its client can read the answer. */
   lingerMs: 1_000,
   /** Values up to this size are sent in one write with the headers. Bytes. */

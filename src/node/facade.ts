@@ -127,6 +127,8 @@ export interface ListAnswer extends Freshness {
 export interface EntryStream extends Freshness {
   readonly listedRevision: number
   next(): Promise<readonly ListedItem[] | undefined>
+  /** Returns a function that moves the stream back to its current position. */
+  mark(): () => void
   close(): Promise<void>
 }
 

@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest'
 import { ERRORS } from '../../src/api/errors.ts'
 import { WIRE_LIMITS } from '../../src/api/limits.ts'
+import { BUDGET_LIMITS } from '../../src/budget/limits.ts'
 import { HTTP_LIMITS } from '../../src/http/limits.ts'
 import { KV_LIMITS } from '../../src/kv/limits.ts'
 import { LIMITS } from '../../src/node/limits.ts'
@@ -52,7 +53,7 @@ test.each<[string, ...number[]]>([
   ['watches; observers of elections', LIMITS.watchersMax, LIMITS.lockObserversMax],
   ['events that a watch has not taken', LIMITS.watcherLagBytesMax],
   ['requests that wait for locks', LIMITS.waitingLocksMax],
-  ['request bodies that are still arriving', HTTP_LIMITS.receivingBytesMax],
+  ['requests and responses in memory', BUDGET_LIMITS.bytesMax],
   ['writes in flight', LIMITS.inflightCommandsMax, LIMITS.inflightBytesMax],
   ['reads in flight; listings', LIMITS.waitingReadsMax, LIMITS.openListingsMax],
   ['writes that wait for a leader', LIMITS.heldRequestsMax, LIMITS.leaderWaitMsMax],

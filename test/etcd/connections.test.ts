@@ -95,9 +95,9 @@ it('takes only so much from one connection, and serves the others meanwhile', as
     stream.write(unfinished)
     return result
   })
-  // By the limit of the session, whose code means the same to gRPC, or by that of calls.
+  // Stalled uploads are reset while others wait for their memory.
   const refusals = calls.map((call) => call.then(({ code }) => code, String))
-  expect(String(await Promise.race(refusals))).toMatch(/^8$|ENHANCE_YOUR_CALM/)
+  expect(String(await Promise.race(refusals))).toMatch(/NGHTTP2_INTERNAL_ERROR/)
   await etcd.call('KV/Put', { key: bytes('large'), value: Buffer.alloc(1_000_000) })
   greedy.close()
 })
@@ -124,14 +124,17 @@ it('does not read on from a client that does not read its answers', async () => 
   await sending
 })
 
-it('ends a stream whose answers nobody reads before they fill the memory', async () => {
+it('keeps a stream that is not read while nobody waits for memory, and delivers its events later', async () => {
   const call = node.open().stream('Watch/Watch')
   for (let count = 0; count < 150; count++) call.send({ create_request: { key: bytes('huge') } })
   for (let count = 0; count < 150; count++) await call.next()
   call.stream.pause()
   await etcd.call('KV/Put', { key: bytes('huge'), value: Buffer.alloc(1_000_000) })
-  await expect(call.result).rejects.toThrow('REFUSED_STREAM')
   await works()
+  call.stream.resume()
+  const ids = new Set()
+  for (let count = 0; count < 150; count++) ids.add((await call.next()).watch_id)
+  expect(ids.size).toBe(150)
 })
 
 it('leaves watches for the other connections, and gives back those of a stream that closes', async () => {

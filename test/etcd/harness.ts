@@ -59,7 +59,6 @@ export class Refusal extends Error {
   }
 }
 
-const NO_STORE = { hold: () => {}, release: () => {} }
 /** Names of other services begin with their package. */
 const pathOf = (name) => (name.includes('.') ? `/${name}` : `/etcdserverpb.${name}`)
 
@@ -127,7 +126,7 @@ export function frame(message, value) {
 
 function listen(stream, onMessage) {
   const frames = []
-  const reader = new Frames(NO_STORE)
+  const reader = new Frames(Infinity)
   let end
   const note = (headers) => {
     if (headers['grpc-status'] === undefined) return

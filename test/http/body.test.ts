@@ -1,9 +1,10 @@
-// Bodies that arrive in pieces are counted over all connections, and the count returns to zero however they end.
+// Bodies that arrive in pieces are read within the memory budget.
 import { PassThrough } from 'node:stream'
 import { describe, expect, it } from 'vitest'
 import { QuorateError } from '../../src/api/errors.ts'
+import { BUDGET_LIMITS } from '../../src/budget/limits.ts'
+import { MemoryBudget, Reservation } from '../../src/budget/memory-budget.ts'
 import { BodyReader } from '../../src/http/parsing/body.ts'
-import { HTTP_LIMITS } from '../../src/http/limits.ts'
 import { eventually } from './harness.ts'
 
 type RawRequest = Parameters<BodyReader['read']>[0]
@@ -14,71 +15,61 @@ const request = (headers: Record<string, string> = {}): PassThrough & RawRequest
 
 const MiB = 1_048_576
 
-const collect = (reader: BodyReader, from: RawRequest): Promise<Uint8Array | QuorateError> =>
-  new Promise((resolve) => {
-    reader.read(from, MiB, resolve)
-  })
+function upload(budget: MemoryBudget, headers: Record<string, string> = {}) {
+  const raw = request(headers)
+  const memory = new Reservation(budget, { disconnect: () => void raw.destroy() })
+  const outcomes: (Uint8Array | QuorateError)[] = []
+  new BodyReader().read(
+    raw,
+    MiB,
+    () => memory,
+    (outcome) => outcomes.push(outcome),
+  )
+  return { raw, memory, outcomes }
+}
 
 describe('a body', () => {
-  it('in pieces is put together', async () => {
-    const reader = new BodyReader()
-    const raw = request({ 'content-length': '6' })
-    const body = collect(reader, raw)
+  it('in pieces is reserved twice, and put together', async () => {
+    const budget = new MemoryBudget()
+    const { raw, outcomes } = upload(budget, { 'content-length': '6' })
     raw.write('abc')
-    await eventually(() => reader.receivingBytes).toBe(3)
+    await eventually(() => budget.usedBytes).toBe(12)
     raw.end('def')
-    expect(Buffer.from((await body) as Uint8Array).toString()).toBe('abcdef')
-    expect(reader.receivingBytes).toBe(0)
+    await eventually(() => outcomes.map(String)).toEqual(['abcdef'])
   })
 
-  it('that breaks off gives its bytes back and calls nobody', async () => {
-    const reader = new BodyReader()
-    const raw = request()
-    let calls = 0
-    reader.read(raw, MiB, () => calls++)
+  it('that breaks off releases its bytes and calls nobody', async () => {
+    const budget = new MemoryBudget()
+    const { raw, outcomes } = upload(budget)
     raw.write('abc')
-    await eventually(() => reader.receivingBytes).toBe(3)
+    await eventually(() => budget.usedBytes > 0).toBe(true)
     raw.destroy()
-    await eventually(() => reader.receivingBytes).toBe(0)
-    expect(calls).toBe(0)
+    await eventually(() => budget.usedBytes).toBe(0)
+    expect(outcomes).toEqual([])
   })
 
   it('past its limit is VALUE_TOO_LARGE, and the rest of it is thrown away', async () => {
-    const reader = new BodyReader()
-    const raw = request()
-    const body = collect(reader, raw)
+    const { raw, outcomes } = upload(new MemoryBudget())
     raw.write(Buffer.alloc(MiB))
     raw.write('x')
-    expect(await body).toMatchObject({ code: 'VALUE_TOO_LARGE' })
-    expect(reader.receivingBytes).toBe(0)
+    await eventually(() => outcomes.length).toBe(1)
+    expect(outcomes[0]).toMatchObject({ code: 'VALUE_TOO_LARGE' })
     raw.end(Buffer.alloc(MiB))
     await new Promise((resolve) => raw.once('close', resolve))
   })
 
-  it('beyond what may arrive at once is OVERLOADED, and others go on', async () => {
-    const reader = new BodyReader()
-    const outcomes: (Uint8Array | QuorateError)[] = []
-    const held = HTTP_LIMITS.receivingBytesMax / MiB
-    const raws = Array.from({ length: held }, () => request())
-    const piece = Buffer.alloc(MiB)
-    for (const raw of raws) {
-      reader.read(raw, MiB, (outcome) => outcomes.push(outcome))
-      raw.write(piece)
-    }
-    await eventually(() => reader.receivingBytes).toBe(HTTP_LIMITS.receivingBytesMax)
-    const late = request()
-    const refused = collect(reader, late)
-    late.write('x')
-    expect(await refused).toMatchObject({ code: 'OVERLOADED' })
-    expect(reader.receivingBytes).toBe(HTTP_LIMITS.receivingBytesMax)
-    for (const raw of raws) raw.end()
-    await eventually(() => outcomes.length).toBe(held)
-    expect(outcomes.some((outcome) => outcome instanceof QuorateError)).toBe(false)
-    expect(reader.receivingBytes).toBe(0)
-    const again = request()
-    const taken = collect(reader, again)
-    again.write('x')
-    again.end('y')
-    expect(Buffer.from((await taken) as Uint8Array).toString()).toBe('xy')
+  it('waits for the budget, and is OVERLOADED if too many wait', async () => {
+    const budget = new MemoryBudget(undefined, { ...BUDGET_LIMITS, bytesMax: 2 * MiB, waitingUploadsMax: 1 })
+    const [first, second, third] = [0, 1, 2].map(() => upload(budget, { 'content-length': String(MiB) }))
+    for (const { raw } of [first, second, third]) raw.write('x')
+    await eventually(() => third.outcomes.length).toBe(1)
+    expect(third.outcomes[0]).toBeInstanceOf(QuorateError)
+    expect(third.outcomes[0]).toMatchObject({ code: 'OVERLOADED' })
+    for (const { raw } of [first, second]) raw.end(Buffer.alloc(MiB - 1))
+    await eventually(() => first.outcomes.length).toBe(1)
+    expect(second.outcomes).toEqual([])
+    first.memory.close()
+    await eventually(() => second.outcomes.length).toBe(1)
+    expect(second.outcomes[0]).toHaveLength(MiB)
   })
 })

@@ -1,5 +1,6 @@
 // Transactions of etcd's clients in a cluster whose upgrade is not finished: the store does not know the newer operations yet.
 import { afterAll, beforeAll, expect, it } from 'vitest'
+import { MemoryBudget, Reservation } from '../../src/budget/memory-budget.ts'
 import { Store } from '../../src/etcd/store.ts'
 import { TxnRequest } from '../../src/etcd/messages.ts'
 import { decode, encode } from '../../src/etcd/protobuf.ts'
@@ -16,7 +17,7 @@ beforeAll(async () => {
   context = {
     node,
     store,
-    memory: store.allowance(),
+    memory: new Reservation(new MemoryBudget(), { disconnect: () => {} }),
     watches: undefined,
     deadlineMs: Infinity,
     localUrl: '',

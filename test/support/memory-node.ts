@@ -140,6 +140,10 @@ export class MemoryNode extends MemoryAdmin implements NodeFacade {
         page++
         return Promise.resolve(items.length === 0 ? undefined : items)
       },
+      mark: () => {
+        const marked = page
+        return () => void (page = marked)
+      },
       close: () => {
         this.openStreams--
         return Promise.resolve()

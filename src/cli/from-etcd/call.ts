@@ -35,8 +35,6 @@ const SILENCE_MS = 10_000
 /** A single answer above it is refused, and can be asked for in smaller parts. Members older than 3.4 do not divide those of a watch. Bytes. */
 const BYTES_MAX = { single: 64 * 1_048_576, stream: 1_024 * 1_048_576 } as const
 
-const UNCOUNTED = { hold: () => {}, release: () => {} }
-
 export async function answerOf<Q extends object, A extends object>(
   session: ClientHttp2Session,
   { path, request, response }: Method<Q, A>,
@@ -88,7 +86,7 @@ async function* messagesOf(stream: Stream, bytesMax: number): AsyncGenerator<rea
     if (headers['grpc-status'] !== undefined) end = headers
   }
   stream.on('response', note).on('trailers', note)
-  const frames = new Frames(UNCOUNTED, bytesMax)
+  const frames = new Frames(bytesMax)
   for await (const chunk of stream as AsyncIterable<Buffer>) {
     const messages: Buffer[] = []
     frames.push(chunk, (message) => messages.push(message))

@@ -4,15 +4,29 @@ import type { IncomingHttpHeaders } from 'node:http'
 import { Socket } from 'node:net'
 import type { FastifyBaseLogger, FastifyReply } from 'fastify'
 import { QuorateError } from '../../api/errors.ts'
+import { SLICE_BYTES } from '../../budget/limits.ts'
+import { MemoryBudget } from '../../budget/memory-budget.ts'
+import type { Reservation } from '../../budget/memory-budget.ts'
+import { writePieces } from '../../budget/output.ts'
+import type { Output, Pieces } from '../../budget/output.ts'
+import { readAgain } from '../../budget/reads.ts'
+import type { BudgetedRead } from '../../budget/reads.ts'
+import type { SizeSource } from '../../budget/writes.ts'
 import { AssertionError } from '../../lib/assert.ts'
 import type { FaultHandler } from '../../lib/contain.ts'
-import type { Caller, Credentials, NodeFacade } from '../../node/facade.ts'
+import type { Caller, Course, Credentials, NodeFacade } from '../../node/facade.ts'
 import { breakOff, responseOf } from '../connections/connections.ts'
 import type { Breakable } from '../connections/connections.ts'
 import { CredentialReader } from '../parsing/credentials.ts'
+import { jsonPieces } from './json-pieces.ts'
 import { problem, problemOf, retryHeaders } from './problems.ts'
 import type { Problem } from './problems.ts'
 import type { RequestRecord } from './request-meter.ts'
+import { ResponseMemory } from './response-memory.ts'
+import type { Exchange } from './response-memory.ts'
+
+/** A JSON response is streamed if the request holds more memory than this. Its text can be six times as large. */
+export const STREAMED_BYTES_MIN = 4 * SLICE_BYTES
 
 /** Alternating names and values. */
 export type FlatHeaders = string[]
@@ -20,6 +34,7 @@ export type FlatHeaders = string[]
 declare module 'fastify' {
   interface FastifyRequest {
     record?: RequestRecord
+    memory?: Reservation | undefined
   }
 }
 
@@ -28,13 +43,15 @@ export interface RequestLike {
   readonly method: string
   /** Undefined where nothing is measured. */
   readonly record?: RequestRecord
+  /** Its share of the memory budget, once it needs one. */
+  memory?: Reservation | undefined
   readonly raw: { readonly headers: IncomingHttpHeaders; readonly socket?: Caller | null }
 }
 
 /** The target of an answer: Fastify's reply or a connection on the fast lane. */
 export interface ResponseLike {
   hijack(): unknown
-  readonly request: Pick<RequestLike, 'method' | 'record'>
+  readonly request: RequestLike
   readonly raw: {
     readonly headersSent: boolean
     readonly destroyed: boolean
@@ -42,7 +59,9 @@ export interface ResponseLike {
     end(): unknown
     end(body: string, encoding: 'latin1'): unknown
     end(body: Uint8Array): unknown
-  } & Breakable
+  } & Breakable &
+    Partial<Pick<Output, 'write'>> &
+    Exchange['raw']
 }
 
 /** Returns the node as a client with these credentials may use it. `onFault` receives exceptions of its callbacks. */
@@ -56,6 +75,8 @@ export interface EdgeOptions {
   readonly onBrokenClaim?: ((error: AssertionError) => void) | undefined
   /** Pages of other origins may show values, such as pictures. They send no Origin for these. */
   readonly isEmbeddable?: boolean
+  /** By default, one with the standard limits. */
+  readonly budget?: MemoryBudget | undefined
 }
 
 /** What needs no permission. */
@@ -66,13 +87,19 @@ export class Edge {
   readonly node: OpenNode
   /** Headers of values: they run no scripts with the rights of this origin, and are no part of other sites. */
   readonly isolation: FlatHeaders = ['Content-Security-Policy', "sandbox; frame-ancestors 'none'"]
+  readonly memory: ResponseMemory
+  /** Only for estimates of sizes: it checks no permissions. */
+  readonly sizes: SizeSource
   readonly #credentials = new CredentialReader()
   readonly #gate: NodeFor
   readonly #log: FastifyBaseLogger
   readonly #onBrokenClaim: (error: AssertionError) => void
   #isDraining = false
 
-  constructor({ node, log, onBrokenClaim = rethrow, nodeFor = () => node, isEmbeddable = false }: EdgeOptions) {
+  constructor(options: EdgeOptions) {
+    const { node, log, onBrokenClaim = rethrow, nodeFor = () => node, isEmbeddable = false } = options
+    this.memory = new ResponseMemory(options.budget ?? new MemoryBudget())
+    this.sizes = node
     if (!isEmbeddable) this.isolation.push('Cross-Origin-Resource-Policy', 'same-origin')
     this.node = node
     this.#gate = nodeFor
@@ -128,7 +155,59 @@ export class Edge {
     reply.hijack()
     const response = reply.raw
     reply.request.record?.answered()
-    if (response.headersSent || response.destroyed) return
+    if (response.headersSent) return
+    // A pipelined response has no socket yet. Node stops reading further requests when it holds the whole body.
+    const isLarge = body !== undefined && body.length > SLICE_BYTES && typeof body !== 'string'
+    if (isLarge && response.socket !== null && canStream(reply)) {
+      const memory = this.memory.of(reply)
+      memory.charge(body.length - memory.bytes)
+      headers.push('Content-Length', String(body.length))
+      this.stream(reply, status, headers, [body])
+      return
+    }
+    const memory = this.memory.detach(reply)
+    if (!response.destroyed) this.#send(reply, status, headers, body)
+    this.memory.ended(reply, memory)
+  }
+
+  /** Sends the body piece by piece, as fast as the client reads. A failure breaks the connection. */
+  stream(reply: ResponseLike, status: number, headers: FlatHeaders, body: Pieces): void {
+    const memory = this.memory.of(reply)
+    const response = reply.raw as ResponseLike['raw'] & Output
+    reply.hijack()
+    reply.request.record?.answered()
+    if (response.destroyed) return memory.close()
+    response.writeHead(status, headers)
+    const send = async (): Promise<void> => {
+      if (await writePieces(memory, response, body)) this.end(reply)
+    }
+    send().catch((error: unknown) => this.fail(reply.request, reply, error))
+  }
+
+  /** Ends a streamed response. */
+  end(reply: ResponseLike, text = ''): void {
+    const memory = this.memory.detach(reply)
+    reply.raw.end(Buffer.from(text))
+    this.memory.ended(reply, memory)
+  }
+
+  /** Reads within the memory budget, and passes the result to `respond`. Errors become the response. */
+  read<T>(reply: ResponseLike, read: BudgetedRead<T>, respond: (result: T) => void): void {
+    const { request } = reply
+    const done = (outcome: T | QuorateError, course?: Course): void => {
+      if (request.record !== undefined) request.record.course = course
+      if (outcome instanceof QuorateError) this.fail(request, reply, outcome)
+      else this.guarded(request, reply, () => respond(outcome))
+    }
+    read.start((outcome, course) => {
+      const bytes = outcome instanceof QuorateError ? 0 : read.sizeOf(outcome)
+      if (this.memory.budget.admitsUnreserved(bytes) || this.memory.of(reply).tryReserve(bytes)) done(outcome, course)
+      else readAgain(this.memory.of(reply), read, bytes, done)
+    })
+  }
+
+  #send(reply: ResponseLike, status: number, headers: FlatHeaders, body: string | Uint8Array | undefined): void {
+    const response = reply.raw
     if (body === undefined) {
       response.writeHead(status, headers)
       response.end()
@@ -152,7 +231,15 @@ export class Edge {
   }
 
   json(reply: ResponseLike, status: number, document: unknown, revision?: number, extra: FlatHeaders = []): void {
-    this.jsonText(reply, status, JSON.stringify(document), revision, extra)
+    if ((reply.request.memory?.bytes ?? 0) > STREAMED_BYTES_MIN && canStream(reply))
+      this.jsonStream(reply, status, jsonPieces(document), revision, extra)
+    else this.jsonText(reply, status, JSON.stringify(document), revision, extra)
+  }
+
+  jsonStream(reply: ResponseLike, status: number, text: Pieces, revision?: number, extra: FlatHeaders = []): void {
+    const headers = this.head(revision)
+    headers.push('Content-Type', 'application/json', 'Cache-Control', 'no-store', ...extra)
+    this.stream(reply, status, headers, text)
   }
 
   jsonText(reply: ResponseLike, status: number, text: string, revision?: number, extra: FlatHeaders = []): void {
@@ -225,6 +312,9 @@ export class Edge {
     }
   }
 }
+
+export const canStream = ({ request, raw }: ResponseLike): boolean =>
+  request.method !== 'HEAD' && raw.write !== undefined
 
 /** Tells generic clients which kind of token is needed, or that theirs is not valid (RFC 6750). */
 function challengeOf({ raw }: RequestLike, { code }: QuorateError): FlatHeaders {

@@ -3,6 +3,7 @@ import type { StepName, TxnCommand, TxnOperation } from '../../api/commands.ts'
 import type { KeyResult, TxnOperationResult, TxnResult } from '../../api/command-results.ts'
 import { assert } from '../../lib/assert.ts'
 import { entryDocument, entryOrNull } from './entry-json.ts'
+import { LazyArray } from './json-pieces.ts'
 
 /** The JSON members for each kind of result. */
 const DONE: { readonly [K in KeyResult['kind']]: (result: Extract<KeyResult, { kind: K }>) => object } = {
@@ -47,7 +48,7 @@ function rangeDocument(
 ): object {
   const counted = { count, more: isMore }
   if (countOnly) return counted
-  return { ...counted, entries: entries.map((entry) => entryDocument(entry, { keysOnly })) }
+  return { ...counted, entries: new LazyArray(entries, (entry) => entryDocument(entry, { keysOnly })) }
 }
 
 /** The previous entry if it was requested, null if there was none. */

@@ -2,6 +2,10 @@
 import { QuorateError } from '../../api/errors.ts'
 import type { ClientCommand, KeyRange } from '../../api/commands.ts'
 import type { CommandResult, KeyEntry } from '../../api/command-results.ts'
+import type { Reservation } from '../../budget/memory-budget.ts'
+import { readWithinAsync } from '../../budget/reads.ts'
+import type { BudgetedRead } from '../../budget/reads.ts'
+import { historyBytes, readBytes } from '../../budget/sizes.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import type {
   ChangedKeysQuery,
@@ -17,14 +21,17 @@ import type {
 export class AskedNode {
   readonly #node: NodeFacade
   readonly #options: ReadOptions
+  readonly #memory: Reservation | undefined
 
-  constructor(node: NodeFacade, options: ReadOptions) {
+  /** With `memory`, the values that are read stay reserved until the response is sent. */
+  constructor(node: NodeFacade, options: ReadOptions, memory?: Reservation) {
+    this.#memory = memory
     this.#node = node
     this.#options = options
   }
 
   history(request: HistoryRequest): Promise<HistoryAnswer> {
-    return answerOf((done) => this.#node.history(request, this.#options, done))
+    return this.#read((done) => this.#node.history(request, this.#options, done), historyBytes)
   }
 
   changedKeys(query: ChangedKeysQuery): Promise<ChangedKeysResult> {
@@ -45,14 +52,20 @@ export class AskedNode {
   }
 
   async entryAt(key: KeyString, revision: number): Promise<KeyEntry | undefined> {
-    const read = await answerOf<{ entry: KeyEntry | undefined }>((done) =>
-      this.#node.readPast(key, revision, this.#options, done),
+    const read = await this.#read<{ entry: KeyEntry | undefined }>(
+      (done) => this.#node.readPast(key, revision, this.#options, done),
+      readBytes,
     )
     return read.entry
   }
 
   write(command: ClientCommand): Promise<CommandResult> {
     return answerOf((done) => this.#node.write(command, this.#options.timeoutMs, done))
+  }
+
+  #read<T>(start: BudgetedRead<T>['start'], sizeOf: (result: T) => number): Promise<T> {
+    if (this.#memory === undefined) return answerOf(start)
+    return readWithinAsync(this.#memory, { timeoutMs: this.#options.timeoutMs, start, sizeOf })
   }
 }
 

@@ -37,7 +37,7 @@ export function changesRoute({ edge, wallMs }: HttpContext): Handler {
     const valueBytes = integer(parameters, 'valueBytes')
     const wantsValues = flag(parameters, 'values') || valueBytes !== undefined
     const cursor = cursorOf(parameters)
-    const node = new AskedNode(edge.nodeFor(request), options)
+    const node = new AskedNode(edge.nodeFor(request), options, edge.memory.of(reply))
     const answer = async (): Promise<void> => {
       const since = await sinceOf(node, parameters, wallMs())
       const end = await momentParameter(node, parameters, 'until', wallMs())

@@ -46,7 +46,7 @@ export function diffRoute({ edge, wallMs }: HttpContext): Handler {
     const cursor = parameters.has('cursor') ? decodeCursor(parameters.get('cursor') ?? '', range) : undefined
     const isPaged = parameters.has('limit') || cursor !== undefined
     const bounds = isPaged ? { keys: limitOf(parameters, WIRE_LIMITS.pageEntriesDefault), bytes: PAGE_BYTES } : UNPAGED
-    const node = new AskedNode(edge.nodeFor(request), options)
+    const node = new AskedNode(edge.nodeFor(request), options, edge.memory.of(reply))
     const respond = async (): Promise<void> => {
       const [from, to] =
         cursor === undefined

@@ -2,7 +2,7 @@
 // listed revision that is current. A change between read and write makes the write fail.
 import type { Condition, KeyCommand } from '../../api/commands.ts'
 import { QuorateError } from '../../api/errors.ts'
-import { answerOutcome } from '../commands.ts'
+import { answerOutcome, writeWithin } from '../commands.ts'
 import type { Answer } from '../commands.ts'
 import { isRefusal } from '../answers/edge.ts'
 import type { ResponseLike, RequestLike, Edge } from '../answers/edge.ts'
@@ -28,7 +28,7 @@ export function proposeToAnyRevision(
       // With an Idempotency-Key this may be the repeat of an applied write, which itself changed the revision.
       if (!isCurrent && !('once' in command)) throw noneIsCurrent(revision)
       const condition: Condition = isCurrent ? { kind: 'revision', revision } : { kind: 'never' }
-      edge.nodeFor(request).write({ ...command, condition }, stepMs, (outcome) => {
+      writeWithin(edge, reply, { ...command, condition }, stepMs, (outcome) => {
         const isReplayed = !isRefusal(outcome) && outcome.kind === 'replayed'
         const result = isReplayed ? outcome.result : outcome
         if (isRefusal(result) || result.kind !== 'precondition-failed')

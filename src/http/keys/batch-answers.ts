@@ -5,6 +5,9 @@ import type { BatchRead } from '../../api/batch-reads.ts'
 import type { CommandResult } from '../../api/command-results.ts'
 import type { QuorateError } from '../../api/errors.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
+import type { Reservation } from '../../budget/memory-budget.ts'
+import { readAgain } from '../../budget/reads.ts'
+import { readBytes } from '../../budget/sizes.ts'
 import type { Course, NodeFacade, ReadAnswer } from '../../node/facade.ts'
 import { isRefusal } from '../answers/edge.ts'
 import { problemOf } from '../answers/problems.ts'
@@ -15,10 +18,32 @@ export type BatchDone = (answers: readonly BatchAnswer[], revision: number, cour
 type BatchNode = Pick<NodeFacade, 'write' | 'read' | 'leaseTtlMs' | 'vitals'>
 
 /** Starts all items in the order of the batch. Calls `done` once, possibly before it returns. */
-export function answerBatch(node: BatchNode, items: readonly BatchItem[], timeoutMs: number, done: BatchDone): void {
+export function answerBatch(
+  node: BatchNode,
+  items: readonly BatchItem[],
+  timeoutMs: number,
+  done: BatchDone,
+  memory?: Reservation,
+): void {
   const batch = new PendingBatch(node, items.length, done)
+  let isWaiting = false
+  // A value that does not fit into the memory budget is left out. If the batch has none yet, one read waits for memory.
+  const readItem = (item: BatchRead, at: number): void => {
+    read(node, item, timeoutMs, (outcome, course) => {
+      const bytes = isRefusal(outcome) || !batch.hasRoomFor(outcome) ? 0 : readBytes(outcome)
+      if (memory === undefined || bytes === 0 || memory.tryReserve(bytes)) return batch.wasRead(at, outcome, course)
+      if (isWaiting || batch.hasValues) return batch.leaveOut(at)
+      isWaiting = true
+      readAgain<ReadAnswer>(
+        memory,
+        { timeoutMs, sizeOf: readBytes, start: (again) => read(node, item, timeoutMs, again) },
+        bytes,
+        (found, foundCourse) => batch.wasRead(at, found, foundCourse),
+      )
+    })
+  }
   for (const [at, item] of items.entries()) {
-    if (item.op === 'read') read(node, item, timeoutMs, (outcome, course) => batch.wasRead(at, outcome, course))
+    if (item.op === 'read') readItem(item, at)
     else node.write(item, timeoutMs, (outcome, course) => batch.wasWritten(at, outcome, course))
   }
 }
@@ -45,6 +70,19 @@ class PendingBatch {
     this.#done = done
   }
 
+  get hasValues(): boolean {
+    return this.#readBytes > 0
+  }
+
+  /** The first value always has room. Otherwise a client that retries the omitted reads could not make progress. */
+  hasRoomFor({ entry }: ReadAnswer): boolean {
+    return !this.hasValues || this.#readBytes + (entry?.value.length ?? 0) <= WIRE_LIMITS.batchReadBytesMax
+  }
+
+  leaveOut(at: number): void {
+    this.#settle(at, LEFT_OUT)
+  }
+
   wasWritten(at: number, outcome: CommandResult | QuorateError, course: Course | undefined): void {
     this.#course = course
     if (isRefusal(outcome)) return this.#settle(at, errorOf(outcome, false))
@@ -58,10 +96,8 @@ class PendingBatch {
     const { entry, revision, stalenessMs } = outcome
     this.#saw(revision)
     if (entry === undefined) return this.#settle(at, { kind: 'read', revision, stalenessMs, entry, ttlMs: undefined })
-    // The first value always has room. Otherwise a client that repeats the omitted reads could not make progress.
-    const bytes = this.#readBytes + entry.value.length
-    if (this.#readBytes > 0 && bytes > WIRE_LIMITS.batchReadBytesMax) return this.#settle(at, LEFT_OUT)
-    this.#readBytes = bytes
+    if (!this.hasRoomFor(outcome)) return this.leaveOut(at)
+    this.#readBytes += entry.value.length
     const ttlMs = entry.lease === '' ? undefined : this.#node.leaseTtlMs(entry.lease)
     this.#settle(at, { kind: 'read', revision, stalenessMs, entry, ttlMs })
   }

@@ -1,16 +1,26 @@
 // The route of batches: many commands and reads in one request, in binary encoding. Each one succeeds or fails alone; a batch is not a
 // transaction.
-import { BATCH_MEDIA_TYPE, decodeBatchRequest, encodeBatchResponse } from '../../api/batch-codec.ts'
+import {
+  BATCH_MEDIA_TYPE,
+  batchResponsePieces,
+  decodeBatchRequest,
+  encodeBatchResponse,
+} from '../../api/batch-codec.ts'
 import type { BatchAnswer, BatchItem } from '../../api/batch-codec.ts'
 import { ORIGINS_HEADER } from '../../api/batch-reads.ts'
+import type { ClientCommand } from '../../api/commands.ts'
 import { QuorateError } from '../../api/errors.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
-import { valuesReadBy } from '../../api/operations.ts'
+import { answersWithEntries, valuesReadBy } from '../../api/operations.ts'
+import { expandedResultBytes, resultBytes } from '../../budget/sizes.ts'
+import { reserveResults } from '../../budget/writes.ts'
 import { DecodeError } from '../../lib/bytes.ts'
 import { answerBatch } from './batch-answers.ts'
+import type { BatchDone } from './batch-answers.ts'
 import { afterBody, refuseConditions, timeoutOf } from '../commands.ts'
 import { refuseEncoding, wrongMediaType } from '../parsing/body.ts'
 import type { Handler, HttpContext } from '../context.ts'
+import { canStream } from '../answers/edge.ts'
 import type { ResponseLike, RequestLike, Edge } from '../answers/edge.ts'
 import { HTTP_LIMITS } from '../limits.ts'
 import { refuseIdempotencyKey } from '../parsing/once.ts'
@@ -43,15 +53,28 @@ export function executePlainBatch(
 }
 
 function answerBody(edge: Edge, request: RequestLike, reply: ResponseLike, body: Uint8Array, timeout: number): void {
-  answerBatch(edge.nodeFor(request), decode(body), timeout, (answers, revision, course) => {
+  const items = decode(body)
+  const memory = edge.memory.of(reply)
+  const done: BatchDone = (answers, revision, course) => {
     if (request.record !== undefined) {
       request.record.course = course
       const failure = answers.find(({ kind }) => kind === 'error')
       if (failure?.kind === 'error') request.record.code = failure.code
     }
     edge.guarded(request, reply, () => answer(edge, request, reply, answers, revision))
+  }
+  const start = (): void => answerBatch(edge.nodeFor(request), items, timeout, done, memory)
+  const commands = items.filter(mayReturnLargeResult)
+  if (commands.length === 0) return start()
+  reserveResults(memory, { node: edge.sizes, commands, timeoutMs: timeout }, (reserved) => {
+    if (typeof reserved === 'number') edge.guarded(request, reply, start)
+    else edge.fail(request, reply, reserved)
   })
 }
+
+/** The results of commands in a session are small. */
+const mayReturnLargeResult = (item: BatchItem): item is ClientCommand =>
+  item.op !== 'read' && !('once' in item) && answersWithEntries(item)
 
 function decode(body: Uint8Array): BatchItem[] {
   let items: BatchItem[]
@@ -93,5 +116,15 @@ function answer(
     throw new QuorateError('UNAUTHENTICATED', first.detail)
   const headers = edge.head(revision)
   headers.push('Content-Type', BATCH_MEDIA_TYPE, 'Cache-Control', 'no-store')
-  edge.finish(reply, 200, headers, encodeBatchResponse(answers, request.raw.headers[ORIGINS_HEADER] !== undefined))
+  const withOrigins = request.raw.headers[ORIGINS_HEADER] !== undefined
+  if (sizeOf(answers, expandedResultBytes) <= WIRE_LIMITS.batchReadBytesMax || !canStream(reply))
+    return edge.finish(reply, 200, headers, encodeBatchResponse(answers, withOrigins))
+  const memory = edge.memory.of(reply)
+  memory.charge(Math.max(0, sizeOf(answers, resultBytes) - memory.bytes))
+  const { length, pieces } = batchResponsePieces(answers, withOrigins)
+  headers.push('Content-Length', String(length))
+  edge.stream(reply, 200, headers, pieces)
 }
+
+const sizeOf = (answers: readonly BatchAnswer[], measure: typeof resultBytes): number =>
+  answers.reduce((bytes, one) => bytes + (one.kind === 'result' ? measure(one.result) : 0), 0)

@@ -2,7 +2,7 @@
 // its lease only together with its revision.
 import type { KeyCommand } from '../../api/commands.ts'
 import { notApplied } from './any-revision.ts'
-import { answerOutcome } from '../commands.ts'
+import { propose } from '../commands.ts'
 import type { Answer } from '../commands.ts'
 import { isRefusal } from '../answers/edge.ts'
 import type { ResponseLike, RequestLike, Edge } from '../answers/edge.ts'
@@ -24,7 +24,7 @@ export function proposeWithKeptLease(
       // If the key has another revision, the write fails whatever its lease, or it is the repeat of an applied one.
       const lease = found.entry?.lease ?? ''
       const complete = lease === '' ? command : { ...command, lease }
-      edge.nodeFor(request).write(complete, stepMs, (outcome) => answerOutcome(edge, request, reply, outcome, answer))
+      propose(edge, request, reply, complete, stepMs, answer)
     })
   })
 }

@@ -1,9 +1,11 @@
 // The answers of the routes of one key.
 import type { CommandResult, KeyEntry } from '../../api/command-results.ts'
 import type { QuorateError } from '../../api/errors.ts'
+import { readBytes } from '../../budget/sizes.ts'
 import { asBuffer } from '../../lib/bytes.ts'
+import type { KeyString } from '../../lib/bytes.ts'
 import { isoTime } from '../../lib/iso-time.ts'
-import type { ReadAnswer } from '../../node/facade.ts'
+import type { ReadAnswer, ReadOptions } from '../../node/facade.ts'
 import { unexpected } from '../commands.ts'
 import { entityTag, readVerdict } from '../parsing/conditions.ts'
 import { isRefusal } from '../answers/edge.ts'
@@ -41,6 +43,23 @@ export function answerWrite(
   } else if (isKeyResult(result)) {
     edge.json(reply, 200, writeDocument(result, wantsPrevious), result.revision, extra)
   } else throw unexpected(result, 'write of one key')
+}
+
+/** Reads a key within the memory budget. Errors become the response. */
+export function readKey(
+  edge: Edge,
+  reply: ResponseLike,
+  key: KeyString,
+  options: ReadOptions,
+  respond: (found: ReadAnswer) => void,
+): void {
+  const node = edge.nodeFor(reply.request)
+  const { timeoutMs } = options
+  edge.read<ReadAnswer>(
+    reply,
+    { timeoutMs, sizeOf: readBytes, start: (done) => node.read(key, options, done) },
+    respond,
+  )
 }
 
 /** `isNow`: the entry is of the present, so the remaining time of its lease applies. */

@@ -6,8 +6,9 @@ import type { Condition, Fence, KeyCommand, LeaseId } from '../../api/commands.t
 import { QuorateError } from '../../api/errors.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import type { Remark } from '../../api/origin.ts'
+import { readBytes } from '../../budget/sizes.ts'
 import type { KeyString } from '../../lib/bytes.ts'
-import type { ReadOptions } from '../../node/facade.ts'
+import type { ReadAnswer, ReadOptions } from '../../node/facade.ts'
 import { proposeToAnyRevision } from './any-revision.ts'
 import { refuseEncoding } from '../parsing/body.ts'
 import { afterBody, afterOptionalBody, propose } from '../commands.ts'
@@ -15,7 +16,7 @@ import type { Answer } from '../commands.ts'
 import { checkReadConditions, writeCondition } from '../parsing/conditions.ts'
 import type { Handler, HttpContext } from '../context.ts'
 import type { ResponseLike, RequestLike, Edge } from '../answers/edge.ts'
-import { answerRead, answerWrite, OCTET_STREAM } from './key-answers.ts'
+import { answerRead, answerWrite, OCTET_STREAM, readKey } from './key-answers.ts'
 import { AskedNode } from '../history/asked-node.ts'
 import { resolveMoment } from '../history/moments.ts'
 import { proposeWithKeptLease } from './kept-lease.ts'
@@ -63,7 +64,7 @@ export interface KeyRoutes {
 }
 
 export function keyRoutes(context: HttpContext): KeyRoutes {
-  const { edge, bodies, continuations } = context
+  const { edge } = context
   return {
     get(request, reply) {
       const target = request.originalUrl
@@ -83,19 +84,14 @@ export function keyRoutes(context: HttpContext): KeyRoutes {
       const key = keyOf(target)
       const options = writeOptions(raw.headers, queryOf(target), PUT_PARAMETERS)
       const contentType = contentTypeOf(raw.headers)
-      continuations.admit(raw, reply.raw, WIRE_LIMITS.valueBytesMax)
-      bodies.read(raw, WIRE_LIMITS.valueBytesMax, (body) => {
-        request.record?.arrived()
-        edge.guarded(request, reply, () => {
-          if (body instanceof QuorateError) throw body
-          const { condition, wantsPrevious, rest } = options
-          const once = onceOf(request, body, contentType)
-          const command: KeyCommand =
-            rest === NO_REST && once.once === undefined
-              ? { op: 'put', key, value: body, contentType, condition, wantsPrevious }
-              : { op: 'put', key, value: body, contentType, condition, wantsPrevious, ...rest, ...once }
-          write(edge, request, reply, command, options)
-        })
+      afterBody(context, request, reply, WIRE_LIMITS.valueBytesMax, (body) => {
+        const { condition, wantsPrevious, rest } = options
+        const once = onceOf(request, body, contentType)
+        const command: KeyCommand =
+          rest === NO_REST && once.once === undefined
+            ? { op: 'put', key, value: body, contentType, condition, wantsPrevious }
+            : { op: 'put', key, value: body, contentType, condition, wantsPrevious, ...rest, ...once }
+        write(edge, request, reply, command, options)
       })
     },
 
@@ -147,10 +143,7 @@ function append(context: HttpContext, request: FastifyRequest, reply: FastifyRep
 
 /** A GET without parameters. */
 export function readUnconditional(edge: Edge, request: RequestLike, reply: ResponseLike, key: KeyString): void {
-  edge.nodeFor(request).read(key, DEFAULT_READ, (outcome, course) => {
-    if (request.record !== undefined) request.record.course = course
-    edge.guarded(request, reply, () => answerRead(edge, request, reply, outcome, true))
-  })
+  readKey(edge, reply, key, DEFAULT_READ, (found) => answerRead(edge, request, reply, found, true))
 }
 
 /** A PUT without condition, parameters and Idempotency-Key. */
@@ -196,10 +189,7 @@ function readWithParameters(
     )
   } else if (wait !== undefined) waitForChange(context, request, reply, key, { waitMs: wait, after, options })
   else if (revision === undefined)
-    edge.nodeFor(request).read(key, options, (outcome, course) => {
-      if (request.record !== undefined) request.record.course = course
-      edge.guarded(request, reply, () => answerRead(edge, request, reply, outcome, true))
-    })
+    readKey(edge, reply, key, options, (found) => answerRead(edge, request, reply, found, true))
   else readAt(edge, request, reply, key, revision, options)
 }
 
@@ -211,9 +201,12 @@ function readAt(
   revision: number,
   options: ReadOptions,
 ): void {
-  edge.nodeFor(request).readPast(key, revision, options, (outcome) => {
-    edge.guarded(request, reply, () => answerRead(edge, request, reply, outcome, false))
-  })
+  const node = edge.nodeFor(request)
+  edge.read<ReadAnswer>(
+    reply,
+    { timeoutMs: options.timeoutMs, sizeOf: readBytes, start: (done) => node.readPast(key, revision, options, done) },
+    (found) => answerRead(edge, request, reply, found, false),
+  )
 }
 
 function write(

@@ -6,8 +6,7 @@ import { rangeOfKey } from '../../api/ranges.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import type { ReadAnswer, ReadOptions, WatchHandle } from '../../node/facade.ts'
 import type { HttpContext } from '../context.ts'
-import { isRefusal } from '../answers/edge.ts'
-import { answerRead } from './key-answers.ts'
+import { answerRead, readKey } from './key-answers.ts'
 import { allowIdle } from '../connections/streams.ts'
 
 export interface Wait {
@@ -25,14 +24,12 @@ export function waitForChange(
   wait: Wait,
 ): void {
   const { edge } = context
-  edge.nodeFor(request).read(key, wait.options, (outcome) => {
-    edge.guarded(request, reply, () => {
-      if (isRefusal(outcome)) throw outcome
-      const after = wait.after ?? outcome.revision
-      if (outcome.entry !== undefined && outcome.entry.modRevision > after)
-        answerRead(edge, request, reply, outcome, true)
-      else new LongPoll(context, request, reply, wait).start(key, after, outcome)
-    })
+  readKey(edge, reply, key, wait.options, (found) => {
+    const after = wait.after ?? found.revision
+    if (found.entry !== undefined && found.entry.modRevision > after)
+      return answerRead(edge, request, reply, found, true)
+    edge.memory.detach(reply)?.close()
+    new LongPoll(context, request, reply, wait).start(key, after, found)
   })
 }
 

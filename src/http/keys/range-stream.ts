@@ -2,10 +2,13 @@
 // the size of the range. A listing that fails ends within a line and breaks the connection: over HTTP/1.0, which nginx may speak to its
 // upstream, the end of the connection is the only end of an answer.
 import type { FastifyReply, FastifyRequest } from 'fastify'
-import type { EntryStream, ListRequest, ReadOptions } from '../../node/facade.ts'
+import { writePieces } from '../../budget/output.ts'
+import { nextPageWithin } from '../../budget/reads.ts'
+import type { EntryStream, ListedItem, ListRequest, ReadOptions } from '../../node/facade.ts'
 import { NDJSON } from '../parsing/accept.ts'
 import type { HttpContext } from '../context.ts'
 import { isRefusal } from '../answers/edge.ts'
+import type { Edge } from '../answers/edge.ts'
 import { listedLine } from '../answers/entry-json.ts'
 import type { EntryShape } from '../answers/entry-json.ts'
 import { stalenessHeaders } from '../parsing/read-options.ts'
@@ -26,16 +29,9 @@ export function streamRange(
   options: ReadOptions,
 ): void {
   const { edge, streams } = context
-  let isGone = false
-  let wake: (() => void) | undefined
-  const registration = streams.register(request, {
-    onGone: () => {
-      isGone = true
-      wake?.()
-    },
-    // A listing ends by itself, also during shutdown.
-    onDrain: () => {},
-  })
+  const { timeoutMs } = options
+  // A listing ends by itself, also during shutdown. If the client disconnects, its reservation is closed.
+  const registration = streams.register(request, { onGone: () => {}, onDrain: () => {} })
   edge.nodeFor(request).stream(listing, options, (outcome) => {
     if (isRefusal(outcome)) {
       registration.leave()
@@ -43,59 +39,50 @@ export function streamRange(
       return
     }
     const isNow = listing.revision === undefined
-    const roomAgain = (): Promise<void> =>
-      new Promise((resolve) => {
-        wake = resolve
-        reply.raw.once('drain', resolve)
-      })
-    const lines: Lines = {
-      isGone: () => isGone,
-      roomAgain,
-      encode: (items) => items.map((item) => listedLine(edge.node, item, shape, isNow)).join(''),
-    }
-    void send(context, request, reply, outcome, lines, registration)
+    const encode: Encode = (items) =>
+      Buffer.from(items.map((item) => listedLine(edge.node, item, shape, isNow)).join(''))
+    void send(edge, reply, outcome, { encode, timeoutMs }, registration)
   })
 }
 
-interface Lines {
-  isGone(): boolean
-  /** Resolves when the socket takes more, or the client is gone. */
-  roomAgain(): Promise<void>
-  encode(items: NonNullable<Awaited<ReturnType<EntryStream['next']>>>): string
-}
+type Encode = (items: readonly ListedItem[]) => Buffer
 
-/** Never rejects: errors end the answer. */
+/** Never rejects: errors end the response. `timeoutMs` limits the wait for memory before the response begins. */
 async function send(
-  { edge }: HttpContext,
-  request: FastifyRequest,
+  edge: Edge,
   reply: FastifyReply,
   stream: EntryStream,
-  lines: Lines,
+  { encode, timeoutMs }: { readonly encode: Encode; readonly timeoutMs: number },
   registration: Registration,
 ): Promise<void> {
-  const response = reply.raw
+  const { request, raw: response } = reply
+  const memory = edge.memory.of(reply)
+  const nextLines = (waitMs: number) => nextPageWithin(memory, stream, waitMs, encode, (lines) => lines.length)
   try {
     const headers = edge.head(Math.max(stream.revision, stream.listedRevision))
     headers.push('Content-Type', NDJSON, 'Cache-Control', 'no-store', ...stalenessHeaders(stream.stalenessMs))
     // Read the first page before sending the headers, so that its error can be a problem document.
-    let items = await stream.next()
+    let lines = await nextLines(timeoutMs)
     reply.hijack()
     // Node sends the headers with the first lines. Headers alone, followed by the end of the connection, would look like an empty listing.
     request.record?.answered()
-    if (!lines.isGone()) response.writeHead(200, headers)
+    if (memory.isClosed) return
+    response.writeHead(200, headers)
     let held = ''
-    while (items !== undefined && !lines.isGone()) {
+    while (lines !== undefined) {
       // A search has pages without an item.
-      if (items.length > 0) {
-        const text = held + lines.encode(items)
+      if (lines.length > 0) {
+        if (!(await writePieces(memory, response, [held, lines.subarray(0, -LINE_END.length)]))) return
         held = LINE_END
-        if (!response.write(text.slice(0, -LINE_END.length))) await lines.roomAgain()
       }
-      if (!lines.isGone()) items = await stream.next()
+      memory.release(lines.length)
+      // The page must not stay in memory during the wait for the next one.
+      lines = undefined
+      lines = await nextLines(Infinity)
     }
-    if (!lines.isGone()) response.end(held)
+    edge.end(reply, held)
   } catch (error) {
-    if (!lines.isGone()) edge.fail(request, reply, error)
+    if (!memory.isClosed) edge.fail(request, reply, error)
   } finally {
     registration.leave()
     await stream.close().catch((error: unknown) => edge.report(error))

@@ -2,13 +2,13 @@
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { QuorateError } from '../../api/errors.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
+import { pageBytes } from '../../budget/sizes.ts'
 import type { ListAnswer, ListRequest, ReadOptions } from '../../node/facade.ts'
 import { NDJSON, preferredType } from '../parsing/accept.ts'
 import { afterOptionalBody, propose, refuseConditions, unexpected } from '../commands.ts'
 import type { Handler, HttpContext } from '../context.ts'
 import { decodeCursor, encodeCursor } from '../parsing/cursor.ts'
 import type { ListingParameters } from '../parsing/cursor.ts'
-import { isRefusal } from '../answers/edge.ts'
 import type { Edge } from '../answers/edge.ts'
 import { listedText, memberOf, namedKeys } from '../answers/entry-json.ts'
 import type { EntryShape } from '../answers/entry-json.ts'
@@ -148,12 +148,12 @@ function list(edge: Edge, request: FastifyRequest, reply: FastifyReply, listing:
     cursorRevision === undefined
       ? options
       : { ...options, minRevision: Math.max(cursorRevision, options.minRevision ?? 0) }
-  edge.nodeFor(request).list(listing.request, waiting, (outcome) => {
-    edge.guarded(request, reply, () => {
-      if (isRefusal(outcome)) throw outcome
-      answerPage(edge, reply, listing, outcome)
-    })
-  })
+  const node = edge.nodeFor(request)
+  edge.read<ListAnswer>(
+    reply,
+    { timeoutMs: options.timeoutMs, sizeOf: pageBytes, start: (done) => node.list(listing.request, waiting, done) },
+    (page) => answerPage(edge, reply, listing, page),
+  )
 }
 
 function answerPage(edge: Edge, reply: FastifyReply, listing: Listing, answer: ListAnswer): void {

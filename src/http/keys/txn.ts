@@ -2,6 +2,7 @@
 import type { TxnCommand } from '../../api/commands.ts'
 import { checkClientCommand } from '../../api/client-command.ts'
 import { QuorateError } from '../../api/errors.ts'
+import { expandedResultBytes } from '../../budget/sizes.ts'
 import { DecodeError } from '../../lib/bytes.ts'
 import { propose, unexpected, withJson } from '../commands.ts'
 import type { Handler, HttpContext } from '../context.ts'
@@ -11,6 +12,8 @@ import { fenceOf, parseQuery, timeoutMs } from '../parsing/query.ts'
 import { REMARK_PARAMETERS, remarkOf } from '../parsing/remark.ts'
 import { queryOf } from '../parsing/target.ts'
 import { txnOf } from '../parsing/txn-request.ts'
+import { STREAMED_BYTES_MIN } from '../answers/edge.ts'
+import { jsonPieces } from '../answers/json-pieces.ts'
 import { txnResults } from '../answers/write-documents.ts'
 
 export function txnRoute(context: HttpContext): Handler {
@@ -26,7 +29,9 @@ export function txnRoute(context: HttpContext): Handler {
       propose(edge, request, reply, command, timeout, (result, extra) => {
         if (result.kind !== 'txn') throw unexpected(result, command.op)
         const { succeeded, revision } = result
-        edge.json(reply, 200, { succeeded, revision, results: txnResults(command, result) }, revision, extra)
+        const response = { succeeded, revision, results: txnResults(command, result) }
+        if (expandedResultBytes(result) <= STREAMED_BYTES_MIN) edge.json(reply, 200, response, revision, extra)
+        else edge.jsonStream(reply, 200, jsonPieces(response), revision, extra)
       })
     })
   }

@@ -3,6 +3,10 @@
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { QuorateError } from '../../api/errors.ts'
 import type { KeyEntry } from '../../api/command-results.ts'
+import { SLICE_BYTES } from '../../budget/limits.ts'
+import type { Reservation } from '../../budget/memory-budget.ts'
+import { drained, writePieces } from '../../budget/output.ts'
+import { microtask } from '../../lib/microtask.ts'
 import type { WatchEvent, WatchHandle, WatchRequest, WatchSink } from '../../node/facade.ts'
 import type { HttpContext } from '../context.ts'
 import type { EventText } from '../answers/event-text.ts'
@@ -13,7 +17,14 @@ export class WatchStream implements WatchSink {
   readonly #request: FastifyRequest
   readonly #reply: FastifyReply
   readonly #text: EventText
+  readonly #memory: Reservation
+  #watch!: WatchRequest
   #handle: WatchHandle | undefined
+  /** Memory was granted for the next events, so they are sent without asking again. */
+  #grantedBytes = 0
+  #hasSentInitial = false
+  /** Large events are being written in slices. Whatever ends the stream must come after them. */
+  #writing: Promise<void> | undefined
   /** Whether the headers are sent. Before that, an error is a problem document. */
   #hasBegun = false
   #isOver = false
@@ -28,6 +39,7 @@ export class WatchStream implements WatchSink {
     this.#request = request
     this.#reply = reply
     this.#text = text
+    this.#memory = context.edge.memory.of(reply)
   }
 
   start(watch: WatchRequest): void {
@@ -37,24 +49,60 @@ export class WatchStream implements WatchSink {
       onDrain: () => this.#end(this.#resumeMark()),
     })
     this.#leave = () => registration.leave()
+    this.#open(watch)
+  }
+
+  #open(watch: WatchRequest): void {
+    this.#watch = watch
     this.#handle = this.#context.edge.nodeFor(this.#request).watch(watch, this)
     if (this.#isOver) this.#handle.cancel()
   }
 
+  /** Events that do not fit into the memory budget are dropped. The watch begins again with them when there is room. */
+  #reopenWhenRoom(bytes: number, watch: WatchRequest): false {
+    // The node may deliver events before it has returned the handle.
+    microtask(() => {
+      this.#handle?.cancel()
+      this.#whenRoom(bytes, () => this.#open(watch))
+    })
+    return false
+  }
+
+  #whenRoom(bytes: number, then: () => void): void {
+    if (this.#isOver) return
+    this.#memory.reserve(bytes, Infinity, (error) => {
+      if (error !== undefined || this.#isOver) return
+      this.#grantedBytes = bytes
+      this.#context.edge.guarded(this.#request, this.#reply, then)
+    })
+  }
+
+  #hasRoom(text: Buffer): boolean {
+    return this.#grantedBytes > 0 || this.#memory.canShare(text, text.length)
+  }
+
   onInitial(items: readonly KeyEntry[]): boolean {
-    return this.#write(items.map((entry) => this.#text.initial(entry)).join(''))
+    const text = Buffer.from(items.map((entry) => this.#text.initial(entry)).join(''))
+    // Later pages cannot be dropped. Their memory is reserved before the watch resumes.
+    if (!this.#hasSentInitial && !this.#hasRoom(text)) return this.#reopenWhenRoom(text.length, this.#watch)
+    this.#hasSentInitial = true
+    return this.#write(text)
   }
 
   onSync(revision: number): boolean {
     this.#isSyncing = false
+    this.#releaseGrant()
     this.#through = revision
     return this.#write(this.#text.mark('sync', revision))
   }
 
   onEvents(revision: number, events: readonly WatchEvent[]): boolean {
     if (events.length === 0) return true
+    const text = this.#text.revision(revision, events)
+    if (!this.#hasRoom(text))
+      return this.#reopenWhenRoom(text.length, { ...this.#watch, fromRevision: revision, wantsInitial: false })
     this.#through = revision
-    return this.#write(this.#text.revision(revision, events))
+    return this.#write(text)
   }
 
   onProgress(revision: number): boolean {
@@ -89,11 +137,32 @@ export class WatchStream implements WatchSink {
   #write(text: string | Buffer): boolean {
     if (this.#isOver) return false
     this.#begin()
-    if (text.length === 0 || this.#reply.raw.write(text)) return true
-    this.#reply.raw.once('drain', () => {
-      if (!this.#isOver) this.#handle?.resume()
-    })
+    // A reopened watch begins with its position, before the events for which the memory was granted.
+    if (typeof text !== 'string') this.#releaseGrant()
+    const response = this.#reply.raw
+    const isLarge = text.length > SLICE_BYTES
+    if (text.length === 0 || (!isLarge && response.write(text))) return true
+    const { length } = text
+    const release = typeof text === 'string' ? undefined : this.#memory.share(text, length)
+    const sent = isLarge ? writePieces(this.#memory, response, [text]) : drained(this.#memory, response)
+    const resumeWhenSent = async (): Promise<void> => {
+      await sent
+      this.#writing = undefined
+      release?.()
+      this.#releaseGrant()
+      if (this.#isSyncing && isLarge) this.#whenRoom(length, () => this.#handle?.resume())
+      else if (!this.#isOver) this.#handle?.resume()
+    }
+    const writing = resumeWhenSent().catch((error: unknown) =>
+      this.#context.edge.fail(this.#request, this.#reply, error),
+    )
+    if (isLarge) this.#writing = writing
     return false
+  }
+
+  #releaseGrant(): void {
+    if (this.#grantedBytes > 0) this.#memory.release(this.#grantedBytes)
+    this.#grantedBytes = 0
   }
 
   #begin(): void {
@@ -113,7 +182,9 @@ export class WatchStream implements WatchSink {
     if (this.#isOver) return
     this.#begin()
     this.#stop()
-    this.#reply.raw.end(text)
+    const end = (): void => this.#context.edge.end(this.#reply, text)
+    if (this.#writing === undefined) end()
+    else this.#writing.then(end).catch((error: unknown) => this.#context.edge.report(error))
   }
 
   #stop(): void {

@@ -2,6 +2,8 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { QuorateError } from '../../api/errors.ts'
+import type { Reservation } from '../../budget/memory-budget.ts'
+import type { Output, Pieces } from '../../budget/output.ts'
 import { asBuffer } from '../../lib/bytes.ts'
 import type { Caller } from '../../node/facade.ts'
 import { afterBody } from '../commands.ts'
@@ -27,6 +29,7 @@ class HttpExchange implements Exchange {
   readonly body: string
   readonly caller: Caller
   readonly localUrl: string
+  readonly memory: Reservation
   readonly #context: HttpContext
   readonly #request: FastifyRequest
   readonly #reply: FastifyReply
@@ -40,6 +43,7 @@ class HttpExchange implements Exchange {
     this.body = body
     this.caller = socket
     this.localUrl = localUrl(socket)
+    this.memory = context.edge.memory.of(reply)
     this.#context = context
     this.#request = request
     this.#reply = reply
@@ -54,20 +58,23 @@ class HttpExchange implements Exchange {
     this.#context.edge.jsonText(this.#reply, status, json)
   }
 
-  listen({ onDrain, onGone, onShutdown }: ExchangeEvents): void {
+  answerInPieces(json: Pieces): void {
+    this.#context.edge.jsonStream(this.#reply, 200, json)
+  }
+
+  listen({ onGone, onShutdown }: ExchangeEvents): void {
     this.#registration = this.#context.streams.register(this.#request, { onGone, onDrain: onShutdown })
-    this.#reply.raw.on('drain', onDrain)
   }
 
-  write(line: string): boolean {
-    if (!this.#hasBegun) this.#context.edge.beginEvents(this.#reply, 'application/json')
+  begin(): Output {
+    this.#context.edge.beginEvents(this.#reply, 'application/json')
     this.#hasBegun = true
-    return this.#reply.raw.write(line)
+    return this.#reply.raw
   }
 
-  end(): void {
+  end(lastLine?: string): void {
     this.#registration?.leave()
-    if (this.#hasBegun) this.#reply.raw.end()
+    if (this.#hasBegun) this.#context.edge.end(this.#reply, lastLine)
     else this.answer(200, '{}')
   }
 

@@ -1,7 +1,9 @@
-// Reads request bodies from Node's request, for any content type. The size is limited for each body, and for all bodies that are arriving
-// together.
+// Reads request bodies from Node's request, for any content type. The size of each body is limited, and all of them
+// count against the memory budget.
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { QuorateError } from '../../api/errors.ts'
+import { SLICE_BYTES, SMALL_BYTES } from '../../budget/limits.ts'
+import type { Reservation } from '../../budget/memory-budget.ts'
 import { EMPTY_BYTES } from '../../lib/bytes.ts'
 import { HTTP_LIMITS } from '../limits.ts'
 
@@ -30,16 +32,16 @@ const tooLarge = (bytesMax: number): QuorateError =>
 
 export type BodyCallback = (body: Uint8Array | QuorateError) => void
 
-/** Reads bodies. There is one for each server, because it counts the bytes that are arriving. */
+/** A body exists twice while it is processed: as it arrived, and parsed or encoded for the log. */
+const COPIES = 2
+
+/** Reads request bodies within the memory budget. */
 export class BodyReader {
-  #receivingBytes = 0
-
-  get receivingBytes(): number {
-    return this.#receivingBytes
-  }
-
-  /** Calls `done` once with the whole body or a refusal, and never if the connection breaks before. */
-  read(request: RawRequest, bytesMax: number, done: BodyCallback): void {
+  /**
+   * Calls `done` once with the whole body or an error, and never if the connection breaks before. A body that arrives in
+   * one chunk needs no reservation. Any other is not read until its size is reserved.
+   */
+  read(request: RawRequest, bytesMax: number, memoryOf: () => Reservation, done: BodyCallback): void {
     const declared = Number(request.headers['content-length'])
     let whole: Buffer | undefined
     const onData = (chunk: Buffer): void => {
@@ -49,45 +51,86 @@ export class BodyReader {
       }
       request.removeListener('data', onData)
       request.removeListener('end', onEnd)
-      this.#collect(request, chunk, bytesMax, done)
+      new Upload(request, bytesMax, memoryOf(), done).start(chunk)
     }
     const onEnd = (): void => done(whole ?? EMPTY_BYTES)
     request.on('data', onData)
     request.on('end', onEnd)
   }
+}
 
-  /** For a body that arrives in several chunks or without a length. Its bytes count until it is complete, refused or cut off. */
-  #collect(request: RawRequest, first: Buffer, bytesMax: number, done: BodyCallback): void {
-    const chunks: Buffer[] = []
-    let length = 0
-    const add = (chunk: Buffer): void => {
-      chunks.push(chunk)
-      length += chunk.length
-      this.#receivingBytes += chunk.length
-      if (length > bytesMax) stop(tooLarge(bytesMax))
-      else if (this.#receivingBytes > HTTP_LIMITS.receivingBytesMax)
-        stop(
-          new QuorateError(
-            'OVERLOADED',
-            'This node has too many incomplete request bodies; retry later or on another node.',
-          ),
-        )
-    }
-    const onEnd = (): void => stop(Buffer.concat(chunks, length))
-    const onClose = (): void => stop(undefined)
-    const stop = (outcome: Uint8Array | QuorateError | undefined): void => {
-      request.removeListener('data', add)
-      request.removeListener('end', onEnd)
-      request.removeListener('close', onClose)
-      this.#receivingBytes -= length
-      // Discard the rest, so that the client finishes sending and reads the refusal.
-      request.resume()
-      if (outcome !== undefined) done(outcome)
-    }
-    request.on('data', add)
-    request.on('end', onEnd)
-    request.on('close', onClose)
-    add(first)
+/** A body that arrives in several chunks. Its memory stays reserved until the response is sent. */
+class Upload {
+  readonly #request: RawRequest
+  readonly #bytesMax: number
+  readonly #memory: Reservation
+  readonly #done: BodyCallback
+  #chunks: Buffer[] = []
+  #length = 0
+  /** The length of the body for which memory is reserved. */
+  #capacity = 0
+  #progressAt = 0
+  #isOver = false
+
+  constructor(request: RawRequest, bytesMax: number, memory: Reservation, done: BodyCallback) {
+    this.#request = request
+    this.#bytesMax = bytesMax
+    this.#memory = memory
+    this.#done = done
+  }
+
+  start(first: Buffer): void {
+    this.#request.on('data', this.#onData).on('end', this.#onEnd).on('close', this.#onClose)
+    this.#onData(first)
+  }
+
+  readonly #onData = (chunk: Buffer): void => {
+    this.#chunks.push(chunk)
+    this.#length += chunk.length
+    if (this.#length > this.#bytesMax) this.#stop(tooLarge(this.#bytesMax))
+    else if (this.#length > this.#capacity) this.#grow()
+    else if (this.#length - this.#progressAt >= SLICE_BYTES) this.#noteProgress()
+  }
+
+  readonly #onEnd = (): void => {
+    this.#memory.release(COPIES * Math.max(0, this.#capacity - this.#length))
+    this.#stop(Buffer.concat(this.#chunks, this.#length))
+  }
+
+  readonly #onClose = (): void => {
+    this.#stop(undefined)
+    this.#memory.close()
+  }
+
+  /** A body of unknown length is assumed to be small first, and then to have the maximum size. */
+  #grow(): void {
+    const assumed = this.#length <= SMALL_BYTES / COPIES ? SMALL_BYTES / COPIES : this.#bytesMax
+    const capacity = Math.max(this.#length, Number(this.#request.headers['content-length'] ?? assumed))
+    this.#request.pause()
+    this.#memory.clientProgressed()
+    this.#memory.reserveUpload(COPIES * (capacity - this.#capacity), HTTP_LIMITS.uploadWaitMs, (error) => {
+      if (this.#isOver) return
+      if (error !== undefined) return this.#stop(this.#memory.isClosed ? undefined : error)
+      this.#capacity = capacity
+      this.#noteProgress()
+      this.#request.resume()
+    })
+  }
+
+  #noteProgress(): void {
+    this.#progressAt = this.#length
+    this.#memory.clientProgressed()
+    this.#memory.awaitClient()
+  }
+
+  #stop(outcome: Uint8Array | QuorateError | undefined): void {
+    this.#isOver = true
+    this.#chunks = []
+    this.#request.off('data', this.#onData).off('end', this.#onEnd).off('close', this.#onClose)
+    this.#memory.clientProgressed()
+    // Discard the rest, so that the client finishes sending and reads the error.
+    this.#request.resume()
+    if (outcome !== undefined) this.#done(outcome)
   }
 }
 

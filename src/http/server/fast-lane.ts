@@ -8,6 +8,7 @@ import type { Socket } from 'node:net'
 import { BATCH_MEDIA_TYPE } from '../../api/batch-codec.ts'
 import { ORIGINS_HEADER } from '../../api/batch-reads.ts'
 import { KEY_ROUTE } from '../../api/routes.ts'
+import type { Reservation } from '../../budget/memory-budget.ts'
 import { contained } from '../../lib/contain.ts'
 import { executePlainBatch } from '../keys/batch.ts'
 import type { Connections, Served } from '../connections/connections.ts'
@@ -133,6 +134,7 @@ class LaneConnection implements RequestLike, ResponseLike, Served {
   readonly #lane: FastLane
   readonly #socket: Socket
   readonly record: RequestRecord
+  memory: Reservation | undefined
   method = ''
   #heading: Heading | undefined
   lastUse: number
@@ -280,9 +282,24 @@ class LaneConnection implements RequestLike, ResponseLike, Served {
     this.#head = text + this.#lane.ending(this.#isClosing)
   }
 
+  /** For a response that is sent in slices. */
+  write(chunk: Uint8Array): boolean {
+    if (this.#head !== '') this.#socket.write(this.#head, 'latin1')
+    this.#head = ''
+    this.#isSending = true
+    return this.#socket.write(chunk)
+  }
+
+  once(event: 'drain' | 'finish', listener: () => void): void {
+    if (event === 'drain') this.#socket.once('drain', listener)
+    else if (this.#socket.writableEnded) this.#socket.once('finish', listener)
+    else this.#socket.write('', listener)
+  }
+
   end(body: string | Uint8Array = '', _encoding?: 'latin1'): void {
     const socket = this.#socket
     let isTaken: boolean
+    this.#isSending = false
     if (typeof body === 'string') isTaken = socket.write(this.#head + body, 'latin1')
     else {
       socket.cork()

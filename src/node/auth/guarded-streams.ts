@@ -13,6 +13,7 @@ export const checkedEntries = (stream: EntryStream, refusalNow: Refusal): EntryS
     const refusal = refusalNow()
     return refusal === undefined ? stream.next() : Promise.reject(refusal)
   },
+  mark: () => stream.mark(),
   close: () => stream.close(),
 })
 

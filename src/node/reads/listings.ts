@@ -5,6 +5,7 @@ import { isEmptyRange } from '../../api/ranges.ts'
 import type { KeyRange } from '../../api/commands.ts'
 import { present } from '../../lib/assert.ts'
 import type { KeyString } from '../../lib/bytes.ts'
+import { Semaphore } from '../../lib/semaphore.ts'
 import type { Revision } from '../../kv/types.ts'
 import type {
   ChangedKeysQuery,
@@ -40,7 +41,11 @@ interface Pending {
 /** Reads the result of a listing from the pinned state. */
 type ListingReader<T> = (state: RevisionPin, freshness: Freshness) => Promise<T>
 
+/** Pages that are read at the same time. Their size is unknown until then, so each may be the largest. */
+const PAGE_READS_MAX = 8
+
 export class Listings {
+  readonly #pageReads = new Semaphore(PAGE_READS_MAX)
   readonly #clock: Clock
   readonly #port: PinPort
   readonly #reads: Pick<Reads, 'confirm'>
@@ -84,7 +89,7 @@ export class Listings {
   }
 
   list(request: ListRequest, options: ReadOptions, done: Done<ListAnswer>): void {
-    this.#begin(request.revision, options, done, async (state, freshness) => {
+    const read: ListingReader<ListAnswer> = async (state, freshness) => {
       if (request.countOnly) {
         const count = await state.use((view) => countIn(view, request.range, state.revision))
         return { ...listedAt(state, freshness), items: [], count, rest: undefined }
@@ -92,7 +97,8 @@ export class Listings {
       const bounds = { itemsMax: Math.max(1, request.limit), bytesMax: LIMITS.pageBytesMax }
       const { items, rest } = await state.use((view) => pageOf(view, request, request.range, state.revision, bounds))
       return { ...listedAt(state, freshness), items: items.map(toListed), count: items.length, rest }
-    })
+    }
+    this.#begin(request.revision, options, done, read, { readsValues: !request.countOnly })
   }
 
   history(request: HistoryRequest, options: ReadOptions, done: Done<HistoryAnswer>): void {
@@ -126,7 +132,7 @@ export class Listings {
       // The revision of a stream is sent before its first entry, so it cannot change.
       const state = this.#pin(request.revision, this.#floorFor(options), { isFloating: false })
       if (state instanceof QuorateError) return done(state)
-      const stream = new Stream(state, request, outcome, () => {
+      const stream = new Stream(state, request, outcome, this.#pageReads, () => {
         if (this.#streams.delete(stream)) this.#pinnedCount--
       })
       this.#streams.add(stream)
@@ -149,7 +155,13 @@ export class Listings {
     for (const stream of this.#streams) await stream.close()
   }
 
-  #begin<T>(revision: Revision | undefined, options: ReadOptions, done: Done<T>, look: ListingReader<T>): void {
+  #begin<T>(
+    revision: Revision | undefined,
+    options: ReadOptions,
+    done: Done<T>,
+    look: ListingReader<T>,
+    { readsValues = true } = {},
+  ): void {
     const deadlineMs = this.#clock.now() + options.timeoutMs
     this.#reads.confirm(options, (outcome) => {
       if (outcome instanceof QuorateError) return done(outcome)
@@ -160,7 +172,10 @@ export class Listings {
       }
       const pending: Pending = { deadlineMs, timeoutMs: options.timeoutMs, fail: answer }
       this.#pending.add(pending)
-      void this.#run(state, () => look(state, outcome), answer)
+      // A listing that has timed out while it waited reads nothing.
+      const read = () =>
+        this.#pending.has(pending) ? look(state, outcome) : Promise.reject(timedOut(options.timeoutMs))
+      void this.#run(state, readsValues ? () => this.#pageReads.run(read) : read, answer)
     })
   }
 
@@ -206,10 +221,18 @@ class Stream implements EntryStream {
   readonly listedRevision: number
   readonly #pages: Pages
   readonly #state: RevisionPin
+  readonly #pageReads: Semaphore
   readonly #onClosed: () => void
   #isClosed = false
 
-  constructor(state: RevisionPin, request: ListRequest, freshness: Freshness, onClosed: () => void) {
+  constructor(
+    state: RevisionPin,
+    request: ListRequest,
+    freshness: Freshness,
+    pageReads: Semaphore,
+    onClosed: () => void,
+  ) {
+    this.#pageReads = pageReads
     this.revision = freshness.revision
     this.stalenessMs = freshness.stalenessMs
     this.listedRevision = state.revision
@@ -220,7 +243,11 @@ class Stream implements EntryStream {
 
   async next(): Promise<readonly ListedItem[] | undefined> {
     if (this.#isClosed) throw shuttingDown()
-    return (await this.#pages.next())?.map(toListed)
+    return (await this.#pageReads.run(() => this.#pages.next()))?.map(toListed)
+  }
+
+  mark(): () => void {
+    return this.#pages.mark()
   }
 
   async close(): Promise<void> {
@@ -252,6 +279,12 @@ export class Pages {
     this.#shape = shape
     this.#bounds = bounds
     this.#rest = shape.range
+  }
+
+  /** Returns a function that goes back to the current position. */
+  mark(): () => void {
+    const rest = this.#rest
+    return () => void (this.#rest = rest)
   }
 
   async next(): Promise<readonly ListItem[] | undefined> {

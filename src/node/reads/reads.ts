@@ -86,6 +86,9 @@ const ROUND_RETRY_MS = 500
 /** Limit on confirmed rounds without waiting readers, kept as freshness probes while apply is behind. */
 const IDLE_ROUNDS_MAX = 64
 
+/** Values that are read from disk at the same time. Their size is unknown until then, so each may be the largest. */
+const VALUE_READS_MAX = 32
+
 export class Reads {
   readonly #clock: Clock
   readonly #port: ReadPort
@@ -104,6 +107,11 @@ export class Reads {
   readonly #waiting = new TransientSet<PendingRead>()
   /** When the latest confirmed and applied round was requested. */
   #freshAtMs: number | undefined
+  /** Reads of values that have started and not finished. */
+  #findsRunning = 0
+  /** Confirmed reads that wait for a slot, in order. */
+  readonly #queued = new Set<PendingRead>()
+  #isServingQueue = false
   #isClosed = false
 
   constructor(clock: Clock, port: ReadPort) {
@@ -314,7 +322,10 @@ export class Reads {
     const revision = this.#port.revision
     if (read.key === undefined) return this.#resolve(read, { entry: undefined, revision, stalenessMs })
     this.#waiting.add(read)
+    if (this.#findsRunning >= VALUE_READS_MAX) return void this.#queued.add(read)
+    this.#findsRunning++
     this.#port.find(read.key, (found) => {
+      this.#findsRunning--
       if (found instanceof Error) {
         this.#resolve(read, stateUnreadable(found))
         this.#port.fail(found)
@@ -322,7 +333,19 @@ export class Reads {
         const latest = Math.max(revision, found?.at.revision ?? 0)
         this.#resolve(read, { entry: toEntry(found), revision: latest, stalenessMs })
       }
+      if (this.#queued.size > 0) this.#serveQueue()
     })
+  }
+
+  #serveQueue(): void {
+    if (this.#isServingQueue) return
+    this.#isServingQueue = true
+    for (const read of this.#queued) {
+      if (this.#findsRunning >= VALUE_READS_MAX) break
+      this.#queued.delete(read)
+      this.#serve(read)
+    }
+    this.#isServingQueue = false
   }
 
   #noteFreshness(askedAtMs: number): void {
@@ -333,6 +356,7 @@ export class Reads {
     if (read.isDone) return
     read.isDone = true
     this.#waiting.delete(read)
+    if (this.#queued.size > 0) this.#queued.delete(read)
     read.done(outcome, read.course)
   }
 }

@@ -1,5 +1,6 @@
 // The etcd services of one simulated process. Messages pass through the production codec, handlers and error mapping;
 // only HTTP/2 is left out.
+import { MemoryBudget, Reservation } from '../../../src/budget/memory-budget.ts'
 import type { Inlet } from '../../../src/etcd/context.ts'
 import { METHODS } from '../../../src/etcd/methods.ts'
 import { decode, encode } from '../../../src/etcd/protobuf.ts'
@@ -61,6 +62,7 @@ export class Endpoint {
     this.#world = world
     this.#server = {
       node,
+      budget: new MemoryBudget((delayMs, callback) => host.clock.after(delayMs, callback)),
       nodeFor: (credentials, caller) => withSmallDefaultLimit(node.nodeFor(credentials, caller)),
       measure: () => ({ isWaiting: false, code: 'OK', course: undefined, answered: () => {} }),
       report: (error) => world.violate(`${name} has an internal error: ${(error as Error).stack}`),
@@ -87,6 +89,8 @@ export class Endpoint {
       } catch (error) {
         if (!this.host.isAlive) return
         outcome = this.#status(work, error)
+      } finally {
+        work.context().memory.close()
       }
       if (this.host.isAlive) done(outcome)
     }
@@ -134,7 +138,7 @@ export class Endpoint {
     return new Work({
       host: this.#server,
       store: this.#store,
-      memory: this.#store.allowance(),
+      memory: new Reservation(this.#server.budget, { disconnect: () => {} }),
       watches: new Allowance(WATCHES_MAX),
       token: undefined,
       caller: {},

@@ -80,8 +80,9 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
     outside: ['aws4fetch', 'undici', 'node:child_process', 'node:crypto', 'node:fs', 'node:path', 'node:url'],
   },
   backup: { inside: ['lib'], outside: ['node:crypto', 'node:stream', 'node:util', 'node:zlib'] },
+  budget: { inside: ['lib', 'api'], types: ['node/facade.ts'], outside: [] },
   http: {
-    inside: ['lib', 'api', 'backup'],
+    inside: ['lib', 'api', 'backup', 'budget'],
     types: ['node/facade.ts'],
     outside: [
       'fastify',
@@ -96,7 +97,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
     ],
   },
   etcd: {
-    inside: ['lib', 'api', 'http/parsing/credentials.ts'],
+    inside: ['lib', 'api', 'budget', 'http/parsing/credentials.ts'],
     types: ['node/facade.ts', 'node/ports.ts', 'http/guest.ts', 'http/connections/connections.ts'],
     outside: ['node:crypto', 'node:http2', 'node:net'],
   },

@@ -1,0 +1,41 @@
+// The sizes and intervals of the memory budget.
+
+const KiB = 1_024
+const MiB = 1_024 * KiB
+
+export interface BudgetLimits {
+  /** Bytes of requests and responses that a node holds for all clients together. */
+  readonly bytesMax: number
+  /** Additional bytes that only small requests may use, so that large ones cannot block them. */
+  readonly smallHeadroomBytes: number
+  /** Uploads that may wait. Each has up to 128 KiB in the buffers of its connection. */
+  readonly waitingUploadsMax: number
+  /** Interval of the checks for stalled clients and deadlocks, which run only while a request waits. */
+  readonly sweepMs: number
+}
+
+export const BUDGET_LIMITS: BudgetLimits = {
+  bytesMax: 64 * MiB,
+  smallHeadroomBytes: 16 * MiB,
+  waitingUploadsMax: 1_024,
+  sweepMs: 250,
+}
+
+/** A request of at most this size never waits: its connection or stream costs about as much. */
+export const TINY_BYTES = 4 * KiB
+/** A request of at most this size may use the headroom. */
+export const SMALL_BYTES = 64 * KiB
+/** Large responses are written in slices of this size. Transferring one slice counts as progress. */
+export const SLICE_BYTES = 64 * KiB
+/** The memory of a decoded entry besides its key and value. */
+export const ENTRY_BYTES = 256
+
+/** Time is counted in sweeps, so that a pause of this process does not make its clients look stalled. */
+export const SWEEPS = {
+  /** Stalled clients are disconnected when a request has waited this long. */
+  waiting: 2,
+  /** A client is stalled when it has made no progress for this long. */
+  stalled: 8,
+  /** The same for a stream whose connection makes progress: it may be sharing a slow link with other streams. */
+  starved: 40,
+} as const

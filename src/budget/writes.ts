@@ -1,0 +1,90 @@
+// Reserves memory for the results of writes that return entries. A write cannot be repeated and apply never waits, so
+// the memory is reserved before the write is proposed. Afterwards its result is always delivered.
+import type { ClientCommand, KeyRange } from '../api/commands.ts'
+import type { CommandResult } from '../api/command-results.ts'
+import { QuorateError } from '../api/errors.ts'
+import { WIRE_LIMITS } from '../api/limits.ts'
+import { touchesOf } from '../api/operations.ts'
+import { rangeOfKey, singleKeyOf } from '../api/ranges.ts'
+import type { NodeFacade, ReadOptions } from '../node/facade.ts'
+import { ENTRY_BYTES } from './limits.ts'
+import type { Reservation } from './memory-budget.ts'
+import { pageBytes, readBytes, resultBytes } from './sizes.ts'
+
+/** The state machine rejects a command that reads more. */
+const VALUE_BYTES_MAX = 4 * 1_048_576
+
+/** The node without permission checks: the sizes that it reports never reach the client. */
+export type SizeSource = Pick<NodeFacade, 'read' | 'list'>
+
+export interface ResultsToReserve {
+  readonly node: SizeSource
+  readonly commands: readonly ClientCommand[]
+  /** The longest wait for memory. */
+  readonly timeoutMs: number
+}
+
+/**
+ * Calls back, possibly before it returns, with the number of reserved bytes. That is the largest possible size if the
+ * budget has room for it. Otherwise it is the current size of the entries, so that small writes need not wait.
+ */
+export function reserveResults(
+  memory: Reservation,
+  { node, commands, timeoutMs }: ResultsToReserve,
+  done: (outcome: number | QuorateError) => void,
+): void {
+  const ranges = commands.map(returnedRanges)
+  const upperBound = ranges.reduce((sum, some) => sum + largestResult(some), 0)
+  if (memory.tryReserve(upperBound)) return done(upperBound)
+  const options: ReadOptions = { consistency: 'stale', maxStaleMs: undefined, minRevision: undefined, timeoutMs }
+  const reserveCurrentSize = async (): Promise<void> => {
+    const bytes = await currentSize(node, ranges, options)
+    memory.reserve(bytes, timeoutMs, (error) => done(error ?? bytes))
+  }
+  void reserveCurrentSize()
+}
+
+/** Replaces the estimate by the size of the result. */
+export function settleResult(memory: Reservation, reserved: number, outcome: CommandResult | QuorateError): void {
+  memory.release(reserved)
+  if (!(outcome instanceof QuorateError)) memory.charge(resultBytes(outcome))
+}
+
+/** The keys and ranges whose entries the result may contain. */
+function returnedRanges(command: ClientCommand): KeyRange[] {
+  const ranges: KeyRange[] = []
+  touchesOf(command, {
+    key: (key, { tells }) => void (tells === 'entries' && ranges.push(rangeOfKey(key))),
+    range: (range, { tells }) => void (tells === 'entries' && ranges.push(range)),
+  })
+  return ranges
+}
+
+function largestResult(ranges: readonly KeyRange[]): number {
+  let entries = 0
+  for (const range of ranges) entries += singleKeyOf(range) === undefined ? WIRE_LIMITS.pageEntriesMax : 1
+  const valueBytes = entries * (WIRE_LIMITS.valueBytesMax + WIRE_LIMITS.keyBytesMax)
+  return Math.min(valueBytes, VALUE_BYTES_MAX) + entries * ENTRY_BYTES
+}
+
+/** A range that cannot be read, for example because the node is overloaded, counts with its largest size. */
+async function currentSize(node: SizeSource, commands: readonly KeyRange[][], options: ReadOptions): Promise<number> {
+  let total = 0
+  for (const ranges of commands) {
+    const largest = largestResult(ranges)
+    let bytes = 0
+    for (const range of ranges) if (bytes < largest) bytes += (await sizeOfRange(node, range, options)) ?? largest
+    total += Math.min(bytes, largest)
+  }
+  return total
+}
+
+const sizeOfRange = (node: SizeSource, range: KeyRange, options: ReadOptions): Promise<number | undefined> =>
+  new Promise((resolve) => {
+    const key = singleKeyOf(range)
+    if (key !== undefined)
+      return node.read(key, options, (found) => resolve(found instanceof QuorateError ? undefined : readBytes(found)))
+    const limit = WIRE_LIMITS.pageEntriesMax
+    const request = { range, limit, reverse: false, countOnly: false, separator: undefined, revision: undefined }
+    node.list(request, options, (page) => resolve(page instanceof QuorateError ? undefined : pageBytes(page)))
+  })

@@ -1,0 +1,112 @@
+// Encodes large responses piece by piece, as protobuf or as JSON. Values are not copied into one buffer, and the entries
+// of a large range are read while the response is being sent.
+import { SLICE_BYTES } from '../budget/limits.ts'
+import type { Piece } from '../budget/output.ts'
+import { asBuffer } from '../lib/bytes.ts'
+import { toJson } from './json.ts'
+import { delimitedHead, encode, encodedLength, fieldLength } from './protobuf.ts'
+import { Deferred } from './schema.ts'
+import type { Message, NamedField } from './schema.ts'
+
+type Fields = Readonly<Record<string, unknown>>
+
+/** Consecutive small elements of a field, or a single large one. */
+type Run = { readonly small: readonly unknown[] } | { readonly large: unknown }
+
+async function* runsOf(field: NamedField, given: unknown): AsyncGenerator<Run> {
+  const pages = given instanceof Deferred ? given.pages() : [field.isRepeated ? (given as unknown[]) : [given]]
+  for await (const page of pages) {
+    let small: unknown[] = []
+    let bytes = 0
+    for (const element of page) {
+      const length = fieldLength(field, element, true)
+      const isLarge = field.kind !== 'text' && (length > SLICE_BYTES || hasDeferred(field, element))
+      if (!isLarge) small.push(element)
+      bytes += length
+      if (!isLarge && bytes < SLICE_BYTES) continue
+      if (small.length > 0) yield { small }
+      if (isLarge) yield { large: element }
+      small = []
+      bytes = 0
+    }
+    if (small.length > 0) yield { small }
+  }
+}
+
+const hasDeferred = (field: NamedField, element: unknown): boolean =>
+  field.message !== undefined && containsDeferred(field.message(), element as Fields)
+
+function containsDeferred({ fields }: Message<object>, value: Fields): boolean {
+  return fields.some((field) => {
+    const given = value[field.name]
+    if (given === undefined || field.message === undefined) return false
+    if (given instanceof Deferred) return true
+    return field.isRepeated ? (given as unknown[]).some((one) => hasDeferred(field, one)) : hasDeferred(field, given)
+  })
+}
+
+/** Whether a message must be encoded in pieces. */
+export const isLarge = (message: Message<object>, value: object): boolean =>
+  encodedLength(message, value) > SLICE_BYTES || containsDeferred(message, value as Fields)
+
+const only = (field: NamedField, elements: readonly unknown[]): Fields => ({
+  [field.name]: field.isRepeated ? elements : elements[0],
+})
+
+/** The bytes of `encode(message, value)`. */
+export async function* protobufPieces(message: Message<object>, value: object): AsyncGenerator<Piece> {
+  for (const field of message.fields) {
+    const given = (value as Fields)[field.name]
+    if (given === undefined) continue
+    for await (const run of runsOf(field, given)) {
+      if ('small' in run) yield encode(message, only(field, run.small))
+      else if (field.message === undefined) {
+        yield delimitedHead(field, (run.large as Uint8Array).length)
+        yield run.large as Uint8Array
+      } else {
+        yield delimitedHead(field, encodedLength(field.message(), run.large as object))
+        yield* protobufPieces(field.message(), run.large as object)
+      }
+    }
+  }
+}
+
+/** The text of `toJson(message, value)`. */
+export async function* jsonPieces(message: Message<object>, value: object): AsyncGenerator<Piece> {
+  let beforeField = '{'
+  for (const field of message.fields) {
+    const given = (value as Fields)[field.name]
+    if (given === undefined) continue
+    const name = `"${field.name}":${field.isRepeated ? '[' : ''}`
+    let isOpen = false
+    for await (const run of runsOf(field, given)) {
+      const text = 'small' in run ? toJson(message, only(field, run.small)) : undefined
+      // A field with its default value is left out.
+      if (text === '{}') continue
+      yield (isOpen ? ',' : beforeField + name) + (text?.slice(1 + name.length, field.isRepeated ? -2 : -1) ?? '')
+      isOpen = true
+      beforeField = ','
+      if ('small' in run) continue
+      if (field.message === undefined) yield* base64Pieces(run.large as Uint8Array)
+      else yield* jsonPieces(field.message(), run.large as object)
+    }
+    if (isOpen && field.isRepeated) yield ']'
+  }
+  yield beforeField === '{' ? '{}' : '}'
+}
+
+/** A multiple of three, so that only the last piece is padded. */
+const BASE64_INPUT_BYTES = (SLICE_BYTES / 4) * 3
+
+function* base64Pieces(bytes: Uint8Array): Generator<string> {
+  yield '"'
+  for (let at = 0; at < bytes.length; at += BASE64_INPUT_BYTES)
+    yield asBuffer(bytes).toString('base64', at, at + BASE64_INPUT_BYTES)
+  yield '"'
+}
+
+export async function* enclosed(head: Piece, pieces: AsyncIterable<Piece>, tail = ''): AsyncGenerator<Piece> {
+  yield head
+  yield* pieces
+  yield tail
+}

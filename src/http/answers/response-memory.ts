@@ -1,0 +1,80 @@
+// Ties reservations of the memory budget to HTTP/1.1 requests. A reservation is opened when a request first needs one,
+// and closed when the socket has taken the response or the connection has closed.
+import { Reservation } from '../../budget/memory-budget.ts'
+import type { MemoryBudget } from '../../budget/memory-budget.ts'
+import { breakOff } from '../connections/connections.ts'
+import type { Breakable } from '../connections/connections.ts'
+
+/** The parts of a socket that are used here. Connections in memory lack the optional ones. */
+export interface SocketLike {
+  readonly remoteAddress?: string | undefined
+  readonly destroyed?: boolean
+  readonly writableLength?: number
+  once?(event: 'close', listener: () => void): unknown
+}
+
+/** A response, with its request. */
+export interface Exchange {
+  readonly request: { memory?: Reservation | undefined; readonly raw: { readonly socket?: SocketLike | null } }
+  readonly raw: Breakable & {
+    readonly writableLength?: number
+    once?(event: 'finish' | 'drain', listener: () => void): unknown
+  }
+}
+
+export class ResponseMemory {
+  readonly budget: MemoryBudget
+  /** One listener for each socket, however many requests are pipelined on it. */
+  readonly #bySocket = new WeakMap<SocketLike, Set<Reservation>>()
+
+  constructor(budget: MemoryBudget) {
+    this.budget = budget
+  }
+
+  of({ request, raw }: Exchange): Reservation {
+    if (request.memory !== undefined) return request.memory
+    const { socket } = request.raw
+    const memory = new Reservation(this.budget, { disconnect: () => breakOff(raw) })
+    request.memory = memory
+    if (socket?.destroyed === true) memory.close()
+    else if (socket !== undefined && socket !== null) {
+      const open = this.#openOn(socket).add(memory)
+      memory.onClose(() => open.delete(memory))
+    }
+    return memory
+  }
+
+  /** Takes the reservation from its request: the fast path uses one request object for a whole connection. */
+  detach({ request }: Exchange): Reservation | undefined {
+    const { memory } = request
+    if (memory !== undefined) request.memory = undefined
+    return memory
+  }
+
+  /** The response has ended. `memory` was detached before that. Whatever the socket has not taken yet stays charged. */
+  ended(exchange: Exchange, memory: Reservation | undefined): void {
+    const { raw, request } = exchange
+    const { socket } = request.raw
+    const unsent = raw.writableLength ?? socket?.writableLength ?? 0
+    if (unsent === 0 || socket?.destroyed === true) return memory?.close()
+    const held = memory ?? this.#openDetached(exchange)
+    held.charge(unsent - held.bytes)
+    held.awaitClient()
+    raw.once?.('finish', () => held.close())
+  }
+
+  #openDetached({ request, raw }: Exchange): Reservation {
+    return this.of({ request: { raw: request.raw }, raw })
+  }
+
+  #openOn(socket: SocketLike): Set<Reservation> {
+    const known = this.#bySocket.get(socket)
+    if (known !== undefined) return known
+    const open = new Set<Reservation>()
+    this.#bySocket.set(socket, open)
+    socket.once?.('close', () => {
+      for (const memory of open) memory.close()
+    })
+    return open
+  }
+}
