@@ -26,7 +26,7 @@ export type Condition =
 
 export const NO_CONDITION: Condition = { kind: 'none' }
 
-/** The write is refused unless the token holds the lock. */
+/** The write is rejected unless the token holds the lock or, from cluster version 6, leads the election of that name. */
 export interface Fence {
   readonly lock: KeyString
   readonly token: number

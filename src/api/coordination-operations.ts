@@ -38,21 +38,6 @@ const { once } = f
 
 export type CoordinationCommand = Exclude<Command, TxnOperation>
 
-const COORDINATION: ReadonlySet<Command['op']> = new Set([
-  'lock',
-  'unlock',
-  'proclaim',
-  'lease-keep-alive',
-  'lease-revoke',
-])
-
-/**
- * Whether the command acquires, keeps, uses or releases a lock, a leadership or a lease. Shared limits have a reserve
- * for these commands, so that other traffic cannot stop them.
- */
-export const isCoordination = (command: Command): boolean =>
-  ('fence' in command && command.fence !== undefined) || COORDINATION.has(command.op)
-
 /** As JSON: rare, and readable in a dump of the log. */
 const changes = field<AuthCommand['changes']>(
   (writer, all) => encodeText(writer, textOfChanges(all)),

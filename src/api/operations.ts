@@ -25,6 +25,21 @@ export const operationOf = <C extends Command | TxnOperation>(command: C): Opera
 export const isKeyCommand = (command: Command): command is Extract<ClientCommand, TxnOperation> =>
   command.op in KEY_OPERATIONS
 
+const COORDINATION: ReadonlySet<Command['op']> = new Set([
+  'lock',
+  'unlock',
+  'proclaim',
+  'lease-keep-alive',
+  'lease-revoke',
+])
+
+/**
+ * Whether the command acquires, keeps, uses or releases a lock, a leadership or a lease. Shared limits have a reserve
+ * for these commands, so that other traffic cannot stop them.
+ */
+export const isCoordination = (command: Command): boolean =>
+  ('fence' in command && command.fence !== undefined) || COORDINATION.has(command.op)
+
 export const isLone = (command: Command): command is LoneCommand => operationOf(command).isLone
 
 /** Calls `touches` for each key and range that the command names, those of both branches of a transaction included. */

@@ -2,7 +2,7 @@
 import { encodeBatchRequest } from '../api/batch-codec.ts'
 import type { ClientCommand } from '../api/commands.ts'
 import type { CommandResult } from '../api/command-results.ts'
-import { isCoordination } from '../api/coordination-operations.ts'
+import { isCoordination } from '../api/operations.ts'
 import { present } from '../lib/assert.ts'
 import type { Prng } from '../lib/prng.ts'
 import { TransientSet } from '../lib/transient.ts'

@@ -13,6 +13,7 @@ import type {
 import type { CommandResult } from '../api/command-results.ts'
 import type { Author } from './author.ts'
 import type { KeyCommands, Moment } from './key-commands.ts'
+import { classOf } from './lease-quota.ts'
 import type { Lease } from './lease-table.ts'
 import { KV_LIMITS } from './limits.ts'
 import type { RowWriter } from './rows.ts'
@@ -53,9 +54,10 @@ export class CoordinationCommands {
   grant({ lease, ttlMs }: LeaseGrantCommand): CommandResult {
     const { leaseTable } = this.#tables
     if (leaseTable.get(lease) !== undefined) return this.#commands.refused('lease-exists')
-    if (leaseTable.isFull) return this.#commands.refused('too-many-leases')
-    const { account } = this.#author
-    leaseTable.create(lease, { ttlMs, expiresAtMs: this.#nowMs + ttlMs, isPrivate: false, account })
+    const fields = { ttlMs, expiresAtMs: this.#nowMs + ttlMs, isPrivate: false, account: this.#author.account }
+    if (!leaseTable.admits(classOf(fields), this.#moment.clusterVersion))
+      return this.#commands.refused('too-many-leases')
+    leaseTable.create(lease, fields)
     return { kind: 'lease', revision: this.#revision, lease, ttlMs }
   }
 
@@ -89,9 +91,9 @@ export class CoordinationCommands {
     const length = locks.queue(kind, name).length
     if (length > 0 && waitMs === 0) return this.#commands.refused('locked')
     if (length >= KV_LIMITS.lockPlacesMax) return this.#commands.refused('queue-full')
-    if (leaseTable.isFull) return this.#commands.refused('too-many-leases')
+    if (!leaseTable.admits(kind, this.#moment.clusterVersion)) return this.#commands.refused('too-many-leases')
     const expiresAtMs = this.#nowMs + ttlMs + (length > 0 ? waitMs : 0)
-    const lease = leaseTable.create(id, { ttlMs, expiresAtMs, isPrivate: false, account: this.#author.account })
+    const lease = leaseTable.create(id, { ttlMs, expiresAtMs, isPrivate: false, account: this.#author.account }, kind)
     const token = ++this.#lastToken
     // Copied: the command's value is a view of the entry, which would stay in memory.
     locks.join({ token, kind, name, lease, owner, value: Buffer.from(value) })

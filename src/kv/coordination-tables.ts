@@ -37,7 +37,9 @@ export class CoordinationTables implements CoordinationState {
 
   constructor(rows: ReadonlyMap<RowKey, Uint8Array>) {
     const loaded = sortRows(rows)
-    for (const { parsed, row, value } of loaded.lease) this.leaseTable.load(row, parsed.lease, decodeLease(value))
+    const lockKinds = new Map(loaded.place.map(({ parsed, value }) => [decodePlace(value).leaseId, parsed.lock]))
+    for (const { parsed, row, value } of loaded.lease)
+      this.leaseTable.load(row, parsed.lease, decodeLease(value), lockKinds.get(parsed.lease))
     for (const { parsed } of loaded.attachment) this.leaseTable.loadAttachment(parsed.lease, parsed.key)
     for (const { parsed, row, value } of loaded.session) this.sessions.load(row, parsed.session, decodeSession(value))
     for (const { parsed, row, value } of loaded.results)
@@ -100,16 +102,8 @@ export class CoordinationTables implements CoordinationState {
   }
 
   due(clusterTimeMs: number): ExpireCommand | undefined {
-    const leases: LeaseId[] = []
+    const leases = this.leaseTable.due(clusterTimeMs).map(({ id }) => id)
     const sessions: SessionId[] = []
-    let keys = 0
-    this.leaseTable.due(clusterTimeMs, (lease) => {
-      keys += lease.keys.size
-      // A single lease never has more keys than a command may delete, so the first one always fits.
-      if (keys > KV_LIMITS.commandKeysMax) return false
-      leases.push(lease.id)
-      return leases.length < KV_LIMITS.expireMax
-    })
     if (leases.length < KV_LIMITS.expireMax) {
       this.sessions.due(clusterTimeMs, (session) => {
         sessions.push(session.id)

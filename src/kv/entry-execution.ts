@@ -3,7 +3,7 @@
 import type { Command, CompactCommand, Fence, KeyRange, Once } from '../api/commands.ts'
 import type { CommandResult } from '../api/command-results.ts'
 import type { EntryBatch } from '../api/log-entries.ts'
-import { CLUSTER_VERSION_MAX, HISTORY_VERSION } from '../api/cluster-version.ts'
+import { CLUSTER_VERSION_MAX, ELECTION_FENCE_VERSION, HISTORY_VERSION } from '../api/cluster-version.ts'
 import type { Origin } from '../api/origin.ts'
 import { answersWithEntries, isLone, versionNeededBy } from '../api/operations.ts'
 import type { LoneCommand } from '../api/operations.ts'
@@ -203,14 +203,14 @@ export class EntryExecution implements Execution {
     if (unchecked !== undefined) return unchecked
     const once = 'once' in command ? command.once : undefined
     if (once === undefined) return this.#refusalOf(command) ?? this.#perform(command)
-    return this.#early(once) ?? this.#remembered(once, this.#guarded(command))
+    return this.#early(once, command) ?? this.#remembered(once, this.#guarded(command))
   }
 
   *#executeLone(command: LoneCommand): Steps<CommandResult> {
     const unchecked = this.#unchecked()
     if (unchecked !== undefined) return unchecked
     const once = 'once' in command ? command.once : undefined
-    const early = once && this.#early(once)
+    const early = once && this.#early(once, command)
     if (early !== undefined) return early
     const refused = this.#refusalOf(command)
     const bytesMax = once === undefined ? Infinity : KV_LIMITS.resultBytesMax
@@ -219,8 +219,8 @@ export class EntryExecution implements Execution {
   }
 
   /** The result for a repeated command, or the refusal if the store can no longer tell whether it is one. */
-  #early(once: Once): CommandResult | undefined {
-    const early = this.#once.answer(once)
+  #early(once: Once, command: Command): CommandResult | undefined {
+    const early = this.#once.answer(once, command)
     if (early?.kind !== 'replayed') return early && this.#commands.refused(early.reason)
     return { kind: 'replayed', revision: this.#keys.revision, result: early.result }
   }
@@ -366,7 +366,10 @@ export class EntryExecution implements Execution {
     return { kind: 'raised', revision: this.#keys.revision, version: this.#clusterVersion }
   }
 
+  /** Tokens are unique across locks and elections, so a fence does not have to say which of the two it names. */
   #isHeld({ lock, token }: Fence): boolean {
-    return this.#tables.locks.holder('lock', lock)?.token === token
+    const { locks } = this.#tables
+    if (locks.holder('lock', lock)?.token === token) return true
+    return this.#clusterVersion >= ELECTION_FENCE_VERSION && locks.holder('election', lock)?.token === token
   }
 }

@@ -2,7 +2,6 @@
 // oldest expires first. New keys remove expired ones; an expired key that is still in the table counts as absent.
 import { assert } from '../lib/assert.ts'
 import { rowShare } from './digest.ts'
-import { KV_LIMITS } from './limits.ts'
 import type { ResultFilter } from './result-page.ts'
 import { encodeIdempotency, idempotencyRow, rowOf } from './rows.ts'
 import type { IdempotencyFields, RowWriter } from './rows.ts'
@@ -21,8 +20,8 @@ export class IdempotencyTable {
     return this.#resultBytes
   }
 
-  get isFull(): boolean {
-    return this.#keys.size >= KV_LIMITS.idempotencyKeysMax
+  get size(): number {
+    return this.#keys.size
   }
 
   find(key: string, nowMs: number): IdempotencyFields | undefined {

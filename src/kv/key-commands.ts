@@ -200,12 +200,13 @@ export class KeyCommands {
   }
 
   #leaseRefusal({ key, lease, ttlMs }: Pick<PutCommand, 'key' | 'lease' | 'ttlMs'>): RefusalReason | undefined {
-    if (ttlMs !== undefined) return this.#leases.isFull ? 'too-many-leases' : undefined
+    const { clusterVersion } = this.#moment
+    if (ttlMs !== undefined) return this.#leases.ttlRejection(key, clusterVersion)
     if (lease === undefined || lease === '') return undefined
     const found = this.#leases.get(lease)
     if (found === undefined) return 'lease-not-found'
     if (!this.#author.mayJoin(found) && !found.keys.has(key)) return 'foreign-lease'
-    return this.#leases.hasRoom(found, key) ? undefined : 'lease-full'
+    return this.#leases.hasRoom(found, key, clusterVersion) ? undefined : 'lease-full'
   }
 
   /** The lease that the command names, or a new private one for `ttlMs`. */

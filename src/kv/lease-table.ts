@@ -1,11 +1,14 @@
 // The table of leases, with their keys and expiry. Rows of changed leases are written at the end of the entry.
 // Results must not depend on the iteration order of Maps and Sets: after a restart it is different.
+import { LIMITS_VERSION } from '../api/cluster-version.ts'
 import type { LeaseId } from '../api/commands.ts'
 import { assert } from '../lib/assert.ts'
 import type { KeyString } from '../lib/bytes.ts'
 import { rowShare } from './digest.ts'
 import { ExpiryQueue } from './expiry-queue.ts'
 import type { Expiring } from './expiry-queue.ts'
+import { classOf, LEASE_CLASSES, LeaseQuota, perClass } from './lease-quota.ts'
+import type { LeaseClass } from './lease-quota.ts'
 import { KV_LIMITS } from './limits.ts'
 import type { Place } from './lock-table.ts'
 import { ATTACHMENT_VALUE, attachmentPrefix, attachmentRow, encodeLease, leaseRow, rowOf } from './rows.ts'
@@ -14,6 +17,7 @@ import type { UndoLog } from './undo-log.ts'
 
 export interface Lease extends Expiring, LeaseFields {
   readonly id: LeaseId
+  readonly leaseClass: LeaseClass
   account: string
   expiresAtMs: number
   readonly keys: Set<KeyString>
@@ -25,7 +29,8 @@ export interface Lease extends Expiring, LeaseFields {
 export class LeaseTable {
   readonly #leases = new Map<LeaseId, Lease>()
   readonly #leaseOf = new Map<KeyString, Lease>()
-  readonly #expiries = new ExpiryQueue<Lease>()
+  readonly #expiries = perClass(() => new ExpiryQueue<Lease>())
+  readonly #quota = new LeaseQuota()
   readonly #undo: UndoLog
   /** Leases changed or removed in this entry. */
   readonly #dirty = new Set<Lease>()
@@ -38,10 +43,6 @@ export class LeaseTable {
 
   get size(): number {
     return this.#leases.size
-  }
-
-  get isFull(): boolean {
-    return this.#leases.size >= KV_LIMITS.leasesMax
   }
 
   /** Number of keys with a lease. If it is 0, as in most stores, puts need no look-up. */
@@ -72,22 +73,54 @@ export class LeaseTable {
   }
 
   get nextExpiryMs(): number | undefined {
-    return this.#expiries.nextMs
+    let nextMs = Infinity
+    for (const leaseClass of LEASE_CLASSES) nextMs = Math.min(nextMs, this.#expiries[leaseClass].nextMs ?? Infinity)
+    return nextMs === Infinity ? undefined : nextMs
   }
 
-  due(nowMs: number, take: (lease: Lease) => boolean): void {
-    this.#expiries.due(nowMs, take)
+  /**
+   * The expired leases that fit into one `expire` command, ordered by expiry and id. The most urgent classes are chosen
+   * first, so that a backlog of expired keys does not delay the release of a dead holder's lock.
+   */
+  due(nowMs: number): Lease[] {
+    const due: Lease[] = []
+    let keys = 0
+    for (const leaseClass of LEASE_CLASSES) {
+      this.#expiries[leaseClass].due(nowMs, (lease) => {
+        keys += lease.keys.size
+        // A single lease never has more keys than a command may delete, so the first one always fits.
+        if (keys > KV_LIMITS.commandKeysMax || due.length === KV_LIMITS.expireMax) return false
+        due.push(lease)
+        return true
+      })
+    }
+    return due.sort((a, b) => a.expiresAtMs - b.expiresAtMs || byId(a, b))
+  }
+
+  /** Whether the limits allow another lease of this class. */
+  admits(leaseClass: LeaseClass, clusterVersion: number): boolean {
+    return this.#quota.admitsLease(leaseClass, clusterVersion)
+  }
+
+  /** The limit that keeps this key from getting a time to live, if there is one. */
+  ttlRejection(key: KeyString, clusterVersion: number): 'too-many-leases' | 'lease-full' | undefined {
+    if (clusterVersion < LIMITS_VERSION) return this.admits('ttl', clusterVersion) ? undefined : 'too-many-leases'
+    const current = this.#leaseOf.get(key)
+    // Extending a time to live replaces one lease by another, which needs no room.
+    if (current?.isPrivate === true && current.keys.size === 1) return undefined
+    if (!this.admits('ttl', clusterVersion)) return 'too-many-leases'
+    return current !== undefined || this.#quota.admitsKey('ttl', true, clusterVersion) ? undefined : 'lease-full'
   }
 
   /** The limits allow this key to be attached to that lease. */
-  hasRoom(lease: Lease, key: KeyString): boolean {
+  hasRoom(lease: Lease, key: KeyString, clusterVersion: number): boolean {
     if (lease.keys.has(key)) return true
     if (lease.keys.size >= KV_LIMITS.leaseKeysMax) return false
-    return this.#leaseOf.size < KV_LIMITS.attachedKeysMax || this.#leaseOf.has(key)
+    return this.#quota.admitsKey(lease.leaseClass, lease.keys.size === 0, clusterVersion) || this.#leaseOf.has(key)
   }
 
-  create(id: LeaseId, fields: LeaseFields): Lease {
-    const lease = newLease(id, fields)
+  create(id: LeaseId, fields: LeaseFields, leaseClass = classOf(fields)): Lease {
+    const lease = newLease(id, fields, leaseClass)
     this.#insert(lease)
     if (this.#undo.isNoting) this.#undo.note(() => this.#drop(lease))
     return lease
@@ -102,7 +135,7 @@ export class LeaseTable {
   setExpiry(lease: Lease, expiresAtMs: number): void {
     if (lease.expiresAtMs === expiresAtMs) return
     lease.expiresAtMs = expiresAtMs
-    this.#expiries.track(lease)
+    this.#expiries[lease.leaseClass].track(lease)
     this.#dirty.add(lease)
   }
 
@@ -134,7 +167,10 @@ export class LeaseTable {
   /** Detaches all keys of an ending lease, after `writeDetached` has removed their rows. */
   detachAll(lease: Lease): void {
     assert(!this.#undo.isNoting, 'a lease ends within a transaction')
-    for (const key of lease.keys) this.#leaseOf.delete(key)
+    for (const key of lease.keys) {
+      this.#leaseOf.delete(key)
+      this.#quota.countKey(lease.leaseClass, key, -1)
+    }
     lease.keys.clear()
   }
 
@@ -162,8 +198,8 @@ export class LeaseTable {
   }
 
   /** Adds a lease from a row of an opened state. */
-  load(row: Row, id: LeaseId, fields: LeaseFields): void {
-    this.#insert({ ...newLease(id, fields), row })
+  load(row: Row, id: LeaseId, fields: LeaseFields, leaseClass = classOf(fields)): void {
+    this.#insert({ ...newLease(id, fields, leaseClass), row })
     this.#dirty.clear()
   }
 
@@ -174,19 +210,22 @@ export class LeaseTable {
     assert(!this.#leaseOf.has(key), `rows attach one key to two leases, one of them ${id}`)
     this.#leaseOf.set(key, lease)
     lease.keys.add(key)
+    this.#quota.countKey(lease.leaseClass, key, 1)
   }
 
   #insert(lease: Lease): void {
     assert(!this.#leases.has(lease.id), `lease ${lease.id} already exists`)
     lease.isGone = false
     this.#leases.set(lease.id, lease)
-    this.#expiries.track(lease)
+    this.#quota.countLease(lease.leaseClass, 1)
+    this.#expiries[lease.leaseClass].track(lease)
     this.#dirty.add(lease)
   }
 
   #drop(lease: Lease): void {
     lease.isGone = true
     this.#leases.delete(lease.id)
+    this.#quota.countLease(lease.leaseClass, -1)
     this.#dirty.add(lease)
   }
 
@@ -196,11 +235,13 @@ export class LeaseTable {
       this.#touch(current.id, key, true)
       current.keys.delete(key)
       this.#leaseOf.delete(key)
+      this.#quota.countKey(current.leaseClass, key, -1)
     }
     if (lease === undefined) return
     this.#touch(lease.id, key, false)
     lease.keys.add(key)
     this.#leaseOf.set(key, lease)
+    this.#quota.countKey(lease.leaseClass, key, 1)
   }
 
   /** Notes a change of an attachment. At its first change in an entry, `isAttached` tells whether the state has the row. */
@@ -214,9 +255,10 @@ export class LeaseTable {
 
 const byId = (a: Lease, b: Lease): number => (a.id < b.id ? -1 : 1)
 
-function newLease(id: LeaseId, { ttlMs, expiresAtMs, isPrivate, account }: LeaseFields): Lease {
+function newLease(id: LeaseId, { ttlMs, expiresAtMs, isPrivate, account }: LeaseFields, leaseClass: LeaseClass): Lease {
   return {
     id,
+    leaseClass,
     account,
     ttlMs,
     expiresAtMs,

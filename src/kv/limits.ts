@@ -16,7 +16,18 @@ export const KV_LIMITS = {
   leaseKeysMax: 50_000,
   /** Keys of all leases together. They are kept in memory. */
   attachedKeysMax: 1_000_000,
+  /** From cluster version 6: the names of these keys together, without their values. Bytes. */
+  attachedBytesMax: 128 * 1_048_576,
   leasesMax: 100_000,
+  /**
+   * From cluster version 6: a class of leases (lease-quota.ts) can have this many leases and as many keys, even if the
+   * other classes have reached the shared limits.
+   */
+  reservedLeases: 10_000,
+  /** The names of the keys in the reserve of one class. Bytes. */
+  reservedKeyBytes: 4 * 1_048_576,
+  /** A granted lease with at most this time to live is in the class `short`. Milliseconds. */
+  shortLeaseMsMax: 60_000,
   /** Places in the queue of one lock, including the holder's. */
   lockPlacesMax: 1_000,
   sessionsMax: 10_000,
@@ -27,6 +38,9 @@ export const KV_LIMITS = {
   /** All remembered results, of sessions and of idempotency keys. They are kept in memory. Bytes. */
   resultsBytesMax: 256 * 1_048_576,
   idempotencyKeysMax: 100_000,
+  /** From cluster version 6: coordination commands may exceed the two limits above by this much. */
+  reservedResultBytes: 16 * 1_048_576,
+  reservedIdempotencyKeys: 10_000,
   /** How long an idempotency key is remembered, in cluster time. Milliseconds. */
   idempotencyMs: 10 * 60 * 1_000,
   /** Accounts, and as many roles and tokens. */

@@ -1,7 +1,9 @@
 // Recognises repeated writes, by session and sequence or by idempotency key, and answers them with the first result (Ongaro's thesis on Raft, section
 // 6.3). All state for this is in the replicated tables, so it survives changes of the leader, restarts and snapshots.
-import type { Once } from '../api/commands.ts'
+import { LIMITS_VERSION } from '../api/cluster-version.ts'
+import type { Command, Once } from '../api/commands.ts'
 import type { CommandResult } from '../api/command-results.ts'
+import { isCoordination } from '../api/operations.ts'
 import type { RefusalReason } from '../api/refusals.ts'
 import { decodeResult, encodeResult } from '../api/result-codec.ts'
 import { assert, present } from '../lib/assert.ts'
@@ -31,8 +33,8 @@ export class OnceGuard {
    * The first result for a repeat, or a refusal if the tables can no longer tell whether the command is one. Undefined: the command must be
    * executed now, and its result passed to `remember`.
    */
-  answer(once: Once): EarlyAnswer | undefined {
-    return once.kind === 'session' ? this.#ofSession(once) : this.#ofKey(once)
+  answer(once: Once, command: Command): EarlyAnswer | undefined {
+    return once.kind === 'session' ? this.#ofSession(once, command) : this.#ofKey(once, command)
   }
 
   /** Remembers the result of an executed command. Refusals, too: a repeat of a refused command must not succeed. */
@@ -51,7 +53,10 @@ export class OnceGuard {
     idempotency.remember(key, { fingerprint, expiresAtMs, index, ordinal, result }, this.#writer)
   }
 
-  #ofSession({ session: id, sequence, acknowledgedBelow }: Once & { kind: 'session' }): EarlyAnswer | undefined {
+  #ofSession(
+    { session: id, sequence, acknowledgedBelow }: Once & { kind: 'session' },
+    command: Command,
+  ): EarlyAnswer | undefined {
     const { sessions } = this.#tables
     const session = sessions.get(id)
     if (session === undefined) return refused('session-gone')
@@ -60,11 +65,11 @@ export class OnceGuard {
     if (sequence < session.acknowledgedBelow) return refused('sequence-forgotten')
     const result = sessions.answer(session, sequence)
     if (result !== undefined) return { kind: 'replayed', result }
-    const isFull = session.resultCount >= KV_LIMITS.sessionResultsMax || this.#isMemoryFull
+    const isFull = session.resultCount >= KV_LIMITS.sessionResultsMax || this.#isMemoryFull(command)
     return isFull ? refused('too-many-sequences') : undefined
   }
 
-  #ofKey({ key, fingerprint }: Once & { kind: 'key' }): EarlyAnswer | undefined {
+  #ofKey({ key, fingerprint }: Once & { kind: 'key' }, command: Command): EarlyAnswer | undefined {
     const { idempotency } = this.#tables
     const { clusterTimeMs } = this.#moment
     const found = idempotency.find(key, clusterTimeMs)
@@ -73,11 +78,23 @@ export class OnceGuard {
       return { kind: 'replayed', result: decodeResult(found.result) }
     }
     idempotency.dropExpired(key, clusterTimeMs, this.#writer)
-    return idempotency.isFull || this.#isMemoryFull ? refused('too-many-idempotency-keys') : undefined
+    const isFull = this.#isOver(
+      idempotency.size,
+      KV_LIMITS.idempotencyKeysMax,
+      KV_LIMITS.reservedIdempotencyKeys,
+      command,
+    )
+    return isFull || this.#isMemoryFull(command) ? refused('too-many-idempotency-keys') : undefined
   }
 
-  get #isMemoryFull(): boolean {
-    return this.#tables.resultBytes >= KV_LIMITS.resultsBytesMax
+  #isMemoryFull(command: Command): boolean {
+    return this.#isOver(this.#tables.resultBytes, KV_LIMITS.resultsBytesMax, KV_LIMITS.reservedResultBytes, command)
+  }
+
+  /** From cluster version 6, coordination commands may exceed a limit by its reserve. */
+  #isOver(used: number, limit: number, reserve: number, command: Command): boolean {
+    if (used < limit) return false
+    return used >= limit + reserve || this.#moment.clusterVersion < LIMITS_VERSION || !isCoordination(command)
   }
 }
 

@@ -1,6 +1,7 @@
 // Waiting for locks and elections, and observing their holders. The queue of a lock is replicated state. This file
 // waits until a place in it comes first, and releases the place when the wait ends without the lock.
-import type { LockCommand, LockKind } from '../api/commands.ts'
+import { ELECTION_FENCE_VERSION } from '../api/cluster-version.ts'
+import type { ClientCommand, LockCommand, LockKind } from '../api/commands.ts'
 import type { CommandResult } from '../api/command-results.ts'
 import { QuorateError } from '../api/errors.ts'
 import { equalBytes, type KeyString } from '../lib/bytes.ts'
@@ -9,12 +10,13 @@ import type { LockPlace } from './facade.ts'
 import { LIMITS } from './limits.ts'
 import type { Clock, Timer } from './ports.ts'
 import { overloaded, shuttingDown } from './refusals.ts'
-import type { WriteAuthor } from './writes/pending-write.ts'
+import type { WriteAuthor, WriteCallback } from './writes/pending-write.ts'
 import type { Writes } from './writes/writes.ts'
 
 export interface LockPort {
   readonly coordination: CoordinationState
   readonly revision: number
+  readonly clusterVersion: number
   /**
    * Calls back when `coordination` is the state of whole entries, possibly synchronously; with false if the node stops
    * before that.
@@ -135,6 +137,19 @@ export class Locks {
         this.#observerCount--
         this.#removeIfEmpty(listeners)
       },
+    }
+  }
+
+  /**
+   * Wraps the callback of a write. Below cluster version 6, apply rejects the fence of an election's leader as if the
+   * token were stale. The caller gets an error that names the real cause instead.
+   */
+  explainFence(command: ClientCommand, done: WriteCallback): WriteCallback {
+    const fence = 'fence' in command ? command.fence : undefined
+    if (fence === undefined || this.#port.clusterVersion >= ELECTION_FENCE_VERSION) return done
+    return (outcome, course) => {
+      const isLeader = this.#port.coordination.lock('election', fence.lock).holder?.token === fence.token
+      done(isLeader && isFenced(outcome) ? new QuorateError('UPGRADE_PENDING', NO_ELECTION_FENCE) : outcome, course)
     }
   }
 
@@ -299,6 +314,15 @@ export class Locks {
 }
 
 const MAYBE_QUEUED = 'The place in the queue of the lock may still be taken; it is released when its lease expires.'
+
+const NO_ELECTION_FENCE =
+  'A leadership cannot be used as a fence until the upgrade of the cluster is finished. Run quorate upgrade finish, or use a lock.'
+
+function isFenced(outcome: Outcome): boolean {
+  if (outcome instanceof QuorateError) return false
+  const result = outcome.kind === 'replayed' ? outcome.result : outcome
+  return result.kind === 'refused' && result.reason === 'fenced'
+}
 
 const idOf = (kind: LockKind, name: KeyString): string => `${kind}/${name}`
 

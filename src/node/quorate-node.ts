@@ -172,7 +172,8 @@ export class QuorateNode implements facade.NodeFacade {
   }
 
   write(command: ClientCommand, timeoutMs: number, done: Done<CommandResult>, author?: WriteAuthor): void {
-    this.#services.writes.submit(command, timeoutMs, done, author)
+    const { writes, locks } = this.#services
+    writes.submit(command, timeoutMs, locks.explainFence(command, done), author)
   }
 
   read(key: KeyString, options: facade.ReadOptions, done: Done<facade.ReadAnswer>): void {

@@ -3,7 +3,7 @@
 import type { Command, LockKind, Once, PutCommand, TxnCommand, TxnOperation } from '../../src/api/commands.ts'
 import type { CommandResult, KeyEntry, TxnOperationResult } from '../../src/api/command-results.ts'
 import type { RefusalReason } from '../../src/api/refusals.ts'
-import { HISTORY_VERSION } from '../../src/api/cluster-version.ts'
+import { ELECTION_FENCE_VERSION, HISTORY_VERSION } from '../../src/api/cluster-version.ts'
 import { encodeResult } from '../../src/api/result-codec.ts'
 import { unreachable } from '../../src/lib/assert.ts'
 import { findIn, getIn, keysIn } from './model-reads.ts'
@@ -98,7 +98,9 @@ export class Model {
   #perform(command: Command): CommandResult {
     if (this.state.version < versionOf(command)) throw new Refusal('upgrade-pending')
     if ('fence' in command && command.fence !== undefined) {
-      if (this.#queue('lock', command.fence.lock)[0]?.token !== command.fence.token) throw new Refusal('fenced')
+      const { lock, token } = command.fence
+      const kinds: LockKind[] = this.state.version >= ELECTION_FENCE_VERSION ? ['lock', 'election'] : ['lock']
+      if (kinds.every((kind) => this.#queue(kind, lock)[0]?.token !== token)) throw new Refusal('fenced')
     }
     switch (command.op) {
       case 'put':

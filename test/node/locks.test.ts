@@ -32,6 +32,7 @@ class Bench implements LockPort {
   readonly submitted: Submitted[] = []
   queue: LockPlace[] = []
   revision = 7
+  clusterVersion = 5
   /** Callbacks that wait while an entry is applied in part; undefined between entries. */
   looking: ((isWhole: boolean) => void)[] | undefined
   readonly coordination = {
@@ -274,6 +275,12 @@ describe('acquiring a lock', () => {
     bench.queue = bench.queue.slice(1)
     bench.locks.onInstalled()
     expect(heard).toMatchObject([{ token: 2, isHeld: true }])
+  })
+
+  it('is accepted for other locks when one has too many waiters, up to the reserve', () => {
+    for (let at = 0; at < LIMITS.waitingLocksMax; at++) bench.acquire()
+    for (let at = 0; at < LIMITS.reservedWaitingLocks; at++) expect(bench.acquire({ name: `o${at}` }).heard).toEqual([])
+    expect(bench.acquire({ name: 'one more' }).heard).toMatchObject([{ code: 'OVERLOADED' }])
   })
 
   it('is refused when there are too many waiters', () => {

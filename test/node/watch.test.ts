@@ -221,6 +221,15 @@ describe('a watch', () => {
     expect(bench.hub.watcherCount).toBe(LIMITS.watchersMax)
   })
 
+  it('for a lock is accepted when there are too many others', async () => {
+    for (let at = 0; at < LIMITS.watchersMax; at++) bench.watch()
+    bench.leasedKeys.add('lock/1')
+    const requests = [{ isForLock: true }, { range: rangeOfKey('lock/1') }, { range: rangeOfKey('other') }]
+    const readers = requests.map((request) => bench.watch(request))
+    await bench.clock.drain()
+    expect(readers.map(({ heard }) => heard.includes('failed OVERLOADED'))).toEqual([false, false, true])
+  })
+
   it('whose state cannot be read stops the node', async () => {
     bench.change(['a', '1'])
     bench.state.failure = new Error('checksum')

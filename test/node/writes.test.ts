@@ -27,6 +27,14 @@ describe('the write path', () => {
     expect(bench.valueReads).toEqual([max, max, 150 - 2 * max])
   })
 
+  it('accepts keep-alives when other writes have reached the limit, up to the reserve', () => {
+    for (let at = 0; at < LIMITS.inflightCommandsMax; at++) bench.put('a')
+    const rejections: unknown[] = []
+    for (let at = 0; at <= LIMITS.reservedCommands; at++)
+      bench.writes.submit({ op: 'lease-keep-alive', lease: '0000000000000001' }, 5_000, (one) => rejections.push(one))
+    expect(rejections).toMatchObject([{ code: 'OVERLOADED' }])
+  })
+
   it('limits the scans in an entry', () => {
     bench.isLeader = true
     const count = { op: 'get', range: { from: '', to: undefined }, limit: 0, reverse: false, keysOnly: false } as const

@@ -36,8 +36,9 @@ Exit codes: that of COMMAND; otherwise 1 the lock is taken or was lost, 5 no nod
 a signal.`
 
 const ELECT_HELP = `
-Waits to be elected, then leads while COMMAND runs, or until Ctrl-C. COMMAND has the token in QUORATE_LEADER_TOKEN.
-When leadership is lost, it is ended as by quorate lock. --observe prints the current leader, and each new one.
+Waits to be elected, then leads while COMMAND runs, or until Ctrl-C. COMMAND has the token in QUORATE_LEADER_TOKEN
+and a value for --fence in QUORATE_FENCE. When leadership is lost, it is ended as by quorate lock. --observe prints the
+current leader, and each new one.
 
 Examples:
   quorate elect scheduler --value "$(hostname)" -- ./scheduler

@@ -122,10 +122,13 @@ async function hold(context: CommandContext, held: Held): Promise<number> {
   }
 }
 
-const environmentOf = ({ what, name, token }: Held): Readonly<Record<string, string>> =>
-  what === 'lock'
-    ? { QUORATE_LOCK_TOKEN: `${token}`, QUORATE_FENCE: `${name}:${token}` }
-    : { QUORATE_LEADER_TOKEN: `${token}` }
+function environmentOf({ what, name, token }: Held): Readonly<Record<string, string>> {
+  const fence = { QUORATE_FENCE: `${name}:${token}` }
+  if (what === 'lock') return { QUORATE_LOCK_TOKEN: `${token}`, ...fence }
+  // Scripts that run an election inside `quorate lock` rely on the fence of that lock.
+  const isUnderLock = process.env['QUORATE_LOCK_TOKEN'] !== undefined
+  return { QUORATE_LEADER_TOKEN: `${token}`, ...(isUnderLock ? {} : fence) }
+}
 
 async function holdUntilTold({ io, signal }: CommandContext, { what, options, token, lost }: Held): Promise<number> {
   if (options.json === true) await writeJson(io, { token })

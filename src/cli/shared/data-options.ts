@@ -173,7 +173,7 @@ export const withRangeOptions = (command: Command): Command =>
 export const noteOption = (): Option => new Option('-m, --note <TEXT>', 'why, for quorate log')
 
 export const fenceOption = (): Option =>
-  new Option('--fence <LOCK:TOKEN>', 'only while this token holds this lock').argParser(fence)
+  new Option('--fence <LOCK:TOKEN>', 'only while this token holds this lock or leads this election').argParser(fence)
 
 /** Names of members, with blanks or commas between them: other lists, such as --endpoints, have commas. */
 export const splitNames = (words: readonly string[]): readonly string[] =>

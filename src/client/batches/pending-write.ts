@@ -1,7 +1,7 @@
 // A write in a session: its sequence number, and its outcome so far.
 import type { ClientCommand, PutCommand } from '../../api/commands.ts'
 import type { CommandResult } from '../../api/command-results.ts'
-import { isCoordination } from '../../api/coordination-operations.ts'
+import { isCoordination } from '../../api/operations.ts'
 import type { Outcome } from '../../api/errors.ts'
 import type { Failure } from '../network/answers.ts'
 import type { CallContext } from '../network/call.ts'

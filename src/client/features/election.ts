@@ -11,7 +11,10 @@ import { streamDocuments, StreamEnd } from '../network/streams.ts'
 
 export type CampaignOptions = LockOptions
 
-/** The leadership of an election. The client keeps it alive until `resign`. It cannot be used as a `fence`, which only checks locks. */
+/**
+ * The leadership of an election. The client keeps it alive until `resign`. Pass it as `fence` to the writes that only
+ * the leader may make.
+ */
 export class Leadership {
   readonly name: Key
   /** Each leader of the election has a higher token than the leader before. */

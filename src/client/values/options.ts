@@ -133,8 +133,8 @@ export interface WriteConditions {
 }
 
 /**
- * A lock that protects a write: the store refuses the write with PRECONDITION_FAILED unless this token holds the lock. Give a `Lock`, or its
- * name and token.
+ * A lock or leadership that protects a write: the store rejects the write with PRECONDITION_FAILED unless this token
+ * holds the lock or leads the election. Pass a `Lock`, a `Leadership`, or the name and token of one.
  */
 export interface FenceOption {
   readonly name: Key

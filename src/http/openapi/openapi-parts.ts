@@ -88,7 +88,11 @@ export const remarks: readonly Json[] = [
   query('note', 'Why; the history of the key has it. At most 200 characters', anyText),
   query('client', 'Who, for clients without an account. At most 100 characters', anyText),
 ]
-export const fenced = query('fence', 'name:token of a lock; 412 if the token does not hold it', anyText)
+export const fenced = query(
+  'fence',
+  'name:token of a lock or an election; 412 if the token does not hold or lead it',
+  anyText,
+)
 export const tokenParameter = query('token', 'The token from the answer to POST', digits)
 
 const CHALLENGE: Json = {

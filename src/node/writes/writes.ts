@@ -8,6 +8,7 @@ import type { CommandResult } from '../../api/command-results.ts'
 import type { EntryBatch } from '../../api/log-entries.ts'
 import type { AuthState } from '../../kv/index.ts'
 import { encodeCommand, encodedCommandLength } from '../../api/command-codec.ts'
+import { isCoordination } from '../../api/operations.ts'
 import { encodeVouch } from '../../api/vouch.ts'
 import { type ErrorCode, ERRORS, QuorateError } from '../../api/errors.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
@@ -216,14 +217,18 @@ export class Writes {
       const allowed = `at most ${LIMITS.commandBytesMax} are allowed`
       return new QuorateError('VALUE_TOO_LARGE', `The command has ${sizeBytes} bytes; ${allowed}. Split it.`)
     }
-    const tooMany = this.#outstanding.size >= LIMITS.inflightCommandsMax
-    if (tooMany || this.#outstandingBytes >= LIMITS.inflightBytesMax) {
-      return overloaded('pending writes')
-    }
+    if (this.#isFull(command)) return overloaded('pending writes')
     const isLeaderless = !this.#port.isLeader && this.#port.leaderId === undefined
     if (isLeaderless && this.#queue.length >= LIMITS.heldRequestsMax) return noLeader()
     // The cluster version is about to change, so the write is checked when it leaves the queue.
     return this.#port.isBootstrapping ? undefined : this.#port.refusal(command)
+  }
+
+  #isFull(command: ClientCommand): boolean {
+    const excess = this.#outstanding.size - LIMITS.inflightCommandsMax
+    const excessBytes = this.#outstandingBytes - LIMITS.inflightBytesMax
+    if (excess < 0 && excessBytes < 0) return false
+    return !isCoordination(command) || excess >= LIMITS.reservedCommands || excessBytes >= LIMITS.reservedCommandBytes
   }
 
   #requestFlush(): void {
