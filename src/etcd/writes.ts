@@ -1,4 +1,5 @@
 // KV.Put and KV.Compact.
+import { HISTORY_VERSION } from '../api/cluster-version.ts'
 import { NO_CONDITION } from '../api/commands.ts'
 import type { PutCommand, ReviseOperation } from '../api/commands.ts'
 import { WIRE_LIMITS } from '../api/limits.ts'
@@ -79,6 +80,8 @@ async function revise(context: Context, request: PutRequest): Promise<Given<PutR
 
 export async function compact(context: Context, { revision }: { readonly revision: number }) {
   if (revision < 0) throw unsupported('A revision to compact to must be positive.')
-  await write(context, { op: 'compact', revision }, 'compacted')
+  // etcd clients compact routinely, so the retained versions of keys stay. They exist from cluster version 5.
+  const sparesPasts = context.node.vitals().clusterVersion >= HISTORY_VERSION
+  await write(context, { op: 'compact', revision, ...(sparesPasts ? { sparesPasts } : {}) }, 'compacted')
   return { header: context.store.header() }
 }
