@@ -31,6 +31,9 @@ export const ADVANCE_VERSION = 6
 /** From this version on, the token of an election's leader is a valid fence. */
 export const ELECTION_FENCE_VERSION = 6
 
+/** From this version on, deletions are retained along with the versions of their keys. */
+export const RETAINED_DELETIONS_VERSION = 6
+
 /** What each version brings, for `quorate upgrade status`. */
 export const CLUSTER_VERSION_BRINGS: Readonly<Record<number, string>> = {
   2: 'append, which adds to the end of a value',

@@ -8,10 +8,10 @@ import type { KeyString } from '../lib/bytes.ts'
 import { ZERO_HASH } from '../lib/hash.ts'
 import type { Hash64 } from '../lib/hash.ts'
 import { recordShare, RunningDigest } from './digest.ts'
-import { HISTORY_VERSION } from '../api/cluster-version.ts'
+import { HISTORY_VERSION, RETAINED_DELETIONS_VERSION } from '../api/cluster-version.ts'
 import { marksWithoutPasts, RunningMarks } from './past-marks.ts'
-import { endOfPast, NO_PAST, pastAfter, weightOf } from './past.ts'
-import type { PastChange } from './past.ts'
+import { endOfPast, NO_PAST, pastAfter, pastAfterDeletion, pastKeeping, tombstoneWeightOf, weightOf } from './past.ts'
+import type { Past, PastChange } from './past.ts'
 import { advanceTo } from './revision-gaps.ts'
 import { nextSkips } from './skip-list.ts'
 import { KEYS_PER_SLICE } from './slices.ts'
@@ -39,6 +39,8 @@ interface Gathered {
   readonly latest: Map<KeyString, Change>
   /** Keys with a gathered put, even if they have been deleted again. */
   readonly put: Set<KeyString>
+  /** Of the gathered deletions that are retained. */
+  deletionsWeight: number
 }
 
 export class KeyWriter {
@@ -57,12 +59,15 @@ export class KeyWriter {
   #together: number | undefined
   #marks: RunningMarks
   #keepsPasts: boolean
+  /** As of the start of the entry, like the limits of a cluster version. */
+  readonly #retainsDeletions: boolean
   /** Cluster time in seconds. */
   readonly #nowS: number
 
   constructor(before: KvMeta, state: KvState) {
     this.#marks = new RunningMarks(before.past)
     this.#keepsPasts = before.clusterVersion >= HISTORY_VERSION
+    this.#retainsDeletions = before.clusterVersion >= RETAINED_DELETIONS_VERSION
     this.#nowS = Math.floor(before.clusterTimeMs / 1_000)
     this.#state = state
     this.#revision = before.revision
@@ -129,12 +134,14 @@ export class KeyWriter {
 
   /**
    * The pointer to the latest change of a key. A tombstone below `compactRevision` counts as absent, whether or not this node has removed it.
-   * Otherwise the next record would differ between nodes.
+   * Otherwise the next record would differ between nodes. A retained one remains until an explicit compaction passes it.
    */
   last(key: KeyString): KeyPointer | undefined {
     const pointer = this.#gathered?.latest.get(key)?.pointer ?? this.#state.pointer(key)
     if (pointer === undefined) return undefined
-    return pointer.isTombstone && pointer.at.revision < this.#compactRevision ? undefined : pointer
+    if (!pointer.isTombstone) return pointer
+    const keptFrom = pointer.past === undefined ? this.#compactRevision : this.#marks.forgottenBelow
+    return pointer.at.revision < keptFrom ? undefined : pointer
   }
 
   /** The pointer of a key. Undefined if the key does not exist. */
@@ -188,7 +195,7 @@ export class KeyWriter {
     const createRevision = isTombstone ? 0 : (current?.createRevision ?? at.revision)
     const version = isTombstone ? 0 : (current?.version ?? 0) + 1
     const skips = nextSkips(last)
-    const { past, step } = this.#pastAfter(last, at.revision, isTombstone)
+    const { past, step } = this.#pastAfter(last, at.revision, content, lease)
     // Fields are written out, here and below: a spread is slow (docs/decisions/callbacks-on-the-hot-path.md).
     const record: KeyRecord = {
       at,
@@ -226,12 +233,29 @@ export class KeyWriter {
   }
 
   /** The past of a key after its next change, and what that does to it. */
-  #pastAfter(last: KeyPointer | undefined, revision: Revision, isTombstone: boolean): PastChange {
-    if (last === undefined || last.isTombstone || !this.#keepsPasts) return NO_PAST
+  #pastAfter(last: KeyPointer | undefined, revision: Revision, { key, value }: Content, lease: string): PastChange {
+    if (last === undefined || !this.#keepsPasts) return NO_PAST
+    if (last.isTombstone)
+      return last.past === undefined ? NO_PAST : pastKeeping(last.past, last, revision, tombstoneWeightOf(key))
     // What is forgotten is removed without being named (storage/state-db/history/past-sweep.ts).
     const before = last.at.revision < this.#marks.forgottenBelow ? undefined : last.past
-    if (isTombstone) return before === undefined ? NO_PAST : { past: undefined, step: endOfPast(before) }
-    return pastAfter(before, last, revision, { weight: this.#marks.weight, nowS: this.#nowS })
+    if (value !== undefined) return pastAfter(before, last, revision, { weight: this.#marks.weight, nowS: this.#nowS })
+    const retained = this.#retainsDeletions && lease === '' ? this.#retain(key, before, last, revision) : undefined
+    return retained ?? (before === undefined ? NO_PAST : { past: undefined, step: endOfPast(before) })
+  }
+
+  /** Retains a deletion if the limits allow it. Deletions of the same transaction count although they are not yet made. */
+  #retain(key: KeyString, before: Past | undefined, last: KeyPointer, revision: Revision): PastChange | undefined {
+    const gathered = this.#gathered?.deletionsWeight ?? 0
+    const change = pastAfterDeletion(before, last, revision, {
+      weight: this.#marks.weight + gathered,
+      nowS: this.#nowS,
+    })
+    if (change?.past === undefined) return undefined
+    const weight = gathered + change.past.weight + tombstoneWeightOf(key)
+    if (!this.#marks.hasRoomForDeletion(key, weight, change.isBrief)) return undefined
+    if (this.#gathered !== undefined) this.#gathered.deletionsWeight = weight
+    return change
   }
 
   /** Until `endTogether`, changes share a revision and are written directly. Only for commands that can no longer be refused. */
@@ -247,7 +271,7 @@ export class KeyWriter {
 
   #make(change: Change, share: Hash64, last: KeyPointer | undefined): void {
     this.#digest.add(change, share, last)
-    if (this.#keepsPasts) this.#marks.add(change, last)
+    if (this.#keepsPasts) this.#marks.add(change, last, this.#retainsDeletions)
     this.#liveKeys += (change.pointer.isTombstone ? 0 : 1) - (living(last) === undefined ? 0 : 1)
     this.#state.put(change)
     this.changes.push(change)
@@ -262,7 +286,7 @@ export class KeyWriter {
   /** Until `commit` or `rollback`, changes are gathered. */
   begin(): void {
     assert(this.#gathered === undefined && this.#together === undefined, 'changes are gathered already')
-    this.#gathered = { pending: [], latest: new Map(), put: new Set() }
+    this.#gathered = { pending: [], latest: new Map(), put: new Set(), deletionsWeight: 0 }
   }
 
   /** Writes the gathered changes, in slices. */

@@ -51,6 +51,8 @@ export const KV_LIMITS = {
   pastValuesMax: 32,
   /** What all pasts may have together. Bytes. */
   pastBytesMax: 512 * 1_048_576,
+  /** The share of that for deleted keys. Bytes. */
+  deletionsBytesMax: 64 * 1_048_576,
   /** Each value counts as its bytes and these. */
   pastValueBytes: 512,
   /** A value that was replaced sooner, in cluster time, is brief. Seconds. */

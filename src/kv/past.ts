@@ -2,6 +2,7 @@
 // their places, so a change decides without a read which value enters the past and which one leaves it. All inputs are in the log: the pasts of all
 // nodes are equal.
 import { ByteReader, ByteWriter } from '../lib/bytes.ts'
+import type { KeyString } from '../lib/bytes.ts'
 import { KV_LIMITS } from './limits.ts'
 import type { KeyPointer, KeyRecord, PastMarks, Revision, RevisionId } from './types.ts'
 
@@ -175,7 +176,47 @@ function joined(past: Past | undefined, { revision, sub }: RevisionId, end: Revi
   }
 }
 
-/** A deletion ends the past of its key. */
+/** The weight of a tombstone record. */
+export const tombstoneWeightOf = (key: KeyString): number => weightOf({ key, value: undefined, contentType: '' })
+
+/**
+ * The retained versions after a change that must keep what it replaces: a retained deletion keeps the deleted value,
+ * and the next change of that key keeps the tombstone.
+ */
+export function pastKeeping(
+  before: Past | undefined,
+  last: KeyPointer,
+  revision: Revision,
+  weight: number,
+): PastChange {
+  if (before === undefined) return { past: joined(undefined, last.at, revision, weight), step: NOTHING_LEFT }
+  const { rest, left } = shortened(before, KV_LIMITS.pastValuesMax - 1, Infinity)
+  return { past: joined(rest, last.at, revision, weight), step: { keepsReplaced: true, left } }
+}
+
+/**
+ * The retained versions after the deletion of `last`, and whether the key was short-lived. Undefined if the deletion
+ * cannot be retained, because the key is busy or all retained versions together have reached their limit.
+ */
+export function pastAfterDeletion(
+  before: Past | undefined,
+  last: KeyPointer,
+  revision: Revision,
+  room: Room,
+): (PastChange & { readonly isBrief: boolean }) | undefined {
+  const weight = last.weight ?? WEIGHT_UNKNOWN
+  const isBrief = last.sinceS !== undefined && room.nowS - last.sinceS < KV_LIMITS.pastBriefS
+  const isBusy = isBrief && last.changes > KV_LIMITS.pastBriefChangesMax
+  if (isBusy || room.weight + weight > WEIGHT_MAX || last.at.revision === revision) return undefined
+  const { past, step } = pastKeeping(before, last, revision, weight)
+  return { past, step, isBrief: isBrief && before === undefined }
+}
+
+/** Whether a record is the tombstone of a retained deletion. */
+export const isRetainedDeletion = ({ value, pastStep }: KeyRecord): boolean =>
+  value === undefined && pastStep?.keepsReplaced === true
+
+/** A deletion that is not retained ends the past of its key. */
 export const endOfPast = (past: Past): PastStep => ({
   keepsReplaced: false,
   left: valuesOf(past).map(({ at }) => at),

@@ -38,7 +38,7 @@ export interface KeyPointer {
   readonly sinceS: number | undefined
   /** What the value will count in the past of its key. Undefined as `sinceS`. */
   readonly weight: number | undefined
-  /** Undefined if it is empty. */
+  /** Undefined if it is empty. A tombstone has one if the deletion is retained; compaction then does not remove it. */
   readonly past: Past | undefined
 }
 
@@ -111,6 +111,18 @@ export interface PastMarks {
   readonly weight: number
   /** The revision of the store when all pasts were last forgotten, by order. 0: no value ever was. */
   readonly weighedFrom: Revision
+  /** From cluster version 6, deletions are recorded here and `lastDeletion` no longer changes. Undefined if empty. */
+  readonly deletions?: readonly DeletionGroup[] | undefined
+}
+
+/** The deletions of all keys with one prefix. See deletion-index.ts. */
+export interface DeletionGroup {
+  readonly prefix: KeyString
+  /** Of the retained deletions. */
+  readonly weight: number
+  /** The revisions between which deletions were not retained. Both are 0 if all were. */
+  readonly firstLost: Revision
+  readonly lastLost: Revision
 }
 
 /**

@@ -24,7 +24,7 @@ export interface ReadOptions {
   readonly maxStaleMs: number | undefined
   /** Wait until this node has applied that revision. */
   readonly minRevision: number | undefined
-  /** Revisions below the floor that `advance-revision` has set count as compacted. */
+  /** As in etcd: revisions below the floor of `advance-revision` are compacted, and retained versions are not read. */
   readonly honorsFloor?: boolean
   readonly timeoutMs: number
 }

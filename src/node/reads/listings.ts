@@ -6,6 +6,7 @@ import type { KeyRange } from '../../api/commands.ts'
 import { present } from '../../lib/assert.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import { Semaphore } from '../../lib/semaphore.ts'
+import { deletionsKnownFrom } from '../../kv/deletion-index.ts'
 import type { Revision } from '../../kv/types.ts'
 import type {
   ChangedKeysQuery,
@@ -70,7 +71,7 @@ export class Listings {
     const orKept = (outcome: ReadAnswer | QuorateError): void => {
       const isCompacted = outcome instanceof QuorateError && outcome.code === 'COMPACTED'
       const mayBeKept = isCompacted && outcome.details['purgedBelow'] === undefined
-      if (mayBeKept && revision >= this.#floorFor(options)) this.#readKept(key, revision, options, done)
+      if (mayBeKept && options.honorsFloor !== true) this.#readKept(key, revision, options, done)
       else done(outcome)
     }
     this.#begin(revision, options, orKept, async (state, freshness) => {
@@ -105,8 +106,9 @@ export class Listings {
     this.#begin(undefined, options, done, async (state, freshness) => {
       const { store } = this.#port
       const page = await state.use((view) => historyPage(view, store, request))
-      const { compactRevision, past } = store.meta
-      return { ...freshness, ...page, compactRevision, deletionsFrom: past.deletionsFrom }
+      const { meta } = store
+      const deletionsFrom = deletionsKnownFrom(meta, request.range)
+      return { ...freshness, ...page, compactRevision: meta.compactRevision, deletionsFrom }
     })
   }
 
@@ -114,8 +116,9 @@ export class Listings {
     this.#begin(undefined, options, done, async (state, freshness) => {
       const page = await state.use((view) => view.changedKeys(query))
       // Read after the scan, because a compaction during it may have removed deletions.
-      const { compactRevision, past } = this.#port.store.meta
-      return { ...freshness, ...page, compactRevision, deletionsFrom: past.deletionsFrom }
+      const { meta } = this.#port.store
+      const deletionsFrom = deletionsKnownFrom(meta, query.range)
+      return { ...freshness, ...page, compactRevision: meta.compactRevision, deletionsFrom }
     })
   }
 

@@ -106,31 +106,26 @@ class Machine {
   }
 }
 
-/** The same in plain lists: all values of each key as [from, end, value], and those of its present life. */
+/** The same in plain lists: all versions of each key as [from, end, value], deletions included. */
 class Lives {
   revision = 1
   compactRevision = 0
   forgottenBelow = 0
   all = new Map(KEYS.map((key) => [key, []]))
-  present = new Map(KEYS.map((key) => [key, []]))
 
   put(key, value) {
     this.revision++
     this.#end(key)
     const stay = [this.revision, Infinity, value]
     this.all.get(key)?.push(stay)
-    this.present.get(key)?.push(stay)
   }
 
   delete(key) {
-    if (this.present.get(key).length === 0) return
-    this.revision++
-    this.#end(key)
-    this.present.set(key, [])
+    if (this.all.get(key).at(-1)?.[2] !== undefined) this.put(key, undefined)
   }
 
   #end(key) {
-    const last = this.present.get(key)?.at(-1)
+    const last = this.all.get(key)?.at(-1)
     if (last !== undefined) last[1] = this.revision
   }
 
@@ -138,10 +133,12 @@ class Lives {
     const { compactRevision, forgottenBelow } = this
     const found = {}
     for (const [key, revision] of places) {
-      const current = this.all.get(key).filter(([from, end]) => from <= compactRevision && compactRevision < end)
-      const kept = [...this.present.get(key).slice(-33), ...current]
+      const current = this.all
+        .get(key)
+        .filter(([from, end, value]) => value !== undefined && from <= compactRevision && compactRevision < end)
+      const kept = [...this.all.get(key).slice(-33), ...current]
       const value = kept.find(([from, end]) => from <= revision && revision < end && revision >= forgottenBelow)
-      found[`${key} ${revision}`] = value && [value[0], value[2]].join(' ')
+      found[`${key} ${revision}`] = value && `${value[0]} ${value[2]}`
     }
     return found
   }
@@ -164,7 +161,7 @@ function randomLog(prng) {
       const commands = []
       for (let nth = prng.below(4); nth >= 0; nth--) {
         const key = prng.chance(1, 2) ? 'a' : prng.pick(KEYS)
-        if (prng.chance(1, 60)) {
+        if (prng.chance(1, 8)) {
           commands.push(deletion(key))
           lives.delete(key)
         } else {
@@ -194,7 +191,7 @@ async function expectNothingElse(machine) {
   let expected = 0
   for (const key of [...KEYS, 'end']) {
     const pointer = store.pointer(key)
-    if (pointer === undefined || pointer.isTombstone) continue
+    if (pointer === undefined || (pointer.isTombstone && pointer.at.revision < forgottenBelow)) continue
     expected += 1 + valuesOf(pointer.past).filter(({ end }) => end > forgottenBelow).length
   }
   let records = 0

@@ -4,6 +4,7 @@
 // there.
 import { type ByteReader, ByteWriter, DecodeError } from '../../../lib/bytes.ts'
 import type { KeyString } from '../../../lib/bytes.ts'
+import { isRetainedDeletion } from '../../../kv/past.ts'
 import type { KeyRecord, RevisionId } from '../../../kv/types.ts'
 import type { EngineRow } from './engine.ts'
 import { isRevisionBefore, purgeListKey } from '../format/keys.ts'
@@ -22,14 +23,15 @@ export interface PurgeItem {
   readonly replaced: RevisionId | undefined
   /** Records that left the past of the key with this change. Undefined if there are none. */
   readonly left?: readonly RevisionId[] | undefined
-  /** The key, if the change is a tombstone. */
+  /** The key, if the change is a tombstone that is not retained. */
   readonly tombstoneOf: KeyString | undefined
 }
 
-export function purgeItemOf({ at, key, value, predecessor, pastStep }: KeyRecord): PurgeItem {
+export function purgeItemOf(record: KeyRecord): PurgeItem {
+  const { at, key, value, predecessor, pastStep } = record
   const replaced = predecessor?.isTombstone === false && pastStep?.keepsReplaced !== true ? predecessor : undefined
   const left = pastStep === undefined || pastStep.left.length === 0 ? undefined : pastStep.left
-  return { at, replaced, left, tombstoneOf: value === undefined ? key : undefined }
+  return { at, replaced, left, tombstoneOf: value === undefined && !isRetainedDeletion(record) ? key : undefined }
 }
 
 const FLAG = { replaced: 1, tombstone: 2, left: 4 } as const

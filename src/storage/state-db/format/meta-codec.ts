@@ -1,11 +1,17 @@
 // Encodes everything in the database except keys and the configuration: the applied metadata, the digests at checkpoints, and the node's own
 // notes.
-import { ADVANCE_VERSION, CLUSTER_VERSION_MAX, HISTORY_VERSION } from '../../../api/cluster-version.ts'
+import {
+  ADVANCE_VERSION,
+  CLUSTER_VERSION_MAX,
+  HISTORY_VERSION,
+  RETAINED_DELETIONS_VERSION,
+} from '../../../api/cluster-version.ts'
+import { decodeKey, encodeKey } from '../../../api/elements.ts'
 import { ByteReader, DecodeError } from '../../../lib/bytes.ts'
 import type { ByteWriter } from '../../../lib/bytes.ts'
 import type { Hash64 } from '../../../lib/hash.ts'
 import { marksWithoutPasts } from '../../../kv/past-marks.ts'
-import type { Digest, KvMeta, PastMarks, RevisionAdvance, RevisionId } from '../../../kv/types.ts'
+import type { DeletionGroup, Digest, KvMeta, PastMarks, RevisionAdvance, RevisionId } from '../../../kv/types.ts'
 import type { DigestCheckpoint } from '../../../node/ports.ts'
 import { readConfState, writeConfState } from '../../../raft/conf-state-codec.ts'
 import type { SnapshotMeta } from '../../../raft/types.ts'
@@ -22,6 +28,8 @@ export function writeMeta(writer: ByteWriter, meta: KvMeta): void {
   if (meta.clusterVersion < HISTORY_VERSION) return
   const { forgottenBelow, deletionsFrom, lastDeletion, weight, weighedFrom } = meta.past
   writer.varint(forgottenBelow).varint(deletionsFrom).varint(lastDeletion).varint(weight).varint(weighedFrom)
+  if (meta.clusterVersion >= RETAINED_DELETIONS_VERSION)
+    writeList(writer, meta.past.deletions ?? [], (group) => writeDeletionGroup(writer, group))
   if (meta.clusterVersion >= ADVANCE_VERSION) writeAdvance(writer, meta.advance)
 }
 
@@ -39,17 +47,36 @@ export function readMeta(reader: ByteReader): KvMeta {
   }
   return {
     ...meta,
-    past: meta.clusterVersion < HISTORY_VERSION ? marksWithoutPasts(meta.compactRevision) : readMarks(reader),
+    past:
+      meta.clusterVersion < HISTORY_VERSION
+        ? marksWithoutPasts(meta.compactRevision)
+        : readMarks(reader, meta.clusterVersion),
     advance: meta.clusterVersion < ADVANCE_VERSION ? undefined : readAdvance(reader),
   }
 }
 
-const readMarks = (reader: ByteReader): PastMarks => ({
-  forgottenBelow: reader.varint(),
-  deletionsFrom: reader.varint(),
-  lastDeletion: reader.varint(),
+function readMarks(reader: ByteReader, clusterVersion: number): PastMarks {
+  const marks = {
+    forgottenBelow: reader.varint(),
+    deletionsFrom: reader.varint(),
+    lastDeletion: reader.varint(),
+    weight: reader.varint(),
+    weighedFrom: reader.varint(),
+  }
+  const deletions = clusterVersion < RETAINED_DELETIONS_VERSION ? [] : readList(reader, () => readDeletionGroup(reader))
+  return deletions.length === 0 ? marks : { ...marks, deletions }
+}
+
+function writeDeletionGroup(writer: ByteWriter, { prefix, weight, firstLost, lastLost }: DeletionGroup): void {
+  encodeKey(writer, prefix)
+  writer.varint(weight).varint(firstLost).varint(lastLost)
+}
+
+const readDeletionGroup = (reader: ByteReader): DeletionGroup => ({
+  prefix: decodeKey(reader),
   weight: reader.varint(),
-  weighedFrom: reader.varint(),
+  firstLost: reader.varint(),
+  lastLost: reader.varint(),
 })
 
 function writeAdvance(writer: ByteWriter, advance: RevisionAdvance | undefined): void {

@@ -51,7 +51,7 @@ export interface WalkBounds {
   readonly isDropped: boolean
 }
 
-interface Tombstone {
+export interface Tombstone {
   readonly key: KeyString
   readonly at: RevisionId
 }
@@ -96,7 +96,7 @@ export class HistoryWalk {
         if (last.revision < end) this.#purgedLists.push(last)
         this.#at = { revision: last.revision, sub: last.sub + 1 }
       }
-      await this.#removePointers(tombstones)
+      await removePointers(this.#options, tombstones)
       if (this.#records.length >= RECORDS_PER_PORTION) remove({ records: this.#records.splice(0) })
       yield changes
     }
@@ -137,24 +137,6 @@ export class HistoryWalk {
     this.#expected = revision + 1
   }
 
-  async #removePointers(tombstones: readonly Tombstone[]): Promise<void> {
-    if (tombstones.length === 0) return
-    const { table, keys, remove } = this.#options
-    const mark = table.mark()
-    try {
-      const pointers = await keys.pointers(tombstones.map(({ key }) => key))
-      // Checked against the table without an await: no commit can happen between the check and the removal.
-      const gone = tombstones.filter(({ key, at }, index) => {
-        const newer = table.find(key, mark)
-        const pointer = newer === undefined ? pointers[index] : newer.pointer
-        return pointer !== undefined && isSameChange(pointer.at, at)
-      })
-      remove({ keys: gone.map(({ key }) => key) })
-    } finally {
-      table.release(mark)
-    }
-  }
-
   /** Copies the records that were not replaced into the first database. */
   async *#keep(): AsyncGenerator<number> {
     const { engine, gate, where, remove, meta } = this.#options
@@ -185,5 +167,26 @@ export class HistoryWalk {
       yield next - first
     }
     remove({ kept })
+  }
+}
+
+/** Removes the pointers of tombstones, unless their keys have changed since. */
+export async function removePointers(
+  { table, keys, remove }: Pick<WalkOptions, 'table' | 'keys' | 'remove'>,
+  tombstones: readonly Tombstone[],
+): Promise<void> {
+  if (tombstones.length === 0) return
+  const mark = table.mark()
+  try {
+    const pointers = await keys.pointers(tombstones.map(({ key }) => key))
+    // Checked against the table without an await: no commit can happen between the check and the removal.
+    const gone = tombstones.filter(({ key, at }, index) => {
+      const newer = table.find(key, mark)
+      const pointer = newer === undefined ? pointers[index] : newer.pointer
+      return pointer !== undefined && isSameChange(pointer.at, at)
+    })
+    remove({ keys: gone.map(({ key }) => key) })
+  } finally {
+    table.release(mark)
   }
 }

@@ -1,7 +1,7 @@
 // Removes values that a compaction by order has forgotten, such as a secret that was written by mistake. Pasts may have them from any time, so this goes
 // through all records below the order's revision, and deletes those that no read can need. It does not ask who named them: a value that has just left a
 // past is found as well. A repetition after a crash deletes the same ones.
-import { valuesOf } from '../../../kv/past.ts'
+import { isRetainedDeletion, valuesOf } from '../../../kv/past.ts'
 import { compareIds } from '../../../kv/skip-list.ts'
 import type { KeyString } from '../../../lib/bytes.ts'
 import type { KeyRecord, KvMeta, Revision, RevisionId } from '../../../kv/types.ts'
@@ -14,12 +14,14 @@ import { decodeRecord } from '../format/record-codec.ts'
 import type { OpenViews } from '../reads/open-views.ts'
 import type { PinnedState } from '../reads/pinned-state.ts'
 import type { HistoryRemoval } from '../table/table.ts'
+import { removePointers } from './history-walk.ts'
+import type { WalkOptions } from './history-walk.ts'
 
 const RECORDS_PER_SLICE = 128
 /** Removals are handed to the table in portions of this many records, and at the end. */
 const RECORDS_PER_PORTION = 4_096
 
-export interface SweepOptions {
+export interface SweepOptions extends Pick<WalkOptions, 'table' | 'keys'> {
   readonly engine: StateEngine
   readonly gate: CallGate
   readonly where: string
@@ -60,6 +62,7 @@ export class PastSweep {
     let forgotten: RevisionId[] = []
     for await (const rows of scanRows(engine, gate, range, RECORDS_PER_SLICE)) {
       const records = rows.map(([key, stored]) => decodeStored(where, key, stored, decodeRecord))
+      await removePointers(this.#options, records.filter(isRetainedDeletion))
       for (const at of await this.#forgottenOf(records, compactRevision, forgottenBelow)) forgotten.push(at)
       if (forgotten.length >= RECORDS_PER_PORTION) {
         remove({ records: forgotten })
@@ -77,8 +80,8 @@ export class PastSweep {
     forgottenBelow: Revision,
   ): Promise<readonly RevisionId[]> {
     const state = this.#options.pin()
-    // Deletions have no value, and leave with their pointers.
-    const values = records.filter(({ value }) => value !== undefined)
+    // Other tombstones are removed with the history.
+    const values = records.filter((record) => record.value !== undefined || isRetainedDeletion(record))
     const known = await state.findAll(values.map(({ key }) => key))
     const scanned = values.flatMap(({ key }, nth) => (known[nth] === undefined ? [] : [{ key, known: known[nth] }]))
     const current = new Map<KeyString, RevisionId>()

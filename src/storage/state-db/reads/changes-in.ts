@@ -8,7 +8,7 @@ import type { KeyString } from '../../../lib/bytes.ts'
 import type { KeyRecord, RevisionId } from '../../../kv/types.ts'
 import type { ChangesPage, ChangesQuery } from '../../../node/ports.ts'
 import type { HistoryCursors, KeyPosition } from './history-cursors.ts'
-import { valueBefore } from './kept-values.ts'
+import { isRetainedTombstone, valueBefore } from './kept-values.ts'
 import type { Reach } from './kept-values.ts'
 import type { ScannedKey } from './key-scan.ts'
 import type { Walker } from './pace.ts'
@@ -162,8 +162,10 @@ function startOf(
   reach: Reach,
 ): RevisionId | undefined {
   const { compactRevision } = reach
-  // The record of a deletion below the compact revision may have been removed.
-  if (change === undefined || (change.isTombstone && change.at.revision < compactRevision)) return undefined
+  if (change === undefined) return undefined
+  // The record of a deletion below the compact revision may have been removed, unless the deletion is retained.
+  const isCompacted = change.isTombstone && change.at.revision < compactRevision
+  if (isCompacted && !isRetainedTombstone(past, change.at, reach)) return valueBefore(past, below, reach)
   const isRetained = below.revision < compactRevision && compareIds(change.at, below) >= 0
   return isRetained ? valueBefore(past, below, reach) : change.at
 }

@@ -16,21 +16,26 @@ export interface Reach {
 /** The record that was current at a revision below the compact one. Undefined if that is not known: the key may have had another value, or none. */
 export async function keptRecord(
   state: PinnedState,
-  { compactRevision, forgottenBelow }: Reach,
+  reach: Reach,
   key: KeyString,
   revision: Revision,
 ): Promise<KeyRecord | undefined> {
+  const { compactRevision, forgottenBelow } = reach
   const known = await state.find(key)
   if (known === undefined || revision < forgottenBelow) return undefined
   const [current] = await state.changesAt([{ key, known }], compactRevision)
-  // Other nodes may have removed a deletion that this one still has.
-  if (current === undefined || current.isTombstone) return undefined
-  const isSince = current.at.revision <= revision
-  const at = isSince ? current.at : valueAt(known.pointer?.past, revision)
+  const past = known.pointer?.past
+  // Other nodes may have removed a tombstone that this one still has, unless it is retained.
+  const isReadable = current !== undefined && (!current.isTombstone || isRetainedTombstone(past, current.at, reach))
+  const at = isReadable && current.at.revision <= revision ? current.at : valueAt(past, revision)
   if (at === undefined) return undefined
   const [record] = await state.records([{ key, at, record: undefined }])
   return record
 }
+
+/** Whether the tombstone at `at` is the latest change of its key and is retained. `past`: that of the key's pointer. */
+export const isRetainedTombstone = (past: Past | undefined, at: RevisionId, { forgottenBelow }: Reach): boolean =>
+  past?.end === at.revision && at.revision >= forgottenBelow
 
 const valueAt = (past: Past | undefined, revision: Revision): RevisionId | undefined =>
   valuesOf(past).find(({ at, end }) => at.revision <= revision && revision < end)?.at
