@@ -54,6 +54,7 @@ export interface Difference {
 
 interface DiffDocument {
   readonly more: boolean
+  readonly unknown?: readonly { readonly key?: string; readonly key64?: string }[]
   readonly to: { readonly revision: number }
   readonly keys: readonly {
     readonly key?: string
@@ -69,12 +70,14 @@ export interface Differences {
   readonly keys: readonly Difference[]
   /** More keys differ than are listed. */
   readonly isPartial: boolean
+  /** Changed keys whose earlier value is no longer known. */
+  readonly unknown: readonly KeyName[]
 }
 
 /** What differs now from what was at a revision. */
 export async function readDifferences(range: PastRange, at: number, signal: AbortSignal): Promise<Differences> {
   const path = `/v1/diff?${queryOf(range)}&since=r${at}&limit=1000&valueBytes=${LINE_BYTES}`
-  const { to, keys, more } = await readJson<DiffDocument>(path, { signal, timeoutMs: TIMEOUT_MS })
+  const { to, keys, more, unknown = [] } = await readJson<DiffDocument>(path, { signal, timeoutMs: TIMEOUT_MS })
   const found = keys.map(({ key: text, key64, before, after }): Difference => {
     const key = keyOfDocument(text, key64)
     return {
@@ -85,7 +88,12 @@ export async function readDifferences(range: PastRange, at: number, signal: Abor
       isText: text !== undefined && !text.endsWith('/'),
     }
   })
-  return { revision: to.revision, keys: found, isPartial: more }
+  return {
+    revision: to.revision,
+    keys: found,
+    isPartial: more,
+    unknown: unknown.map(({ key, key64 }) => keyOfDocument(key, key64)),
+  }
 }
 
 export interface Return {

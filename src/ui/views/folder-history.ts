@@ -92,6 +92,11 @@ function Before({ prefix, step, version, onChanged }: BeforeProps) {
   const [left, setLeft] = useState<ReadonlySet<KeyName>>(new Set())
   useEffect(() => setLeft(new Set()), [prefix, at])
   if (found === undefined) return html`<p class="empty">${failure || 'Loading …'}</p>`
+  if (found.unknown.length > 0) {
+    const names = namesOf(found.unknown.slice(0, 10), folderOf(prefix))
+    const text = `The earlier value of ${plural(found.unknown.length, 'key')} is no longer known (${names}). Choose a later change, or use quorate revert --except.`
+    return html`<p class="empty">${text}</p>`
+  }
   if (found.keys.length === 0) return html`<p class="empty">All keys here are as they were before this change.</p>`
   const wanted = found.keys.filter(({ key, hasLease }) => !hasLease && !left.has(key))
   const restore = async (note: string): Promise<void> => {

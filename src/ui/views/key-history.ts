@@ -28,6 +28,8 @@ export function KeyHistory({ name, entry, onRestored }: Props) {
   useEffect(() => choose(undefined), [now])
   // As in the history of a folder, selecting a change shows the state before it.
   const chosen = changes.find((change) => change.revision === revision) ?? changes[0]
+  // Retained versions can have gaps. The previous row keeps the version before a gap reachable.
+  const previous = chosen && (changes[changes.indexOf(chosen) + 1]?.revision ?? chosen.revision - 1)
   return html`
     <${Untimed} />
     <div class="history">
@@ -54,16 +56,17 @@ export function KeyHistory({ name, entry, onRestored }: Props) {
         />
       </div>
       ${
-        chosen === undefined
+        previous === undefined
           ? html`<p class="empty">${isLoading ? '' : 'There is no earlier value to compare with.'}</p>`
-          : html`<${Comparison} name=${name} entry=${entry} chosen=${chosen} onRestored=${onRestored} />`
+          : html`<${Comparison} name=${name} entry=${entry} revision=${previous} onRestored=${onRestored} />`
       }
     </div>
   `
 }
 
 interface ComparisonProps extends Props {
-  readonly chosen: PastChange
+  /** The revision to compare with. */
+  readonly revision: number
 }
 
 /** Undefined until the value is there. */
@@ -81,8 +84,7 @@ export function useValueAt(name: KeyName, at: number): { earlier: Entry | undefi
   return read?.at === at ? read : undefined
 }
 
-function Comparison({ name, entry, chosen, onRestored }: ComparisonProps) {
-  const revision = chosen.revision - 1
+function Comparison({ name, entry, revision, onRestored }: ComparisonProps) {
   const read = useValueAt(name, revision)
   if (read === undefined) return html`<p class="empty">Loading …</p>`
   const { earlier, failure } = read
@@ -103,7 +105,7 @@ function Comparison({ name, entry, chosen, onRestored }: ComparisonProps) {
     <div class="comparison">
       <div class="strip">
         <span
-          >${isNow ? 'This is the value now.' : entry === undefined ? 'The key does not exist now.' : 'Current value → value before this change'}</span
+          >${isNow ? 'This is the value now.' : entry === undefined ? 'The key does not exist now.' : `Current value → value before this change (r${earlier.revision})`}</span
         >
         ${!isNow && html`<${Restore} text="Restore this value" onRestore=${restore} />`}
       </div>
