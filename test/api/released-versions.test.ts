@@ -1,0 +1,89 @@
+// Released cluster versions are frozen. A member of that release stops at an operation or flag that it does not know,
+// and diverges if a limit differs. The values below were read from the releases: never edit them, only add a version.
+// CONTRIBUTING.md describes how to open a new one.
+import { expect, test } from 'vitest'
+import { CLUSTER_VERSION_MAX } from '../../src/api/cluster-version.ts'
+import { OPERATIONS } from '../../src/api/operations.ts'
+import { KV_LIMITS } from '../../src/kv/limits.ts'
+
+/** By the version that introduced them: number, name, place, and the fields with their flag bits. */
+const RELEASED_OPERATIONS = {
+  '1': [
+    '1 put anywhere: once/16 fence/128 key condition/3 contentType/8 wantsPrevious/4 lease/32 ttlMs/64 value',
+    '2 delete anywhere: once/16 fence/128 key condition/3 wantsPrevious/4',
+    '3 compact alone: sparesPasts/1 once/16 revision',
+    '4 delete-range anywhere: once/16 fence/128 range',
+    '5 add anywhere: once/16 fence/128 key condition/3 by',
+    '6 txn anywhere: once/16 fence/128 compares success failure',
+    '7 lease-grant alone: once/16 lease ttlMs',
+    '8 lease-keep-alive alone: once/16 lease',
+    '9 lease-revoke alone: once/16 lease',
+    '10 lock alone: kind/1 once/16 name lease ttlMs waitMs owner value',
+    '11 unlock alone: kind/1 onlyWaiting/2 once/16 name token',
+    '12 proclaim alone: once/16 name token value',
+    '13 session-open alone: session ttlMs',
+    '14 session-keep-alive alone: session',
+    '15 session-close alone: session',
+    '16 expire leader: leases sessions',
+    '17 get inside: range limit reverse/1 keysOnly/2 countOnly/4',
+    '19 raise-version leader: version',
+  ],
+  '2': ['20 append anywhere: once/16 fence/128 key condition/3 value'],
+  '3': ['21 begin-life leader: revision token'],
+  '4': ['22 auth alone: isFirst/1 once/16 changes'],
+  '5': [
+    '25 find inside: range order createdFrom createdTo modifiedFrom modifiedTo limit descending/1 keysOnly/2',
+    '26 revise inside: key newValue/1 newLease/32 wantsPrevious/4',
+  ],
+}
+const RELEASED_LIMITS = {
+  commandKeysMax: 50_000,
+  txnKeysMax: 100_000,
+  txnReadBytesMax: 4_194_304,
+  leaseKeysMax: 50_000,
+  attachedKeysMax: 1_000_000,
+  leasesMax: 100_000,
+  lockPlacesMax: 1000,
+  sessionsMax: 10_000,
+  sessionResultsMax: 1000,
+  resultBytesMax: 16_384,
+  resultsBytesMax: 268_435_456,
+  idempotencyKeysMax: 100_000,
+  idempotencyMs: 600_000,
+  accountsMax: 10_000,
+  expireMax: 100,
+  pastValuesMax: 32,
+  pastBytesMax: 536_870_912,
+  pastValueBytes: 512,
+  pastBriefS: 10,
+  pastBriefBytesMax: 4_194_304,
+  pastBriefChangesMax: 1000,
+  valueBytesMaxV5: 1_048_576,
+}
+const LATEST_RELEASED = Math.max(...Object.keys(RELEASED_OPERATIONS).map(Number))
+
+const fieldsOf = ({ fields }) =>
+  Object.entries(fields).map(([name, { flags }]) => (flags === 0 ? name : `${name}/${flags}`))
+
+const operationsOf = (version) =>
+  Object.entries(OPERATIONS)
+    .filter(([, { since }]) => since === version)
+    .sort(([, a], [, b]) => a.number - b.number)
+    .map(([name, { number, place, codec }]) => `${number} ${name} ${place}: ${fieldsOf(codec).join(' ')}`)
+
+test.each(Object.entries(RELEASED_OPERATIONS))(
+  'the operations of cluster version %s are frozen',
+  (version, released) => {
+    expect(operationsOf(Number(version)), `a new operation needs version ${LATEST_RELEASED + 1}`).toEqual(released)
+  },
+)
+
+test('every other operation belongs to the one unreleased version', () => {
+  const released = Object.values(RELEASED_OPERATIONS).flat()
+  expect(Object.keys(OPERATIONS)).toHaveLength(released.length + operationsOf(LATEST_RELEASED + 1).length)
+  expect(CLUSTER_VERSION_MAX).toBeLessThanOrEqual(LATEST_RELEASED + 1)
+})
+
+test('the limits of released versions are frozen', () => {
+  expect(KV_LIMITS).toMatchObject(RELEASED_LIMITS)
+})
