@@ -110,7 +110,8 @@ export const KEY_OPERATIONS = {
     codec: layout<AppendCommand, 'op'>({ op: 'append' }, { once, fence, key: f.key, condition, value: f.value }),
     touches: ({ key }, touches) => touches.key(key, APPENDS),
     isLone: false,
-    work: 0,
+    // Each append writes the whole value again, and storage holds several copies of it until it is on disk.
+    work: 3,
     growth: 'by-keys',
   },
   txn: {
