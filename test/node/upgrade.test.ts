@@ -256,3 +256,43 @@ describe('an operation that needs the next version', () => {
     expect(upgrade.refusal(append)).toBeUndefined()
   })
 })
+
+describe('bootstrap', () => {
+  const FRESH = { ...NEW, foundedVersion: CLUSTER_VERSION_MAX }
+  beforeEach(() => {
+    bench.options = { mode: 'manual', foundedVersion: CLUSTER_VERSION_MAX }
+    for (const name of ['n2', 'n3']) bench.runs(name, FRESH)
+  })
+
+  it('lasts until the version is raised', () => {
+    const upgrade = bench.upgrade()
+    expect(upgrade.isBootstrapping).toBe(true)
+    bench.meta.clusterVersion = CLUSTER_VERSION_MAX
+    expect(upgrade.isBootstrapping).toBe(false)
+  })
+
+  it('does not apply to a cluster with an unfinished upgrade', () => {
+    bench.runs('n3', NEW)
+    expect(bench.upgrade().isBootstrapping).toBe(false)
+  })
+
+  it('does not wait indefinitely for a missing member', () => {
+    bench.hellos.delete('n3')
+    Object.assign(bench.raft, { leaderId: 'n1' })
+    const upgrade = bench.upgrade()
+    upgrade.sweep()
+    expect(upgrade.isBootstrapping).toBe(true)
+    bench.clock.advance(60_000)
+    expect(upgrade.isBootstrapping).toBe(false)
+  })
+})
+
+it('a value above 1 MiB needs cluster version 6', () => {
+  const append = { op: 'append', key: 'a', value: Buffer.alloc(1_048_577), condition: { kind: 'none' } } as const
+  const upgrade = bench.upgrade()
+  bench.meta.clusterVersion = 5
+  for (const command of [append, { op: 'txn', compares: [], success: [], failure: [append] } as const])
+    expect(upgrade.refusal(command)?.code).toBe('VALUE_TOO_LARGE')
+  bench.meta.clusterVersion = 6
+  expect(upgrade.refusal(append)).toBeUndefined()
+})

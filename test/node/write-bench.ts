@@ -27,6 +27,7 @@ export class Bench implements WritePort {
   leaderId: NodeId | undefined = LEADER
   appliedIndex = 0
   clusterVersion = 4
+  isBootstrapping = false
   term = 1
   auth = { mode: 'off', revision: 0, changes: 0 }
   refused: QuorateError | undefined

@@ -1,0 +1,68 @@
+// What the write path checks for every caller: valid commands, and a cluster that has finished its bootstrap.
+import { beforeEach, expect, test } from 'vitest'
+import { NO_CONDITION } from '../../src/api/commands.ts'
+import { WIRE_LIMITS } from '../../src/api/limits.ts'
+import { Bench } from './write-bench.ts'
+
+const put = (fields) => ({
+  op: 'put',
+  key: 'a',
+  value: Buffer.alloc(0),
+  contentType: '',
+  condition: NO_CONDITION,
+  wantsPrevious: false,
+  ...fields,
+})
+const txn = (success) => ({ op: 'txn', compares: [], success, failure: [] })
+
+let bench
+beforeEach(() => {
+  bench = new Bench()
+})
+
+function submit(command) {
+  const outcomes = []
+  bench.writes.submit(command, 5_000, (outcome) => outcomes.push(outcome))
+  return outcomes
+}
+
+test.each([
+  ['an empty key', put({ key: '' })],
+  ['an empty key in a transaction', txn([put({ key: '' })])],
+  ['a fractional revision', put({ condition: { kind: 'revision', revision: 1.5 } })],
+  ['a malformed lease', put({ lease: 'x' })],
+  ['a long content type', put({ contentType: 'x'.repeat(256) })],
+  ['a negative revision', { op: 'compact', revision: -1 }],
+  ['an operation of the leader', { op: 'raise-version', version: 99 }],
+])('%s is rejected, and the other writes continue', (_what, command) => {
+  expect(submit(command)).toMatchObject([{ code: 'BAD_REQUEST', outcome: 'not-applied' }])
+  submit(put({}))
+  bench.clock.settle()
+  expect(bench.sent.map(({ commands }) => commands.length)).toEqual([1])
+})
+
+test('the leader accepts a forwarded transaction of the largest size', () => {
+  submit(txn(Array.from({ length: WIRE_LIMITS.anyTxnOperationsMax }, (_, key) => put({ key: `${key}` }))))
+  bench.clock.settle()
+  expect(bench.sent[0].commands[0].success).toHaveLength(WIRE_LIMITS.anyTxnOperationsMax)
+})
+
+test('a value that needs the upgrade fails alone, not with its forwarded group', () => {
+  const large = submit(put({ value: Buffer.alloc(WIRE_LIMITS.valueBytesMaxV5 + 1) }))
+  const small = submit(put({ key: 'b' }))
+  bench.clock.settle()
+  bench.sent[0].answer({ kind: 'not-proposed', code: 'VALUE_TOO_LARGE', detail: 'too large' })
+  expect(large).toMatchObject([{ code: 'VALUE_TOO_LARGE' }])
+  expect(small).toEqual([])
+})
+
+test('a write waits during bootstrap, and keeps its author', () => {
+  Object.assign(bench, { isLeader: true, isBootstrapping: true, clusterVersion: 1 })
+  const outcomes = submit(put({ remark: { client: 'deploy', note: '' } }))
+  bench.clock.settle()
+  expect([outcomes, bench.sent]).toEqual([[], []])
+  Object.assign(bench, { isBootstrapping: false, clusterVersion: 6 })
+  bench.writes.sweep()
+  bench.clock.settle()
+  expect(bench.sent[0].commands).toMatchObject([{ remark: { client: 'deploy' } }])
+})
