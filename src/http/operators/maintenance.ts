@@ -22,6 +22,7 @@ export interface MaintenanceRoutes {
 export function maintenanceRoutes(context: HttpContext): MaintenanceRoutes {
   const { edge } = context
   return {
+    advanceRevision: advanceRevisionRoute(context),
     transfer(request, reply) {
       parseQuery(queryOf(request.originalUrl), [])
       withJson(context, request, reply, {}, (document) => {
@@ -67,8 +68,6 @@ export function maintenanceRoutes(context: HttpContext): MaintenanceRoutes {
         })
       })
     },
-
-    advanceRevision: advanceRevisionRoute(context),
 
     digest(request, reply) {
       parseQuery(queryOf(request.originalUrl), [])

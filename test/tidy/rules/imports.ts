@@ -53,6 +53,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
       'kv/types.ts',
       'kv/past-marks.ts',
       'kv/past.ts',
+      'kv/revision-gaps.ts',
       'kv/purges.ts',
       'kv/skip-list.ts',
       'api/ranges.ts',
