@@ -280,3 +280,34 @@ describe.each(HOMES)('the pasts in a state over %s', (_name, makeHome) => {
     }
   })
 })
+
+it('a partition with skipped revisions is dropped without loss, also after a restart', async () => {
+  const { lives, log, write, compact } = randomLog(new Prng(`${SEED} gaps`))
+  const machine = await Machine.open(await keep(HOMES[0][1]), apart)
+  const writeRounds = async (rounds) => {
+    for (let round = 0; round < rounds; round++) {
+      write(20)
+      await machine.catchUp(log)
+      await machine.store.drain()
+    }
+  }
+  write(1)
+  log.push({ clusterTimeMs: 0, commands: [{ op: 'raise-version', version: 6 }] })
+  await writeRounds(3)
+  log.push({ clusterTimeMs: 0, commands: [{ op: 'advance-revision', revision: 1e9 }] })
+  lives.revision = 1e9
+  // No key keeps a value from before the gap.
+  log.push({ clusterTimeMs: 0, commands: KEYS.map((key) => put(key, 'new')) })
+  for (const key of KEYS) lives.put(key, 'new')
+  await writeRounds(6)
+  await machine.crash()
+  await machine.catchUp(log)
+  expect(machine.store.meta.advance).toMatchObject({ floor: 1e9, gaps: [{ through: 1e9 }] })
+  compact(5, false)
+  await writeRounds(1)
+  await until(async () => {
+    await machine.store.drain()
+    return (await machine.store.recordFrom(1)).at.revision > 1e9
+  })
+  await machine.close()
+})
