@@ -51,6 +51,14 @@ export class PurgeIndex implements Purges {
     this.#lastIndex = Math.max(this.#lastIndex, purge.index)
   }
 
+  /** The purges so far. Later ones do not change the copy. */
+  copy(): Purges {
+    const copy = new PurgeIndex()
+    for (const [key, purge] of this.#byKey) copy.#byKey.set(key, purge)
+    copy.#lastIndex = this.#lastIndex
+    return copy
+  }
+
   of({ key, at, value }: KeyRecord): Purge | undefined {
     if (this.#lastIndex === 0 || value === undefined) return undefined
     const purge = this.#byKey.get(key)

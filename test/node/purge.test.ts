@@ -32,6 +32,12 @@ function ask(method, ...request) {
   return cluster.answer(heard)
 }
 
+async function watch(request) {
+  const reader = cluster.watch('n2', request)
+  await cluster.advance(200)
+  return reader.heard.filter((line) => !line.startsWith('progress'))
+}
+
 /** Whether the log or any state of a member has the text. */
 function hasOnDisk(name, text) {
   const { log, store } = cluster.disk(name)
@@ -94,11 +100,6 @@ describe.each([
   })
 
   it('only watches that would get the purged value end, without a gap', async () => {
-    const watch = async (request) => {
-      const reader = cluster.watch('n2', request)
-      await cluster.advance(200)
-      return reader.heard.filter((line) => !line.startsWith('progress'))
-    }
     const range = rangeOfPrefix('app/')
     expect(await watch({ range, fromRevision: 2 })).toEqual(['2: app/color=red', 'compacted 5'])
     expect(await watch({ range, fromRevision: 4 })).toHaveLength(3)

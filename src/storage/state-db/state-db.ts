@@ -3,6 +3,7 @@
 import { assert, present } from '../../lib/assert.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import { PurgeIndex } from '../../kv/purges.ts'
+import type { Purges } from '../../kv/purges.ts'
 import type {
   Change,
   KeyPointer,
@@ -331,14 +332,18 @@ export class StateDb implements StateStore {
     commit: (fail: (error: unknown) => void) => Promise<void>,
   ): Promise<void> {
     const { engine, gate, clock } = this.#options
+    // Only these purges are durable before the copy starts. Until a later one is, the values that it erases may be the
+    // current ones on disk, and the entries that are applied again after a crash need them.
+    const purges = this.purges.copy()
     const bystanders = new Bystanders(clock, this.#uses)
-    const step = async (copy: () => Promise<void>): Promise<void> => {
+    const step = async <T>(copy: () => Promise<T>): Promise<T> => {
       const refusal = this.#refusal
       if (refusal !== undefined) throw refusal
       const startedMs = clock.now()
-      await gate.run(copy)
+      const result = await gate.run(copy)
       const restMs = Math.min(clock.now() - startedMs, REWRITE_REST_MS_MAX)
       if (bystanders.areThere()) await new Promise<void>((resolve) => void clock.after(restMs, resolve))
+      return result
     }
     this.#calls.begin()
     try {
@@ -348,7 +353,7 @@ export class StateDb implements StateStore {
       await this.drain()
       await engine.rewrite(await open(), {
         step,
-        transform: (row) => this.#withoutPurgedValue(row),
+        transform: (row) => this.#withoutPurgedValue(purges, row),
         settle: () => this.drain(),
         commit: () => commit((error) => this.#fail(error)),
       })
@@ -396,14 +401,14 @@ export class StateDb implements StateStore {
 
   #removed(removal: HistoryRemoval): void {
     // Records that were read before a rewrite may be written after it.
-    const kept = removal.kept?.map((row): EngineRow => [row[0], this.#withoutPurgedValue(row)])
+    const kept = removal.kept?.map((row): EngineRow => [row[0], this.#withoutPurgedValue(this.purges, row)])
     this.#table.remove(kept === undefined ? removal : { ...removal, kept })
     for (const key of removal.keys ?? []) this.#cache.set(key)
     this.#writeBehind.changed()
   }
 
-  #withoutPurgedValue([key, stored]: EngineRow): Buffer {
-    return decodeStored(this.#options.where, key, stored, () => withoutPurgedValue(this.purges, key, stored))
+  #withoutPurgedValue(purges: Purges, [key, stored]: EngineRow): Buffer {
+    return decodeStored(this.#options.where, key, stored, () => withoutPurgedValue(purges, key, stored))
   }
 
   /** The state as of the last committed entry, with `staged` on top. */

@@ -104,7 +104,7 @@ export class SegmentFiles {
         await this.#remove(path)
     })
     this.prepareNext(sequence)
-    await Promise.all([discarded, this.#next])
+    await Promise.all([discarded, Promise.resolve(this.#next)])
   }
 
   /** Resolves when all removals so far are durable. */

@@ -145,6 +145,21 @@ it('removes values that LevelDB still has although their records are deleted, an
   expect(filesWith(home.directory, SECRET)).toEqual([])
 })
 
+// Such a purge may not be durable at the switch. After a crash, its value would be the current one again, but empty.
+it('leaves the values of a purge that arrives during a rewrite to the next one', async () => {
+  const { home, storage, store, writer } = await open(levelHome)
+  const later = createHash('sha256').update('later').digest('base64url')
+  await write(writer, 'secret', SECRET)
+  await purge(writer)
+  await write(writer, 'secret', later)
+  await store.drain()
+  await Promise.all([storage.rewrite(), purge(writer)])
+  expect(filesWith(home.directory, SECRET)).toEqual([])
+  expect(filesWith(home.directory, later)).not.toEqual([])
+  await storage.rewrite()
+  expect(filesWith(home.directory, later)).toEqual([])
+})
+
 it('makes a scrub release its copy', async () => {
   const { home, storage, store, writer } = await open(levelHome)
   await writer.entry(Array.from({ length: 3_000 }, (_, nth) => [`key ${nth}`, Buffer.from('x')]))
@@ -214,8 +229,9 @@ it('does not undo the decision to give the state up', async () => {
 })
 
 it('removes retired data unless it had finished the purge', async () => {
-  const { directory, dispose } = await levelHome()
-  onTestFinished(dispose)
+  const home = await levelHome()
+  const { directory } = home
+  onTestFinished(() => home.dispose())
   for (const [number, erasedIndex] of [undefined, 6, 7, 'damaged'].entries()) {
     const group = `${directory}/retired-${number}/groups/0`
     mkdirSync(group, { recursive: true })

@@ -82,9 +82,8 @@ export class Database implements Omit<Engine, 'close'> {
   /** Copies all rows to the mirror. Batches that were created before `beginMirror` must have been written. */
   async fillMirror({ step, transform }: RewriteTask): Promise<void> {
     const { engine } = present(this.#mirror, 'the mirror')
-    let from: Buffer | undefined = FIRST_KEY
     // No write runs between the read and the write of a step, so a copied row never replaces a newer one.
-    const copySome = async (gte: Buffer): Promise<void> => {
+    const copySome = async (gte: Buffer): Promise<Buffer | undefined> => {
       this.checkMirror()
       const rows = await this.#engine.rows({ gte, lt: KEYS_END }, ROWS_PER_STEP)
       const values = rows.map(transform)
@@ -92,12 +91,12 @@ export class Database implements Omit<Engine, 'close'> {
       for (const [nth, [key]] of rows.entries()) batch.put(key, values[nth]!)
       await batch.write()
       const last = rows.at(-1)
-      from = last && keyAfter(last[0])
       if (last === undefined) await engine.flushMemtable()
+      return last && keyAfter(last[0])
     }
-    while (from !== undefined) {
-      const gte = from
-      await step(() => this.#fence.write(() => copySome(gte)))
+    for (let from: Buffer | undefined = FIRST_KEY; from !== undefined;) {
+      const gte: Buffer = from
+      from = await step(() => this.#fence.write(() => copySome(gte)))
     }
   }
 

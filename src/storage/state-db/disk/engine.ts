@@ -87,7 +87,7 @@ export interface RewriteTask {
   /** The value to store for an existing row. */
   readonly transform: (row: EngineRow) => Buffer
   /** Runs one step of the copy. Rejects to cancel the rewrite. */
-  readonly step: (copy: () => Promise<void>) => Promise<void>
+  readonly step: <T>(copy: () => Promise<T>) => Promise<T>
   /** Resolves when all batches that have been created are written. */
   readonly settle: () => Promise<void>
   /** Makes the new state the current one on disk. No write is in progress during the call. */

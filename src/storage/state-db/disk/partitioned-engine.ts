@@ -311,9 +311,11 @@ export class PartitionedEngine implements StateEngine {
       } while (!(await this.withoutWrites(trySwitch)))
     } finally {
       for (const database of unused.keys()) database.abandonMirror()
-      await task.settle().finally(async () => {
+      try {
+        await task.settle()
+      } finally {
         for (const [database, engine] of unused) await database.closeUnused(engine)
-      })
+      }
     }
   }
 

@@ -27,14 +27,14 @@ export class ReadFence {
   }
 
   /** Writes run one at a time, in the order of the calls. */
-  async write(call: () => Promise<void>): Promise<void> {
+  async write<T>(call: () => Promise<T>): Promise<T> {
     const before = this.#writing
     const done = deferred<void>()
     this.#writing = done.promise
     await before
     try {
       await this.#older.over()
-      await call()
+      return await call()
     } finally {
       ;[this.#older, this.#recent] = [this.#recent, this.#older]
       done.resolve()
