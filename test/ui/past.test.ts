@@ -54,6 +54,7 @@ describe('a line of a timeline', () => {
       atMs: undefined,
     })
     expect(changeOf({ key: 'a', type: 'delete', revision: 3, lease: '1' }).line).toBe('deleted with its lease')
+    expect(changeOf({ key: 'a', type: 'put', revision: 3, erased: true }).line).toBe('purged')
   })
 })
 

@@ -40,6 +40,7 @@ export interface ChangeDocument extends OriginDocument, ValueDocument {
   readonly revision: number
   readonly bytes?: number
   readonly lease?: string
+  readonly erased?: true
 }
 
 export interface PastChange extends Origin {
@@ -54,7 +55,8 @@ export interface PastChange extends Origin {
 export function changeOf(document: ChangeDocument): PastChange {
   const { key, key64, type, revision, bytes = 0, lease } = document
   const isDeletion = type === 'delete'
-  const line = isDeletion ? (lease === undefined ? 'deleted' : 'deleted with its lease') : lineOf(document)
+  const value = document.erased === true ? 'purged' : lineOf(document)
+  const line = isDeletion ? (lease === undefined ? 'deleted' : 'deleted with its lease') : value
   return { key: keyOfDocument(key, key64), isDeletion, revision, bytes, line, ...originOf(document) }
 }
 
