@@ -283,7 +283,7 @@ describe.each(HOMES)('the pasts in a state over %s', (_name, makeHome) => {
 
 it('a partition with skipped revisions is dropped without loss, also after a restart', async () => {
   const { lives, log, write, compact } = randomLog(new Prng(`${SEED} gaps`))
-  const machine = await Machine.open(await keep(HOMES[0][1]), apart)
+  const machine = await Machine.open(await keep(HOMES[0][1]), { ...apart, revisionsMax: 4_000 })
   const writeRounds = async (rounds) => {
     for (let round = 0; round < rounds; round++) {
       write(20)
@@ -293,13 +293,14 @@ it('a partition with skipped revisions is dropped without loss, also after a res
   }
   write(1)
   log.push({ clusterTimeMs: 0, commands: [{ op: 'raise-version', version: 6 }] })
-  await writeRounds(3)
+  // Enough changes for a partition with its own database, which then contains the gap.
+  await writeRounds(7)
   log.push({ clusterTimeMs: 0, commands: [{ op: 'advance-revision', revision: 1e9 }] })
   lives.revision = 1e9
   // No key keeps a value from before the gap.
   log.push({ clusterTimeMs: 0, commands: KEYS.map((key) => put(key, 'new')) })
   for (const key of KEYS) lives.put(key, 'new')
-  await writeRounds(6)
+  await writeRounds(12)
   await machine.crash()
   await machine.catchUp(log)
   expect(machine.store.meta.advance).toMatchObject({ floor: 1e9, gaps: [{ through: 1e9 }] })
