@@ -40,6 +40,17 @@ it('streams a range whose last message has the header, more and count', async ()
   expect(parts.at(-1)).toMatchObject({ more: true, count: COUNT })
 })
 
+it('survives ranges that are cancelled while their pages are read', async () => {
+  for (let round = 0; round < 5; round++) {
+    const client = node.open()
+    const calls = Array.from({ length: 10 }, () => client.stream('KV/RangeStream'))
+    for (const call of calls) call.send(under('big/'))
+    await calls[0].next()
+    client.close()
+  }
+  expect((await etcd.call('KV/Range', { ...under('big/'), keys_only: true })).kvs).toHaveLength(COUNT)
+})
+
 it('serves a large range over the gateway', async () => {
   const range = { key: btoa('big/'), range_end: btoa('big0') }
   const { responses } = await (await post('/v3/kv/txn', { success: [{ request_range: range }] })).json()

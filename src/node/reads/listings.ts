@@ -226,6 +226,7 @@ class Stream implements EntryStream {
   readonly #state: RevisionPin
   readonly #pageReads: Semaphore
   readonly #onClosed: () => void
+  #reading: ReturnType<Pages['next']> | undefined
   #isClosed = false
 
   constructor(
@@ -246,7 +247,12 @@ class Stream implements EntryStream {
 
   async next(): Promise<readonly ListedItem[] | undefined> {
     if (this.#isClosed) throw shuttingDown()
-    return (await this.#pageReads.run(() => this.#pages.next()))?.map(toListed)
+    this.#reading = this.#pageReads.run(() => (this.#isClosed ? Promise.reject(shuttingDown()) : this.#pages.next()))
+    try {
+      return (await this.#reading)?.map(toListed)
+    } finally {
+      this.#reading = undefined
+    }
   }
 
   mark(): () => void {
@@ -256,6 +262,8 @@ class Stream implements EntryStream {
   async close(): Promise<void> {
     if (this.#isClosed) return
     this.#isClosed = true
+    // A read fails if its view is closed under it, and a failed read stops the node. `next` reports its error.
+    if (this.#reading !== undefined) await Promise.allSettled([this.#reading])
     await this.#state.end()
     this.#onClosed()
   }
