@@ -87,7 +87,7 @@ describe('a client’s command', () => {
     [
       'too large a value',
       put('k', { value: Buffer.alloc(1_048_577) }),
-      /value has 1048577 bytes; the limit is 1048576/,
+      /value has 1572865 bytes; the limit is 1572864/,
     ],
     [
       'too long a bound',

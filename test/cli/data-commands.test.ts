@@ -64,10 +64,10 @@ describe('put and get', () => {
       })(),
     )
     const { stderr, exitCode } = await quorate(['put', 'k', '-'], { stdin: endless })
-    expect(stderr).toMatch(/too large; the limit is 1048576 bytes/)
+    expect(stderr).toMatch(/too large; the limit is 1572864 bytes/)
     expect(exitCode).toBe(2)
     expect(read).toBeLessThan(3 * 1_048_576)
-    const largest = Buffer.alloc(1_048_576, 'x')
+    const largest = Buffer.alloc(1_572_864, 'x')
     expect(await quorate(['put', 'k', '-'], { stdin: largest })).toMatchObject({ exitCode: 0, stderr: '' })
     expect((await quorate(['get', 'k'])).stdout).toHaveLength(largest.length)
   })

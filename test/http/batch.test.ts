@@ -134,7 +134,7 @@ describe('a batch', () => {
       expectInjectedProblem(await send(bench, body), 400, 'BAD_REQUEST')
     for (const type of ['application/json', 'application/octet-stream', ''])
       expectInjectedProblem(await send(bench, good, type), 415, 'UNSUPPORTED_MEDIA_TYPE')
-    expectInjectedProblem(await send(bench, Buffer.alloc(2 * 1_048_576 + 1)), 413, 'VALUE_TOO_LARGE')
+    expectInjectedProblem(await send(bench, Buffer.alloc(3 * 1_048_576 + 1)), 413, 'VALUE_TOO_LARGE')
     const keyed: ClientCommand = {
       ...(put('a') as ClientCommand & { op: 'put' }),
       once: { kind: 'key', key: 'k', fingerprint: '0'.repeat(16) },

@@ -236,14 +236,14 @@ describe('a transaction', () => {
     expectInjectedProblem(await post(bench, {}, '', { 'content-type': 'text/plain' }), 415, 'UNSUPPORTED_MEDIA_TYPE')
     expectInjectedProblem(await post(bench, {}, '', { 'if-match': '*' }), 400, 'BAD_REQUEST')
     expectInjectedProblem(await post(bench, {}, '?prev'), 400, 'BAD_PARAMETER')
-    expectInjectedProblem(await post(bench, ' '.repeat(2 * 1_048_576 + 1)), 413, 'VALUE_TOO_LARGE')
+    expectInjectedProblem(await post(bench, ' '.repeat(3 * 1_048_576 + 1)), 413, 'VALUE_TOO_LARGE')
     expect(bench.node.writes).toEqual([])
   })
 
   it('holds a value of the largest size', async () => {
-    const value64 = Buffer.alloc(1_048_576, 0xff).toString('base64url')
+    const value64 = Buffer.alloc(1_572_864, 0xff).toString('base64url')
     const command = await commandOf({ then: [{ put: { key: 'a', value64 } }] })
-    expect(command.success[0]).toMatchObject({ value: { length: 1_048_576 } })
+    expect(command.success[0]).toMatchObject({ value: { length: 1_572_864 } })
   })
 
   it.each([

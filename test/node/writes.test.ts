@@ -310,7 +310,10 @@ describe('the write path', () => {
   })
 
   it('a command that is too large for a frame between nodes is refused at once', () => {
-    const outcome = bench.put('a', { valueBytes: LIMITS.commandBytesMax })
+    const value = Buffer.alloc(LIMITS.commandBytesMax / 3)
+    const success = ['a', 'b', 'c'].map((key) => ({ op: 'append', key, value, condition: NO_CONDITION }) as const)
+    const outcome: Outcome = { heard: [] }
+    bench.writes.submit({ op: 'txn', compares: [], success, failure: [] }, 5_000, (heard) => outcome.heard.push(heard))
     expect(errorOf(outcome)).toEqual({ code: 'VALUE_TOO_LARGE', outcome: 'not-applied' })
   })
 

@@ -6,7 +6,6 @@ import {
   HISTORY_VERSION,
   RETAINED_DELETIONS_VERSION,
 } from '../../../api/cluster-version.ts'
-import { decodeKey, encodeKey } from '../../../api/elements.ts'
 import { ByteReader, DecodeError } from '../../../lib/bytes.ts'
 import type { ByteWriter } from '../../../lib/bytes.ts'
 import type { Hash64 } from '../../../lib/hash.ts'
@@ -68,12 +67,12 @@ function readMarks(reader: ByteReader, clusterVersion: number): PastMarks {
 }
 
 function writeDeletionGroup(writer: ByteWriter, { prefix, weight, firstLost, lastLost }: DeletionGroup): void {
-  encodeKey(writer, prefix)
+  writer.varint(prefix.length).latin1(prefix)
   writer.varint(weight).varint(firstLost).varint(lastLost)
 }
 
 const readDeletionGroup = (reader: ByteReader): DeletionGroup => ({
-  prefix: decodeKey(reader),
+  prefix: reader.latin1(reader.varint()),
   weight: reader.varint(),
   firstLost: reader.varint(),
   lastLost: reader.varint(),
