@@ -348,14 +348,14 @@ describe('an export of another store', () => {
   test('may have keys and values that are too large here', async () => {
     const kvs = [
       { key: Buffer.alloc(5_000, 'k').toString('base64'), value: 'MQ==' },
-      { key: 'Yg==', value: Buffer.alloc(1_048_577).toString('base64') },
-      { key: 'Yw==', value: Buffer.alloc(1_048_576, 'v').toString('base64') },
+      { key: 'Yg==', value: Buffer.alloc(1_572_865).toString('base64') },
+      { key: 'Yw==', value: Buffer.alloc(1_572_864, 'v').toString('base64') },
     ]
     const { stdout, stderr, exitCode } = await imported(JSON.stringify({ header: {}, kvs, count: 3 }))
     expect(exitCode).toBe(1)
     expect(stdout.toString()).toBe('1 key written, 0 equal already\nleft out: 2 that the store does not take\n')
-    expect(stderr).toMatch(/^left out: k{100}…: the key has 5000 bytes; the limit is 4096\nleft out: b: .*1048577/)
-    expect((await client.get('c')).value).toHaveLength(1_048_576)
+    expect(stderr).toMatch(/^left out: k{100}…: the key has 5000 bytes; the limit is 4096\nleft out: b: .*1572865/)
+    expect((await client.get('c')).value).toHaveLength(1_572_864)
   })
 })
 

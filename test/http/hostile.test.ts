@@ -77,13 +77,13 @@ describe('over a socket, a value', () => {
     }
   })
 
-  it('of 1 MiB + 1 is refused before any of it is sent', async () => {
+  it('of 1.5 MiB + 1 is refused before any of it is sent', async () => {
     const { connect, port, node } = await listenBench()
     const connection = await connect()
-    connection.send(`PUT /v1/kv/a HTTP/1.1\r\nHost: localhost:${port}\r\nContent-Length: ${MiB + 1}\r\n\r\n`)
+    connection.send(`PUT /v1/kv/a HTTP/1.1\r\nHost: localhost:${port}\r\nContent-Length: ${1.5 * MiB + 1}\r\n\r\n`)
     expectProblem(await connection.answer(), 413, 'VALUE_TOO_LARGE')
     // The connection survives: the body is thrown away as it comes.
-    connection.sendBytes(Buffer.alloc(MiB + 1))
+    connection.sendBytes(Buffer.alloc(1.5 * MiB + 1))
     connection.send(`GET /livez HTTP/1.1\r\nHost: localhost:${port}\r\n\r\n`)
     expect((await connection.answer()).status).toBe(200)
     expect(node.writes).toEqual([])
@@ -119,7 +119,7 @@ describe('over a socket, a value', () => {
     willing.send('x')
     expect((await willing.answer()).status).toBe(201)
     const cases = [
-      ['/v1/kv/a', MiB + 1, 413, 'VALUE_TOO_LARGE'],
+      ['/v1/kv/a', 1.5 * MiB + 1, 413, 'VALUE_TOO_LARGE'],
       ['/v1/kv/', 1, 400, 'KEY_REQUIRED'],
       ['/v1/kv/a?x', 1, 400, 'BAD_PARAMETER'],
       ['/nothing', 1, 404, 'NOT_FOUND'],
