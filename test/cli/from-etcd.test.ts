@@ -10,6 +10,10 @@ import { bytes, openNode, under } from '../etcd/harness.ts'
 import { until } from '../support/real-cluster.ts'
 import { run } from './data-harness.ts'
 
+const PREFIX_WARNING =
+  'warning: the revision of this store is not advanced past that of etcd, because only a prefix is imported. ' +
+  'Restart every client that remembers revisions of etcd, or it can miss changes\n'
+
 let source
 let target
 let etcd
@@ -75,7 +79,7 @@ test('copies all keys, or those with a prefix, to another prefix if that is want
   const copied = '700 keys written, 0 equal already, at revision N of etcd\n'
   expect(await once('copy/a/', '--dry-run')).toMatchObject({ text: copied.replace('written', 'would be written') })
   expect(await content('copy/')).toEqual({})
-  expect(await once('copy/a/')).toEqual({ text: copied, stderr: '', exitCode: 0 })
+  expect(await once('copy/a/')).toEqual({ text: copied, stderr: PREFIX_WARNING, exitCode: 0 })
   expect(await content('copy/a/')).toEqual(Object.fromEntries(Array.from({ length: 700 }, (_, at) => [at, `${at}`])))
   expect(await once('copy/a/')).toMatchObject({ text: copied.replace('700', '0').replace(', 0', ', 700') })
   await once('copy/b', '--to-prefix', 'copy/c')
@@ -128,7 +132,7 @@ test('leaves what somebody else has written or deleted here, says so, and replac
   const left = 'left out: 1 that somebody else has changed or deleted here (--replace takes them from etcd)\n'
   const first = await once('mine/')
   expect(first).toMatchObject({ text: expect.stringContaining(left), exitCode: 1 })
-  expect(first.stderr).toBe('left out: mine/a: it was changed or deleted here\n')
+  expect(first.stderr).toBe(`${PREFIX_WARNING}left out: mine/a: it was changed or deleted here\n`)
   const { text, exitCode } = await following('mine/', async () => {
     await client.put('mine/b', 'here')
     await put('mine/b', 'later')
@@ -182,7 +186,9 @@ test('leaves out what is too large, and copies larger transactions in parts', as
   const long = 'k'.repeat(4_090)
   await put(long, 'x')
   expect(await once('kkk', '--to-prefix', 'long/long/')).toMatchObject({
-    stderr: expect.stringMatching(/^left out: long\/long\/k+…: the key has 4097 bytes; the limit is 4096\n$/),
+    stderr: expect.stringMatching(
+      /^warning: .*\nleft out: long\/long\/k+…: the key has 4097 bytes; the limit is 4096\n$/,
+    ),
     exitCode: 1,
   })
 })
@@ -297,7 +303,7 @@ describe('with accounts', () => {
   test('needs rights on its own keys alone', async () => {
     await put('rights/a', '1')
     const args = ['--endpoints', `http://127.0.0.1:${guarded.port}`, '--token-file', join(folder, 'mover')]
-    expect(await once('rights/', ...args)).toMatchObject({ stderr: '', exitCode: 0 })
+    expect(await once('rights/', ...args)).toMatchObject({ stderr: PREFIX_WARNING, exitCode: 0 })
     const work = async () => {
       await put('rights/a', '2')
       await until('it is there', async () => (await admin.get('rights/a')).text() === '2')
@@ -324,7 +330,7 @@ test('trusts an etcd by its CA, and shows it a certificate', async () => {
   const refused = await copied('--etcd-ca', ca, '--timeout', '300ms')
   expect(refused).toMatchObject({ stderr: expect.stringContaining('certificate'), exitCode: 5 })
   const shown = ['--etcd-ca', ca, '--etcd-cert', cert, '--etcd-key', key]
-  expect(await copied(...shown)).toMatchObject({ stderr: '', exitCode: 0 })
+  expect(await copied(...shown)).toMatchObject({ stderr: PREFIX_WARNING, exitCode: 0 })
   expect(await content('tls/')).toEqual({ a: '1' })
   rmSync(folder, { recursive: true })
 })
