@@ -86,7 +86,7 @@ describe('a client’s command', () => {
     ['too long a key', put('k'.repeat(4097)), /the key has 4097 bytes; the limit is 4096/],
     [
       'too large a value',
-      put('k', { value: Buffer.alloc(1_048_577) }),
+      put('k', { value: Buffer.alloc(1_572_865) }),
       /value has 1572865 bytes; the limit is 1572864/,
     ],
     [
