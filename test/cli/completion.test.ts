@@ -14,7 +14,7 @@ const complete = (...words) => candidates(buildProgram(), words).map(({ word }) 
 
 describe('candidates', () => {
   it.each([
-    [['pu'], ['put']],
+    [['pu'], ['put', 'purge']],
     [['member', 'pro'], ['promote']],
     [['help', 'mem'], ['member']],
     [
@@ -43,7 +43,7 @@ describe('candidates', () => {
   })
 
   it('have descriptions', () => {
-    expect(candidates(buildProgram(), ['pu'])).toEqual([{ word: 'put', description: 'write a key' }])
+    expect(candidates(buildProgram(), ['put'])).toEqual([{ word: 'put', description: 'write a key' }])
   })
 })
 

@@ -16,7 +16,7 @@ const PATH = '/v1/kv/app/password'
 const secretOf = (name) => createHash('sha256').update(`${SEED} ${name}`).digest('base64url')
 
 let cluster
-afterEach(() => cluster.close())
+afterEach(() => cluster?.close())
 
 const quorate = (...args) =>
   run(process.execPath, [BIN, ...args], { env: { ...process.env, QUORATE_ENDPOINTS: cluster.urls.join(',') } }).then(

@@ -193,3 +193,48 @@ it('notes are bounded, and refused before the upgrade is finished', async () => 
   expect((await ask('PUT', '/v1/kv/a?client=ada', '1')).statusCode).toBe(201)
   expect((await ask('GET', '/v1/history?key=a')).json().changes).toMatchObject([{ key: 'a', revision: 2 }])
 })
+
+describe.each([
+  ['before', 0],
+  ['after', 1e12],
+])('a purged value, %s the files are rewritten', (_when, freeBytes) => {
+  async function purgedStore() {
+    const store = await changedStore()
+    store.cluster.disk('n1').freeBytes = freeBytes
+    for (const key of ['config/color', 'config/old']) {
+      const response = await store.ask('POST', '/v1/purge', JSON.stringify({ key }))
+      expect(response.json().complete).toBe(freeBytes > 0)
+    }
+    // Writes are accepted again, and a failed erasure is not retried yet.
+    store.cluster.disk('n1').freeBytes = 1e12
+    await store.cluster.advance(6_000)
+    return store
+  }
+
+  it('is marked in the history and unknown in a diff', async () => {
+    const { get } = await purgedStore()
+    for (const range of ['key=config/color', 'prefix=config/', 'prefix=']) {
+      const { changes } = await get(`/v1/history?${range}&values`, HistoryAnswer)
+      const oldest = changes.at(-1)
+      expect(oldest).toMatchObject({ revision: 2, erased: true, bytes: 0 })
+      expect(oldest).not.toHaveProperty('value')
+    }
+    expect(await get('/v1/diff?prefix=config/&since=r4', DiffAnswer)).toMatchObject({
+      keys: [{ key: 'config/new' }],
+      unknown: [{ key: 'config/color' }, { key: 'config/old' }],
+    })
+  })
+
+  it('is never restored, and the other keys can be reverted', async () => {
+    const { ask, revert } = await purgedStore()
+    for (const range of [{ key: 'config/color' }, { key: 'config/old' }, { prefix: 'config/' }])
+      for (const dryRun of [true, false])
+        expect(await revert({ ...range, to: 'r4', dryRun })).toMatchObject({ code: 'COMPACTED' })
+    expect(await revert({ prefix: 'config/', to: 'r4', except: ['config/color', 'config/old'] })).toMatchObject({
+      revision: 8,
+      keys: [{ key: 'config/new', type: 'delete' }],
+    })
+    expect((await ask('GET', '/v1/kv/config/color')).payload).toBe('blue')
+    expect((await ask('GET', '/v1/kv/config/old')).statusCode).toBe(404)
+  })
+})

@@ -165,6 +165,10 @@ describe('a schema', () => {
     fits(schemas.TxnAnswer, await ask('POST', '/v1/txn', '{}'))
     node.script = () => undefined
     fits(schemas.CompactAnswer, await ask('POST', '/v1/compact', '{"revision":1}'))
+    node.script = () => ({ kind: 'purged', revision: 3, index: 7, currentRevision: 2 })
+    fits(schemas.PurgeAnswer, await ask('POST', '/v1/purge', '{"key":"a"}'))
+    fits(schemas.PurgeStatusAnswer, await ask('GET', '/v1/purge'))
+    node.script = () => undefined
     fits(schemas.DigestAnswer, await ask('GET', '/v1/digest'))
   })
 })
