@@ -8,7 +8,7 @@ import { nextPageWithin, readWithinAsync } from '../budget/reads.ts'
 import { pageBytes, readBytes } from '../budget/sizes.ts'
 import { keyFromBytes } from '../lib/bytes.ts'
 import type { EntryStream, ListAnswer, ListedItem, ListRequest, ReadAnswer, ReadOptions } from '../node/facade.ts'
-import { ask, keyValue, MEMORY_WAIT_MS, rangeOf, recent } from './context.ts'
+import { ask, keyValue, MEMORY_WAIT_MS, rangeOf, recent, timeLeft } from './context.ts'
 import type { Context } from './context.ts'
 import { RangeResponse, SORT_ORDER, SORT_TARGET } from './messages.ts'
 import type { KeyValue, RangeRequest } from './messages.ts'
@@ -27,8 +27,20 @@ const KEPT_BYTES_MAX = 8 * MiB
 const SORTED_BYTES_MAX = 128 * MiB
 
 /** The `kvs` of the result may be `Deferred`, unless the request sorts by something other than the key. */
-export const range = (context: Context, request: RangeRequest): Promise<Answer> =>
-  catchingUp(request, (current) => read(context, current))
+export async function range(context: Context, request: RangeRequest): Promise<Answer> {
+  const reservedBytes = context.memory.bytes
+  do {
+    try {
+      return await catchingUp(request, (current) => read(context, current))
+    } catch (error) {
+      context.memory.release(Math.max(0, context.memory.bytes - reservedBytes))
+      // A read takes several steps at one revision. If the caller did not name it, its compaction is not their error.
+      const isOvertaken = request.revision <= 0 && error instanceof QuorateError && error.code === 'COMPACTED'
+      if (!isOvertaken) throw error
+    }
+  } while (timeLeft(context) > 1)
+  throw ETCD.timedOut()
+}
 
 async function catchingUp<T>(request: RangeRequest, attempt: (request: RangeRequest) => Promise<T>): Promise<T> {
   if (request.key.length === 0) throw ETCD.keyMissing()
@@ -227,14 +239,17 @@ async function scannedRange(context: Context, request: RangeRequest): Promise<An
     }
     return !scan.isPastLimit
   }
-  while (await scan.next().then(take));
-  const summary = await scan.summary()
-  if (kept !== undefined) {
-    scan.close()
-    return { ...summary, kvs: kept }
+  let isDeferred = false
+  try {
+    while (await scan.next().then(take));
+    const summary = await scan.summary()
+    if (kept !== undefined) return { ...summary, kvs: kept }
+    isDeferred = true
+    scan.rewind()
+    return { ...summary, kvs: new Deferred(length, () => scan.reservedPages()) as unknown as Found }
+  } finally {
+    if (!isDeferred) scan.close()
   }
-  scan.rewind()
-  return { ...summary, kvs: new Deferred(length, () => scan.reservedPages()) as unknown as Found }
 }
 
 /** With a limit, only the best entries so far stay in memory. */
