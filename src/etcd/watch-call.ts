@@ -110,8 +110,13 @@ export class WatchCall implements Inlet<WatchRequest>, WatchStream {
 
   /** Only asks: the events are charged when they are sent. If they do not fit, the watches resume when they do. */
   #fitsBudget(bytes: number): boolean {
-    if (this.#memory.budget.admitsUnreserved(bytes)) return true
     const granted = this.#grantedBytes
+    // These are the events that were waited for. They are not checked again: one revision may exceed the whole budget.
+    if (bytes === granted) {
+      this.#releaseGrant()
+      return true
+    }
+    if (this.#memory.budget.admitsUnreserved(bytes)) return true
     this.#grantedBytes = 0
     if (granted > 0 ? this.#memory.tryAdjust(granted, bytes) : this.#memory.tryReserve(bytes)) {
       this.#memory.release(bytes)
