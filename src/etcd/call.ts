@@ -105,7 +105,7 @@ class Call implements Outlet<object> {
       if (this.#isOver || isGone(stream)) return
       this.#guard(() => {
         if (request === undefined || !this.#frames.isEmpty) throw new Status(CODE.internal, 'The request is cut off.')
-        this.#work.checkLeader()
+        if (method.ignoresHasLeader !== true) this.#work.checkLeader()
         const context = this.#work.context(timeoutMs)
         method.answer(context, decode(method.request, request)).then(
           (answer) => this.#guard(() => this.#answer(method, answer)),

@@ -60,7 +60,7 @@ class GatewayCall implements Outlet<object> {
   serveOne(method: UnaryMethod, timeoutMs: number): void {
     const answer = async (): Promise<void> => {
       const request = fromJson(method.request, this.#exchange.body)
-      this.#work.checkLeader()
+      if (method.ignoresHasLeader !== true) this.#work.checkLeader()
       const found = await method.answer(this.#work.context(timeoutMs), request)
       if (isLarge(method.response, found)) this.#exchange.answerInPieces(jsonPieces(method.response, found))
       else this.#exchange.answer(200, toJson(method.response, found))

@@ -24,6 +24,8 @@ interface Messages {
 
 export interface UnaryMethod extends Messages {
   readonly answer: (context: Context, request: object) => Promise<Given<object>>
+  /** The method is served without a leader even if the caller requires one. */
+  readonly ignoresHasLeader?: boolean
 }
 
 export interface StreamMethod extends Messages {
@@ -116,7 +118,12 @@ const MAINTENANCE: Readonly<Record<string, Method>> = {
 }
 
 const AUTH: Readonly<Record<string, Method>> = {
-  Authenticate: unary('auth/authenticate', m.AuthenticateRequest, m.AuthenticateResponse, auth.authenticate),
+  // Go's client logs in with the metadata of the watch stream that it reopens, and "no leader" closes all its watches.
+  // Unlike etcd, a restarted node accepts connections before it knows the leader. The stream itself waits for one.
+  Authenticate: {
+    ...unary('auth/authenticate', m.AuthenticateRequest, m.AuthenticateResponse, auth.authenticate),
+    ignoresHasLeader: true,
+  },
   AuthStatus: unary('auth/status', m.Anything, m.AuthStatusResponse, auth.authStatus),
   UserList: unary('auth/user/list', m.Anything, m.UserListResponse, auth.users),
   UserGet: unary('auth/user/get', m.UserGetRequest, m.UserGetResponse, auth.user),

@@ -37,7 +37,7 @@ it('refuses what is done in another way here, and says how', async () => {
     code: 5,
     message: 'etcdserver: member not found',
   })
-  const unknown = etcd.raw('/etcdserverpb.KV/RangeStream', Buffer.alloc(5))
+  const unknown = etcd.raw('/etcdserverpb.KV/Unknown', Buffer.alloc(5))
   await expect(unknown).rejects.toMatchObject({ code: 12 })
 })
 

@@ -18,7 +18,7 @@ export interface Running {
 }
 
 /** `--name value` as settings by their names. */
-const settingsIn = (args: readonly string[]): Record<string, string> =>
+export const settingsIn = (args: readonly string[]): Record<string, string> =>
   Object.fromEntries(args.flatMap((word, at) => (word.startsWith('--') ? [[word.slice(2), args[at + 1]!]] : [])))
 
 /** `print` gets the log. */

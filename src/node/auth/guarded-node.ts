@@ -207,11 +207,12 @@ export class GuardedNode implements facade.NodeFacade {
       return { resume: () => {}, report: () => {}, cancel: () => {} }
     }
     let handle: facade.WatchHandle | undefined
+    let forget: (() => void) | undefined
     let isOver = false
     const leave = (error?: QuorateError): void => {
       if (isOver) return
       isOver = true
-      forget()
+      forget?.()
       this.#shares.watches.give(account, error)
     }
     const end = (error: QuorateError): void => {
@@ -219,11 +220,12 @@ export class GuardedNode implements facade.NodeFacade {
       handle?.cancel()
       sink.onFailure(error)
     }
-    const forget = this.#open.add({ refusal: () => this.#client.decide(needs), end })
     const begin = (refusal: QuorateError | undefined): void => {
       if (isOver) return
-      if (refusal !== undefined) end(refusal)
-      else handle = this.#node.watch(request, endingWith(leave, sink))
+      if (refusal !== undefined) return end(refusal)
+      // Reviews start only now: while the watch waited for a current state, this node may not have known its token.
+      forget = this.#open.add({ refusal: () => this.#client.decide(needs), end })
+      handle = this.#node.watch(request, endingWith(leave, sink))
     }
     this.#admit(needs, request.timeoutMs, (refusal) => {
       // A watch from now on waits for the current state. One from an earlier revision begins with what this node has.
