@@ -16,14 +16,16 @@ afterEach(() => vi.restoreAllMocks())
 
 /** Writes the key and compacts the history just before the node counts a range for the next time. */
 function compactBeforeCount(key) {
-  const { list } = Listings.prototype
-  const spy = vi.spyOn(Listings.prototype, 'list').mockImplementation(async function (request, ...rest) {
-    if (request.countOnly) {
-      spy.mockRestore()
-      await etcd.call('KV/Compact', { revision: await put(key, 'new') })
+  const compact = async () => etcd.call('KV/Compact', { revision: await put(key, 'new') })
+  const spy = vi.spyOn(Listings.prototype, 'list')
+  const intercept = function (request, ...rest) {
+    if (request.countOnly) void compact().then(() => this.list(request, ...rest))
+    else {
+      this.list(request, ...rest)
+      spy.mockImplementationOnce(intercept)
     }
-    list.call(this, request, ...rest)
-  })
+  }
+  spy.mockImplementationOnce(intercept)
 }
 
 it.each([
