@@ -130,7 +130,7 @@ it('deletes a key or a range, and answers what was there', async () => {
 
 it('answers all of a large range that is deleted, or deletes nothing', async () => {
   const request = { ...under('many/'), prev_kv: true }
-  await expect(etcd.call('KV/DeleteRange', request)).rejects.toMatchObject({ code: 8 })
+  await expect(etcd.call('KV/DeleteRange', request)).rejects.toMatchObject({ code: 3 })
   expect((await find('many/', { count_only: true })).count).toBe(1_100)
   expect((await etcd.call('KV/DeleteRange', under('many/'))).deleted).toBe(1_100)
 })
