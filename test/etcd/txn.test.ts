@@ -143,7 +143,7 @@ it('writes nothing when it cannot do all of it', async () => {
   for (let from = 0; from < 1_001; from += 91)
     await txn({ success: Array.from({ length: 91 }, (_, at) => put(`big/${from + at}`)) })
   const tooLarge = txn({ success: [put('whole', 'after'), find('big/', { sort_target: 2 })] })
-  await expect(tooLarge).rejects.toMatchObject({ code: 8 })
+  await expect(tooLarge).rejects.toMatchObject({ code: 3 })
   expect(await value('whole')).toBe('before')
   const oldest = await txn({ success: [put('whole', 'after'), find('big/', { sort_target: 2, limit: 1 })] })
   expect(oldest.responses[1].response_range).toMatchObject({ count: 1_001, more: true, kvs: [{ key: bytes('big/0') }] })

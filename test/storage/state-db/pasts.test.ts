@@ -138,7 +138,7 @@ class Lives {
         .filter(([from, end, value]) => value !== undefined && from <= compactRevision && compactRevision < end)
       const kept = [...this.all.get(key).slice(-33), ...current]
       const value = kept.find(([from, end]) => from <= revision && revision < end && revision >= forgottenBelow)
-      found[`${key} ${revision}`] = value && `${value[0]} ${value[2]}`
+      found[`${key} ${revision}`] = value && `${String(value[0])} ${String(value[2])}`
     }
     return found
   }
