@@ -88,6 +88,7 @@ export class KeyCommands {
     }
     const previous = command.wantsPrevious && current ? keys.entry(command.key, current) : undefined
     keys.change(last, command, lease)
+    if (lease !== '' && current !== undefined) this.#noteFirstLease(command.key)
     this.#attach(command.key, lease)
     return { kind: 'put', revision: keys.revision, isCreated: current === undefined, previous }
   }
@@ -150,6 +151,7 @@ export class KeyCommands {
     const previous = wantsPrevious ? keys.entry(key, current) : undefined
     const content = { key, value: newValue ?? kept?.value, contentType: kept?.contentType ?? '' }
     keys.change(current, content, newLease ?? this.leaseOf(key))
+    if (newLease !== undefined && newLease !== '') this.#noteFirstLease(key)
     if (newLease !== undefined) this.#attach(key, newLease)
     return { kind: 'put', revision: keys.revision, isCreated: false, previous }
   }
@@ -189,6 +191,11 @@ export class KeyCommands {
 
   #failed(current: KeyPointer | undefined): PreconditionFailed {
     return { kind: 'precondition-failed', revision: this.keys.revision, currentRevision: current?.at.revision ?? 0 }
+  }
+
+  /** Call before an existing key is attached to a lease. */
+  #noteFirstLease(key: KeyString): void {
+    if (this.leaseOf(key) === '') this.keys.noteMayExpire(key)
   }
 
   #attach(key: KeyString, lease: LeaseId): void {

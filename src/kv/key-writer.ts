@@ -258,6 +258,14 @@ export class KeyWriter {
     return change
   }
 
+  /**
+   * A permanent key got a lease in the latest change. Its expiry will not be retained, so it counts as a lost deletion
+   * from now on. Otherwise a revert to an earlier time could overlook the key.
+   */
+  noteMayExpire(key: KeyString): void {
+    if (this.#retainsDeletions) this.#marks.noteLostDeletion(key, this.revision)
+  }
+
   /** Until `endTogether`, changes share a revision and are written directly. Only for commands that can no longer be refused. */
   beginTogether(): void {
     assert(this.#gathered === undefined && this.#together === undefined, 'changes share a revision already')

@@ -40,6 +40,10 @@ export class RunningMarks {
     return this.#index.hasRoomFor(key, weight, isBrief)
   }
 
+  noteLostDeletion(key: KeyString, revision: Revision): void {
+    this.#index.noteLost(key, revision, revision)
+  }
+
   get #index(): DeletionIndex {
     return (this.#deletions ??= new DeletionIndex(this.#marks.deletions))
   }

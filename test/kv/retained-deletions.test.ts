@@ -73,6 +73,15 @@ describe('the state machine', () => {
     expect(knownFrom(replica, 'large/')).toBe(deletedAt)
   })
 
+  test('notes a permanent key that gets a lease, but not a key that always had one', () => {
+    const replica = started()
+    const ttl = { ttlMs: 10 }
+    replica.entry([put('shop/a', '1'), put('shop/a', '2', ttl), put('web/a', '1', ttl), put('web/a', '2', ttl)])
+    compact(replica)
+    expect(knownFrom(replica, 'shop/')).toBe(3)
+    expect(knownFrom(replica, 'web/')).toBeLessThanOrEqual(1)
+  })
+
   test('notes a deletion that later versions push out', () => {
     const replica = started()
     replica.entry([put('a', '1'), deletion('a')])
