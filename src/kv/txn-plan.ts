@@ -18,7 +18,7 @@ import type { Steps } from './slices.ts'
 import type { KvState, RangeRead, ReadSet } from './types.ts'
 
 /** Assumed size of a record whose pointer has no size, as before cluster version 5. At most 16 are fetched at once. */
-const UNKNOWN_RECORD_BYTES = KV_LIMITS.txnReadBytesMax / 16
+const UNKNOWN_RECORD_BYTES = KV_LIMITS.txnReadBytesMax / 16 + 1
 const RECORDS_AT_ONCE_MAX = 1_000
 
 type Reader = Compare | TxnGet | FindOperation | (TxnOperation & { op: 'delete-range' })

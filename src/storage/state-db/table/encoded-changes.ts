@@ -22,6 +22,8 @@ const EXPECTED_BYTES_MAX = 8 * 1024 * 1024
 /** Typical upper bound of an encoded change without its key and value. */
 const CHANGE_BYTES = 512
 
+const bytesOf = ({ record }: Change): number => 2 * record.key.length + (record.value?.length ?? 0) + CHANGE_BYTES
+
 export class EncodedChanges {
   #pairs: StoredPairs
   /** Four offsets per change. The first offset of the next change is the end of the stored pointer. */
@@ -72,7 +74,6 @@ export class EncodedChanges {
 
   /** Adds changes with large values. Allocates once, because repeated doubling would leave as much garbage again. */
   addAll(changes: readonly Change[]): void {
-    const bytesOf = ({ record }: Change): number => 2 * record.key.length + (record.value?.length ?? 0) + CHANGE_BYTES
     this.#pairs.reserve(changes.reduce((sum, change) => sum + bytesOf(change), 0))
     for (const change of changes) this.add(change)
   }
