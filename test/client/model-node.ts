@@ -100,10 +100,10 @@ export class ModelNode extends MemoryNode {
       case 'compact':
         this.executed.push(command)
         return this.applyNow(command)
-      case 'advance-revision':
-      case 'purge':
       case 'auth':
         return { kind: 'auth-changed', revision }
+      case 'advance-revision':
+      case 'purge':
       case 'lock':
       case 'session-keep-alive':
     }

@@ -102,7 +102,7 @@ describe('over a socket, a value', () => {
 
     const chunk = Buffer.concat([Buffer.from('10000\r\n'), Buffer.alloc(65_536), Buffer.from('\r\n')])
     connection.send(start)
-    for (let i = 0; i < 17; i++) connection.sendBytes(chunk)
+    for (let i = 0; i < 25; i++) connection.sendBytes(chunk)
     expectProblem(await connection.answer(), 413, 'VALUE_TOO_LARGE')
     connection.send(`0\r\n\r\nGET /livez HTTP/1.1\r\nHost: localhost:${port}\r\n\r\n`)
     expect((await connection.answer()).status).toBe(200)
