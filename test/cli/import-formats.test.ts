@@ -26,6 +26,10 @@ describe.each([1, 65_536])('in chunks of %i bytes', (size) => {
     ['{"header": "text"}', ['header=text']],
     ['{"note": "n", "value": "1", "key": "a"}', ['a=1']],
     ['{"header":{"revision":1}}', []],
+    [line('a', ':{"key":1,"key":2}'), ['a=:{"key":1,"key":2}']],
+    [line('a', null, { value64: 'MQ' }), ['a=1']],
+    [`${line('a', '1')}\n${line('a', '2')}`, ['a=1', 'a=2']],
+    [`[${line('key', 'key')},${line('b', 'value')}]`, ['key=key', 'b=value']],
   ])('reads %j', (text, pairs) => expect(read(text)).toEqual({ pairs, lack: undefined }))
 
   test.each([
@@ -50,5 +54,15 @@ describe.each([1, 65_536])('in chunks of %i bytes', (size) => {
     ['{"a":null}', 'must be a string'],
     ['{"a":"1"}\n{"b":"2"}', 'line 2'],
     ['{"a":"1",', 'not closed'],
+    ['{"key":"a","value":"1","key":"b","value":"2"}', 'line 1: the member "key" occurs more than once'],
+    [`${EXPORTED}\n{"key":"a","value":"1","v\\u0061lue" :"2"}`, 'line 2: the member "value" occurs more than once'],
+    ['[\n{"key":"a","value":"1","key":"b"}]', 'line 2: the member "key" occurs more than once'],
+    ['{"kvs":[{"key":"YQ==","key":"Yg=="}]}', 'line 1: the member "key" occurs more than once'],
+    ['{"a":"1",\n"a":"2"}', 'line 2: the member "a" occurs more than once'],
+    [line('a', '1', { value64: 'Mg' }), 'line 1: give either "value" or "value64", not both'],
+    [`[${line('a', '1', { key64: 'Yg' })}]`, 'entry 1: give either "key" or "key64", not both'],
+    ['{"key":"a","value":1.10}', 'line 1: the "value" must be a string'],
+    [line('a', null), 'line 1: the "value" must be a string'],
+    [line(7, '1'), 'line 1: the "key" must be a string'],
   ])('rejects %j', (text, message) => expect(() => read(text)).toThrow(message))
 })

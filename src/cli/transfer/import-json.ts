@@ -1,9 +1,13 @@
 // A JSON document that arrives in chunks. Only the wanted parts of it are in memory, and a fault has its line and column.
-import { JSONParser } from '@streamparser/json'
+import { JSONParser, TokenType } from '@streamparser/json'
 import { InputError } from './import-entry.ts'
 
 /** Makes long strings faster. Bytes. */
 const STRING_BUFFER = 65_536
+
+export const duplicateText = (name: string): string => `the member ${JSON.stringify(name)} occurs more than once`
+
+class DuplicateMemberError extends Error {}
 
 export class JsonChunks {
   readonly #parser: JSONParser
@@ -16,25 +20,31 @@ export class JsonChunks {
   #line = 1
   /** Offset of the first byte of that line. */
   #lineStart = 0
+  /** The member names of each open object. The parser would silently keep the last of two members with one name. */
+  readonly #names: Set<string>[] = []
+  /** The previous token, if it is a string. */
+  #lastString: string | undefined
 
   /** `onValue` gets the values at `paths`, such as `$.kvs.*`, each with its key or index. */
   constructor(paths: string[], onValue: (value: unknown, key: string | number | undefined) => void) {
     this.#parser = new JSONParser({ paths, keepStack: false, stringBufferSize: STRING_BUFFER })
-    this.#parser.onToken = ({ offset }) => {
+    this.#parser.onToken = ({ token, value, offset }) => {
       this.#token = offset
+      this.#checkNames(token, value)
     }
     this.#parser.onValue = ({ value, key }) => onValue(value, key)
   }
 
-  /** Throws an {@link InputError} where the text stops being JSON. */
+  /** Throws an {@link InputError} where the text stops being JSON, or repeats a member of an object. */
   write(chunk: Buffer): void {
     this.#checkEncoding(chunk)
     try {
       this.#parser.write(chunk)
     } catch (error) {
       if (error instanceof InputError) throw error
-      const offset = offsetOf(error as Error, this.#token)
+      const offset = error instanceof DuplicateMemberError ? this.#token : offsetOf(error as Error, this.#token)
       this.#count(chunk, offset - this.#before)
+      if (error instanceof DuplicateMemberError) throw new InputError(`line ${this.#line}: ${error.message}`)
       throw new InputError(`line ${this.#line}, column ${offset - this.#lineStart + 1}: this is not JSON`)
     }
     this.#count(chunk, chunk.length)
@@ -50,6 +60,17 @@ export class JsonChunks {
     } catch {
       return false
     }
+  }
+
+  #checkNames(token: TokenType, value: unknown): void {
+    if (token === TokenType.LEFT_BRACE) this.#names.push(new Set())
+    else if (token === TokenType.RIGHT_BRACE) this.#names.pop()
+    const name = this.#lastString
+    this.#lastString = token === TokenType.STRING ? (value as string) : undefined
+    if (token !== TokenType.COLON || name === undefined) return
+    const names = this.#names.at(-1)
+    if (names?.has(name) === true) throw new DuplicateMemberError(duplicateText(name))
+    names?.add(name)
   }
 
   #checkEncoding(chunk: Buffer): void {
@@ -112,4 +133,20 @@ export function* membersOf(text: string): Generator<readonly [name: string, toke
     previous = token
   }
   return false
+}
+
+/** Matches after each member name that does not end in a backslash, and rarely elsewhere. */
+const NAME_END = /(?<!\\)"\s*:/g
+
+/** The first repeated member name in `text`, a valid JSON object with `distinct` different names. */
+export function duplicateIn(text: string, distinct: number): string | undefined {
+  // Counting is much faster than tokenizing, and settles almost every line of an export.
+  if (text.match(NAME_END)?.length === distinct) return undefined
+  const names = new Set<string>()
+  for (const [quoted] of membersOf(text)) {
+    const name = JSON.parse(quoted) as string
+    if (names.has(name)) return name
+    names.add(name)
+  }
+  return undefined
 }

@@ -7,7 +7,7 @@ import type { JsonObject } from '../../client/values/json.ts'
 import { LONE_SURROGATE } from '../../client/values/key-path.ts'
 import { InputError } from './import-entry.ts'
 import type { EntryReader, ImportedEntry, InputEnd } from './import-entry.ts'
-import { faultIn, membersOf } from './import-json.ts'
+import { duplicateIn, duplicateText, faultIn, membersOf } from './import-json.ts'
 
 /** A key and a value of the largest size, each byte escaped as \u0000, with room for the rest. */
 const LINE_BYTES_MAX = 8 * WIRE_LIMITS.valueBytesMax
@@ -109,8 +109,10 @@ export class LineReader implements EntryReader {
       const column = bytes.subarray(0, faultIn(bytes)).toString('utf8').length + 1
       throw new InputError(`line ${this.#line}, column ${column}: this is not JSON`)
     }
-    if (isObject(document)) return document
-    throw this.#refusal('this is not an entry')
+    if (!isObject(document)) throw this.#refusal('this is not an entry')
+    const duplicate = duplicateIn(line, Object.keys(document).length)
+    if (duplicate !== undefined) throw this.#refusal(duplicateText(duplicate))
+    return document
   }
 
   /** Several exports may follow each other. */
@@ -158,11 +160,23 @@ function isUnfinished(line: Buffer): boolean {
   return !next.value && faultIn(Buffer.from(text)) === Buffer.byteLength(text)
 }
 
+const ALTERNATIVES = [
+  ['key', 'key64'],
+  ['value', 'value64'],
+] as const
+
 /** Checks an entry in Quorate's format. `where` names its position in the input, for errors. */
 export function entryOf(document: JsonObject, where: string): ImportedEntry {
   const invalid = (why: string): InputError => new InputError(`${where}: ${why}`)
   for (const name in document)
     if (!ENTRY_MEMBERS.has(name)) throw invalid(`an entry has no member ${JSON.stringify(name)}`)
+  for (const [name, name64] of ALTERNATIVES) {
+    // Generated files may have null for the unused alternative.
+    const [text, base64] = [document[name] ?? undefined, document[name64] ?? undefined]
+    if (text !== undefined && base64 !== undefined) throw invalid(`give either "${name}" or "${name64}", not both`)
+    if (base64 === undefined && name in document && typeof text !== 'string')
+      throw invalid(`the "${name}" must be a string`)
+  }
   const [key, value] = [keyOfJson(document), valueOfJson(document)]
   const { contentType, lease, ttlMs } = document
   if (key === undefined) throw invalid('there is no "key", and no "key64" in base64url')
