@@ -1,25 +1,36 @@
 // `quorate purge`: erases the earlier values of a key, and reports which members have finished.
-import type { MemberPurgeStatus, PurgeResult, PurgeStatus } from '../../client/index.ts'
+import { ClientError } from '../../client/index.ts'
+import type { Key, MemberPurgeStatus, PurgeResult, PurgeStatus } from '../../client/index.ts'
 import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
-import { CommandFailure, EXIT, writeJson } from '../shared/output.ts'
+import { CommandFailure, EXIT, printable, writeJson } from '../shared/output.ts'
 import { argumentBytes, runCommand } from '../shared/run-command.ts'
+import type { CommandContext } from '../shared/run-command.ts'
 
 export interface PurgeCommandOptions extends CommonOptions {
   readonly key64?: true
   readonly status?: true
 }
 
+interface PurgeReport extends PurgeResult {
+  /** Whether the key has a current value or a version in the history. Null if the history could not be read. */
+  readonly versionFound: boolean | null
+  readonly warnings: readonly string[]
+}
+
+const NO_VERSION =
+  'no version of this key was found: check its spelling. If its history was compacted, values left in the files are still erased'
+const NOT_A_PREFIX = 'purge takes one key, not a prefix: the keys below this one were not purged'
 const BACKUPS =
   'existing backups still contain the earlier values: delete them. Scheduled backups continue from a new base'
 
 export const purge = (io: DataIo, key: string | undefined, options: PurgeCommandOptions): Promise<void> =>
-  runCommand(io, options, async ({ client, signal }) => {
+  runCommand(io, options, async (context) => {
+    const { client, signal } = context
     if ((key === undefined) !== (options.status === true))
       throw new CommandFailure('BAD_PARAMETER', EXIT.usage, 'give either a KEY or --status')
-    const result =
-      key === undefined ? undefined : await client.purge(argumentBytes(key, options.key64, 'KEY'), { signal })
+    const result = key === undefined ? undefined : await purgeKey(context, argumentBytes(key, options.key64, 'KEY'))
     const status = result ?? (await client.purgeStatus({ signal }))
     if (options.json === true) await writeJson(io, status)
     else {
@@ -29,14 +40,34 @@ export const purge = (io: DataIo, key: string | undefined, options: PurgeCommand
     return status.complete ? EXIT.ok : EXIT.unavailable
   })
 
-function resultLines(result: PurgeResult): string[] {
-  const { currentRevision, complete } = result
+/** A key without a version is purged too, because the files may still hold values from its compacted history. */
+async function purgeKey({ client, signal }: CommandContext, key: Key): Promise<PurgeReport> {
+  const result = await client.purge(key, { signal })
+  const warnings = Buffer.from(key).toString('latin1').endsWith('/') ? [NOT_A_PREFIX] : []
+  if (result.currentRevision !== null) return { ...result, versionFound: true, warnings }
+  try {
+    const { done } = await client.history({ key }, { limit: 1, signal })[Symbol.asyncIterator]().next()
+    const versionFound = done !== true
+    return { ...result, versionFound, warnings: versionFound ? warnings : [NO_VERSION, ...warnings] }
+  } catch (error) {
+    // The purge has taken effect, so a failed check must not hide its result.
+    if (!(error instanceof ClientError)) throw error
+    const unchecked = `could not check whether this key has any version: ${error.message}`
+    return { ...result, versionFound: null, warnings: [unchecked, ...warnings] }
+  }
+}
+
+function resultLines(result: PurgeReport): string[] {
+  const { currentRevision, complete, versionFound } = result
   const current =
     currentRevision === null
       ? 'the key has no current value'
       : `the current value (revision ${currentRevision}) stays; to erase it too, replace or delete it and purge again`
   const check = complete ? [] : ['not finished: check with quorate purge --status']
-  return ['the earlier values of the key can no longer be read', current, ...statusLines(result), BACKUPS, ...check]
+  const warnings = result.warnings.map((text) => `warning: ${printable(text)}`)
+  if (versionFound === false) return [...warnings, ...statusLines(result), ...check]
+  const erased = 'the earlier values of the key can no longer be read'
+  return [...warnings, erased, current, ...statusLines(result), BACKUPS, ...check]
 }
 
 function statusLines({ members }: PurgeStatus): string[] {

@@ -4,7 +4,7 @@ import type { RevertResult } from '../../client/index.ts'
 import { write } from '../shared/data-io.ts'
 import { readUntil } from '../data/read-stdin.ts'
 import type { DataIo } from '../shared/data-io.ts'
-import { CommandFailure, EXIT, keyJson, shownBytes, writeJson } from '../shared/output.ts'
+import { CommandFailure, EXIT, keyJson, printable, shownBytes, writeJson } from '../shared/output.ts'
 import { Progress } from '../shared/progress.ts'
 import { runCommand } from '../shared/run-command.ts'
 import type { CommandContext } from '../shared/run-command.ts'
@@ -26,43 +26,62 @@ export interface RevertCommandOptions extends PastKeysOptions {
 /** Keys whose values are compared in the preview. The others are only named. */
 const DIFFS_MAX = 128
 
+const HINTS = {
+  COMPACTED: 'choose a later --to, or exclude the keys whose values are purged or compacted with --except',
+}
+
 export const revert = (io: DataIo, name: string | undefined, options: RevertCommandOptions): Promise<void> =>
-  runCommand(io, options, async (context) => {
-    const { client, signal } = context
-    const { except, note, json, yes, dryRun } = options
-    if (json === true && yes !== true && dryRun !== true)
-      throw new CommandFailure('BAD_PARAMETER', EXIT.usage, 'with --json nobody is asked: give --yes, too')
-    const keys = pastKeys(name, options)
-    const { preview, batches } = await plan(context, keys, options)
-    if (json !== true) {
-      await write(io.stderr, `back to ${understood(options.to, preview.to)}\n${unchangedText(preview)}`)
-      if (preview.keys.length === 0) {
-        await write(io.stdout, 'nothing to revert: no key differs\n')
-        return EXIT.ok
-      }
-      await show(context, preview)
-      if (batches === true) await write(io.stderr, batchesText(preview))
-    }
-    if (dryRun === true) {
-      if (json === true) await writeJson(io, resultJson(preview))
-      else await write(io.stdout, `dry run: ${countOf(preview.keys)} would be reverted\n`)
+  runCommand(io, options, (context) => run(context, name, options), { hints: HINTS })
+
+async function run(context: CommandContext, name: string | undefined, options: RevertCommandOptions): Promise<number> {
+  const { client, io, signal } = context
+  const { except, note, json, yes, dryRun } = options
+  if (json === true && yes !== true && dryRun !== true)
+    throw new CommandFailure('BAD_PARAMETER', EXIT.usage, 'with --json nobody is asked: give --yes, too')
+  const keys = pastKeys(name, options)
+  const outside = except?.filter((entry) => !canMatch(entry, keys)) ?? []
+  const { preview, batches } = await plan(context, keys, options)
+  if (json !== true) {
+    const warnings = outside.map(outsideText).join('')
+    await write(io.stderr, `back to ${understood(options.to, preview.to)}\n${unchangedText(preview)}${warnings}`)
+    if (preview.keys.length === 0) {
+      await write(io.stdout, 'nothing to revert: no key differs\n')
       return EXIT.ok
     }
-    if (json !== true && yes !== true && !(await isConfirmed(context, preview)))
-      throw new CommandFailure('ABORTED', EXIT.notApplied, 'nothing was written; --yes reverts without a question')
-    // Only what was shown is written: the target is fixed, and a later change of an affected key rejects the revert.
-    const request = { to: preview.to.revision, ifRevision: preview.revision, except, note, batches, signal }
-    const progress = new Progress(io.stderr, { verb: 'reverted', unit: 'keys', total: preview.keys.length })
-    let result: RevertResult
-    try {
-      result = await client.revert(keys, { ...request, onProgress: (done) => progress.update(done) })
-    } finally {
-      await progress.end()
-    }
-    if (json === true) await writeJson(io, resultJson(result))
-    else await write(io.stdout, `${countOf(result.keys)} reverted at revision ${result.revision}\n`)
+    await show(context, preview)
+    if (batches === true) await write(io.stderr, batchesText(preview))
+  }
+  if (dryRun === true) {
+    if (json === true) await writeJson(io, resultJson(preview, outside))
+    else await write(io.stdout, `dry run: ${countOf(preview.keys)} would be reverted\n`)
     return EXIT.ok
-  })
+  }
+  if (json !== true && yes !== true && !(await isConfirmed(context, preview)))
+    throw new CommandFailure('ABORTED', EXIT.notApplied, 'nothing was written; --yes reverts without a question')
+  // Only what was shown is written: the target is fixed, and a later change of an affected key rejects the revert.
+  const request = { to: preview.to.revision, ifRevision: preview.revision, except, note, batches, signal }
+  const progress = new Progress(io.stderr, { verb: 'reverted', unit: 'keys', total: preview.keys.length })
+  let result: RevertResult
+  try {
+    result = await client.revert(keys, { ...request, onProgress: (done) => progress.update(done) })
+  } finally {
+    await progress.end()
+  }
+  if (json === true) await writeJson(io, resultJson(result, outside))
+  else await write(io.stdout, `${countOf(result.keys)} reverted at revision ${result.revision}\n`)
+  return EXIT.ok
+}
+
+/** Whether an entry of --except, which is a key or a prefix that ends with a slash, covers any of the keys. */
+function canMatch(entry: string, keys: PastRange): boolean {
+  const excluded = Buffer.from(entry).toString('latin1')
+  const reverted = Buffer.from('key' in keys ? keys.key : keys.prefix).toString('latin1')
+  if (excluded.endsWith('/') && reverted.startsWith(excluded)) return true
+  return 'key' in keys ? excluded === reverted : excluded.startsWith(reverted)
+}
+
+const outsideText = (entry: string): string =>
+  `warning: --except ${printable(entry)} is outside the reverted keys and excludes nothing; give the full key or prefix\n`
 
 /** A dry run. Batches are requested only if one transaction is not enough. */
 async function plan(
@@ -79,13 +98,17 @@ async function plan(
   }
 }
 
-const resultJson = ({ revision, to, keys, skipped, excluded, ...counts }: RevertResult): object => ({
+const resultJson = (
+  { revision, to, keys, skipped, excluded, ...counts }: RevertResult,
+  outside: readonly string[],
+): object => ({
   revision,
   to: momentJson(to),
   keys: keys.map(({ key, ...facts }) => ({ ...keyJson(key), ...facts })),
   skipped: skipped.map(keyJson),
   excluded: excluded.map(keyJson),
   ...counts,
+  ...(outside.length === 0 ? {} : { exceptOutsideRange: outside }),
 })
 
 const countOf = ({ length }: readonly unknown[]): string => `${length} ${length === 1 ? 'key' : 'keys'}`

@@ -66,7 +66,10 @@ const NO_NODE =
 const NO_MAJORITY = 'a majority of the nodes must be up; quorate status shows which ones are'
 const LATER = 'try again later, or allow more time with --timeout'
 
-const HINTS: Readonly<Partial<Record<ClientErrorCode, string>>> = {
+export type Hints = Readonly<Partial<Record<ClientErrorCode, string>>>
+
+const HINTS: Hints = {
+  COMPACTED: 'this history is removed: read the current state, and watch from its revision',
   UNAVAILABLE: NO_NODE,
   CONNECTION_LOST: NO_NODE,
   NO_LEADER: NO_MAJORITY,
@@ -76,17 +79,16 @@ const HINTS: Readonly<Partial<Record<ClientErrorCode, string>>> = {
   UNEXPECTED_ANSWER: '--endpoints must be the HTTP ports of Quorate nodes, not their peer ports or other services',
 }
 
-/** Advice for the user, if there is any. */
-export function hintOf(error: ClientError): string | undefined {
+/** Advice for the user, if there is any. `hints` replace the general ones. */
+export function hintOf(error: ClientError, hints: Hints = {}): string | undefined {
   // The message says what to do.
   if (error.details['needs'] !== undefined || isUntrusted(error.cause)) return undefined
   if (typeof error.details['deleted'] === 'number') return 'the same command deletes the rest'
   if (typeof error.details['written'] === 'number') return 'the same command goes on: it skips what is equal already'
   if (error.outcome === 'unknown')
     return 'check the current state (quorate get KEY, or quorate status) before you repeat the command'
-  if (error.code === 'COMPACTED') return 'this history is removed: read the current state, and watch from its revision'
   if (error.code === 'PRECONDITION_FAILED') return hintOfPrecondition(error.details['currentRevision'])
-  return HINTS[error.code]
+  return hints[error.code] ?? HINTS[error.code]
 }
 
 /** The node was reached, but https with it failed. */
@@ -98,12 +100,17 @@ function hintOfPrecondition(currentRevision: unknown): string | undefined {
 }
 
 /** Prints the error and a hint; with --json one object. */
-export async function reportError(io: DataIo, error: ClientError | CommandFailure, isJson: boolean): Promise<void> {
+export async function reportError(
+  io: DataIo,
+  error: ClientError | CommandFailure,
+  isJson: boolean,
+  hints?: Hints,
+): Promise<void> {
   if (isJson) {
     await write(io.stderr, `${JSON.stringify({ error: errorJson(error) })}\n`)
     return
   }
-  const hint = 'outcome' in error ? hintOf(error) : undefined
+  const hint = 'outcome' in error ? hintOf(error, hints) : undefined
   await write(io.stderr, `error: ${printable(error.message)}\n${hint === undefined ? '' : `hint: ${hint}\n`}`)
 }
 

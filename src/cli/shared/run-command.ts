@@ -10,6 +10,7 @@ import type { DataIo } from './data-io.ts'
 import type { CommonOptions, RangeCommandOptions } from './data-options.ts'
 import { ImpatientTransport } from './impatient-transport.ts'
 import { CommandFailure, EXIT, exitCodeOf, reportError } from './output.ts'
+import type { Hints } from './output.ts'
 import { SAME_SIGNAL_MS } from './signals.ts'
 import type { StopSignal } from './signals.ts'
 
@@ -25,6 +26,8 @@ export interface CommandNature {
   readonly endsAt?: readonly StopSignal[]
   /** The command prints until it is stopped, so it also ends when stdout has lost its reader. */
   readonly isEndless?: boolean
+  /** Hints for errors whose general hint does not fit this command. */
+  readonly hints?: Hints
 }
 
 /** Runs a command with its own client. Failures of the user or the cluster set the exit code; only bugs reject. */
@@ -32,7 +35,7 @@ export async function runCommand(
   io: DataIo,
   options: CommonOptions,
   command: (context: CommandContext) => Promise<number>,
-  { endsAt = ['SIGINT'], isEndless = false }: CommandNature = {},
+  { endsAt = ['SIGINT'], isEndless = false, hints }: CommandNature = {},
 ): Promise<void> {
   const controller = new AbortController()
   const unlisten = io.onSignals(endsAt, (signal) => {
@@ -50,7 +53,7 @@ export async function runCommand(
   } catch (error) {
     const failure = error instanceof OutputError ? new CommandFailure('OUTPUT', EXIT.notApplied, error.message) : error
     if (!(failure instanceof ClientError) && !(failure instanceof CommandFailure)) throw failure
-    await reportError(io, failure, options.json === true)
+    await reportError(io, failure, options.json === true, hints)
     exitCode = failure instanceof ClientError ? exitCodeOf(failure) : failure.exitCode
   } finally {
     unlisten()

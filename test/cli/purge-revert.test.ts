@@ -1,0 +1,65 @@
+// Warnings and hints of `quorate purge` and `quorate revert`, against a real node.
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import pino from 'pino'
+import { afterAll, beforeAll, expect, test } from 'vitest'
+import { loadConfig } from '../../src/config/index.ts'
+import { startNode } from '../../src/start-node.ts'
+import { run } from './data-harness.ts'
+
+let directory, node
+beforeAll(async () => {
+  directory = mkdtempSync(join(tmpdir(), 'quorate-purge-revert-'))
+  const flags = {
+    name: 'n1',
+    'data-dir': join(directory, 'data'),
+    listen: '127.0.0.1:0',
+    'peer-listen': '127.0.0.1:0',
+    'initial-cluster': 'n1=127.0.0.1:7701',
+    'ballast-size': '0',
+  }
+  node = await startNode(loadConfig({ flags, env: {} }).config, pino({ level: 'silent' }))
+}, 60_000)
+afterAll(async () => {
+  await node?.close()
+  rmSync(directory, { recursive: true, force: true })
+})
+
+async function quorate(...args) {
+  const result = await run([...args, '--endpoints', `http://127.0.0.1:${node.httpAddress.port}`, '--timeout', '60s'])
+  return { ...result, stdout: result.stdout.toString() }
+}
+const json = async (...args) => JSON.parse((await quorate(...args, '--json')).stdout)
+
+test('purge warns about a key without a version, and about a prefix', { timeout: 120_000 }, async () => {
+  await quorate('put', 'p/secret', 'x')
+  await quorate('del', 'p/secret')
+  const real = await quorate('purge', 'p/secret')
+  expect(real.stdout).toMatch(/^the earlier values of the key can no longer be read/)
+  expect(await json('purge', 'p/typo')).toMatchObject({ complete: true, versionFound: false })
+  const prefix = await quorate('purge', 'p/')
+  expect(prefix.exitCode).toBe(0)
+  expect(prefix.stdout).toMatch(
+    /^warning: no version of this key was found.*\nwarning: purge takes one key, not a prefix/,
+  )
+  expect(prefix.stdout).not.toContain('can no longer be read')
+})
+
+test('revert warns about entries of --except that cannot match', { timeout: 120_000 }, async () => {
+  const { revision } = await json('put', 'e/sub/a', '1')
+  const args = ['--to', `r${revision}`, '--dry-run', '--except', 'cache/', 'e/', 'e/sub', 'e/sub/a', 'e/sub/cache/']
+  const { exitCode, stderr } = await quorate('revert', 'e/sub/', ...args)
+  expect(exitCode).toBe(0)
+  expect(stderr.match(/(?<=warning: --except )\S+/g)).toEqual(['cache/', 'e/sub'])
+  expect((await json('revert', 'e/sub/a', ...args)).exceptOutsideRange).toEqual(['cache/', 'e/sub', 'e/sub/cache/'])
+})
+
+test('a revert that needs a purged value suggests --except', { timeout: 120_000 }, async () => {
+  const { revision } = await json('put', 'r/secret', 'old')
+  await quorate('put', 'r/secret', 'new')
+  expect(await json('purge', 'r/secret')).toMatchObject({ versionFound: true, warnings: [] })
+  const { exitCode, stderr } = await quorate('revert', 'r/', '--to', `r${revision}`, '--yes')
+  expect(exitCode).toBe(1)
+  expect(stderr).toMatch(/\nhint: choose a later --to, or exclude .* with --except\n$/)
+})
