@@ -3,7 +3,12 @@
 import type { Command, CompactCommand, Fence, KeyRange, Once } from '../api/commands.ts'
 import type { CommandResult } from '../api/command-results.ts'
 import type { EntryBatch } from '../api/log-entries.ts'
-import { CLUSTER_VERSION_MAX, ELECTION_FENCE_VERSION, HISTORY_VERSION } from '../api/cluster-version.ts'
+import {
+  CLUSTER_VERSION_MAX,
+  ELECTION_FENCE_VERSION,
+  HISTORY_VERSION,
+  RETAINED_DELETIONS_VERSION,
+} from '../api/cluster-version.ts'
 import type { Origin } from '../api/origin.ts'
 import { answersWithEntries, isLone, versionNeededBy } from '../api/operations.ts'
 import type { LoneCommand } from '../api/operations.ts'
@@ -363,6 +368,7 @@ export class EntryExecution implements Execution {
       )
     this.#clusterVersion = Math.max(this.#clusterVersion, version)
     if (this.#clusterVersion >= HISTORY_VERSION) this.#keys.beginPasts()
+    if (this.#clusterVersion >= RETAINED_DELETIONS_VERSION) this.#keys.beginRetainingDeletions()
     return { kind: 'raised', revision: this.#keys.revision, version: this.#clusterVersion }
   }
 

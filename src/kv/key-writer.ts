@@ -59,8 +59,7 @@ export class KeyWriter {
   #together: number | undefined
   #marks: RunningMarks
   #keepsPasts: boolean
-  /** As of the start of the entry, like the limits of a cluster version. */
-  readonly #retainsDeletions: boolean
+  #retainsDeletions: boolean
   /** Cluster time in seconds. */
   readonly #nowS: number
 
@@ -121,6 +120,11 @@ export class KeyWriter {
     this.#advance = advance
     this.#revision = Math.max(this.#revision, floor)
     return true
+  }
+
+  /** The cluster version has reached the one from which deletions are retained. */
+  beginRetainingDeletions(): void {
+    this.#retainsDeletions = true
   }
 
   /** Continues from a higher revision. What was there before can no longer be read or watched. */

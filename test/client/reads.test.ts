@@ -78,7 +78,7 @@ describe('the reads of one turn', () => {
 
   test('come in several answers where their values have no room in one', async () => {
     await using client = cluster.client()
-    for (const key of keys(5)) await client.put(key, Buffer.alloc(WIRE_LIMITS.valueBytesMax, key))
+    for (const key of keys(5)) await client.put(key, Buffer.alloc(WIRE_LIMITS.batchReadBytesMax / 2, key))
     const before = cluster.batches
     const entries = await Promise.all(keys(5).map((key) => client.get(key)))
     for (const [at, key] of keys(5).entries()) expect(entries[at]!.text().startsWith(key)).toBe(true)

@@ -132,7 +132,9 @@ describe('an operation that meets a failure', () => {
 
   test('every code of the error table has a row', () => {
     const covered = new Set(ROWS.map(({ failure }) => failure.split(/[ ,]/, 1)[0]))
-    const missing = Object.keys(ERRORS).filter((code) => !covered.has(code) && code !== 'KEY_NOT_FOUND')
+    // Only the retry of a write can get RESPONSE_PURGED, and the rows apply to reads as well.
+    const exempt = new Set(['KEY_NOT_FOUND', 'RESPONSE_PURGED'])
+    const missing = Object.keys(ERRORS).filter((code) => !covered.has(code) && !exempt.has(code))
     expect(missing).toEqual([])
   })
 

@@ -113,7 +113,10 @@ describe('a batch', () => {
 
   it('leaves out the reads that there is no room for, but never all', async () => {
     const bench = openBench()
-    const large = { ...(put('large') as ClientCommand & { op: 'put' }), value: Buffer.alloc(WIRE_LIMITS.valueBytesMax) }
+    const large = {
+      ...(put('large') as ClientCommand & { op: 'put' }),
+      value: Buffer.alloc(WIRE_LIMITS.batchReadBytesMax / 2),
+    }
     for (const key of ['a', 'b', 'c']) await send(bench, encodeBatchRequest([{ ...large, key }]))
     const reads = ['a', 'gone', 'b', 'c', 'gone', 'a'].map(read)
     const answer = await send(bench, encodeBatchRequest(reads))

@@ -121,6 +121,8 @@ export class Model {
       case 'purge':
         return history.purge(this.state, command.purgedKey, this.#index)
       case 'advance-revision':
+        for (let skipped = this.revision + 1; skipped <= command.revision; skipped++)
+          this.#past[skipped] = this.at(this.revision)
         this.state.revision = Math.max(this.revision, command.revision)
         return { kind: 'advanced', revision: this.revision }
       case 'auth':

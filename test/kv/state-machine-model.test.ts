@@ -57,10 +57,12 @@ function readAt(replica: Replica, key: string, revision: number): KeyEntry | und
 /** Each value that the past of a key names is there, and was current for as long as it says. */
 function expectPast(replica: Replica, model: Model, key: string): void {
   for (const { at, end } of valuesOf(replica.state.peek(key)?.past)) {
-    if (end <= model.state.forgottenBelow) continue
+    // A tombstone that was replaced in its own revision was never current.
+    if (end <= model.state.forgottenBelow || end === at.revision) continue
     const record = replica.state.record(at)!
     for (const revision of [at.revision, end - 1]) expect(model.at(revision).get(key)?.value).toEqual(record.value)
-    expect(model.at(end).get(key)?.modRevision).toBe(end)
+    // A retained deletion replaces a value with no entry at all.
+    expect(model.at(end).get(key)?.modRevision ?? end).toBe(end)
   }
 }
 
@@ -103,10 +105,10 @@ function expectSide(replica: Replica, model: Model): void {
 
 const counters = (meta: KvMeta): KvMeta => ({ ...meta, index: 0, term: 0 })
 
-/** Ids of private leases and the order of idempotency keys follow from the index of the entry. */
+/** Ids of private leases, the results of purges and the order of idempotency keys follow from the index of the entry. */
 function isIndependent(command: Command): boolean {
   const text = JSON.stringify(command, (_key, value: unknown) => (typeof value === 'bigint' ? String(value) : value))
-  return !text.includes('"ttlMs"') && !('once' in command && command.once?.kind === 'key')
+  return command.op !== 'purge' && !text.includes('"ttlMs"') && !('once' in command && command.once?.kind === 'key')
 }
 
 describe('a random log', () => {

@@ -2,6 +2,7 @@
 import { beforeEach, describe, expect, it } from 'vitest'
 import { ALL_KEYS, isInRange, rangeOfKey, rangeOfPrefix } from '../../src/api/ranges.ts'
 import { Prng } from '../../src/lib/prng.ts'
+import { PurgeIndex } from '../../src/kv/purges.ts'
 import type { Change } from '../../src/kv/types.ts'
 import type { StateStore } from '../../src/node/ports.ts'
 import { behindCompacted, Deletions } from '../../src/node/watches/watch-past.ts'
@@ -131,6 +132,7 @@ it.each([
   let [taken, open] = [0, 0]
   const items = Array.from({ length: 1_000 }, () => ({ kind: 'record', record: { at: { revision: 1 } } }))
   const view = {
+    purges: new PurgeIndex(),
     list: async () => ({ items, rest: ++taken < pages ? ALL_KEYS : undefined }),
     close: async () => void open--,
   }
