@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import { rescue } from '../../src/node/auth/administrator.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
+import { Bench } from './write-bench.ts'
 
 const HASH = 'a'.repeat(64)
 const credentials = { tokenId: HASH.slice(0, 16), hash: HASH }
@@ -78,10 +79,11 @@ describe('a store that is in use when its nodes get the file', () => {
 
 describe('a rescue', () => {
   it('with an invalid hash or time is refused, because no node could read the entry', async () => {
-    const submitted = []
-    const writes = { submit: (command) => submitted.push(command) }
+    const bench = new Bench()
+    const { writes } = bench
     await expect(rescue(writes, 'nonsense', 0)).rejects.toThrow('not the id of a token')
     await expect(rescue(writes, HASH, NaN)).rejects.toThrow('a time must be')
-    expect(submitted).toEqual([])
+    bench.clock.settle()
+    expect(bench.sent).toEqual([])
   })
 })
