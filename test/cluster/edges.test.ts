@@ -61,17 +61,20 @@ it.runIf(hasCurl())('strange keys are ordinary ones to curl, to each node and to
   for (const { key } of KEYS) expect((await client.delete(key)).deleted).toBe(true)
 })
 
-it.each([0, 1, MiB])('a value of %i bytes comes back as it was, one more than 1 MiB is refused', async (size) => {
-  const value = randomBytes(size)
-  for (const [writer, reader] of await pairs()) {
-    await using one = new Client({ endpoints: writer.url })
-    await using other = new Client({ endpoints: reader.url })
-    await one.put('sized', value)
-    expect(Buffer.from((await other.get('sized')).value).equals(value)).toBe(true)
-    expect((await writer.http('PUT', '/v1/kv/large', Buffer.alloc(MiB + 1))).status).toBe(413)
-    expect((await reader.http('GET', '/v1/kv/large')).status).toBe(404)
-  }
-})
+it.each([0, 1, 1.5 * MiB])(
+  'a value of %i bytes comes back as it was, one more than 1.5 MiB is refused',
+  async (size) => {
+    const value = randomBytes(size)
+    for (const [writer, reader] of await pairs()) {
+      await using one = new Client({ endpoints: writer.url })
+      await using other = new Client({ endpoints: reader.url })
+      await one.put('sized', value)
+      expect(Buffer.from((await other.get('sized')).value).equals(value)).toBe(true)
+      expect((await writer.http('PUT', '/v1/kv/large', Buffer.alloc(1.5 * MiB + 1))).status).toBe(413)
+      expect((await reader.http('GET', '/v1/kv/large')).status).toBe(404)
+    }
+  },
+)
 
 it('a condition is about what any node has written, and the refusal names that revision', async () => {
   for (const [writer, reader] of await pairs()) {
