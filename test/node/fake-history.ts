@@ -76,7 +76,11 @@ export class FakeHistory {
     this.#check()
     if (from < this.meta.compactRevision) return undefined
     const all = this.records.filter((record) => record.at.revision >= from)
-    const cut = all[bounds.recordsMax]?.at.revision ?? this.meta.revision + 1
+    // Like the real store, this returns at least one whole revision.
+    const cut = Math.max(
+      Math.min(from, this.meta.revision) + 1,
+      all[bounds.recordsMax]?.at.revision ?? this.meta.revision + 1,
+    )
     return { records: all.filter((record) => record.at.revision < cut), through: cut - 1 }
   }
 
