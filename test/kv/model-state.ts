@@ -147,7 +147,8 @@ export function isMet(condition: Condition, currentRevision: number): boolean {
 
 /** The cluster version that the command, or an operation of the transaction, needs. */
 export function versionOf(command: Command | TxnOperation): number {
-  if ('remark' in command && command.remark !== undefined && command.remark.note !== '') return 5
+  if ('remark' in command && command.remark !== undefined && command.remark.note !== '')
+    return Math.max(5, OPERATIONS[command.op].since)
   if (command.op === 'compact' && command.sparesPasts === true) return 5
   if (command.op !== 'txn') return OPERATIONS[command.op].since
   return Math.max(1, ...[...command.success, ...command.failure].map(versionOf))
