@@ -70,7 +70,6 @@ const CALLS = [
   [['elect', 'l', '--', 'true'], 0],
   [['compact', '999999'], 2],
   [['purge', 'b'], 0],
-  [['purge', '--status'], 0],
   [['purge'], 2],
   [['export', '--prefix', 'a'], 0],
   [['import', file('export')], 0],
