@@ -17,6 +17,8 @@ let endpoint
 let nobody
 
 beforeAll(async () => {
+  // `mapreduce` and `worker` write a marker file into the current directory.
+  vi.spyOn(process, 'cwd').mockReturnValue(folder)
   nobody = await refusedEndpoint()
   const flags = { name: 'n1', 'data-dir': file('n1'), listen: '127.0.0.1:0', 'peer-listen': '127.0.0.1:0' }
   const { config } = loadConfig({ flags: { ...flags, 'initial-cluster': 'n1=127.0.0.1:7701' }, env: {} })
@@ -130,12 +132,6 @@ describe.concurrent('on a node', () => {
 })
 
 describe.concurrent('where no node answers', () => {
-  // `worker` writes a marker file into the current directory.
-  beforeAll(() => {
-    const cwd = vi.spyOn(process, 'cwd').mockReturnValue(file(''))
-    return () => cwd.mockRestore()
-  })
-
   const calls = CALLS.filter(([words, exitCode]) => exitCode !== 2 && !LOCAL.test(`${words.join(' ')} `))
   it.each([...calls, ...NEED_A_NODE.map((words) => [words])])('%j', async (words) => {
     expect(await codesOf(words, ['--endpoints', nobody])).toEqual([5, 5])
