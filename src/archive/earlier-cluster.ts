@@ -1,12 +1,17 @@
 // When the disks of all nodes are lost at once, their old command lines found an empty cluster with the same id. A backup shows that there was
 // an earlier one.
-import type { BackupConfig } from '../config/index.ts'
 import { isWhole } from './archive.ts'
 import type { ListedBase } from './archive.ts'
 import { openArchive } from './open-archive.ts'
+import type { ArchiveOptions } from './open-archive.ts'
+
+interface GuardOptions extends ArchiveOptions {
+  /** Skips the check (`--found-empty`). */
+  readonly foundsEmpty: boolean
+}
 
 /** Rejects if there are backups of an earlier cluster with this id, or if nobody can tell. */
-export async function confirmNew(config: BackupConfig, clusterId: string): Promise<void> {
+export async function confirmNew(config: GuardOptions, clusterId: string): Promise<void> {
   if (config.foundsEmpty) return
   const bases = await earlierBases(config, clusterId).catch((error: unknown) => {
     const reason = error instanceof Error ? error.message : String(error)
@@ -25,7 +30,7 @@ export async function confirmNew(config: BackupConfig, clusterId: string): Promi
   throw Object.assign(error, { code: 'EARLIER_BACKUP' })
 }
 
-async function earlierBases(config: BackupConfig, clusterId: string): Promise<ListedBase[]> {
+async function earlierBases(config: GuardOptions, clusterId: string): Promise<ListedBase[]> {
   const done = new AbortController()
   try {
     const archive = await openArchive({ ...config, signal: done.signal })
