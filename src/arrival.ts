@@ -1,5 +1,5 @@
-// How a node with an empty directory begins: it founds a cluster with the others in --initial-cluster, or joins one that is running. So the
-// same command serves the first start, an added machine, and a lost disk.
+// Decides whether a node with an empty data directory bootstraps a new cluster with the members in --initial-cluster or
+// joins a running one. This lets the same command serve for the first start, an added machine and a replaced disk.
 import type { Logger as PinoLogger } from 'pino'
 import { confirmNew } from './archive/earlier-cluster.ts'
 import { clusterId, memberId, peerSecrets, tokenMark, type NodeConfig } from './config/index.ts'
@@ -8,11 +8,11 @@ import type { Clock, LostCluster, MemberInfo } from './node/ports.ts'
 import { inspectDirectory, retireDirectory } from './storage/directory-state.ts'
 import { introduceStranger, type Stranger } from './transport/introduction.ts'
 
-/** Time for one address. A cluster that is being founded waits for it, so it is short. Milliseconds. */
+/** Timeout for probing one address. It is short, because it delays the bootstrap of a new cluster. */
 const ASK_TIMEOUT_MS = 1_000
 const ASK_EVERY_MS = 500
 const REMIND_EVERY_MS = 10_000
-/** A member that was removed by order must not come back by itself while its machine is being switched off. Milliseconds. */
+/** A member that an operator removed must not rejoin automatically while its machine is being shut down. */
 const REJOIN_AFTER_MS = 600_000
 
 /** The cluster to join. */
@@ -20,11 +20,11 @@ export interface Destination {
   readonly clusterId: string
   readonly members: readonly MemberInfo[]
   readonly isRejoining: boolean
-  /** Lost clusters that it continues. */
+  /** The lost clusters that it was restored from. */
   readonly lostClusters: readonly LostCluster[]
 }
 
-/** Undefined: the directory is in use, or the node founds a cluster. */
+/** Returns undefined if the directory is already initialized, or if the node should bootstrap a cluster. */
 export async function findDestination(
   config: NodeConfig,
   logger: PinoLogger,
@@ -45,12 +45,15 @@ export async function findDestination(
   return destination
 }
 
-/** Codes of a damaged or incomplete directory. A damaged state alone is none: the others send another one. */
+/**
+ * Error codes of a corrupt or incomplete directory. Corruption of the state alone is not included, because a snapshot
+ * repairs it.
+ */
 const UNUSABLE: ReadonlySet<unknown> = new Set(['CORRUPTION', 'INCOMPLETE'])
 
 /**
- * After a failed start: with `--when-lost rejoin` an unusable directory is set aside, and the next start joins the cluster as a new member.
- * Returns false if there is no running cluster to join.
+ * Handles a failed start under `--when-lost rejoin`: moves an unusable directory aside, so that the next start joins as
+ * a new member. Returns false if that does not apply or there is no running cluster to join.
  */
 export async function setUnusableAside(
   config: NodeConfig,
@@ -78,13 +81,13 @@ class Search {
   readonly #clock: Clock
   readonly #stranger: Stranger
   readonly #founderId: string | undefined
-  /** Undefined: any cluster will do. "quorate member add" prints no token. */
+  /** Undefined if any cluster token is acceptable. The command printed by "quorate member add" has no token. */
   readonly #tokenMark: string | undefined
   readonly #incarnation: string | undefined
-  /** Why there is no cluster to join at these addresses. */
+  /** For each address, why it offered no cluster to join. */
   readonly #reasons = new Map<string, string>()
 
-  /** `incarnation`: of a directory that has not been in use yet. Some of the others may have registered it. */
+  /** @param incarnation That of an initialized but unused directory. Some peers may already have registered it. */
   constructor(
     config: NodeConfig,
     logger: PinoLogger,
@@ -110,7 +113,8 @@ class Search {
     for (;;) {
       const answers = await Promise.all([...places].map((address) => this.#ask(address)))
       const found = answers.filter((answer) => answer?.isFormed === true && !this.#isOfOthers(answer, answers))
-      // A member that joined later does not know which founders have been there.
+      // Prefer a definite response: a member that joined later does not know which initial members have already
+      // started.
       const best = found.find((answer) => answer?.place !== 'expected') ?? found[0]
       if (best !== undefined) return this.#decide(best)
       if (this.#founderId !== undefined) return this.#found()
@@ -123,7 +127,7 @@ class Search {
     }
   }
 
-  /** Its cluster has another token. Members that joined without one do not know it. */
+  /** Whether the responding cluster has a different token. Members that joined without a token do not report one. */
   #isOfOthers({ clusterId: cluster }: Introduction, answers: readonly (Introduction | undefined)[]): boolean {
     const marks = answers.flatMap((answer) => (answer?.clusterId === cluster ? (answer.tokenMark ?? []) : []))
     return this.#tokenMark !== undefined && marks.length > 0 && !marks.includes(this.#tokenMark)
@@ -166,7 +170,8 @@ class Search {
       )
     if (place === 'taken' && whenLost === 'stop') throw lostDirectory(this.#config, found)
     this.#logger.info({ clusterId: found.clusterId, by: found.name }, `joining the cluster of ${found.name}`)
-    // Whatever its place is now: until it joins, another member with its name may come and be lost.
+    // `isRejoining` ignores the current `place`: before this node joins, another member with its name could join and be
+    // lost.
     return {
       clusterId: found.clusterId,
       members,

@@ -1,4 +1,4 @@
-// The port for clients: the HTTP server of a node, with the settings for it.
+// Builds a node's HTTP server from its configuration.
 import type { Logger as PinoLogger } from 'pino'
 import type { Archivist } from './archive/archivist.ts'
 import { isLoopback } from './config/index.ts'
@@ -26,7 +26,7 @@ interface Companions {
   readonly clock: Clock
 }
 
-/** Loads the library for metrics with the first request for them. */
+/** Loads the metrics library on the first scrape. */
 function metricsOf(
   { backup, cacheBytes: cacheBytesMax }: NodeConfig,
   node: QuorateNode,
@@ -66,7 +66,7 @@ export function appOf(config: NodeConfig, node: QuorateNode, logger: PinoLogger,
     versions: { release: VERSION, node: process.version, etcd: ETCD_VERSION },
     isLoopback: isLoopback(listen.host),
     allowedHosts: advertise === undefined ? [] : [new URL(advertise).hostname],
-    // Also behind a proxy that ends TLS, pages of the advertised address are the node's own.
+    // Behind a TLS-terminating proxy, the advertised URL is still the node's own origin.
     allowedOrigins: advertise?.startsWith('https:') === true ? [...allowedOrigins, advertise] : allowedOrigins,
     isEmbeddable: allowedOrigins.length > 0,
     findPageFile: pageFiles(),

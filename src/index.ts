@@ -1,4 +1,4 @@
-// The public interface of the package: runs a node inside another process, and has the client.
+// The package's public API: the client, and `startNode` for running a node inside an application.
 export { startNode } from './embed/start.ts'
 export type { EmbeddedNode } from './embed/embedded-node.ts'
 export type { EmbedOptions } from './embed/embed-options.ts'

@@ -1,4 +1,4 @@
-// The data directory of a node that starts: what a new one is, and what has changed since the last run.
+// Opens the data directory at startup: initializes a new one, or applies changed addresses to an existing one.
 import { randomBytes } from 'node:crypto'
 import type { Logger as PinoLogger } from 'pino'
 import type { Destination } from './arrival.ts'
@@ -10,10 +10,7 @@ import type { DataDirectory } from './storage/data-directory.ts'
 
 type NewIdentity = Parameters<typeof openDataDirectory>[0]['identity']
 
-/**
- * Creates or checks the data directory. The addresses of members may have changed since the first start; their names
- * may not.
- */
+/** Creates or validates the data directory. Member addresses may change after the first start, but names may not. */
 export async function openDirectory(
   config: NodeConfig,
   destination: Destination | undefined,
@@ -31,7 +28,7 @@ export async function openDirectory(
   return directory
 }
 
-/** --initial-cluster keeps the founding members for ever, so only what differs from them is news. */
+/** --initial-cluster keeps listing the initial members, so only entries that differ from those are address changes. */
 async function noteAddresses({ initialCluster }: NodeConfig, directory: DataDirectory, logger: PinoLogger) {
   const { members, founders, joined } = directory.identity
   const isFounding = ({ name, peer }: InitialMember): boolean =>
@@ -60,7 +57,9 @@ function founder({ clusterToken, initialCluster, name }: NodeConfig): NewIdentit
   return { clusterId: cluster, nodeId: memberId(cluster, name), name, members }
 }
 
-/** A new member has an id that nobody had before: so no vote of an earlier one with its name can be given twice. */
+/**
+ * A joining member gets a fresh id, so it cannot cast a second vote on behalf of an earlier member with the same name.
+ */
 function newcomer({ name }: NodeConfig, destination: Destination): NewIdentity {
   const { isRejoining, ...cluster } = destination
   return { ...cluster, nodeId: randomBytes(8).toString('hex'), name, joined: { isRejoining } }

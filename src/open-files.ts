@@ -1,18 +1,18 @@
-// Divides the limit of open files between databases and client connections. Sockets count as files: without the division, idle connections
-// could use up the limit, and the database could not open its next file.
+// Divides the open file limit between databases and client connections. Otherwise idle sockets could exhaust the limit
+// and prevent a database from opening its next file.
 import { openSync, readSync } from 'node:fs'
 
-/** Reserved for all other files: the log, connections of peers, the event loop. An idle node uses about 50. */
+/** Reserved for everything else: the log, peer connections and the event loop. An idle node uses about 50. */
 const OWN_FILES = 128
-/** Databases do not need more. */
+/** The most that the databases can make use of. */
 const DATA_FILES_MAX = 8_000
-/** Below this limit, a warning is logged at the start. */
+/** A lower limit causes a warning at startup. */
 const SMALL_LIMIT = 4_096
 
 export interface FileShares {
-  /** For all databases of the process together. */
+  /** Total for all databases in the process. */
   readonly data: number
-  /** For connections of clients. */
+  /** Total for client connections. */
   readonly clients: number
 }
 
@@ -22,7 +22,7 @@ export function fileShares(limit: number): FileShares {
   return { data, clients: divided - data }
 }
 
-/** A warning for the log; undefined if the limit is large enough. */
+/** Returns a warning to log, or undefined if the limit is high enough. */
 export function adviceOn(limit: number): string | undefined {
   if (limit >= SMALL_LIMIT) return undefined
   const { data, clients } = fileShares(limit)
@@ -32,19 +32,21 @@ export function adviceOn(limit: number): string | undefined {
   )
 }
 
-/** The descriptor of /proc/self/limits. It stays open, because the limit must be readable when no more files can be opened. */
+/**
+ * Descriptor of /proc/self/limits. It stays open so that the limit can be read even when no more files can be opened.
+ */
 let shown: number | undefined
 
 /**
- * The current limit; Infinity if there is none. Node.js raises the soft limit to the hard one at its start. On Linux, other processes can
- * change it at any time.
+ * Returns the current limit, or Infinity if there is none. Node.js raises the soft limit to the hard limit at startup.
+ * On Linux, another process can change it at any time.
  */
 export function openFilesLimit(): number {
   if (process.platform !== 'linux') return reportedLimit()
   try {
     shown ??= openSync('/proc/self/limits', 'r')
   } catch {
-    // A container without /proc: the limit of the first call is used.
+    // In a container without /proc, use the limit from the first call.
     return reportedLimit()
   }
   const bytes = Buffer.alloc(4_096)
@@ -58,7 +60,7 @@ interface Report {
 
 let reported: number | undefined
 
-/** Read once, because a report takes some milliseconds. Windows has no such limit. */
+/** Cached, because generating a report takes several milliseconds. Windows has no such limit. */
 function reportedLimit(): number {
   reported ??= numberOf((process.report.getReport() as Report).userLimits?.open_files?.soft)
   return reported

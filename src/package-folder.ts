@@ -1,9 +1,12 @@
-// The folder of the package, for the files that the program reads from it: package.json, and the web page in dist/ui.
+// Locates the package root, for files that are read at run time, such as package.json and the web UI in dist/ui.
 import { existsSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
-/** Where package.json is. The program runs from `src`, and from files of `dist` at any depth. */
+/**
+ * The directory that contains package.json. It is searched for, because this code runs from `src` and from various
+ * depths in `dist`.
+ */
 export const PACKAGE_FOLDER = packageAround(dirname(fileURLToPath(import.meta.url)))
 
 function packageAround(folder: string): string {

@@ -1,4 +1,4 @@
-// Reads the files of the web page from dist/ui, where the build puts them. Each is read when it is first asked for, and then kept.
+// Loads the web UI's files from dist/ui. Each file is read on first request and then cached.
 import { createHash } from 'node:crypto'
 import { readdir, readFile } from 'node:fs/promises'
 import { extname, join } from 'node:path'
@@ -20,7 +20,7 @@ const TYPES: Readonly<Record<string, string>> = {
 const compress = promisify(gzip)
 const sha256 = (content: string | Uint8Array): Buffer => createHash('sha256').update(content).digest()
 
-/** Without a built page no file is found. */
+/** If the web UI has not been built, no file is found. */
 export function pageFiles(folder: string = FOLDER): FindPageFile {
   let opening: Promise<ReadonlySet<string>> | undefined
   const files = new Map<string, Promise<PageFile>>()
@@ -30,14 +30,14 @@ export function pageFiles(folder: string = FOLDER): FindPageFile {
     if (known !== undefined) return known
     const reading = name.endsWith('.html') ? readDocument(folder, name, find) : read(folder, name)
     files.set(name, reading)
-    // A file that could not be read, such as for lack of file descriptors, is tried again.
+    // Do not cache a failed read, such as one that ran out of file descriptors.
     reading.catch(() => files.delete(name))
     return reading
   }
   return find
 }
 
-/** Only names in the folder are ever opened, so a request cannot lead out of it. */
+/** Only names from this listing are ever opened, which rules out path traversal. */
 async function namesIn(folder: string): Promise<ReadonlySet<string>> {
   const entries = await readdir(folder, { withFileTypes: true }).catch(() => [])
   return new Set(entries.filter((entry) => entry.isFile() && extname(entry.name) in TYPES).map(({ name }) => name))
@@ -51,7 +51,9 @@ async function pageFile(name: string, bytes: Uint8Array, policy: string): Promis
   return { type: TYPES[extname(name)]!, bytes, gzip: await compress(bytes), version, policy }
 }
 
-/** Adds their versions to the addresses of the files that a document names, so that browsers can keep the files without asking again. */
+/**
+ * Appends a content version to each asset URL in an HTML document, so that browsers can cache the assets indefinitely.
+ */
 async function readDocument(folder: string, name: string, find: FindPageFile): Promise<PageFile> {
   let html = await readFile(join(folder, name), 'utf8')
   for (const [address, file = ''] of html.matchAll(/(?<=(?:href|src)=")ui\/([^"]+)(?=")/g)) {
@@ -62,9 +64,9 @@ async function readDocument(folder: string, name: string, find: FindPageFile): P
 }
 
 /**
- * Programs that were written for release 0.2.0 request the addresses in double quotes as they stand. So relative ones, which only a browser
- * resolves, are in single quotes, and the icon has a full address, too. No browser that runs the page looks there: behind a gateway, that
- * address may be somebody else's.
+ * Scripts written for release 0.2.0 request every double-quoted URL verbatim. Relative URLs, which only a browser
+ * resolves, are therefore single-quoted, and the icon also gets an absolute URL. That one is inside <noscript> so that
+ * browsers ignore it: behind a gateway, it may belong to another service.
  */
 const forAllReaders = (html: string): string =>
   html
@@ -74,7 +76,7 @@ const forAllReaders = (html: string): string =>
       (link, address) => `<noscript><link rel="icon" href="/${address}" /></noscript>${link}`,
     )
 
-/** Inline scripts of the document are allowed by their hashes. */
+/** Builds the Content-Security-Policy, which allows the document's inline scripts by hash. */
 function policyOf(html: string): string {
   const scripts = Array.from(
     html.matchAll(/<script>([\s\S]*?)<\/script>/g),

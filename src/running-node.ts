@@ -1,4 +1,5 @@
-// What `startNode` gives to programs. The declarations of the package lead here, and to no package that it does not install.
+// The types that `startNode` returns. They are part of the published declarations, so they must not depend on packages
+// that users do not install.
 
 export interface ListeningAddress {
   readonly host: string
@@ -8,8 +9,8 @@ export interface ListeningAddress {
 export interface RunningNode {
   readonly httpAddress: ListeningAddress
   readonly peerAddress: ListeningAddress
-  /** Resolves with the reason when a failure stops the node. */
+  /** Resolves with the cause if a fatal error stops the node. */
   readonly failed: Promise<Error>
-  /** Hands leadership over, waits for pending requests, makes the state durable, and closes. */
+  /** Transfers leadership, waits for pending requests, flushes the state to disk, and shuts down. */
   close(): Promise<void>
 }

@@ -1,4 +1,4 @@
-// The composition root: starts a node from a configuration. The only place that knows every adapter.
+// The composition root: starts a node from its configuration. This is the only module that knows every adapter.
 import { CLUSTER_VERSION_MAX } from './api/cluster-version.ts'
 import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
@@ -36,23 +36,23 @@ import { VERSION } from './version.ts'
 
 export type { ListeningAddress, RunningNode } from './running-node.ts'
 
-/** A node whose ports are all open. */
+/** The default: open both the HTTP port and the peer port. */
 const OPEN = { hasHttp: true, hasPeers: true } as const
 
-/** Which ports a node opens. Without peers it can only be alone. */
+/** Which network ports a node opens. Without a peer port it can only be a single-node cluster. */
 export interface Ports {
   readonly hasHttp: boolean
   readonly hasPeers: boolean
 }
 
-/** A running node, for what is in the same process. */
+/** A running node, with access to its internals for code in the same process. */
 export interface StartedNode extends Pick<RunningNode, 'failed' | 'close'> {
   readonly node: QuorateNode
   readonly httpAddress: ListeningAddress | undefined
   readonly peerAddress: ListeningAddress | undefined
 }
 
-/** Monotonic time and timers of this process. */
+/** The process's monotonic clock and timers. */
 export const systemClock: Clock = {
   now: () => performance.now(),
   after: (delayMs, callback) => {
@@ -66,10 +66,10 @@ export const systemClock: Clock = {
 
 const NETWORK = { clock: systemClock, random: randomBytes, version: VERSION }
 
-/** What to close if the start fails, in the order of opening. Closing twice is harmless. */
+/** Resources to close if startup fails, in the order in which they were opened. Closing twice is harmless. */
 type Closers = (() => Promise<void>)[]
 
-/** Starts a node. Rejects with a readable message when the data directory, a port or the disk fails. */
+/** Starts a node. Rejects with a descriptive error if the data directory, a port or the disk is unusable. */
 export async function startNode(given: GivenConfig, logger: PinoLogger): Promise<RunningNode> {
   const { failed, close, httpAddress, peerAddress } = await startWith(completeConfig(given), logger, OPEN)
   assert(httpAddress !== undefined && peerAddress !== undefined, 'the ports are open')
@@ -168,7 +168,7 @@ async function closeAll({ app, certificates, archivist, node, audit, directory }
   }
 }
 
-/** Nobody else can lead: the first election need not wait for others. */
+/** A node without peers is the only candidate, so its first election can start almost immediately. */
 const ALONE = { replication: { electionTimeoutTicks: 4, heartbeatTicks: 1 } } as const
 
 function peerPort(config: NodeConfig, self: PeerHello, { identity }: DataDirectory, logger: PinoLogger): TcpTransport {
@@ -193,7 +193,7 @@ function peerPort(config: NodeConfig, self: PeerHello, { identity }: DataDirecto
 
 const bookOf = ({ updateMembers: remember, markRemoved }: DataDirectory): MemberBook => ({ remember, markRemoved })
 
-/** Undefined if this node writes no backups. */
+/** Returns undefined if scheduled backups are not configured. */
 async function archivistOf({ backup, name }: NodeConfig, node: QuorateNode, logger: PinoLogger) {
   if (backup === undefined) return undefined
   const closing = new AbortController()
@@ -202,7 +202,9 @@ async function archivistOf({ backup, name }: NodeConfig, node: QuorateNode, logg
   return new Archivist(node, archive, backup, { release: VERSION, logger, clock: systemClock, closing })
 }
 
-/** The hello of this node for its peers. A getter, because the start number grows while the node runs. */
+/**
+ * Builds this node's handshake message. `start` is a getter, because the start number increases while the node runs.
+ */
 export const introduce = (
   self: MemberInfo,
   boot: Boot,
@@ -223,17 +225,17 @@ export const introduce = (
   },
 })
 
-/** Later calls return the promise of the first. */
+/** Repeated calls return the same promise. */
 function once(close: () => Promise<void>): () => Promise<void> {
   let closing: Promise<void> | undefined
   return () => (closing ??= close())
 }
 
-/** The state is opened first: the entries that the log keeps in memory depend on it. */
+/** Opens the state first, because it determines which entries the log keeps in memory. */
 async function openStorage(config: NodeConfig, directory: DataDirectory, logger: PinoLogger, closers: Closers) {
   const { groupPath } = directory
   const { members, nodeId, joined } = directory.identity
-  // The state of a member that joins comes from the leader.
+  // A joining member starts with an empty configuration and receives its state from the leader.
   const configuration = foundingConfiguration(joined === undefined ? members : [])
   const { voters } = configuration.confState
   const states = await openStateStorage({
@@ -285,7 +287,7 @@ function nodeOptions(config: NodeConfig, identity: Identity): NodeOptions {
     logRetention: { retainBytes: config.logRetainBytes, retainEntries: config.logRetainEntries },
     repair: config.stateRepair,
     hasPeerSecret: config.peerSecret !== undefined,
-    // "quorate member add" prints no token.
+    // The command printed by "quorate member add" has no token.
     tokenMark: identity.joined && config.clusterToken === '' ? undefined : tokenMark(config.clusterToken),
     adminTokenHash: config.adminTokenHash,
     scrubIntervalMs: config.scrubIntervalMs,

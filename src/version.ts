@@ -1,4 +1,4 @@
-// The release number from package.json, as shown in responses, handshakes and `--version`.
+// The version from package.json, as shown in responses, handshakes and `--version`.
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { PACKAGE_FOLDER } from './package-folder.ts'

@@ -1,4 +1,5 @@
-// Backups of clusters in one place: whole states ("bases"), and between them the replicated log.
+// Reads and writes the backups in one storage backend: base backups (full copies of the state) and the log segments
+// between them.
 import { createHash } from 'node:crypto'
 import { compressed, decompressed } from '../backup/compression.ts'
 import { readBackup, readPreamble, writeBackup } from '../backup/frames.ts'
@@ -11,10 +12,10 @@ import type { LogName } from './names.ts'
 import { ArchiveError, isDamage } from './place.ts'
 import type { ArchivePlace } from './place.ts'
 
-/** Small enough to be held in memory, and sent again after an error. */
+/** Size of a base backup chunk. It is small enough to buffer in memory and to resend after an error. */
 const PIECE_BYTES = 4 * 1024 * 1024
 
-/** A whole state, written and read back. */
+/** A full copy of the state that has been written and verified. */
 export interface Base {
   readonly name: string
   readonly preamble: Preamble
@@ -28,12 +29,12 @@ export interface LogPiece {
   readonly sha256: string
 }
 
-/** A piece of the log that was read back. */
+/** A log segment that has been read back and verified. */
 export interface KeptLog extends LogName {
   readonly sha256: string
 }
 
-/** A base as its names tell it. It may be incomplete. */
+/** A base backup as described by its object names. It may be incomplete. */
 export interface ListedBase {
   readonly name: string
   readonly index: number
@@ -45,13 +46,13 @@ export class Archive {
   readonly place: ArchivePlace
   readonly #key: Uint8Array | undefined
 
-  /** `key`: content of the key file, if backups are encrypted. */
+  /** @param key Contents of the key file, if backups are encrypted. */
   constructor(place: ArchivePlace, key: Uint8Array | undefined) {
     this.place = place
     this.#key = key
   }
 
-  /** Names of the clusters that have objects here, as `clusterName` makes them. */
+  /** Lists the clusters that have backups here, named as by `clusterName`. */
   async clusters(): Promise<string[]> {
     const found: string[] = []
     for (const folder of (await this.place.folders()).filter(isClusterName).toSorted())
@@ -66,7 +67,7 @@ export class Archive {
     return false
   }
 
-  /** The whole bases, oldest first. Without those whose description is damaged. */
+  /** Returns the complete base backups, oldest first. Those with a damaged manifest are reported and skipped. */
   async bases(cluster: string, onDamage: (error: Error) => void = () => {}): Promise<Base[]> {
     const listed = await this.listBases(cluster)
     const found = await Promise.all(
@@ -81,7 +82,7 @@ export class Archive {
     return found.filter((base) => base !== undefined)
   }
 
-  /** Oldest first. */
+  /** Lists all base backups, including incomplete ones, oldest first. */
   async listBases(cluster: string): Promise<ListedBase[]> {
     const bases: (ListedBase & { readonly parts: string[] })[] = []
     for await (const name of this.place.list(`${cluster}/base-`)) {
@@ -94,7 +95,7 @@ export class Archive {
     return bases
   }
 
-  /** Pieces of the log with entries after `index`. */
+  /** Lists the log segments that contain entries after `index`. */
   async logs(cluster: string, index = 0): Promise<LogName[]> {
     const logs: LogName[] = []
     for await (const name of this.place.list(`${cluster}/log-`, logsAfter(cluster, index))) {
@@ -104,14 +105,15 @@ export class Archive {
     return logs
   }
 
-  /** Resolves when the base was read back. A base that was interrupted has no object named done. */
+  /** Writes a base backup and verifies it by reading it back. An interrupted backup has no `done` object. */
   async writeBase(preamble: Preamble, parts: AsyncIterable<Part>): Promise<Base> {
     const name = newBaseName(clusterName(preamble.clusterId, preamble.life), preamble.index, preamble.takenAtMs)
     const pieces: { sha256: string }[] = []
     try {
       return await this.#writeBase(name, pieces, preamble, parts)
     } catch (error) {
-      // On a full drive, what is left would keep it full. What cannot be removed now goes with the interrupted ones.
+      // Remove the partial backup, which would otherwise keep a full disk full. Whatever cannot be removed now is
+      // cleaned up later as a stalled backup.
       const left = Array.from({ length: pieces.length + 1 }, (_, number) => pieceName(name, number))
       for (const part of [`${name}/done`, ...left]) if (!(await this.place.remove(part).catch(() => false))) break
       throw error
@@ -138,7 +140,7 @@ export class Archive {
     return base
   }
 
-  /** All of it is checked. */
+  /** Reads and verifies an entire base backup. */
   async readBase(name: string): Promise<void> {
     await this.checkBase(await this.facts(name))
   }
@@ -148,18 +150,18 @@ export class Archive {
     while ((await parts.next()).done !== true);
   }
 
-  /** Looks for a piece without reading it. */
+  /** Checks that a chunk exists without reading it. */
   async confirmPiece(name: string): Promise<void> {
     for await (const found of this.place.list(name)) if (found === name) return
     throw new ArchiveError('MISSING_OBJECT', `${name} in ${this.place.name} does not exist`)
   }
 
-  /** Reads the first piece, and checks the key. */
+  /** Reads the first chunk and checks the encryption key. */
   openBase(base: Base): Promise<OpenedBackup> {
     return readBackup(this.#contentOf(base), this.#key)
   }
 
-  /** Resolves when the piece was read back. */
+  /** Writes a log segment and verifies it by reading it back. */
   async writeLog(preamble: Preamble, entries: readonly Entry[]): Promise<KeptLog> {
     const file: Buffer[] = []
     for await (const chunk of writeBackup(preamble, compressed('entries', once(encodeEntries(entries))), this.#key))
@@ -173,17 +175,17 @@ export class Archive {
     return log
   }
 
-  /** Rejects if the piece is gone, or has changed. */
+  /** Rejects if the segment is missing or has changed. */
   async confirmLog(log: KeptLog): Promise<void> {
     await this.#verified(log.name, log.sha256)
   }
 
-  /** All of it is checked. */
+  /** Reads and verifies an entire log segment. */
   readLog(log: LogName): Promise<LogPiece> {
     return this.#read(log, (content) => this.#decoded(log, content))
   }
 
-  /** What a piece says of itself. Needs no key. */
+  /** Reads the preamble of a log segment. No key is needed. */
   logPreamble(log: LogName): Promise<Preamble> {
     return this.#read(log, (content) => readPreamble(once(content)))
   }
@@ -207,7 +209,7 @@ export class Archive {
     return { preamble, entries, sha256: sha256(content) }
   }
 
-  /** What `done` says. */
+  /** Reads the manifest of a base backup from its `done` object. */
   async facts(name: string): Promise<Base> {
     const [sum, ...rest] = (await this.place.get(`${name}/done`)).toString().split(' ')
     const facts = rest.join(' ')
@@ -230,8 +232,8 @@ export class Archive {
 export const isWhole = ({ parts }: ListedBase): boolean => parts.includes('done')
 
 /**
- * The pieces that continue a state at `index` without a gap, in their order. Two writers may have written the same entries in other pieces, so
- * pieces can overlap.
+ * Returns the log segments that continue the state at `index` without a gap, in order. Segments may overlap, because
+ * two writers can archive the same entries with different boundaries.
  */
 export function chainFrom(index: number, logs: readonly LogName[]): LogName[] {
   const chain: LogName[] = []

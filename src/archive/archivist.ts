@@ -1,4 +1,4 @@
-// Writes the scheduled backups while this node has the duty: a whole state from time to time, and all entries of the log.
+// Writes scheduled backups while this node has the backup duty: periodic base backups, and every entry of the log.
 import type { BackupStatus } from '../api/documents/status.ts'
 import type { Preamble } from '../backup/preamble.ts'
 import { preambleOf } from '../backup/preamble.ts'
@@ -21,14 +21,14 @@ export interface Schedule {
 interface Surroundings {
   readonly release: string
   readonly logger: Logger
-  /** For all intervals. */
+  /** The monotonic clock, used for all intervals. */
   readonly clock: Pick<Clock, 'now' | 'after'>
-  /** The time of day, in Unix milliseconds. It may be wrong, and change at any time. */
+  /** Wall-clock time in Unix milliseconds. It may be wrong and may jump. */
   readonly timeOfDay?: () => number
   readonly closing?: AbortController
 }
 
-/** The part of a node that is used here. */
+/** The part of a node that the scheduler uses. */
 export interface Source {
   identity(): Identity
   takeBackupDuty(): Promise<boolean>
@@ -37,15 +37,15 @@ export interface Source {
   lastPurgeIndex(): number
 }
 
-/** The duty ends soon after the last request for it. */
+/** How often the backup duty is renewed. It expires soon after the last renewal. */
 const ASK_EVERY_MS = 10_000
 const FIRST_COPY_MS = 1_000
-/** Long enough for another node to take over. */
+/** Delay after a failure, long enough for another node to take over the duty. */
 const AFTER_FAILURE_MS = 60_000
-/** For the confirmation of the leader. A node that ends waits for it. */
+/** How long to wait for the leader to confirm a copy. This can delay shutdown. */
 const COPY_TIMEOUT_MS = 10_000
 const TURNS_UNTIL_WARNING = 10
-/** What the clocks of healthy nodes may differ. A copy that seems to come from later tells nothing about its age. */
+/** Maximum expected clock skew between healthy nodes. A backup dated further in the future has an unknown age. */
 const CLOCKS_APART_MS = 60_000
 
 export class Archivist {
@@ -61,21 +61,24 @@ export class Archivist {
   #running: Promise<void> = Promise.resolve()
   #writingBase: Promise<void> | undefined
   #hasDuty = false
-  /** What the next piece of the log continues. */
+  /** The base backup and log segment that the next segment continues. */
   #reach = NOTHING
-  /** The last entry that is in the archive. Undefined: the log is of no use before the next base. */
+  /** Index of the last archived entry. Undefined if log segments are useless until the next base backup. */
   #archivedIndex: number | undefined
-  // All by the monotonic clock.
+  // These timestamps come from the monotonic clock.
   #baseAtMs: number | undefined
   #logAtMs: number | undefined
-  /** The last `#logAtMs`, of any duty. */
+  /** The latest `#logAtMs` that had a base backup. Unlike `#logAtMs`, it is not reset when the duty is regained. */
   #completeAtMs: number | undefined
   #failedAtMs = -Infinity
   #confirmations = 0
-  /** A cluster has no life until its version is raised: a new one before all founders are there, another one before its upgrade is finished. */
+  /**
+   * A cluster has no life id until its version is raised. A new cluster waits for all initial members, and an older one
+   * for its upgrade to finish.
+   */
   #turnsWithoutLife = 0
 
-  /** `closing` may also interrupt the requests of the archive. */
+  /** The archive may share `closing`, so that closing the scheduler also aborts its requests. */
   constructor(
     source: Source,
     archive: Archive,
@@ -92,14 +95,17 @@ export class Archivist {
     this.#closing = closing
   }
 
-  /** Undefined while another node writes the backups. Pieces of the log are worth nothing without a whole copy. */
+  /** Undefined while another node writes the backups. Log segments count only once there is a base backup. */
   get status(): BackupStatus | undefined {
     if (!this.#hasDuty) return undefined
     const hasBase = this.#reach.base !== undefined
     return { baseAgeMs: this.#ageOf(this.#baseAtMs), logAgeMs: hasBase ? this.#ageOf(this.#logAtMs) : null }
   }
 
-  /** For metrics. What this process has reached or found, also while another node has the duty. Unix milliseconds. */
+  /**
+   * Times of the latest backups that this process wrote or found, in Unix milliseconds, for metrics. They remain
+   * available after the duty moves to another node.
+   */
   get reached(): { readonly baseAtMs: number | undefined; readonly logAtMs: number | undefined } {
     const dateOf = (atMs: number | undefined): number | undefined =>
       atMs === undefined ? undefined : this.#timeOfDay() - this.#ageOf(atMs)!
@@ -110,7 +116,7 @@ export class Archivist {
     this.#running = this.#run()
   }
 
-  /** Interrupts what is being written. The next writer goes on from there. */
+  /** Aborts any write in progress. The next writer continues from the last complete object. */
   async close(): Promise<void> {
     this.#closing.abort()
     await this.#running
@@ -123,7 +129,7 @@ export class Archivist {
       if (this.#clock.now() >= this.#failedAtMs + AFTER_FAILURE_MS)
         await this.#turn().catch((error: unknown) => this.#fail(error))
       const { logEveryMs } = this.#schedule
-      // The log keeps entries for the backup only after the first copy.
+      // Start early, because the log retains entries for the backup only after the first copy.
       const delayMs = Math.min(this.#logAtMs === undefined ? FIRST_COPY_MS : ASK_EVERY_MS, logEveryMs)
       await pause(delayMs, signal, this.#clock)
     }
@@ -132,7 +138,7 @@ export class Archivist {
   async #turn(): Promise<void> {
     const { clusterId, life } = this.#source.identity()
     if (life === null) return this.#waitForUpgrade()
-    // Without a leader, there are no new entries either.
+    // The request fails when there is no leader, but then there are no new entries to archive either.
     if (!(await this.#source.takeBackupDuty().catch(() => false))) {
       this.#hasDuty = false
       return
@@ -156,8 +162,8 @@ export class Archivist {
   }
 
   /**
-   * Entries from before a purge may have the purged values, and so does their base. They are not copied any more: the
-   * backups continue from a new base. Returns whether that is due now.
+   * Stops archiving entries that precede a purge, because they and their base backup may contain the purged values.
+   * Returns true if the backups must now continue from a new base backup.
    */
   #skipPurged(): boolean {
     if (this.#archivedIndex === undefined || this.#archivedIndex >= this.#source.lastPurgeIndex()) return false
@@ -169,7 +175,7 @@ export class Archivist {
     return true
   }
 
-  /** Finds out how far the archive reaches. */
+  /** Finds the point from which the archive can be continued. */
   async #begin(cluster: string): Promise<void> {
     const { place } = this.#archive
     const known = this.#reach.base
@@ -196,7 +202,7 @@ export class Archivist {
     await this.#unfinished.removeStalled(this.#archive, cluster, this.#clock.now(), this.#logger)
   }
 
-  /** What the next piece continues may be gone: then it could not be restored. */
+  /** Checks that the chain still exists. A segment appended to a broken chain could not be restored. */
   async #confirmReach(cluster: string): Promise<void> {
     try {
       await confirmReach(this.#archive, this.#reach, this.#confirmations++)
@@ -218,10 +224,10 @@ export class Archivist {
         preamble,
         compressed('state', until(this.#closing.signal, copy.chunks())),
       )
-      // The place may have been emptied meanwhile.
+      // The backend may have been emptied in the meantime, which resets the index.
       this.#archivedIndex ??= copy.index
       const { log } = this.#reach
-      // Retention may remove earlier pieces.
+      // Forget a segment that precedes this base backup, because retention may remove it.
       this.#reach = { base, log: log !== undefined && log.last > copy.index ? log : undefined }
       this.#baseAtMs = startedAtMs
       const { keys, revision } = preamble
@@ -261,7 +267,7 @@ export class Archivist {
 
   #logPreamble({ entries, state, clusterTimeMs }: LogCopy, after: number): Preamble {
     const { term, index } = entries.at(-1)!
-    // Only the state after the last applied entry is known.
+    // The digest is known only for the state after the last applied entry.
     const digest = index === state.index ? state.digest : ''
     return this.#preamble({ ...state, term, index, digest }, { after, clusterTimeMs })
   }
@@ -286,7 +292,7 @@ export class Archivist {
     )
   }
 
-  /** Without requests for it, the duty goes to another node. */
+  /** Pauses after a failure. The duty is not renewed meanwhile, so it can move to another node. */
   #fail(error: unknown): void {
     if (this.#closing.signal.aborted) return
     const { baseAgeMs = null, logAgeMs = null } = this.status ?? {}

@@ -1,15 +1,15 @@
-// Tells a folder on a drive from the empty one that is left where its drive is not mounted. Backups written there would fill the disk of the
-// machine, and disappear below the drive when it is back. Systems without the files below are believed.
+// Detects a backup directory whose drive is not mounted. Backups written to the bare mount point would fill the local
+// disk and be hidden once the drive is mounted again. The check is skipped on systems that lack the files below.
 import { promises as fs } from 'node:fs'
 import { ArchiveError } from './place.ts'
 
-/** The mounts of the system, and those that it should have. */
+/** The files that list the current mounts and the configured mounts. */
 const SYSTEM = { mounts: '/proc/self/mountinfo', table: '/etc/fstab' }
 
 export class Drive {
   readonly #folder: string
   readonly #system: typeof SYSTEM
-  /** Where it was mounted when it was last seen. */
+  /** The mount point that contained the directory at the last check. */
   #mountedAt: string | undefined
   #isNoted = false
 
@@ -18,7 +18,7 @@ export class Drive {
     this.#system = system
   }
 
-  /** Rejects if a drive belongs to the folder, and is not there. */
+  /** Rejects if the directory belongs on a drive that is not mounted. */
   async confirm(): Promise<void> {
     const folder = await fs.realpath(this.#folder)
     const mounts = await mountsIn(this.#system.mounts)
@@ -41,8 +41,8 @@ export class Drive {
   }
 
   /**
-   * Leaves a note beside the mount point: this machine may restart, or lose the data of its node, while the drive is away. Without the right to
-   * write there, only the table tells.
+   * Writes a marker file next to the mount point, so that the drive is still expected after a restart or a loss of the
+   * node's data. Without permission to write there, only /etc/fstab provides that information.
    */
   async #note(note: string): Promise<void> {
     if (this.#isNoted) return
@@ -56,13 +56,13 @@ export class Drive {
 
 const noteOf = (folder: string): string => `${folder}.quorate-drive`
 
-/** '' for a file that cannot be read. */
+/** Returns an empty string if the file cannot be read. */
 const textOf = (file: string): Promise<string> => fs.readFile(file, 'utf8').catch(() => '')
 
 const mountsIn = async (file: string): Promise<string[]> =>
   rowsOf(await textOf(file)).flatMap(([, , , , point]) => (point === undefined ? [] : [plain(point)]))
 
-/** Without those that are mounted only by order. */
+/** Returns the mount points in an fstab file, except those marked `noauto`. */
 const permanentIn = async (file: string): Promise<string[]> =>
   rowsOf(await textOf(file)).flatMap(([device, point, , options = '']) =>
     device === undefined || device.startsWith('#') || point === undefined || options.split(',').includes('noauto')
@@ -72,6 +72,6 @@ const permanentIn = async (file: string): Promise<string[]> =>
 
 const rowsOf = (text: string): string[][] => text.split('\n').map((line) => line.trim().split(/\s+/).filter(Boolean))
 
-/** Spaces and others are written as \040. */
+/** Decodes octal escapes, such as \040 for a space. */
 const plain = (point: string): string =>
   point.replaceAll(/\\([0-7]{3})/g, (_, octal: string) => String.fromCodePoint(Number.parseInt(octal, 8)))

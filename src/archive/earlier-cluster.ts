@@ -1,5 +1,5 @@
-// When the disks of all nodes are lost at once, their old command lines found an empty cluster with the same id. A backup shows that there was
-// an earlier one.
+// Prevents the accidental bootstrap of an empty cluster. If all nodes lose their disks at once, their unchanged command
+// lines would create an empty cluster with the same id. Existing backups reveal that there was an earlier cluster.
 import { isWhole } from './archive.ts'
 import type { ListedBase } from './archive.ts'
 import { openArchive } from './open-archive.ts'
@@ -10,7 +10,7 @@ interface GuardOptions extends ArchiveOptions {
   readonly foundsEmpty: boolean
 }
 
-/** Rejects if there are backups of an earlier cluster with this id, or if nobody can tell. */
+/** Rejects if there are backups of an earlier cluster with this id, or if the archive cannot be checked. */
 export async function confirmNew(config: GuardOptions, clusterId: string): Promise<void> {
   if (config.foundsEmpty) return
   const bases = await earlierBases(config, clusterId).catch((error: unknown) => {

@@ -1,4 +1,5 @@
-// Entries of the replicated log in a backup. For each one: term, index and length of the data as varints, kind (1), data.
+// Encodes Raft log entries for a backup. Each entry consists of term, index and data length as varints, the kind (1
+// byte), and the data.
 import { ByteReader, ByteWriter, DecodeError } from '../lib/bytes.ts'
 import type { Entry, EntryKind } from '../raft/types.ts'
 
@@ -11,7 +12,7 @@ export function encodeEntries(entries: readonly Entry[]): Buffer {
   return writer.finish()
 }
 
-/** Throws a DecodeError if the bytes are no entries. */
+/** Throws a DecodeError if the bytes are not valid entries. */
 export function decodeEntries(bytes: Uint8Array): Entry[] {
   const reader = new ByteReader(bytes)
   const entries: Entry[] = []

@@ -1,4 +1,4 @@
-// Backups in a folder, such as a mounted network drive.
+// An archive backend that stores backups in a directory, such as a mounted network drive.
 import { promises as fs } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { makeDirectories } from '../storage/make-directories.ts'
@@ -7,7 +7,7 @@ import { Drive } from './drive.ts'
 import { ArchiveError } from './place.ts'
 import type { ArchivePlace } from './place.ts'
 
-/** Ends the name of a file that is being written. */
+/** Suffix of a file that is still being written. */
 const PARTIAL = '.partial'
 
 export class FolderPlace implements ArchivePlace {
@@ -16,14 +16,17 @@ export class FolderPlace implements ArchivePlace {
   readonly #drive: Drive
   #writing: Promise<unknown> = Promise.resolve()
 
-  /** `writer`: the name of the node, if several write here. */
+  /** @param writer The node's name, which keeps the temporary files of different writers apart. */
   constructor(path: string, writer = 'quorate') {
     this.name = path
     this.#writer = writer
     this.#drive = new Drive(path)
   }
 
-  /** One after another: a writer has one partial file, so a crash leaves one at most, and the next object replaces it. */
+  /**
+   * Writes are serialized and share one temporary file per writer. A crash therefore leaves at most one such file, and
+   * the next write replaces it.
+   */
   put(name: string, content: Uint8Array): Promise<void> {
     const written = this.#writing.then(() => this.#write(name, content))
     this.#writing = written.catch(() => {})
@@ -73,7 +76,7 @@ export class FolderPlace implements ArchivePlace {
       }
       await fs.rename(partial, file)
     } catch (error) {
-      // On a full drive, what is left would keep it full.
+      // Remove the partial file, which would otherwise keep a full disk full.
       await fs.rm(partial, { force: true })
       await removeEmpty(dirname(file))
       throw error
@@ -84,7 +87,10 @@ export class FolderPlace implements ArchivePlace {
     }
   }
 
-  /** A missing folder may be a disk that is not mounted: it does not mean that there are no backups, and nothing may be written below it. */
+  /**
+   * A missing directory may indicate an unmounted drive. It must not be treated as an empty archive, and must not be
+   * created.
+   */
   async #confirmMounted(): Promise<void> {
     await fs.access(this.name).catch((error: unknown) => {
       throw new ArchiveError(
@@ -96,7 +102,7 @@ export class FolderPlace implements ArchivePlace {
     await this.#drive.confirm()
   }
 
-  /** `folder`: '' or a path that ends with a slash. */
+  /** @param folder An empty string, or a relative path with a trailing slash. */
   async *#below(folder: string, prefix: string, after: string): AsyncGenerator<string, void> {
     const entries = await fs.readdir(join(this.name, folder), { withFileTypes: true }).catch((error: unknown) => {
       if ((error as NodeJS.ErrnoException).code === 'ENOENT') return []
@@ -113,5 +119,5 @@ export class FolderPlace implements ArchivePlace {
   }
 }
 
-/** Fails while the folder holds something. */
+/** Does nothing if the directory is not empty. */
 const removeEmpty = (folder: string): Promise<void> => fs.rmdir(folder).catch(() => {})

@@ -1,5 +1,5 @@
-// A folder in a process of its own, for nodes. A network drive that is slow or hangs blocks threads, and a process cannot end before they do:
-// this one is given up instead. The file is also what the process runs.
+// Runs the directory backend in a child process. A slow or hung network drive blocks I/O threads, and a process cannot
+// exit while they are blocked. The node can kill the child instead.
 import { fork } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
 import { join } from 'node:path'
@@ -10,15 +10,15 @@ import type { Answer, Call } from './folder-program.ts'
 import { ArchiveError } from './place.ts'
 import type { ArchivePlace } from './place.ts'
 
-/** Compiled, it is not in the bundle of the command line, but beside it. */
+/** The child's entry point. The build emits it as a separate file, outside the CLI bundle. */
 const PROGRAM = join(
   PACKAGE_FOLDER,
   import.meta.url.endsWith('.ts') ? 'src/archive/folder-program.ts' : 'dist/archive/folder-program.js',
 )
 const TIMEOUT_MS = 60_000
-/** A node without the duty needs no second process. */
+/** The child exits after this much idle time, because a node without the backup duty does not need it. */
 const IDLE_MS = 60_000
-/** The length of the first page of a listing. Each one is so many times longer than the one before. */
+/** Size of the first page of a listing, and the factor by which each further page grows. */
 const PAGE = 32
 
 interface Waiting {
@@ -27,9 +27,9 @@ interface Waiting {
 }
 
 export interface ProcessOptions {
-  /** The name of the node. */
+  /** The node's name. */
   readonly writer: string
-  /** Ends the process, and all that it does. */
+  /** Kills the child and fails its pending operations. */
   readonly signal: AbortSignal
   readonly timeoutMs?: number
 }
@@ -100,7 +100,7 @@ export class FolderProcess implements ArchivePlace {
     child.on('message', (answer: Answer) => this.#settle(answer))
     child.on('error', (error) => endOf(error.message)())
     child.on('exit', endOf('the process that uses it has ended'))
-    // It must not keep the node from ending.
+    // The child must not keep the node's process alive.
     child.unref()
     child.channel?.unref()
     return child
@@ -116,7 +116,7 @@ export class FolderProcess implements ArchivePlace {
     if (this.#waiting.size === 0) this.#idle = setTimeout(() => this.#end('it is idle'), IDLE_MS).unref()
   }
 
-  /** The next call starts another process. */
+  /** Kills the child and rejects all pending operations. The next call starts a new child. */
   #end(reason: string): void {
     const child = this.#child
     this.#child = undefined

@@ -1,4 +1,4 @@
-// The program of the process that uses a folder for a node: it does what folder-process.ts asks for.
+// Entry point of the child process that accesses a backup directory on behalf of `SubprocessBackend`.
 import { FolderPlace } from './folder-place.ts'
 import { ArchiveError } from './place.ts'
 import type { ArchiveErrorCode } from './place.ts'
@@ -41,9 +41,9 @@ async function answerTo(place: FolderPlace, { number, operation, args }: Call): 
 function serve(path: string, writer: string): void {
   const place = new FolderPlace(path, writer)
   process.on('message', (call: Call) => void answerTo(place, call).then((answer) => process.send!(answer)))
-  // Signals for a whole group of processes are for the node, which ends this one at the right time.
+  // Ignore signals sent to the whole process group. The node handles them and kills this process when it is done.
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => {})
-  // An ordinary end would wait for the drive.
+  // A normal exit would wait for blocked I/O.
   process.on('disconnect', () => process.kill(process.pid, 'SIGKILL'))
 }
 

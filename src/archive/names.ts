@@ -1,12 +1,12 @@
-// Names of objects in an archive:
+// Object names in an archive:
 //
-//   CLUSTER/base-INDEX-TIME-RANDOM/0000 …   pieces of a backup file
-//   CLUSTER/base-INDEX-TIME-RANDOM/done     written last: what the pieces are
-//   CLUSTER/log-LAST-from-FIRST-RANDOM      entries of the log, as a backup file
+//   CLUSTER/base-INDEX-TIME-RANDOM/0000 …   chunks of a base backup
+//   CLUSTER/base-INDEX-TIME-RANDOM/done     the manifest that lists the chunks, written last
+//   CLUSTER/log-LAST-from-FIRST-RANDOM      a log segment, in the backup file format
 //
-// CLUSTER is the id of the cluster and its life: clusters that were founded with the same settings have the same id. Indexes have leading
-// zeros, so that names sort like the log. Pieces of the log sort by their last entry: those that follow a base are neighbours. Random parts
-// keep two writers apart.
+// CLUSTER is the cluster id plus its life id, because clusters bootstrapped with the same settings share a cluster id.
+// Indexes are zero-padded so that names sort in log order. Log segments sort by their last entry, so those that follow
+// a base backup are contiguous in a listing. The random suffix keeps concurrent writers from colliding.
 import { randomBytes } from 'node:crypto'
 
 const INDEX_DIGITS = 16
@@ -20,7 +20,7 @@ export interface LogName {
 }
 
 export interface BaseName {
-  /** Without the part. */
+  /** Name of the base backup, without the `part` suffix. */
   readonly base: string
   readonly part: string
   readonly index: number
@@ -33,7 +33,7 @@ const random = (): string => randomBytes(4).toString('hex')
 export const clusterName = (clusterId: string, life: string | null): string =>
   life === null ? clusterId : `${clusterId}-${life}`
 
-/** Whether a folder can be one of a cluster. Others belong to other programs. */
+/** Whether a directory name can belong to a cluster. Other directories belong to other applications. */
 export const isClusterName = (folder: string): boolean => /^[0-9a-f]{16}(-[0-9a-f]+)?$/.test(folder)
 
 export function newBaseName(cluster: string, index: number, takenAtMs: number): string {
@@ -46,7 +46,7 @@ export const newLogName = (cluster: string, first: number, last: number): string
 
 export const pieceName = (base: string, number: number): string => `${base}/${String(number).padStart(4, '0')}`
 
-/** Sorts before the names of all pieces of the log with entries after `index`, and after the others. */
+/** Returns a name that sorts before all log segments with entries after `index`, and after all other segments. */
 export const logsAfter = (cluster: string, index: number): string => `${cluster}/log-${padded(index + 1)}`
 
 export function baseOf(name: string): BaseName | undefined {

@@ -1,4 +1,4 @@
-// Opens the archive that settings or arguments name.
+// Opens an archive from settings or command-line arguments.
 import { promises as fs } from 'node:fs'
 import { Archive } from './archive.ts'
 import { FolderPlace } from './folder-place.ts'
@@ -7,16 +7,16 @@ import { ArchiveError } from './place.ts'
 import type { ArchivePlace } from './place.ts'
 
 export interface ArchiveOptions {
-  /** A folder, or s3://BUCKET/PREFIX. */
+  /** A directory, or s3://BUCKET/PREFIX. */
   readonly to: string
   readonly keyFile?: string | undefined
   readonly region?: string | undefined
   readonly endpoint?: string | undefined
-  /** For a node: what is under way ends with this signal, however slow the place is. */
+  /** Set by nodes. Aborts operations in progress, even if the backend is unresponsive. */
   readonly signal?: AbortSignal
-  /** Told what does no harm yet, and needs somebody's attention. */
+  /** Receives warnings about conditions that are harmless so far but need attention. */
   readonly onNotice?: (message: string) => void
-  /** The name of the node. */
+  /** The node's name. */
   readonly writer?: string
 }
 
@@ -31,7 +31,7 @@ export async function openArchive(options: ArchiveOptions): Promise<Archive> {
 }
 
 async function bucketPlace({ to, region, endpoint, signal, onNotice }: ArchiveOptions): Promise<ArchivePlace> {
-  // Loads an HTTP client, which a node without a bucket has no use for.
+  // Imported lazily, because it loads an HTTP client that only S3 backups need.
   const { openBucket } = await import('./s3-environment.ts')
   return openBucket({ url: to, region, endpoint, signal, onNotice })
 }

@@ -1,4 +1,4 @@
-// A pause that can be interrupted.
+// An abortable delay.
 import type { Clock } from '../node/ports.ts'
 
 const TIMERS: Pick<Clock, 'after'> = {
@@ -8,7 +8,7 @@ const TIMERS: Pick<Clock, 'after'> = {
   },
 }
 
-/** Resolves early when the signal comes. */
+/** Resolves early if the signal is aborted. */
 export function pause(delayMs: number, signal?: AbortSignal, clock = TIMERS): Promise<void> {
   return new Promise((resolve) => {
     if (signal?.aborted === true) return resolve()

@@ -1,17 +1,17 @@
-// Where scheduled backups are kept: a folder or a bucket.
+// The interface of a storage backend for scheduled backups (a directory or an S3 bucket), and its errors.
 import { BackupError } from '../backup/errors.ts'
 
 export interface ArchivePlace {
-  /** For messages. Without secrets. */
+  /** The location, for use in messages. It contains no secrets. */
   readonly name: string
-  /** Resolves when the object is durable. Its name appears with the whole content. Names are not used twice. */
+  /** Writes an object atomically and resolves when it is durable. Names are never reused. */
   put(name: string, content: Uint8Array): Promise<void>
   get(name: string): Promise<Buffer>
-  /** The names that begin with `prefix` and come after `after`, in byte order. */
+  /** Lists the names that start with `prefix` and sort after `after`, in byte order. */
   list(prefix: string, after?: string): AsyncGenerator<string, void>
-  /** The first parts of all names that have several. Other programs may have any number of files in such a folder. */
+  /** Lists the top-level directories without their contents, which may be any number of unrelated files. */
   folders(): Promise<string[]>
-  /** False if the place refuses to remove objects, which some do by rule. */
+  /** Returns false if the backend forbids deletion, for example by policy. */
   remove(name: string): Promise<boolean>
 }
 
@@ -26,7 +26,7 @@ export type ArchiveErrorCode =
   | 'BAD_PLACE'
   | 'PLACE_FAILED'
 
-/** The messages are for people, and say what to do. */
+/** An archive failure. Its message is shown to the operator and says what to do. */
 export class ArchiveError extends Error {
   override readonly name = 'ArchiveError'
   readonly code: ArchiveErrorCode
@@ -39,6 +39,6 @@ export class ArchiveError extends Error {
 
 const DAMAGE: ReadonlySet<string> = new Set(['DAMAGED', 'INCOMPLETE', 'NOT_A_BACKUP', 'MISSING_OBJECT'])
 
-/** Whether a backup cannot be read because of its content. Otherwise the place does not answer, or the key is wrong. */
+/** Whether an error means that a backup is damaged or missing, as opposed to an unavailable backend or a wrong key. */
 export const isDamage = (error: unknown): error is ArchiveError | BackupError =>
   (error instanceof ArchiveError || error instanceof BackupError) && DAMAGE.has(error.code)

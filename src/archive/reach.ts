@@ -1,28 +1,31 @@
-// How far the backups of a cluster lead: a whole state, and the log after it. A drive can be unmounted and a folder emptied at any time, so
-// what the next piece continues is looked at again and again.
+// Finds and verifies the backup chain of a cluster: a base backup and the log after it. A drive can be unmounted or a
+// directory emptied at any time, so the chain is verified before each new log segment.
 import { chainFrom } from './archive.ts'
 import type { Archive, Base, KeptLog } from './archive.ts'
 import { isDamage } from './place.ts'
 import { pieceName } from './names.ts'
 
 export interface Reach {
-  /** Undefined while there is no whole one. */
+  /** Undefined until there is a complete base backup. */
   readonly base: Base | undefined
-  /** The last piece of the log after it. */
+  /** The last log segment after the base backup. */
   readonly log: KeptLog | undefined
 }
 
 export const NOTHING: Reach = { base: undefined, log: undefined }
 
-/** A base with larger pieces is not read again and again. Bytes. */
+/** Base backups up to this size are reread in full at each verification. */
 const READ_BYTES_MAX = 256 * 1024
 const OTHER_KEY: ReadonlySet<unknown> = new Set(['KEY_NEEDED', 'WRONG_KEY'])
 
-/** The newest one that can be continued with the key of this archive. What speaks against others is reported. */
+/**
+ * Returns the newest chain that can be continued with this archive's key. Newer chains that are unusable are reported
+ * to `onDamage`.
+ */
 export async function findReach(archive: Archive, cluster: string, onDamage: (error: Error) => void): Promise<Reach> {
   for (const base of (await archive.bases(cluster, onDamage)).toReversed()) {
     try {
-      // Reads its first piece.
+      // Reading the first chunk checks the key.
       await archive.openBase(base)
       const { index } = base.preamble
       const last = chainFrom(index, await archive.logs(cluster, index)).at(-1)
@@ -35,7 +38,10 @@ export async function findReach(archive: Archive, cluster: string, onDamage: (er
   return NOTHING
 }
 
-/** Rejects if something is gone or has changed. `turn`: of the pieces of a base, each call looks at the next one. */
+/**
+ * Rejects if part of the chain is missing or has changed. For a large base backup, each call checks only that one chunk
+ * exists, selected by `round`.
+ */
 export async function confirmReach(archive: Archive, { base, log }: Reach, turn: number): Promise<void> {
   if (log !== undefined) await archive.confirmLog(log)
   if (base === undefined) return

@@ -1,15 +1,16 @@
-// Removes what no restore needs any more. No clock of a machine has a say in it: a wrong one would remove good backups.
+// Removes backups that are no longer needed for a restore. It never uses a wall clock, because a wrong clock would
+// delete good backups.
 import type { Logger } from '../node/ports.ts'
 import { isWhole } from './archive.ts'
 import type { Archive, ListedBase } from './archive.ts'
 
 const KEPT_MIN = 2
-/** A base that has not grown for so long was interrupted. */
+/** An incomplete base backup that has not grown for this long was interrupted. */
 const STALLED_MS = 3_600_000
 
 /**
- * Keeps each moment of the last `keepMs` restorable, and at least the last two whole bases with the log after them. Ages are in cluster time,
- * which advances while the cluster has a leader.
+ * Keeps every point in the last `keepMs` restorable, and always keeps the last two complete base backups with the log
+ * after them. Ages are measured in cluster time, which advances while the cluster has a leader.
  */
 export async function removeOutdated(archive: Archive, cluster: string, keepMs: number, logger: Logger): Promise<void> {
   const bases = await archive.listBases(cluster)
@@ -20,7 +21,7 @@ export async function removeOutdated(archive: Archive, cluster: string, keepMs: 
   )
   const nowMs = times.at(-1) ?? Infinity
   if (nowMs === Infinity) return
-  // The first moment to be kept needs the base before it.
+  // The start of the retention window needs the base backup that precedes it.
   const needed = times.findLastIndex((timeMs) => timeMs <= nowMs - keepMs)
   const outdated = whole.slice(0, Math.max(0, Math.min(needed, whole.length - KEPT_MIN)))
   const oldest = whole[outdated.length]
@@ -30,8 +31,8 @@ export async function removeOutdated(archive: Archive, cluster: string, keepMs: 
 }
 
 /**
- * The latest cluster time at which each base can have been taken. Earlier releases did not note it, and a restart of all nodes may set
- * it back; but a base is older than the next one.
+ * Returns an upper bound for the cluster time of each base backup. Older releases did not record the time, and a
+ * restart of all nodes can set it back, but a base backup is always older than its successor.
  */
 function latestTimes(bases: readonly ListedBase[], noted: ReadonlyMap<string, number | undefined>): number[] {
   let latest = Infinity
@@ -41,11 +42,11 @@ function latestTimes(bases: readonly ListedBase[], noted: ReadonlyMap<string, nu
     .toReversed()
 }
 
-/** Finds bases whose writer is gone: they are incomplete, and do not grow any more. */
+/** Tracks incomplete base backups to find those that have stopped growing because their writer is gone. */
 export class Unfinished {
   readonly #seen = new Map<string, { readonly parts: number; readonly sinceMs: number }>()
 
-  /** `nowMs`: monotonic. */
+  /** @param nowMs Monotonic time. */
   async removeStalled(archive: Archive, cluster: string, nowMs: number, logger: Logger): Promise<void> {
     const bases = (await archive.listBases(cluster)).filter((base) => !isWhole(base))
     const stalled = bases.filter(({ name, parts }) => {
@@ -66,6 +67,6 @@ async function removeAll({ place }: Archive, names: readonly string[], logger: L
   }
 }
 
-/** `done` first: what is left after an interruption is an incomplete base. */
+/** Lists `done` first, so that an interrupted removal leaves an incomplete backup rather than a damaged one. */
 const namesOf = ({ name, parts }: ListedBase): string[] =>
   [...parts].sort((a) => (a === 'done' ? -1 : 1)).map((part) => `${name}/${part}`)

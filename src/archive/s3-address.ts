@@ -1,18 +1,18 @@
-// Where a bucket is: below the address of its service, or at a host of its own.
+// Resolves the URL of a bucket, in path style or virtual-hosted style, and follows redirects.
 import { regionOf, textsOf } from './s3-answer.ts'
 import type { Answer } from './s3-answer.ts'
 import { ArchiveError } from './place.ts'
 
 export interface BucketAddress {
-  /** Without a slash at the end. Names of objects follow after one. */
+  /** The bucket's URL, without a trailing slash. */
   readonly url: string
   readonly region: string
 }
 
-/** Services have given out other names than those that AWS allows today. */
+/** More permissive than the current AWS naming rules, because existing buckets may not follow them. */
 const URL_FORM = /^s3:\/\/([\w.-]{3,255})(?:\/(.*))?$/
 
-/** @param url s3://BUCKET/PREFIX. The prefix is '' or ends with a slash. */
+/** Parses s3://BUCKET/PREFIX. The returned prefix is empty or ends with a slash. */
 export function partsOf(url: string): { readonly bucket: string; readonly prefix: string } {
   const [, bucket, prefix = ''] = URL_FORM.exec(url) ?? []
   if (bucket === undefined)
@@ -23,7 +23,10 @@ export function partsOf(url: string): { readonly bucket: string; readonly prefix
   return { bucket, prefix: prefix === '' ? '' : `${prefix.replace(/\/+$/, '')}/` }
 }
 
-/** @param endpoint of the service, or already of the bucket, as the pages of many services show it. Undefined: AWS. */
+/**
+ * @param endpoint URL of the service, or of the bucket itself, which is what many providers display. Undefined means
+ * AWS.
+ */
 export function addressOf(bucket: string, region: string, endpoint: string | undefined): BucketAddress {
   if (endpoint === undefined) {
     const domain = region.startsWith('cn-') ? 'amazonaws.com.cn' : 'amazonaws.com'
@@ -40,13 +43,13 @@ const REDIRECTIONS: ReadonlySet<number> = new Set([301, 307, 308])
 
 interface Sent {
   readonly bucket: string
-  /** What was configured. */
+  /** The configured endpoint. */
   readonly endpoint: string | undefined
   readonly url: string
   readonly at: BucketAddress
 }
 
-/** Where an answer says that the bucket is. Undefined if that is nothing new. */
+/** Returns the bucket address that a response indicates, or undefined if it is the current one. */
 export function addressAfter(answer: Answer, { bucket, endpoint, url, at }: Sent): BucketAddress | undefined {
   const region = regionOf(answer) ?? at.region
   if (endpoint === undefined && region !== at.region) return addressOf(bucket, region, undefined)
@@ -55,10 +58,10 @@ export function addressAfter(answer: Answer, { bucket, endpoint, url, at }: Sent
   return changed.url === at.url && changed.region === at.region ? undefined : changed
 }
 
-/** An IP address is one of its own. */
+/** Returns the last two labels of a host name, or an IP address unchanged. */
 const domainOf = (host: string): string => (/[a-z]$/.test(host) ? host.split('.').slice(-2).join('.') : host)
 
-/** Signed requests, and backups, go to no other one. What is encrypted on the way stays so. */
+/** Signed requests and backups are never redirected to another domain, or from HTTPS to HTTP. */
 function isSameService(from: string, to: string): boolean {
   const [{ protocol, hostname: a }, { protocol: next, hostname: b }] = [new URL(from), new URL(to)]
   return (protocol !== 'https:' || next === protocol) && domainOf(a) === domainOf(b)

@@ -1,4 +1,4 @@
-// What a bucket service answers, and what others answer in its place: web pages, portals, proxies.
+// Parses responses from an S3 service, and from web servers, captive portals or proxies that respond in its place.
 
 export interface Answer {
   readonly status: number
@@ -8,7 +8,10 @@ export interface Answer {
 
 const ENTITIES: Readonly<Record<string, string>> = { amp: '&', lt: '<', gt: '>', quot: '"', apos: "'" }
 
-/** The texts of all elements with this name. Answers have no attributes, comments or nested elements there. */
+/**
+ * Returns the text of every element with this name. The elements read this way have no attributes, comments or
+ * children.
+ */
 export const textsOf = (xml: string, element: string): string[] =>
   [...xml.matchAll(new RegExp(`<${element}>([^<]*)</${element}>`, 'g'))].map(([, text = '']) =>
     text.replaceAll(/&(?:#(\d+)|#x([0-9a-f]+)|(\w+));/gi, (all, decimal, hex, name) => {
@@ -17,10 +20,10 @@ export const textsOf = (xml: string, element: string): string[] =>
     }),
   )
 
-/** Errors and web pages are short, or begin with what is looked for. Objects can be large. */
+/** Returns the start of the body, which is enough to recognize errors and web pages. Objects can be large. */
 const beginningOf = ({ body }: Answer): string => body.subarray(0, 16_384).toString().trimStart()
 
-/** The code of an error, such as NoSuchKey. Some errors come with status 200. */
+/** Returns the S3 error code, such as NoSuchKey. Some errors are sent with status 200. */
 export function codeOf(answer: Answer): string | undefined {
   const text = beginningOf(answer)
   return /^(<\?xml[^>]*>\s*)?<Error[\s>]/.test(text) ? (textsOf(text, 'Code')[0] ?? 'Error') : undefined
@@ -28,7 +31,7 @@ export function codeOf(answer: Answer): string | undefined {
 
 export const isWebPage = (answer: Answer): boolean => /^<(!doctype html|!--|html|head|body)/i.test(beginningOf(answer))
 
-/** For messages: what went wrong, in the words of the answer. */
+/** Summarizes a failed response for an error message. */
 export function reasonOf(answer: Answer): string {
   const text = beginningOf(answer)
   const words = text.startsWith('<')
@@ -43,14 +46,14 @@ const titleOf = (answer: Answer): string | undefined => {
   return title ? `the web page "${title.slice(0, 100)}"` : 'a web page'
 }
 
-/** What the clock of the service says. Unix milliseconds. */
+/** Returns the server's time in Unix milliseconds. */
 export function timeOf(answer: Answer): number | undefined {
   const [text = String(answer.headers['date'])] = textsOf(beginningOf(answer), 'ServerTime')
   const atMs = Date.parse(text)
   return Number.isNaN(atMs) ? undefined : atMs
 }
 
-/** The region of the bucket, where a refusal names it. */
+/** Returns the bucket's region if an error response names it. */
 export function regionOf(answer: Answer): string | undefined {
   const header = answer.headers['x-amz-bucket-region']
   if (typeof header === 'string') return header

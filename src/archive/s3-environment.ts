@@ -1,4 +1,5 @@
-// Opens a bucket with the variables and the file that the tools of AWS use. Nothing else is asked for keys.
+// Opens a bucket using the standard AWS environment variables and credentials file. No other credential source is
+// queried.
 import { promises as fs } from 'node:fs'
 import { join } from 'node:path'
 import { ArchiveError } from './place.ts'
@@ -21,7 +22,7 @@ export async function openBucket(wanted: Wanted, env: Environment = process.env)
     keys: () => keysOf(env),
   })
   await keysOf(env).catch((error: unknown) => {
-    // A node does not wait for the program that writes the file: its backups do, and say so.
+    // A node starts even if another process has not written the file yet. Its backups fail with a warning until then.
     if (wanted.onNotice === undefined || !env['AWS_SHARED_CREDENTIALS_FILE']) throw error
     wanted.onNotice(String(error))
   })
@@ -35,7 +36,10 @@ const complete = (
 ): Keys | undefined =>
   accessKeyId && secretAccessKey ? { accessKeyId, secretAccessKey, ...(sessionToken && { sessionToken }) } : undefined
 
-/** A running process does not see that its variables change. The file is read each time, so other programs can renew temporary keys in it. */
+/**
+ * The credentials file is read on every call, so that another process can renew temporary credentials. Environment
+ * variables cannot change while a process runs.
+ */
 async function keysOf(env: Environment): Promise<Keys> {
   const given = ['AWS_ACCESS_KEY_ID', 'AWS_SECRET_ACCESS_KEY', 'AWS_SESSION_TOKEN'].map((name) => env[name]?.trim())
   const keys = complete(given[0], given[1], given[2])
@@ -56,7 +60,7 @@ async function keysOf(env: Environment): Promise<Keys> {
   )
 }
 
-/** @param text sections with the name of a profile in brackets, and in them lines such as aws_access_key_id = … */
+/** Parses an AWS credentials file: `[profile]` sections with lines such as `aws_access_key_id = …`. */
 function keysIn(text: string, profile: string): Keys | undefined {
   const values = new Map<string, string>()
   let section: string | undefined

@@ -1,21 +1,21 @@
-// Reads whole listings of a bucket, also from services that do not page as AWS does. A listing that may lack names is an error: it would make
-// backups invisible.
+// Reads complete bucket listings, including from services that paginate differently from AWS. A listing that may be
+// incomplete is an error, because it would hide backups.
 import { ArchiveError } from './place.ts'
 import { textsOf } from './s3-answer.ts'
 
 type Query = Readonly<Record<string, string>>
 
 interface Page {
-  /** Objects, and with a delimiter also folders, which end with it. */
+  /** Object names and, if the request has a delimiter, common prefixes that end with it. */
   readonly names: readonly string[]
-  /** Where the next page begins. Undefined after the last one. */
+  /** Query parameters for the next page. Undefined on the last page. */
   readonly next: Query | undefined
 }
 
-/** Services may skip over removed objects for many pages. */
+/** Limit on consecutive empty pages. A service may return many while it skips deleted objects. */
 const EMPTY_PAGES_MAX = 10_000
 
-/** All names on all pages, in no order. `ask` gets what the query of the next page has besides that of the first one. */
+/** Returns the names from all pages, unordered. `fetchPage` receives the pagination parameters to add to the query. */
 export async function allNames(place: string, ask: (next: Query) => Promise<Buffer>): Promise<ReadonlySet<string>> {
   const found = new Set<string>()
   let emptyPages = 0
@@ -54,7 +54,9 @@ function pageOf(place: string, text: string): Page {
   return { names, next: token ? { 'continuation-token': token } : after(place, objects!, folders!) }
 }
 
-/** Without a token, a page can only be continued after its last name. That must be the greatest one. */
+/**
+ * Without a continuation token, the listing must resume after the last name, which is safe only if the page is sorted.
+ */
 function after(place: string, objects: readonly string[], folders: readonly string[]): Query {
   const lasts = [objects, folders].flatMap((names) => names.slice(-1)).toSorted(byBytes)
   const last = lasts.at(-1)
@@ -63,7 +65,7 @@ function after(place: string, objects: readonly string[], folders: readonly stri
       'PLACE_FAILED',
       `the listing of ${place} is cut, and the service does not say how it goes on. Its names cannot be told`,
     )
-  // The next name after all that is in a folder: 0 follows the slash.
+  // To skip everything under a common prefix, replace its trailing slash with "0", the next character.
   const name = folders.includes(last) ? `${last.slice(0, -1)}0` : last
   return { 'start-after': name, marker: name }
 }

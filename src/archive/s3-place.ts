@@ -1,4 +1,4 @@
-// Backups in a bucket of an S3-compatible service. It uses only requests that all of them know.
+// An archive backend for S3-compatible services. It uses only operations that all of them support.
 import { ArchiveError } from './place.ts'
 import type { ArchivePlace } from './place.ts'
 import { partsOf } from './s3-address.ts'
@@ -10,7 +10,7 @@ import type { BucketOptions } from './s3-requests.ts'
 export class S3Place implements ArchivePlace {
   readonly name: string
   readonly #requests: BucketRequests
-  /** '' or a text that ends with a slash. */
+  /** Empty, or ends with a slash. */
   readonly #prefix: string
 
   constructor(options: BucketOptions) {
@@ -30,12 +30,12 @@ export class S3Place implements ArchivePlace {
 
   async *list(prefix: string, after = ''): AsyncGenerator<string, void> {
     const names = await this.#names(prefix, after === '' ? {} : { 'start-after': this.#prefix + after })
-    // Services need not sort, and may not know start-after.
+    // A service may return unsorted names or ignore start-after.
     yield* names.filter((name) => name > after).toSorted((a, b) => (a < b ? -1 : 1))
   }
 
   async folders(): Promise<string[]> {
-    // Some services do not know the delimiter, and list all names.
+    // Some services ignore the delimiter and list all names.
     const names = await this.#names('', { delimiter: '/' })
     return [...new Set(names.filter((name) => name.includes('/')).map((name) => name.split('/')[0]!))]
   }
@@ -50,7 +50,7 @@ export class S3Place implements ArchivePlace {
     }
   }
 
-  /** In no order, and without the prefix of this place. */
+  /** Returns unordered names, relative to this backend's prefix. */
   async #names(prefix: string, query: Readonly<Record<string, string>>): Promise<string[]> {
     const wanted = this.#prefix + prefix
     const all = await allNames(this.name, async (next) => {

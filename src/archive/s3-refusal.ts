@@ -1,17 +1,18 @@
-// Judges the answers of a bucket service: which ones count, which failures may pass, and what people can do about the others.
+// Classifies S3 responses as successful, transient failures or permanent failures, and suggests a remedy for the
+// latter.
 import { ArchiveError } from './place.ts'
 import { codeOf, isWebPage, reasonOf, regionOf, timeOf } from './s3-answer.ts'
 import type { Answer } from './s3-answer.ts'
 
 export interface Call {
   readonly method: 'GET' | 'PUT' | 'DELETE'
-  /** Undefined: the bucket itself, whose objects are listed. */
+  /** Undefined for a request to list the bucket. */
   readonly key?: string
   readonly query?: Readonly<Record<string, string>>
   readonly body?: Uint8Array
 }
 
-/** Whom a message is about. */
+/** The bucket that an error message refers to. */
 interface Asked {
   /** s3://BUCKET/PREFIX */
   readonly name: string
@@ -20,13 +21,13 @@ interface Asked {
   readonly region: string
 }
 
-/** An answer that does not do what was asked. */
+/** An unsuccessful response. */
 export class Refusal extends ArchiveError {
   readonly status: number
   readonly reason: string
   /** Whether the same request may succeed later. */
   readonly mayPass: boolean
-  /** Asked for by the service. Milliseconds. */
+  /** The delay that the service requested in Retry-After, or 0. */
   readonly waitMs: number
 
   constructor(code: 'MISSING_OBJECT' | 'PLACE_FAILED', message: string, answer: Answer) {
@@ -38,7 +39,7 @@ export class Refusal extends ArchiveError {
   }
 }
 
-/** Services refuse a request whose time is off by 15 minutes. */
+/** Clock skew above this is reported and corrected. Services reject requests that are off by 15 minutes. */
 const SKEW_MS_MAX = 60_000
 const PASSING =
   /^(SlowDown|Throttl|RequestTimeout$|RequestLimit|TooManyRequests|InternalError|ServiceUnavailable|OperationAborted)/
@@ -52,14 +53,17 @@ function mayPass(answer: Answer): boolean {
   return code === undefined ? status < 300 && answer.body.includes('<ListBucketResult') : PASSING.test(code)
 }
 
-/** Web pages and proxies may answer everything with status 200. Objects of backups do not begin like them. */
+/**
+ * Web servers and proxies may respond to anything with status 200. A backup object never starts like a web page or an
+ * error.
+ */
 function isServed({ key }: Call, answer: Answer): boolean {
   if (answer.status >= 300 || codeOf(answer) !== undefined || isWebPage(answer)) return false
   const end = answer.body.subarray(-1_000).toString()
   return key !== undefined || /(<\/ListBucketResult>|<ListBucketResult[^>]*\/>)\s*$/.test(end)
 }
 
-/** Undefined if the answer does what was asked. */
+/** Returns undefined if the response is successful. */
 export function refusalOf(call: Call, answer: Answer, asked: Asked): Refusal | undefined {
   if (isServed(call, answer)) return undefined
   const { status } = answer
@@ -93,7 +97,7 @@ function hintOf(answer: Answer, { bucket, url, region }: Asked): string {
     : `the bucket is in another region: --backup-region ${other}`
 }
 
-/** What the service's clock says, if this machine's one is off. */
+/** Returns the server's time if it differs significantly from `ownMs`. */
 export function skewedTime(answer: Answer, ownMs: number): number | undefined {
   const theirsMs = timeOf(answer)
   return theirsMs === undefined || Math.abs(theirsMs - ownMs) < SKEW_MS_MAX ? undefined : theirsMs

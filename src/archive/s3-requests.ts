@@ -1,5 +1,5 @@
-// Requests to a bucket service. They are repeated after failures that may pass, and follow what the answers teach: where the bucket is, what
-// time it is there, and that it wants encrypted objects.
+// Sends signed requests to an S3 service. It retries transient failures and applies corrections from error responses:
+// the bucket's address, the server's time, and required server-side encryption.
 import { createHash } from 'node:crypto'
 import { AwsV4Signer } from 'aws4fetch'
 import { request } from 'undici'
@@ -16,15 +16,15 @@ export interface BucketOptions {
   /** s3://BUCKET/PREFIX */
   readonly url: string
   readonly region: string
-  /** Undefined: AWS. */
+  /** Undefined means AWS. */
   readonly endpoint: string | undefined
-  /** A function is called for each request: temporary keys change. */
+  /** A function is called for each request, because temporary credentials change. */
   readonly keys: Keys | (() => Promise<Keys>)
-  /** Interrupts requests and pauses. */
+  /** Aborts requests and retry delays. */
   readonly signal?: AbortSignal | undefined
-  /** The pause before the first repetition. Each one is twice as long as the one before. Milliseconds. */
+  /** Delay before the first retry. It doubles with each further retry. */
   readonly pauseMs?: number
-  /** Told what does no harm yet, and needs somebody's attention. */
+  /** Receives warnings about conditions that are harmless so far but need attention. */
   readonly onNotice?: ((message: string) => void) | undefined
 }
 
@@ -34,10 +34,10 @@ export interface Keys {
   readonly sessionToken?: string
 }
 
-/** What earlier answers have taught. */
+/** Request settings, including the corrections from earlier responses. */
 interface Manner {
   readonly at: BucketAddress
-  /** Of the service's clock. */
+  /** How far the server's clock is ahead of ours. */
   readonly aheadMs: number
   readonly encryption?: string | undefined
 }
@@ -52,10 +52,10 @@ const ATTEMPTS = 6
 const PAUSE_MS = 500
 const PAUSE_MS_MAX = 30_000
 const TIMEOUT_MS = 60_000
-/** A service that teaches more leads in circles. */
+/** Maximum number of corrections to follow; more than this is a redirect loop. */
 const LESSONS_MAX = 6
 const TEACHING: ReadonlySet<number> = new Set([301, 307, 308, 400, 401, 403])
-/** The rules of some buckets refuse objects without one of these. */
+/** Server-side encryption modes to try in order. Some bucket policies reject uploads that do not request one. */
 const ENCRYPTIONS = [undefined, 'AES256', 'aws:kms']
 const UNKNOWN_CA = /^(SELF_SIGNED_CERT|DEPTH_ZERO_SELF_SIGNED|UNABLE_TO_(VERIFY|GET_ISSUER))/
 const CERTIFICATE = /^(CERT_|ERR_TLS_CERT)/
@@ -74,7 +74,7 @@ export class BucketRequests {
     this.#manner = this.#first
   }
 
-  /** All requests may be repeated: names are not used twice. */
+  /** Sends a request with retries. Every request is safe to retry, because object names are never reused. */
   async ask(call: Call): Promise<Answer> {
     const { signal, pauseMs = PAUSE_MS, url } = this.#options
     for (let attempt = 1; ; attempt++) {
@@ -96,7 +96,7 @@ export class BucketRequests {
     }
   }
 
-  /** Sends a request, and again while the answers teach how. */
+  /** Sends a request, and resends it for as long as the responses suggest corrections. */
   async #askOnce(call: Call): Promise<Answer> {
     const { url: name } = this.#options
     let manner = this.#manner
@@ -111,7 +111,7 @@ export class BucketRequests {
       }
       const next = lessons < LESSONS_MAX ? await this.#learn(call, answer, { manner, sent }) : undefined
       if (next === undefined) {
-        // What was learned earlier may not hold any more.
+        // Earlier corrections may be out of date.
         if (refusal.code !== 'MISSING_OBJECT') this.#manner = this.#first
         throw denied ?? refusal
       }
@@ -120,7 +120,7 @@ export class BucketRequests {
     }
   }
 
-  /** Undefined if another request would have the same answer. */
+  /** Returns the settings for another try, or undefined if the response suggests no correction. */
   async #learn(
     { method }: Call,
     answer: Answer,
@@ -163,7 +163,7 @@ export class BucketRequests {
         'X-Amz-Content-Sha256': createHash('sha256')
           .update(body ?? '')
           .digest('hex'),
-        // Buckets with object lock want it.
+        // Required by buckets with Object Lock.
         ...(body && { 'Content-MD5': createHash('md5').update(body).digest('base64') }),
         ...(body && encryption && { 'X-Amz-Server-Side-Encryption': encryption }),
       },
@@ -191,7 +191,7 @@ export class BucketRequests {
 
 const isSame = (a: Keys, b: Keys): boolean => JSON.stringify(a) === JSON.stringify(b)
 
-/** A file with keys may be half written. */
+/** Missing credentials are retried, because the credentials file may be partly written. */
 const mayPass = (error: unknown): boolean =>
   !(error instanceof ArchiveError) || error.code === 'NO_KEYS' || (error instanceof Refusal && error.mayPass)
 

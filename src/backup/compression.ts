@@ -1,4 +1,4 @@
-// Compresses the pieces of a backup, each for itself: so memory stays small, and the work is done outside the main thread.
+// Compresses each part of a backup separately, which bounds memory use and keeps the work off the main thread.
 import { promisify } from 'node:util'
 import { constants, gunzip, gzip } from 'node:zlib'
 import { ahead } from '../lib/ahead.ts'
@@ -7,9 +7,9 @@ import type { Part } from './frames.ts'
 
 const pack = promisify(gzip)
 const unpack = promisify(gunzip)
-/** Values are small texts, which compress well at the fastest level. */
+/** Values are typically short text, which compresses well even at the fastest level. */
 const LEVEL = constants.Z_BEST_SPEED
-/** Holds what becomes of most pieces, so that one visit to another thread is enough. Bytes. */
+/** Output buffer size. It fits most parts, so each needs only one round trip to the thread pool. */
 const CHUNK_BYTES = 128 * 1024
 
 export const compressed = (kind: Part['kind'], pieces: AsyncIterable<Uint8Array>): AsyncGenerator<Part> =>

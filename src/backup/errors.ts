@@ -1,4 +1,4 @@
-// Why a backup cannot be used. The messages are for people, and say what to do.
+// Errors for unusable backups. Their messages are shown to the operator and say what to do.
 export type BackupErrorCode = 'NOT_A_BACKUP' | 'INCOMPLETE' | 'DAMAGED' | 'NEWER_FORMAT' | 'KEY_NEEDED' | 'WRONG_KEY'
 
 export class BackupError extends Error {

@@ -1,12 +1,13 @@
-// The bytes of a backup: frames of
+// The backup file format, a sequence of frames:
 //
-//   length (4, of what follows)  format (1)  kind (1)  number (4, from 0)  payload  CRC-32 (4, of all before it)
+//   length (4, of the rest)  format (1)  kind (1)  number (4, from 0)  payload  CRC-32 (4, of the frame so far)
 //
-// preamble: JSON, says what the backup holds            state, entries: gzip
-// end:      JSON, with the SHA-256 of all bytes before it
+//   preamble         JSON that describes the backup
+//   state, entries   gzip
+//   end              JSON with the SHA-256 of all preceding bytes
 //
-// The high bit of the format marks a sealed frame: all but the preamble of an encrypted backup. So damage, a missing end and a frame from
-// elsewhere are found without unpacking anything.
+// The high bit of the format marks an encrypted frame. In an encrypted backup, that is every frame but the preamble.
+// Corruption, truncation and misplaced frames are all detected without decompressing anything.
 import { createHash } from 'node:crypto'
 import { asBuffer, ByteWriter } from '../lib/bytes.ts'
 import { crc32 } from '../lib/checksum.ts'
@@ -18,7 +19,7 @@ import { Seal } from './seal.ts'
 const KINDS = { preamble: 3, state: 4, entries: 5, end: 6 } as const
 type Kind = keyof typeof KINDS
 
-/** Something between preamble and end. `payload` is compressed. */
+/** A frame between the preamble and the end frame. Its payload is compressed. */
 export interface Part {
   readonly kind: 'state' | 'entries'
   readonly payload: Uint8Array
@@ -26,7 +27,7 @@ export interface Part {
 
 export interface OpenedBackup {
   readonly preamble: Preamble
-  /** Throws at the first damaged byte, and at the end if anything is missing. */
+  /** Throws at the first damaged frame, or at the end of the stream if the backup is incomplete. */
   readonly parts: AsyncGenerator<Part>
 }
 
@@ -36,10 +37,10 @@ const LENGTH_BYTES = 4
 const HEADER_BYTES = LENGTH_BYTES + 6
 const CRC_BYTES = 4
 const OVERHEAD_BYTES = HEADER_BYTES - LENGTH_BYTES + CRC_BYTES
-/** An entry of the log may have 16 MiB. */
+/** Leaves ample room for a log entry, which can be 16 MiB. */
 const FRAME_BYTES_MAX = 64 * 1024 * 1024
 
-/** `key`: content of the key file; undefined for a backup that everybody can read. */
+/** @param key Contents of the key file, or undefined for an unencrypted backup. */
 export async function* writeBackup(
   preamble: Preamble,
   parts: AsyncIterable<Part>,
@@ -59,7 +60,7 @@ export async function* writeBackup(
   yield framed('end', Buffer.from(JSON.stringify({ sha256 })))
 }
 
-/** Reads the preamble, and checks the key. */
+/** Reads the preamble and checks the key. */
 export async function readBackup(
   chunks: AsyncIterable<Uint8Array>,
   key: Uint8Array | undefined,
@@ -72,7 +73,7 @@ export async function readBackup(
   return { preamble, parts: partsOf(reader, seal) }
 }
 
-/** Needs no key. */
+/** Reads only the preamble. No key is needed. */
 export async function readPreamble(chunks: AsyncIterable<Uint8Array>): Promise<Preamble> {
   const { sealed: _, ...preamble } = await firstOf(new FrameReader(chunks))
   return preamble
@@ -126,7 +127,7 @@ interface Frame {
   readonly payload: Buffer
 }
 
-/** Splits a stream into frames, and checks each. */
+/** Splits a stream into frames and verifies each one. */
 class FrameReader {
   readonly #chunks: AsyncIterator<Uint8Array>
   readonly #hash = createHash('sha256')
@@ -140,13 +141,13 @@ class FrameReader {
     this.#chunks = chunks[Symbol.asyncIterator]()
   }
 
-  /** Computes the SHA-256 of the frames read until this was called. */
+  /** Returns a function that computes the SHA-256 of the frames read so far. */
   get digest(): () => string {
     const copy = this.#hash.copy()
     return () => copy.digest('hex')
   }
 
-  /** Undefined at the end of the stream. */
+  /** Returns undefined at the end of the stream. */
   async next(): Promise<Frame | undefined> {
     if (this.#number === 0 && !(await this.#beginsLikeBackup()))
       throw new BackupError('NOT_A_BACKUP', 'this is not a backup: it does not begin like one')
@@ -174,12 +175,12 @@ class FrameReader {
     return { kind, number, isSealed: (rest[0]! & SEALED) !== 0, payload }
   }
 
-  /** Throws if anything follows. */
+  /** Throws if the stream has more data. */
   async end(): Promise<void> {
     if ((await this.#take(1)) !== undefined) throw damaged(this.at, 'something follows after its end')
   }
 
-  /** Tells a foreign file before its first bytes are taken for a length. */
+  /** Detects files in other formats before their first bytes are interpreted as a frame length. */
   async #beginsLikeBackup(): Promise<boolean> {
     const isThere = await this.#fill(HEADER_BYTES)
     const head = Buffer.concat(this.#pending).subarray(0, HEADER_BYTES)
@@ -189,7 +190,7 @@ class FrameReader {
     return isPossible && head[LENGTH_BYTES + 1] === KINDS.preamble && head.readUInt32LE(LENGTH_BYTES + 2) === 0
   }
 
-  /** False if the stream ends before. */
+  /** Buffers `count` bytes. Returns false if the stream ends first. */
   async #fill(count: number): Promise<boolean> {
     while (this.#pendingBytes < count) {
       const chunk = await this.#chunks.next()

@@ -1,14 +1,14 @@
-// Backups that another program has packed before they were put away. What gzip made is unpacked while it is read; others are named, with the
-// command that unpacks them.
+// Handles backup files that were compressed or archived with another tool. Gzip is decompressed transparently. For
+// other formats, the error names the command that extracts the file.
 import { pipeline, Readable } from 'node:stream'
 import { createGunzip } from 'node:zlib'
 import { BackupError } from './errors.ts'
 
 interface Packing {
   readonly name: string
-  /** The first bytes. */
+  /** The leading bytes that identify the format. */
   readonly magic: readonly number[]
-  /** Unpacks `FILE` beside it. */
+  /** The command that extracts `FILE`. */
   readonly command: string
 }
 
@@ -23,11 +23,11 @@ const PACKINGS: readonly Packing[] = [
   { name: '7z', magic: [0x37, 0x7a, 0xbc, 0xaf, 0x27, 0x1c], command: '7z x FILE' },
 ]
 
-/** Where an archive of tar says what it is. */
+/** Offset and text of the tar signature. */
 const TAR = { at: 257, text: 'ustar' }
 const HEAD_BYTES = TAR.at + TAR.text.length
 
-/** `file`: for the message. */
+/** @param file The file name, for error messages. */
 export async function* unpacked(chunks: AsyncIterable<Uint8Array>, file: string): AsyncGenerator<Uint8Array> {
   const { head, rest } = await beginOf(chunks, HEAD_BYTES)
   if (beginsWith(head, GZIP)) {
@@ -48,7 +48,7 @@ const beginsWith = (bytes: Uint8Array, magic: readonly number[]): boolean =>
 
 async function* gunzipped(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   const gunzip = createGunzip()
-  // Errors of the source arrive below, too.
+  // Errors from the source also surface when `gunzip` is read below.
   pipeline(Readable.from(chunks), gunzip, () => {})
   try {
     yield* gunzip as AsyncIterable<Buffer>
@@ -66,7 +66,7 @@ async function* gunzipped(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uin
   }
 }
 
-/** The first `count` bytes, or all if there are fewer, and the whole stream again. */
+/** Returns up to `count` leading bytes, and a stream that still includes them. */
 async function beginOf(
   chunks: AsyncIterable<Uint8Array>,
   count: number,

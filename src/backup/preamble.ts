@@ -1,4 +1,4 @@
-// The first frame of a backup: what it holds. It is never encrypted, and names no key and no value.
+// The first frame of a backup, which describes its contents. It is never encrypted and contains no keys or values.
 import { BackupError } from './errors.ts'
 import type { SealParameters } from './seal.ts'
 
@@ -7,36 +7,41 @@ const LAYOUT = 1
 export interface Preamble {
   readonly format: 'quorate-backup'
   readonly layout: typeof LAYOUT
-  /** Release that made it. */
+  /** The release that wrote the backup. */
   readonly release: string
   readonly clusterVersion: number
   readonly clusterId: string
-  /** Distinguishes clusters that were founded with the same settings. Null until the cluster version allows to change members. */
+  /**
+   * Distinguishes clusters bootstrapped with the same settings. Null until the cluster version supports membership
+   * changes.
+   */
   readonly life: string | null
-  /** Node that made it. */
+  /** The node that wrote the backup. */
   readonly member: string
   readonly takenAtMs: number
-  /** Cluster time at `takenAtMs`: the only one that no wrong clock changes. Earlier releases did not note it for whole states. */
+  /**
+   * Cluster time at `takenAtMs`, which a wrong wall clock does not affect. Absent in base backups of older releases.
+   */
   readonly clusterTimeMs?: number
-  /** The last entry of the log that the state includes. */
+  /** Term and index of the last log entry that the state includes. */
   readonly term: number
   readonly index: number
   readonly revision: number
-  /** Digest of the state, as `GET /v1/digest` shows it. */
+  /** Digest of the state, as reported by `GET /v1/digest`. */
   readonly digest: string
   readonly keys: number
-  /** With the addresses of their peer ports. */
+  /** The members and their peer addresses. */
   readonly members: readonly { readonly name: string; readonly peer: string }[]
-  /** Lost clusters that this one continues. Absent in backups of release 0.2.0. */
+  /** The lost clusters that this one was restored from. Absent in backups of release 0.2.0. */
   readonly lostClusters?: readonly Pick<Preamble, 'clusterId' | 'members'>[]
-  /** Set if this is not a whole state, but a part of the log. */
+  /** Present only in log segments. */
   readonly log?: LogPart
 }
 
 export interface LogPart {
-  /** The entry before the first one. */
+  /** Index of the entry that precedes the segment. */
   readonly after: number
-  /** Cluster time at `takenAtMs`. With it, the stamps of entries tell when they were written. */
+  /** Cluster time at `takenAtMs`. It maps the cluster time of each entry to wall-clock time. */
   readonly clusterTimeMs: number
 }
 

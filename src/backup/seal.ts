@@ -1,9 +1,9 @@
-// Encryption of backups: AES-256-GCM for each frame. The key comes from the content of a file and a salt of this backup, so frame numbers
-// can serve as nonces.
+// Encrypts each frame of a backup with AES-256-GCM. The key is derived from the key file and a salt unique to the
+// backup, so frame numbers can serve as nonces.
 import { createCipheriv, createDecipheriv, hkdfSync, randomBytes, timingSafeEqual } from 'node:crypto'
 import { BackupError } from './errors.ts'
 
-/** In the preamble. `check` tells a wrong key before anything is unpacked. Hexadecimal. */
+/** Stored in the preamble, in hexadecimal. `check` detects a wrong key before anything is decrypted. */
 export interface SealParameters {
   readonly salt: string
   readonly check: string
@@ -29,7 +29,7 @@ export class Seal {
     return new Seal(secret, randomBytes(16))
   }
 
-  /** Throws if the backup was made with another key. */
+  /** Throws if the backup was encrypted with a different key. */
   static open(secret: Uint8Array, { salt, check }: SealParameters): Seal {
     const seal = new Seal(secret, Buffer.from(salt, 'hex'))
     const [own, given] = [Buffer.from(seal.parameters.check, 'hex'), Buffer.from(check, 'hex')]

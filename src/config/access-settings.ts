@@ -1,4 +1,4 @@
-// The settings for the first administrator and the audit trail: a part of the schema in settings.ts.
+// Settings for the initial admin token and the audit log. Part of the schema in settings.ts.
 
 export const ACCESS_SETTINGS = {
   'admin-token-file': {

@@ -1,4 +1,4 @@
-// Parses addresses: `host:port`, `[::1]:7700`, base URLs, and the list of founding members.
+// Parses addresses: `host:port`, `[::1]:7700`, base URLs, origins, and the list of initial members.
 import { isIP, isIPv6 } from 'node:net'
 
 export interface Address {
@@ -7,21 +7,21 @@ export interface Address {
   readonly port: number
 }
 
-/** A founding member in `--initial-cluster`. */
+/** A member listed in `--initial-cluster`. */
 export interface InitialMember {
   readonly name: string
-  /** host:port of its peer port, normalised. */
+  /** Normalized peer address, as host:port. */
   readonly peer: string
 }
 
-/** An invalid address. The message continues a sentence that begins with the setting's name. */
+/** An invalid address. The message completes a sentence that starts with the setting's name. */
 export class AddressError extends Error {
   override readonly name = 'AddressError'
 }
 
 const HOST_NAME = /^(?=.{1,253}$)[A-Za-z0-9_]([A-Za-z0-9_-]{0,62})(\.[A-Za-z0-9_]([A-Za-z0-9_-]{0,62}))*\.?$/
 
-/** Reads `host:port`. Port 0 (any free port) is valid only for listening. */
+/** Parses `host:port`. Port 0 (any free port) is valid only for listening. */
 export function parseAddress(text: string, options: { allowsPortZero: boolean }): Address {
   const match = /^(?:\[([^\]]*)\]|([^:[\]]*)):(\d{1,5})$/.exec(text)
   if (match === null) {
@@ -40,7 +40,7 @@ export function parseAddress(text: string, options: { allowsPortZero: boolean })
   return { host: host.toLowerCase(), port }
 }
 
-/** Reads `host:port,host:port`. Returns the addresses normalised, each once. */
+/** Parses `host:port,host:port` into normalized addresses without duplicates. */
 export function parseAddresses(text: string): readonly string[] {
   const parts = text.split(',').map((part) => part.trim())
   return [...new Set(parts.map((part) => formatAddress(parseAddress(part, { allowsPortZero: false }))))]
@@ -49,7 +49,7 @@ export function parseAddresses(text: string): readonly string[] {
 export const formatAddress = ({ host, port }: Address): string =>
   isIPv6(host) ? `[${host}]:${port}` : `${host}:${port}`
 
-/** A text of digits and dots is a mistyped IPv4 address, not a host name. */
+/** A string of only digits and dots is a mistyped IPv4 address, not a host name. */
 const isHostName = (host: string): boolean => HOST_NAME.test(host) && !/^[\d.]+$/.test(host)
 
 /** Whether only this machine can reach the host. */
@@ -57,10 +57,10 @@ export function isLoopback(host: string): boolean {
   return host === 'localhost' || host === '::1' || (isIP(host) === 4 && host.startsWith('127.'))
 }
 
-/** Whether the host means all interfaces, which is no address to connect to. */
+/** Whether the host stands for all interfaces, and so cannot be connected to. */
 export const isWildcard = (host: string): boolean => host === '0.0.0.0' || (isIPv6(host) && /^[0:]+$/.test(host))
 
-/** A base URL without path, query, fragment or credentials; returned without a slash at the end. */
+/** Parses a base URL, which must have no path, query, fragment or credentials. The result has no trailing slash. */
 export function parseBaseUrl(text: string): string {
   let url: URL
   try {
@@ -80,7 +80,7 @@ export function parseBaseUrl(text: string): string {
   return url.origin
 }
 
-/** Reads `https://app.example,http://10.0.0.9:3000`. Returns the origins as browsers send them in `Origin`. */
+/** Parses `https://app.example,http://10.0.0.9:3000` into origins, in the form that browsers send in `Origin`. */
 export function parseOrigins(text: string): readonly string[] {
   const parts = text.split(',').map((part) => part.trim())
   return [...new Set(parts.filter((part) => part !== '').map(parseOrigin))]
@@ -91,7 +91,7 @@ function parseOrigin(text: string): string {
     throw new AddressError('must name each origin: with *, any web page could read and change the store')
   const url = URL.canParse(text) ? new URL(text) : undefined
   const isWeb = url?.protocol === 'http:' || url?.protocol === 'https:'
-  // An origin has no path, query or credentials; a slash at the end is ignored.
+  // An origin has no path, query or credentials. A trailing slash is ignored.
   if (!isWeb || !/^https?:\/\/[^/?#@]+\/?$/i.test(text)) {
     throw new AddressError(
       `must be a list of origins such as https://app.example,http://10.0.0.9:3000, not ${quote(text)}`,
@@ -100,7 +100,7 @@ function parseOrigin(text: string): string {
   return url.origin
 }
 
-/** Reads `n1=host:port,n2=host:port`; names and addresses must be unique. Sorted by name. */
+/** Parses `n1=host:port,n2=host:port` and sorts the members by name. Names and addresses must be unique. */
 export function parseInitialCluster(text: string): readonly InitialMember[] {
   const members = text.split(',').map(parseMember)
   const names = new Set<string>()
@@ -137,5 +137,5 @@ function parseMember(text: string): InitialMember {
   }
 }
 
-/** Quotes the text and shows control characters. */
+/** Quotes the text and escapes control characters. */
 const quote = (text: string): string => JSON.stringify(text)

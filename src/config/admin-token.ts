@@ -1,11 +1,11 @@
-// Reads the token of the first administrator. The node keeps its hash only.
+// Reads the initial admin token. The node keeps only its hash.
 import { createHash } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 
-/** A shorter one could be guessed from its hash, which is in backups. */
+/** A shorter token could be brute-forced from its hash, which is included in backups. */
 const CHARACTERS_MIN = 32
 
-/** SHA-256 in hexadecimal digits, or what is wrong. */
+/** Returns the token's SHA-256 in hexadecimal, or a description of the problem. */
 export function readAdminToken(path: string): { readonly hash: string } | { readonly problem: string } {
   let token: string
   try {

@@ -1,4 +1,4 @@
-// The settings of scheduled backups, a part of the schema in settings.ts.
+// Settings for scheduled backups. Part of the schema in settings.ts.
 
 const HOUR_MS = 3_600_000
 

@@ -1,24 +1,24 @@
-// Derives the ids of a cluster and of its founding members from settings that are equal on all of them. Nodes with different
-// lists of members or tokens have different cluster ids, and refuse each other in the handshake.
+// Derives the cluster id and the ids of the initial members from settings that all of them share. Nodes with a
+// different member list or token get a different cluster id and reject each other in the handshake.
 import { createHash } from 'node:crypto'
 import type { InitialMember } from './addresses.ts'
 
-/** The version of the derivation. It must never change: existing clusters would get other ids. */
+/** Names the derivation. It must never change, or existing clusters would get different ids. */
 const DERIVATION = 'quorate-identity-1'
 
 /**
- * 16 hex digits: the first 8 bytes of the SHA-256 of a text with one line each for the derivation's name, the word
- * `cluster`, the token (as a JSON string) and the members as `name=host:port`, sorted by name.
+ * Returns 16 hex digits: the first 8 bytes of a SHA-256. The hashed text has one line each for the derivation's name,
+ * the word `cluster`, the token (as a JSON string), and each member as `name=host:port`, in sorted order.
  */
 export function clusterId(token: string, members: readonly InitialMember[]): string {
   const lines = members.map(({ name, peer }) => `${name}=${peer}`)
   return digest(['cluster', JSON.stringify(token), ...lines.sort(byCodeUnits)])
 }
 
-/** 16 hex digits, from the cluster id and the name. Names are unique in a cluster, so ids are, up to a 64-bit collision. */
+/** Returns 16 hex digits. Names are unique within a cluster, so ids are too, barring a 64-bit collision. */
 export const memberId = (cluster: string, name: string): string => digest(['member', cluster, name])
 
-/** 16 hex digits, equal for equal tokens. */
+/** Returns a fingerprint of the cluster token, as 16 hex digits. */
 export const tokenMark = (token: string): string => digest(['token', JSON.stringify(token)])
 
 function digest(lines: readonly string[]): string {

@@ -1,6 +1,6 @@
-// The error of an invalid configuration, with all problems.
+// The error thrown for an invalid configuration.
 
-/** The command prints the problems, one per line, and exits with the code for wrong usage. */
+/** Lists every problem found. The CLI prints one per line and exits with the usage error code. */
 export class ConfigError extends Error {
   override readonly name = 'ConfigError'
   readonly problems: readonly string[]

@@ -1,4 +1,4 @@
-// Reads the config file: one JSON object of settings.
+// Reads the config file, a JSON object of settings.
 import { readFileSync } from 'node:fs'
 import { countMembers, scanJson } from '../lib/json-members.ts'
 import { decodeFileText, FileTextError } from './file-text.ts'
@@ -8,14 +8,14 @@ import { pathOf } from './typed-values.ts'
 
 export interface ConfigFile {
   readonly path: string
-  /** Unconverted values; empty when the file cannot be read. */
+  /** The raw values. Empty if the file could not be read. */
   readonly settings: Readonly<Record<string, unknown>>
-  /** Why the file cannot be read. */
+  /** Why the file could not be read. */
   readonly problem?: string
   readonly warnings: readonly string[]
 }
 
-/** Reads the file of `--config` or QUORATE_CONFIG; undefined when neither is set. */
+/** Reads the file named by `--config` or QUORATE_CONFIG. Returns undefined if neither is set. */
 export function readConfigFile({ flags, env }: ConfigInput): ConfigFile | undefined {
   const flag = flags['config']
   const typed = flag ?? env['QUORATE_CONFIG']
@@ -37,7 +37,7 @@ export function readConfigFile({ flags, env }: ConfigInput): ConfigFile | undefi
   return { path, settings: document as Record<string, unknown>, warnings: repetitions(path, text, document) }
 }
 
-/** The parser's message on one line, with the line number, which Node.js 20 leaves out. */
+/** Returns the parser's message on one line, adding the line number that Node.js 20 omits. */
 function reasonOf(error: unknown, text: string): string {
   const reason = (error instanceof Error ? error.message : String(error)).replaceAll(/\s+/g, ' ')
   const position = / at position (\d+)$/.exec(reason)?.[1]
@@ -45,7 +45,7 @@ function reasonOf(error: unknown, text: string): string {
   return `${reason} (line ${text.slice(0, Number(position)).split(/\r\n|\r|\n/).length})`
 }
 
-/** Warns of repeated settings, because JSON.parse silently uses the last one. */
+/** Warns about duplicate settings, because JSON.parse silently keeps the last one. */
 function repetitions(path: string, text: string, document: object): string[] {
   if (scanJson(text).members === countMembers(document)) return []
   const twice = SETTING_NAMES.filter((name) => text.split(new RegExp(`"${name}"\\s*:`)).length > 2)

@@ -1,7 +1,7 @@
-// Decodes text files: UTF-8 or UTF-16, with or without a byte-order mark. Other encodings are refused, because they cannot be
-// detected reliably, and a wrong guess would silently change names and values.
+// Decodes text files in UTF-8 or UTF-16, with or without a byte-order mark. Other encodings are rejected, because they
+// cannot be detected reliably and a wrong guess would silently change names and values.
 
-/** Invalid bytes. The message continues a sentence that begins with the file's name. */
+/** The bytes are not valid text. The message completes a sentence that starts with the file's name. */
 export class FileTextError extends Error {
   override readonly name = 'FileTextError'
 }
@@ -10,7 +10,7 @@ type Encoding = 'utf-8' | 'utf-16le' | 'utf-16be'
 
 const SAVE_AS_UTF8 = 'save it as UTF-8'
 
-/** The text without its byte-order mark; line ends stay as they are. Throws a {@link FileTextError}. */
+/** Returns the text without its byte-order mark. Line endings are preserved. Throws a {@link FileTextError}. */
 export function decodeFileText(bytes: Uint8Array): string {
   const encoding = encodingOf(bytes)
   try {
@@ -25,7 +25,7 @@ export function decodeFileText(bytes: Uint8Array): string {
   }
 }
 
-/** Detects UTF-16 by its byte-order mark, or by the zero byte of a first ASCII character. */
+/** Detects UTF-16 by its byte-order mark, or by the zero byte in a leading ASCII character. */
 export function encodingOf(bytes: Uint8Array): Encoding {
   const [first, second] = bytes
   if (first === undefined || second === undefined) return 'utf-8'
@@ -34,7 +34,7 @@ export function encodingOf(bytes: Uint8Array): Encoding {
   return 'utf-8'
 }
 
-/** The offset of the first replacement character that the decoder inserted. */
+/** Finds the first replacement character that the decoder inserted, skipping any that are in the file itself. */
 function firstInvalidByte(bytes: Uint8Array): number {
   const text = new TextDecoder('utf-8', { ignoreBOM: true }).decode(bytes)
   let offset = 0
@@ -48,7 +48,7 @@ function firstInvalidByte(bytes: Uint8Array): number {
   }
 }
 
-/** The line number, from 1. Lines end with LF, CR LF or CR. */
+/** Returns the 1-based line number. Lines end with LF, CR LF or CR. */
 function lineOf(bytes: Uint8Array, offset: number): number {
   const before = Buffer.from(bytes.buffer, bytes.byteOffset, offset).toString('latin1')
   return before.split(/\r\n|\r|\n/).length

@@ -1,10 +1,13 @@
-// The configuration that a program gives to `startNode`: that of `loadConfig`, or its own, which may lack what came after release 0.1.0.
+// The configuration that an application passes to `startNode`: either the result of `loadConfig`, or a hand-written
+// object that may omit fields added after release 0.1.0.
 import { ConfigError } from './config-error.ts'
 import { unchanged } from './node-config.ts'
 import type { NodeConfig } from './node-config.ts'
 import { SETTING_NAMES, settingOf } from './settings.ts'
 
-/** The members of release 0.1.0. None may be added: programs that were written for it do not have them. */
+/**
+ * The fields of release 0.1.0. Never add to this list: applications written for that release do not set newer fields.
+ */
 const FIRST = [
   'name',
   'dataDir',
@@ -34,19 +37,19 @@ type First = (typeof FIRST)[number]
 type RequiredMember = keyof { [K in keyof NodeConfig as object extends Pick<NodeConfig, K> ? never : K]: K }
 type Later = Exclude<RequiredMember, First>
 
-/** Members of later releases may be left out. */
+/** A node configuration in which fields added after release 0.1.0 are optional. */
 export type GivenConfig = Pick<NodeConfig, First> & Partial<NodeConfig>
 
 /**
- * The type that programs know as `NodeConfig`. Some write such values as release 0.1.0 did, without the later members; others read the later
- * members as release 0.2.0 did, never undefined. An optional member cannot serve both, but a pattern of names can: `join` and any capital
- * letters, which `join` itself matches.
+ * The type exported as `NodeConfig`. Applications written for 0.1.0 construct it without the newer fields, while those
+ * written for 0.2.0 read these fields and expect them to be defined. An optional property cannot satisfy both, but a
+ * template index signature can: the pattern "`join` followed by any uppercase string" also matches `join` itself.
  */
 export type PublicConfig =
   | NodeConfig
   | (Omit<NodeConfig, Later> & { readonly [K in Later as `${K}${Uppercase<string>}`]: NodeConfig[K] })
 
-/** The defaults are those of the settings. A member without a default does not compile. */
+/** Takes the defaults from the settings schema. A new field without a default is a compile error. */
 const defaults = (): Pick<NodeConfig, Later> => ({
   ...unchanged(Object.fromEntries(SETTING_NAMES.map((name) => [name, settingOf(name).default]))),
   join: [],
@@ -55,7 +58,10 @@ const defaults = (): Pick<NodeConfig, Later> => ({
 
 const MAY_BE_UNDEFINED: ReadonlySet<First> = new Set(['advertise', 'peerSecret'])
 
-/** Adds what is left out or undefined. Throws a {@link ConfigError} that names what has no default. */
+/**
+ * Fills in defaults for missing or undefined fields. Throws a {@link ConfigError} if a field without a default is
+ * missing.
+ */
 export function completeConfig(config: GivenConfig): NodeConfig {
   const given = Object.entries(config).filter(([, value]) => value !== undefined)
   const complete: Partial<NodeConfig> = { ...defaults(), ...Object.fromEntries(given) }

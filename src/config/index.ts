@@ -1,4 +1,4 @@
-// Public interface: `loadConfig` reads the configuration of a node, `clusterId` and `memberId` derive its ids.
+// The module's interface: `loadConfig` reads a node's configuration, and `clusterId` and `memberId` derive its ids.
 export { loadConfig } from './node-config.ts'
 export { completeConfig } from './given-config.ts'
 export type { GivenConfig, PublicConfig } from './given-config.ts'

@@ -1,4 +1,4 @@
-// Builds the frozen configuration of a node, and checks rules between several settings.
+// Builds a node's frozen configuration and validates constraints that involve several settings.
 import {
   AddressError,
   formatAddress,
@@ -18,27 +18,32 @@ import type { SettingName } from './settings.ts'
 import { readSettings } from './sources.ts'
 import type { ConfigInput, Settings } from './sources.ts'
 
-/** Complete. What programs may leave out is in given-config.ts. */
+/** The complete configuration of a node. */
 export interface NodeConfig {
   readonly name: string
   readonly dataDir: string
   readonly listen: Address
   readonly peerListen: Address
-  /** Sorted by name. This node is one of them, unless it can only join: then the list may be empty. */
+  /**
+   * The initial members, sorted by name. Includes this node, unless it only joins, in which case the list may be empty.
+   */
   readonly initialCluster: readonly InitialMember[]
-  /** host:port of members of a running cluster. */
+  /** Peer addresses (host:port) of members of a running cluster. */
   readonly join: readonly string[]
   readonly whenLost: 'stop' | 'rejoin'
-  /** The base URL of the HTTP port, without a slash at the end; undefined when it is not set and `listen` has port 0 or a wildcard. */
+  /**
+   * Base URL of the HTTP port, without a trailing slash. Undefined if it is not set and `listen` has port 0 or a
+   * wildcard host.
+   */
   readonly advertise: string | undefined
-  /** Origins of web pages that may use the HTTP port, besides this node's own. */
+  /** Origins, other than the node's own, that browsers may use the HTTP port from. */
   readonly allowedOrigins?: readonly string[] | undefined
-  /** host:port, as in `initialCluster`. */
+  /** This node's peer address (host:port), as listed in `initialCluster`. */
   readonly peerAdvertise: string
   readonly clusterToken: string
-  /** Never logged, never sent. */
+  /** The secret shared by all nodes. It is never logged or transmitted. */
   readonly peerSecret: string | undefined
-  /** Another secret that peers may use. Never logged, never sent. */
+  /** A second secret that is accepted from peers during rotation. It is never logged or transmitted. */
   readonly peerSecretAlso?: string | undefined
   readonly heartbeatMs: number
   readonly electionTimeoutMs: number
@@ -52,34 +57,34 @@ export interface NodeConfig {
   readonly spaceReserveBytes: number
   readonly ballastBytes: number
   readonly stateRepair: 'auto' | 'manual'
-  /** 0: slow requests are not logged. */
+  /** Threshold for logging slow requests. 0 disables the log. */
   readonly slowMs: number
   readonly scrubIntervalMs: number
   readonly historyAgeMs: number
   readonly historyRevisions: number
   readonly historyBytes: number
-  /** Undefined: this node writes no backups. */
+  /** Undefined if this node writes no scheduled backups. */
   readonly backup: BackupConfig | undefined
   readonly auditFile?: string | undefined
-  /** The hash of the token for the first administrator. */
+  /** Hash of the initial admin token. */
   readonly adminTokenHash?: string | undefined
-  /** Undefined: clients use plain HTTP. */
+  /** Undefined if clients use plain HTTP. */
   readonly tls?: TlsConfig | undefined
 }
 
-/** Paths of PEM files, and whether plain HTTP is served, too. */
+/** Paths of the PEM files, and whether plain HTTP is also accepted. */
 export interface TlsConfig {
   readonly certFile: string
   readonly keyFile: string
-  /** Undefined: clients need no certificate. */
+  /** Undefined if clients need no certificate. */
   readonly clientCaFile: string | undefined
-  /** `common-name`: a request without a token uses the account that its certificate names. */
+  /** With `common-name`, a request without a token authenticates as the account named by its certificate. */
   readonly clientAccount?: 'common-name'
   readonly mode: 'accept' | 'require'
 }
 
 export interface BackupConfig {
-  /** A folder, or s3://BUCKET/PREFIX. */
+  /** A directory, or s3://BUCKET/PREFIX. */
   readonly to: string
   readonly region: string | undefined
   readonly endpoint: string | undefined
@@ -87,17 +92,17 @@ export interface BackupConfig {
   readonly everyMs: number
   readonly logEveryMs: number
   readonly keepMs: number
-  /** Found a cluster although there are backups of an earlier one with its id. */
+  /** Bootstrap an empty cluster even if there are backups of an earlier cluster with the same id. */
   readonly foundsEmpty: boolean
 }
 
 export interface LoadedConfig {
   readonly config: NodeConfig
-  /** Warnings, which are logged, one line each. */
+  /** Warnings to log, one line each. */
   readonly warnings: readonly string[]
 }
 
-/** Throws a {@link ConfigError} with all problems of the input. */
+/** Reads and validates a node's configuration. Throws a {@link ConfigError} that lists every problem. */
 export function loadConfig(input: ConfigInput): LoadedConfig {
   const settings = readSettings(input)
   const { values } = settings
@@ -143,7 +148,7 @@ export function loadConfig(input: ConfigInput): LoadedConfig {
   return { config, warnings: [...settings.warnings, ...warnings, ...schemeWarning(config), ...exposure(config)] }
 }
 
-/** Members that have the values of settings, as they are given. */
+/** Configuration fields that take the value of a setting unchanged. */
 const UNCHANGED = {
   whenLost: 'when-lost',
   heartbeatMs: 'heartbeat-ms',
@@ -186,7 +191,10 @@ function backupOf(values: Settings['values']): BackupConfig | undefined {
   }
 }
 
-/** Undefined for port 0, which is known only after listening, and for a wildcard, to which clients cannot connect. */
+/**
+ * Returns undefined for port 0, which is assigned only when listening starts, and for a wildcard host, which clients
+ * cannot connect to.
+ */
 function defaultUrl(listen: Address, tls: TlsConfig | undefined): string | undefined {
   const scheme = tls?.mode === 'require' ? 'https' : 'http'
   return listen.port === 0 || isWildcard(listen.host) ? undefined : `${scheme}://${formatAddress(listen)}`
@@ -204,7 +212,7 @@ function exposure({ listen, tls }: NodeConfig): string[] {
   ]
 }
 
-/** Collects all problems, so that they are reported together. */
+/** Collects problems so that all of them are reported together. */
 class Checks {
   readonly #settings: Settings
   readonly #problems: string[]
@@ -233,7 +241,7 @@ class Checks {
     return value
   }
 
-  /** The parsed value; undefined when it is missing or invalid. */
+  /** Returns the parsed value, or undefined if it is missing or invalid. */
   parsed<T>(name: SettingName, parse: (text: string) => T): T | undefined {
     const value = this.#settings.values[name]
     if (typeof value !== 'string') return undefined
@@ -273,7 +281,7 @@ class Checks {
     return undefined
   }
 
-  /** The files of https belong together. */
+  /** Checks that the TLS settings are given together. */
   tls(): TlsConfig | undefined {
     const { values } = this.#settings
     const { 'tls-cert': certFile, 'tls-key': keyFile, 'tls-client-ca': clientCaFile, tls: mode } = values
@@ -292,7 +300,10 @@ class Checks {
     return undefined
   }
 
-  /** Returns this node's peer address: that in `--initial-cluster`, or its own for a node that joins. */
+  /**
+   * Returns this node's peer address: its entry in `--initial-cluster` or, for a joining node, the address it
+   * advertises.
+   */
   membership(given: {
     readonly name: string | undefined
     readonly cluster: readonly InitialMember[] | undefined
@@ -329,7 +340,10 @@ class Checks {
     return undefined
   }
 
-  /** Requires a secret unless all peer addresses are loopback: without one, any host that reaches a peer port could join. */
+  /**
+   * Requires a secret unless all peer addresses are loopback. Without one, any host that can reach a peer port could
+   * join.
+   */
   secretIsOptional(peerListen: Address | undefined, peers: readonly string[]): void {
     const addresses = peers.map((peer) => parseAddress(peer, { allowsPortZero: false }))
     const known = peerListen === undefined ? addresses : [peerListen, ...addresses]

@@ -1,25 +1,26 @@
-// Reads the secret that all nodes share, from a variable or a file. Not from a flag, because other users can list flags.
+// Reads the secret shared by all nodes from an environment variable or a file. There is no flag for it, because other
+// users can see a process's arguments.
 import { readFileSync } from 'node:fs'
 import { encodingOf } from './file-text.ts'
 import type { NodeConfig } from './node-config.ts'
 import type { ConfigInput, Settings } from './sources.ts'
 
 export interface PeerSecret {
-  /** Without white space around it. Must never be logged or sent. */
+  /** The secret, with surrounding whitespace removed. It must never be logged or transmitted. */
   readonly secret: string | undefined
-  /** Another secret that peers may use, while the secret is being changed. */
+  /** A second secret that is accepted from peers during rotation. */
   readonly also?: string | undefined
-  /** A secret is configured, valid or not. */
+  /** Whether a secret is configured, even an invalid one. */
   readonly isGiven: boolean
   readonly problems: readonly string[]
   readonly warnings: readonly string[]
 }
 
-/** The first one is used, and all are accepted. Empty without a secret. */
+/** Returns the accepted secrets, if any. The node authenticates itself with the first. */
 export const peerSecrets = (config: Pick<NodeConfig, 'peerSecret' | 'peerSecretAlso'>): readonly string[] =>
   [config.peerSecret, config.peerSecretAlso].filter((secret) => secret !== undefined)
 
-/** A shorter secret can be guessed from a recorded handshake. */
+/** A shorter secret could be brute-forced from a recorded handshake. */
 const CHARACTERS_ADVISED = 16
 const CHARACTERS_MAX = 1_024
 
@@ -27,7 +28,7 @@ const VARIABLE = 'QUORATE_PEER_SECRET'
 const FILE_VARIABLE = 'QUORATE_PEER_SECRET_FILE'
 const ALSO_VARIABLES: ReadonlySet<string> = new Set(['QUORATE_OTHER_PEER_SECRET_FILE', 'QUORATE_PEER_SECRET_ALSO'])
 
-/** With the other accepted secret, if there is one. */
+/** Reads the secret and, if configured, the second accepted secret. */
 export function readPeerSecrets(settings: Settings, env: ConfigInput['env']): PeerSecret {
   const own = readPeerSecret(settings, env)
   const path = settings.values['other-peer-secret-file']
@@ -44,11 +45,11 @@ export function readPeerSecrets(settings: Settings, env: ConfigInput['env']): Pe
   }
 }
 
-/** A flag beats a variable, and a variable beats the config file. Two variables are an error. */
+/** A flag overrides an environment variable, which overrides the config file. Setting both variables is an error. */
 function readPeerSecret(settings: Settings, env: ConfigInput['env']): PeerSecret {
   const path = settings.values['peer-secret-file']
   const pathFrom = settings.sourceOf('peer-secret-file')
-  // An empty variable counts as not set, as for all settings.
+  // As for all settings, an empty variable is treated as unset.
   const variable = env[VARIABLE] || undefined
   if (variable !== undefined && pathFrom === FILE_VARIABLE) {
     return refused(`${VARIABLE} and ${FILE_VARIABLE} are both set; remove one of them`)
@@ -63,7 +64,7 @@ function readSecretFile(path: string, from: string): PeerSecret {
   try {
     bytes = readFileSync(path)
   } catch (error) {
-    // The variable may hold the secret itself, by mistake.
+    // Do not print the path: the variable may contain the secret itself by mistake.
     if (ALSO_VARIABLES.has(from))
       return refused(`${from} must be the path of a file that can be read (${(error as NodeJS.ErrnoException).code})`)
     return refused(`${from}: ${path} cannot be read: ${error instanceof Error ? error.message : String(error)}`)
@@ -74,12 +75,12 @@ function readSecretFile(path: string, from: string): PeerSecret {
 }
 
 /**
- * This derivation must never change: nodes of different releases must get the same secret from the same file. Bytes that are not UTF-8,
- * as in UTF-16, become replacement characters.
+ * This derivation must never change, because nodes of different releases must get the same secret from the same file.
+ * Bytes that are not valid UTF-8, such as a UTF-16 byte-order mark, become replacement characters.
  */
 const secretOf = (bytes: Buffer): string => bytes.toString('utf8').trim()
 
-/** Warns of files that look equal and give different secrets. Their secret is used nevertheless. */
+/** Warns about encodings that make identical-looking files yield different secrets. The secret is still used. */
 function copyHazards(bytes: Buffer, source: string): string[] {
   const advice =
     'each node needs the same bytes; write one line of ASCII to the file on each node (openssl rand -hex 32)'

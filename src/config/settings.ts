@@ -1,5 +1,5 @@
-// All settings of a node, as one JSON Schema. Flags, environment variables, config file, checks and help are derived from it.
-// Plain data: commands that only show the help do not load a validator.
+// Defines all node settings in one JSON Schema, from which flags, environment variables, config file keys, validation
+// and help are derived. The schema is plain data, so that showing help does not load a validator.
 import { ACCESS_SETTINGS } from './access-settings.ts'
 import { BACKUP_SETTINGS } from './backup-settings.ts'
 import { TLS_SETTINGS } from './tls-settings.ts'
@@ -10,30 +10,35 @@ const GiB = 1024 * MiB
 const HOUR_MS = 3_600_000
 
 /**
- * How text is converted. `text`: unchanged. `path`: as people type it, such as `~/data`. `number`: decimal digits. `size`: bytes or `16MiB`. `milliseconds`: digits or `300ms`.
- * `duration`: with a unit.
+ * How a string is converted to a value.
+ * - `text`: unchanged
+ * - `path`: a leading `~` is expanded
+ * - `number`: decimal digits
+ * - `size`: bytes, or with a unit, such as `16MiB`
+ * - `milliseconds`: digits, or with a unit, such as `300ms`
+ * - `duration`: a unit is required
  */
 export type SettingKind = 'text' | 'path' | 'number' | 'size' | 'milliseconds' | 'duration'
 
-/** Keywords for help and error messages, beside those of JSON Schema. */
+/** Additional schema keywords, used for help and error messages. */
 export interface Setting {
   readonly kind: SettingKind
-  /** Its heading in the help. */
+  /** The help section that lists the setting. */
   readonly group: 'common' | 'tls' | 'backup' | 'advanced'
   readonly placeholder: string
   readonly description: string
-  /** The default in the help, if it differs from `default`. */
+  /** The default shown in the help, if it differs from `default`. */
   readonly shownDefault?: string
   readonly default?: string | number
-  /** The valid values, for the error message of `pattern`. */
+  /** Describes the valid values when `pattern` does not match. */
   readonly hint?: string
-  /** The value of a flag without one. */
+  /** The value used when the flag is given without an argument. */
   readonly preset?: string
-  /** The name in earlier releases, which goes on working. */
+  /** A former name that is still accepted. */
   readonly formerly?: string
 }
 
-/** A name is used for the flag (`--data-dir`), the key in the file (`"data-dir"`) and the variable (`QUORATE_DATA_DIR`). */
+/** Each name determines a flag (`--data-dir`), a config file key (`"data-dir"`) and a variable (`QUORATE_DATA_DIR`). */
 export const SETTINGS_SCHEMA = {
   type: 'object',
   additionalProperties: false,
@@ -326,7 +331,7 @@ export const SETTINGS_SCHEMA = {
 
 export type SettingName = keyof typeof SETTINGS_SCHEMA.properties
 
-/** What the schema allows: every setting optional, sizes in bytes, times in milliseconds. */
+/** The type of a setting's value. Sizes are in bytes and durations in milliseconds. */
 type ValueOf<S> = S extends { readonly enum: readonly (infer Choice)[] }
   ? Choice
   : S extends { readonly type: 'integer' | 'number' }
@@ -341,5 +346,5 @@ export const SETTING_NAMES = Object.keys(SETTINGS_SCHEMA.properties) as readonly
 
 export const settingOf = (name: SettingName): Setting => SETTINGS_SCHEMA.properties[name]
 
-/** `QUORATE_DATA_DIR` for `data-dir`. */
+/** Maps `data-dir` to `QUORATE_DATA_DIR`. */
 export const variableOf = (name: string): string => `QUORATE_${name.toUpperCase().replaceAll('-', '_')}`

@@ -1,5 +1,5 @@
-// Merges the sources of settings: a flag beats an environment variable, a variable beats the config file, the file beats the default.
-// Each message names the source: the flag, the variable, or the key and the file.
+// Merges settings in order of precedence: flags, environment variables, the config file, defaults. Every message names
+// the source of the value: the flag, the variable, or the key and file.
 import { Ajv } from 'ajv'
 import { unreachable } from '../lib/assert.ts'
 import { readConfigFile } from './config-file.ts'
@@ -9,25 +9,33 @@ import { bareText, pathOf, pathWarning } from './typed-values.ts'
 import { parseDuration, parseMilliseconds, parseNumber, parseSize, showQuantity } from './units.ts'
 import type { Parsed } from './units.ts'
 
-/** Flags by their names without leading dashes: `data-dir`, and `config` for the config file. */
+/**
+ * The input of `loadConfig`. Flags are keyed by name without leading dashes, such as `data-dir`; `config` names the
+ * config file.
+ */
 export interface ConfigInput {
   readonly flags: Readonly<Record<string, string | undefined>>
   readonly env: Readonly<Record<string, string | undefined>>
 }
 
 export interface Settings {
-  /** The valid settings. */
+  /** The settings that passed validation. */
   readonly values: SettingValues
-  /** One line each. */
+  /** Error messages, one line each. */
   readonly problems: readonly string[]
-  /** No source has the setting. False for all settings when the config file cannot be read, because it may have them. */
+  /**
+   * Whether no source provides the setting. Always false if the config file is unreadable, because it might provide it.
+   */
   isMissing(name: SettingName): boolean
-  /** The source of a setting: `--listen`, `QUORATE_LISTEN`, `"listen" in quorate.json`. For a default: the flag. */
+  /**
+   * Names the source of a setting: `--listen`, `QUORATE_LISTEN` or `"listen" in quorate.json`. For a default, returns
+   * the flag.
+   */
   sourceOf(name: SettingName): string
   readonly warnings: readonly string[]
 }
 
-/** Variables of other commands. `serve` neither uses them nor warns about them. */
+/** Variables that are not in the schema but are known, mostly from other commands. They cause no warning. */
 const OTHER_VARIABLES: ReadonlySet<string> = new Set([
   'QUORATE_CONFIG',
   'QUORATE_PEER_SECRET',
@@ -41,19 +49,20 @@ const OTHER_VARIABLES: ReadonlySet<string> = new Set([
   'QUORATE_NODES',
   'QUORATE_BASE_PORT',
   'QUORATE_HISTORIES',
-  // Set by `quorate lock` and `quorate elect` for their command.
+  // Set by `quorate lock` and `quorate elect` for the child command.
   'QUORATE_FENCE',
   'QUORATE_LOCK_TOKEN',
   'QUORATE_LEADER_TOKEN',
   'QUORATE_HOLDER',
 ])
 
-/** Its white space and quotes are kept: existing clusters may have them in it. */
+/** Whitespace and quotes are preserved in this setting, because the ids of existing clusters may depend on them. */
 const VERBATIM: SettingName = 'cluster-token'
 
 /**
- * Fastify's validator, which loads faster than typebox's own. `strict: false` allows the keywords of `Setting`. A test validates the schema
- * itself: that would take longer than all other checks at each start.
+ * Ajv, which Fastify also uses, loads faster than the TypeBox validator. `strict: false` allows the keywords of
+ * `Setting`. The schema itself is validated by a test, because doing so at startup would take longer than all other
+ * checks.
  */
 const check = new Ajv({ allErrors: true, strict: false, meta: false, validateSchema: false }).compile(SETTINGS_SCHEMA)
 
@@ -62,7 +71,7 @@ interface Given {
   readonly source: string
 }
 
-/** Merges the sources, and checks each value on its own. */
+/** Merges the sources and validates each value individually. */
 export function readSettings(input: ConfigInput): Settings {
   const given = new Map<SettingName, Given>()
   const problems: string[] = []
@@ -75,7 +84,7 @@ export function readSettings(input: ConfigInput): Settings {
     else problems.push(`${source} is not a setting${suggestion(key)}`)
   }
   for (const name of SETTING_NAMES) {
-    // An empty variable counts as not set: shells and Compose turn missing variables into empty ones.
+    // An empty variable is treated as unset, because shells and Compose expand missing variables to empty strings.
     const variable = namesOf(name)
       .map(variableOf)
       .find((known) => input.env[known])
@@ -116,7 +125,7 @@ function convert(given: ReadonlyMap<SettingName, Given>, problems: string[]): Re
   const named = new Set<SettingName>()
   for (const { keyword, params, instancePath } of check.errors ?? []) {
     const name = instancePath.slice(1) as SettingName
-    // Only the first error of a setting: a value of the wrong type violates the other keywords, too.
+    // Report only the first error for each setting. A value of the wrong type also violates the other keywords.
     if (named.has(name)) continue
     named.add(name)
     const source = given.get(name)?.source ?? `--${name}`
@@ -127,14 +136,17 @@ function convert(given: ReadonlyMap<SettingName, Given>, problems: string[]): Re
   return values
 }
 
-/** Converts a text to the type of the setting. Other values, from the file, are left to the schema. */
+/**
+ * Converts a string to the setting's type. Other values come from the config file and are left for the schema to
+ * validate.
+ */
 function fromText(setting: Setting, typed: unknown): Parsed | { readonly value: unknown } {
   if (typeof typed !== 'string') return { value: typed }
   if (setting.kind === 'path') return { value: pathOf(typed) }
   const value = bareText(typed)
   switch (setting.kind) {
     case 'text':
-      // Log levels are accepted in any letter case.
+      // Enumerated values, such as log levels, are case-insensitive.
       return { value: 'enum' in setting ? value.toLowerCase() : value }
     case 'number':
       return parseNumber(value)
@@ -149,7 +161,7 @@ function fromText(setting: Setting, typed: unknown): Parsed | { readonly value: 
   }
 }
 
-/** The requirement of a violated keyword, as the middle of a sentence. */
+/** Describes the requirement of a violated keyword, as the predicate of a sentence. */
 function explain(setting: Setting, keyword: string, params: Readonly<Record<string, unknown>>): string {
   const limit = Number(params['limit'])
   switch (keyword) {
@@ -174,14 +186,14 @@ function explain(setting: Setting, keyword: string, params: Readonly<Record<stri
   }
 }
 
-/** Scripts with Windows line ends leave a carriage return after each value, and files of variables may keep quotes. */
+/** Scripts with Windows line endings leave a carriage return after each value, and env files may keep quotes. */
 function keptVerbatim(given: ReadonlyMap<SettingName, Given>): string[] {
   const { value, source } = given.get(VERBATIM) ?? {}
   if (typeof value !== 'string' || value === bareText(value)) return []
   return [`${source} has white space or quotes around it, which belong to the value: ${show(value)}`]
 }
 
-/** Not for files of secrets: their variables may hold the secret itself, by mistake. */
+/** Skips secret files, because their variables may contain the secret itself by mistake. */
 function oddPaths(given: ReadonlyMap<SettingName, Given>): string[] {
   return [...given].flatMap(([name, { value, source }]) => {
     const isShown = settingOf(name).kind === 'path' && !name.endsWith('peer-secret-file')
@@ -190,14 +202,14 @@ function oddPaths(given: ReadonlyMap<SettingName, Given>): string[] {
   })
 }
 
-/** Numbers in the config file are milliseconds for all settings. Who writes 3600 for a time mostly means seconds. */
+/** A bare number in the config file means milliseconds, but someone who writes 3600 probably means seconds. */
 function timesWithoutUnit(given: ReadonlyMap<SettingName, Given>): string[] {
   return [...given]
     .filter(([name, { value }]) => settingOf(name).kind === 'duration' && typeof value === 'number' && value !== 0)
     .map(([, { value, source }]) => `${source} is ${show(value)} milliseconds: give it a unit, such as "1h"`)
 }
 
-/** Unknown variables are warnings, not errors: another release may know them, and platforms inject variables. */
+/** Unknown variables are only warnings, because another release may use them and platforms inject their own. */
 function unknownVariables(env: ConfigInput['env']): string[] {
   const known = new Set(SETTING_NAMES.flatMap(namesOf).map(variableOf))
   return Object.keys(env)
@@ -206,14 +218,14 @@ function unknownVariables(env: ConfigInput['env']): string[] {
     .map((variable) => `the environment variable ${variable} is not a setting and is ignored`)
 }
 
-/** The name, and the one of earlier releases. */
+/** Returns a setting's name and its former name, if any. */
 const namesOf = (name: SettingName): readonly string[] => [name, settingOf(name).formerly ?? []].flat()
 
 const settingNamed = (key: string): SettingName | undefined => SETTING_NAMES.find((name) => namesOf(name).includes(key))
 
 const plain = (text: string): string => text.toLowerCase().replaceAll(/[^a-z0-9]/g, '')
 
-/** Suggests a setting for other spellings, such as `dataDir` and `data_dir`. */
+/** Suggests the setting for alternative spellings, such as `dataDir` and `data_dir`. */
 function suggestion(key: string): string {
   const near = SETTING_NAMES.find((name) => plain(name) === plain(key))
   return near === undefined ? '' : `; did you mean "${near}"?`

@@ -1,4 +1,4 @@
-// The settings of https, as a part of settings.ts.
+// Settings for HTTPS. Part of the schema in settings.ts.
 
 export const TLS_SETTINGS = {
   'tls-cert': {

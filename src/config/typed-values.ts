@@ -1,13 +1,14 @@
-// Values as people type and save them: with the quotes that `docker --env-file` keeps, and with ~, which no shell expands in `--data-dir=~/x`.
+// Normalizes values that no shell has processed: removes the quotes that `docker --env-file` keeps, and expands the ~
+// in `--data-dir=~/x`.
 import { existsSync } from 'node:fs'
 import { homedir } from 'node:os'
 
 const QUOTED = /^(["'])(.*)\1$/s
 const HOME = /^~(?=\/|$)/
-/** `~anna`, `$HOME`, `${HOME}` and `$(pwd)`. */
+/** Matches `~anna`, `$HOME`, `${HOME}` and `$(pwd)`. */
 const SHELL_SYNTAX = /^~|\$[A-Za-z_{(]/
 
-/** Without white space and quotes around it. */
+/** Removes surrounding whitespace and quotes. */
 export function bareText(typed: string): string {
   const text = typed.trim()
   return (QUOTED.exec(text)?.[2] ?? text).trim()
@@ -15,12 +16,12 @@ export function bareText(typed: string): string {
 
 const meantPath = (typed: string): string => bareText(typed).replace(HOME, () => homedir())
 
-/** Earlier releases took each path literally: what exists under such a name goes on to be used. */
+/** Older releases took paths literally, so a path that exists under its literal name is still used. */
 const isLiteral = (typed: string): boolean => meantPath(typed) !== typed && existsSync(typed)
 
 export const pathOf = (typed: string): string => (isLiteral(typed) ? typed : meantPath(typed))
 
-/** The end of a sentence that begins with the source of the path; undefined for an ordinary path. */
+/** Returns a warning that completes a sentence starting with the path's source, or undefined for an ordinary path. */
 export function pathWarning(typed: string): string | undefined {
   if (isLiteral(typed))
     return `is taken literally, because ${JSON.stringify(typed)} exists. Rename that to ${JSON.stringify(meantPath(typed))}, which is what other programs understand`

@@ -1,8 +1,8 @@
-// Parses sizes such as 16MiB and durations such as 300ms. Units may be in any letter case; everything else is strict, so that a typing
-// error is not read as another number.
+// Parses sizes such as 16MiB and durations such as 300ms. Units are case-insensitive. Everything else is strict, so
+// that a typo is not read as a different number.
 import type { SettingKind } from './settings.ts'
 
-/** Units in lower case. */
+/** Keyed by lowercase unit. */
 const SIZES: Readonly<Record<string, number>> = {
   '': 1,
   b: 1,
@@ -14,28 +14,28 @@ const SIZES: Readonly<Record<string, number>> = {
 
 const DURATIONS: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 }
 
-/** The number has at most 15 digits, so that it is exact. */
+/** At most 15 digits, so that the number is exact. */
 const QUANTITY = /^(\d{1,15})([A-Za-z]*)$/
 
 export type Parsed = { readonly value: number } | { readonly problem: string }
 
-/** Bytes: `67108864` or `64MiB`. */
+/** Parses `67108864` or `64MiB` into bytes. */
 export function parseSize(text: string): Parsed {
   return scaled(text, SIZES, 'must be a number of bytes or a size such as 512KiB, 64MiB or 1GiB')
 }
 
-/** `300ms`, `5s`, `10m`, `1h` or `7d` in milliseconds; the unit is required, except for `0`. */
+/** Parses `300ms`, `5s`, `10m`, `1h` or `7d` into milliseconds. The unit is required, except for `0`. */
 export function parseDuration(text: string): Parsed {
   if (text === '0') return { value: 0 }
   return scaled(text, DURATIONS, 'must be a time with its unit, such as 300ms, 5s, 10m, 1h or 7d')
 }
 
-/** `300`, `300ms` or `5s` in milliseconds. */
+/** Parses `300`, `300ms` or `5s` into milliseconds. */
 export function parseMilliseconds(text: string): Parsed {
   return scaled(text, { ...DURATIONS, '': 1 }, 'must be a number of milliseconds or a time such as 300ms or 2s')
 }
 
-/** Decimal digits only. */
+/** Accepts decimal digits only. */
 export function parseNumber(text: string): Parsed {
   return scaled(text, { '': 1 }, 'must be a whole number in decimal digits')
 }
@@ -48,7 +48,7 @@ function scaled(text: string, units: Readonly<Record<string, number>>, problem: 
   return Number.isSafeInteger(value) ? { value } : { problem: 'is too large' }
 }
 
-/** A size or a time in the largest unit that divides it. */
+/** Formats a size or duration in the largest unit that divides it exactly. */
 export function showQuantity(kind: SettingKind, value: number): string {
   if (kind === 'size') return inUnit(value, [1024 ** 3, 'GiB'], [1024 ** 2, 'MiB'], [1024, 'KiB'])
   if (kind === 'duration')

@@ -1,4 +1,4 @@
-// The attempts of a worker: runs each in a thread, and tells the store what became of it.
+// Runs a worker's task attempts in threads and records their outcomes in the store.
 import { orderOf } from './orders.ts'
 import type { Order, Place } from './orders.ts'
 import { Reports } from './reports.ts'
@@ -8,9 +8,9 @@ import type { TaskOutcome } from './task-thread.ts'
 import type { Task } from './task.ts'
 
 interface Ends {
-  /** Fires when the attempt cannot count any more. */
+  /** Aborted when the attempt's result can no longer be accepted. */
   readonly unwanted: AbortSignal
-  /** Fires when the worker ends, or has lost its lease. */
+  /** Aborted when the worker stops or loses its lease. */
   readonly signal: AbortSignal
 }
 
@@ -19,7 +19,7 @@ export class Attempts {
   readonly #reports: Reports
   readonly #runs = new Set<Promise<void>>()
   readonly #threads = new Set<TaskThread>()
-  /** They have loaded the module of their job, and its code is compiled. */
+  /** Idle threads are reused, because they have already loaded and compiled their job's module. */
   readonly #idle: { readonly job: string; readonly thread: TaskThread }[] = []
 
   constructor(place: Place) {
@@ -27,7 +27,10 @@ export class Attempts {
     this.#reports = new Reports(place.pool)
   }
 
-  /** What goes wrong is told to the store. Rejects if that is not possible, unless the worker has ended. */
+  /**
+   * Runs an attempt and records any failure in the store. Rejects if it cannot be recorded, unless the worker has
+   * stopped.
+   */
   async run(attempt: Attempt, ends: Ends): Promise<void> {
     const run = this.#run(attempt, ends)
     this.#runs.add(run)
@@ -38,7 +41,7 @@ export class Attempts {
     const { signal } = ends
     const order = orderOf(this.#place, attempt)
     try {
-      // Since it was given out, an output that it needs was lost, or the job has ended.
+      // Since the task was assigned, one of its inputs was lost or the job ended.
       if (order === undefined) return await this.#reports.givenBack(attempt, signal)
       const startMs = performance.now()
       const outcome = await this.#outcomeOf(attempt.job.id, order, ends)
@@ -52,7 +55,7 @@ export class Attempts {
     }
   }
 
-  /** Ends the threads that wait for tasks of other jobs than these. */
+  /** Terminates the idle threads of all jobs except these. */
   keep(jobs: ReadonlySet<string>): void {
     const [wanted, others] = [true, false].map((isWanted) => this.#idle.filter(({ job }) => jobs.has(job) === isWanted))
     this.#idle.splice(0, Infinity, ...wanted!)
@@ -62,7 +65,7 @@ export class Attempts {
     }
   }
 
-  /** Ends all threads. Resolves when no attempt touches a file any more. */
+  /** Terminates all threads. Resolves once no attempt is accessing files. */
   async end(): Promise<void> {
     await Promise.all([...this.#threads].map((thread) => thread.end()))
     await Promise.allSettled(this.#runs)
@@ -90,7 +93,7 @@ export class Attempts {
     return outcome
   }
 
-  /** One that has worked for this job. The module may have changed since an earlier job. */
+  /** Threads are never shared between jobs, because the module may have changed in between. */
   #threadFor(job: string): TaskThread {
     const at = this.#idle.findIndex((idle) => idle.job === job && idle.thread.isAlive)
     if (at !== -1) return this.#idle.splice(at, 1)[0]!.thread
@@ -99,7 +102,10 @@ export class Attempts {
     return thread
   }
 
-  /** False if the output is not needed. The store decides: the mirror can show the end of this attempt before its answer has come. */
+  /**
+   * Returns false if the output is not needed. The store decides this, because the mirror can show the attempt as ended
+   * before the response to its commit arrives.
+   */
   async #report(
     attempt: Attempt,
     { sources, url }: Order,
@@ -109,7 +115,7 @@ export class Attempts {
     if (!('message' in outcome))
       return this.#reports.done(attempt, { attempt: attempt.given.attempt, ms, url, ...outcome }, signal)
     const { lost, message, isFinal } = outcome
-    // Its thread was ended on purpose.
+    // The thread was terminated deliberately, so this is not a failure.
     if (unwanted.aborted) await this.#reports.givenBack(attempt, signal)
     else if (lost === undefined) await this.#reports.failed(attempt, { message, isFinal }, signal)
     else

@@ -1,4 +1,4 @@
-// Wakes loops that look at a state when it has changed. Changes while a loop is busy wake it once.
+// Wakes loops that wait for a state change. Changes that occur while a loop is busy are coalesced into one wake-up.
 
 export class Bell {
   readonly #waiting = new Set<() => void>()
@@ -13,7 +13,7 @@ export class Bell {
     return this.#count
   }
 
-  /** Resolves when it has rung more often than `count`, after `mostMs`, or when the signal fires. */
+  /** Resolves once there have been more than `count` notifications, the timeout expires, or the signal is aborted. */
   after(count: number, mostMs: number, signal: AbortSignal): Promise<void> {
     if (this.#count > count || signal.aborted) return Promise.resolve()
     return new Promise((resolve) => {

@@ -1,4 +1,5 @@
-// Collects the pairs of a map task: grouped by key in memory, and written as sorted runs when they take too much of it.
+// Collects the output of a map task. Pairs are grouped by key in memory, and spilled to disk as sorted runs when they
+// exceed the memory limit.
 import { scramble } from '../lib/hash.ts'
 import { JobError, thrownBy } from './job-error.ts'
 import type { JobModule, Value } from './job-module.ts'
@@ -7,14 +8,14 @@ import { LIMITS } from './limits.ts'
 import { lineOf } from './run-file.ts'
 import type { RunFileWriter } from './run-file.ts'
 
-/** Values of a key that are combined at once. */
+/** `combine` is called when a key has accumulated this many values. */
 const COMBINED_AT = 64
-/** Values of one line, so that a reducer can read a key with any number of them. */
+/** Limits the line length, so that a reducer can stream a key with any number of values. */
 const VALUES_A_LINE = 1_024
-/** What a key, or a value, takes in memory besides its text. Estimated. Bytes. */
+/** Estimated memory overhead of a key and of a value, in bytes. */
 const OVERHEAD = { key: 120, value: 16 }
 
-/** The values of a key. With `combine` the values themselves, otherwise their JSON. */
+/** The values of one key: the values themselves if the job has `combine`, otherwise their JSON. */
 interface Group {
   first: Value
   more: Value[] | undefined
@@ -25,7 +26,7 @@ const valuesOf = ({ first, more }: Group): readonly Value[] => (more === undefin
 export interface CollectorOptions {
   readonly module: Pick<JobModule, 'combine' | 'partition'>
   readonly reducers: number
-  /** Called when the first run is written. */
+  /** Called before the first run is written. */
   readonly open: () => RunFileWriter
   readonly collectedMax?: number
 }
@@ -37,7 +38,7 @@ export class Collector {
   readonly #collectedMax: number
   #file: RunFileWriter | undefined
   #groups = new Map<string, Group>()
-  /** For two numbers that are combined at once. */
+  /** Reusable argument array for combining two numbers. */
   #two: Value[] = [0, 0]
   #size = 0
   pairs = 0
@@ -54,14 +55,14 @@ export class Collector {
     this.pairs++
     const group = this.#groups.get(name)
     const isCombined = this.#module.combine !== undefined
-    // Where values are combined first, it would be a part of the result before anybody notices.
+    // Reject NaN and Infinity now. After combining, their source could not be identified.
     if (isCombined && typeof value === 'number' && !Number.isFinite(value)) jsonOf('the value', name, value)
     if (group === undefined) {
       const first = isCombined ? value : jsonOf('the value', name, value)
       this.#groups.set(name, { first, more: undefined })
       this.#size += name.length + OVERHEAD.key + sizeOf(first)
     } else if (isCombined && typeof value === 'number' && typeof group.first === 'number' && group.more === undefined) {
-      // The usual case, sums and counts: a list for each key would take twice the time.
+      // Fast path for sums and counts. Allocating an array for each key would double the time.
       this.#two[0] = group.first
       this.#two[1] = value
       group.first = this.#combine(name, this.#two)
@@ -82,14 +83,14 @@ export class Collector {
     this.#size += sizeOf(group.first)
   }
 
-  /** Completes the file, also if there was no pair. */
+  /** Completes the output file, even if there were no pairs. */
   finish(): void {
     this.#write()
     this.#file!.finish()
     this.#file = undefined
   }
 
-  /** After a failure: the file is left without its end. */
+  /** Closes the file after a failure, leaving it without a footer. */
   close(): void {
     this.#file?.close()
   }
@@ -139,7 +140,7 @@ export class Collector {
   }
 }
 
-/** Spreads the keys evenly: FNV-1a, with its high bits mixed into the low ones. */
+/** The default partitioner: FNV-1a, with the high bits mixed into the low bits. */
 export function reducerOf(key: string, reducers: number): number {
   if (reducers === 1) return 0
   let hash = 0x811c9dc5

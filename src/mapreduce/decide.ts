@@ -1,9 +1,10 @@
-// What the master does next, as a function of the pool's state. It remembers nothing, so that another master goes on where this one was.
+// The master's scheduling decisions, as a pure function of the pool's state. Because it is stateless, a new master
+// continues where the previous one stopped.
 import { tasksOf } from './pool-state.ts'
 import type { Done, JobState, PoolState, TaskState, WorkerState } from './pool-state.ts'
 
 export type Decision =
-  /** `instead`: workers that have the task and are gone. */
+  /** Assigns a task. `instead` lists the dead workers that it is still assigned to. */
   | {
       readonly kind: 'give'
       readonly job: JobState
@@ -11,21 +12,24 @@ export type Decision =
       readonly worker: string
       readonly instead: readonly string[]
     }
-  /** The output of a map task is gone with its worker. */
+  /** The output of a map task was lost with its worker. */
   | { readonly kind: 'forget'; readonly job: JobState; readonly task: TaskState; readonly done: Done }
   | { readonly kind: 'fail'; readonly job: JobState; readonly error: string }
   | { readonly kind: 'finish'; readonly job: JobState }
-  /** Nothing but keys of tasks is left: the command that prepared the job is gone. */
+  /** Only task keys remain, because the command that was preparing the job died. */
   | { readonly kind: 'clear'; readonly job: JobState }
 
-/** A task that is given out so often ends its workers, for example because it takes all memory. */
+/** A task that was assigned this often is presumed to crash its workers, for example by exhausting memory. */
 const TRIES_MAX = 30
-/** An attempt is slow if it takes this many times as long as half of the others, and at least so many milliseconds. */
+/** An attempt is a straggler if it runs `factor` times as long as the median task, and at least `leastMs`. */
 const SLOW = { factor: 2, leastMs: 5_000 }
-/** A task that has lost so many workers is given to two at once: where machines often fail, one alone might never come to its end. */
+/**
+ * A task that has lost this many workers runs on two at once. Where machines fail often, a single attempt might never
+ * finish.
+ */
 const UNLUCKY = 2
 
-/** @param runningMs how long an attempt runs, by the revision of its key. */
+/** @param runningMs Returns how long an attempt has been running, given the revision of its key. */
 export function decide(state: PoolState, runningMs: (revision: number) => number): readonly Decision[] {
   const crew = new Crew(state)
   const decisions: Decision[] = []
@@ -40,7 +44,7 @@ export function decide(state: PoolState, runningMs: (revision: number) => number
 
 function decideJob(job: JobState, crew: Crew, runningMs: (revision: number) => number): readonly Decision[] {
   const [maps, reduces] = [tasksOf(job, 'map'), tasksOf(job, 'reduce')]
-  // Also if the output of a map task was lost meanwhile.
+  // The job is finished even if a map output has been lost since.
   if (reduces.every(isDone)) return [{ kind: 'finish', job }]
   const gone = maps.flatMap((task) => {
     const { done } = task
@@ -83,13 +87,13 @@ function errorOf({ failures, tries, name }: TaskState, attempts: number): string
   return `the task ${name} was given out ${tries} times, and its workers ended or its output was lost: does it take all memory?`
 }
 
-/** Without a finished task there is nothing to compare with. */
+/** Returns the straggler threshold, or Infinity if no task has finished yet. */
 function slowMsOf(tasks: readonly TaskState[]): number {
   const times = tasks.flatMap(({ done }) => (done === undefined ? [] : [done.ms])).sort((a, b) => a - b)
   return times.length === 0 ? Infinity : Math.max(SLOW.leastMs, SLOW.factor * times[times.length >> 1]!)
 }
 
-/** The workers, and how many more tasks each can take. */
+/** Tracks the live workers and their free slots. */
 class Crew {
   readonly #workers: ReadonlyMap<string, WorkerState>
   readonly #urls: ReadonlySet<string | undefined>
@@ -121,8 +125,8 @@ class Crew {
   }
 
   /**
-   * The worker with most room; one where the task has failed only if there is no other. Among equals, ids decide, which are random: the oldest
-   * worker is probably the master, and would have every single task.
+   * Takes a slot on the worker with the most free slots, avoiding workers on which the task has failed. Ties are broken
+   * by id, which is random. Otherwise the oldest worker, probably the master, would receive every lone task.
    */
   take(task: TaskState): string | undefined {
     const failedAt = new Set([...task.failures.values()].map(({ worker }) => worker))

@@ -1,4 +1,4 @@
-// Fetches a reducer's part of map outputs from the workers that have them.
+// Fetches a reducer's partition of the map outputs from the workers that hold them.
 import { open } from 'node:fs/promises'
 import { setTimeout as pause } from 'node:timers/promises'
 import { Agent, request } from 'undici'
@@ -7,31 +7,34 @@ import { JobError } from './job-error.ts'
 import { messageOf } from './job-module.ts'
 import { runsOf } from './run-file.ts'
 
-/** A worker that does not answer within these times is tried again, and then its outputs count as lost. */
+/** Timeouts and retries for an unresponsive worker. After the last try, its outputs are considered lost. */
 const PATIENCE = { tries: 3, pauseMs: 1_000, connectMs: 5_000, answerMs: 10_000 }
 const AT_ONCE = 8
 
 export interface RemoteOutput {
   /** The number of the map task. */
   readonly map: number
-  /** Of the worker that has it. */
+  /** URL of the worker that holds the output. */
   readonly url: string
   readonly job: string
-  /** The name of the file there. */
+  /** File name on that worker. */
   readonly name: string
-  /** Where the part is written. */
+  /** Local path to write the partition to. */
   readonly path: string
 }
 
 export interface Fetching {
   readonly reducer: number
   readonly token: string
-  /** False when the worker of this URL has ended: then it is not tried again. */
+  /** Returns false if the worker at this URL has exited, in which case it is not retried. */
   readonly isThere: (url: string) => boolean
   readonly signal: AbortSignal
 }
 
-/** Resolves with the map tasks whose outputs cannot be had. @throws {JobError} if a part cannot be written. */
+/**
+ * Returns the numbers of the map tasks whose outputs are unavailable.
+ * @throws {JobError} if a partition cannot be written.
+ */
 export async function fetchOutputs(outputs: readonly RemoteOutput[], how: Fetching): Promise<readonly number[]> {
   const dispatcher = new Agent({
     connect: { timeout: PATIENCE.connectMs },
@@ -39,7 +42,7 @@ export async function fetchOutputs(outputs: readonly RemoteOutput[], how: Fetchi
     bodyTimeout: PATIENCE.answerMs,
   })
   const places = new Semaphore(AT_ONCE)
-  /** One output after another would take its time-outs. */
+  /** Workers that have timed out. They are skipped, so that each of their outputs does not time out in turn. */
   const silent = new Set<string>()
   try {
     const found = await Promise.all(
@@ -93,7 +96,7 @@ async function fetchOne(
   } finally {
     await file.close()
   }
-  // The end of a file tells that it is whole. Checksums are compared when it is read.
+  // A valid footer shows that the file is complete. Checksums are verified when it is read.
   return runsOf(path, reducer) === undefined ? 'silence' : 'found'
 }
 

@@ -1,5 +1,5 @@
-// Names of files that are not in UTF-8, from old disks and archives. As a text, each byte that belongs to no character is a lone surrogate, from
-// U+DC80 to U+DCFF: so the text leads back to the file, also by way of JSON.
+// Represents file names that are not valid UTF-8, as found on old disks and in archives. Each invalid byte becomes a
+// lone surrogate from U+DC80 to U+DCFF, so the name survives a round trip, even through JSON.
 import { decoded } from './encoding.ts'
 
 const BYTES = /([\uDC80-\uDCFF])/u
@@ -18,17 +18,17 @@ export function nameOf(bytes: Buffer): string {
   return name
 }
 
-/** What functions for files take. */
+/** Converts a name back to a path that `fs` functions accept. */
 export function fileOf(name: string): string | Buffer {
   if (!BYTES.test(name)) return name
-  // Every second part is a byte.
+  // The captured surrogates are at the odd indexes.
   const parts = name.split(BYTES)
   return Buffer.concat(
     parts.map((part, at) => (at % 2 === 0 ? Buffer.from(part) : Buffer.of(part.charCodeAt(0) - 0xdc00))),
   )
 }
 
-/** For people and their functions: gr\xfcn.txt */
+/** Formats a name for messages and for the user's `map` function, such as gr\xfcn.txt. */
 export const shownName = (name: string): string =>
   BYTES.test(name)
     ? name

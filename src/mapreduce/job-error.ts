@@ -1,8 +1,8 @@
-// A failure that is the job's own, such as an unreadable input or a function that throws.
+// Errors caused by the job itself, such as unreadable input or an exception in a user function.
 
 export class JobError extends Error {
   override readonly name = 'JobError'
-  /** Another attempt would fail in the same way. */
+  /** Whether another attempt would fail in the same way. */
   readonly isFinal: boolean
 
   constructor(message: string, { isFinal = true }: { readonly isFinal?: boolean } = {}) {
@@ -11,7 +11,7 @@ export class JobError extends Error {
   }
 }
 
-/** Outputs of map tasks are gone or damaged: those tasks must run again. */
+/** Map outputs are missing or corrupt, so their tasks must run again. */
 export class LostOutputs extends JobError {
   /** The numbers of the map tasks. */
   readonly maps: readonly number[]
@@ -24,10 +24,10 @@ export class LostOutputs extends JobError {
 
 const pathOf = (url: string): string => decodeURIComponent(url.replace('file://', ''))
 const OWN_FOLDER = pathOf(import.meta.url).replace(/[^/]*$/, '')
-/** A line of a stack: the file, as an address or a path, and the line. */
+/** Matches a stack frame and captures its file (URL or path) and line number. */
 const FRAME = /^ +at (?:.* \()?((?:file:\/\/)?\/.*):(\d+):\d+\)?$/gm
 
-/** A function of the user's module threw. Another attempt may succeed: it may have asked another service. */
+/** Wraps an exception from a user function. It is retryable, because the function may depend on another service. */
 export function thrownBy(name: string, where: string, error: unknown): JobError {
   if (error instanceof JobError) return error
   const stack = error instanceof Error ? (error.stack ?? '') : ''

@@ -1,33 +1,42 @@
-// The module that users write: what it must export, and how it is loaded.
+// Defines and loads the job module, which contains the user's functions.
 import { resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { JobError } from './job-error.ts'
 
-/** Anything that JSON can hold. */
+/** Any JSON value. */
 export type Value = unknown
 export type Pair = readonly [key: string | number, value: Value]
 type MaybeAsync<T> = T | Promise<T>
 
 export interface JobModule {
-  /** Gets a text of whole lines: a file, or some 16 MB of a larger one. It may be called again for the same text. */
+  /**
+   * Receives whole lines: an entire file, or about 16 MB of a larger one. It may be called more than once for the same
+   * text.
+   */
   readonly map: (name: string, text: string) => MaybeAsync<Iterable<Pair> | AsyncIterable<Pair>>
-  /** Gets all values of a key, to be read once. The value that it returns is a line of the result; a generator makes several. */
+  /**
+   * Receives all values of a key, which can be iterated once. The return value becomes one output line; a generator can
+   * yield several.
+   */
   readonly reduce: (key: string, values: Iterable<Value>) => unknown
-  /** Makes one value of several, before they are written to disk. It may be called any number of times, also with its own results. */
+  /**
+   * Merges several values into one before they are written to disk. It may be called any number of times, including on
+   * its own results.
+   */
   readonly combine?: (key: string, values: Iterable<Value>) => Value
-  /** The reducer of a key, from 0. */
+  /** Returns the zero-based reducer for a key. */
   readonly partition?: (key: string, reducers: number) => number
 }
 
 const FUNCTIONS = { map: true, reduce: true, combine: false, partition: false } as const
 
-/** @throws {JobError} if it cannot be loaded, or lacks a function. */
+/** @throws {JobError} if the module cannot be loaded or lacks a required function. */
 export async function loadJobModule(path: string): Promise<JobModule> {
   let loaded: Readonly<Record<string, unknown>>
   try {
     loaded = (await import(pathToFileURL(resolve(path)).href)) as Readonly<Record<string, unknown>>
   } catch (error) {
-    // Another machine may have all that it imports.
+    // Retryable, because a dependency that is missing here may be installed on another machine.
     const line = error instanceof Error ? /^file:\S+:(\d+)\n/.exec(error.stack ?? '')?.[1] : undefined
     const why = messageOf(error).replace(/ imported from .*/s, '')
     throw new JobError(`${path}${line === undefined ? '' : `, line ${line},`} cannot be loaded: ${why}`, {

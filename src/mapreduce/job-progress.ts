@@ -1,4 +1,4 @@
-// How far a job is, for people.
+// Summarizes a job's progress for display.
 import { tasksOf } from './pool-state.ts'
 import type { JobState } from './pool-state.ts'
 
@@ -6,7 +6,7 @@ export interface JobProgress {
   readonly total: number
   readonly done: number
   readonly running: number
-  /** Running or waiting, after an earlier attempt. */
+  /** Unfinished tasks that have been assigned more than once. */
   readonly again: number
 }
 

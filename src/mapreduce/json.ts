@@ -1,17 +1,17 @@
-// Values as JSON, in which they travel and are written. What JSON would change without a word is an error.
+// Serializes intermediate and output values as JSON. A value that JSON would silently alter is an error.
 import { JobError } from './job-error.ts'
 import { messageOf } from './job-module.ts'
 
-/** A value that cannot be kept. */
+/** A value that cannot be represented in JSON. */
 export class ValueError extends JobError {}
 
-/** @param what whose key it is, for the message. */
+/** @param what Describes the value in error messages. */
 export function jsonOf(what: string, key: string, value: unknown): string {
   let json: string | undefined
   try {
     json = JSON.stringify(value) as string | undefined
   } catch (error) {
-    // Such as a bigint, or an object that contains itself.
+    // For example, a bigint or a circular reference.
     const why = messageOf(error).split('\n')[0]
     throw new ValueError(`${what} for the key ${JSON.stringify(key)} cannot be written as JSON: ${why}`)
   }
@@ -20,12 +20,12 @@ export function jsonOf(what: string, key: string, value: unknown): string {
   throw new ValueError(`${what} for the key ${JSON.stringify(key)} is ${loss}, which JSON cannot hold`)
 }
 
-/** Whether the text has what remains of lost values. Most have not, and need no search. */
+/** A cheap test for the traces that lossy serialization leaves. Most values have none and need no inspection. */
 const mayLack = (json: string): boolean => json.includes('null') || json.includes('{}') || json.includes('{"0":')
 
 const WITHOUT_JSON: ReadonlySet<string> = new Set(['undefined', 'function', 'symbol'])
 
-/** What JSON replaces by null, or by an object that lacks its content. */
+/** Describes the first value that JSON would replace with null or with an object that lacks its contents. */
 function lossIn(value: unknown): string | undefined {
   if (typeof value === 'number') return Number.isFinite(value) ? undefined : String(value)
   if (typeof value !== 'object' || value === null) return undefined
@@ -43,7 +43,7 @@ function lossIn(value: unknown): string | undefined {
   return undefined
 }
 
-/** Such as a Map, a Promise or a Uint8Array: what it has is not in its fields. */
+/** Whether an object's contents are not ordinary properties, as with a Map, a Promise or a Uint8Array. */
 function isHollow(value: object): boolean {
   const prototype = Object.getPrototypeOf(value) as object | null
   return (

@@ -1,22 +1,22 @@
-// Sizes that a job is made of. Bytes, unless another unit is named.
+// Size limits of a job, in bytes unless stated otherwise.
 
 export const LIMITS = {
-  /** Input of a map task. Larger where a job would have more tasks than `mapTasksMax`. */
+  /** Input size of a map task. It is increased if the job would otherwise exceed `mapTasksMax`. */
   splitBytes: 16 * 1_048_576,
-  /** A text must fit into a string of V8, together with the longest line. */
+  /** A split plus the longest line must fit in a V8 string. */
   splitBytesMax: 256 * 1_048_576,
-  /** All keys of a job are deleted at once, which the store does for 50,000: five for each task. */
+  /** A job's keys, about five per task, are deleted in one operation, which the store limits to 50,000 keys. */
   mapTasksMax: 8_000,
   reducersMax: 1_000,
-  /** Files of one map task. Their names are in one value of the store. */
+  /** Number of files in one map task. Their names are stored in a single value. */
   piecesMax: 1_000,
-  /** Characters of the names in a map task. */
+  /** Total length of the file names in one map task, in characters. */
   planTextMax: 262_144,
   lineBytesMax: 32 * 1_048_576,
-  /** Estimated size of the pairs that a map task holds in memory before it writes them. */
+  /** Estimated size of the pairs that a map task buffers before spilling them to disk. */
   collectedMax: 64 * 1_048_576,
-  /** Sorted runs that are merged at once. */
+  /** Number of sorted runs merged in one pass. */
   mergedMax: 128,
-  /** Buffers of all runs that are merged at once. */
+  /** Total size of the read buffers in one merge pass. */
   mergeBuffers: 32 * 1_048_576,
 } as const

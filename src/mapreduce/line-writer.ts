@@ -1,4 +1,4 @@
-// Writes a part of the result: a line for each value, with its key and a tab before it.
+// Writes a reducer's output file. Each line has a key, a tab and a value.
 import { closeSync, fsyncSync, openSync, writeSync } from 'node:fs'
 import { JobError } from './job-error.ts'
 import { jsonOf } from './json.ts'
@@ -14,7 +14,7 @@ export class LineWriter {
     this.#file = openSync(path, 'wx')
   }
 
-  /** Takes what `reduce` returned: a value, a promise of one, or a generator. */
+  /** Writes the return value of `reduce`: a value, a promise or a generator. */
   async addAll(key: string, result: unknown): Promise<void> {
     if (!isObject(result)) return this.#add(key, result)
     if ('then' in result) return this.addAll(key, await Promise.resolve(result))
@@ -34,7 +34,7 @@ export class LineWriter {
 
   #add(key: string, value: unknown): void {
     if (value === undefined) return
-    // The digits of a bigint are a number in JSON.
+    // A bigint is written as its digits, which form a valid JSON number.
     const isText = typeof value === 'string' || typeof value === 'bigint'
     const line = `${key}\t${isText ? String(value) : jsonOf('the result', key, value)}`
     if (line.includes('\n'))

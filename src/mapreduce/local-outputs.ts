@@ -1,4 +1,4 @@
-// Map outputs that a worker keeps in a folder of its machine. They are there until the job ends, and are offered to reducers elsewhere.
+// Manages map outputs on a worker's local disk. They are served to remote reducers and kept until the job ends.
 import { mkdir, readdir, rm, rmdir } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { JobError } from './job-error.ts'
@@ -7,19 +7,19 @@ import { namesOf } from './pool.ts'
 import type { JobRecord, Pool } from './pool.ts'
 
 export class LocalOutputs {
-  /** Of the server that offers them. */
+  /** URL of the server for these outputs. */
   readonly url: string
   readonly #prefix: string
-  /** Paths by the names of the files, for each job. */
+  /** For each job, maps file names to paths. */
   readonly #jobs = new Map<string, Map<string, string>>()
 
-  /** @param prefix of the folders of all jobs. Workers of one machine share them. */
+  /** @param prefix Path prefix of the job directories, which all workers on a machine share. */
   constructor(prefix: string, url: string) {
     this.#prefix = prefix
     this.url = url
   }
 
-  /** Makes a place for a file, or for a folder. */
+  /** Registers a file or directory of a job, creates its parent directory, and returns its path. */
   async place(job: string, name: string): Promise<string> {
     const folder = this.#prefix + job
     const path = join(folder, name)
@@ -29,34 +29,37 @@ export class LocalOutputs {
     return path
   }
 
-  /** Undefined if this worker has no such file. */
+  /** Returns undefined if this worker has no such file. */
   find(job: string, name: string): string | undefined {
     return this.#jobs.get(job)?.get(name)
   }
 
-  /** Removes the files of jobs other than these, which have ended. */
+  /** Removes the files of all jobs except these. */
   async keep(jobs: ReadonlySet<string>): Promise<void> {
     const ended = [...this.#jobs.keys()].filter((job) => !jobs.has(job))
     for (const job of ended) this.#jobs.delete(job)
     await Promise.all(ended.map((job) => remove(this.#prefix + job)))
   }
 
-  /** Removes the files of this worker, and folders that are empty then. */
+  /** Removes this worker's files, and any directories that become empty. */
   async close(): Promise<void> {
     for (const [job, files] of this.#jobs) {
       for (const path of files.values()) await remove(path)
-      // Another worker of this machine may have files in there.
+      // This fails if another worker on this machine still has files there.
       await rmdir(this.#prefix + job).catch(() => {})
     }
     this.#jobs.clear()
   }
 }
 
-/** A thread that is ending may still write. What stays is removed with the folder of the job, or by the next worker that starts. */
+/**
+ * Best-effort removal, because a terminating thread may still be writing. Leftovers are removed with the job's
+ * directory, or by the next worker that starts.
+ */
 export const remove = (path: string): Promise<void> =>
   rm(path, { recursive: true, force: true, maxRetries: 5 }).catch(() => {})
 
-/** Removes what killed workers have left of ended jobs. Resolves with the prefix for {@link LocalOutputs}. */
+/** Removes the files that killed workers left behind for finished jobs. Returns the prefix for {@link LocalOutputs}. */
 export async function prepareLocalFolder({ client, id }: Pool, path: string): Promise<string> {
   const folder = resolve(path)
   const prefix = `quorate-${id}-`

@@ -1,4 +1,4 @@
-// A map task: makes pairs of lines, and names the line at which the function fails.
+// Runs a map task. If the user's function fails, finds the input line that caused the failure.
 import { isAbsolute, join } from 'node:path'
 import { Collector } from './collector.ts'
 import { shownName } from './file-names.ts'
@@ -46,7 +46,7 @@ async function eachPair(
     take(pair[0], pair[1])
   }
   if (!isObject(pairs)) throw new JobError(NO_PAIRS)
-  // A promise for each pair of a synchronous generator would take longer than the pair.
+  // Avoid `for await` on synchronous iterables: a promise for each pair would cost more than processing the pair.
   if (Symbol.iterator in pairs) for (const pair of pairs as Iterable<Pair>) takePair(pair)
   else if (Symbol.asyncIterator in pairs) for await (const pair of pairs as AsyncIterable<Pair>) takePair(pair)
   else throw new JobError(NO_PAIRS)
@@ -64,7 +64,7 @@ interface Failing {
   readonly error: unknown
 }
 
-/** Halves the text while a half of it fails alone, to name the line. */
+/** Bisects the text to find the smallest range of lines on which `map` fails. */
 async function locate(module: JobModule, { path, name, text, offset, error }: Failing): Promise<JobError> {
   let [from, to, cause] = [0, text.length, error]
   const fails = async (start: number, end: number): Promise<boolean> => {
@@ -89,7 +89,7 @@ async function locate(module: JobModule, { path, name, text, offset, error }: Fa
   return cause instanceof JobError ? new JobError(`${cause.message}: ${where}`) : thrownBy('map', where, cause)
 }
 
-/** The beginning of a line near the middle, but not of the first one. */
+/** Returns the start of a line near the middle of the range, or undefined if the range has only one line. */
 function lineStartBetween(text: string, from: number, to: number): number | undefined {
   const middle = (from + to) >> 1
   const after = text.indexOf('\n', middle) + 1

@@ -1,4 +1,5 @@
-// The master of a pool gives out the tasks. It is the process that holds the lock of the pool; all that it knows is in the store.
+// The master assigns a pool's tasks. It is whichever process holds the pool's lock, and it keeps all of its state in
+// the store.
 import { hostname } from 'node:os'
 import { ClientError, op, when } from '../client/index.ts'
 import type { Lock, Mirror } from '../client/index.ts'
@@ -15,22 +16,22 @@ import { tasksOf } from './pool-state.ts'
 import type { JobState, PoolState } from './pool-state.ts'
 
 const TIMES = {
-  /** How long the pool is without a master when one was killed. */
+  /** How long the pool has no master after one is killed. */
   lockTtlMs: 4_000,
-  /** The master looks for slow tasks at least so often. */
+  /** Maximum interval between checks for stragglers. */
   lookMs: 1_000,
-  /** The record of an ended job is for the command that waits for it. */
+  /** How long the record of a finished job is kept for the command that waits for it. */
   recordTtlMs: 24 * 3_600_000,
 }
 
 export interface MasterView {
   readonly mirror: Mirror
   readonly state: PoolState
-  /** Rings when the state has changed. */
+  /** Notified on each state change. */
   readonly changes: Bell
 }
 
-/** Takes part in the election until the signal fires. */
+/** Campaigns to be master, and acts as master when elected, until the signal is aborted. */
 export async function stand(pool: Pool, view: MasterView, signal: AbortSignal): Promise<void> {
   const { master } = namesOf(pool)
   const owner = `${hostname().slice(0, 64)}:${process.pid}`
@@ -39,7 +40,7 @@ export async function stand(pool: Pool, view: MasterView, signal: AbortSignal): 
     try {
       await new Master(pool, view, lock).lead(AbortSignal.any([signal, lock.signal]))
     } catch (error) {
-      // Another one leads now, and goes on.
+      // Losing the lock is not an error: another master takes over.
       if (!lock.signal.aborted && !isRefusedByFence(error)) throw error
     } finally {
       await lock.release().catch(() => {})
@@ -55,10 +56,10 @@ class Master {
   readonly #view: MasterView
   readonly #lock: Lock
   readonly #names: ReturnType<typeof namesOf>
-  /** When this master first saw an attempt, by the revision of its key. */
+  /** When this master first saw each attempt, by the revision of its key. */
   readonly #seenMs = new Map<number, number>()
   #given = 0
-  /** Of the last write that the mirror must show before the next decision. */
+  /** Revision of this master's last write. The mirror must reach it before the next decision. */
   #revision = 0
 
   constructor(pool: Pool, view: MasterView, lock: Lock) {
@@ -70,7 +71,7 @@ class Master {
 
   async lead(signal: AbortSignal): Promise<void> {
     const { changes, state, mirror } = this.#view
-    // When the mirror shows this write, it shows all those of earlier masters.
+    // Once the mirror shows this write, it also shows all writes of previous masters.
     const { prefix } = this.#names
     const { revision } = await persist(signal, () =>
       this.#pool.client.put(`${prefix}term`, String(this.#lock.token), { fence: this.#lock }),
@@ -112,7 +113,7 @@ class Master {
     const steps = [
       op.put(names.given(job.id, task.name, worker), JSON.stringify(record)),
       op.add(names.tries(job.id, task.name), 1),
-      // Results of these are refused from now on.
+      // Deleting these assignments causes late results from the dead workers to be rejected.
       ...instead.map((gone) => op.delete(names.given(job.id, task.name, gone))),
     ]
     const { revision, succeeded } = await this.#pool.client
@@ -146,7 +147,8 @@ class Master {
       )
     } catch (error) {
       if (error instanceof JobError) return this.#close(job, { phase: 'failed', error: error.message })
-      // The master after this write removes the files. This one may have been replaced while it tried.
+      // Cancel rather than remove the files: this master may have been replaced in the meantime. Whichever master sees
+      // the cancellation removes them.
       return this.#cancel(job, `the result cannot be put into its place: ${messageOf(error)}`)
     }
     const leftover = await removeWork(folder, record)
@@ -165,7 +167,7 @@ class Master {
     if (succeeded) this.#revision = Math.max(this.#revision, revision)
   }
 
-  /** Replaces all keys of the job by one that tells how it ended. */
+  /** Replaces all of the job's keys with one record of its outcome. */
   async #close(job: JobState, end: Pick<JobRecord, 'phase' | 'error' | 'lines' | 'leftover'>): Promise<void> {
     const record = JSON.stringify({ ...job.record, ...end })
     const name = this.#names.job(job.id)

@@ -1,4 +1,4 @@
-// A process that belongs to a pool: it follows the pool's state, works, and stands ready to be the master.
+// Joins a process to a pool: it mirrors the pool's state, runs tasks, and campaigns to be master.
 import { hostname } from 'node:os'
 import { Bell } from './bell.ts'
 import { LocalOutputs, prepareLocalFolder } from './local-outputs.ts'
@@ -11,26 +11,29 @@ import { work } from './worker.ts'
 
 export interface Member {
   readonly state: PoolState
-  /** Rings after each change of the state. */
+  /** Notified on each state change. */
   readonly changes: Bell
-  /** Where it offers its map outputs, if it keeps them. */
+  /** The URL that serves its map outputs, if it stores them locally. */
   readonly url: string | undefined
-  /** Resolves when the signal has fired and all is given back. Rejects if it cannot go on. */
+  /** Resolves after the signal is aborted and all resources are released. Rejects on a fatal error. */
   readonly ended: Promise<void>
 }
 
 export interface MemberOptions {
-  /** Tasks at the same time. With 0 it does not work, and can still be the master. */
+  /** Number of concurrent tasks. With 0 the member runs no tasks but can still be master. */
   readonly slots: number
-  /** Keeps map outputs on this machine, and offers them to the others. Otherwise they are in the shared folder. */
+  /**
+   * If set, map outputs are stored on this machine and served to other workers, instead of being written to the shared
+   * directory.
+   */
   readonly local?: LocalOptions | undefined
 }
 
 export interface LocalOptions {
   readonly folder: string
-  /** By default any free port of the first address that others may reach. */
+  /** Defaults to a free port on the first externally reachable address. */
   readonly listen?: Listen | undefined
-  /** By default that of `listen`. */
+  /** Defaults to the URL of `listen`. */
   readonly url?: string | undefined
 }
 
@@ -58,7 +61,7 @@ export async function joinPool(pool: Pool, { slots, local }: MemberOptions, sign
       await mirror.close()
     }
   })()
-  // Its reader may still be busy when it rejects.
+  // Avoid an unhandled rejection if this fails before the caller awaits it.
   ended.catch(() => {})
   return { state, changes, url: offer?.outputs.url, ended }
 }
@@ -70,7 +73,7 @@ interface Offer {
 
 async function offerOutputs(pool: Pool, state: PoolState, { folder, listen, url }: LocalOptions): Promise<Offer> {
   const prefix = await prepareLocalFolder(pool, folder)
-  // Loaded only where it is needed.
+  // Imported lazily, because only workers with local outputs need an HTTP server.
   const { ownAddress, serveOutputs } = await import('./output-server.ts')
   const { host, port } = listen ?? { host: ownAddress(), port: 0 }
   const server = await serveOutputs(state, { host, port })

@@ -1,4 +1,5 @@
-// Merges sorted runs from disk: each key once, with its values from all runs. Memory is bounded by one buffer for each run.
+// Merges sorted runs from disk, yielding each key once with its values from all runs. Memory use is bounded by one
+// buffer per run.
 import { rmSync } from 'node:fs'
 import { LIMITS } from './limits.ts'
 import { lineOf, RunFileWriter, RunReader, runsOf } from './run-file.ts'
@@ -6,13 +7,13 @@ import type { Run } from './run-file.ts'
 
 export interface Group {
   readonly key: string
-  /** Can be read once, before the next group is taken. */
+  /** Can be iterated once, and only before the next group is requested. */
   readonly values: Iterable<unknown>
 }
 
 const BUFFER = { least: 16_384, most: 1_048_576 }
 
-/** Groups in the order of their keys. The values of a key are in the order of the runs. */
+/** Yields groups in key order. The values of a key are in run order. */
 export function* mergeRuns(runs: readonly Run[]): Generator<Group, void, undefined> {
   const bytes = Math.floor(LIMITS.mergeBuffers / Math.max(1, runs.length))
   const readers: RunReader[] = []
@@ -22,7 +23,7 @@ export function* mergeRuns(runs: readonly Run[]): Generator<Group, void, undefin
     while (heap.first !== undefined) {
       const { key } = heap.first
       yield { key, values: valuesOf(heap, key) }
-      // The function may not have wanted all of them.
+      // Skip any values that the caller did not consume.
       while (heap.first?.key === key) heap.advance()
     }
   } finally {
@@ -38,7 +39,10 @@ function* valuesOf(heap: Heap, key: string): Generator<unknown, void, undefined>
   }
 }
 
-/** Joins runs until so few are left that they can be merged at once. Adjacent runs are joined, so that values keep their order. */
+/**
+ * Merges runs into temporary files until few enough remain for a single pass. Only adjacent runs are merged, which
+ * preserves the order of values.
+ */
 export function joinRuns(
   runs: readonly Run[],
   pathOf: (number: number) => string,
@@ -93,7 +97,7 @@ function* linesOf(groups: Iterable<Group>): Generator<string> {
   }
 }
 
-/** Readers by their next keys; equal keys by the order of the runs. */
+/** A min-heap of readers, ordered by current key and then by run order. */
 class Heap {
   readonly #places: { readonly reader: RunReader; readonly order: number }[] = []
 
@@ -108,7 +112,7 @@ class Heap {
     return this.#places[0]?.reader
   }
 
-  /** Takes the next line of the first reader, and puts that reader where it belongs. */
+  /** Advances the first reader by one line and restores the heap order. */
   advance(): void {
     if (!this.#places[0]!.reader.next()) {
       const last = this.#places.pop()!

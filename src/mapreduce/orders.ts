@@ -1,4 +1,4 @@
-// What an attempt reads and writes on this machine: in the shared folder, or in the local one of a worker that has it.
+// Prepares and cleans up the files of a task attempt, in the shared directory or in a worker's local directory.
 import { mkdir } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import type { Mirror } from '../client/index.ts'
@@ -16,13 +16,16 @@ import type { Plan } from './splits.ts'
 import type { MapTask, ReduceTask, Task } from './task.ts'
 
 export interface Order {
-  /** The outputs that a reduce task reads, in the order of the map tasks. */
+  /** The map outputs that a reduce task reads, in map task order. */
   readonly sources: readonly Source[]
-  /** Who has the output of this attempt: undefined for the shared folder. */
+  /** URL of the worker that will hold the output, or undefined for the shared directory. */
   readonly url: string | undefined
-  /** Makes ready what the task reads, and places for what it writes. @throws {LostOutputs} */
+  /**
+   * Fetches the task's inputs and allocates its output paths.
+   * @throws {LostOutputsError}
+   */
   prepare(signal: AbortSignal): Promise<Task>
-  /** Removes the output, which does not count. */
+  /** Removes the output of an attempt that was not accepted. */
   discard(): Promise<void>
   /** Removes temporary files. */
   end(): Promise<void>
@@ -32,11 +35,13 @@ export interface Place {
   readonly pool: Pool
   readonly mirror: Mirror
   readonly state: PoolState
-  /** Undefined where map outputs go to the shared folder. */
+  /** Undefined if map outputs go to the shared directory. */
   readonly local: LocalOutputs | undefined
 }
 
-/** Undefined if what the task needs is not in the store: the job is just ending, or a map task has to run again. */
+/**
+ * Returns undefined if the task's inputs are not in the store, because the job is ending or a map task must run again.
+ */
 export function orderOf(place: Place, attempt: Attempt): Order | undefined {
   const { job, task } = attempt
   const { record } = job
@@ -133,7 +138,7 @@ class ReduceOrder implements Order {
     if (this.#scratch !== undefined) await remove(this.#scratch)
   }
 
-  /** With a URL where it must be fetched first. */
+  /** The result has a `url` if the input must be fetched first. */
   #inputOf(name: string, { url }: Done, scratch: string): { name: string; path: string; url?: string } {
     const { local, pool } = this.#place
     const { attempt, record } = this.#known

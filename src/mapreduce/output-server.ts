@@ -1,4 +1,4 @@
-// Offers the map outputs of a worker to reducers on other machines: for each, the part that it needs.
+// Serves a worker's map outputs over HTTP. Each remote reducer fetches only its own partition.
 import { createHash, timingSafeEqual } from 'node:crypto'
 import { createReadStream } from 'node:fs'
 import type { AddressInfo } from 'node:net'
@@ -19,7 +19,7 @@ export interface Listen {
 
 export interface OutputServer {
   readonly port: number
-  /** From now on, it answers with these. */
+  /** Starts serving these outputs. */
   offer(outputs: LocalOutputs): void
   close(): Promise<void>
 }
@@ -30,7 +30,7 @@ interface Asked {
   readonly reducer: string
 }
 
-/** Who shows the token of a running job may read what this worker has of that job. */
+/** A client that presents the token of a running job may read this worker's outputs for that job. */
 export async function serveOutputs(state: PoolState, listen: Listen): Promise<OutputServer> {
   let outputs: LocalOutputs | undefined
   const app = Fastify({ forceCloseConnections: true })
@@ -39,7 +39,7 @@ export async function serveOutputs(state: PoolState, listen: Listen): Promise<Ou
     const record = state.jobs.get(job)?.record
     if (record?.phase !== 'running' || !isEqual(request.headers.authorization, `Bearer ${record.token}`))
       return reply.code(403).send({ error: { code: 'FORBIDDEN', message: 'this needs the token of a running job' } })
-    // The names are looked up in a table, and never become a path.
+    // Request parameters are looked up in a map and never used to build a path.
     const path = outputs?.find(job, output)
     const number = /^\d{1,4}$/.test(reducer) ? Number(reducer) : Infinity
     const runs = path === undefined || number >= record.reducers ? undefined : runsOf(path, number)
@@ -62,13 +62,13 @@ export async function serveOutputs(state: PoolState, listen: Listen): Promise<Ou
   }
 }
 
-/** Takes the same time wherever the texts differ. */
+/** Compares in constant time. */
 function isEqual(given: string | undefined, expected: string): boolean {
   const [one, other] = [given ?? '', expected].map((text) => createHash('sha256').update(text).digest())
   return timingSafeEqual(one!, other!)
 }
 
-/** A file of the same format, with the runs of one reducer. */
+/** Streams one reducer's runs as a valid run file. */
 function excerpt(runs: readonly Run[], reducer: number): { length: number; bytes: AsyncIterable<Uint8Array> } {
   let length = 0
   const own = runs.map(({ from, to, checksum }) => [length, (length += to - from), checksum] as const)
@@ -82,10 +82,10 @@ async function* read(runs: readonly Run[], end: Uint8Array): AsyncGenerator<Uint
   yield end
 }
 
-/** The first address of this machine that others may reach. */
+/** Returns the first address of this machine that other machines are likely to reach. */
 export function ownAddress(interfaces: ReturnType<typeof networkInterfaces> = networkInterfaces()): string {
   const all = Object.values(interfaces).flatMap((addresses) => addresses ?? [])
-  // Those of IPv6 that begin with fe80 are valid on one cable only, and so are 169.254 of IPv4.
+  // Skip link-local addresses (fe80:: and 169.254.0.0/16).
   const others = all.filter(({ internal, address }) => !internal && !/^(?:fe80|169\.254)/i.test(address))
   const best = others.find(({ family }) => family === 'IPv4') ?? others[0]
   return best?.address ?? '127.0.0.1'

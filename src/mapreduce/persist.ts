@@ -1,10 +1,13 @@
-// Calls to the store that must succeed in the end: a cluster without a leader for a while must not end a job of hours.
+// Retries calls to the store indefinitely, so that a temporary loss of the leader does not fail a long-running job.
 import { setTimeout as pause } from 'node:timers/promises'
 import { ClientError } from '../client/index.ts'
 
 const PAUSE_MS = 500
 
-/** Repeats the call until it succeeds. It must do no harm if an earlier one had succeeded without an answer. @throws when the signal fires. */
+/**
+ * Retries the call until it succeeds. It must be idempotent, because an attempt may succeed without a response. Throws
+ * on a permanent error, or when the signal is aborted.
+ */
 export async function persist<T>(signal: AbortSignal, call: () => Promise<T>): Promise<T> {
   for (;;) {
     signal.throwIfAborted()
@@ -12,7 +15,7 @@ export async function persist<T>(signal: AbortSignal, call: () => Promise<T>): P
       return await call()
     } catch (error) {
       if (!(error instanceof ClientError) || error.code === 'CLOSED') throw error
-      // LOCKED ends the longest wait for a lock.
+      // LOCKED means that the maximum wait for a lock expired, so wait again.
       if (!error.retryable && error.outcome !== 'unknown' && error.code !== 'LOCKED') throw error
       await pause(PAUSE_MS, undefined, { signal })
     }

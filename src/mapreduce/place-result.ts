@@ -1,14 +1,15 @@
-// Puts the result of a job into its place: complete, by one rename. A master may die at any step, and another one then repeats all of them.
+// Publishes a job's result atomically, with one rename. Every step is idempotent, because a master can die at any point
+// and its successor repeats them all.
 import { access, mkdir, readdir, rename, rm } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { JobError } from './job-error.ts'
 import { messageOf } from './job-module.ts'
 import type { JobRecord } from './pool.ts'
 
-/** The file of each reducer in the result. */
+/** Name of a reducer's file in the result. */
 const partName = (number: number): string => `part-${String(number + 1).padStart(5, '0')}`
 
-/** @param outputs the files that count, in the order of the reducers: names in the job's folder. */
+/** @param outputs Names of the accepted output files in the work directory, in reducer order. */
 export async function placeResult(
   folder: string,
   { work, out }: Pick<JobRecord, 'work' | 'out'>,
@@ -17,11 +18,11 @@ export async function placeResult(
   const from = resolve(folder, work)
   const complete = join(from, 'result')
   const place = resolve(folder, out)
-  // Slow attempts may still write into the job's folder, so the result has one of its own.
+  // Assemble the result in a subdirectory, because stragglers may still write to the work directory.
   await mkdir(complete, { recursive: true })
   for (const [number, output] of outputs.entries())
     await unlessGone(rename(join(from, output), join(complete, partName(number))))
-  // What was gone has been moved by an earlier master. It may have come to the end, or come there just now.
+  // Missing files were moved by a previous master, which may have published the result already or be doing so now.
   if ((await partsIn(complete)) === outputs.length) {
     try {
       return await rename(complete, place)
@@ -49,8 +50,8 @@ async function unlessGone<T>(change: Promise<T>): Promise<T | undefined> {
 }
 
 /**
- * On network file systems, a folder cannot be removed while another process has a file in it open. That process stops soon, unless it is
- * suspended. A folder that stays is no reason to lose the result.
+ * Reports a failure instead of throwing, because a leftover directory should not fail the job. On network file systems,
+ * removal fails while another process has a file open. That process normally stops soon, unless it is suspended.
  */
 export async function removeWork(
   folder: string,

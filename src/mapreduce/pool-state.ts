@@ -1,23 +1,23 @@
-// The state of a pool in memory, as a mirror of the store shows it: workers, jobs, and what became of their tasks.
+// The in-memory state of a pool, built from a mirror of its keys: workers, jobs and tasks.
 import type { Entry, Mirror } from '../client/index.ts'
 import { namesOf, taskName } from './pool.ts'
 import type { DoneRecord, FailureRecord, GivenRecord, JobRecord, Pool, WorkerRecord } from './pool.ts'
 
 export interface Given extends GivenRecord {
   readonly worker: string
-  /** Of its key. A result counts only if this is still there. */
+  /** Revision of the assignment key. A result is accepted only while the key has this revision. */
   readonly revision: number
 }
 
 export interface Done extends DoneRecord {
-  /** Of its key: another one after the task was done again. */
+  /** Revision of the completion key. It changes if the task is run again. */
   readonly revision: number
 }
 
 export interface TaskState {
   readonly name: string
   readonly kind: 'map' | 'reduce'
-  /** From 0, among the tasks of its kind. */
+  /** Zero-based index among the tasks of the same kind. */
   readonly number: number
   readonly given: Map<string, Given>
   readonly failures: Map<string, FailureRecord>
@@ -27,10 +27,10 @@ export interface TaskState {
 
 export interface JobState {
   readonly id: string
-  /** Undefined where only tasks are left of it. */
+  /** Undefined if only the job's task keys remain. */
   record: JobRecord | undefined
   revision: number
-  /** Number of keys below its own. */
+  /** Number of keys under the job's prefix. */
   keys: number
   readonly tasks: Map<string, TaskState>
 }
@@ -50,7 +50,7 @@ export class PoolState {
     this.#prefix = namesOf(pool).prefix
   }
 
-  /** Follows a mirror, and calls back after each change. */
+  /** Applies the mirror's contents and later changes, calling `onChange` after each change. */
   follow(mirror: Mirror, onChange: () => void): void {
     for (const [key, entry] of mirror) this.apply(String(key), entry)
     mirror.onChange(({ key, entry, previous }) => {
@@ -59,7 +59,7 @@ export class PoolState {
     })
   }
 
-  /** One change of the store. Undefined: the key was deleted. */
+  /** Applies one change. `entry` is undefined if the key was deleted. */
   apply(key: string, entry: Stored | undefined, existed = false): void {
     const [room, id, kind, task, last] = key.slice(this.#prefix.length).split('/')
     if (id === undefined) return
@@ -105,7 +105,7 @@ function set<T>(map: Map<string, T>, name: string, value: T | undefined): void {
   else map.set(name, value)
 }
 
-/** The task of this name, which is made if nothing was known of it. */
+/** Returns the named task, creating it if necessary. */
 export function taskOf(job: JobState, name: string): TaskState {
   const known = job.tasks.get(name)
   if (known !== undefined) return known
@@ -123,7 +123,7 @@ export function taskOf(job: JobState, name: string): TaskState {
   return task
 }
 
-/** All tasks of a kind, by their numbers. */
+/** Returns all tasks of a kind, in order. */
 export const tasksOf = (job: JobState, kind: 'map' | 'reduce'): readonly TaskState[] =>
   Array.from({ length: (kind === 'map' ? job.record?.maps : job.record?.reducers) ?? 0 }, (_, number) =>
     taskOf(job, taskName(kind, number)),

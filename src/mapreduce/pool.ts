@@ -1,5 +1,6 @@
-// A pool: all workers in one shared folder. It has an id in that folder, so that workers in other folders do not get its tasks, wherever
-// each machine has mounted them. The keys and the lock of a pool begin with its prefix.
+// A pool is the set of workers that share a directory. Its id is stored in a file there, so it is the same wherever
+// each machine mounts the directory, and workers in other directories never receive its tasks. The pool's keys and lock
+// share a prefix that contains the id.
 import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
@@ -8,12 +9,12 @@ import { JobError } from './job-error.ts'
 
 const ID_FILE = '.quorate-mapreduce'
 const ID = /^[0-9a-f]{16}$/
-/** How often, and every how many milliseconds, a file is read that another process is writing. */
+/** How often to reread the id file while another process is writing it. */
 const READS = { count: 50, everyMs: 20 }
 
 export interface Pool {
   readonly client: Client
-  /** Absolute path of the shared folder here. */
+  /** Absolute path of the shared directory on this machine. */
   readonly folder: string
   readonly id: string
 }
@@ -35,31 +36,31 @@ export async function openPool(client: Client, folder: string): Promise<Pool> {
   throw new JobError(`${path} does not have the id of this folder: delete it when no job runs here`)
 }
 
-/** For permissions: one prefix covers the keys of all pools, and the same one their locks. */
+/** The common prefix of all pools, so that permissions on one prefix cover all their keys and locks. */
 const PREFIX = 'mapreduce/'
 
-/** Names in the store. Those of a job that have no record of their own are below it, and end with it. */
+/** The names of a pool's keys. A job's task keys are under its prefix and are deleted when it ends. */
 export const namesOf = ({ id }: Pick<Pool, 'id'>) => {
   const prefix = `${PREFIX}${id}/`
   const below = (job: string): string => `${prefix}jobs/${job}/`
   return {
     prefix,
-    /** A lock: its holder is the master. */
+    /** The lock that the master holds. */
     master: `${prefix}master`,
-    /** {@link WorkerRecord}, with the lease of the worker. */
+    /** {@link WorkerRecord}, attached to the worker's lease. */
     worker: (worker: string) => `${prefix}workers/${worker}`,
     /** {@link JobRecord} */
     job: (job: string) => `${prefix}jobs/${job}`,
     below,
-    /** The pieces of a map task. */
+    /** The input pieces of a map task. */
     pieces: (job: string, task: string) => `${below(job)}pieces/${task}`,
-    /** {@link GivenRecord}: this worker is to run this task. */
+    /** {@link AssignmentRecord}: the task is assigned to this worker. */
     given: (job: string, task: string, worker: string) => `${below(job)}given/${task}/${worker}`,
-    /** A counter: how often the task was given out. */
+    /** Counts how often the task was assigned. */
     tries: (job: string, task: string) => `${below(job)}tries/${task}`,
     /** {@link FailureRecord} of one attempt. */
     failed: (job: string, task: string, attempt: string) => `${below(job)}failed/${task}/${attempt}`,
-    /** {@link DoneRecord}: the attempt that counts. */
+    /** {@link DoneRecord} of the accepted attempt. */
     done: (job: string, task: string) => `${below(job)}done/${task}`,
   } as const
 }
@@ -67,38 +68,44 @@ export const namesOf = ({ id }: Pick<Pool, 'id'>) => {
 export interface WorkerRecord {
   readonly host: string
   readonly pid: number
-  /** Tasks that it runs at the same time. */
+  /** Number of tasks that it runs concurrently. */
   readonly slots: number
-  /** Where it offers its map outputs. Undefined if they are in the shared folder. */
+  /** The URL that serves its map outputs. Undefined if they are in the shared directory. */
   readonly url?: string | undefined
 }
 
 export interface JobRecord {
-  /** `preparing` with the lease of the command, until all tasks are written. `cancelled` until a master has removed its files. */
+  /**
+   * A job is `preparing`, attached to the submitter's lease, until all tasks are written. It is `cancelled` until a
+   * master has removed its files.
+   */
   readonly phase: 'preparing' | 'running' | 'cancelled' | 'done' | 'failed'
-  /** Paths are relative to the shared folder, or absolute. */
+  /** Paths are absolute or relative to the shared directory. */
   readonly module: string
   readonly out: string
-  /** Where tasks write. It is beside `out`, and renamed or removed at the end. */
+  /** The directory that tasks write to. It is a sibling of `out` and is removed when the job ends. */
   readonly work: string
   readonly maps: number
   readonly reducers: number
-  /** Failures of one task that end the job. */
+  /** The job fails when one task has failed this many times. */
   readonly attempts: number
-  /** Who shows it to a worker may read the pairs of this job. */
+  /** Bearer token for fetching this job's map outputs from workers. */
   readonly token: string
-  /** In the phase `failed`, and in `cancelled` if the result could not be put into its place. */
+  /** Set in the `failed` phase, and in `cancelled` if the result could not be published. */
   readonly error?: string
-  /** What could not be removed at the end, and why. */
+  /** Describes files that could not be removed when the job ended. */
   readonly leftover?: string
-  /** In the phase `done`: lines of the result. */
+  /** Number of lines in the result. Set in the `done` phase. */
   readonly lines?: number
 }
 
 export interface GivenRecord {
-  /** Names the output file, so no two attempts write to the same one. */
+  /** Unique id of the attempt. It is part of the output file name, so attempts never share a file. */
   readonly attempt: string
-  /** It was given out before. A map task then writes to the shared folder, so that its output cannot be lost with a worker again. */
+  /**
+   * Whether the task was assigned before. If so, a map task writes to the shared directory, so that its output cannot
+   * be lost with a worker again.
+   */
   readonly again: boolean
 }
 
@@ -111,11 +118,11 @@ export interface FailureRecord {
 export interface DoneRecord {
   readonly attempt: string
   readonly count: number
-  /** How long it took. */
+  /** Duration of the attempt. */
   readonly ms: number
-  /** Of the worker that has the output. Undefined if it is in the shared folder. */
+  /** URL of the worker that holds the output. Undefined if it is in the shared directory. */
   readonly url?: string | undefined
 }
 
-/** Tasks have their kind and number as a name: `map-00001`. */
+/** Returns a name such as `map-00001`. */
 export const taskName = (kind: 'map' | 'reduce', number: number): string => `${kind}-${String(number).padStart(5, '0')}`

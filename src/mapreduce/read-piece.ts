@@ -1,4 +1,5 @@
-// Reads the lines of a piece of a file, as people have files: with or without a last newline, Windows line ends, a byte-order mark.
+// Reads the lines in a byte range of a file. Handles a missing final newline, Windows line endings and a byte-order
+// mark.
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs'
 import { decoded } from './encoding.ts'
 import { fileOf, shownName } from './file-names.ts'
@@ -10,13 +11,13 @@ const NEWLINE = 0x0a
 const CHUNK = 1_048_576
 
 export interface PieceText {
-  /** Whole lines, which end with \n. Only the last line of a file may lack it. */
+  /** Whole lines, each ending with a newline, except possibly the last line of the file. */
   readonly text: string
-  /** Where the text begins in the file. Bytes. */
+  /** Byte offset of the text in the file. */
   readonly offset: number
 }
 
-/** Beginnings of files that cannot be cut at line ends. Undefined: any byte. */
+/** Signatures of files that cannot be split at newline bytes. `undefined` matches any byte. */
 const OTHER_KINDS = [
   { begins: [0xff, 0xfe], what: 'is in UTF-16, not UTF-8: convert it with iconv -f UTF-16 -t UTF-8' },
   { begins: [0xfe, 0xff], what: 'is in UTF-16, not UTF-8: convert it with iconv -f UTF-16 -t UTF-8' },
@@ -26,8 +27,8 @@ const OTHER_KINDS = [
 ] as const
 
 /**
- * @param path where `piece` is found from here. Messages name the file as the piece does.
- * @param encoding one in which a line end is a byte as in UTF-8. Undefined: UTF-8.
+ * @param path Local path of the file. Messages use the name in `piece`.
+ * @param encoding An encoding in which a newline is the byte 0x0a. Defaults to UTF-8.
  */
 export function readPiece(path: string, piece: Piece, encoding?: string): PieceText {
   const [, from, to] = piece
@@ -35,12 +36,12 @@ export function readPiece(path: string, piece: Piece, encoding?: string): PieceT
   const file = openSync(fileOf(path), 'r')
   try {
     if (fstatSync(file).size < to) throw new JobError(`${name} is shorter than when the job began`)
-    // The byte before tells whether a line begins exactly here.
+    // Read one byte earlier to see whether a line starts exactly at `from`.
     const before = Math.min(from, 1)
     const head = readAt(file, from - before, to - from + before)
     if (from === 0) checkKind(name, head)
     const begin = before === 0 ? 0 : head.indexOf(NEWLINE) + 1
-    // Without a newline the line began in an earlier piece. With the last byte as the first newline, the next one begins in a later piece.
+    // No line starts in this piece if it has no newline, or if its only newline is the last byte.
     if (before === 1 && (begin === 0 || begin === head.length)) return { text: '', offset: to }
     const offset = from - before + begin
     const own = head.subarray(begin)
@@ -61,7 +62,7 @@ interface Unfinished {
   readonly own: Buffer
 }
 
-/** The last line may end in later pieces. */
+/** Reads the remainder of the last line, which may extend into later pieces. */
 function restOfLine(file: number, { name, path, to, own }: Unfinished): Buffer[] {
   const chunks: Buffer[] = []
   const begun = own.length - (own.lastIndexOf(NEWLINE) + 1)
@@ -82,7 +83,7 @@ function restOfLine(file: number, { name, path, to, own }: Unfinished): Buffer[]
   }
 }
 
-/** Fewer bytes than asked for only at the end of the file. */
+/** Returns fewer than `length` bytes only at the end of the file. */
 function readAt(file: number, position: number, length: number): Buffer {
   const buffer = Buffer.allocUnsafe(length)
   let filled = 0
@@ -102,7 +103,7 @@ function checkKind(name: string, head: Buffer): void {
 const withoutMark = (bytes: Buffer): Buffer =>
   bytes[0] === 0xef && bytes[1] === 0xbb && bytes[2] === 0xbf ? bytes.subarray(3) : bytes
 
-/** Where the first line begins that is in another encoding. */
+/** Returns the offset of the first line that is not valid in the encoding. */
 function wrongLineIn(bytes: Buffer, encoding: string | undefined): number {
   for (let from = 0, end; from < bytes.length; from = end) {
     end = bytes.indexOf(NEWLINE, from) + 1 || bytes.length
@@ -117,7 +118,7 @@ const otherEncoding = (name: string, line: number, encoding = 'UTF-8'): JobError
       'windows-1252. Otherwise convert the file with iconv',
   )
 
-/** The number of the line, from 1, that begins at this byte. */
+/** Returns the 1-based number of the line that starts at this offset. */
 export function lineNumberAt(path: string, offset: number): number {
   const file = openSync(fileOf(path), 'r')
   try {

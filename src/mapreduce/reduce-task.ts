@@ -1,4 +1,4 @@
-// A reduce task: merges what the map tasks made for one reducer, and writes its part of the result.
+// Runs a reduce task: merges one partition of all map outputs and writes one part of the result.
 import { join } from 'node:path'
 import { LostOutputs, thrownBy } from './job-error.ts'
 import type { JobModule } from './job-module.ts'

@@ -1,4 +1,5 @@
-// What a worker tells the store of its attempts. A report counts only while the task is still given to this worker.
+// Records the outcomes of a worker's attempts in the store. A report is accepted only while the task is still assigned
+// to this worker.
 import { op, when } from '../client/index.ts'
 import type { Compare } from '../client/index.ts'
 import { persist } from './persist.ts'
@@ -12,13 +13,13 @@ export interface Attempt {
   readonly given: Given
 }
 
-/** The output of a map task, as an attempt found it in the store. */
+/** Identifies the version of a map output that an attempt read. */
 export interface Source {
   readonly task: string
   readonly revision: number
 }
 
-/** Characters of a message. Errors can have a whole input in them, which the store would refuse. */
+/** Maximum length of a failure message. An error can quote an entire input, which the store would reject. */
 const MESSAGE_MAX = 4_000
 
 export class Reports {
@@ -30,7 +31,7 @@ export class Reports {
     this.#names = namesOf(pool)
   }
 
-  /** False if the output is not needed. */
+  /** Records a successful attempt. Returns false if its output is not needed. */
   async done({ job, task, given }: Attempt, record: DoneRecord, signal: AbortSignal): Promise<boolean> {
     const givenKey = this.#givenKey({ job, task, given })
     const doneKey = this.#names.done(job.id, task.name)
@@ -42,7 +43,7 @@ export class Reports {
         .else(op.get(doneKey), op.delete(givenKey))
         .commit(),
     )
-    // An earlier commit may have succeeded without an answer.
+    // An earlier try of this commit may have succeeded without a response.
     return answer.succeeded || (answer.results[0]?.json() as DoneRecord | undefined)?.attempt === record.attempt
   }
 
@@ -62,7 +63,7 @@ export class Reports {
     )
   }
 
-  /** The task could not be tried, through no fault of its own: it waits again, and this attempt is not counted. */
+  /** Returns a task to the queue without counting the attempt, because it could not be run for external reasons. */
   async givenBack(attempt: Attempt, signal: AbortSignal): Promise<void> {
     const tries = this.#names.tries(attempt.job.id, attempt.task.name)
     await persist(signal, () =>
@@ -74,7 +75,10 @@ export class Reports {
     )
   }
 
-  /** Without their records, the map tasks are given out again. Another reducer may have said so before, and they may be done by now. */
+  /**
+   * Deletes the completion records of lost map outputs, so that their tasks run again. The revision check skips tasks
+   * that were already rerun after another reducer's report.
+   */
   async lost(attempt: Attempt, sources: readonly Source[], signal: AbortSignal): Promise<void> {
     const forget = ({ task, revision }: Source): Promise<unknown> => {
       const key = this.#names.done(attempt.job.id, task)

@@ -1,32 +1,32 @@
-// Files of intermediate pairs. A file has sorted runs: in each, one line for a key with its values, as a JSON array. The last line of the
-// file tells where the runs of each reducer are, and their checksums.
+// The file format for intermediate pairs. A file contains sorted runs, in which each line is a JSON array of a key and
+// its values. A footer lists the offsets and checksums of each reducer's runs.
 import { closeSync, fstatSync, openSync, readSync, writeSync } from 'node:fs'
 import { crc32 } from '../lib/checksum.ts'
 import { JobError, LostOutputs } from './job-error.ts'
 
 const NEWLINE = 0x0a
-/** Characters that are written at once. */
+/** Write buffer size, in characters. */
 const WRITE_SIZE = 1_048_576
-/** Digits at the end of a file: the length of the line before them. */
+/** The file ends with this many digits, which give the length of the index line before them. */
 const TAIL_LENGTH = 16
 
-/** A part of a file, whose lines are in the order of their keys. */
+/** A byte range of a file whose lines are sorted by key. */
 export interface Run {
   readonly path: string
   readonly from: number
   readonly to: number
   readonly checksum: number
-  /** The number of the map task that made it. Undefined in files that a reduce task makes for itself. */
+  /** The map task that wrote the run. Undefined for a reduce task's temporary files. */
   readonly map?: number | undefined
 }
 
-/** The runs of each reducer: the first byte, the one after the last, and the checksum. */
+/** For each reducer, the start offset, exclusive end offset and checksum of its runs. */
 type Index = readonly (readonly (readonly [from: number, to: number, checksum: number])[])[]
 
 export const lineOf = (key: string, jsonValues: readonly string[]): string =>
   `[${JSON.stringify(key)},${jsonValues.join(',')}]\n`
 
-/** What a file ends with. */
+/** Encodes the footer. */
 export function endOf(index: Index): string {
   const line = `${JSON.stringify(index)}\n`
   return line + String(line.length).padStart(TAIL_LENGTH, '0')
@@ -57,7 +57,7 @@ export class RunFileWriter {
     if (this.#written > from) this.#index[reducer]!.push([from, this.#written, this.#checksum])
   }
 
-  /** A file without this end is not read. */
+  /** Writes the footer, without which the file is treated as incomplete. */
   finish(): void {
     this.#lines.push(endOf(this.#index))
     this.#flush()
@@ -78,7 +78,7 @@ export class RunFileWriter {
   }
 }
 
-/** The runs of one reducer in the output of a map task. Undefined if the file is not there as a whole. */
+/** Returns one reducer's runs in a file, or undefined if the file is missing or incomplete. */
 export function runsOf(path: string, reducer: number, map?: number): readonly Run[] | undefined {
   let file: number | undefined
   try {
@@ -111,14 +111,17 @@ function openRun(run: Run): number {
   }
 }
 
-/** Reads a run from its first key to its last, with one buffer. Synchronous: a promise for each key would take longer than the reading. */
+/**
+ * Reads a run sequentially through one buffer. It is synchronous, because a promise for each key would cost more than
+ * the read.
+ */
 export class RunReader {
   readonly #run: Run
   readonly #file: number
   #position: number
   #checksum = 0
   #buffer: Buffer
-  /** What is read and not yet taken: `#begin` to `#end`. */
+  /** The unconsumed part of the buffer is `#begin` to `#end`. */
   #begin = 0
   #end = 0
   key = ''
@@ -131,7 +134,10 @@ export class RunReader {
     this.#buffer = Buffer.allocUnsafe(bufferBytes)
   }
 
-  /** Takes the next line. False at the end. @throws {LostOutputs} where the file is damaged, and again at each further call. */
+  /**
+   * Advances to the next line. Returns false at the end of the run.
+   * @throws {LostOutputsError} if the file is corrupt, on this and every later call.
+   */
   next(): boolean {
     let newline = this.#find(this.#begin)
     while (newline === -1) {
@@ -169,7 +175,7 @@ export class RunReader {
       return false
     }
     const rest = this.#buffer.subarray(this.#begin, this.#end)
-    // A line may be longer than the buffer.
+    // Grow the buffer if needed, because a line may not fit.
     const next = rest.length > this.#buffer.length / 2 ? Buffer.allocUnsafe(this.#buffer.length * 2) : this.#buffer
     rest.copy(next)
     this.#buffer = next

@@ -1,4 +1,5 @@
-// Divides the input into map tasks. Only sizes are needed: a task owns the lines that begin in its pieces, wherever they end.
+// Splits the input into map tasks, using only file sizes. A task owns the lines that start in its pieces, wherever they
+// end.
 import { JobError } from './job-error.ts'
 import { LIMITS } from './limits.ts'
 
@@ -7,16 +8,22 @@ export interface InputFile {
   readonly size: number
 }
 
-/** The lines of a file that begin from byte `from` on and before byte `to`. */
+/** The lines of a file that start in the byte range [from, to). */
 export type Piece = readonly [path: string, from: number, to: number]
 
-/** What the store has for a map task. Workers of release 0.2.0 do not know encodings, and fail here rather than read something else. */
+/**
+ * The stored input of a map task. With an encoding it has a different shape, so that workers of release 0.2.0, which
+ * support only UTF-8, fail instead of misreading the input.
+ */
 export type Plan = readonly Piece[] | { readonly pieces: readonly Piece[]; readonly encoding: string }
 
-/** Each task has pieces of at most `splitBytes` together: many small files, or a part of a large one. Empty files have no lines. */
+/**
+ * Packs the input into tasks of at most `splitBytes`, each covering several small files or part of a large one. Empty
+ * files are skipped.
+ */
 export function splitInputs(files: readonly InputFile[], splitBytes: number = LIMITS.splitBytes): readonly Piece[][] {
   const total = files.reduce((sum, { size }) => sum + size, 0)
-  // Tasks can be half empty, where the next piece did not fit.
+  // Allow a factor of two, because a task can be half empty when the next piece does not fit.
   const most = Math.max(splitBytes, Math.ceil((total / LIMITS.mapTasksMax) * 2))
   if (most > LIMITS.splitBytesMax) throw new JobError('the input is too large for one job: divide it')
   const tasks: Piece[][] = []
@@ -37,7 +44,7 @@ export function splitInputs(files: readonly InputFile[], splitBytes: number = LI
   throw new JobError(`the input has too many files for one job: ${files.length}. Divide it, or join small files`)
 }
 
-/** Pieces of equal size. */
+/** Cuts a file into pieces of equal size. */
 function cut({ path, size }: InputFile, most: number): readonly Piece[] {
   const count = Math.ceil(size / most)
   const boundary = (at: number): number => Math.round((size / count) * at)

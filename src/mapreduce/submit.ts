@@ -1,4 +1,4 @@
-// Begins a job, and follows it to its end.
+// Submits and cancels jobs.
 import { mkdir } from 'node:fs/promises'
 import { basename, dirname, join, resolve } from 'node:path'
 import { op } from '../client/index.ts'
@@ -12,24 +12,24 @@ import { splitInputs } from './splits.ts'
 import type { InputFile, Plan } from './splits.ts'
 
 export interface JobOrder {
-  /** Paths are relative to the shared folder, or absolute. */
+  /** Paths are absolute or relative to the shared directory. */
   readonly module: string
   readonly files: readonly InputFile[]
   readonly out: string
   readonly reducers: number
   readonly attempts: number
-  /** Input of a map task. Bytes. */
+  /** Input size of a map task. */
   readonly splitBytes?: number | undefined
-  /** Of the input. Undefined: UTF-8. */
+  /** Encoding of the input. Defaults to UTF-8. */
   readonly encoding?: string | undefined
 }
 
-/** A preparing command that is killed leaves its tasks for this long. */
+/** If the submitter is killed while preparing a job, its keys are cleaned up after this long. */
 const PREPARING_TTL_MS = 15_000
-/** Operations and bytes of a transaction. */
+/** Size limits of one transaction. */
 const BATCH = { operations: 100, bytes: 1_048_576 }
 
-/** Writes the job and its tasks to the store, where the master finds them. Resolves with the id of the job. */
+/** Writes the job and its tasks to the store, where the master picks them up. Returns the job's id. */
 export async function submitJob(pool: Pool, order: JobOrder): Promise<string> {
   const { client, folder } = pool
   const { module, out, reducers, attempts, encoding } = order
@@ -59,7 +59,7 @@ export async function submitJob(pool: Pool, order: JobOrder): Promise<string> {
         .then(...batch.map(({ key, value }) => op.put(key, value)))
         .commit()
     await mkdir(resolve(folder, work), { recursive: true })
-    // Without the lease: from now on the job does not need this process.
+    // This write detaches the lease, so the job no longer depends on this process.
     await client.put(names.job(id), JSON.stringify({ ...record, phase: 'running' }), { ifExists: true })
   } finally {
     await lease.revoke()
@@ -83,7 +83,7 @@ function batchesOf<T extends { readonly value: string }>(steps: readonly T[]): r
   return batches
 }
 
-/** The master ends the job and removes its files. */
+/** Marks a job as cancelled. The master then ends it and removes its files. */
 export async function cancelJob({ client, id }: Pool, job: string): Promise<void> {
   const key = namesOf({ id }).job(job)
   await client.transaction(async (tx) => {

@@ -1,5 +1,5 @@
-// A thread that runs tasks, so that a function that computes for a minute does not delay the keep-alives of this process. This file is also
-// what the thread runs.
+// Runs tasks in a worker thread, so that a long-running user function cannot delay lease keep-alives. This file is also
+// the thread's entry point.
 import { on } from 'node:events'
 import { fileURLToPath } from 'node:url'
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads'
@@ -16,7 +16,7 @@ export type TaskOutcome = TaskFigures | TaskFailure
 export interface TaskFailure {
   readonly message: string
   readonly isFinal: boolean
-  /** The numbers of map tasks whose outputs are gone. */
+  /** The numbers of the map tasks whose outputs are lost. */
   readonly lost?: readonly number[]
 }
 
@@ -24,15 +24,15 @@ export class TaskThread {
   readonly #worker = new Worker(fileURLToPath(import.meta.url), {
     workerData: MARK,
     stdout: true,
-    // Most pairs live shortly: with the usual 16 MB too many of them would be copied.
+    // Most pairs are short-lived. With the default of 16 MB, the garbage collector would copy too many of them.
     resourceLimits: { maxYoungGenerationSizeMb: 128 },
   })
   #settle: ((outcome: TaskOutcome) => void) | undefined
-  /** It can take another task. */
+  /** Whether the thread can run another task. */
   isAlive = true
 
   constructor() {
-    // Standard output belongs to the result of the command.
+    // Redirect to stderr, because stdout is reserved for the command's result.
     this.#worker.stdout.on('data', (text: Buffer) => process.stderr.write(text))
     this.#worker.on('message', (outcome: TaskOutcome) => this.#end(outcome))
     this.#worker.on('error', (error) => {
@@ -47,7 +47,7 @@ export class TaskThread {
     })
   }
 
-  /** Runs one task at a time. Failures are outcomes. */
+  /** Runs one task at a time. A failure is returned as an outcome, not thrown. */
   run(task: Task): Promise<TaskOutcome> {
     return new Promise((resolve) => {
       this.#settle = resolve
@@ -56,7 +56,7 @@ export class TaskThread {
     })
   }
 
-  /** Ends it at once, also in the middle of a task. */
+  /** Terminates the thread immediately, even during a task. */
   async end(): Promise<void> {
     this.isAlive = false
     await this.#worker.terminate()

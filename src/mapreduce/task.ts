@@ -1,22 +1,22 @@
-// A task of a job, with all that is needed to run it. Knows nothing of the store.
+// A self-contained description of a task, which can run without access to the store.
 import { loadJobModule } from './job-module.ts'
 import { runMap } from './map-task.ts'
 import { runReduce } from './reduce-task.ts'
 import type { Piece } from './splits.ts'
 
 interface TaskBase {
-  /** Paths, as this process finds the files. */
+  /** Local path of the job module. */
   readonly module: string
-  /** Does not exist yet. */
+  /** Local path of the output file, which must not exist yet. */
   readonly output: string
 }
 
 export interface MapTask extends TaskBase {
   readonly kind: 'map'
-  /** Relative paths in `pieces` begin here. */
+  /** Base directory for relative paths in `pieces`. */
   readonly folder: string
   readonly pieces: readonly Piece[]
-  /** Of the input. Undefined: UTF-8. */
+  /** Encoding of the input. Defaults to UTF-8. */
   readonly encoding?: string | undefined
   readonly reducers: number
 }
@@ -24,20 +24,23 @@ export interface MapTask extends TaskBase {
 export interface ReduceTask extends TaskBase {
   readonly kind: 'reduce'
   readonly reducer: number
-  /** The outputs of all map tasks, in their order. */
+  /** Paths of the map outputs, in map task order. */
   readonly inputs: readonly string[]
-  /** A folder for temporary files. */
+  /** Directory for temporary files. */
   readonly scratch: string
 }
 
 export type Task = MapTask | ReduceTask
 
 export interface TaskFigures {
-  /** Pairs that `map` made, or lines of the result. */
+  /** Number of pairs emitted by a map task, or of lines written by a reduce task. */
   readonly count: number
 }
 
-/** Reads the input, calls the functions of the user's module, and writes one file. @throws {JobError} if the input or the module is to blame. */
+/**
+ * Reads the input, calls the user's functions, and writes one output file.
+ * @throws {JobError} if the input or the module is at fault.
+ */
 export async function runTask(task: Task): Promise<TaskFigures> {
   const module = await loadJobModule(task.module)
   return task.kind === 'map' ? runMap(module, task) : runReduce(module, task)

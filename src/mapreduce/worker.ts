@@ -1,4 +1,5 @@
-// A worker runs the tasks that the master gives it. A result counts only if the task is still given to this worker when it is complete.
+// A worker runs the tasks that the master assigns to it. A result is accepted only if the task is still assigned to
+// this worker when it completes.
 import type { Client, Lease, Mirror } from '../client/index.ts'
 import { Attempts } from './attempts.ts'
 import type { Bell } from './bell.ts'
@@ -9,7 +10,7 @@ import type { Pool, WorkerRecord } from './pool.ts'
 import type { JobState, PoolState } from './pool-state.ts'
 import type { Attempt } from './reports.ts'
 
-/** How long the tasks of a killed worker wait until they are given to another one. */
+/** How long it takes until the tasks of a killed worker are reassigned. */
 const LEASE_TTL_MS = 5_000
 const LOOK_MS = 60_000
 
@@ -20,13 +21,13 @@ export interface WorkerView {
   readonly local: LocalOutputs | undefined
 }
 
-/** Works until the signal fires. */
+/** Runs tasks until the signal is aborted. */
 export async function work(pool: Pool, view: WorkerView, record: WorkerRecord, signal: AbortSignal): Promise<void> {
   const { client } = pool
   while (!signal.aborted) {
     const lease = await persist(signal, () => client.lease({ ttlMs: LEASE_TTL_MS, signal }))
     try {
-      // A suspended process finds its lease ended, and begins again under another name.
+      // A process that was suspended finds its lease expired, and registers again under a new id.
       await new Worker(pool, view, lease).run(record, AbortSignal.any([signal, lease.signal]))
     } catch (error) {
       if (!signal.aborted && !lease.signal.aborted) throw error
@@ -42,9 +43,12 @@ class Worker {
   readonly #names: ReturnType<typeof namesOf>
   readonly #client: Client
   readonly #attempts: Attempts
-  /** By the revisions of their keys. Ended ones stay until the mirror shows that their keys are gone. */
+  /**
+   * Attempts by the revision of their assignment key. A finished attempt stays until the mirror shows that its key is
+   * deleted.
+   */
   readonly #running = new Map<number, AbortController>()
-  /** Fires when the store refuses a report for good. */
+  /** Aborted when the store permanently rejects a report. */
   readonly #failed = new AbortController()
 
   constructor(pool: Pool, view: WorkerView, lease: Lease) {
@@ -72,7 +76,7 @@ class Worker {
     }
   }
 
-  /** Begins what is newly given, and ends what is not wanted any more. */
+  /** Starts newly assigned attempts and aborts those that are no longer needed. */
   #compare(signal: AbortSignal): void {
     const jobs = [...this.#view.state.jobs.values()].filter(({ record }) => record?.phase === 'running')
     const ids = new Set(jobs.map(({ id }) => id))

@@ -1,14 +1,14 @@
-// Writes the audit trail to a file, as JSON lines. While the disk is slow or full, lines wait in memory up to a limit. What is left out then is
-// counted in a line of its own.
+// Writes the audit log to a file as JSON lines. While the disk is slow or full, lines are buffered in memory up to a
+// limit. Lines dropped beyond that limit are counted in a `gap` record.
 import { closeSync, openSync, readSync, renameSync, statSync } from 'node:fs'
 import type { AuditSink, Logger } from '../node/ports.ts'
 import { LineQueue } from './line-queue.ts'
 import { openOutlet } from './outlet.ts'
 
 const WAITING_BYTES_MAX = 16 * 1024 * 1024
-/** A larger file is renamed to the same name with .1 behind it, in the place of an earlier one. Bytes. */
+/** The file is rotated at this size: it is renamed with the suffix `.1`, replacing the previous one. */
 const FILE_BYTES_MAX = 256 * 1024 * 1024
-/** Also where they lead to a file. */
+/** Paths that are never rotated, even if they resolve to a regular file. */
 const STREAMS = /^\/(?:proc|dev\/(?:fd|stdout|stderr)\b)/
 
 export class AuditFile implements AuditSink {
@@ -26,7 +26,7 @@ export class AuditFile implements AuditSink {
     const outlet = openOutlet(path)
     const found = statSync(path)
     this.#bytes = found.size
-    // To rename a device such as /dev/stdout would take it from all other programs.
+    // Renaming a device such as /dev/stdout would break it for every other process.
     this.#bytesMax = found.isFile() && !STREAMS.test(path) ? bytesMax : Infinity
     this.#queue = new LineQueue(outlet, {
       bytesMax: WAITING_BYTES_MAX,
@@ -44,7 +44,7 @@ export class AuditFile implements AuditSink {
     this.#queue.write(line)
   }
 
-  /** Resolves when everything is written, or cannot be. Later calls return the promise of the first. */
+  /** Resolves when all lines are written or writing has failed. Repeated calls return the same promise. */
   close(): Promise<void> {
     return (this.#closing ??= this.#close())
   }
@@ -68,7 +68,8 @@ export class AuditFile implements AuditSink {
         throw error
       }
     } catch (error) {
-      // Perhaps the node may write the file, but not its folder. The next attempt comes after as many bytes.
+      // The node may have write access to the file but not to its directory. Rotation is retried after another
+      // `bytesMax` bytes.
       const { message } = error as Error
       this.#logger.error(
         { path },
@@ -78,7 +79,7 @@ export class AuditFile implements AuditSink {
   }
 }
 
-/** The last process was killed, or its disk was full, in the middle of a line. */
+/** Detects a partial last line, left by a killed process or a full disk. */
 function endsInLine(path: string, size: number): boolean {
   if (size === 0) return false
   const fd = openSync(path, 'r')

@@ -1,23 +1,24 @@
-// Lines on their way to an outlet that may not take them for a while: a full disk, a reader that has stopped. Nothing waits for it. The lines
-// wait in memory up to a limit; later ones are lost and counted. Any failure is tried again, because all of them can pass.
+// Buffers lines for a sink that may be temporarily unwritable, such as a full disk or a stalled reader. Callers never
+// block. Lines are buffered up to a limit, beyond which they are dropped and counted. Every write error is retried,
+// because any of them can be transient.
 import type { Outlet } from './outlet.ts'
 
 const RETRY_MS_MIN = 1
 const RETRY_MS_MAX = 500
-/** One write at most. */
+/** Maximum size of one write. */
 const PIECE_BYTES = 64 * 1024
-/** Time for a slow reader when the process ends. */
+/** How long to wait for a slow reader at process exit. */
 const LAST_MS = 300
-/** Time for a slow disk or reader when the queue is closed. */
+/** How long `close` waits for a slow disk or reader. */
 const CLOSE_MS = 1_000
 
 export interface LineQueueOptions {
   readonly bytesMax: number
-  /** There is room again after this number of lost lines. Whatever it writes takes their place. */
+  /** Called with the number of dropped lines once there is room again. Lines that it writes appear in their place. */
   readonly onRoom: (lost: number) => void
-  /** The first failure since the last success. A reader that has stopped is none. */
+  /** Called on the first error after a successful write. A stalled reader is not an error. */
   readonly onFailing?: (error: Error) => void
-  /** Everything is written. */
+  /** Called when all lines have been written. */
   readonly onEmpty?: () => void
 }
 
@@ -27,7 +28,7 @@ export class LineQueue {
   #lines: Uint8Array[] = []
   #bytes = 0
   #lost = 0
-  /** Lines at the head that another thread is writing. */
+  /** Number of lines at the head of the queue that are being written asynchronously. */
   #underWay = 0
   #underWaySinceMs = 0
   #retryMs = RETRY_MS_MIN
@@ -43,7 +44,7 @@ export class LineQueue {
     this.#options = options
   }
 
-  /** Lines that wait or are lost. */
+  /** Number of lines that are still buffered or were dropped. */
   get missing(): number {
     return this.#lines.length + this.#lost
   }
@@ -58,7 +59,7 @@ export class LineQueue {
     }
     this.#lines.push(bytes)
     this.#bytes += bytes.length
-    // The lines of one turn are one write.
+    // Combine the lines logged in the same tick into one write.
     if (this.#isScheduled || this.#underWay > 0 || this.#timer !== undefined) return
     this.#isScheduled = true
     queueMicrotask(() => {
@@ -67,16 +68,16 @@ export class LineQueue {
     })
   }
 
-  /** For `onEmpty`: later lines go there. */
+  /** Switches to another sink. Call it only from `onEmpty`, when no write is in flight. */
   replaceOutlet(outlet: Outlet): void {
     this.#outlet.close()
     this.#outlet = outlet
   }
 
-  /** Writes all lines before it returns, if the outlet takes them soon. Lines that another thread is writing may appear behind them. */
+  /** Writes all buffered lines synchronously, unless the sink stalls. Lines already in flight may appear after them. */
   flushSync(): void {
     const startedAtMs = performance.now()
-    // This thread would hang like the other one.
+    // If the write in flight is hung, a synchronous write would hang too.
     if (this.#isClosed || (this.#underWay > 0 && startedAtMs - this.#underWaySinceMs > LAST_MS)) return
     const endsAtMs = startedAtMs + (this.#hasGivenUp ? 0 : LAST_MS)
     while (this.#lines.length > this.#underWay) {
@@ -91,7 +92,7 @@ export class LineQueue {
     }
   }
 
-  /** Resolves when everything is written, or cannot be written soon. Called once. */
+  /** Resolves when all lines are written, a write fails, or the timeout expires. Call it only once. */
   async close(): Promise<void> {
     if (this.#lines.length > 0)
       await new Promise<void>((resolve) => {
@@ -122,7 +123,7 @@ export class LineQueue {
     })
   }
 
-  /** Whole lines from `first` on, or a part of a long one. */
+  /** Returns the next chunk to write: whole lines starting at `first`, or part of one long line. */
   #piece(first: number): { readonly bytes: Uint8Array; readonly lines: number } {
     let size = this.#lines[first]!.length
     if (size > PIECE_BYTES) return { bytes: this.#lines[first]!.subarray(0, PIECE_BYTES), lines: 1 }
@@ -138,7 +139,7 @@ export class LineQueue {
     this.#hasGivenUp = false
     this.#retryMs = RETRY_MS_MIN
     if (this.#lines.length > 0) {
-      // Other work has its turn in between.
+      // Yield to the event loop between writes.
       setImmediate(() => this.#pump())
       return
     }
@@ -152,12 +153,12 @@ export class LineQueue {
       this.#isFailing = true
       this.#onSettled?.()
     }
-    // The process does not wait for it.
+    // A pending retry must not keep the process alive.
     this.#timer = setTimeout(() => this.#pump(), this.#retryMs).unref()
     this.#retryMs = Math.min(2 * this.#retryMs, RETRY_MS_MAX)
   }
 
-  /** Removes written bytes, beginning with a line. The rest of a line stays. */
+  /** Removes `count` written bytes, starting at line `first`. The unwritten remainder of a line stays queued. */
   #remove(count: number, first: number): void {
     this.#bytes -= count
     let rest = count
@@ -168,7 +169,7 @@ export class LineQueue {
     this.#reportLost()
   }
 
-  /** With half of the room, so that lines and gaps do not alternate. */
+  /** Waits until the buffer is half empty, so that the output does not alternate between lines and gaps. */
   #reportLost(): void {
     const lost = this.#lost
     if (lost === 0 || this.#bytes > this.#options.bytesMax / 2) return
@@ -177,5 +178,5 @@ export class LineQueue {
   }
 }
 
-/** Its reader has stopped, and may go on. */
+/** Whether the reader has stopped reading. It may resume. */
 const isStalled = (error: unknown): boolean => (error as NodeJS.ErrnoException).code === 'EAGAIN'

@@ -1,5 +1,5 @@
-// Creates the logger: JSON lines, or readable lines on a terminal, on stderr. stdout is for data. Control characters are escaped, so that
-// keys and names cannot forge log lines, and secrets are redacted.
+// Creates the logger, which writes JSON or human-readable lines to stderr; stdout is reserved for data. Secrets are
+// redacted, and control characters are escaped so that keys and names cannot forge log lines.
 import { pino } from 'pino'
 import type { DestinationStream, Logger, LoggerOptions } from 'pino'
 import { prettyFactory } from 'pino-pretty'
@@ -8,27 +8,27 @@ import { standardError } from './outlet.ts'
 
 export interface LoggerSettings {
   readonly level: string
-  /** Readable lines instead of JSON. */
+  /** Write human-readable lines instead of JSON. */
   readonly pretty: boolean
-  /** With `pretty`: colours. */
+  /** Use colors. Applies only with `pretty`. */
   readonly color?: boolean
-  /** The node's name, part of each line. */
+  /** The node's name, included in every line. */
   readonly node?: string
-  /** Default: stderr. */
+  /** Defaults to stderr. */
   readonly destination?: DestinationStream
 }
 
 export interface NodeLog {
   readonly log: Logger
-  /** Writes the lines that wait, if their reader takes them soon. Call it before the process exits. */
+  /** Writes buffered lines, waiting briefly for a slow reader. Call it before the process exits. */
   flush(): void
 }
 
-/** Lines that wait for a full disk or a reader that has stopped. */
+/** Buffer limit while the disk is full or the reader has stalled. */
 const WAITING_BYTES_MAX = 4 * 1024 * 1024
 
 const CONTROLS = /[\p{Cc}\u2028\u2029]/gu
-/** Control characters that JSON leaves unescaped in the fields. */
+/** Control characters that JSON does not escape in field values. */
 const LATE = /[\u0080-\u009f\u2028\u2029]/g
 
 /** Fixed paths, because wildcards halve the speed of logging. */
@@ -58,11 +58,11 @@ export function createLogger(settings: LoggerSettings): NodeLog {
   return { log, flush: () => sharedQueue().flushSync() }
 }
 
-/** Of the latest logger. */
+/** Reports dropped lines through the most recently created logger. */
 let reportLost: (lost: number) => void = () => {}
 let queue: LineQueue | undefined
 
-/** All loggers of the process have one standard error. */
+/** All loggers in the process share one queue, because they share stderr. */
 function sharedQueue(): LineQueue {
   if (queue !== undefined) return queue
   const made = new LineQueue(standardError(), { bytesMax: WAITING_BYTES_MAX, onRoom: (lost) => reportLost(lost) })
@@ -75,7 +75,7 @@ function readable(destination: DestinationStream, colorize = false): Destination
   const format = prettyFactory({
     colorize,
     translateTime: 'SYS:HH:MM:ss.l',
-    // Fields that the message repeats.
+    // Omit fields that are constant or that the message already contains.
     ignore: 'pid,hostname,node,role,leader,channel',
     singleLine: true,
     messageFormat: (entry, messageKey) =>
@@ -85,6 +85,9 @@ function readable(destination: DestinationStream, colorize = false): Destination
   return { write: (line) => destination.write(escaped(format(line), LATE)) }
 }
 
-/** Escapes characters as JSON does: a line break or terminal sequence in a message must not look like another line. */
+/**
+ * Escapes characters as JSON does, so that a line break or terminal sequence in a message cannot imitate another log
+ * line.
+ */
 const escaped = (text: string, characters: RegExp): string =>
   text.replaceAll(characters, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`)

@@ -1,4 +1,4 @@
-// Every metric of Quorate: its name, what it says, and where its numbers come from. docs/monitoring.md explains the important ones.
+// Defines every Quorate metric: its name, help text and source. docs/monitoring.md explains the important ones.
 import type { Histogram } from '../lib/histogram.ts'
 import type { NodeFigures } from '../node/figures.ts'
 import type { Figures, Metric, Sample } from './metrics.ts'
@@ -11,13 +11,13 @@ const ofNode = <T>(name: string, help: string, read: (node: NodeFigures) => T | 
   read: ({ node }) => one(read(node)),
 })
 
-/** One sample for each member of a record. */
+/** Returns one sample for each property of `counts`, labelled with its name. */
 const by = (label: string, counts: Readonly<Record<string, number>>): readonly Sample<number>[] =>
   Object.entries(counts).map(([name, count]) => [count, { [label]: name }])
 
 const seconds = (ms: number | undefined): number => (ms ?? 0) / 1_000
 
-/** While a member is replaced, two have its name: the better one counts. */
+/** During a replacement two members share a name; the better of their values is reported. */
 function byMember(
   { cluster }: NodeFigures,
   read: (member: NonNullable<NodeFigures['cluster']>['members'][number]) => number | null,

@@ -1,24 +1,26 @@
-// The page of metrics for Prometheus. prom-client knows its format and the usual metrics of a process; all numbers of Quorate are read from
-// the node when the page is asked for. Loaded with the first request for it, so that a start stays quick.
-// Labels never contain a key, a token or an address.
+// The Prometheus exporter. prom-client provides the text format and the standard process metrics; Quorate's own values
+// are read from the node on each scrape. This module is loaded on the first scrape, to keep startup fast. Labels never
+// contain a key, a token or an address.
 import { collectDefaultMetrics, Counter, Gauge, Histogram as PromHistogram, Registry } from 'prom-client'
 import type { RouteCounts } from '../http/answers/request-meter.ts'
 import type { Histogram } from '../lib/histogram.ts'
 import type { NodeFigures } from '../node/figures.ts'
 import { COUNTERS, GAUGES, HISTOGRAMS } from './metric-table.ts'
 
-/** What scheduled backups have reached. Undefined: not yet, as far as this node knows. Unix milliseconds. */
+/**
+ * Progress of scheduled backups. Timestamps are in Unix milliseconds, and undefined until this node knows of a backup.
+ */
 export interface BackupFigures {
-  /** The last copy of the whole state, which was read back. */
+  /** Time of the last verified base backup. */
   readonly baseAtMs: number | undefined
-  /** All earlier writes are in the backups. */
+  /** All writes before this time are backed up. */
   readonly logAtMs: number | undefined
-  /** Time between two copies of the whole state. */
+  /** Interval between base backups. */
   readonly everyMs: number
 }
 
 export interface CertificateFigures {
-  /** Where this node shows it, such as `http`. */
+  /** What the certificate is used for, such as `http`. */
   readonly use: string
   /** Unix milliseconds. */
   readonly expiresAtMs: number
@@ -27,10 +29,10 @@ export interface CertificateFigures {
 export interface Figures {
   readonly node: NodeFigures
   readonly requests: readonly RouteCounts[]
-  /** Undefined without scheduled backups. */
+  /** Undefined if scheduled backups are not configured. */
   readonly backup: BackupFigures | undefined
   readonly certificates: readonly CertificateFigures[]
-  /** What `--cache-size` allows. */
+  /** The value of `--cache-size`. */
   readonly cacheBytesMax: number
 }
 
@@ -39,7 +41,7 @@ type Labels = Readonly<Record<string, string>>
 /** A value with its labels. */
 export type Sample<T> = readonly [value: T, labels: Labels]
 
-/** One metric. Without samples it is absent from the page, which differs from 0. */
+/** A metric with no samples is omitted from the output, which is not the same as 0. */
 export interface Metric<T> {
   readonly name: string
   readonly help: string
@@ -49,7 +51,9 @@ export interface Metric<T> {
 
 let processRegistry: Registry | undefined
 
-/** Measuring the process takes a timer and an observer that never end, so all nodes that a program starts share them. */
+/**
+ * Process metrics need a timer and an observer that cannot be stopped, so all nodes in a process share one registry.
+ */
 function metricsOfProcess(): Registry {
   if (processRegistry !== undefined) return processRegistry
   processRegistry = new Registry()
@@ -63,7 +67,7 @@ export class MetricsPage {
   readonly #look: () => Promise<Figures>
   #figures: Figures | undefined
 
-  /** `look` is called for each page. */
+  /** @param collect Called once for each scrape. */
   constructor(look: () => Promise<Figures>) {
     this.#look = look
     for (const metric of GAUGES) this.#registry.registerMetric(gaugeOf(metric, () => this.#read(metric)))
@@ -91,7 +95,7 @@ const gaugeOf = ({ name, help, labels = [] }: Metric<number>, samples: () => rea
     registers: [],
     collect() {
       this.reset()
-      // Without labels, a reset gauge is 0 and not absent.
+      // Resetting an unlabelled gauge sets it to 0. Remove it so that it is absent instead.
       if (labels.length === 0) this.remove()
       for (const [value, of] of samples()) this.set(of, value)
     },
@@ -111,7 +115,7 @@ const counterOf = ({ name, help, labels = [] }: Metric<number>, samples: () => r
 
 const SECOND_MS = 1_000
 
-/** Shows durations that were counted elsewhere, in seconds. */
+/** Exports a histogram that was recorded elsewhere, converting milliseconds to seconds. */
 class CountedHistogram extends PromHistogram {
   readonly #metric: Metric<Histogram>
   readonly #samples: () => readonly Sample<Histogram>[]
@@ -122,7 +126,7 @@ class CountedHistogram extends PromHistogram {
     this.#samples = samples
   }
 
-  /** What the registry prints. The declarations of prom-client lack this method. */
+  /** Called by the registry to render the metric. The type declarations of prom-client omit this method. */
   getForPromString() {
     const { name, help } = this.#metric
     const values = this.#samples().flatMap(([histogram, labels]) => seriesOf(name, histogram, labels))

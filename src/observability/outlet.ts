@@ -1,29 +1,31 @@
-// A descriptor for lines: a file, a pipe, a terminal, a socket. Writing never waits for a reader.
+// Wraps the file descriptor that log lines are written to: a file, pipe, terminal or socket. Writes never block on a
+// reader.
 import { close, closeSync, constants, fstatSync, openSync, write, writeSync } from 'node:fs'
 
 export interface Outlet {
-  /** Writes a part of the bytes at least, or fails. A disk may take its time, so files are written by another thread. */
+  /** Writes some or all of the bytes, or fails. Files are written on the thread pool, because a disk can be slow. */
   write(bytes: Uint8Array, done: (error: Error | null, written: number) => void): void
-  /** The same at once, for the end of the process. Throws. */
+  /** Synchronous variant for use at process exit. Throws on failure. */
   writeNow(bytes: Uint8Array): number
   close(): void
 }
 
 const { O_APPEND, O_CREAT, O_NOCTTY, O_NONBLOCK, O_WRONLY } = constants
 
-/** A file that only its owner may read. Throws if it cannot be opened. */
+/** Opens a file for appending, and creates it readable only by its owner. Throws if it cannot be opened. */
 export const openOutlet = (path: string): Outlet =>
   outletOf(openSync(path, O_WRONLY | O_APPEND | O_CREAT | O_NONBLOCK | O_NOCTTY, 0o600))
 
-/** The standard error of this process. */
+/** Returns a sink for this process's stderr. */
 export function standardError(): Outlet {
   const fd = 2
   if (fstatSync(fd).isFile()) return outletOf(fd)
   try {
-    // Its own opening does not wait for a reader. Other programs that share the descriptor go on as before.
+    // Reopen stderr so that non-blocking mode does not affect other processes that share the descriptor.
     return outletOf(openSync(`/proc/self/fd/${fd}`, O_WRONLY | O_NONBLOCK | O_NOCTTY))
   } catch {
-    // Sockets cannot be opened again, and other systems have no /proc. Node.js makes the descriptor itself non-blocking for its stream.
+    // Sockets cannot be reopened, and some systems have no /proc. Accessing `process.stderr` makes Node.js set the
+    // descriptor itself to non-blocking.
     void process.stderr
     return outletOf(fd)
   }

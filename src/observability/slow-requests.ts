@@ -1,5 +1,5 @@
-// Tells of requests: slow ones in the log with the cause in words, and all of them to subscribers of a diagnostics channel, who can make
-// spans of them.
+// Logs slow requests with their cause, and publishes all requests to a diagnostics channel, from which subscribers can
+// create tracing spans.
 import { channel } from 'node:diagnostics_channel'
 import type { AnsweredRequest, RequestObserver } from '../http/answers/request-meter.ts'
 import type { EntryObserver, Logger, SlowEntry } from '../node/ports.ts'
@@ -11,7 +11,7 @@ const REQUESTS = channel('quorate:request')
 
 type StageName = AnsweredRequest['stages'][number]['name'] | 'rest'
 
-/** Whether this node led, or did the work for the leader of a write. */
+/** How this node handled the request: a write as leader, a write forwarded to the leader, or a read. */
 type Place = 'leader' | 'follower' | 'read'
 
 const CAUSES: Readonly<Record<Place, Partial<Record<StageName, string>>>> = {
@@ -38,10 +38,10 @@ export class RequestReports implements RequestObserver, EntryObserver {
   readonly #logger: Logger
   #secondEndsAtMs = -Infinity
   #lines = 0
-  /** Requests of this second without a line of their own, by cause. */
+  /** Slow requests that the rate limit suppressed in the current second, counted by cause. */
   readonly #others = new Map<string, number>()
 
-  /** `slowMs`: 0 for no lines. */
+  /** @param slowMs The threshold; 0 disables logging. */
   constructor(slowMs: number, logger: Logger) {
     this.slowMs = slowMs === 0 ? Infinity : slowMs
     this.#logger = logger
@@ -102,7 +102,9 @@ export class RequestReports implements RequestObserver, EntryObserver {
 
 type Times = Pick<SlowEntry, 'startedAtMs' | 'endedAtMs' | 'stages'>
 
-/** Whole milliseconds of each stage, and the rest of the time. A stage can come twice. */
+/**
+ * Returns the rounded milliseconds spent in each phase, with the remainder as `rest`. A phase can occur more than once.
+ */
 function durationsOf({ startedAtMs, endedAtMs, stages }: Times): Readonly<Record<string, number>> {
   const durations: Record<string, number> = {}
   let atMs = startedAtMs
@@ -114,6 +116,6 @@ function durationsOf({ startedAtMs, endedAtMs, stages }: Times): Readonly<Record
   return durations
 }
 
-/** The trace id of a `traceparent` header. */
+/** Extracts the trace id from a `traceparent` header. */
 const traceIn = (traceparent: string | undefined): string | undefined =>
   /^[\da-f]{2}-([\da-f]{32})-[\da-f]{16}-/.exec(traceparent ?? '')?.[1]

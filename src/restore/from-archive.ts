@@ -1,4 +1,5 @@
-// Restores scheduled backups: a whole state, and the log after it up to the end, a time or a revision.
+// Restores from scheduled backups: installs a base backup, then replays the log to its end, to a point in time, or to a
+// revision.
 import { chainFrom } from '../archive/archive.ts'
 import type { Archive, Base, LogPiece } from '../archive/archive.ts'
 import type { LogName } from '../archive/names.ts'
@@ -12,34 +13,34 @@ import { restoreBackup } from './from-backup.ts'
 import type { Replay } from './replay.ts'
 import type { Outcome, Place } from './workshop.ts'
 
-/** Undefined: as far as the backups reach. */
+/** Where to stop replaying. With neither field set, the whole log is replayed. */
 export interface Goal {
   readonly atMs?: number | undefined
   readonly revision?: number | undefined
 }
 
-/** What a restore will read. All of it was read before, and is whole. */
+/** The objects that a restore will read. All of them have already been read and verified. */
 export interface Plan {
   readonly cluster: string
   readonly base: Base
   readonly logs: readonly LogName[]
-  /** As far as the backups know. */
+  /** The last membership recorded in those objects. */
   readonly members: Base['preamble']['members']
 }
 
-/** The state that was restored. */
+/** The point in time and revision that a restore reached. */
 export interface Reached {
   readonly revision: number
-  /** Of the last restored write, or of the whole state if there is none after it. */
+  /** Time of the last restored write, or of the base backup if no write follows it. */
   readonly atMs: number
 }
 
-/** Pieces are small, and a bucket may be far away. */
+/** Log segments to fetch concurrently. They are small, and a bucket may have high latency. */
 const READ_AHEAD = 8
 
 /**
- * Reads all that is needed. Damaged copies of the whole state are reported, and passed over for an earlier one. Only copies before the entry
- * `beforeIndex` count.
+ * Selects and verifies everything that a restore needs. A damaged base backup is reported and skipped in favor of an
+ * earlier one. Only base backups before the entry `beforeIndex` are considered.
  */
 export async function planRestore(
   archive: Archive,
@@ -66,7 +67,7 @@ export async function planRestore(
   throw new ArchiveError('NO_BACKUP', `${archive.place.name} ${missing(bases)}`)
 }
 
-/** Reads the log after a base, as far as the goal needs it. */
+/** Verifies the log segments between a base backup and the target. */
 async function planLogs(archive: Archive, cluster: string, base: Base, goal: Goal): Promise<Plan> {
   const { atMs = Infinity, revision = Infinity } = goal
   const { index } = base.preamble
@@ -74,7 +75,7 @@ async function planLogs(archive: Archive, cluster: string, base: Base, goal: Goa
   let last = base.preamble
   const pieces = piecesOf(archive, chainFrom(index, await archive.logs(cluster, index)))
   try {
-    // Without a digest, the revision is that of a later entry.
+    // In a segment without a digest, the revision belongs to a later entry and cannot end the search.
     while (last.takenAtMs < atMs && (last.digest === '' || last.revision < revision)) {
       const next = await pieces.next()
       if (next.done === true) break
@@ -98,7 +99,10 @@ function missing(bases: readonly Base[]): string {
   return `has no usable backup from before that point: the oldest one is of ${since}`
 }
 
-/** If the copy of the whole state proves to be wrong, it is reported, and the one before is used. */
+/**
+ * Executes a plan. If the state in the base backup turns out to be invalid, reports it and falls back to the previous
+ * one.
+ */
 export async function restoreArchive(
   place: Place,
   archive: Archive,
@@ -137,7 +141,7 @@ async function restorePlan(
   }
 }
 
-/** An entry has led beyond the wanted revision. Only applying it tells. */
+/** Signals that an entry went past the target revision, which is known only after applying it. */
 class Overshoot extends Error {
   readonly index: number
 
@@ -199,7 +203,10 @@ function confirmDigest({ digest, index }: LogPiece['preamble'], { meta }: StateS
   )
 }
 
-/** When the entries were written, by the wall clock of the node that copied them. Entries without a stamp belong to the one before. */
+/**
+ * Returns when each entry was written, by the wall clock of the node that archived it. An entry without a timestamp
+ * inherits that of its predecessor.
+ */
 function timesOf({ preamble }: LogPiece, entries: readonly Entry[], beforeMs: number): number[] {
   const { takenAtMs, log } = preamble
   let timeMs = beforeMs
@@ -219,7 +226,7 @@ async function* piecesOf(
     for (const next of names.slice(at, at + READ_AHEAD)) {
       if (reading.has(next)) continue
       const piece = archive.readLog(next)
-      // Reported when its turn comes.
+      // A failure is thrown when this segment is awaited below.
       piece.catch(() => {})
       reading.set(next, piece)
     }

@@ -9,7 +9,7 @@ import { SnapshotStreamError } from '../storage/state-db/index.ts'
 import { Replay } from './replay.ts'
 import { type Outcome, type Place, Workshop } from './workshop.ts'
 
-/** Applies what came after the state of the backup. */
+/** Applies the entries that follow the state in the backup. */
 export type Continuation = (replay: Replay, store: StateStore) => Promise<void>
 
 export async function restoreBackup(
@@ -27,7 +27,7 @@ export async function restoreBackup(
     const states = await workshop.openStates()
     try {
       await states.install(await receive(states, parts))
-      // Closes the empty state. There is no log yet that could need a marker.
+      // This closes the initial empty state. No install marker is needed, because there is no log yet.
       await states.finishInstall()
       const { digest } = states.current.meta
       if (hashToHex(digest.live) !== preamble.digest) throw wrong('it has another digest than the backup says')
@@ -44,7 +44,7 @@ export async function restoreBackup(
   }
 }
 
-/** Verifies the whole state against its digest. */
+/** Receives the state as a snapshot, which verifies it against its digest. */
 async function receive(states: StateStorage, parts: OpenedBackup['parts']): Promise<ReceivedSnapshot> {
   const receiver = await states.receive()
   try {
@@ -55,7 +55,7 @@ async function receive(states: StateStorage, parts: OpenedBackup['parts']): Prom
   }
 }
 
-/** The bytes are as they were written. */
+/** The checksums matched, so the state was already invalid when the backup was written. */
 const wrong = (what: string, cause?: Error): BackupError =>
   new BackupError('DAMAGED', `the state in the backup was damaged before it was saved: ${what}. Use another backup`, {
     cause,

@@ -1,5 +1,5 @@
-// Reads the data directory of a node that does not run, and makes a new cluster from it. The directory itself is only read: state and log are
-// copied first, because opening them writes.
+// Creates a new cluster from the data directory of a stopped node. The source directory is never modified: its state
+// and log are copied first, because opening them writes to them.
 import { randomBytes } from 'node:crypto'
 import { constants, promises as fs } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -32,7 +32,10 @@ export async function survivorIn(path: string): Promise<Survivor> {
   return { name, clusterId, members, lostClusters }
 }
 
-/** Does some work while no node can start on the directory, which is not changed. Rejects if one runs. */
+/**
+ * Runs `work` while preventing any node from starting on the directory, without modifying it. Rejects if a node is
+ * using it.
+ */
 export async function whileUnused<T>(path: string, work: () => Promise<T>): Promise<T> {
   const scratch = await fs.mkdtemp(`${tmpdir()}/quorate-lock-`)
   try {
@@ -47,7 +50,7 @@ export async function whileUnused<T>(path: string, work: () => Promise<T>): Prom
   }
 }
 
-/** Keeps everything that the node had, entries included of which nobody knows whether they were acknowledged. */
+/** Restores everything that the node had, including entries that may never have been committed. */
 export const restoreDirectory = (place: Place, path: string): Promise<Outcome> =>
   whileUnused(path, () => restoreUnused(place, path))
 
@@ -79,14 +82,17 @@ async function restoreUnused(place: Place, path: string): Promise<Outcome> {
   }
 }
 
-/** Copies the current state. The file system shares the blocks if it can. */
+/** Copies the current state, using reflinks if the file system supports them. */
 async function copyState(from: string, to: string): Promise<void> {
   const state = await usableState(from)
   await copy(`${from}/state/${state}`, `${to}/state/${state}`)
   await copy(`${from}/pointer`, `${to}/pointer`)
 }
 
-/** The number of the current state. Rejects if there is none, or the member has given it up. */
+/**
+ * Returns the number of the current state directory. Rejects if there is none, or if the member has marked it as
+ * untrusted.
+ */
 export async function usableState(group: string): Promise<number> {
   const pointer = await new PointerFile(nodeFileSystem, group).read()
   const exists = pointer !== undefined && (await isFolder(`${group}/state/${pointer.state}`))
@@ -109,7 +115,7 @@ const isFolder = (path: string): Promise<boolean> =>
 const copy = (from: string, to: string): Promise<void> =>
   fs.cp(from, to, { recursive: true, mode: constants.COPYFILE_FICLONE })
 
-/** Undefined if the log is damaged: then only the state is left. */
+/** Opens a copy of the log. Returns undefined if the log is corrupt, in which case only the state can be restored. */
 export async function openCopiedLog(
   { logger }: Pick<Place, 'logger'>,
   from: string,
@@ -132,7 +138,10 @@ export async function openCopiedLog(
   })
 }
 
-/** A state ahead of the log has everything. Throws if entries are missing between the two. */
+/**
+ * Returns the entries after `applied`, or none if the state is ahead of the log. Throws if there is a gap between the
+ * state and the log.
+ */
 export function entriesAfter(
   log: RaftStorage,
   applied: number,

@@ -1,5 +1,5 @@
-// Guards against a second cluster beside a living one: clients would write to both. Each member of the lost cluster must be silent, and named as
-// dead by the operator.
+// Prevents a split brain, in which clients write to both a restored cluster and the original. Every member of the lost
+// cluster must be unreachable, and the operator must declare it dead.
 import { connect } from 'node:net'
 import type { LostCluster } from '../node/ports.ts'
 
@@ -7,11 +7,11 @@ const ASK_TIMEOUT_MS = 2_000
 
 export interface Known {
   readonly name: string
-  /** host:port of its peer port. */
+  /** Peer address, as host:port. */
   readonly peer: string
 }
 
-/** What a new cluster remembers, so that the members of the lost one are stopped when they come back. */
+/** Returns the lost clusters that a restored cluster records, so that it can stop their members if they come back. */
 export const lostClustersOf = ({
   clusterId,
   members,
@@ -26,7 +26,7 @@ export class LivingClusterError extends Error {
   readonly code = 'CLUSTER_LIVES'
 }
 
-/** Rejects if a member answers, or is silent but not in `dead`. */
+/** Rejects if a member is reachable, or is not listed in `dead`. */
 export async function confirmLost(members: readonly Known[], dead: readonly string[]): Promise<void> {
   const strangers = dead.filter((name) => !members.some((member) => member.name === name))
   if (strangers.length > 0)
@@ -40,7 +40,7 @@ export async function confirmLost(members: readonly Known[], dead: readonly stri
     )
 }
 
-/** Rejects if a member answers. */
+/** Rejects if any member accepts a connection. */
 export async function confirmSilent(members: readonly Known[]): Promise<void> {
   const answers = await Promise.all(members.map((member) => isListening(member.peer)))
   const living = members.filter((_, nth) => answers[nth] === true)

@@ -1,4 +1,4 @@
-// The entries that make a restored state the beginning of a new cluster with one voter. They are applied like entries of the log.
+// Builds the log entries that turn a restored state into the initial state of a new single-voter cluster.
 import { randomBytes } from 'node:crypto'
 import { CLUSTER_VERSION_MAX } from '../api/cluster-version.ts'
 import { encodeCommand, encodeEntry } from '../api/command-codec.ts'
@@ -13,15 +13,16 @@ import type { Entry } from '../raft/index.ts'
 
 type Part = Pick<Entry, 'kind' | 'data'>
 
-/** More revisions and tokens than a cluster gives out. */
+/** An upper bound on the revisions or fencing tokens that a cluster issues per millisecond. */
 const PER_MS = 100
-/** If the clock tells nothing: more than a cluster gives out between a backup and the restore. */
+/** Added when the clock is of no use. It exceeds what a cluster can issue between a backup and the restore. */
 const LEAP = 1e11
 const LEAP_FROM_MS = Date.UTC(2026)
 
 /**
- * The first revision and fencing token of the new life: above those of the lost cluster, and of each cluster that was restored earlier. The clock
- * tells it, because it is faster than clusters count. Only numbers that began with a wrong clock are ahead of it; they stay so.
+ * Returns the first revision and fencing token of the restored cluster. It must exceed those of the lost cluster and of
+ * every earlier restore. It is derived from the clock, which advances faster than any cluster counts. If the backup's
+ * numbers are already ahead of the clock (because some clock was wrong), it leaps ahead of them instead.
  */
 export function firstNumber({ revision, lastToken }: Pick<KvMeta, 'revision' | 'lastToken'>, nowMs: number): number {
   const highest = Math.max(revision, lastToken)
@@ -29,7 +30,7 @@ export function firstNumber({ revision, lastToken }: Pick<KvMeta, 'revision' | '
   return byClock > highest ? byClock : highest + LEAP + PER_MS * Math.max(0, nowMs - LEAP_FROM_MS)
 }
 
-/** `auth`: changes of permissions that belong to the restore. */
+/** @param auth Account and token changes to apply as part of the restore. */
 export function newLife(before: KvMeta, member: MemberInfo, nowMs: number, auth: readonly AuthChange[]): Entry[] {
   const number = firstNumber(before, nowMs)
   const normal = (command: Command): Part => ({ kind: 'normal', data: payloadOf(before, member, command) })
@@ -43,10 +44,10 @@ export function newLife(before: KvMeta, member: MemberInfo, nowMs: number, auth:
   return parts.map(({ kind, data }, at) => ({ term, index: index + 1 + at, kind, data }))
 }
 
-/** All tokens end, because some may have been revoked after the backup. The operator has chosen a new one. */
+/** Revokes all tokens, because some may have been revoked after the backup, and adds the operator's new admin token. */
 export function newAdministrator({ accounts, tokens }: AuthState, hash: string, nowMs: number): readonly AuthChange[] {
   const ends = [...tokens.keys()].map((id): AuthChange => ({ kind: 'token', id, token: null }))
-  // Programs that had no accounts need time to get them.
+  // If there were no accounts, keep accepting clients that have no token yet.
   const mode: AuthChange[] = accounts.size === 0 ? [{ kind: 'mode', mode: 'permissive' }] : []
   return [...ends, ...administrator(hash, 'restore', nowMs), ...mode]
 }

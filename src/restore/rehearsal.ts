@@ -1,4 +1,5 @@
-// Restores into a temporary directory. That proves that the content of a backup is right, while checksums prove only that it has not changed.
+// Restores into a temporary directory. This proves that a backup is usable, whereas checksums prove only that it is
+// unchanged.
 import { promises as fs } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { createLogger } from '../observability/logger.ts'

@@ -1,4 +1,4 @@
-// Applies entries to a state that no node uses, as a node would.
+// Applies log entries to an offline state, exactly as a node would.
 import { type Deferred, deferred } from '../lib/deferred.ts'
 import type { AuthState } from '../kv/types.ts'
 import { Applier } from '../node/driver/applier.ts'

@@ -1,5 +1,5 @@
-// Compares the data directories that are left of a cluster without a quorum. The one with the latest entry of the log has everything that the
-// others have, and more.
+// Compares the surviving data directories of a cluster that has lost its quorum. The one with the most up-to-date log
+// is the best source for a restore.
 import { promises as fs } from 'node:fs'
 import { tmpdir } from 'node:os'
 import type { Logger as PinoLogger } from 'pino'
@@ -11,9 +11,9 @@ import type { Survivor } from './from-directory.ts'
 
 export interface Remains extends Survivor {
   readonly path: string
-  /** The last entry of its log, or of its state if that is later. */
+  /** The last log entry, or the last applied entry if the state is ahead of the log. */
   readonly last: EntryId
-  /** Then the entries after `applied` are lost. */
+  /** If true, the entries after `applied` are lost. */
   readonly isLogDamaged: boolean
   readonly applied: EntryId
   readonly revision: number
@@ -54,7 +54,7 @@ async function readUnused(path: string, survivor: Survivor, logger: PinoLogger):
   }
 }
 
-/** Raft's order: the higher term, then the longer log. */
+/** Raft's up-to-date rule: the higher term wins, then the longer log. */
 const isLater = (a: EntryId, b: EntryId): boolean => a.term > b.term || (a.term === b.term && a.index > b.index)
 
 export const bestOf = (all: readonly Remains[]): Remains | undefined =>

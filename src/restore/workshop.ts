@@ -1,5 +1,6 @@
-// Makes a data directory for the first member of a new cluster. All of it is made in the folder `restoring`, which no node opens; then its
-// content moves up, `identity` last. So after a crash the command can begin again, and a node never starts on half a state.
+// Builds the data directory for the first member of a restored cluster. Everything is written to the subdirectory
+// `restoring`, which no node opens, and then moved up, with `identity` last. After a crash the restore can be rerun,
+// and a node never starts on a partial state.
 import { randomBytes } from 'node:crypto'
 import { promises as fs } from 'node:fs'
 import type { Logger as PinoLogger } from 'pino'
@@ -19,38 +20,40 @@ import { Replay } from './replay.ts'
 
 export interface Place {
   readonly dataDir: string
-  /** Of the new member. */
+  /** Name of the new member. */
   readonly name: string
-  /** host:port of its peer port. */
+  /** Peer address, as host:port. */
   readonly peer: string
-  /** SHA-256 of the only token that will be valid. Undefined: tokens stay as they were. */
+  /** SHA-256 of the only token that will be valid. If undefined, the existing tokens are kept. */
   readonly adminTokenHash?: string | undefined
-  /** Clusters that were declared lost, and that the new one continues. */
+  /** The clusters that were declared lost and that the new one replaces. */
   readonly lostClusters?: readonly LostCluster[]
   readonly clock: Clock
   readonly logger: PinoLogger
 }
 
-/** What the new cluster begins with. */
+/** Describes the initial state of the restored cluster. */
 export interface Outcome {
   readonly clusterId: string
-  /** Everything that the lost cluster gave out is below. */
+  /** Higher than any revision that the lost cluster issued. */
   readonly revision: number
   readonly keys: number
-  /** Some may have been revoked after the backup. */
+  /** Number of valid tokens. Some may have been revoked after the backup was taken. */
   readonly tokens: number
 }
 
 const UNFINISHED = 'restoring'
 
-/** The files of a data directory, in the order of moving. Without `identity`, a directory is not in use. */
+/**
+ * The contents of a data directory, in the order in which they are moved. A directory without `identity` is not in use.
+ */
 const CONTENT = ['groups', 'incarnations', 'starts', 'identity'] as const
 
 export class Workshop {
   readonly #place: Place
   readonly #directory: DataDirectory
   readonly #member: MemberInfo
-  /** Directories that were made for it, the outermost first. */
+  /** Directories that this restore created, outermost first. */
   readonly #made: readonly string[]
 
   private constructor(place: Place, directory: DataDirectory, made: readonly string[]) {
@@ -60,7 +63,7 @@ export class Workshop {
     this.#member = { id: directory.identity.nodeId, name: place.name, peer: place.peer }
   }
 
-  /** Rejects if the place is in use. Removes what an interrupted attempt has left. */
+  /** Rejects if the destination is not empty. Removes the remains of an interrupted restore. */
   static async open(place: Place): Promise<Workshop> {
     const { dataDir, name, peer, logger, lostClusters = [] } = place
     const made = makeDirectories(dataDir, 0o700)
@@ -87,7 +90,7 @@ export class Workshop {
     }
   }
 
-  /** For log and state, which `openStates` opens. */
+  /** The directory that holds the log and the state. */
   get groupPath(): string {
     return this.#directory.groupPath
   }
@@ -106,7 +109,10 @@ export class Workshop {
     })
   }
 
-  /** Begins the new life. `replay` has applied everything that is to be restored. Closes the states. */
+  /**
+   * Bootstraps the new cluster, closes the states and publishes the directory. `replay` must already have applied
+   * everything to be restored.
+   */
   async finish(states: StateStorage, replay: Replay): Promise<Outcome> {
     const { current } = states
     const { adminTokenHash: hash } = this.#place
@@ -123,7 +129,7 @@ export class Workshop {
     return { clusterId, revision: current.meta.revision, keys: current.meta.liveKeys, tokens }
   }
 
-  /** Leaves nothing behind. */
+  /** Removes everything that this restore created. */
   async abandon(): Promise<void> {
     await this.#directory.close()
     await remove(this.#place.dataDir, this.#made)
@@ -159,7 +165,7 @@ async function clear(path: string): Promise<void> {
       'NOT_EMPTY',
       `${path} is the data directory of a node, and would be lost. Give a new or empty directory as --data-dir`,
     )
-  // A crash while the content moved up: it is complete only with its identity.
+  // A crash may have interrupted the final move. Without `identity`, whatever was moved is a leftover.
   const isOurs = names.includes(UNFINISHED)
   const leftovers = isOurs ? [UNFINISHED, ...CONTENT] : []
   const known = new Set(['lost+found', ...leftovers])
@@ -172,7 +178,7 @@ async function clear(path: string): Promise<void> {
   for (const name of leftovers) await fs.rm(`${path}/${name}`, { recursive: true, force: true })
 }
 
-/** `made`: directories that are removed as well, unless somebody uses them. */
+/** Removes the staging directory, and those of the `created` directories that are empty. */
 async function remove(dataDir: string, made: readonly string[]): Promise<void> {
   await fs.rm(`${dataDir}/${UNFINISHED}`, { recursive: true, force: true })
   for (const path of made.toReversed()) if ((await fs.readdir(path)).length === 0) await fs.rmdir(path)

@@ -1,15 +1,15 @@
-// The certificate, key and client CA of a node, read from files. Changed files are used without a restart, if they are complete, fit
-// together and have not expired.
+// Loads a node's certificate, key and client CA from files. Changed files are reloaded without a restart, provided that
+// they are complete, match each other and have not expired.
 import { createHash, createPrivateKey, X509Certificate } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { createSecureContext } from 'node:tls'
 import type { Logger } from 'pino'
 
-/** Texts in PEM, as `tls.createSecureContext` takes them. */
+/** PEM text, as passed to `tls.createSecureContext`. */
 export interface Credentials {
   readonly cert: string
   readonly key: string
-  /** The CAs of client certificates. */
+  /** The CAs trusted for client certificates. */
   readonly ca?: string | undefined
 }
 
@@ -21,18 +21,18 @@ export interface CertificateFiles {
 
 export interface CertificateOptions {
   readonly logger: Pick<Logger, 'info' | 'warn' | 'error'>
-  /** Between two readings. Milliseconds. */
+  /** Polling interval. */
   readonly everyMs?: number
-  /** Between the reading of a change and the one that confirms it. Milliseconds. */
+  /** Delay between seeing a change and the read that confirms it. */
   readonly confirmMs?: number
 }
 
 const EVERY_MS = 10_000
 const CONFIRM_MS = 1_000
-/** A certificate should have been renewed before this part of its lifetime is left. */
+/** A warning is logged when less than this fraction of a certificate's lifetime remains. */
 const LATE_PART = 1 / 10
 
-/** Files that a node cannot start with. */
+/** The certificate files are unusable, so the node cannot start. */
 export class CertificateError extends Error {
   override readonly name = 'CertificateError'
   readonly code = 'CERTIFICATE'
@@ -40,9 +40,12 @@ export class CertificateError extends Error {
 
 interface Reading {
   readonly credentials?: Credentials
-  /** Why a file cannot be read. */
+  /** Why a file could not be read. */
   readonly fault?: string
-  /** Of the contents: Kubernetes exchanges links, which leaves no trace in the times of the files. */
+  /**
+   * Hash of the contents. Modification times are unreliable, because Kubernetes updates secrets by swapping symbolic
+   * links.
+   */
   readonly fingerprint: string
 }
 
@@ -51,7 +54,7 @@ export class Certificates {
   readonly #options: CertificateOptions
   #credentials: Credentials
   #leaf: X509Certificate
-  /** Fingerprint of the last reading, and of the last one that was used or refused. */
+  /** Fingerprints of the last read, and of the last files that were accepted or rejected. */
   #read: string
   #judged: string
   #timer: NodeJS.Timeout | undefined
@@ -72,8 +75,8 @@ export class Certificates {
   }
 
   /**
-   * Throws a {@link CertificateError} if the files cannot be used. An expired certificate is used at the start, with an error in the log: the
-   * node is still needed as a member, and takes the new certificate when it comes.
+   * Throws a {@link CertificateError} if the files cannot be used. An expired certificate is accepted at startup, with
+   * an error in the log: the cluster still needs the node, and it will pick up a renewed certificate.
    */
   static async open(files: CertificateFiles, options: CertificateOptions): Promise<Certificates> {
     const { credentials, fault, fingerprint } = await readAll(files)
@@ -87,7 +90,7 @@ export class Certificates {
     return this.#credentials
   }
 
-  /** When the certificate in use expires. Milliseconds since 1970. */
+  /** Expiry of the certificate in use, in Unix milliseconds. */
   get expiresAtMs(): number {
     return Date.parse(this.#leaf.validTo)
   }
@@ -101,7 +104,10 @@ export class Certificates {
     if (!this.#isClosed) this.#timer = setTimeout(() => void this.#check(), delayMs).unref()
   }
 
-  /** Files are replaced one after the other, and written in parts. So a change counts once two readings find the same. */
+  /**
+   * Files are replaced one at a time and not always atomically, so a change takes effect only when two consecutive
+   * reads agree.
+   */
   async #check(): Promise<void> {
     const { everyMs = EVERY_MS, confirmMs = CONFIRM_MS } = this.#options
     const reading = await readAll(this.#files)
@@ -127,7 +133,7 @@ export class Certificates {
     logger.info({ validTo: this.#leaf.validTo }, 'the changed certificate files are in use for new connections')
   }
 
-  /** Warns once when the certificate in use expires soon, and once when it has. */
+  /** Logs once when the certificate in use is about to expire, and once when it has expired. */
   #remind(): void {
     const { validFrom, validTo } = this.#leaf
     const leftMs = Date.parse(validTo) - Date.now()
@@ -163,18 +169,18 @@ async function readAll({ certFile, keyFile, clientCaFile }: CertificateFiles): P
   }
 }
 
-/** Without byte-order marks: OpenSSL would silently leave out the certificate behind one. */
+/** Strips byte-order marks, because OpenSSL silently skips a certificate that follows one. */
 const readPem = async (path: string): Promise<string> =>
   (await readFile(path, 'latin1')).replaceAll('\u00ef\u00bb\u00bf', '')
 
 const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g
-/** Also of blocks that break off. The file may hold the key, too. */
+/** Matches the start of any PEM block, even a truncated one, except keys and parameters, which may share the file. */
 const BEGINNING = /-----BEGIN(?! [A-Z ]*(?:PRIVATE KEY|PARAMETERS)-----)/g
 
-/** The certificates of a PEM text. Undefined if there is none, or one is not complete. */
+/** Parses the certificates in PEM text. Returns undefined if there are none or any is incomplete. */
 export function certificatesIn(text: string): readonly X509Certificate[] | undefined {
   const blocks = text.match(CERTIFICATE) ?? []
-  // OpenSSL would ignore a last certificate that breaks off.
+  // OpenSSL would ignore a truncated final certificate.
   if (blocks.length === 0 || blocks.length !== text.match(BEGINNING)?.length) return undefined
   try {
     return blocks.map((block) => new X509Certificate(block))
@@ -183,7 +189,7 @@ export function certificatesIn(text: string): readonly X509Certificate[] | undef
   }
 }
 
-/** Why the texts cannot be used together. */
+/** Returns why the credentials are unusable, or undefined if they are valid. */
 function faultOf({ cert, key, ca }: Credentials, files: CertificateFiles): string | undefined {
   const { certFile, keyFile, clientCaFile } = files
   const expected = 'certificates in PEM, each from BEGIN CERTIFICATE to END CERTIFICATE'

@@ -1,5 +1,5 @@
-// Makes certificates for development and tests: an authority (CA), and certificates that it signs. X.509 version 3 in DER, with ECDSA keys on
-// P-256. Real certificates come from a real CA.
+// Creates a certificate authority (CA) and certificates signed by it, for development and tests only. They are X.509 v3
+// certificates with ECDSA P-256 keys.
 import { createHash, generateKeyPairSync, randomBytes, sign } from 'node:crypto'
 import type { KeyObject } from 'node:crypto'
 import { isIP } from 'node:net'
@@ -12,7 +12,7 @@ export interface KeyedCertificate {
 
 export interface Subject {
   readonly name: string
-  /** Host names and IP addresses of a server. A client needs none. */
+  /** Host names and IP addresses of a server. Client certificates need none. */
   readonly hosts?: readonly string[]
   readonly from?: Date
   readonly to?: Date
@@ -20,7 +20,7 @@ export interface Subject {
 
 export const DAY_MS = 86_400_000
 
-/** Tags of ASN.1. */
+/** ASN.1 tags. */
 const TAG = {
   boolean: 0x01,
   integer: 0x02,
@@ -32,7 +32,7 @@ const TAG = {
   generalizedTime: 0x18,
   sequence: 0x30,
   set: 0x31,
-  /** `[n]` with its content, which may have parts; and without. */
+  /** Context-specific tags `[n]`: constructed, and primitive. */
   context: 0xa0,
   contextText: 0x80,
 } as const
@@ -50,7 +50,7 @@ const OID = {
   clientAuth: '2b06010505070302',
 } as const
 
-/** One element: its tag, its length and its parts. */
+/** Encodes one DER element: tag, length and contents. */
 function der(tag: number, ...parts: readonly (Uint8Array | string)[]): Buffer {
   const content = Buffer.concat(parts.map((part) => (typeof part === 'string' ? Buffer.from(part) : part)))
   const { length } = content
@@ -64,7 +64,7 @@ const ALGORITHM = der(TAG.sequence, oid(OID.ecdsaWithSha256))
 const nameOf = (text: string): Buffer =>
   der(TAG.sequence, der(TAG.set, der(TAG.sequence, oid(OID.commonName), der(TAG.utf8, text))))
 
-/** Years before 2050 have two digits. */
+/** RFC 5280 requires UTCTime, with a two-digit year, for dates before 2050. */
 function timeOf(date: Date): Buffer {
   const text = `${date.toISOString().replaceAll(/[-:T]|\.\d+Z/g, '')}Z`
   return date.getUTCFullYear() < 2050 ? der(TAG.utcTime, text.slice(2)) : der(TAG.generalizedTime, text)
@@ -75,7 +75,7 @@ function extension(id: string, value: Uint8Array, isCritical = false): Buffer {
   return der(TAG.sequence, oid(id), ...critical, der(TAG.octets, value))
 }
 
-/** `hosts` as names (2) and addresses (7). */
+/** Encodes `hosts` as dNSName [2] and iPAddress [7] entries. */
 function altNames(hosts: readonly string[]): Buffer {
   const names = hosts.map((host) => {
     if (isIP(host) === 0) return der(TAG.contextText + 2, host)
@@ -96,14 +96,14 @@ interface Issuer {
   readonly keyId: Uint8Array
 }
 
-/** An authority signs itself. */
+/** Without an issuer, builds a self-signed CA certificate. */
 function build({ name, hosts, from, to }: Subject, issuer: Issuer | undefined) {
   const { publicKey, privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
   const keyInfo = publicKey.export({ type: 'spki', format: 'der' })
   const keyId = createHash('sha1').update(keyInfo).digest()
   const signer = issuer ?? { name, key: privateKey, keyId }
   const serial = randomBytes(16)
-  // Positive, and without a zero byte before it.
+  // DER integers must be positive here, and have no leading zero byte.
   serial[0] = (serial[0]! & 0x3f) | 0x40
   const isAuthority = issuer === undefined
   const usage = der(TAG.sequence, ...[OID.serverAuth, OID.clientAuth].map(oid))
@@ -113,7 +113,7 @@ function build({ name, hosts, from, to }: Subject, issuer: Issuer | undefined) {
       der(TAG.sequence, ...(isAuthority ? [der(TAG.boolean, Uint8Array.of(0xff))] : [])),
       true,
     ),
-    // Bits: signs certificates and their revocations; or signs handshakes.
+    // keyCertSign and cRLSign for a CA; digitalSignature otherwise.
     extension(OID.keyUsage, der(TAG.bits, isAuthority ? Uint8Array.of(1, 0x06) : Uint8Array.of(7, 0x80)), true),
     extension(OID.subjectKeyId, der(TAG.octets, keyId)),
     extension(OID.authorityKeyId, der(TAG.sequence, der(TAG.contextText, signer.keyId))),
@@ -140,7 +140,7 @@ function build({ name, hosts, from, to }: Subject, issuer: Issuer | undefined) {
 const pem = (bytes: Buffer): string =>
   `-----BEGIN CERTIFICATE-----\n${bytes.toString('base64').replaceAll(/.{64}(?=.)/g, '$&\n')}\n-----END CERTIFICATE-----\n`
 
-/** Signs certificates. Its key exists only in this object. */
+/** A certificate authority whose private key exists only in this object. */
 export class Authority {
   readonly cert: string
   readonly #issuer: Issuer
