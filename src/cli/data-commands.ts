@@ -1,4 +1,4 @@
-// All commands that use a cluster, in the order of the help. Each group has a file with its arguments, options and help.
+// Registers all commands that connect to a cluster, in the order in which the help lists them.
 import type { Command } from 'commander'
 import {
   registerAdd,

@@ -1,4 +1,5 @@
-// Builds and runs the command line. The modules of a command are loaded when it runs, so that `quorate get` does not load a server.
+// Builds and runs the command line. Each command's modules are loaded on demand, so that `quorate get` does not load
+// the server.
 import { Command, CommanderError } from 'commander'
 import { registerCompletion } from './completion/completion.ts'
 import { registerBackupCommands } from './backup/backup-commands.ts'
@@ -11,7 +12,7 @@ import { registerServe } from './serve/serve.ts'
 import { nameSources } from './source-names.ts'
 import { VERSION } from '../version.ts'
 
-/** Exit code of wrong usage. output.ts has the other codes. */
+/** Exit code for invalid usage. shared/output.ts defines the others. */
 const EXIT_USAGE = 2
 
 const EXAMPLES = `
@@ -26,7 +27,7 @@ Examples:
 
 Exit codes: 0 ok, 1 not applied, 2 wrong usage, 3 not found, 4 precondition failed, 5 unavailable, 6 outcome unknown.`
 
-/** The whole command line, not yet parsed. */
+/** Builds the command tree without parsing any arguments. */
 export function buildProgram(): Command {
   const program = new Command('quorate')
     .description('A replicated key-value store: Raft, LevelDB, plain HTTP, linearizable by default.')
@@ -52,7 +53,7 @@ export function buildProgram(): Command {
   return program
 }
 
-/** What stands after `--` belongs to another program. */
+/** Ignores arguments after `--`, which belong to another program. */
 function wantsJson(argv: readonly string[]): boolean {
   const end = argv.indexOf('--')
   return argv.slice(0, end < 0 ? argv.length : end).includes('--json')
@@ -63,20 +64,21 @@ function writeErrorJson(text: string, write: (text: string) => void): void {
   write(`${JSON.stringify({ error: { code: 'BAD_PARAMETER', message, outcome: 'not-applied', retryable: false } })}\n`)
 }
 
-/** Wrong usage is an error like others: with --json, it is one object. */
+/** Reports usage errors as a JSON object, like all other errors under --json. */
 export function reportAsJson(command: Command): void {
   command.configureOutput({ outputError: writeErrorJson }).showHelpAfterError(false)
   command.commands.forEach(reportAsJson)
 }
 
-/** Runs the arguments after node and script. Sets `process.exitCode`. */
+/** Runs the command in `argv`, which excludes the Node.js executable and the script. Sets `process.exitCode`. */
 export async function main(argv: readonly string[]): Promise<void> {
-  // A loader of sources does so by itself.
+  // When running from source, the TypeScript loader already maps stack traces.
   if (import.meta.filename.endsWith('.js')) nameSources()
   endWithNpm()
   const program = buildProgram()
   if (wantsJson(argv)) reportAsJson(program)
-  // Without a listener, `quorate --help | head -1` could end with a stack trace. Data commands report write errors themselves.
+  // Without a listener, `quorate --help | head -1` could end with a stack trace. Data commands report write errors
+  // themselves.
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {
     if (error.code !== 'EPIPE') process.exitCode = 1
   })
@@ -84,7 +86,7 @@ export async function main(argv: readonly string[]): Promise<void> {
     await program.parseAsync([...argv], { from: 'user' })
   } catch (error) {
     if (!(error instanceof CommanderError)) throw error
-    // commander has printed the message. Requested help and version exit with 0.
+    // commander has already printed the message. --help and --version exit with 0.
     process.exitCode = error.exitCode === 0 ? 0 : EXIT_USAGE
   }
 }

@@ -1,16 +1,17 @@
-// npm and npx run a command in a shell that does not pass on signals: SIGTERM ends npm and the shell, and would leave the node running. So
-// this process ends itself when that shell has ended.
+// npm and npx run commands in a shell that does not forward signals, so SIGTERM would stop npm and the shell but leave
+// the node running. This process therefore terminates itself when that shell exits.
 
-/** Interval of the checks. Milliseconds. */
 const LOOK_MS = 250
 
-/** Matches a line that runs only this program. The shell of any other line may end without a signal. */
+/**
+ * Matches a script that runs only this program. The shell of any other script may exit without having been signaled.
+ */
 const ALONE = /^'?quorate'?(?:\s[^&;|]*)?$/
 
-/** Sends SIGTERM to this process when its npm shell has ended. */
+/** Sends SIGTERM to this process when its npm shell exits. */
 export function endWithNpm(host: Pick<NodeJS.Process, 'env' | 'pid' | 'ppid' | 'kill'> = process): void {
   if (!ALONE.test(host.env['npm_lifecycle_script'] ?? '')) return
-  // Child processes must not use it: they have another parent.
+  // Child processes must not inherit the variable, because their parent is not the npm shell.
   delete host.env['npm_lifecycle_script']
   const shell = host.ppid
   const looking = setInterval(() => {

@@ -1,11 +1,11 @@
-// Names the lines of the sources in stack traces of the bundled program. Node.js can do so by itself (--enable-source-maps), but reads all
-// maps at each start; here one is read with the first trace that needs it.
+// Maps stack traces of the bundled program to source locations. The --enable-source-maps flag of Node.js would read all
+// maps at every start; this module reads a map only when a trace first needs it.
 import { readFileSync } from 'node:fs'
 import { SourceMap } from 'node:module'
 import { fileURLToPath } from 'node:url'
 
 export interface SourceLine {
-  /** From the folder of the project. */
+  /** Relative to the project root. */
   readonly path: string
   readonly line: number
   readonly column: number
@@ -15,18 +15,18 @@ const maps = new Map<string, SourceMap | undefined>()
 
 function mapOf(file: string): SourceMap | undefined {
   if (maps.has(file)) return maps.get(file)
-  // An error while the map is read may want a trace, too.
+  // Prevent recursion: an error while reading the map needs a stack trace too.
   maps.set(file, undefined)
   try {
     const path = file.startsWith('file:') ? fileURLToPath(file) : file
     maps.set(file, new SourceMap(JSON.parse(readFileSync(`${path}.map`, 'utf8')) as never))
   } catch {
-    // Without its map, a file is named itself.
+    // Without a map, the trace shows the compiled location.
   }
   return maps.get(file)
 }
 
-/** What a line of a compiled file was made from; both count from 1. Undefined without a map. */
+/** Maps a 1-based line and column in a compiled file to its source. Returns undefined if there is no map. */
 export function sourceOf(file: string, line: number, column: number): SourceLine | undefined {
   const found = mapOf(file)?.findEntry(line - 1, column - 1)
   if (found === undefined || !('originalSource' in found)) return undefined
@@ -45,7 +45,7 @@ function describe(frame: NodeJS.CallSite): string {
     : text.replace(`${file}:${line}:${column}`, () => `${source.path}:${source.line}:${source.column}`)
 }
 
-/** For all traces of this process from now on. */
+/** Applies source maps to all later stack traces in this process. */
 export function nameSources(): void {
   Error.prepareStackTrace = (error, frames) =>
     [Error.prototype.toString.call(error), ...frames.map((frame) => `    at ${describe(frame)}`)].join('\n')

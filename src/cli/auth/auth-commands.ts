@@ -1,4 +1,4 @@
-// Arguments, options and help of `auth`. Its code is loaded when it runs.
+// Arguments, options and help of `quorate auth`. The implementation is loaded on demand.
 import { InvalidArgumentError, Option } from 'commander'
 import type { Command } from 'commander'
 import type { DataIo } from '../shared/data-io.ts'
@@ -231,5 +231,5 @@ function name(text: string): string {
   throw new InvalidArgumentError('A name has letters, digits and . _ @ - and at most 64 characters.')
 }
 
-/** For options that can be repeated. */
+/** Accumulates the values of a repeatable option. */
 const collect = (item: string, list: readonly string[] = []): string[] => [...list, item]

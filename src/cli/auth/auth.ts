@@ -1,4 +1,5 @@
-// `quorate auth`: makes and shows accounts, roles and tokens. Tokens go to stdout alone, so that they can be redirected to a file.
+// `quorate auth`: creates and lists accounts, roles and tokens. A new token is the only output on stdout, so that it
+// can be redirected to a file.
 import { ClientError } from '../../client/index.ts'
 import type {
   ClusterRight,
@@ -36,7 +37,7 @@ export interface AccountOptions extends CommonOptions {
   readonly remove?: true
 }
 
-/** Needs no token: the shell may have emptied the file, to which the new token is to be written. */
+/** Ignores --token-file, because it may name the output file, which the shell has just truncated. */
 export const init = (io: DataIo, options: TokenOptions): Promise<void> =>
   runCommand(io, { ...options, tokenFile: undefined }, async ({ client, signal }) => {
     const { file } = io.stdout
@@ -67,7 +68,7 @@ const tokenOptions = ({ ttl, note }: TokenOptions): { ttlMs?: number; note?: str
   ...(note === undefined ? {} : { note }),
 })
 
-/** Makes a token, and writes it to a new file or to stdout. */
+/** Creates a token and writes it to a new file or to stdout. */
 export async function handOut(
   io: DataIo,
   { output, json }: Pick<TokenOptions, 'output' | 'json'>,
@@ -109,7 +110,7 @@ export async function setRole(io: DataIo, name: string, options: RoleOptions): P
   await change(io, { roles: { [name]: role } }, remove === true ? `${name} removed` : `${name} set`, options)
 }
 
-/** `name=` is one key or lock. */
+/** A trailing `=` selects exactly one key or lock instead of a prefix. */
 const grantOf = (text: string, right: Grant['allow'][number]): Grant =>
   text.length > 1 && text.endsWith('=') ? { key: text.slice(0, -1), allow: [right] } : { prefix: text, allow: [right] }
 
@@ -149,7 +150,7 @@ export const list = (io: DataIo, options: CommonOptions): Promise<void> =>
     return EXIT.ok
   })
 
-/** Each node counts the requests that it gets. */
+/** Adds up the counts of all nodes. Each node counts only the requests that it receives. */
 function sumOf(counted: Permissions['missing']): Permissions['missing'] {
   const sums = new Map<string, Permissions['missing'][number]>()
   for (const one of counted) {
@@ -192,7 +193,7 @@ function describe({ mode, accounts, roles, tokens, missing }: Permissions): stri
   return `${parts.map((part) => part.trimEnd()).join('\n\n')}\n`
 }
 
-/** As in a role: `write services/web/*`. */
+/** Formats a permission as the role table does, for example `write services/web/*`. */
 function rightText({ needs, on }: MissingRight): string {
   if (on === undefined || on === null) return needs
   return needs === 'cluster' ? on : `${needs} ${namesText(on)}`

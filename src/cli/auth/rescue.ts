@@ -1,4 +1,5 @@
-// `quorate auth rescue`: a new token for the administrator, ordered with the secret of the nodes. The node gets the hash of the token only.
+// `quorate auth rescue`: creates an admin token, authenticating with the peer secret. Only the token's hash is sent to
+// the node.
 import { randomBytes } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import type { NewToken } from '../../client/index.ts'

@@ -1,9 +1,9 @@
-// A new file for a secret. It is made before the secret is, so that none is without a place. Only its owner can read it, and it never takes the
-// place of another one.
+// A new file that receives a secret. The file is created first, so that a secret is never generated without somewhere
+// to store it. Only its owner can read it, and it never overwrites an existing file.
 import { closeSync, fchmodSync, fstatSync, fsyncSync, ftruncateSync, openSync, unlinkSync, writeSync } from 'node:fs'
 import { CommandFailure, EXIT } from '../shared/output.ts'
 
-/** Reserves room on the disk for any token. Bytes. */
+/** Disk space that is reserved in advance; enough for any token. */
 const ROOM_BYTES = 256
 
 export class SecretFile {
@@ -15,7 +15,7 @@ export class SecretFile {
     this.#file = file
   }
 
-  /** Throws if the file has something in it already, or cannot be written. */
+  /** Creates the file. Throws if it already exists or cannot be written. */
   static claim(path: string): SecretFile {
     let file: number | undefined
     try {
@@ -40,15 +40,15 @@ export class SecretFile {
     closeSync(this.#file)
   }
 
-  /** There is no secret. */
+  /** Removes the file when the secret could not be created. */
   drop(): void {
     closeSync(this.#file)
     unlinkSync(this.path)
   }
 }
 
-/** Whether the shell has just made or emptied this file: what it gets now is all that it has. */
+/** Whether the file is empty, as it is after the shell has created or truncated it for a redirection. */
 export const isEmptied = (file: number): boolean => fstatSync(file).size === 0
 
-/** For a file that the shell has made, with the permissions that others have. */
+/** Sets mode 0600. A file that the shell creates is usually readable by other users. */
 export const hideFromOthers = (file: number): void => fchmodSync(file, 0o600)

@@ -1,5 +1,6 @@
-// The first administrator's token, when the shell has opened the file for it: `quorate auth init > admin.token`. Run again, the shell empties the
-// file before this program can refuse, and nobody can make that token again. So there is a copy beside the file, which a second run puts back.
+// Protects the first admin token against a repeated `quorate auth init > admin.token`. On the second run the shell
+// truncates the file before the command can fail, and the token cannot be recreated. The first run therefore saves a
+// backup next to the file, and the second run restores it.
 import { readdirSync, readFileSync, readlinkSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import type { NewToken } from '../../client/index.ts'
@@ -9,7 +10,7 @@ import type { CommonOptions } from '../shared/data-options.ts'
 import { writeJson } from '../shared/output.ts'
 import { openClient } from '../shared/run-command.ts'
 
-/** Returns the path of the copy. Undefined where the system does not tell which file is open. */
+/** Returns the path of the backup, or undefined if the platform does not expose the path of a file descriptor. */
 export function keepCopy(file: number, { id, token }: NewToken): string | undefined {
   const path = pathOf(file)
   if (path === undefined) return undefined
@@ -18,7 +19,7 @@ export function keepCopy(file: number, { id, token }: NewToken): string | undefi
   return copy
 }
 
-/** Writes the copied token to stdout, if the cluster still takes it. Returns the path of the copy then. */
+/** Writes a backed-up token to stdout if the cluster still accepts it, and returns the path of that backup. */
 export async function putBack(io: DataIo, file: number, options: CommonOptions): Promise<string | undefined> {
   const path = pathOf(file)
   if (path === undefined) return undefined

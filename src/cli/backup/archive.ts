@@ -1,4 +1,5 @@
-// Scheduled backups on the command line: `quorate backup list` and `verify`, and restoring from a folder or a bucket.
+// Commands for scheduled backups: `quorate backup list`, `quorate backup verify`, and restoring from a directory or
+// bucket.
 import { promises as fs } from 'node:fs'
 import { chainFrom } from '../../archive/archive.ts'
 import type { Archive, Base } from '../../archive/archive.ts'
@@ -28,7 +29,7 @@ export interface VerifyOptions extends ArchiveOptions {
   readonly quick?: true
 }
 
-/** A directory without the identity of a node. */
+/** True for a bucket, and for a directory that is not a node's data directory. */
 export async function isArchive(source: string): Promise<boolean> {
   if (isBucket(source)) return true
   const isDirectory = (await fs.stat(source)).isDirectory()
@@ -75,7 +76,7 @@ async function lastOf(archive: Archive, cluster: string, { preamble }: Base): Pr
   return last === undefined ? preamble : await archive.logPreamble(last)
 }
 
-/** Reads every object of the clusters. Resolves with whether all is well. */
+/** Reads every object of the selected clusters. Resolves with true if none is damaged. */
 export async function verifyArchive(io: DataIo, archive: Archive, options: VerifyOptions): Promise<boolean> {
   const damaged: string[] = []
   const check = async (name: string, read: Promise<unknown>): Promise<void> => {
@@ -105,7 +106,7 @@ export async function verifyArchive(io: DataIo, archive: Archive, options: Verif
   return damaged.length === 0
 }
 
-/** Restores as far as the backups reach. */
+/** Restores the latest restorable state into a temporary directory. */
 async function rehearseAll(io: DataIo, archive: Archive, cluster: string, damaged: string[]): Promise<void> {
   const onDamage = ({ message }: Error): void => void damaged.push(message)
   const plan = await planRestore(archive, cluster, {}, onDamage)
@@ -113,7 +114,7 @@ async function rehearseAll(io: DataIo, archive: Archive, cluster: string, damage
   await rehearse((place) => restoreArchive(place, archive, plan, {}, onDamage))
 }
 
-/** `wanted`: a cluster id, or its beginning. */
+/** Returns the clusters whose id starts with the given text. Throws if there are none. */
 async function clustersOf(archive: Archive, wanted = ''): Promise<string[]> {
   const found = (await archive.clusters()).filter((cluster) => cluster.startsWith(wanted))
   if (found.length > 0) return found
@@ -129,7 +130,7 @@ export interface Wanted extends ArchiveOptions {
 }
 
 export interface ArchivePlan {
-  /** The cluster as the backups know it. */
+  /** The source cluster, as recorded in the backups. */
   readonly origin: Pick<Plan['base']['preamble'], 'clusterId' | 'members' | 'lostClusters'>
   restore(place: Place): Promise<Outcome & { readonly reached: Reached }>
 }
@@ -138,7 +139,7 @@ async function remark(io: DataIo, lines: readonly string[]): Promise<void> {
   for (const line of lines) await write(io.stderr, `warning: ${printable(line)}\n`)
 }
 
-/** Reads all that is needed, before anything is written. */
+/** Plans a restore and validates the options. Writes nothing. */
 export async function planFrom(io: DataIo, source: string, options: Wanted): Promise<ArchivePlan> {
   const goal = goalOf(options)
   const archive = await archiveAt(source, options)
@@ -168,7 +169,7 @@ function goalOf({ at, revision }: Wanted): Goal {
   }
   if (at !== undefined && goal.atMs === undefined)
     throw new CommandFailure('BAD_TIME', EXIT.usage, `--at must be a time such as ${timeText(Date.now())}, not ${at}`)
-  // By a clock that is wrong, the writes that a restore should leave out may seem to be earlier.
+  // A time in the future indicates a wrong clock, and the restore could then include writes that it should omit.
   if (goal.atMs !== undefined && goal.atMs > Date.now() + CLOCKS_APART_MS)
     throw new CommandFailure(
       'BAD_TIME',

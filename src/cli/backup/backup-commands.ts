@@ -1,4 +1,4 @@
-// Arguments, options and help of the commands for backups and lost clusters. The code of a command is loaded when it runs.
+// Arguments, options and help of `backup`, `restore` and `recover`. The implementations are loaded on demand.
 import type { Command } from 'commander'
 import { processIo } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
@@ -73,7 +73,7 @@ export function registerBackupCommands(program: Command, io: DataIo = processIo(
       const { verify } = await import('./backup.ts')
       await verify(io, file, options)
     })
-  // Only now: the subcommands would inherit it.
+  // Configured last, because subcommands that are added later would inherit it.
   command.configureHelp({
     commandUsage: () => 'quorate backup [options] <TARGET>\n       quorate backup <command>',
     visibleArguments: () => create.createHelp().visibleArguments(create),

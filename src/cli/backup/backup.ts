@@ -1,4 +1,5 @@
-// `quorate backup`: saves the whole state to a file, and reads the file back. `quorate backup verify` checks a file.
+// `quorate backup` saves the entire state to a file and reads it back to verify it. `quorate backup verify` checks an
+// existing backup.
 import { createReadStream, promises as fs } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { ClientError } from '../../client/index.ts'
@@ -21,7 +22,7 @@ import { runCommand } from '../shared/run-command.ts'
 
 export type BackupOptions = CommonOptions & ArchiveOptions
 
-/** `target`: a file, a directory, or - for standard output. */
+/** `target` is a file, a directory, a bucket, or `-` for standard output. */
 export const backup = (io: DataIo, target: string, options: BackupOptions): Promise<void> =>
   runCommand(io, options, async ({ client, signal }) => {
     try {
@@ -55,7 +56,7 @@ async function saveTo(
     return EXIT.ok
   }
   const file = await fileFor(target, preamble)
-  // What is on the disk is what a restore will read.
+  // Verify the file on disk, because that is what a restore will read.
   await save(file, bytes, (partial) => checked(io, partial, key))
   const { size } = await fs.stat(file)
   return await reportSaved(io, options, { file, bytes: size, preamble })
@@ -105,14 +106,14 @@ export async function verify(io: DataIo, file: string, options: VerifyOptions): 
   }
 }
 
-/** Reads all of a file, so that damage is found before anything is written. Resolves with what the backup says of itself. */
+/** Reads the entire file to detect corruption before anything is written. Resolves with the backup's preamble. */
 export async function checked(io: DataIo, file: string, key: Uint8Array | undefined): Promise<Preamble> {
   const { preamble, parts } = await openBackup(io, 'checked', file, key)
   while ((await parts.next()).done !== true);
   return preamble
 }
 
-/** `verb`: says in the progress what is done with the bytes. */
+/** `verb` labels the progress line. */
 export async function openBackup(
   io: DataIo,
   verb: string,
@@ -128,7 +129,7 @@ export async function openBackup(
 export const readKey = (file: string | undefined): Promise<Buffer | undefined> =>
   file === undefined ? Promise.resolve(undefined) : readKeyFile(file)
 
-/** Ends a command that uses files only. */
+/** Reports an error and exits. For commands that work on files and have no client. */
 export async function reportFileError(io: DataIo, error: unknown, isJson: boolean): Promise<void> {
   const failure = failureOf(error)
   if (!(failure instanceof CommandFailure)) throw failure
@@ -136,7 +137,10 @@ export async function reportFileError(io: DataIo, error: unknown, isJson: boolea
   io.exitWith(failure.exitCode)
 }
 
-/** Errors of files and backups have a code, and a message for people. Others are bugs, and errors of the client stay. */
+/**
+ * Converts file and backup errors, which have a code and a readable message, to a CommandFailure. Client errors and
+ * unexpected errors are returned unchanged.
+ */
 function failureOf(error: unknown): unknown {
   if (error instanceof CommandFailure || error instanceof ClientError || !(error instanceof Error)) return error
   const { code, message } = error as NodeJS.ErrnoException
@@ -144,7 +148,7 @@ function failureOf(error: unknown): unknown {
   return typeof code === 'string' ? new CommandFailure(code, exitCode, message) : error
 }
 
-/** A directory gets a file named after node, time and revision. */
+/** If the target is a directory, the file is named after the node, the time and the revision. */
 async function fileFor(target: string, { member, takenAtMs, revision }: Preamble): Promise<string> {
   const isDirectory = target.endsWith('/') || (await fs.stat(target).catch(() => undefined))?.isDirectory() === true
   if (!isDirectory) return target
@@ -153,7 +157,10 @@ async function fileFor(target: string, { member, takenAtMs, revision }: Preamble
   return join(target, `${member}-${time}-${revision}.backup`)
 }
 
-/** The name appears when the content is durable and was checked. An existing file stays until then, and nothing is left of a failure. */
+/**
+ * Writes to a temporary file and renames it once it is durable and verified. An existing file is kept until then, and a
+ * failure leaves nothing behind.
+ */
 async function save(
   file: string,
   chunks: AsyncIterable<Uint8Array>,
@@ -163,7 +170,7 @@ async function save(
   try {
     const handle = await fs.open(partial, 'w', 0o600)
     try {
-      // Unlike write, it goes on until all is written, or the disk is full.
+      // Unlike write, writeFile continues after a short write until the chunk is written or the disk is full.
       for await (const chunk of chunks) await handle.writeFile(chunk)
       await handle.sync()
     } finally {

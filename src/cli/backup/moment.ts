@@ -1,13 +1,14 @@
-// Times as people type them for --at. Without a zone they are UTC, like all times that the commands print, whatever zone this machine is in.
+// Parses the timestamps that `restore --at` accepts. A timestamp without a zone is UTC, regardless of the local time
+// zone, to match the times that the backup commands print.
 
 const ZONE = String.raw`(?<zone>z|utc|gmt|[+-]\d\d(?::?\d\d)?|(?:utc|gmt)[+-]\d\d?(?::?\d\d)?)?`
 const DATE = String.raw`(?<year>\d{4})(?<mark>[-/.]?)(?<month>\d\d?)\k<mark>(?<day>\d\d?)`
 const CLOCK = String.raw`(?:(?:\s*t\s*|\s+|_)(?<hour>\d\d?):?(?<minute>\d\d)(?::?(?<second>\d\d)(?:[.,](?<fraction>\d+))?)?)?`
 const FORM = new RegExp(`^${DATE}${CLOCK}\\s*${ZONE}$`, 'i')
-/** As the header Date of HTTP, and as `date` prints it in UTC. The name of the month tells it from the day. */
+/** The formats of the HTTP Date header and of `date -u`. The month is a name, so it cannot be confused with the day. */
 const WITH_ZONE = /[a-z]{3}.*\d.*(?:\bz|\butc|\bgmt|[+-]\d\d:?\d\d)(?:\s+\d{4})?$/i
 
-/** Unix milliseconds. Undefined if the text does not say one moment. */
+/** Returns Unix milliseconds, or undefined if the text is invalid or ambiguous. */
 export function momentIn(text: string): number | undefined {
   const trimmed = text.trim()
   const found = FORM.exec(trimmed)?.groups
@@ -16,7 +17,7 @@ export function momentIn(text: string): number | undefined {
   const [monthNumber, dayNumber] = [Number(month), Number(day)]
   const isClock = Number(hour) < 24 && Number(minute) < 60 && Number(second) < 60
   const date = new Date(Date.UTC(Number(year), monthNumber - 1, dayNumber))
-  // The 30th of February would be a day in March.
+  // Date.UTC would roll February 30 over into March.
   if (!isClock || date.getUTCMonth() !== monthNumber - 1 || date.getUTCDate() !== dayNumber) return undefined
   const clockMs =
     ((Number(hour) * 60 + Number(minute)) * 60 + Number(second)) * 1_000 + Math.floor(Number(`0.${fraction}`) * 1_000)

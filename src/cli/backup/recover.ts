@@ -1,4 +1,5 @@
-// `quorate recover`: compares the data directories that are left when the quorum is lost for ever, and names the command for the best one.
+// `quorate recover`: after a permanent loss of quorum, compares the surviving data directories and prints the command
+// that restores the most recent one.
 import { createLogger } from '../../observability/logger.ts'
 import { confirmSilent } from '../../restore/lost-members.ts'
 import { bestOf, readRemains } from '../../restore/survivors.ts'
@@ -45,7 +46,7 @@ export async function recover(io: DataIo, paths: readonly string[], options: { r
   }
 }
 
-/** Other directories may be enough. */
+/** An unusable directory. It is reported but not fatal, because another directory may suffice. */
 interface Damaged {
   readonly path: string
   readonly reason: string
@@ -53,7 +54,10 @@ interface Damaged {
 
 const describe = ({ path, reason }: Damaged): string => printable(`${path} cannot be used: ${reason}`)
 
-/** Without the advice for a node that is to start. Throws all errors that are no property of the directory. */
+/**
+ * Describes the damage, omitting advice that only applies to starting a node. Rethrows errors that do not indicate
+ * damage.
+ */
 function damageIn(error: unknown): string {
   const { code, message, reason } = error as { readonly code?: unknown; readonly message: string; reason?: string }
   if (typeof code !== 'string' || code === 'LOCKED') throw error

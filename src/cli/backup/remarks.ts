@@ -1,4 +1,5 @@
-// What people should know of a restore that goes as far as it can: the backups may end before the wanted point, or go on beyond a gap.
+// Warnings for a restore from scheduled backups: they may end before the requested point, contain a gap, or have been
+// written with a wrong clock.
 import type { Archive } from '../../archive/archive.ts'
 import type { Preamble } from '../../backup/preamble.ts'
 import type { Goal, Plan } from '../../restore/from-archive.ts'
@@ -23,7 +24,10 @@ export async function remarksOn(archive: Archive, { cluster, base, logs }: Plan,
 
 const CLOCKS_APART_MS = 60_000
 
-/** Cluster time never runs ahead of real time. So where the time of day has passed more slowly between two copies, a clock was wrong. */
+/**
+ * Detects a wrong clock. Cluster time never runs faster than real time, so wall-clock time must advance at least as
+ * much between two backups.
+ */
 function clockRemarks(copies: readonly Preamble[]): string[] {
   let before: { readonly takenAtMs: number; readonly clusterTimeMs: number } | undefined
   for (const { takenAtMs, clusterTimeMs } of copies) {
@@ -39,7 +43,7 @@ function clockRemarks(copies: readonly Preamble[]): string[] {
   return []
 }
 
-/** `index`: where the chain of pieces ends. */
+/** Warns about log segments that are unreachable because of a gap after `index`, the end of the contiguous chain. */
 export async function gapAfter(archive: Archive, cluster: string, index: number): Promise<string | undefined> {
   const later = await archive.logs(cluster, index)
   const end = later.at(-1)

@@ -1,4 +1,5 @@
-// `quorate restore`: makes the data directory of a new cluster's first node, from a backup or from the directory of a lost node.
+// `quorate restore`: creates the data directory for the first node of a new cluster, from a backup or from a node of a
+// lost cluster.
 import { promises as fs } from 'node:fs'
 import { readAdminToken } from '../../config/admin-token.ts'
 import { confirmLost, lostClustersOf } from '../../restore/lost-members.ts'
@@ -16,7 +17,7 @@ import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import { CommandFailure, EXIT, printable, writeJson } from '../shared/output.ts'
 
-/** `reached`: what a restore from scheduled backups has led to. */
+/** `reached` is the point that a restore from scheduled backups arrived at. */
 type Restored = Outcome & { readonly reached?: Reached }
 
 export interface RestoreOptions extends Wanted {
@@ -64,7 +65,9 @@ async function fromFile(io: DataIo, place: Place, file: string, options: Restore
   return await restoreBackup(next, await openBackup(io, 'restored', file, key))
 }
 
-/** The place with what it must remember of the cluster that it continues. Rejects while that one may live. */
+/**
+ * Adds the ids of the lost clusters that the new cluster replaces. Rejects if the source cluster may still be running.
+ */
 async function succeeding(place: Place, origin: ArchivePlan['origin'], options: RestoreOptions): Promise<Place> {
   if (options.copy === true) return place
   await confirmLost(origin.members, namesIn(options.dead))

@@ -1,5 +1,5 @@
-// Arguments, options and help of the commands for the cluster as a whole: status, cluster, transfer-leader, upgrade, compact. Their code is
-// loaded when they run.
+// Arguments, options and help of `status`, `cluster`, `transfer-leader`, `upgrade` and `compact`. The implementations
+// are loaded on demand.
 import type { Command } from 'commander'
 import type { DataIo } from '../shared/data-io.ts'
 import { wholeNumber, withCommonOptions } from '../shared/data-options.ts'

@@ -6,7 +6,7 @@ import { EXIT, printable, writeJson } from '../shared/output.ts'
 import { runCommand } from '../shared/run-command.ts'
 import { tableText } from '../shared/table.ts'
 
-/** Members that do not count are standbys to people, and learners to programs. */
+/** Tables say "standby" where the API says "learner". */
 const word = <T extends string | null>(state: T): T | string => (state === 'learner' ? 'standby' : state)
 
 const HEAD = ['NAME', 'ID', 'KIND', 'ROLE', 'REACHABLE', 'MATCH', 'LAG', 'VERSION', 'URL', 'PEER']

@@ -1,24 +1,24 @@
-// The command that starts a new member, made from what the cluster says of its members.
+// Builds the `quorate serve` command line for a new member from the addresses of the existing members.
 import type { ClusterStatus, MemberStatus } from '../../client/index.ts'
 import { isLoopback, parseAddress } from '../../config/addresses.ts'
 import type { Address } from '../../config/addresses.ts'
 import { shellQuote } from '../dev/dev-plan.ts'
 import { CommandFailure, EXIT } from '../shared/output.ts'
 
-/** Stands for the address of the new machine where it is not known. */
+/** Placeholder for the address of the new machine if --host is not given. */
 export const UNKNOWN_HOST = 'HOST'
 
 export interface NewMember {
   readonly name: string
-  /** The address of its machine. */
+  /** The address of the new member's machine. */
   readonly host: string | undefined
-  /** The member whose place it takes. */
+  /** The member that it replaces. */
   readonly lost: MemberStatus | undefined
 }
 
 export interface JoinCommand {
   readonly words: readonly string[]
-  /** All members run on this machine. */
+  /** True if all members use loopback addresses. */
   readonly isLocal: boolean
 }
 
@@ -52,7 +52,7 @@ export function joinCommand(cluster: ClusterStatus, { name, host, lost }: NewMem
   return { isLocal, words: isLocal ? words : [...words, '--peer-secret-file', '/etc/quorate/peer-secret'] }
 }
 
-/** The others serve https: the new member needs a certificate, too. */
+/** If the existing members serve HTTPS, the new member needs a certificate too. */
 const secureFlags = (others: readonly MemberStatus[], listen: string, folder: string): readonly string[] =>
   others.some(({ url }) => url?.startsWith('https:') === true)
     ? ['--tls-cert', `${folder}/cert.pem`, '--tls-key', `${folder}/key.pem`, '--advertise', `https://${listen}`]
@@ -63,7 +63,7 @@ interface Addresses {
   readonly peer: string
 }
 
-/** On the ports of the other machines. */
+/** Uses the same ports as the existing members. */
 function addressesOn(host: string, others: readonly MemberStatus[]): Addresses {
   const place = host.includes(':') ? `[${host}]` : host
   const [http = 7700] = others.flatMap(httpPorts)
@@ -71,7 +71,10 @@ function addressesOn(host: string, others: readonly MemberStatus[]): Addresses {
   return { http: `${place}:${http}`, peer: `${place}:${peer}` }
 }
 
-/** The next ports in the order of `quorate dev`; those of the lost member if there is one, as far as they are known. */
+/**
+ * Reuses the ports of the replaced member where possible, and otherwise takes the next ports in the numbering of
+ * `quorate dev`.
+ */
 function localAddresses(others: readonly MemberStatus[], lost: MemberStatus | undefined): Addresses {
   const taken = [...others.map(peerPort), ...others.flatMap(httpPorts)]
   const free = (Math.floor(Math.max(...taken, lost === undefined ? 0 : peerPort(lost)) / 10) + 1) * 10
@@ -83,6 +86,6 @@ function localAddresses(others: readonly MemberStatus[], lost: MemberStatus | un
 const peerOf = ({ peer }: MemberStatus): Address => parseAddress(peer, { allowsPortZero: false })
 const peerPort = (member: MemberStatus): number => peerOf(member).port
 
-/** None for a member that is not reached, or advertises a URL without a port. */
+/** Empty if the member is unreachable or advertises a URL without a port. */
 const httpPorts = ({ url }: MemberStatus): readonly number[] =>
   url !== null && URL.canParse(url) && new URL(url).port !== '' ? [Number(new URL(url).port)] : []

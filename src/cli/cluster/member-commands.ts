@@ -1,4 +1,4 @@
-// Arguments, options and help of `member`. Its code is loaded when it runs.
+// Arguments, options and help of `quorate member`. The implementation is loaded on demand.
 import { InvalidArgumentError } from 'commander'
 import type { Command } from 'commander'
 import { MEMBER_NAME } from '../../api/documents/members.ts'

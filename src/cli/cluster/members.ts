@@ -102,7 +102,7 @@ function roleOf({ role, kind, standby }: MemberStatus): string {
   return standby === true ? 'standby' : kind
 }
 
-/** A standby can take the place of a lost voter at once. */
+/** For an unreachable voter, suggests a standby as the replacement, because it already has the data. */
 function noteOn({ name, kind, reachable, waitsFor }: MemberStatus, { members }: ClusterStatus): string | null {
   if (kind === 'learner' || reachable !== false) return waitsFor
   const heir = members.find((member) => member.standby === true && member.reachable === true)

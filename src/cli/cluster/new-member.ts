@@ -1,4 +1,5 @@
-// `quorate member add` and `replace`: print the command that starts the new member, and wait until it counts.
+// `quorate member add` and `replace`: print the command that starts the new member, and optionally wait until it has
+// joined.
 import { setTimeout as pause } from 'node:timers/promises'
 import { MEMBERSHIP_VERSION } from '../../api/cluster-version.ts'
 import { ClientError } from '../../client/index.ts'
@@ -37,16 +38,16 @@ export const add = (io: DataIo, name: string, options: NewMemberOptions): Promis
     return options.wait === true ? waitFor(context, { name, lostId: undefined }, options) : EXIT.ok
   })
 
-/** A standby that runs can take the place, too. */
+/** The replacement is a new node or a running standby. */
 export const replace = (io: DataIo, lostName: string, options: ReplaceOptions): Promise<void> =>
   runCommand(io, options, async (context) => {
     const { client, signal } = context
     const { host, by: name = lostName } = options
-    joinCommand(await client.cluster({ signal }), { name, host, lost: undefined }) // Refuses a wrong address before anything is ordered.
+    joinCommand(await client.cluster({ signal }), { name, host, lost: undefined }) // Validate --host first.
     await client.replaceMember(lostName, { by: name, signal })
-    // The leader has looked who answers. What was known before may be from before the member was lost.
+    // Fetch the status again: the leader has just probed the members, and the earlier status may predate the failure.
     const cluster = await client.cluster({ signal })
-    // A member that has begun to replace one of the same name is alive.
+    // A reachable member with this name is the replacement, not the lost member.
     const lost = cluster.members.find((member) => member.name === lostName && member.reachable !== true)
     const command = joinCommand(cluster, { name, host, lost })
     const isRunning = cluster.members.some((member) => member.name === name && member.reachable === true)
@@ -58,7 +59,7 @@ export const replace = (io: DataIo, lostName: string, options: ReplaceOptions): 
 
 const refusal = (code: string, message: string): CommandFailure => new CommandFailure(code, EXIT.notApplied, message)
 
-/** The command alone goes to stdout. */
+/** Writes the command to stdout and the instructions to stderr. */
 async function print(
   { io }: CommandContext,
   { words, isLocal }: JoinCommand,
@@ -77,7 +78,7 @@ async function print(
   await write(io.stdout, `${commandText(words)}\n`)
 }
 
-/** `lostId`: of the member that must be gone. */
+/** `lostId` identifies the replaced member, which must have left before the wait ends. */
 interface Expected {
   readonly name: string
   readonly lostId: string | undefined
@@ -103,7 +104,7 @@ async function waitFor(
       const back = cluster?.members.find(({ id, reachable }) => id === expected.lostId && reachable === true)
       if (back !== undefined) throw refusal('CONFLICT', `${back.name} answers again, and keeps its place`)
       if (isShown) await write(io.stderr, `${ERASE}${progress(expected.name, cluster, member)}`)
-      // After an abort, the next question fails.
+      // After an abort, the next poll rejects.
       await pause(POLL_MS, undefined, { signal }).catch(() => {})
     }
   } catch (error) {
@@ -114,7 +115,7 @@ async function waitFor(
 
 const ERASE = '\r\u001B[K'
 
-/** Undefined while no node answers. */
+/** Resolves with undefined while no node responds. */
 async function lookAt(client: Client, signal: AbortSignal): Promise<ClusterStatus | undefined> {
   try {
     return await client.cluster({ signal })
@@ -127,7 +128,7 @@ async function lookAt(client: Client, signal: AbortSignal): Promise<ClusterStatu
 const find = ({ members }: ClusterStatus, { name, lostId }: Expected): MemberStatus | undefined =>
   members.find((member) => member.name === name && member.id !== lostId)
 
-/** Only the leader knows. */
+/** Requires the leader's view, which is indicated by a non-null tolerance. */
 const isSettled = (
   { members, tolerance }: ClusterStatus,
   { lostId }: Expected,

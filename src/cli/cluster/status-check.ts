@@ -1,5 +1,5 @@
-// `quorate status --check`: checks whether one node is ready. Health checks run every few seconds, so this module loads neither the client
-// nor tables.
+// `quorate status --check`: checks whether one node is ready. Health checks run every few seconds, so this module
+// imports neither the client nor the table library.
 import { request as requestHttp } from 'node:http'
 import { request as requestHttps } from 'node:https'
 import { WIRE_LIMITS } from '../../api/limits.ts'
@@ -8,18 +8,18 @@ import type { DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
 import { EXIT, printable } from '../shared/output.ts'
 
-/** Bound of the response. Bytes. */
+/** Maximum size of the response body. */
 const BODY_BYTES_MAX = 65_536
 
-/** Times of answers have no fractions. */
+/** Compensates for the Date header being truncated to whole seconds. */
 const HALF_SECOND_MS = 500
 
 interface Readiness {
   readonly isReady: boolean
-  /** The reason, or `ready`. */
+  /** `ready`, or the reason why the node is not. */
   readonly text: string
   readonly report: unknown
-  /** What the clock of the other side is ahead, to the second. */
+  /** How far the node's clock is ahead of the local clock, accurate to about a second. */
   readonly aheadMs?: number
 }
 
@@ -39,7 +39,8 @@ export function askReadiness(endpoint: string, timeoutMs: number): Promise<Readi
     const signal = AbortSignal.timeout(timeoutMs)
     signal.addEventListener('abort', () => fail(new Error(`no answer within ${timeoutMs} ms`)))
     const request = endpoint.startsWith('https:') ? requestHttps : requestHttp
-    // As kubelet's probes: nothing secret is sent, and the certificate need not be for the address that a node has for itself.
+    // Like kubelet probes, skip certificate verification: the request contains no secret, and the certificate may not
+    // cover the node's loopback address.
     const options = { signal, agent: false as const, rejectUnauthorized: false }
     const asked = request(`${endpoint}/readyz?verbose`, options, (response) => {
       let body = ''
@@ -73,7 +74,7 @@ function parse(body: string): Readonly<Record<string, unknown>> | undefined {
     const value: unknown = JSON.parse(body)
     return typeof value === 'object' && value !== null ? (value as Record<string, unknown>) : undefined
   } catch {
-    // Another server answered. The caller reports the status code.
+    // The response is not from a Quorate node. The caller reports the status code.
     return undefined
   }
 }

@@ -48,7 +48,9 @@ export const status = (io: DataIo, options: CommonOptions): Promise<void> =>
     return exitCodeOfAll(answers)
   })
 
-/** A node that refuses to tell, as without a token, has answered. */
+/**
+ * Succeeds if any node returned its status. A rejection, such as a missing token, takes precedence over "unavailable".
+ */
 function exitCodeOfAll(answers: readonly Answer[]): number {
   const codes = answers.map(({ result }) => (result instanceof ClientError ? exitCodeOf(result) : EXIT.ok))
   return codes.includes(EXIT.ok) ? EXIT.ok : (codes.find((code) => code !== EXIT.unavailable) ?? EXIT.unavailable)
@@ -93,7 +95,7 @@ function row({ endpoint, result }: Answer): Cell[] {
 
 const UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB'] as const
 
-/** 1536 is 1.5 KiB. */
+/** Formats a size in binary units: 1536 becomes `1.5 KiB`. */
 export function sizeText(bytes: number): string {
   let size = bytes
   let unit = 0
@@ -104,7 +106,7 @@ export function sizeText(bytes: number): string {
   return `${unit === 0 || size >= 100 ? Math.round(size) : size.toFixed(1)} ${UNITS[unit]}`
 }
 
-/** The two largest units: 1h 2m, 3d 4h, 12s. */
+/** Formats a duration with its two largest units: `1h 2m`, `3d 4h`, `12s`. */
 export function uptimeText(ms: number): string {
   const seconds = Math.floor(ms / 1_000)
   const parts: readonly (readonly [number, string])[] = [

@@ -15,7 +15,7 @@ export interface FinishOptions extends CommonOptions {
   readonly without?: readonly string[]
 }
 
-/** Exits with 1 while a member does not support the next cluster version. */
+/** Exits with 1 if any member does not support the next cluster version. */
 export const status = (io: DataIo, options: CommonOptions): Promise<void> =>
   runCommand(io, options, async ({ client, signal }) => {
     const cluster = await client.cluster({ signal })
@@ -46,7 +46,7 @@ export const finish = (io: DataIo, options: FinishOptions): Promise<void> =>
     return EXIT.ok
   })
 
-/** The version that `finish` raises to, if it is not reached yet. */
+/** The cluster version that `finish` would activate, or undefined if no upgrade is pending. */
 function nextVersion({ clusterVersion, members }: ClusterStatus): number | undefined {
   const next = Math.max(...members.map(({ supports }) => supports ?? 0))
   return next > clusterVersion ? next : undefined

@@ -1,13 +1,16 @@
-// What can stand at the end of an unfinished command line: commands, flags, and values of which there are only a few.
+// Computes the completions for a partial command line: subcommands, flags and enumerated values.
 import type { Command, Option } from 'commander'
 
 export interface Candidate {
   readonly word: string
-  /** One line, or empty. */
+  /** A single line; may be empty. */
   readonly description: string
 }
 
-/** `words`: as they were typed, with their quotes, without the name of the program. The last one is unfinished, and may be empty. */
+/**
+ * `words` are the words as typed, including quotes, without the program name. The last one is being completed and may
+ * be empty.
+ */
 export function candidates(program: Command, words: readonly string[]): readonly Candidate[] {
   const line = joined(words)
   const word = (line.pop() ?? '').trim()
@@ -16,7 +19,7 @@ export function candidates(program: Command, words: readonly string[]): readonly
   return all.filter((candidate) => candidate.word.startsWith(word))
 }
 
-/** bash breaks words at = and :, and makes a word of the sign. */
+/** Undoes bash's word splitting at `=` and `:`, which also turns the separator into a word of its own. */
 function joined(words: readonly string[]): string[] {
   const whole: string[] = []
   for (const word of words) {
@@ -29,11 +32,11 @@ function joined(words: readonly string[]): string[] {
 }
 
 interface Place {
-  /** Undefined after `--`, where words of other programs follow. */
+  /** Undefined after `--`, where the arguments belong to another program. */
   readonly command: Command | undefined
-  /** Arguments of the command so far. */
+  /** The number of positional arguments so far. */
   readonly operands: number
-  /** Its value is next. */
+  /** The option whose value comes next. */
   readonly option: Option | undefined
 }
 

@@ -1,4 +1,4 @@
-// `quorate completion`: scripts that complete commands and flags in a shell. They call the hidden command `complete`.
+// `quorate completion`: prints shell completion scripts, which call the hidden `complete` command.
 import { Argument } from 'commander'
 import type { Command } from 'commander'
 
@@ -13,7 +13,7 @@ Open a new shell after that. quorate must be in its PATH.`
 
 const SHELLS = ['bash', 'zsh', 'fish', 'powershell'] as const
 
-/** The scripts of release 0.2.0 want this last line: the shell completes names of files where nothing else fits. */
+/** Scripts installed from release 0.2.0 expect this final line. It tells the shell to fall back to file names. */
 const END = ':0'
 
 export function registerCompletion(program: Command): void {

@@ -1,7 +1,7 @@
-// The script of each shell. It hands the typed words to `quorate complete` as arguments. They are never parsed a second time: Tab must not run
-// what they contain.
+// The completion script for each shell. The typed words are passed to `quorate complete` as arguments and never
+// evaluated, because pressing Tab must not execute anything on the line.
 
-/** Needs bash 3.2. A sign such as > belongs to the shell, and a name of a file follows it. */
+/** Requires bash 3.2. After a redirection operator, it leaves file name completion to the shell. */
 const BASH = `# bash completion for quorate
 _quorate() {
   COMPREPLY=()
@@ -15,7 +15,7 @@ _quorate() {
 complete -o default -F _quorate quorate
 `
 
-/** Works as a file in fpath, and with source. */
+/** Can be installed in fpath or sourced. */
 const ZSH = `#compdef quorate
 # zsh completion for quorate
 _quorate() {
@@ -48,7 +48,7 @@ end
 complete -c quorate -f -a '(__quorate_complete)'
 `
 
-/** Older releases of PowerShell drop empty arguments: a blank stands for one. */
+/** Older versions of PowerShell drop empty arguments, so an empty word is passed as a space. */
 const POWERSHELL = `# PowerShell completion for quorate
 Register-ArgumentCompleter -Native -CommandName quorate -ScriptBlock {
   param($word, $line, $cursor)

@@ -1,4 +1,4 @@
-// Arguments, options and help of `lease`, `lock` and `elect`. Their code is loaded when they run.
+// Arguments, options and help of `lease`, `lock` and `elect`. The implementations are loaded on demand.
 import { Option } from 'commander'
 import type { Command } from 'commander'
 import type { DataIo } from '../shared/data-io.ts'

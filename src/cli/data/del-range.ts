@@ -1,5 +1,5 @@
-// `quorate del` of a range: in one revision if the store accepts it as one command, otherwise in parts. Other clients can see a range that
-// is partly deleted. After an interruption the same command deletes the rest.
+// `quorate del` for a range. The range is deleted atomically if it fits in one command, and otherwise in batches,
+// during which other clients can see it partly deleted. Rerunning an interrupted command deletes the remaining keys.
 import { ClientError } from '../../client/index.ts'
 import type { Client, DeleteRangeResult } from '../../client/index.ts'
 import { rangeOf } from '../../client/values/commands.ts'
@@ -12,7 +12,10 @@ import { CommandFailure, EXIT, writeJson } from '../shared/output.ts'
 import { boundsOf, openClient } from '../shared/run-command.ts'
 import type { CommandContext } from '../shared/run-command.ts'
 
-/** A fifth of the limit of one command: other writes wait less, and keys that are added meanwhile do not exceed the limit. */
+/**
+ * One fifth of the limit per command, which shortens the delay for other writes and leaves room for concurrently added
+ * keys.
+ */
 const PART_KEYS = 10_000
 const PAGE_KEYS = 1_000
 
@@ -41,7 +44,7 @@ async function delInParts({ io, signal }: CommandContext, options: DelCommandOpt
     await write(io.stderr, 'too many keys for one revision: they are deleted in parts, one after another\n')
   const { from, to } = rangeOf(boundsOf(options))
   const end = to === undefined ? undefined : keyToBytes(to)
-  // With a session, each write can be repeated until its outcome is known.
+  // A session allows each write to be retried until its outcome is known.
   const client = openClient(options, { sessions: true })
   let start: Uint8Array | undefined = keyToBytes(from)
   let [deleted, parts, revision] = [0, 0, 0]
@@ -73,7 +76,7 @@ interface Part {
   readonly signal: AbortSignal
 }
 
-/** The first key of the next part; undefined when this part is the last. */
+/** Returns the first key of the next batch, or undefined if this batch is the last. */
 async function afterPart(client: Client, part: Part): Promise<Uint8Array | undefined> {
   let keys = 0
   for await (const { key } of client.list({ ...part, keysOnly: true, limit: PART_KEYS + 1, pageSize: PAGE_KEYS }))
@@ -81,10 +84,10 @@ async function afterPart(client: Client, part: Part): Promise<Uint8Array | undef
   return undefined
 }
 
-/** Replaces the previous progress. */
+/** Overwrites the current progress line. */
 const showProgress = (io: DataIo, text: string): Promise<boolean> => write(io.stderr, `\r\u001B[K${text}`)
 
-/** Marks the outcome as unknown, because earlier parts were deleted. */
+/** Marks the outcome as unknown if earlier batches were deleted. */
 function halfDone(error: ClientError, deleted: number): ClientError {
   if (deleted === 0) return error
   const { code, retryable, status, attempts, details } = error

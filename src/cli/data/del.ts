@@ -1,4 +1,4 @@
-// `quorate del`: deletes one key or a range. A missing key is not an error.
+// `quorate del`: deletes a key or a range. A missing key is not an error.
 import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import { keysOf } from '../shared/data-options.ts'

@@ -1,4 +1,5 @@
-// `quorate get`: reads one key or lists a range. The value of one key is written to stdout unchanged, all other output to stderr.
+// `quorate get`: reads a key or lists a range. A single value is written to stdout unmodified, and its metadata to
+// stderr.
 import type { Entry, GetResult, Key, ReadOptions } from '../../client/index.ts'
 import { localTime, understood } from '../history/moments.ts'
 import { write } from '../shared/data-io.ts'
@@ -18,11 +19,11 @@ import {
 import { argumentBytes, boundsOf, runCommand } from '../shared/run-command.ts'
 import type { CommandContext } from '../shared/run-command.ts'
 
-/** Lines of a range are written in pieces of about this length. Characters. */
+/** Output is buffered and written in chunks of about this many characters. */
 const PIECE_LENGTH = 65_536
-/** Options of a range that a scan does not have. */
+/** Range options that `list` supports but `scan` does not. */
 const SELECTIONS = ['limit', 'keysOnly', 'reverse', 'maxStale', 'minRevision'] as const
-/** Entries of one request where it reads pages. */
+/** Entries per request when listing page by page. */
 const PAGE_SIZE = 1_000
 
 export const get = (io: DataIo, key: string | undefined, options: GetCommandOptions): Promise<void> =>
@@ -62,7 +63,9 @@ async function getOne(context: CommandContext, key: string, options: GetCommandO
 
 const FIRST_KEY = '\0'
 
-/** The revision to read, if not the current one. `key`: any that the command reads. */
+/**
+ * Resolves --revision or --at to a revision; undefined means the current one. `key` is any key that the command reads.
+ */
 async function revisionOf(
   { client, io, signal }: CommandContext,
   key: Key,
@@ -74,7 +77,7 @@ async function revisionOf(
   return from.revision
 }
 
-/** One line per entry, with control characters escaped. --json has the exact values. */
+/** Prints one line per entry, with control characters escaped. --json prints the exact values. */
 async function getRange(context: CommandContext, options: GetCommandOptions): Promise<number> {
   const { client, io, signal } = context
   const { limit, keysOnly, reverse } = options
@@ -90,7 +93,7 @@ async function getRange(context: CommandContext, options: GetCommandOptions): Pr
     return EXIT.ok
   }
   const isWhole = options.consistency !== 'stale' && SELECTIONS.every((name) => options[name] === undefined)
-  // A scan costs both sides less. Entries that it reads behind a break of the connection have no `ttlMs`, which --json shows.
+  // A scan is cheaper for client and server, but omits `ttlMs` after a reconnect, so --json cannot use it.
   const entries =
     isWhole && options.json !== true
       ? client.scan(whole)
@@ -106,7 +109,7 @@ async function getRange(context: CommandContext, options: GetCommandOptions): Pr
       if (!(await write(io.stdout, piece))) break
     }
   } finally {
-    // After a failure, this is what was read before.
+    // Flush the entries that were read, even after a failure.
     if (text !== '') await write(io.stdout, text)
   }
   return EXIT.ok

@@ -1,4 +1,5 @@
-// Arguments, options and help of the commands for keys: put, get, del, add, append, txn, watch. Their code is loaded when they run.
+// Arguments, options and help of `put`, `get`, `del`, `add`, `append`, `txn` and `watch`. The implementations are
+// loaded on demand.
 import { InvalidArgumentError, Option } from 'commander'
 import type { Command } from 'commander'
 import { typedMoment } from '../history/moments.ts'
@@ -110,7 +111,7 @@ Examples:
 Exit codes: 0 ended by Ctrl-C or because the output has lost its reader, 1 the history is compacted, 5 no node could
 answer.`
 
-/** What --timeout limits where a command continues after the first answer. */
+/** Help text of --timeout for commands that keep running after the first response. */
 const FIRST_ANSWER = 'for the first answer with all attempts, such as 10s; there is no limit after it'
 
 function integer(text: string): bigint {

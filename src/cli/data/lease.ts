@@ -1,4 +1,4 @@
-// `quorate lease`: grants, keeps alive, shows and revokes leases.
+// `quorate lease`: grants, renews, lists and revokes leases.
 import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import type { CommonOptions, LeaseGrantOptions, NoteCommandOptions } from '../shared/data-options.ts'
@@ -65,7 +65,7 @@ export const leaseShow = (io: DataIo, id: string, options: CommonOptions): Promi
     return EXIT.ok
   })
 
-/** Resolves when one of the signals fires. */
+/** Resolves when any of the signals is aborted. */
 export function firstOf(...signals: readonly AbortSignal[]): Promise<void> {
   return new Promise((resolve) => {
     for (const signal of signals) {

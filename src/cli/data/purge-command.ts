@@ -1,4 +1,4 @@
-// Arguments, options and help of `quorate purge`. Its code is loaded when it runs.
+// Arguments, options and help of `quorate purge`. The implementation is loaded on demand.
 import type { Command } from 'commander'
 import type { DataIo } from '../shared/data-io.ts'
 import { withKeyOptions } from '../shared/data-options.ts'

@@ -1,4 +1,4 @@
-// `quorate put`: writes one key, from the command line or from standard input.
+// `quorate put`: writes one key, with a value from the command line or from standard input.
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import type { PutOptions } from '../../client/index.ts'
 import { write } from '../shared/data-io.ts'
@@ -36,7 +36,7 @@ export const put = (io: DataIo, key: string, value: string, options: PutCommandO
       await writeJson(io, { revision, created, ...prev })
       return EXIT.ok
     }
-    // With --prev, stdout has only the previous value.
+    // With --prev, stdout is reserved for the previous value.
     await write(
       options.prev === true ? io.stderr : io.stdout,
       `${created ? 'created' : 'replaced'} at revision ${revision}\n`,

@@ -1,4 +1,4 @@
-// Reads all of standard input, up to a limit or until Ctrl-C.
+// Reads standard input into memory. Reading stops at a size limit or on Ctrl-C.
 import type { DataIo } from '../shared/data-io.ts'
 import { CommandFailure, EXIT, exitCodeOfSignal } from '../shared/output.ts'
 
@@ -13,7 +13,7 @@ export async function readStdin(io: DataIo, signal: AbortSignal, bytesMax: numbe
   return bytes
 }
 
-/** Reads until a chunk is the last one that is wanted, or the input ends. */
+/** Reads until `isLast` returns true or the input ends. */
 export async function readUntil(
   { stdin }: DataIo,
   signal: AbortSignal,

@@ -1,4 +1,4 @@
-// `quorate add`, `txn` and `compact`.
+// `quorate add`, `append`, `txn` and `compact`.
 import { readFile } from 'node:fs/promises'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { decodeFileText, FileTextError } from '../../config/file-text.ts'
@@ -9,7 +9,7 @@ import { CommandFailure, EXIT, writeJson } from '../shared/output.ts'
 import { readStdin } from './read-stdin.ts'
 import { argumentBytes, runCommand } from '../shared/run-command.ts'
 
-/** The limit of a request. Bytes. */
+/** The server's limit for a request body. */
 const TXN_BYTES_MAX = 3 * 1_048_576
 
 export const add = (io: DataIo, key: string, by: bigint, options: AddCommandOptions): Promise<void> =>
@@ -42,7 +42,7 @@ export const append = (io: DataIo, key: string, value: string, options: AddComma
     return EXIT.ok
   })
 
-/** Exits with 4 when the comparisons did not hold, so that a script can tell. */
+/** Exits with 4 if the comparisons failed, so that scripts can branch on the result. */
 export const txn = (io: DataIo, file: string, options: CommonOptions & NoteCommandOptions): Promise<void> =>
   runCommand(io, options, async ({ client, signal }) => {
     const document = documentOf(await contentOf(io, file, signal), file)

@@ -1,4 +1,4 @@
-// `quorate watch`: prints changes, one line each, until Ctrl-C or until stdout has lost its reader. Continues when nodes die.
+// `quorate watch`: prints one line per change until Ctrl-C or until stdout is closed. The watch survives node failures.
 import { ClientError } from '../../client/index.ts'
 import type { WatchEvent } from '../../client/index.ts'
 import { write } from '../shared/data-io.ts'
@@ -27,13 +27,13 @@ async function printChanges(
   try {
     for await (const event of watcher) if (!(await write(io.stdout, line(event)))) break
   } catch (error) {
-    // Ctrl-C and a lost reader are the normal end of a watch.
+    // Ctrl-C and a closed stdout are the normal ways to end a watch.
     if (!(error instanceof ClientError) || error.code !== 'ABORTED') throw error
   }
   return EXIT.ok
 }
 
-/** The event in the JSON of the HTTP interface. */
+/** Formats an event as the HTTP API does. */
 function jsonLine(event: WatchEvent): string {
   const { kind, revision } = event
   if (kind === 'sync') return `${JSON.stringify({ event: 'sync', revision })}\n`

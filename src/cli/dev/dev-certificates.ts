@@ -1,4 +1,5 @@
-// The certificate of `quorate dev --tls`, for all nodes on this machine. The key of its CA is not kept, so nobody can misuse the CA.
+// The certificate that all nodes of `quorate dev --tls` share. The CA's private key is discarded, so the CA cannot be
+// used to sign anything else.
 import { X509Certificate } from 'node:crypto'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -7,13 +8,13 @@ import { Authority, DAY_MS } from '../../tls/issue.ts'
 import { DevError } from './dev-plan.ts'
 
 export interface DevCertificates {
-  /** For clients. */
+  /** The CA certificate that clients must trust. */
   readonly caFile: string
   readonly certFile: string
   readonly keyFile: string
 }
 
-/** Keeps the certificate of an earlier run while it is valid for a day, so that clients can keep its CA. */
+/** Reuses an existing certificate that is valid for at least another day, so that clients can keep trusting its CA. */
 export function prepareCertificates(dataDir: string): DevCertificates {
   const folder = join(dataDir, 'tls')
   const files = {

@@ -1,4 +1,4 @@
-// The data directory of `quorate dev`, with one folder per node.
+// The data directory of `quorate dev`, which has one subdirectory per node.
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -13,7 +13,7 @@ import type { DevOptions, Holdings } from './dev-plan.ts'
 
 const POLL_MS = 100
 
-/** Finds the nodes that have data, and creates the folders of the others. */
+/** Finds the nodes that already have data, and creates directories for the others. */
 export const prepareDirectory = ({ dataDir, nodes }: DevOptions): Promise<Holdings> =>
   usable(dataDir, async () => {
     makeDirectories(dataDir, 0o777)
@@ -23,8 +23,8 @@ export const prepareDirectory = ({ dataDir, nodes }: DevOptions): Promise<Holdin
   })
 
 /**
- * Refuses a directory that another cluster uses: its nodes would be restarted again and again. Those of a cluster that was killed may need
- * `patienceMs` to close.
+ * Rejects if another cluster is using the directory, because the nodes would otherwise crash and restart in a loop.
+ * Waits up to `timeoutMs` for the nodes of a killed `quorate dev` to shut down.
  */
 export const checkUnused = (dataDir: string, patienceMs = CLOSE_DEADLINE_MS): Promise<void> =>
   usable(dataDir, async () => {
@@ -58,7 +58,9 @@ async function waitUntilFree(path: string, deadlineMs: number): Promise<void> {
   }
 }
 
-/** Sets aside what is left of nodes that were removed, and of a cluster that was never founded. */
+/**
+ * Finds the nodes with data. Directories of removed nodes, and of a cluster that never bootstrapped, are moved aside.
+ */
 async function holdingsIn(dataDir: string, wanted: readonly string[]): Promise<Holdings> {
   const found = await Promise.all(
     foldersIn(dataDir).map(async (name) => ({ name, state: await inspectDirectory(join(dataDir, name)) })),

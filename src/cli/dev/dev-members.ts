@@ -1,4 +1,5 @@
-// Gives the running cluster of `quorate dev` the nodes that were asked for: adds and removes members by order, which takes seconds.
+// Resizes the running cluster of `quorate dev` to the requested number of nodes. It issues explicit membership
+// commands, so that the change takes only seconds.
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -8,7 +9,7 @@ import type { DevNode } from './dev-plan.ts'
 import type { DevSupervisor } from './dev-supervisor.ts'
 
 const RETRY_MS = 200
-/** Reasons to wait are told after this time. */
+/** The reason for a delay is reported only after this long. */
 const QUIET_MS = 10_000
 const REQUEST_TIMEOUT_MS = 5_000
 
@@ -16,13 +17,13 @@ export interface DevCluster {
   readonly nodes: readonly DevNode[]
   readonly dataDir: string
   readonly supervisor: Pick<DevSupervisor, 'start' | 'isActive'>
-  /** The command ends. */
+  /** Aborted when `quorate dev` exits. */
   readonly signal: AbortSignal
-  /** Called with each new reason to wait. */
+  /** Called once for each distinct reason for a delay. */
   readonly onWait: (reason: string) => void
 }
 
-/** Resolves with a sentence for each change. */
+/** Resolves with a description of each change. */
 export async function changeMembers(cluster: DevCluster): Promise<readonly string[]> {
   const { nodes } = cluster
   const joining = nodes.filter(({ part }) => part === 'joins')
@@ -33,7 +34,7 @@ export async function changeMembers(cluster: DevCluster): Promise<readonly strin
   ]
 }
 
-/** Asked are the nodes that run before and after the change. */
+/** Creates a client that contacts only the nodes that run both before and after the change. */
 const membersAt = (cluster: DevCluster, part: DevNode['part']): Members =>
   new Members(
     cluster,
@@ -61,7 +62,7 @@ async function remove(
   nodes: readonly DevNode[],
 ): Promise<string> {
   const names = nodes.map(({ name }) => name)
-  // Again while one runs: it may have been about to join.
+  // Repeat while any of them is running, because it may have been in the process of joining.
   while (names.some((name) => supervisor.isActive(name))) {
     await members.order('DELETE', `/v1/members?names=${names.join(',')}`)
     await sleep(RETRY_MS, undefined, { signal })
@@ -73,14 +74,16 @@ async function remove(
 const list = (items: readonly string[]): string =>
   items.length === 1 ? items[0]! : `${items.slice(0, -1).join(', ')} and ${items.at(-1)}`
 
-/** Where accounts are in use, an administrator's token is needed. It comes from the variables of other commands. */
+/**
+ * If authentication is enabled, an admin token is required. It is read from the same variables as for other commands.
+ */
 function authorization(): Readonly<Record<string, string>> {
   const { QUORATE_TOKEN_FILE: file = '', QUORATE_TOKEN: own = '' } = process.env
   const token = (file === '' ? own : readFileSync(file, 'utf8')).trim()
   return token === '' ? {} : { Authorization: `Bearer ${token}` }
 }
 
-/** Requests are repeated until they succeed, because the cluster may have just started. */
+/** Calls the membership API. Requests are retried until they succeed, because the cluster may still be starting. */
 class Members {
   readonly #cluster: DevCluster
   readonly #urls: readonly string[]
@@ -95,7 +98,7 @@ class Members {
     return this.#repeat(() => this.#request(method, path))
   }
 
-  /** From the leader. */
+  /** Resolves with the leader's view of the cluster. */
   status(): Promise<ClusterStatus> {
     return this.#repeat(async () => {
       const status = (await this.#request('GET', '/v1/cluster')) as ClusterStatus
@@ -104,7 +107,10 @@ class Members {
     })
   }
 
-  /** Waits until these have joined, and says which learners are to count: voters are kept at odd numbers. */
+  /**
+   * Waits until the named nodes have caught up, and returns the learners to promote so that the number of voters stays
+   * odd.
+   */
   caughtUp(
     names: readonly string[],
   ): Promise<{ readonly voters: readonly string[]; readonly standbys: readonly string[] }> {
@@ -115,7 +121,7 @@ class Members {
       const learners = members.filter(({ kind }) => kind === 'learner')
       const late = learners.find(({ lagEntries }) => lagEntries !== 0)
       if (late !== undefined) throw new Error(`${late.name} lacks ${late.lagEntries} entries`)
-      // A lost member has the name of the one that takes its place.
+      // Exclude lost members, which have the same name as their replacement.
       const staying = members.filter(({ kind, name }) => kind === 'voter' && !names.includes(name))
       const count = learners.length - ((staying.length + learners.length + 1) % 2)
       const ready = learners.map(({ name }) => name).sort()

@@ -1,4 +1,4 @@
-// The output of `quorate dev`: the lines of the nodes, prefixed with their names, and the banner once a leader is known.
+// The output of `quorate dev`: log lines prefixed with the node's name, and a banner once a leader is elected.
 import { get } from 'node:http'
 import { basename, relative } from 'node:path'
 import { Transform } from 'node:stream'
@@ -6,10 +6,10 @@ import { StringDecoder } from 'node:string_decoder'
 import { shellQuote } from './dev-plan.ts'
 import type { DevNode } from './dev-plan.ts'
 
-/** Longer lines are broken, to bound memory. */
+/** Longer lines are split to bound memory use. */
 const LINE_CHARACTERS_MAX = 65_536
 
-/** Prefixes each line. As a transform stream, it passes back-pressure on to the node. */
+/** Prefixes each line. The transform stream propagates backpressure to the node. */
 export function prefixLines(prefix: string): Transform {
   const decoder = new StringDecoder('utf8')
   let rest = ''
@@ -31,7 +31,7 @@ export function prefixLines(prefix: string): Transform {
   })
 }
 
-/** How to call this program from the current directory. */
+/** The command that invokes this program from the current directory. */
 export function commandName(script: string | undefined, cwd: string): string {
   if (script === undefined || basename(script) === 'quorate') return 'quorate'
   return `node ${shellQuote(relative(cwd, script))}`
@@ -39,14 +39,14 @@ export function commandName(script: string | undefined, cwd: string): string {
 
 export interface Banner {
   readonly nodes: readonly DevNode[]
-  /** Nodes that know a leader. */
+  /** The number of nodes that know the leader. */
   readonly upCount: number
   readonly leader: string
   readonly dataDir: string
   readonly command: string
-  /** Sentences about members that joined or left. */
+  /** Descriptions of the membership changes. */
   readonly news: readonly string[]
-  /** With https: the file of the CA. */
+  /** The CA certificate, if HTTPS is enabled. */
   readonly caFile?: string | undefined
 }
 
@@ -74,7 +74,10 @@ export function bannerText({ nodes, upCount, leader, dataDir, command, news, caF
   ].join('\n')
 }
 
-/** The leader's name according to this node; undefined when it knows none or does not answer. Needs no token. */
+/**
+ * Resolves with the leader's name as reported by this node, or undefined if it knows none or does not respond. Needs no
+ * token.
+ */
 export function askLeader(url: string): Promise<string | undefined> {
   return new Promise((resolve) => {
     const request = get(`${url}/livez`, { agent: false, timeout: 1_000 }, ({ headers }) => {

@@ -1,4 +1,5 @@
-// Plans the nodes of `quorate dev`: names, ports, command lines and environments. Also checks the ports, before any node starts.
+// Plans the names, ports, command lines and environments of the nodes of `quorate dev`, and checks the ports before any
+// node starts.
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 import type { DevCertificates } from './dev-certificates.ts'
@@ -15,16 +16,19 @@ export interface DevNode {
   readonly httpPort: number
   readonly peerPort: number
   readonly url: string
-  /** `joins` and `leaves`: once the others have a leader. */
+  /** Nodes join or leave after the existing nodes have elected a leader. */
   readonly part: 'stays' | 'joins' | 'leaves'
   /** Arguments of `quorate serve`. */
   readonly args: readonly string[]
 }
 
-/** The nodes that have data, each with the founding members that it knows: none for a node that joined later. */
+/**
+ * Maps each node that has data to the initial members that it has recorded. The list is empty for a node that joined
+ * later.
+ */
 export type Holdings = ReadonlyMap<string, readonly string[]>
 
-/** Wrong usage, a taken port or an unusable directory. The message says what to do. */
+/** Invalid usage, a port in use or an unusable directory. The message includes the remedy. */
 export class DevError extends Error {
   override readonly name = 'DevError'
 }
@@ -33,7 +37,10 @@ export const NODES_MAX = 7
 const HOST = '127.0.0.1'
 const PORT_STEP = 10
 
-/** For glibc: four arenas that keep the memory of written LevelDB batches, in huge pages if available. */
+/**
+ * glibc settings: four malloc arenas that retain the memory of written LevelDB batches, backed by huge pages if
+ * available.
+ */
 const GLIBC_MEMORY = {
   MALLOC_ARENA_MAX: '4',
   MALLOC_MMAP_THRESHOLD_: '16777216',
@@ -41,10 +48,10 @@ const GLIBC_MEMORY = {
   GLIBC_TUNABLES: 'glibc.malloc.hugetlb=1',
 }
 
-/** For V8: one helper thread, and a semi-space of 16 MiB, which is the default of Node.js 20. */
+/** V8 settings: one helper thread, and a 16 MiB semi-space (the default in Node.js 20). */
 const V8_OPTIONS = ['--v8-pool-size=1', '--max-semi-space-size=16']
 
-/** Settings that differ between the nodes, so they must not be inherited. */
+/** Settings that differ per node and therefore must not be inherited. */
 const OWN_VARIABLES = [
   'QUORATE_CONFIG',
   'QUORATE_NAME',
@@ -62,7 +69,7 @@ const OWN_VARIABLES = [
 
 export const nodeNames = (count: number): readonly string[] => Array.from({ length: count }, (_, at) => `n${at + 1}`)
 
-/** Without holdings, the nodes found a cluster. */
+/** If no node has data, the nodes bootstrap a new cluster. */
 export function planNodes(
   options: DevOptions,
   holdings: Holdings = new Map(),
@@ -98,7 +105,7 @@ export function planNodes(
   })
 }
 
-/** Plain HTTP works, too: this program uses it. */
+/** The nodes also accept plain HTTP, which `quorate dev` itself uses. */
 const tlsFlags = (port: number, certificates: DevCertificates | undefined): readonly string[] =>
   certificates === undefined
     ? []
@@ -110,19 +117,20 @@ const tlsFlags = (port: number, certificates: DevCertificates | undefined): read
       ]
 
 /**
- * The environment of the nodes: that of this process without `OWN_VARIABLES`, and with settings of glibc and V8 that must be set before the
- * process starts. More arenas or a larger semi-space need more memory (docs/decisions/huge-pages.md). More helper threads of V8 compete with
- * the main thread (docs/decisions/v8-settings.md).
+ * Returns the environment for the nodes: `env` without the per-node variables, plus the glibc and V8 settings that must
+ * be set before a process starts. More arenas or a larger semi-space would use more memory
+ * (docs/decisions/huge-pages.md), and more V8 helper threads would compete with the main thread
+ * (docs/decisions/v8-settings.md).
  */
 export function childEnvironment(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
-  // The last one of repeated options counts, so the user's options win.
+  // The user's options come last, so that they take precedence.
   const nodeOptions = [...V8_OPTIONS, env['NODE_OPTIONS'] ?? ''].join(' ').trim()
   const copy: NodeJS.ProcessEnv = { ...GLIBC_MEMORY, ...env, NODE_OPTIONS: nodeOptions }
   for (const variable of OWN_VARIABLES) delete copy[variable]
   return copy
 }
 
-/** Throws a DevError if a port is taken. */
+/** Throws a DevError if a port is in use. */
 export async function checkPorts(nodes: readonly DevNode[]): Promise<void> {
   for (const { name, httpPort, peerPort } of nodes) {
     for (const port of [httpPort, peerPort]) {

@@ -1,5 +1,6 @@
-// Runs the nodes of `quorate dev` as child processes, restarts them, and stops them together. Each child has a process group of its own, so
-// that Ctrl-C reaches it only through this process, and an IPC channel, which shows it the end of this process.
+// Runs the nodes of `quorate dev` as child processes, restarts them, and stops them together. Each child has its own
+// process group, so that Ctrl-C reaches it only through the supervisor, and an IPC channel, through which it detects
+// that the supervisor has exited.
 import { spawn } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
 import type { Writable } from 'node:stream'
@@ -8,17 +9,17 @@ import type { DevNode } from './dev-plan.ts'
 import { EXIT_HOPELESS } from '../serve/serve-lifecycle.ts'
 
 export interface SupervisorOptions {
-  /** The program and its first arguments; those of the node follow. */
+  /** The executable and its leading arguments. The node's arguments are appended. */
   readonly command: readonly [string, ...string[]]
   readonly env: NodeJS.ProcessEnv
   readonly restart: boolean
   readonly output: Writable
-  /** For example `n1|`, in colour. */
+  /** The colored prefix of a node's output, such as `n1|`. */
   prefix(name: string): string
 }
 
 export const RESTART_DELAY_MS = 2_000
-/** Must exceed CLOSE_DEADLINE_MS of a node. */
+/** Must exceed the node's CLOSE_DEADLINE_MS. */
 const KILL_AFTER_MS = 12_000
 
 export class DevSupervisor {
@@ -27,7 +28,7 @@ export class DevSupervisor {
   readonly #restarts = new Map<string, NodeJS.Timeout>()
   #isStopping = false
   #onEnd!: (exitCode: number) => void
-  /** Resolves with an exit code when no node runs or will be restarted. */
+  /** Resolves with an exit code once no node is running or waiting to restart. */
   readonly ended: Promise<number>
 
   constructor(options: SupervisorOptions) {
@@ -35,7 +36,7 @@ export class DevSupervisor {
     this.ended = new Promise((resolve) => {
       this.#onEnd = resolve
     })
-    // Two pipes per node need more listeners than Node.js allows without a warning.
+    // With two pipes per node, the listeners exceed the number at which Node.js prints a warning.
     options.output.setMaxListeners(0)
   }
 
@@ -43,12 +44,12 @@ export class DevSupervisor {
     if (!this.#isStopping) for (const node of nodes) this.#spawn(node)
   }
 
-  /** It runs, or will be restarted. */
+  /** Whether the node is running or waiting to restart. */
   isActive(name: string): boolean {
     return this.#running.has(name) || this.#restarts.has(name)
   }
 
-  /** Tells each node to close, and kills it after KILL_AFTER_MS. */
+  /** Sends SIGTERM to each node, and SIGKILL after KILL_AFTER_MS. */
   stop(): void {
     if (this.#isStopping) return
     this.#isStopping = true

@@ -1,4 +1,4 @@
-// Runs `quorate dev`: a cluster on this machine, with one process per node, as in production.
+// Runs `quorate dev`: a local cluster with one process per node, as in production.
 import { join } from 'node:path'
 import pc from 'picocolors'
 import { PACKAGE_FOLDER } from '../../package-folder.ts'
@@ -15,7 +15,7 @@ import type { DevNode, DevOptions } from './dev-plan.ts'
 import { DevSupervisor } from './dev-supervisor.ts'
 
 const LEADER_POLL_MS = 200
-/** How often the banner waits for all nodes once there is a leader. One of them may not start. */
+/** Once a leader exists, the banner waits this many polls for the remaining nodes, since one may fail to start. */
 const LEADER_POLLS = 25
 
 const COLORS = [pc.cyan, pc.yellow, pc.green, pc.magenta, pc.blue, pc.red, pc.white]
@@ -25,7 +25,7 @@ export interface DevCommandOptions extends DevOptions {
   readonly tls?: true
 }
 
-/** Resolves with the exit code when all nodes have ended. */
+/** Resolves with the exit code after all nodes have exited. */
 export async function runDev(options: DevCommandOptions): Promise<number> {
   let nodes: readonly DevNode[]
   let certificates: DevCertificates | undefined
@@ -83,13 +83,16 @@ function forwardSignals(supervisor: DevSupervisor): void {
   }
 }
 
-/** Stops the nodes when stderr, which has their lines, loses its reader. stdout has the banner only and may be closed after it. */
+/**
+ * Stops the nodes when stderr, which carries their logs, is closed. stdout carries only the banner and may be closed
+ * after it.
+ */
 function endWithReader(supervisor: DevSupervisor): void {
   process.stderr.on('error', () => supervisor.stop())
   watchReader(process.stderr.fd, () => supervisor.stop())
 }
 
-/** Prints the banner when the members are those that were asked for, and all know a leader. */
+/** Applies the membership changes, and prints the banner once all nodes know the leader. */
 async function announce(cluster: DevCluster, caFile: string | undefined): Promise<void> {
   const { dataDir, signal } = cluster
   const news = await changeMembers(cluster).catch((error: unknown) => {
@@ -114,10 +117,12 @@ async function announce(cluster: DevCluster, caFile: string | undefined): Promis
   }
 }
 
-/** The executable, compiled or as a source. */
+/** The path of the executable, either compiled or as source. */
 function ownScript(): string {
   return join(PACKAGE_FOLDER, import.meta.filename.endsWith('.ts') ? 'src/cli/quorate.cts' : 'dist/cli/quorate.cjs')
 }
 
-/** Node.js options are passed on to the nodes, except for debugger ports, which only one process can use. */
+/**
+ * Node.js options are passed on to the nodes, except for inspector options, because only one process can bind the port.
+ */
 const ownNodeOptions = (): string[] => process.execArgv.filter((option) => !option.startsWith('--inspect'))

@@ -1,27 +1,27 @@
-// What `doctor` knows when it looks for causes, and what it says of them. Each file of checks/ looks for causes of one kind; findings.ts has the
-// list. Checks are pure functions: doctor.ts asks the nodes.
+// The input and output types of the `doctor` checks. Each file in checks/ detects one kind of problem, and findings.ts
+// lists them. Checks are pure functions; doctor.ts queries the nodes.
 import type { ClusterStatus, NodeStatus } from '../../client/index.ts'
 import type { Samples } from './samples.ts'
 
-/** What one endpoint has answered. */
+/** Everything that was collected from one endpoint. `quorate support bundle` serializes it. */
 export interface NodeFacts {
   readonly endpoint: string
-  /** The user has not named it: it is the address that a member advertises. */
+  /** The endpoint was discovered from a member's advertised URL, not given by the user. */
   readonly isAdvertised?: true
-  /** Why it does not say how it is. */
+  /** Why the status request failed. */
   readonly failure?: string
-  /** It answers, but with this error code. */
+  /** The error code, if the node responded but rejected the status request. */
   readonly refusal?: string
   readonly status?: NodeStatus
   readonly cluster?: ClusterStatus
-  /** The page of metrics. */
+  /** The metrics in Prometheus text format. */
   readonly metrics?: string
   readonly samples?: Samples
-  /** Checks of its readiness that fail, with the reason. */
+  /** The failing readiness checks and their reasons. */
   readonly unready?: Readonly<Record<string, string>>
-  /** What its clock is ahead of this machine's. */
+  /** How far the node's clock is ahead of the local clock. */
   readonly aheadMs?: number | undefined
-  /** What it has not shown, and why. */
+  /** The sections that could not be retrieved, with the reasons. */
   readonly unseen?: readonly Unseen[]
 }
 
@@ -32,23 +32,23 @@ export interface Unseen {
 }
 
 export interface Finding {
-  /** A note may be fine as it is. */
+  /** A note is informational and may not require action. */
   readonly level: 'problem' | 'note'
   readonly what: string
   readonly why: string
-  /** What to run or to change. */
+  /** The command to run or the setting to change. */
   readonly remedy: string
 }
 
 export const problem = (what: string, why: string, remedy: string): Finding => ({ level: 'problem', what, why, remedy })
 export const note = (what: string, why: string, remedy: string): Finding => ({ level: 'note', what, why, remedy })
 
-/** All answers together. At least one node has answered, or refused to. */
+/** The reports of all endpoints. At least one of them has responded, possibly with a rejection. */
 export interface View {
   readonly nodes: readonly NodeFacts[]
-  /** Those of `nodes` that have answered. */
+  /** The subset of `nodes` that returned a status. */
   readonly answering: readonly NodeFacts[]
-  /** As the leader sees it, if it is known. */
+  /** The leader's view of the cluster if available, otherwise that of any node. */
   readonly cluster: ClusterStatus | undefined
   readonly nowMs: number
 }
@@ -57,6 +57,6 @@ export type Check = (view: View) => readonly Finding[]
 
 export const nameOf = ({ status, endpoint }: NodeFacts): string => status?.name ?? endpoint
 
-/** Whether two URLs lead to the same port of this machine, or are equal. */
+/** Compares two URLs, treating `localhost` as `127.0.0.1`. */
 export const isSamePlace = (one: string | null, other: string): boolean => one !== null && plain(one) === plain(other)
 const plain = (url: string): string => url.replace('//localhost:', '//127.0.0.1:')

@@ -1,4 +1,4 @@
-// Arguments, options and help of `doctor`, `top` and `support`. Their code is loaded when they run.
+// Arguments, options and help of `doctor`, `top` and `support`. The implementations are loaded on demand.
 import type { Command } from 'commander'
 import type { DataIo } from '../shared/data-io.ts'
 import { withCommonOptions } from '../shared/data-options.ts'

@@ -1,4 +1,4 @@
-// `quorate doctor`: asks each node, looks from outside too, and says what is wrong, why it matters and what to run.
+// `quorate doctor`: queries every node and reports each problem with its impact and its remedy.
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Client } from '../../client/index.ts'
 import { ClientError } from '../../client/index.ts'
@@ -23,13 +23,16 @@ export const doctor = (io: DataIo, options: CommonOptions): Promise<void> =>
     return findings.some(({ level }) => level === 'problem') ? EXIT.notApplied : EXIT.ok
   })
 
-/** A node observes some forty ticks in this time. */
+/** Long enough for a node to record about 40 event loop delay samples. */
 const BETWEEN_MS = 2_000
 
-/** Some node says how it is. */
+/** Whether any node returned its status. */
 export const isAnswered = (facts: readonly NodeFacts[]): boolean => facts.some(({ status }) => status !== undefined)
 
-/** Means of the second facts are those of the time between: what a node has done since its start may be long over. */
+/**
+ * Queries the nodes twice. Means in the second round cover only the interval, because lifetime means may reflect
+ * problems that ended long ago.
+ */
 export async function gatherTwice(
   client: Client,
   endpoints: readonly string[],
@@ -38,7 +41,7 @@ export async function gatherTwice(
 ): Promise<readonly [readonly NodeFacts[], readonly NodeFacts[]]> {
   const before = await gather(client, endpoints, signal)
   if (!isAnswered(before)) return [before, before]
-  // After an interruption, the next request rejects.
+  // After an abort, the next request rejects.
   await pause(betweenMs, undefined, { signal }).catch(() => {})
   const samples = new Map(before.map((node) => [node.endpoint, node.samples]))
   const facts = await gather(client, endpoints, signal)
@@ -48,7 +51,7 @@ export async function gatherTwice(
 const measuredSince = (before: Samples | undefined, node: NodeFacts): NodeFacts =>
   node.metrics === undefined ? node : { ...node, samples: new Samples(node.metrics, before) }
 
-/** The endpoints, and the nodes that they know. */
+/** Queries the given endpoints, and then any other members that they report. */
 export async function gather(
   client: Client,
   endpoints: readonly string[],
@@ -97,7 +100,7 @@ async function ask(client: Client, endpoint: string, signal: AbortSignal): Promi
   }
 }
 
-/** Of a request. Other errors, and interruptions, end the command. */
+/** Returns the error of a failed request. Aborts and unexpected errors are rethrown and end the command. */
 function failureOf(error: unknown): ClientError {
   if (!(error instanceof ClientError) || error.code === 'ABORTED') throw error
   return error

@@ -1,5 +1,4 @@
-// What is wrong with a cluster, from what its nodes say of themselves and how they look from here. Each finding says why it matters and what
-// to run. A new check is a file in checks/ and a line in CHECKS.
+// Runs all `doctor` checks on the node reports. To add a check, create a file in checks/ and add it to CHECKS.
 import type { ClusterStatus } from '../../client/index.ts'
 import { problem } from './check.ts'
 import type { Check, Finding, NodeFacts } from './check.ts'
@@ -18,7 +17,7 @@ import { silence } from './checks/silence.ts'
 import { states } from './checks/states.ts'
 import { versions } from './checks/versions.ts'
 
-/** In the order of their findings. */
+/** Findings are printed in this order. */
 const CHECKS: readonly Check[] = [
   access,
   clusters,
@@ -50,11 +49,11 @@ export function diagnose(nodes: readonly NodeFacts[], nowMs: number): readonly F
   return CHECKS.flatMap((check) => check(view))
 }
 
-/** At least one node has answered, if only to refuse. */
+/** Whether any node responded, even with a rejection. */
 export const isAnyThere = (nodes: readonly NodeFacts[]): boolean =>
   nodes.some(({ status, refusal }) => status !== undefined || refusal !== undefined)
 
-/** Only the leader knows all members. */
+/** Prefers the leader's view, because only the leader knows the state of all members. */
 function viewOfLeader(nodes: readonly NodeFacts[]): ClusterStatus | undefined {
   const views = nodes.flatMap(({ cluster }) => cluster ?? [])
   return views.find(({ tolerance }) => tolerance !== null) ?? views[0]

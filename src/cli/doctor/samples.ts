@@ -1,4 +1,4 @@
-// Reads the text format of Prometheus, as far as the nodes use it.
+// Parses the subset of the Prometheus text format that the nodes produce.
 
 export interface Sample {
   readonly labels: Readonly<Record<string, string>>
@@ -6,14 +6,17 @@ export interface Sample {
 }
 
 const STARTED = 'process_start_time_seconds'
-/** The mean of fewer observations says nothing. */
+/** A mean of fewer observations is not meaningful. */
 const OBSERVATIONS_MIN = 10
 
 export class Samples {
   readonly #byName = new Map<string, Sample[]>()
   readonly #before: Samples | undefined
 
-  /** `before`: earlier ones. They count if they are of the same process: behind a proxy, each answer may be of another node. */
+  /**
+   * `before` holds earlier samples. They are used only if they come from the same process, because a proxy may route
+   * each request to a different node.
+   */
   constructor(text: string, before?: Samples) {
     for (const line of text.split('\n')) {
       const [, name, labels = '', value = ''] = /^([a-z_:][\w:]*)(?:\{(.*)\})? (\S+)$/i.exec(line) ?? []
@@ -30,14 +33,14 @@ export class Samples {
     return this.#byName.get(name) ?? []
   }
 
-  /** Of a metric without labels. */
+  /** The value of a metric without labels. */
   one(name: string): number | undefined {
     return this.#byName.get(name)?.[0]?.value
   }
 
   /**
-   * The mean of a histogram without labels since the earlier samples, or since the start of the node if there was too little to observe.
-   * Undefined if that is also true since its start.
+   * The mean of an unlabeled histogram since the earlier samples. With too few observations, it falls back to the mean
+   * since the node started, and then to undefined.
    */
   mean(name: string): number | undefined {
     const [sum, count] = this.#totals(name)

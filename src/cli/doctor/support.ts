@@ -1,5 +1,5 @@
-// `quorate support bundle`: what one attaches to a report of a problem. Everything in it comes from answers that have neither keys nor values
-// nor secrets.
+// `quorate support bundle`: collects diagnostics for a bug report. It uses only responses that contain no keys, values
+// or secrets.
 import { createWriteStream } from 'node:fs'
 import { arch, cpus, platform, release, totalmem } from 'node:os'
 import { Readable } from 'node:stream'
@@ -15,7 +15,7 @@ import { access } from './checks/access.ts'
 import { gatherTwice } from './doctor.ts'
 import { diagnose, isAnyThere } from './findings.ts'
 
-/** Rates follow from two pages of metrics. */
+/** Metrics are sampled twice so that rates can be derived. */
 const BETWEEN_MS = 5_000
 
 export const bundle = (io: DataIo, file: string, options: CommonOptions): Promise<void> =>

@@ -1,4 +1,4 @@
-// `quorate top`: what each node does, as rates of the last seconds. The table is drawn again in its place on a terminal.
+// `quorate top`: shows recent request rates and load for each node. On a terminal, the table is redrawn in place.
 import { setTimeout as pause } from 'node:timers/promises'
 import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
@@ -24,7 +24,7 @@ export const top = (io: DataIo, options: CommonOptions): Promise<void> =>
       while (!signal.aborted) {
         const nowMs = performance.now()
         const facts = await gather(client, options.endpoints, signal).catch(() => [])
-        // Later, the nodes may be restarting.
+        // Check only the first round; later failures may be node restarts.
         if (before.size === 0 && facts.length > 0) await explain(io, facts)
         const now = new Map(facts.map((node) => [node.endpoint, countsOf(node, nowMs)]))
         const rows = facts.map((node) => rowOf(node, before.get(node.endpoint), now.get(node.endpoint)!))
@@ -37,7 +37,7 @@ export const top = (io: DataIo, options: CommonOptions): Promise<void> =>
     { endsAt: ['SIGINT', 'SIGTERM'], isEndless: true },
   )
 
-/** Says why the table is empty, or a part of it. */
+/** Throws if no node returned a status, and warns if metrics are unavailable. */
 async function explain(io: DataIo, facts: readonly NodeFacts[]): Promise<void> {
   const { failure, refusal } = facts.find((node) => node.refusal !== undefined) ?? facts[0]!
   if (!isAnswered(facts))
@@ -75,7 +75,7 @@ export function countsOf({ samples }: NodeFacts, atMs: number): Counts {
   }
 }
 
-/** Exported for its test. */
+/** Exported for testing. */
 export function rowOf(
   { endpoint, status, cluster, samples }: NodeFacts,
   before: Counts | undefined,
@@ -83,7 +83,7 @@ export function rowOf(
 ): Cell[] {
   if (status === undefined) return [endpoint, 'no answer', ...HEAD.slice(2).map(() => null)]
   const seconds = (now.atMs - (before?.atMs ?? 0)) / 1_000
-  // Null also after a restart of the node, which counts from 0 again.
+  // A counter that has decreased means that the node restarted, so the rate is unknown.
   const rate = (name: 'writes' | 'reads' | 'errors' | 'cpuSeconds'): number | null =>
     before === undefined || samples === undefined || now[name] < before[name]
       ? null

@@ -1,21 +1,21 @@
-// Where etcd is and who asks it, from the options of the command. Errors name the flags.
+// Builds the etcd connection settings from the command's options, and explains connection errors in terms of its flags.
 import { readFileSync } from 'node:fs'
 import { adviceByCode } from '../../client/network/tls-advice.ts'
 import { CommandFailure, EXIT } from '../shared/output.ts'
 import type { EtcdOptions } from './etcd-options.ts'
 
 export interface EtcdAccess {
-  /** Such as `http://127.0.0.1:2379`. */
+  /** For example `http://127.0.0.1:2379`. */
   readonly endpoints: readonly string[]
   readonly tls: EtcdTls
   readonly user: EtcdUser | undefined
-  /** How long to wait for members that do not answer. Milliseconds. */
+  /** How long to retry while no member responds. */
   readonly patienceMs: number
-  /** Waits also if no member has ever answered. */
+  /** Whether to retry even if no member has responded yet. */
   readonly isPatient: boolean
 }
 
-/** Texts in PEM. */
+/** PEM-encoded contents, not paths. */
 export type EtcdTls = Readonly<Partial<Record<'ca' | 'cert' | 'key', string>>>
 
 export interface EtcdUser {
@@ -40,7 +40,7 @@ function tlsOf({ etcdCa, etcdCert, etcdKey }: EtcdOptions): EtcdTls {
   }
 }
 
-/** As for `etcdctl`: the password is behind the first colon, unless it is given by itself. */
+/** As in `etcdctl`, the password follows the first colon unless it is given separately. */
 function userOf({ etcdUser, etcdPasswordFile }: EtcdOptions): EtcdUser | undefined {
   if (etcdUser === undefined || etcdUser === '') {
     if (etcdPasswordFile !== undefined) throw usage('--etcd-password-file needs --etcd-user')
@@ -58,7 +58,7 @@ function userOf({ etcdUser, etcdPasswordFile }: EtcdOptions): EtcdUser | undefin
   return { name: etcdUser.slice(0, colon), password: etcdUser.slice(colon + 1) }
 }
 
-/** Without a byte-order mark: OpenSSL would silently leave out the certificate behind it. */
+/** Strips byte order marks, because OpenSSL silently ignores a certificate that follows one. */
 function contentOf(path: string, flag: string): string {
   try {
     return readFileSync(path, 'utf8').replaceAll('\ufeff', '')
@@ -78,7 +78,10 @@ const ADVICE: Readonly<Record<string, string>> = {
   ERR_SSL_SSLV3_ALERT_BAD_CERTIFICATE: 'does not accept the certificate: --etcd-cert and --etcd-key',
 }
 
-/** Continues a sentence that begins with the address. `wasThere`: etcd has answered before, so the address is right. */
+/**
+ * Returns the rest of a sentence that starts with the endpoint. If etcd has responded before, the address is known to
+ * be correct.
+ */
 export function adviceOf(error: unknown, url: string, wasThere: boolean): string {
   const [first] = error instanceof AggregateError ? (error.errors as readonly unknown[]) : [error]
   const { code, message } = (first ?? {}) as { readonly code?: unknown; readonly message?: unknown }

@@ -1,10 +1,10 @@
-// Tells how far an import from etcd is: on a terminal in one line that changes, elsewhere in lines now and then.
+// Displays the progress of an etcd import: as a single updating line on a terminal, and as periodic lines elsewhere.
 import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import { printable, writeJson } from '../shared/output.ts'
 import type { Course } from './follow.ts'
 
-/** Between two lines about the same import. Programs read those in JSON. Milliseconds. */
+/** Minimum interval between status lines. It is shorter for JSON, which programs consume. */
 const PAUSE_MS = { text: 10_000, json: 1_000 } as const
 const ERASE = '\r\u001B[K'
 
@@ -23,20 +23,20 @@ export class Board {
     this.#isLive = io.stderr.isTTY === true && !isJson
   }
 
-  /** Results go to standard output. */
+  /** Prints a result to stdout. */
   async tell(lines: readonly string[], json: object): Promise<void> {
     await this.clear()
     if (this.#isJson) await writeJson(this.#io, json)
     else await write(this.#io.stdout, lines.map((line) => `${line}\n`).join(''))
   }
 
-  /** Anything else that is worth a line. */
+  /** Prints a message to stderr. */
   async remark(text: string): Promise<void> {
     await this.clear()
     await write(this.#io.stderr, `${printable(text)}\n`)
   }
 
-  /** After an outage, the next state is shown even if it has not changed. */
+  /** Forces the next status to be shown even if it is unchanged, as is needed after an outage. */
   forget(): void {
     this.#last = ''
     this.#lastBehind = undefined
@@ -58,7 +58,7 @@ export class Board {
     await this.tell([text], course)
   }
 
-  /** Erases the line that changes. */
+  /** Erases the updating line. */
   async clear(): Promise<void> {
     if (this.#isDrawn) await write(this.#io.stderr, ERASE)
     this.#isDrawn = false

@@ -1,27 +1,27 @@
-// Keys that are written in one transaction.
+// Collects the keys that the import writes in one transaction.
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import type { Wanted } from './wanted.ts'
 
-/** Two operations less than a transaction can have: one stores how far the import is, one reads that if a key has changed. */
+/** Reserves two operations: one to write the checkpoint, and one to read it if a comparison fails. */
 const KEYS_MAX = WIRE_LIMITS.txnOperationsMax - 2
-/** Of several revisions, and of one that must not be divided. */
+/** Size limits for a batch of several revisions, and for a single revision, which should not be split. */
 const BYTES_MAX = { many: 1_048_576, one: 1.9 * 1_048_576 } as const
 
-/** The key is in a comparison and in an operation. */
+/** Estimates the encoded size. The key appears in both a comparison and an operation. */
 const bytesOf = ({ name, value }: Wanted): number => 3 * name.length + (value?.length ?? 0) + 64
 
 export class Bundle {
   readonly #wanted = new Map<KeyString, Wanted>()
   #bytes = 0
 
-  /** `isOne`: they belong together, and nothing is here yet. */
+  /** `isSingleRevision` applies the higher limit. It requires an empty batch and the keys of one revision. */
   hasRoomFor(wanted: readonly Wanted[], isOne = false): boolean {
     const bytes = wanted.reduce((sum, one) => sum + bytesOf(one), this.#bytes)
     return this.#wanted.size + wanted.length <= KEYS_MAX && bytes <= (isOne ? BYTES_MAX.one : BYTES_MAX.many)
   }
 
-  /** The last state of a key counts. */
+  /** A later state of the same key replaces the earlier one. */
   add(wanted: Wanted): void {
     const earlier = this.#wanted.get(wanted.name)
     this.#wanted.set(wanted.name, earlier === undefined ? wanted : { ...wanted, isNew: earlier.isNew })
@@ -32,7 +32,7 @@ export class Bundle {
     return this.#wanted.size === 0
   }
 
-  /** Empties the bundle. */
+  /** Returns the keys and empties the batch. */
   take(): readonly Wanted[] {
     const wanted = [...this.#wanted.values()]
     this.#wanted.clear()

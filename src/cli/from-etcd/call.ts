@@ -1,4 +1,4 @@
-// One call of etcd's gRPC API: a request, and an answer or a stream of them.
+// Unary and streaming calls to etcd's gRPC API.
 import type { ClientHttp2Session, IncomingHttpHeaders } from 'node:http2'
 import { unescape } from 'node:querystring'
 import { Frames, HEAD_BYTES } from '../../etcd/frames.ts'
@@ -30,9 +30,12 @@ export const AUTHENTICATE = {
 
 export type Metadata = Readonly<Record<string, string>>
 
-/** A member that says nothing for so long does not answer. Milliseconds. */
+/** A unary call fails after this long without data. */
 const SILENCE_MS = 10_000
-/** A single answer above it is refused, and can be asked for in smaller parts. Members older than 3.4 do not divide those of a watch. Bytes. */
+/**
+ * Message size limits. An oversized unary response is rejected and can be requested in smaller pages. The stream limit
+ * is higher because etcd before 3.4 does not fragment watch responses.
+ */
 const BYTES_MAX = { single: 64 * 1_048_576, stream: 1_024 * 1_048_576 } as const
 
 export async function answerOf<Q extends object, A extends object>(
@@ -51,7 +54,7 @@ export async function answerOf<Q extends object, A extends object>(
   return decode(response, answer, Infinity)
 }
 
-/** Yields each time all answers that have arrived. Throws a Status if the stream does not end well. */
+/** Yields the responses that have arrived, in batches. Throws a Status if the stream ends with an error. */
 export async function* answersOf<Q extends object, A extends object>(
   session: ClientHttp2Session,
   { path, request, response }: Method<Q, A>,

@@ -1,4 +1,5 @@
-// Compares all keys of etcd at one revision with those that are here, and writes the differences. The first copy is the same, with nothing here yet.
+// Compares all etcd keys at one revision with the keys in this store, and writes the differences. The initial copy is a
+// comparison against an empty destination.
 import type { KeyString } from '../../lib/bytes.ts'
 import { Bundle } from './bundle.ts'
 import type { Here, Place } from './place.ts'
@@ -6,13 +7,13 @@ import type { EtcdSource, Moment } from './source.ts'
 import { wantedOf } from './wanted.ts'
 import type { Naming, Wanted } from './wanted.ts'
 
-/** Transactions at a time. */
+/** Maximum number of concurrent transactions. */
 const INFLIGHT = 8
 
-/** Gets the number of keys that were compared, and that of all in etcd. */
+/** Receives the number of keys compared so far and the total in etcd. */
 type OnProgress = (done: number, total: number) => void
 
-/** Resolves with the state of etcd that is here then. Meanwhile, others see a part of it. */
+/** Resolves with the etcd position that the destination now matches. Other clients see a partial copy until then. */
 export async function compare(
   source: EtcdSource,
   place: Place,
@@ -47,19 +48,22 @@ export async function compare(
 
 type OnExtra = (name: KeyString, here: Here) => Promise<void>
 
-/** The keys that are here, read along with those of etcd. */
+/** Iterates over the keys of this store in step with those of etcd. */
 class Ours {
   readonly #entries: AsyncGenerator<readonly [KeyString, Here]>
   readonly #onExtra: OnExtra
   #next: IteratorResult<readonly [KeyString, Here]> | undefined
 
-  /** `onExtra`: gets keys that the import has written and etcd has no more. */
+  /** `onExtra` receives imported keys that no longer exist in etcd. */
   constructor(place: Place, onExtra: OnExtra) {
     this.#entries = place.entries()
     this.#onExtra = onExtra
   }
 
-  /** What is here of a key, which must be above the last one. Undefined: passes over all. */
+  /**
+   * Advances to `name`, which must be greater than the previous one, and returns its local state. Undefined consumes
+   * all remaining keys.
+   */
   async take(name: KeyString | undefined): Promise<Here | undefined> {
     for (;;) {
       this.#next ??= await this.#entries.next()
@@ -77,7 +81,7 @@ class Ours {
   }
 }
 
-/** Writes many keys, in transactions side by side. */
+/** Writes keys in concurrent transactions. */
 class Writer {
   readonly #place: Place
   readonly #bundle = new Bundle()
@@ -88,14 +92,17 @@ class Writer {
     this.#place = place
   }
 
-  /** Resolves when there is room for more. Throws the first failure. */
+  /** Resolves when the writer can accept more keys. Throws the first failure. */
   async add(wanted: Wanted, here: Here | undefined): Promise<void> {
     if (this.#place.isDone(wanted, here)) return
     if (!this.#bundle.hasRoomFor([wanted])) await this.#send()
     this.#bundle.add(wanted)
   }
 
-  /** Resolves when all is written. Throws the first failure. Few differences come in a single transaction. */
+  /**
+   * Waits for all writes, then writes the last batch with the checkpoint, so that a small difference is applied
+   * atomically. Throws the first failure.
+   */
   async end(moment: Moment): Promise<void> {
     await this.settled()
     this.#check()

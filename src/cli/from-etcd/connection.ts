@@ -1,4 +1,4 @@
-// The connection to etcd: to one member at a time, and to the next one when it fails.
+// The connection to etcd. It uses one member at a time and fails over to the next.
 import { connect } from 'node:http2'
 import type { ClientHttp2Session } from 'node:http2'
 import { setTimeout as pause } from 'node:timers/promises'
@@ -9,14 +9,14 @@ import type { EtcdAccess, EtcdUser } from './access.ts'
 import { answerOf, answersOf, AUTHENTICATE } from './call.ts'
 import type { Metadata, Method } from './call.ts'
 
-/** Milliseconds. */
+/** Connect timeout and retry delay, in milliseconds. */
 const TIMES = { connect: 5_000, between: 250 } as const
-/** Bytes that etcd may send ahead: distant members are slow with the default of 64 KiB. */
+/** HTTP/2 flow control window. The default of 64 KiB limits throughput on high-latency links. */
 const WINDOW_BYTES = 4 * 1_048_576
-/** Megabytes. */
+/** HTTP/2 session memory limit, in megabytes. */
 const SESSION_MEMORY = 256
 
-/** No member of etcd can answer. That may pass. */
+/** No etcd member is available. The condition may be temporary. */
 export class EtcdAway extends Error {
   override readonly name = 'EtcdAway'
 }
@@ -28,18 +28,18 @@ export class EtcdConnection {
   #at = 0
   #session: Promise<ClientHttp2Session> | undefined
   #token: Metadata = {}
-  /** Etcd has answered before, so that a failure may pass. */
+  /** Whether etcd has ever responded. If so, failures are assumed to be temporary. */
   #wasThere = false
 
-  /** `signal` ends waiting; `close` ends whatever is under way. */
+  /** `signal` cancels connecting and retrying; `close` cancels calls in progress. */
   constructor(access: EtcdAccess, signal: AbortSignal) {
     this.#access = access
     this.#signal = signal
   }
 
   /**
-   * Answers one request, which must be safe to repeat. Throws a Status if etcd refuses it, and EtcdAway if no member answers for `patienceMs`, or
-   * if none has ever answered.
+   * Sends an idempotent request, with retries. Throws a Status if etcd rejects it. Throws EtcdUnavailableError if no
+   * member responds within `timeoutMs`, or after one round of attempts if none has ever responded.
    */
   async ask<Q extends object, A extends object>(
     method: Method<Q, A>,
@@ -62,7 +62,7 @@ export class EtcdConnection {
     }
   }
 
-  /** Yields the answers of a stream, each time all that have arrived. Throws a Status or EtcdAway. */
+  /** Yields the responses of a stream in batches. Throws a Status or an EtcdUnavailableError. */
   async *receive<Q extends object, A extends object>(
     method: Method<Q, A>,
     given: Given<Q>,
@@ -98,11 +98,14 @@ export class EtcdConnection {
     }
   }
 
-  /** The error to throw. Unless etcd has refused the request, the next one goes to another member than `at`. */
+  /**
+   * Classifies a failure and returns the error to throw. Unless etcd rejected the request, it fails over from member
+   * `at` to the next.
+   */
   #failure(error: unknown, at: number): Status | EtcdAway {
     if (error instanceof Status) {
       this.#wasThere = true
-      // The next attempt gets a new token.
+      // Reconnecting obtains a new token.
       if (isStaleToken(error)) this.close()
       if (!PASSING.has(error.code)) return error
     }
@@ -140,12 +143,12 @@ export class EtcdConnection {
 
 const PASSING: ReadonlySet<number> = new Set([CODE.unavailable, CODE.deadlineExceeded])
 
-/** Tokens end after some minutes, and when users are changed. */
+/** Tokens expire after a few minutes, and whenever etcd's users change. */
 const isStaleToken = ({ code, message }: Status): boolean =>
   code === CODE.unauthenticated || message === 'etcdserver: revision of auth store is old'
 
 function established(session: ClientHttp2Session, signal: AbortSignal): Promise<void> {
-  // Without a listener, a later error between two requests would end the process.
+  // Without a listener, an error between two requests would crash the process.
   session.on('error', () => {})
   return new Promise((resolve, reject) => {
     const end = (error?: Error): void => {
@@ -165,7 +168,7 @@ function established(session: ClientHttp2Session, signal: AbortSignal): Promise<
   })
 }
 
-/** Nothing if etcd has no users. */
+/** Resolves with empty metadata if authentication is disabled in etcd. */
 async function tokenFor(session: ClientHttp2Session, user: EtcdUser): Promise<Metadata> {
   try {
     const { token } = await answerOf(session, AUTHENTICATE, user, {})

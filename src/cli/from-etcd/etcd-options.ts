@@ -1,4 +1,4 @@
-// The options of `quorate import --from-etcd`. Each start of the command line loads this file, so it imports little.
+// The options of `quorate import --from-etcd`. Every CLI invocation loads this file, so keep its imports small.
 import { InvalidArgumentError, Option } from 'commander'
 import type { Command } from 'commander'
 import { bareText } from '../../config/typed-values.ts'
@@ -6,12 +6,12 @@ import { withVariable } from '../shared/data-options.ts'
 
 export interface EtcdOptions {
   readonly fromEtcd: readonly string[]
-  /** False: ends when all keys are compared. */
+  /** If false, the import exits after the initial comparison. */
   readonly follow?: boolean
   readonly replace?: true
-  /** `NAME`, or `NAME:PASSWORD` as for `etcdctl`. */
+  /** `NAME`, or `NAME:PASSWORD` as in `etcdctl`. */
   readonly etcdUser?: string
-  /** Paths. */
+  /** This option and the following ones are file paths. */
   readonly etcdPasswordFile?: string
   readonly etcdCa?: string
   readonly etcdCert?: string
@@ -21,7 +21,7 @@ export interface EtcdOptions {
 const PORT = 2379
 const EXPECTED = 'It must be the addresses of etcd, such as http://10.0.0.1:2379, separated by commas.'
 
-/** The origins of a list as people type it: `http://` and the port may be missing. */
+/** Parses a comma-separated list of endpoints into origins. The scheme and port are optional. */
 export function etcdEndpoints(text: string): string[] {
   const endpoints = bareText(text)
     .split(',')
@@ -39,12 +39,12 @@ function originOf(text: string): string {
   if (url.username !== '') throw new InvalidArgumentError('Give the user with --etcd-user, not in the address.')
   if (!['http:', 'https:'].includes(url.protocol) || !['', '/'].includes(url.pathname + url.search + url.hash))
     throw new InvalidArgumentError(EXPECTED)
-  // `URL` drops the port that a scheme has by itself.
+  // `URL` drops an explicit port if it is the scheme's default.
   const isNamed = url.port !== '' || /:\d+\/?$/.test(whole)
   return isNamed ? url.origin : `${url.origin}:${PORT}`
 }
 
-/** The variables are those of `etcdctl`. */
+/** The environment variables are the same as for `etcdctl`. */
 export const withEtcdOptions = (command: Command): Command =>
   command
     .addOption(

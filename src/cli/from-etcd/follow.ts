@@ -1,5 +1,5 @@
-// Copies the changes of etcd as they are made, and looks how far behind it is. Each transaction of etcd is one here, or shares one with those
-// after it.
+// Replicates etcd's changes as they happen, and monitors the lag. Each etcd transaction is applied atomically if it
+// fits, possibly together with later ones.
 import { setTimeout as pause } from 'node:timers/promises'
 import { Bundle } from './bundle.ts'
 import type { Place } from './place.ts'
@@ -9,19 +9,25 @@ import type { EtcdSource, Moment } from './source.ts'
 import { wantedOfChange } from './wanted.ts'
 import type { Naming, Wanted } from './wanted.ts'
 
-/** Milliseconds. */
+/** Intervals in milliseconds. */
 const TIMES = {
   look: 1_000,
-  /** A user that does not see all keys is never told that nothing is missing: a comparison finds out after so long without changes. */
+  /**
+   * A user who cannot see all keys cannot tell from revisions whether the copy is current. After this long without
+   * changes, a full comparison decides.
+   */
   quiet: 5_000,
 } as const
 
 export interface Course {
-  /** Everything up to this revision of etcd is here. */
+  /** All changes up to this etcd revision have been copied. */
   readonly revision: number
-  /** The latest revision of etcd, a moment ago. */
+  /** The latest etcd revision at the last poll. */
   readonly latest: number
-  /** Undefined: the user does not see all keys, and the revisions after `revision` may have changed others. */
+  /**
+   * The lag in revisions. Undefined if the user cannot see all keys, because later revisions may affect only hidden
+   * keys.
+   */
   readonly behind: number | undefined
 }
 
@@ -31,18 +37,18 @@ export interface FollowerPorts {
   readonly place: Place
   readonly naming: Naming
   readonly onCourse: (course: Course) => Promise<void>
-  /** A transaction of etcd was too large for one here. */
+  /** Called when an etcd transaction is too large and has been split. */
   readonly onDivided: (revision: number, keys: number) => Promise<void>
 }
 
 export class Follower {
   readonly #ports: FollowerPorts
   #moment: Moment
-  /** The latest revision of etcd, a moment ago. */
+  /** The latest etcd revision at the last poll. */
   #latest: number
   #changedAtMs = performance.now()
 
-  /** `moment`: the state of etcd that is here. */
+  /** `position` is the etcd state that has already been copied. */
   constructor(ports: FollowerPorts, moment: Moment) {
     this.#ports = ports
     this.#moment = moment
@@ -56,7 +62,10 @@ export class Follower {
     return { revision, latest, behind: isKnown ? latest - revision : undefined }
   }
 
-  /** Runs until it fails or the signal fires. `pauseMs`: at least so long between the comparisons for a user that does not see all keys. */
+  /**
+   * Runs until it fails or is aborted. `pauseMs` is the minimum interval between full comparisons for a user who cannot
+   * see all keys.
+   */
   async run(pauseMs: number): Promise<void> {
     const ended = new AbortController()
     const looks = this.#look(AbortSignal.any([this.#ports.signal, ended.signal]), Math.max(pauseMs, TIMES.quiet))
@@ -70,7 +79,7 @@ export class Follower {
     }
   }
 
-  /** After `run` has ended: copies the remaining changes up to `revision`, through a new connection. */
+  /** Copies the remaining changes up to `revision` over a new connection. Call it after `run` has ended. */
   async catchUp(source: EtcdSource, signal: AbortSignal, revision: number): Promise<void> {
     const rest = new Follower({ ...this.#ports, source, signal }, this.#moment)
     for await (const delivery of source.changes(this.#moment.revision)) {
@@ -112,7 +121,10 @@ export class Follower {
     await this.#apply(bundle.take(), through)
   }
 
-  /** Until the last part is written, the position stays before the revision: after a break, all of it is written again. */
+  /**
+   * The checkpoint stays before the revision until all parts are written, so an interrupted revision is replayed in
+   * full.
+   */
   async #divide(wanted: readonly Wanted[]): Promise<void> {
     const bundle = new Bundle()
     for (const one of wanted) {

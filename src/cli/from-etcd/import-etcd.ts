@@ -1,4 +1,5 @@
-// `quorate import --from-etcd`: copies the keys of a running etcd, then its changes, until Ctrl-C. Whatever ends it, the same command goes on.
+// `quorate import --from-etcd`: copies the keys of a running etcd, then replicates its changes until Ctrl-C. After any
+// interruption, the same command resumes the import.
 import { setTimeout as pause } from 'node:timers/promises'
 import { ClientError } from '../../client/index.ts'
 import { ETCD, Status } from '../../etcd/status.ts'
@@ -26,13 +27,13 @@ export type EtcdImportOptions = ImportOptions & EtcdOptions
 
 const ALL = { from: '', to: '' }
 
-/** Milliseconds. */
+/** Durations in milliseconds. */
 const TIMES = {
-  /** Between two attempts while etcd or this store does not answer. */
+  /** Delay between attempts while etcd or this store is unavailable. */
   again: 1_000,
-  /** For writes that are under way at Ctrl-C. */
+  /** Time for in-flight writes to finish after Ctrl-C. */
   grace: 10_000,
-  /** For the check at Ctrl-C that etcd has no further changes. */
+  /** Time limit for confirming, after Ctrl-C, that etcd has no further changes. */
   lastCheck: 8_000,
 } as const
 
@@ -80,7 +81,7 @@ interface Parts {
   readonly place: Place
   readonly floor: RevisionFloor
   readonly source: EtcdSource
-  /** Opens another connection to etcd, which the signal closes. */
+  /** Opens another connection to etcd, which closes when the signal is aborted. */
   readonly connect: (until: AbortSignal) => EtcdSource
   readonly signal: AbortSignal
 }
@@ -88,12 +89,12 @@ interface Parts {
 class EtcdImport {
   readonly #parts: Parts
   readonly #board: Board
-  /** Undefined until the changes of etcd are followed. */
+  /** Undefined until the import starts following etcd. */
   #follower: Follower | undefined
   #isReported = false
-  /** The last failure that was told. */
+  /** The last reported failure, used to suppress duplicates. */
   #trouble = ''
-  /** How long the last comparison took. */
+  /** Duration of the last full comparison. */
   #comparedMs = 0
 
   constructor(parts: Parts) {
@@ -106,7 +107,7 @@ class EtcdImport {
     const { options, signal } = this.#parts
     const { follow = true, dryRun = false, replace = false, leaseTtl } = options
     const isOnce = !follow || dryRun
-    // The keys of an earlier import end with its lease, and no change of etcd brings them back.
+    // Leased keys from an earlier import expire with its lease, and only a comparison restores them.
     let mustCompare = isOnce || replace || leaseTtl !== undefined
     for (;;) {
       try {
@@ -126,7 +127,7 @@ class EtcdImport {
     }
   }
 
-  /** The last state of etcd that is here. Its revision is 0 if nothing was copied yet. */
+  /** Resolves with the last etcd position that was copied. Its revision is 0 if nothing has been copied. */
   async #open(): Promise<Moment> {
     const { source, place } = this.#parts
     const now = await source.now()
@@ -188,7 +189,7 @@ class EtcdImport {
     await this.#follower.run(this.#comparedMs * QUIET_FACTOR)
   }
 
-  /** Before the next attempt. */
+  /** Reports a failure and waits before the next attempt. */
   async #wait(failure: unknown): Promise<void> {
     const { signal } = this.#parts
     if (signal.aborted) return
@@ -199,7 +200,7 @@ class EtcdImport {
     await pause(TIMES.again, undefined, { signal }).catch(() => {})
   }
 
-  /** The end by a signal. */
+  /** Finishes the import after a signal, and resolves with the exit code. */
   async #stop(): Promise<number> {
     const { signal, place } = this.#parts
     const { course, failure } = await this.#lastCheck(this.#follower!)
@@ -243,14 +244,17 @@ class EtcdImport {
 const HOW_TO_SWITCH =
   'to switch, stop the programs that write there, wait for "0 behind", press Ctrl-C, and start them with this store'
 
-/** Comparisons of a user that does not see all keys take at most a small part of the time. */
+/** Limits the comparisons for a user who cannot see all keys to about 5% of the time. */
 const QUIET_FACTOR = 20
 
-/** Also if a comparison took longer than this store keeps its history. */
+/** Whether a full comparison is needed. This includes a comparison that outlasted this store's history retention. */
 const isOutdated = (error: unknown): boolean =>
   error instanceof Outdated || (error instanceof ClientError && error.code === 'COMPACTED')
 
-/** Etcd or this store does not answer, has another leader, or has no space. How far the import is, is read again then. */
+/**
+ * Whether etcd or this store is unavailable, is changing leaders, or is out of space. The import then retries from its
+ * checkpoint.
+ */
 const mayPass = (error: unknown): boolean =>
   error instanceof EtcdAway ||
   (error instanceof ClientError && (error.code === 'NO_SPACE' || PASSING.has(exitCodeOf(error))))

@@ -1,4 +1,4 @@
-// The keys of etcd that are not here, or not as in etcd, and what to say about them.
+// Tracks and reports the etcd keys that the import has skipped.
 import type { KeyString } from '../../lib/bytes.ts'
 import { keyToBytes } from '../../lib/bytes.ts'
 import { shownBytes } from '../shared/output.ts'
@@ -10,7 +10,7 @@ const TEXTS: Readonly<Record<Loss, string>> = {
   changed: 'that somebody else has changed or deleted here (--replace takes them from etcd)',
 }
 const NAMES_SHOWN = 10
-/** Characters of a key in a message. */
+/** Keys in messages are truncated to this many characters. */
 const SHOWN_MAX = 100
 
 const isUsual = (loss: Wanted['loss']): boolean => loss === undefined || loss.why === 'lease'
@@ -31,12 +31,12 @@ export class Losses {
     this.#unusual = 0
   }
 
-  /** Only keys with a lease are missing: their programs write them again. */
+  /** True if only leased keys were skipped. That is expected, because their owners recreate them. */
   get areUsual(): boolean {
     return this.#unusual === 0
   }
 
-  /** The number of each kind that there is. */
+  /** The number of skipped keys for each reason that occurred. */
   counts(): Readonly<Partial<Record<Loss, number>>> {
     const counts: Partial<Record<Loss, number>> = {}
     for (const { why } of this.#all.values()) counts[why] = (counts[why] ?? 0) + 1
@@ -47,7 +47,7 @@ export class Losses {
     return Object.entries(this.counts()).map(([why, count]) => `left out: ${count} ${TEXTS[why as Loss]}`)
   }
 
-  /** The first keys whose reason is their own. */
+  /** Describes the first few skipped keys, excluding leased keys. */
   names(): string[] {
     const lines: string[] = []
     for (const [name, { why, detail }] of this.#all) {

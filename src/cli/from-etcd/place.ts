@@ -1,5 +1,6 @@
-// The keys of etcd in this store. Each change is a transaction, which holds only if nobody else has changed its keys, and which also stores how far
-// the import is. A note marks what the import has written: it never changes or deletes anything else, unless it is told to.
+// Writes etcd's keys to this store. Each write is a transaction that succeeds only if no other client has changed its
+// keys, and that can also update the checkpoint. Imported keys are identified by their note; other keys are overwritten
+// only with --replace or if their value is identical.
 import type { Compare } from '../../api/commands.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { afterPrefix } from '../../api/ranges.ts'
@@ -17,31 +18,34 @@ import type { Naming, Wanted } from './wanted.ts'
 
 export interface PlaceOptions {
   readonly naming: Naming
-  /** Etcd wins where somebody else has changed keys here. */
+  /** Whether to overwrite keys that other clients have changed in this store. */
   readonly replaces: boolean
   readonly isDryRun: boolean
-  /** Time that keys with a lease live on behind the end of the import. Milliseconds. */
+  /** How long leased keys remain after the import exits. */
   readonly leaseTtlMs: number | undefined
   readonly note: string | undefined
   readonly timeoutMs: number
 }
 
-/** A key as this store has it. */
+/** The state of a key in this store. */
 export interface Here {
   readonly revision: number
   readonly isOurs: boolean
   readonly lease: string | undefined
-  /** Undefined for what the import has just written. */
+  /** Undefined for a key that the import has just written. */
   readonly value: Uint8Array | undefined
 }
 
-/** A position without changes is stored this often: etcd may compact the history behind an old one. Milliseconds. */
+/**
+ * How often the checkpoint is saved when no key changes. etcd could otherwise compact the history after an old
+ * checkpoint.
+ */
 const SAVE_MS = 60_000
 
-/** Keys whose revision is remembered, so that they need not be read before the next change. */
+/** Maximum number of keys whose revision is cached to avoid a read before the next write. */
 const SEEN_MAX = 100_000
 
-/** `kept`: as somebody else has left it. */
+/** `kept` leaves another client's change in place. */
 type Verdict = 'put' | 'delete' | 'equal' | 'kept' | 'absent'
 interface Judged {
   readonly wanted: Wanted
@@ -58,15 +62,18 @@ export class Place {
   readonly #signal: AbortSignal
   #mark = ''
   #recordKey = ''
-  /** Of the key that says how far the import is, in this store. */
+  /** The revision of the checkpoint key in this store. */
   #recordRevision = 0
-  /** All keys of etcd up to this revision were copied. 0: not yet. */
+  /** All keys up to this etcd revision have been copied; 0 before the initial copy completes. */
   #copied = 0
   #savedAtMs = 0
-  /** An earlier run has left out keys. A comparison names them. */
+  /** Whether an earlier run skipped keys. A full comparison identifies them. */
   hasEarlierLosses = false
   #lease: Lease | undefined
-  /** What the import has written, and what has to be written now. Undefined: there is no such key. */
+  /**
+   * Cached state of keys that were recently written or are about to be. An undefined value means that the key does not
+   * exist.
+   */
   readonly #seen = new Map<KeyString, Here | undefined>()
 
   constructor(client: Client, options: PlaceOptions, signal: AbortSignal) {
@@ -75,7 +82,10 @@ export class Place {
     this.#signal = signal
   }
 
-  /** Reads how far the import is: the last revision of etcd that is here, or 0. Throws if this cannot be the etcd that was copied. */
+  /**
+   * Reads the checkpoint and resolves with the last copied etcd revision, or 0. Throws if the source is this cluster
+   * itself, or is behind the checkpoint.
+   */
   async open(now: Moment): Promise<number> {
     const { naming } = this.#options
     this.#mark = `from etcd ${now.cluster}`
@@ -94,12 +104,12 @@ export class Place {
     return (this.#copied = record.revision)
   }
 
-  /** The lease of the copied keys has ended while this store did not answer, and they with it. */
+  /** Whether the shared lease expired during an outage of this store, which deleted the leased keys. */
   get hasLostKeys(): boolean {
     return this.#lease?.signal.aborted === true
   }
 
-  /** The keys that are here: all that the import may have to delete. */
+  /** Yields all keys under the destination prefix, except for checkpoints. */
   async *entries(): AsyncGenerator<readonly [KeyString, Here]> {
     const prefix = keyOfString(this.#options.naming.to)
     for await (const entry of this.#client.scan({ prefix, ...this.#limits() })) {
@@ -108,14 +118,14 @@ export class Place {
     }
   }
 
-  /** All keys are going to be compared. Then how far the import is, is stored in any case. */
+  /** Starts a full comparison. The checkpoint is saved at its end even if nothing has changed. */
   begin(): void {
     this.losses.clear()
     this.hasEarlierLosses = false
     this.#savedAtMs = -Infinity
   }
 
-  /** Takes note of what is here of a key. Returns whether that is as it is wanted. */
+  /** Records the local state of a key, and returns true if the key needs no write. */
   isDone(wanted: Wanted, here: Here | undefined): boolean {
     const verdict = this.#judge(wanted, here, this.#lease?.id)
     if (verdict === 'put' || verdict === 'delete') {
@@ -130,7 +140,10 @@ export class Place {
     return true
   }
 
-  /** Makes keys as they are wanted, in one transaction. `moment`: with it, everything up to this revision of etcd is here. */
+  /**
+   * Brings the keys to their desired state in one transaction. `position`, if given, is the checkpoint that this
+   * transaction completes.
+   */
   async apply(wanted: readonly Wanted[], moment?: Moment): Promise<void> {
     const isLeased = wanted.some(({ hasLease }) => hasLease)
     const lease = isLeased ? await this.#leaseOfKeys() : undefined
@@ -155,15 +168,15 @@ export class Place {
       return loss === undefined ? 'kept' : 'absent'
     }
     const { replaces } = this.#options
-    // It was copied before, so somebody has deleted it here.
+    // A missing key that was copied earlier has been deleted by another client.
     if (here === undefined) return revision <= this.#copied && !replaces && !hasLease ? 'kept' : 'put'
     const isEqual = here.value !== undefined && equalBytes(here.value, value)
     if (here.isOurs) return isEqual && here.lease === (hasLease ? (lease ?? NOT_YET) : undefined) ? 'equal' : 'put'
-    // From now on, an equal key follows etcd.
+    // Rewriting an identical key marks it as imported, so that it follows etcd from now on.
     return isEqual || replaces ? 'put' : 'kept'
   }
 
-  /** Resolves with the revision of the transaction; undefined if somebody else has changed one of the keys. */
+  /** Resolves with the transaction's revision, or undefined if another client has changed one of the keys. */
   async #commit(
     changes: readonly Judged[],
     seen: ReadonlyMap<KeyString, Here | undefined>,
@@ -213,7 +226,7 @@ export class Place {
   #note(judged: readonly Judged[], lease: string | undefined, revision: number): void {
     for (const { wanted, verdict } of judged) {
       const { name, hasLease } = wanted
-      // Only what the import has done itself is certain to be noticed when somebody changes it.
+      // Cache only keys that the import has written. A concurrent change to those is detected by the next transaction.
       this.#seen.delete(name)
       if (verdict === 'equal') this.equal++
       if (verdict === 'put') {
@@ -232,30 +245,30 @@ export class Place {
     this.#seen.set(name, here)
   }
 
-  /** What is here of these keys. Reads those that were not seen. */
+  /** Returns the local state of the keys, reading those that are not cached. */
   async #look(wanted: readonly Wanted[]): Promise<ReadonlyMap<KeyString, Here | undefined>> {
     const seen = new Map<KeyString, Here | undefined>()
     const unseen: KeyString[] = []
     for (const { name } of wanted) {
       if (this.#seen.has(name)) seen.set(name, this.#seen.get(name))
-      // There cannot be such a key.
+      // An empty or oversized key cannot exist.
       else if (name === '' || name.length > WIRE_LIMITS.keyBytesMax) seen.set(name, undefined)
       else unseen.push(name)
     }
     unseen.sort((a, b) => (a < b ? -1 : 1))
-    // Keys that lie close together come in one page, and each of the others in one of its own.
+    // One page covers the keys that are close together; the rest are read individually.
     const far = unseen.length === 0 ? [] : await this.#read(unseen, 4 * unseen.length, seen)
     await Promise.all(far.map((name) => this.#read([name], 1, seen)))
     return seen
   }
 
-  /** Reads a page from the first of the names on. Resolves with the names that are behind its end. */
+  /** Reads one page, starting at the first name. Resolves with the names beyond that page. */
   async #read(
     names: readonly KeyString[],
     limit: number,
     seen: Map<KeyString, Here | undefined>,
   ): Promise<readonly KeyString[]> {
-    // Rights may end with the prefix.
+    // Stay within the prefix, because the token may have no permissions beyond it.
     const end = afterPrefix(this.#options.naming.to)
     const range = { from: keyOfString(names[0]!), to: end === undefined ? undefined : keyOfString(end) }
     const page = await this.#client.page({ ...range, limit, ...this.#limits() })
@@ -276,7 +289,7 @@ export class Place {
     return true
   }
 
-  /** One for all keys with a lease in etcd. It lives as long as the import, and its time to live longer. */
+  /** Returns the lease that all leased keys share. It is renewed while the import runs, and expires one TTL later. */
   async #leaseOfKeys(): Promise<string> {
     this.#lease ??= await this.#client.lease({ ttlMs: this.#options.leaseTtlMs!, ...this.#limits() })
     if (this.hasLostKeys) throw new Outdated(LEASE_ENDED)
@@ -294,5 +307,5 @@ export class Place {
 }
 
 const LEASE_ENDED = 'the lease of the copied keys has ended'
-/** No key has this lease. */
+/** Stands in for the shared lease before it is granted. It matches no key. */
 const NOT_YET = ''

@@ -1,4 +1,4 @@
-// How far the import of an etcd is, in a key of this store.
+// The checkpoint of an etcd import, which is stored as a key in this store.
 import type { Entry } from '../../client/index.ts'
 import { isCount, isObject } from '../../client/values/json.ts'
 import { keyToBytes } from '../../lib/bytes.ts'
@@ -9,7 +9,7 @@ import { RECORDS } from './wanted.ts'
 import type { Naming } from './wanted.ts'
 
 export interface Record extends Omit<Moment, 'cluster'> {
-  /** No key was left out, except for those with a lease. */
+  /** True if no keys were skipped, other than leased keys. */
   readonly isWhole: boolean
 }
 
@@ -20,7 +20,7 @@ export const recordText = ({ revision, term }: Moment, naming: Naming, isWhole: 
 
 const prefixText = ({ from }: Naming): string => shownBytes(keyToBytes(from))
 
-/** Undefined if it is about other keys, or somebody else has written it. */
+/** Returns undefined if the entry is not a valid checkpoint or belongs to another source prefix. */
 export function recordOf(entry: Entry, naming: Naming): Record | undefined {
   let record: unknown
   try {

@@ -1,8 +1,9 @@
-// Puts the answers of a watch together to whole revisions. An answer may have many of them, and a long revision many answers.
+// Reassembles etcd watch responses into complete revisions. A response can contain many revisions, and a large revision
+// can span many responses.
 import { EVENT_TYPE } from '../../etcd/messages.ts'
 import type { Event, KeyValue, WatchResponse } from '../../etcd/messages.ts'
 
-/** A key of etcd that was written or deleted. */
+/** A put or delete of an etcd key. */
 export interface Change {
   readonly kv: KeyValue
   readonly isDeleted: boolean
@@ -15,9 +16,9 @@ export interface Revision {
 }
 
 export interface Delivery {
-  /** Those that changed keys with the prefix. */
+  /** The revisions that changed keys under the prefix. */
   readonly revisions: readonly Revision[]
-  /** Everything up to this revision has arrived. */
+  /** All changes up to this revision have arrived. */
   readonly through: number
 }
 
@@ -26,10 +27,10 @@ export class RevisionReader {
   #through: number
   #delivered: number
   #whole: Revision[] = []
-  /** The next answer may have more of its changes. */
+  /** The current revision, which may continue in the next response. */
   #open: { readonly revision: number; readonly changes: Change[] } | undefined
 
-  /** `after`: the last revision that is known. A watch may begin before its end. */
+  /** `after` is the last known revision. Events up to and including it are ignored. */
   constructor(after: number, prefix: Buffer) {
     this.#prefix = prefix
     this.#through = after
@@ -40,12 +41,13 @@ export class RevisionReader {
     for (const event of events) this.#add(event)
     if (fragment) return
     this.#close()
-    // An answer without events says how far the watch is. Other headers have the latest revision, which may not have arrived.
+    // A response without events is a progress notification. Other headers carry etcd's latest revision, whose events
+    // may not have arrived yet.
     if (events.length === 0 && !created && header !== undefined)
       this.#through = Math.max(this.#through, header.revision)
   }
 
-  /** What has become whole since the last call, if anything. */
+  /** Returns the revisions completed since the last call, or undefined if there was no progress. */
   delivery(): Delivery | undefined {
     if (this.#through === this.#delivered) return undefined
     const revisions = this.#whole

@@ -1,4 +1,4 @@
-// Etcd as an import sees it: its keys at one revision, and whole revisions as they are made.
+// Reads from etcd: all keys at one revision, and a stream of complete revisions.
 import { rangeOfPrefix } from '../../api/ranges.ts'
 import { keyToBytes } from '../../lib/bytes.ts'
 import type { KeyString } from '../../lib/bytes.ts'
@@ -10,25 +10,28 @@ import type { EtcdConnection } from './connection.ts'
 import { RevisionReader } from './revisions.ts'
 import type { Delivery } from './revisions.ts'
 
-/** A state of etcd. Revision and term never go back in the life of a cluster. */
+/** A position in the history of an etcd cluster. Revision and term never decrease. */
 export interface Moment {
   readonly cluster: string
   readonly revision: number
   readonly term: number
 }
 
-/** Only a comparison of all keys can tell what has changed. The message says why, unless that is usual. */
+/** Only a full comparison can determine what has changed. The message is empty for a routine comparison. */
 export class Outdated extends Error {
   override readonly name = 'Outdated'
 }
 
 const COMPACTED = 'etcd has compacted history that was not copied yet'
-/** Keys of a page. Etcd counts the rest of the range for each, so they grow while values are small. Large ones may follow: etcd holds a page in memory. */
+/**
+ * Page sizes, in keys. etcd counts the rest of the range for every page, so pages grow while values are small. Growth
+ * is capped because larger values may follow, and etcd holds a whole page in memory.
+ */
 const PAGE = { first: 100, max: 5_000, bytes: 2 * 1_048_576, growth: 4 } as const
 const ZERO = Buffer.alloc(1)
 
 export class EtcdSource {
-  /** The user may see the changes of all keys. Only then their revisions have no gaps, and tell how far behind the import is. */
+  /** Whether the user may watch all keys. Only then are the revisions contiguous, so that the lag can be computed. */
   seesAll = true
   readonly #connection: EtcdConnection
   readonly #prefix: Buffer
@@ -41,20 +44,20 @@ export class EtcdSource {
     this.#range = { key: from === '' ? ZERO : keyToBytes(from), range_end: to === undefined ? ZERO : keyToBytes(to) }
   }
 
-  /** Ends the watch. */
+  /** Closes the connection, which ends the watch. */
   close(): void {
     this.#connection.close()
   }
 
-  /** The latest state. */
+  /** Resolves with etcd's current position. */
   async now(patienceMs?: number): Promise<Moment> {
-    // Any key within the rights of the user will do.
+    // Any key that the user may read will do.
     const { header } = await this.#connection.ask(RANGE, { key: this.#range.key, keys_only: true }, patienceMs)
     if (header === undefined) throw new Error('the answer of etcd has no header')
     return { cluster: header.cluster_id, revision: header.revision, term: header.raft_term }
   }
 
-  /** All keys at a revision, in their order. The next page comes while the last one is in use. */
+  /** Yields all keys at a revision, in order. The next page is prefetched. */
   async *pages(revision: number): AsyncGenerator<RangeResponse, void> {
     let coming = this.#page(revision, this.#range.key, PAGE.first)
     for (;;) {
@@ -65,13 +68,13 @@ export class EtcdSource {
         return
       }
       coming = this.#page(revision, Buffer.concat([last.key, ZERO]), nextLimit(limit, page.kvs))
-      // It is awaited later, or not at all.
+      // Prevent an unhandled rejection if the consumer stops before awaiting it.
       coming.catch(() => {})
       yield page
     }
   }
 
-  /** Asks for fewer keys if the answer would be too large. */
+  /** Retries with a smaller limit if the response is too large. */
   async #page(revision: number, key: Buffer, limit: number): Promise<{ page: RangeResponse; limit: number }> {
     try {
       return { page: await this.#connection.ask(RANGE, { ...this.#range, key, revision, limit }), limit }
@@ -83,7 +86,10 @@ export class EtcdSource {
     }
   }
 
-  /** What changes after a revision, until the stream breaks. Throws Outdated if etcd does not know all of it any more. */
+  /**
+   * Yields the changes after a revision until the stream fails. Throws ResyncRequiredError if etcd has compacted any of
+   * them.
+   */
   async *changes(after: number): AsyncGenerator<Delivery, void> {
     try {
       yield* this.#watch(after)
@@ -97,7 +103,7 @@ export class EtcdSource {
 
   async *#watch(after: number): AsyncGenerator<Delivery, void> {
     const range = this.seesAll ? { key: ZERO, range_end: ZERO } : this.#range
-    // From the last known revision on: members up to 3.5.15 lose deletions of the revision to which they have compacted.
+    // Start at the last known revision, not after it: etcd up to 3.5.15 loses deletions at the compaction revision.
     const create = { ...range, start_revision: after, progress_notify: true, fragment: true }
     const reader = new RevisionReader(after, this.#prefix)
     for await (const answers of this.#connection.receive(WATCH, { create_request: create }, { hasleader: 'true' })) {
@@ -114,13 +120,13 @@ export class EtcdSource {
   #reasonOf({ compact_revision, cancel_reason }: WatchResponse): Error {
     if (compact_revision > 0) return new Outdated(COMPACTED)
     if (cancel_reason.includes(ETCD.denied().message)) return ETCD.denied()
-    // The token may have ended: the next connection has another one.
+    // The token may have expired, and reconnecting obtains a new one.
     this.close()
     return new EtcdAway(`etcd has ended the watch: ${cancel_reason}`)
   }
 }
 
-/** Fills a page of the wanted size, as far as the last one tells. */
+/** Estimates from the previous page how many keys fill the target size. */
 function nextLimit(limit: number, kvs: readonly KeyValue[]): number {
   const bytes = kvs.reduce((sum, { key, value }) => sum + key.length + value.length, 1)
   const wanted = Math.floor((PAGE.bytes / bytes) * kvs.length)

@@ -1,4 +1,4 @@
-// What a key of etcd becomes in this store.
+// Maps an etcd key to its desired state in this store.
 import { putCommand } from '../../client/values/commands.ts'
 import { ClientError } from '../../client/index.ts'
 import { keyOfString } from '../../client/values/key-path.ts'
@@ -9,34 +9,34 @@ import { keyFromBytes } from '../../lib/bytes.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import type { Change } from './revisions.ts'
 
-/** Keys below it say how far the import of a cluster is. They are never copied themselves. */
+/** Prefix of the import checkpoints. Keys under it are never copied. */
 export const RECORDS = 'quorate/from-etcd/'
 
-/** Why a key of etcd is not here, or is not as in etcd. */
+/** Why an etcd key is missing from this store or differs from etcd. */
 export type Loss = 'lease' | 'refused' | 'changed'
 
 export interface Wanted {
-  /** The key here. */
+  /** The key in this store. */
   readonly name: KeyString
-  /** Undefined: it must not be here. */
+  /** Undefined if the key must not exist. */
   readonly value: Uint8Array | undefined
   readonly hasLease: boolean
-  /** The revision of etcd that made it so. */
+  /** The etcd revision that produced this state. */
   readonly revision: number
-  /** Etcd has it, and it cannot be here. */
+  /** Set if the key exists in etcd but cannot be copied. */
   readonly loss?: { readonly why: Loss; readonly detail?: string }
-  /** Etcd had no such key before, so there is most likely none here. */
+  /** The key was just created in etcd, so it probably does not exist in this store. */
   readonly isNew?: boolean | undefined
 }
 
 export interface Naming {
-  /** What keys begin with in etcd, and here. */
+  /** `from` is the prefix in etcd, and `to` replaces it in this store. */
   readonly from: KeyString
   readonly to: KeyString
   readonly copiesLeased: boolean
 }
 
-/** Undefined for keys that are never copied. */
+/** Returns undefined for checkpoint keys, which are never copied. */
 export function wantedOf(kv: KeyValue, isDeleted: boolean, { from, to, copiesLeased }: Naming): Wanted | undefined {
   const name = to + keyFromBytes(kv.key).slice(from.length)
   if (name.startsWith(RECORDS)) return undefined
@@ -54,7 +54,7 @@ export function wantedOfChange({ kv, isDeleted }: Change, naming: Naming): Wante
   return wanted && { ...wanted, isNew: !isDeleted && kv.version === 1 }
 }
 
-/** Why this store does not take it. */
+/** Returns the reason why this store would reject the key or value, if any. */
 function refusalOf(name: KeyString, value: Uint8Array): string | undefined {
   try {
     checkCommand(putCommand(keyOfString(name), value, {}))

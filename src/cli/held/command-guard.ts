@@ -1,17 +1,18 @@
-// Ends the command under a lock when `quorate` is killed and cannot do it itself.
+// A watchdog process that terminates the command under a lock if `quorate` itself is killed.
 import { spawn } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 
-/** Set for the command to the value of {@link CommandGuard.mark}. */
+/** The environment variable that passes {@link Watchdog.marker} to the command. */
 export const MARK_VARIABLE = 'QUORATE_HOLDER'
 
 /**
- * A shell that reads two lines from a pipe: what to signal, and that the command has ended. If the pipe ends before the second line, `quorate`
- * is dead, and the shell ends the command. If it ends before the first line, too, the command may just have been started: the shell finds it by
- * its mark. On a terminal the command has no process group of its own: there the mark also finds its descendants in the group of `quorate`.
+ * The watchdog is a shell that reads two lines from a pipe: the process or group to signal, and a notice that the
+ * command has exited. EOF before the second line means that `quorate` has died, so the shell terminates the command.
+ * After EOF before the first line, the command may have just started, and the shell finds it by its marker. On a
+ * terminal the command shares the process group of `quorate`, and the marker also identifies its descendants.
  *
- * Marks are read from /proc, so without it, as on macOS, only the given target is ended. Without a shell, as in a minimal image, the command
- * goes on.
+ * Markers are read from /proc. Without it, as on macOS, only the given target is signaled. Without a shell, as in a
+ * minimal container image, the command keeps running.
  */
 const SCRIPT = `
 grace=$0 mark=$1
@@ -35,11 +36,11 @@ end KILL
 `
 
 export class CommandGuard {
-  /** A random text. The command must have it in its environment. */
+  /** A random string that must be in the command's environment. */
   readonly mark = randomUUID()
   readonly #input
 
-  /** `graceSeconds`: time between SIGTERM and SIGKILL. Start the guard before the command. */
+  /** `graceSeconds` is the time between SIGTERM and SIGKILL. Start the watchdog before the command. */
   constructor(graceSeconds: number) {
     const shell = spawn('sh', ['-c', SCRIPT, String(graceSeconds), this.mark], {
       stdio: ['pipe', 'ignore', 'ignore'],
@@ -51,12 +52,12 @@ export class CommandGuard {
     this.#input = shell.stdin
   }
 
-  /** `target`: the id of a process, or of a process group as a negative number. */
+  /** `target` is a process id, or a negated process group id. */
   watch(target: number): void {
     this.#input.write(`${target}\n`)
   }
 
-  /** The command has ended, or did not start. */
+  /** Dismisses the watchdog after the command has exited or failed to start. */
   end(): void {
     this.#input.end('ended\nended\n')
   }

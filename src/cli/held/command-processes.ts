@@ -1,19 +1,21 @@
 // Finds and signals all processes of a command, so that the children of a shell do not outlive it.
-// Without a terminal the command has a process group of its own, and one signal reaches it. On a terminal another group would be in the
-// background: it could not read, and would not get Ctrl-C. So the command stays in the group of `quorate`, and its processes are searched.
+//
+// Without a terminal, the command runs in its own process group, which a single signal reaches. On a terminal, a
+// separate group would be in the background, unable to read input or receive Ctrl-C. The command therefore stays in the
+// group of `quorate`, and its processes are found in the process table.
 import { closeSync, constants, openSync } from 'node:fs'
 import { hasInEnvironment, listProcesses, treeOf } from './process-table.ts'
 
 export interface CommandProcesses {
   send(signal: NodeJS.Signals): void
   isAnyAlive(): boolean
-  /** Also true while a process has ended and its id still exists, because its parent has not waited for it. */
+  /** Like `isAnyAlive`, but also counts zombies. */
   isAnyLeft(): boolean
-  /** Notes the current processes, so that they are known after their parent has ended. */
+  /** Records the current processes, so that they can still be found after their parent exits. */
   look(): void
 }
 
-/** Whether this process has a controlling terminal. Its input and output may be redirected. */
+/** Whether this process has a controlling terminal, even if its standard streams are redirected. */
 export function hasTerminal(): boolean {
   try {
     closeSync(openSync('/dev/tty', constants.O_RDONLY | constants.O_NOCTTY))
@@ -23,7 +25,7 @@ export function hasTerminal(): boolean {
   }
 }
 
-/** The processes of a command that leads a process group. They may outlive the leader. */
+/** The processes in the command's own process group. They may outlive the group leader. */
 export const processGroup = (leader: number): CommandProcesses => ({
   send: (signal) => void tell(-leader, signal),
   isAnyAlive: () => tell(-leader, 0) && listProcesses().some(({ group }) => group === leader),
@@ -32,8 +34,8 @@ export const processGroup = (leader: number): CommandProcesses => ({
 })
 
 /**
- * The processes of a command in the group of `quorate`: the command and its descendants. A descendant whose parent has ended has another
- * parent; `mark`, a text in the environment of the command, finds it.
+ * The command and its descendants within the process group of `quorate`. Orphaned descendants are reparented, so they
+ * are identified by `marker` in their environment.
  */
 export function processTree(root: number, mark: string): CommandProcesses {
   const known = new Set([root])
@@ -59,7 +61,7 @@ function tell(target: number, signal: NodeJS.Signals | 0): boolean {
   try {
     return process.kill(target, signal)
   } catch {
-    // The process has ended, or runs as another user, as after sudo.
+    // The process has exited or belongs to another user, for example after sudo.
     return false
   }
 }

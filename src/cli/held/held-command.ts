@@ -1,4 +1,5 @@
-// Runs a command while a lock or leadership is held. Ends all its processes when the lock or leadership is lost, or at a signal.
+// Runs a command while a lock or leadership is held. Terminates all its processes if the lock is lost or `quorate`
+// receives a signal.
 import { spawn } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
 import { isatty } from 'node:tty'
@@ -12,36 +13,39 @@ import type { StopSignal } from '../shared/signals.ts'
 import { Stopper } from './stopper.ts'
 
 const GRACE = {
-  /** After a signal to `quorate`; the lock is kept meanwhile. Below the ten seconds after which container engines kill. Milliseconds. */
+  /** Grace period after a signal, during which the lock is kept. Container engines send SIGKILL after ten seconds. */
   signalMs: 8_000,
-  /** After a loss. Milliseconds. */
+  /** Maximum grace period after the lock is lost. */
   lostMsMax: 3_000,
-  /** After a loss, as a part of the time to live. The client reports a loss when a tenth of it is left. */
+  /**
+   * Grace period after the lock is lost, as a fraction of the TTL. The client reports the loss when a tenth of the TTL
+   * remains.
+   */
   lostPart: 1 / 20,
 } as const
 
 export interface HeldCommand {
   readonly io: DataIo
   readonly words: readonly string[]
-  /** Added to the environment of this process. */
+  /** Variables that are added to the inherited environment. */
   readonly env: Readonly<Record<string, string>>
-  /** Fires when the lock or leadership is lost. */
+  /** Aborted when the lock or leadership is lost. */
   readonly lost: AbortSignal
   readonly ttlMs: number
 }
 
-/** Resolves with the exit code of the command. If the command was told to end, all its processes have ended by then. */
+/** Resolves with the command's exit code. If the command was terminated, all its processes have exited by then. */
 export async function runHeldCommand({ io, words, env, lost, ttlMs }: HeldCommand): Promise<number> {
   const [file, ...args] = words
   const isOnTerminal = hasTerminal()
-  // The lock or leadership lasts for at least two thirds of its time to live after `quorate` has died.
+  // If `quorate` dies, the lock remains valid for at least two thirds of its TTL.
   const guard = new CommandGuard(Math.floor(Math.min(GRACE.lostMsMax, ttlMs / 3) / 1_000))
   let processes!: CommandProcesses
   let stopper!: Stopper
-  // Signals are handled after this turn of the event loop, when `processes` and `stopper` are set.
+  // Signal handlers run in a later turn of the event loop, after `processes` and `terminator` are assigned.
   let firstSignal: { readonly by: StopSignal; readonly atMs: number } | undefined
   const unlisten = io.onSignals(STOP_SIGNALS, (by) => {
-    // The terminal sends SIGINT to the command, too, and the command decides whether to end.
+    // The terminal also sends SIGINT to the command, which decides whether to exit.
     if (by === 'SIGINT' && isOnTerminal && isatty(0)) processes.look()
     else if (firstSignal === undefined) {
       firstSignal = { by, atMs: performance.now() }
@@ -74,7 +78,7 @@ export async function runHeldCommand({ io, words, env, lost, ttlMs }: HeldComman
         EXIT.notApplied,
         `${file!} could not be killed and is still running: it may run as another user`,
       )
-    // Background processes of a shell ignore SIGINT.
+    // A shell's background processes ignore SIGINT, so terminate them explicitly.
     if (end.signal === 'SIGINT') stopper.stop(GRACE.signalMs)
     await stopper.allEnded()
     return end.signal === null ? end.code : exitCodeOfSignal(firstSignal?.by ?? end.signal)

@@ -21,7 +21,10 @@ import type { CommandContext } from '../shared/run-command.ts'
 import { STOP_SIGNALS } from '../shared/signals.ts'
 import type { StopSignal } from '../shared/signals.ts'
 
-/** Timeout of the release after a signal. With the time to end the command, it stays below the ten seconds of container engines. */
+/**
+ * Timeout for releasing the lock after a signal. Together with the command's grace period, it stays under the ten
+ * seconds that container engines allow.
+ */
 const GIVE_BACK_MS_MAX = 1_500
 
 /** A held lock or leadership, and the command to run under it. */
@@ -31,7 +34,7 @@ interface Held {
   readonly words: readonly string[]
   readonly options: LockCommandOptions
   readonly token: number
-  /** Fires when the lock or leadership is lost. */
+  /** Aborted when the lock or leadership is lost. */
   readonly lost: AbortSignal
   readonly giveBack: (options: CallOptions) => Promise<void>
 }
@@ -68,7 +71,7 @@ export function elect(io: DataIo, name: string, words: readonly string[], option
   )
 }
 
-/** Reports an interrupted wait as not applied: the place in the line ends with the connection. */
+/** Reports an interrupted wait as not applied, because the waiter leaves the queue when its connection closes. */
 async function inLine<T>(signal: AbortSignal, place: Promise<T>): Promise<T> {
   try {
     return await place
@@ -99,7 +102,7 @@ const leaderJson = (leader: Leader | undefined): string =>
 const leaderLine = (leader: Leader | undefined): string =>
   leader === undefined ? 'nobody leads\n' : `${leader.token}\t${printable(leader.owner)}\t${shownBytes(leader.value)}\n`
 
-/** Runs the command, or waits without one, then releases the lock or leadership. */
+/** Runs the command, or waits for a signal if there is none, and then releases the lock or leadership. */
 async function hold(context: CommandContext, held: Held): Promise<number> {
   const { what, name, words, options, lost } = held
   const { io, signal } = context
@@ -137,7 +140,7 @@ async function holdUntilTold({ io, signal }: CommandContext, { what, options, to
   return exitCodeOfStop(signal)
 }
 
-/** A failed release is a warning, because the command has run. */
+/** A failed release is only a warning, because the command has already run. */
 async function giveBack(io: DataIo, { what, name, options, giveBack }: Held, how: CallOptions): Promise<void> {
   try {
     await giveBack(how)

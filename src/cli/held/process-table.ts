@@ -1,4 +1,5 @@
-// Lists the processes of this machine with their parents, from /proc or `ps`: minimal Linux images have no `ps`, macOS has no /proc.
+// Lists local processes and their parents. It uses /proc where available, because minimal Linux images have no `ps`,
+// and `ps` elsewhere, as on macOS.
 import { spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 
@@ -8,7 +9,7 @@ export interface ProcessFacts {
   readonly group: number
 }
 
-/** The running processes, without zombies. */
+/** Lists the running processes, excluding zombies. */
 export const listProcesses = (): readonly ProcessFacts[] =>
   existsSync('/proc/self/stat') ? processesOfProc() : processesOfPs()
 
@@ -17,7 +18,7 @@ function processesOfProc(): ProcessFacts[] {
     .filter((name) => /^\d+$/.test(name))
     .flatMap((pid) => {
       const stat = readStat(pid)
-      // The name is in brackets and may contain any character, even brackets.
+      // The process name is in parentheses and may itself contain parentheses.
       const [state, parent, group] = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
       return factsOf(pid, parent, group, state)
     })
@@ -27,7 +28,7 @@ function readStat(pid: string): string {
   try {
     return readFileSync(`/proc/${pid}/stat`, 'latin1')
   } catch {
-    // The process has ended meanwhile.
+    // The process has exited since the directory was read.
     return ''
   }
 }
@@ -50,7 +51,10 @@ function factsOf(
   return [{ pid: Number(pid), parent: Number(parent), group: Number(group) }]
 }
 
-/** Whether a process was started with this text in its environment. False where that cannot be read: on macOS, and for other users' processes. */
+/**
+ * Whether the initial environment of a process contains `text`. False if it cannot be read, as on macOS or for another
+ * user's process.
+ */
 export function hasInEnvironment(pid: number, text: string): boolean {
   try {
     return readFileSync(`/proc/${pid}/environ`, 'latin1').includes(text)
@@ -62,7 +66,7 @@ export function hasInEnvironment(pid: number, text: string): boolean {
 /** The given processes and all their descendants. */
 export function treeOf(roots: Iterable<number>, table: readonly ProcessFacts[]): ReadonlySet<number> {
   const tree = new Set(roots)
-  // Repeated until nothing is added, because a child may be listed before its parent.
+  // Iterate to a fixed point, because a child may be listed before its parent.
   for (let size = -1; size !== tree.size;) {
     size = tree.size
     for (const { pid, parent } of table) if (tree.has(parent)) tree.add(pid)

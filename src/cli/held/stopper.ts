@@ -1,11 +1,12 @@
-// Ends the processes of a command with SIGTERM, and with SIGKILL after a deadline. The earliest deadline counts.
+// Terminates the processes of a command with SIGTERM, followed by SIGKILL after a deadline. The earliest deadline
+// applies.
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { CommandProcesses } from './command-processes.ts'
 
-/** Time after SIGKILL until the remaining processes are given up: they may run as another user. Milliseconds. */
+/** How long to wait after SIGKILL before giving up on processes, which may belong to another user. */
 const KILLED_MS = 1_000
 const POLL_MS = 50
-/** How long to wait until ended processes have lost their ids. In containers, their new parent may never release them. Milliseconds. */
+/** How long to wait for exited processes to be reaped. In a container, their new parent may never reap them. */
 const NOTED_MS = 3_000
 
 export class Stopper {
@@ -13,7 +14,7 @@ export class Stopper {
   #killAtMs = Infinity
   #killing: NodeJS.Timeout | undefined
   #onGivenUp!: (value: 'given up') => void
-  /** Resolves when a process survives SIGKILL, because it runs as another user. */
+  /** Resolves if a process survives SIGKILL because it belongs to another user. */
   readonly givenUp: Promise<'given up'>
 
   constructor(processes: CommandProcesses) {
@@ -40,7 +41,10 @@ export class Stopper {
     this.#killing = setTimeout(() => this.#kill(), graceMs)
   }
 
-  /** Resolves when all processes have ended, or at once unless `stop` was called. Call it after the end of the first process. */
+  /**
+   * Resolves when all processes have exited, or immediately if `stop` was not called. Call it after the main process
+   * has exited.
+   */
   async allEnded(): Promise<void> {
     if (!this.isStopping) return
     const end = new AbortController()

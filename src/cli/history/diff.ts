@@ -1,4 +1,4 @@
-// `quorate diff`: what has changed in a key or a folder since a moment.
+// `quorate diff`: shows how a key or prefix has changed since a point in time.
 import type { Difference, FoundMoment } from '../../client/index.ts'
 import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
@@ -37,7 +37,7 @@ export const diff = (io: DataIo, name: string | undefined, options: DiffCommandO
     return exitCodeOf(unknown)
   })
 
-/** A script must not mistake an incomplete difference for an empty one. */
+/** Fails if any earlier value is unknown, so that scripts do not mistake an incomplete diff for an empty one. */
 const exitCodeOf = (unknown: readonly unknown[]): number => (unknown.length === 0 ? EXIT.ok : EXIT.notApplied)
 
 export const momentJson = ({ revision, at }: FoundMoment): object => ({ revision, at: at?.toISOString() })

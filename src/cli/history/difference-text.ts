@@ -1,4 +1,4 @@
-// Differences of keys for people: like `git diff` for texts and JSON.
+// Formats the change of a key in the style of `git diff`, for text and JSON values.
 import { isUtf8 } from 'node:buffer'
 import { styleText } from 'node:util'
 import type { Difference, Entry } from '../../client/index.ts'
@@ -10,7 +10,7 @@ import { localTime } from './moments.ts'
 
 type Paint = (style: 'bold' | 'red' | 'green', text: string) => string
 
-/** Colours for terminals, unless the user wants none. */
+/** Uses color on a terminal, unless NO_COLOR is set. */
 export const paintFor = ({ stdout }: DataIo): Paint =>
   stdout.isTTY === true && (process.env['NO_COLOR'] ?? '') === '' ? styleText : (_style, text) => text
 
@@ -37,7 +37,7 @@ function valueLines(before: Entry | undefined, after: Entry | undefined, paint: 
   if ([before, after].some((entry) => entry !== undefined && !isUtf8(entry.value)))
     return [`binary: ${before?.value.length ?? 0} bytes -> ${after?.value.length ?? 0} bytes`]
   const [was, is] = comparable(before?.text() ?? '', after?.text() ?? '')
-  // An absent key has no line, an empty value has an empty one.
+  // An absent key has no lines, whereas an empty value has one empty line.
   if (before === undefined) return is.split('\n').map(added)
   if (after === undefined) return was.split('\n').map(removed)
   const parts = diffParts(was, is).map((part) =>

@@ -1,4 +1,4 @@
-// Arguments, options and help of `log`, `diff` and `revert`. Their code is loaded when they run.
+// Arguments, options and help of `log`, `diff` and `revert`. The implementations are loaded on demand.
 import { Option } from 'commander'
 import type { Command } from 'commander'
 import type { DataIo } from '../shared/data-io.ts'

@@ -1,4 +1,4 @@
-// The lines that differ between two texts.
+// Computes a line diff of two texts.
 import { diffArrays } from 'diff'
 
 /** ` `: in both texts, `-`: only in the first, `+`: only in the second. */
@@ -7,12 +7,14 @@ export interface DiffLine {
   readonly text: string
 }
 
-/** Lines around each difference. */
+/** Number of context lines around each change. */
 const CONTEXT = 3
-/** Texts that differ in more lines are shown as replaced, because the time is quadratic in this number. */
+/**
+ * Texts with more differing lines are shown as fully replaced, because the running time is quadratic in this number.
+ */
 const EDITS_MAX = 4_000
 
-/** The differences with the lines around them, in parts that are far apart. */
+/** Returns the hunks: groups of nearby changes with their context lines. */
 export function diffParts(before: string, after: string): readonly (readonly DiffLine[])[] {
   const lines = diffLines(before.split('\n'), after.split('\n'))
   const parts: DiffLine[][] = []

@@ -1,4 +1,4 @@
-// `quorate log`: who changed a key or a folder, when and why, newest first.
+// `quorate log`: lists the changes of a key or prefix with author, time and note, newest first.
 import type { Change } from '../../client/index.ts'
 import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
@@ -16,14 +16,14 @@ export interface LogOptions extends PastKeysOptions {
   readonly since?: TypedMoment
 }
 
-/** Lines, unless --limit says more. */
+/** Default for --limit. */
 const LINES = 30
-/** Changes that are read for one call, so that a busy counter does not take for ever. */
+/** Maximum number of changes to read, which bounds the running time for frequently written keys. */
 const CHANGES_MAX = 10_000
 const PAGE = 1_000
-/** Changes of a key by one author are one line if less time lies between them. Milliseconds. */
+/** Changes to a key by the same author are grouped into one line if they are less than this far apart. */
 const TOGETHER_MS = 3_600_000
-/** Characters of a value. --json has all of it. */
+/** Values are truncated to this many characters, except with --json. */
 const VALUE_MAX = 100
 
 /** Changes of one key that are shown as one line. */
@@ -38,7 +38,7 @@ export const log = (io: DataIo, name: string | undefined, options: LogOptions): 
     const keys = name === undefined && options.prefix === undefined ? { prefix: '' } : pastKeys(name, options)
     if (options.json === true) return printJson(context, keys, options)
     if (options.since !== undefined) await write(io.stderr, `since ${options.since.text}\n`)
-    // Of one key, each change is of interest.
+    // Changes are grouped only when listing a prefix.
     const isFolded = 'prefix' in keys && options.values !== true
     const { lines, older } = await linesOf(context, keys, options, isFolded)
     if (lines.length === 0) await write(io.stderr, `no changes${hint(name)}\n`)
@@ -120,7 +120,7 @@ function shortValue(value: Uint8Array): string {
   return text.length > VALUE_MAX ? `${text.slice(0, VALUE_MAX)}…` : text
 }
 
-/** Aligned columns. */
+/** Formats rows as aligned columns without a header. */
 function tableOf(rows: readonly (readonly string[])[]): string {
   const widths = (rows[0] ?? []).map((_, column) => rows.reduce((max, row) => Math.max(max, row[column]!.length), 0))
   return rows
@@ -134,7 +134,7 @@ function tableOf(rows: readonly (readonly string[])[]): string {
     .join('')
 }
 
-/** Each change as in the JSON of the HTTP interface. */
+/** Prints each change in the JSON format of the HTTP API. */
 async function printJson(
   { client, io, signal }: CommandContext,
   keys: PastRange,

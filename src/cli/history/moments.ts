@@ -1,13 +1,13 @@
-// Moments of the past as people type them, in local time: `10:30`, `yesterday`, `'2 hours ago'`, `friday 17:00`, dates, and revisions such as
-// `r812`. A moment without a date is the last one that has passed.
+// Parses points in time such as `10:30`, `yesterday`, `2 hours ago`, `friday 17:00`, dates, and revisions such as
+// `r812`. Times are local, and a time without a date means its most recent occurrence.
 import { InvalidArgumentError } from 'commander'
 import type { FoundMoment, Moment } from '../../client/index.ts'
 import { momentIn } from '../backup/moment.ts'
 
 export interface TypedMoment {
-  /** For requests. A time ago is one by the clock of the node. */
+  /** The value to send in requests. A relative time is resolved with the node's clock. */
   readonly moment: Moment
-  /** What was understood. */
+  /** The parsed value, formatted for display. */
   readonly text: string
 }
 
@@ -25,35 +25,36 @@ const MONTHS = ['jan', 'feb', 'mar', 'apr', 'may', 'jun', 'jul', 'aug', 'sep', '
 const AMOUNTS = /^(?:(?:\d+(?:\.\d+)?|an?)\s*[a-z]+(?:\s+and\s+|[\s,]*))+$/
 const AMOUNT = /(\d+(?:\.\d+)?|\ban?(?=\s))\s*([a-z]+)/g
 const CLOCK = /^(?<hour>\d\d?)(?::(?<minute>\d\d)(?::(?<second>\d\d))?)?\s*(?<half>[ap]m)?$/
-/** `18 dec 2026`, `dec 18`. */
+/** Matches `18 dec 2026` and `dec 18`. */
 const DATE =
   /^(?:(?<first>\d\d?)\.?\s+(?<name>[a-z]{3,9})|(?<other>[a-z]{3,9})\s+(?<last>\d\d?),?)(?:\s+(?<year>\d{4}))?$/
 
 const PROBLEM =
   "It must be a time such as 10:30, yesterday, '2 hours ago', 'friday 17:00' or 2026-12-18, or a revision such as r812."
 
-/** For commander. */
+/** The argument parser for commander. */
 export function typedMoment(text: string): TypedMoment {
   const found = readMoment(text, new Date())
   if (found === undefined) throw new InvalidArgumentError(PROBLEM)
   return found
 }
 
-/** Undefined if the text does not say one moment that has passed. */
+/** Returns undefined if the text is invalid, ambiguous or in the future. */
 export function readMoment(typed: string, now: Date): TypedMoment | undefined {
   const text = typed.trim().toLowerCase().replaceAll(/\s+/g, ' ')
-  // The commands also print `revision 812`, alone or after a time.
+  // Also accept what the commands print: `revision 812`, alone or after a time.
   const revision = /^(?:r|(?:.+, )?revision )(\d{1,15})$/.exec(text)?.[1]
   if (revision !== undefined) return { moment: Number(revision), text: `revision ${revision}` }
   const agoMs = text === 'now' ? 0 : durationIn(text.replace(/ ago$/, ''))
   if (agoMs !== undefined) return { moment: `${agoMs}ms`, text: localTime(new Date(now.getTime() - agoMs)) }
   const time = localMoment(typed.trim()) ?? dayAndClock(text, now)
-  // A time with milliseconds was printed by the leader's clock, which may be ahead of this one.
+  // A time with milliseconds was copied from output and comes from the leader's clock, which may be ahead of the local
+  // one.
   const isPrinted = /:\d\d\.\d{3}/.test(text)
   return time === undefined || (time > now && !isPrinted) ? undefined : { moment: time, text: localTime(time) }
 }
 
-/** `2h`, `1 hour 30 minutes`, `a day`. Milliseconds. */
+/** Parses `2h`, `1 hour 30 minutes` or `a day` into milliseconds. */
 function durationIn(text: string): number | undefined {
   if (!AMOUNTS.test(text)) return undefined
   let sumMs = 0
@@ -65,7 +66,7 @@ function durationIn(text: string): number | undefined {
   return Number.isSafeInteger(Math.round(sumMs)) ? Math.round(sumMs) : undefined
 }
 
-/** Dates in digits: those of `--at` in other commands, but in local time unless they have a zone. */
+/** Parses the same timestamps as `restore --at`, but defaults to the local time zone. */
 function localMoment(text: string): Date | undefined {
   const atMs = momentIn(text)
   if (atMs === undefined) return undefined
@@ -84,7 +85,7 @@ function localMoment(text: string): Date | undefined {
   )
 }
 
-/** A day, a time of day, or both. */
+/** Parses a day, a time of day, or both. */
 function dayAndClock(text: string, now: Date): Date | undefined {
   const clockOnly = clockIn(text)
   if (clockOnly !== undefined && /[:m]/.test(text)) {
@@ -93,7 +94,7 @@ function dayAndClock(text: string, now: Date): Date | undefined {
   }
   const whole = dayIn(text, now, [0, 0, 0])
   if (whole !== undefined) return whole
-  // The time follows the last blank, or the one before `pm`.
+  // The time of day is the last word, optionally followed by `am` or `pm`.
   const [, day, clock] = /^(.+?),? (?:at )?(\d\d?(?::\d\d){0,2} ?(?:[ap]m)?)$/.exec(text) ?? []
   const time = clock === undefined ? undefined : clockIn(clock)
   return day === undefined || time === undefined ? undefined : dayIn(day, now, time)
@@ -142,17 +143,20 @@ const daysBefore = (day: Date, days: number): Date =>
 
 const two = (number: number): string => String(number).padStart(2, '0')
 
-/** `2026-12-18 10:30:00.123`. As input, the text means exactly this time, so it includes a change made at that time. */
+/**
+ * Formats a local time such as `2026-12-18 10:30:00.123`. The text parses back to exactly the same time, so it selects
+ * a change made at that time.
+ */
 export function localTime(date: Date): string {
   const day = `${date.getFullYear()}-${two(date.getMonth() + 1)}-${two(date.getDate())}`
   const fraction = date.getMilliseconds() === 0 ? '' : `.${String(date.getMilliseconds()).padStart(3, '0')}`
   const text = `${day} ${two(date.getHours())}:${two(date.getMinutes())}:${two(date.getSeconds())}${fraction}`
   if (localMoment(text)?.getTime() === date.getTime()) return text
-  // An hour occurs twice when daylight saving time ends.
+  // Add the UTC offset, because this hour occurs twice when daylight saving time ends.
   const offset = Math.abs(date.getTimezoneOffset())
   return `${text}${date.getTimezoneOffset() > 0 ? '-' : '+'}${two(Math.floor(offset / 60))}:${two(offset % 60)}`
 }
 
-/** `yesterday`, as it was understood: the time and the revision that was current. */
+/** Describes how a point in time was resolved: its time and the revision that was current then. */
 export const understood = ({ text }: TypedMoment, { revision }: FoundMoment): string =>
   text === `revision ${revision}` ? text : `${text}, revision ${revision}`

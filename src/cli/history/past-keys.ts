@@ -1,4 +1,4 @@
-// The key or folder of the commands that show the past. A name that ends with a slash means all keys below it.
+// The key or prefix that `log`, `diff` and `revert` operate on. A name that ends with a slash is a prefix.
 import type { Key } from '../../client/index.ts'
 import type { KeyOptions } from '../shared/data-options.ts'
 import { CommandFailure, EXIT } from '../shared/output.ts'

@@ -1,4 +1,5 @@
-// `quorate revert`: puts a key or a folder back to what it was at a moment. Shows the difference and asks before it writes.
+// `quorate revert`: restores a key or prefix to its state at a point in time. It shows the diff and asks for
+// confirmation first.
 import { ClientError } from '../../client/index.ts'
 import type { RevertResult } from '../../client/index.ts'
 import { write } from '../shared/data-io.ts'
@@ -23,7 +24,7 @@ export interface RevertCommandOptions extends PastKeysOptions {
   readonly note?: string
 }
 
-/** Keys whose values are compared in the preview. The others are only named. */
+/** The preview shows diffs for this many keys, and only the names of the rest. */
 const DIFFS_MAX = 128
 
 const HINTS = {
@@ -83,7 +84,7 @@ function canMatch(entry: string, keys: PastRange): boolean {
 const outsideText = (entry: string): string =>
   `warning: --except ${printable(entry)} is outside the reverted keys and excludes nothing; give the full key or prefix\n`
 
-/** A dry run. Batches are requested only if one transaction is not enough. */
+/** Performs a dry run. Batches are requested only if one transaction is not enough. */
 async function plan(
   { client, signal }: CommandContext,
   keys: PastRange,
@@ -125,7 +126,7 @@ function unchangedText({ skipped, skippedCount, excluded, excludedCount }: Rever
   return lines.join('') + (others === 0 ? '' : `and ${others} more leased or excluded keys\n`)
 }
 
-/** Shows what will change: from the current value to the restored one. */
+/** Prints the diff from the current values to the restored values. */
 async function show({ client, io, signal }: CommandContext, { keys, to, revision }: RevertResult): Promise<void> {
   const paint = paintFor(io)
   for (const [nth, { key, type, precedenceOnly }] of keys.entries()) {
@@ -145,7 +146,7 @@ async function isConfirmed({ io, signal }: CommandContext, { keys }: RevertResul
   return /^(?:y|yes)$/i.test(answer.trim())
 }
 
-/** The first line of standard input. */
+/** Reads the first line of standard input. */
 async function lineOf(io: DataIo, signal: AbortSignal): Promise<string> {
   const bytes = await readUntil(io, signal, (chunk) => chunk.includes(0x0a))
   return bytes.toString('utf8').split('\n')[0]!

@@ -1,4 +1,4 @@
-// Finds the input of a job: files, folders and patterns.
+// Resolves the input of a job from files, directories and glob patterns.
 import * as fs from 'node:fs'
 import { realpath, stat } from 'node:fs/promises'
 import { isAbsolute, join, relative, resolve } from 'node:path'
@@ -9,8 +9,8 @@ import type { InputFile } from '../../mapreduce/splits.ts'
 import { CommandFailure, EXIT } from '../shared/output.ts'
 
 /**
- * Each file once, in the order of the names, however many links lead to it. Names that begin with a dot are left out, unless they are given.
- * Paths are names as `fileOf` takes them.
+ * Returns the files sorted by name, each only once even if several links point to it. Dotfiles are skipped unless they
+ * are named explicitly. Paths are encoded as `fileOf` expects.
  */
 export async function findInputs(folder: string, inputs: readonly string[]): Promise<readonly InputFile[]> {
   const paths = new Set<string>()
@@ -22,7 +22,7 @@ export async function findInputs(folder: string, inputs: readonly string[]): Pro
   const real = await realpath(folder)
   const files = await Promise.all([...paths].map((path) => look({ folder, real }, path)))
   const once = new Map<string, Found>()
-  // The name of the file itself comes before those of links to it, and of these the shortest.
+  // Prefer the file's real name over links to it, and then the shortest link.
   const rank = ({ path, isReal }: Found): number => (isReal ? 0 : path.length)
   for (const file of files.toSorted((a, b) => rank(a) - rank(b) || byName(a, b)))
     if (!once.has(file.identity)) once.set(file.identity, file)
@@ -40,7 +40,7 @@ interface Found extends InputFile {
   readonly isReal: boolean
 }
 
-/** @param real the shared folder without links on the way to it. */
+/** `real` is the shared directory with symbolic links resolved. */
 async function look(
   { folder, real }: { readonly folder: string; readonly real: string },
   path: string,
@@ -50,21 +50,21 @@ async function look(
     realpath(fileOf(path), 'buffer').then(nameOf),
   ])
   const shared = within(folder, path) ?? within(real, target) ?? path
-  // Numbers of files can be relied on only where the file system knows several names of one.
+  // Trust inode numbers only if the file system reports several hard links.
   const identity = nlink > 1 ? `${dev}:${ino}` : target
   return { path: shared, size, identity, isReal: resolve(real, shared) === target }
 }
 
-/** Absolute. */
+/** Returns the absolute paths that one input argument matches. */
 async function pathsOf(folder: string, input: string): Promise<readonly string[]> {
   const full = resolve(folder, input)
-  // A name may have characters of patterns in it.
+  // Try the literal name first, because it may contain glob characters.
   const found = await stat(full).catch(() => undefined)
   if (found?.isFile() === true) return [full]
   return found === undefined ? matching(folder, input) : matching(full, '**')
 }
 
-/** The search begins at the fixed part of the pattern, which may lead above the folder. */
+/** Searches from the literal prefix of the pattern, which may be outside the directory. */
 async function matching(folder: string, pattern: string): Promise<readonly string[]> {
   const first = pattern.search(/(?<!\\)[*?[{(]|^!/)
   const cut = pattern.lastIndexOf('/', first === -1 ? undefined : first) + 1
@@ -80,12 +80,15 @@ type Done<T> = (error: Error | null, found?: T) => void
 
 const named = (entry: fs.Dirent<Buffer>): fs.Dirent => Object.assign(entry, { name: nameOf(entry.name) })
 
-/** The search itself leaves out what it cannot read, and all names that are not in UTF-8. */
+/**
+ * A file system adapter for the glob library, which would otherwise silently skip unreadable entries and names that are
+ * not UTF-8.
+ */
 function reader(failures: Error[]): FileSystemAdapter {
   const noted =
     <T, U>(done: Done<U>, convert: (found: T) => U) =>
     (error: NodeJS.ErrnoException | null, found: T): void => {
-      // A link may lead nowhere, and a file may have been removed just now.
+      // Dangling links and files that were just removed are not failures.
       if (error !== null && error.code !== 'ENOENT' && error.code !== 'ELOOP') failures.push(error)
       if (error === null) done(null, convert(found))
       else done(error)
@@ -106,7 +109,7 @@ function reader(failures: Error[]): FileSystemAdapter {
   } as unknown as FileSystemAdapter
 }
 
-/** Relative to the shared folder if it is in there, because machines may mount it in different places. */
+/** Returns a path relative to the shared directory if possible, because machines may use different mount points. */
 export async function sharedPath(folder: string, path: string): Promise<string> {
   const full = resolve(folder, path)
   return within(folder, full) ?? within(await realpath(folder), await realpath(full).catch(() => full)) ?? full

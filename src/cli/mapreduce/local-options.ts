@@ -1,4 +1,4 @@
-// Options of `mapreduce` and `worker` for map outputs that stay on the machine.
+// Options of `mapreduce` and `worker` for keeping map outputs on the local machine.
 import { InvalidArgumentError, Option } from 'commander'
 import type { Command } from 'commander'
 import { AddressError, isWildcard, parseAddress, parseBaseUrl } from '../../config/addresses.ts'

@@ -1,4 +1,4 @@
-// Arguments, options and help of `mapreduce` and `worker`. Their code is loaded when they run.
+// Arguments, options and help of `mapreduce` and `worker`. The implementations are loaded on demand.
 import { InvalidArgumentError, Option } from 'commander'
 import type { Command } from 'commander'
 import { processIo } from '../shared/data-io.ts'
@@ -20,7 +20,7 @@ export interface WorkerOptions extends CommonOptions, LocalCommandOptions, TaskO
 
 interface TaskOptions {
   readonly tasks?: number
-  /** The same, as the first releases called it. */
+  /** Former name of `tasks`, kept for compatibility. */
   readonly workers?: number
 }
 

@@ -1,4 +1,4 @@
-// `quorate mapreduce`: begins a job, works on it, and shows how far it is.
+// `quorate mapreduce`: submits a job, runs its tasks, and shows its progress.
 import { availableParallelism } from 'node:os'
 import { resolve } from 'node:path'
 import { JobError } from '../../mapreduce/job-error.ts'
@@ -18,7 +18,7 @@ import { findInputs, sharedPath } from './inputs.ts'
 import { localOptionsOf } from './local-options.ts'
 import type { MapReduceOptions } from './mapreduce-commands.ts'
 
-/** How often the progress is looked at without a change. Milliseconds. */
+/** How often the progress is refreshed when nothing changes. */
 const LOOK_MS = 500
 
 export const mapReduce = (
@@ -77,7 +77,7 @@ interface Followed {
   readonly signal: AbortSignal
 }
 
-/** Resolves when the job has ended. */
+/** Resolves when the job has finished or failed. */
 async function follow(io: DataIo, pool: Pool, { member, job, signal }: Followed): Promise<JobRecord> {
   const progress = new Progress(io.stderr, { verb: 'done', unit: 'tasks' })
   const failure = member.ended.then(() => undefined)

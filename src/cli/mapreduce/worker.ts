@@ -1,4 +1,4 @@
-// `quorate worker`: takes part in the jobs of the current folder until a signal ends it.
+// `quorate worker`: runs tasks for the jobs in the current directory until it receives a signal.
 import { availableParallelism } from 'node:os'
 import { JobError } from '../../mapreduce/job-error.ts'
 import { joinPool } from '../../mapreduce/member.ts'

@@ -1,11 +1,11 @@
-// Starts and stops the node of a process. The first signal closes the node within a deadline, a second one exits at once. An uncaught
-// exception is logged and ends the process, because its state may be damaged.
+// Starts and stops the node of a `serve` process. The first signal shuts it down within a deadline, and a second signal
+// exits immediately. An uncaught exception is logged and ends the process, whose state may be corrupt.
 import type { Address, NodeConfig } from '../../config/index.ts'
 import { formatAddress } from '../../config/addresses.ts'
 import type { NodeLog } from '../../observability/logger.ts'
 import { SAME_SIGNAL_MS } from '../shared/signals.ts'
 
-/** The part of `RunningNode` that is used here. */
+/** The subset of `RunningNode` that this module uses. */
 export interface StoppableNode {
   readonly httpAddress: Address
   readonly peerAddress: Address
@@ -14,7 +14,7 @@ export interface StoppableNode {
   close(): Promise<void>
 }
 
-/** The part of `process` that is used here. `send` exists when the parent has opened an IPC channel. */
+/** The subset of `process` that this module uses. `send` exists if the parent has opened an IPC channel. */
 export type Host = Pick<NodeJS.Process, 'pid' | 'send' | 'connected' | 'on'> & { exit(code: number): void }
 
 export interface Supervision {
@@ -28,15 +28,15 @@ export interface Supervision {
   readonly start: () => Promise<StoppableNode>
 }
 
-/** Below the ten seconds after which container engines kill. */
+/** Less than the ten seconds after which container engines send SIGKILL. */
 export const CLOSE_DEADLINE_MS = 8_000
 
 const PARENT_GONE = 'the parent process has ended'
 const SIGNALS = ['SIGTERM', 'SIGINT', 'SIGHUP'] as const
 
-/** Another start with the same command and directory ends in the same way, so service managers should not try. */
+/** Restarting with the same command and directory would fail again, so service managers should not retry. */
 export const EXIT_HOPELESS = 7
-/** Failures that release 0.1.0 has, too, keep its exit code 1. */
+/** Failures that already existed in release 0.1.0 are not listed, so that they keep exit code 1. */
 const HOPELESS: ReadonlySet<string> = new Set([
   'REMOVED',
   'LOST_DATA',
@@ -47,14 +47,14 @@ const HOPELESS: ReadonlySet<string> = new Set([
 ])
 
 /**
- * The node found out that it must begin in another way (arrival.ts). One that has founded its cluster alone would do so again, and answer from
- * an empty store each time.
+ * Whether the node must be restarted in this process to bootstrap differently. A node that bootstrapped a single-node
+ * cluster is not restarted, because it would bootstrap again and serve an empty store.
  */
 const startsAgain = (error: Error, { whenLost, initialCluster }: Supervision['config']): boolean =>
   codeOf(error) === 'START_AGAIN' ||
   (codeOf(error) === 'LOST_DATA' && whenLost === 'rejoin' && initialCluster.length !== 1)
 
-/** Returns at once; the process ends through `host.exit`. */
+/** Returns immediately; the process later exits through `host.exit`. */
 export function superviseNode(supervision: Supervision): void {
   const lifecycle = new Lifecycle(supervision)
   if (lifecycle.watch()) void lifecycle.run()
@@ -70,7 +70,10 @@ class Lifecycle {
     this.#supervision = supervision
   }
 
-  /** Handles signals, uncaught errors and the end of the parent. Returns false when the parent has already ended. */
+  /**
+   * Installs handlers for signals, uncaught errors and the parent's exit. Returns false if the parent has already
+   * exited.
+   */
   watch(): boolean {
     const { host } = this.#supervision
     host.on('uncaughtException', (error) => this.#exitWithError(error, 'uncaught exception: stopping'))
@@ -118,7 +121,7 @@ class Lifecycle {
     }
     this.#firstSignalAtMs = performance.now()
     if (this.#node === undefined) {
-      // No request is pending, and every step of the start tolerates a crash.
+      // No requests are pending, and every startup step is crash-safe.
       log.info(`${reason} while starting: stopped`)
       this.#exit(0)
       return
@@ -146,7 +149,7 @@ class Lifecycle {
 
   #exitWithError(error: unknown, message: string): void {
     const code = codeOf(error)
-    // Errors of the system, the disk or the data directory have a code; their stack trace does not help.
+    // System, disk and data directory errors have a code. Their stack trace is not useful, so it is omitted.
     this.#supervision.nodeLog.log.fatal(code === undefined ? { err: error } : { code }, message)
     this.#exit(HOPELESS.has(code ?? '') ? EXIT_HOPELESS : 1)
   }
@@ -157,7 +160,7 @@ class Lifecycle {
   }
 }
 
-/** Explains why the node did not start. For an unusable address, it names the flag. */
+/** Explains why the node did not start. For an unusable address, the message names the flag. */
 function explainStart(error: unknown, config: Supervision['config']): string {
   if (!(error instanceof Error)) return String(error)
   const { code, port } = (error.cause ?? error) as { code?: unknown; port?: unknown }
@@ -170,7 +173,7 @@ function explainStart(error: unknown, config: Supervision['config']): string {
   return error.message
 }
 
-/** The code of an expected error, from the system or from Quorate. Bugs have none. */
+/** The code of an expected system or Quorate error. Errors caused by bugs have none. */
 function codeOf(error: unknown): string | undefined {
   if (!(error instanceof Error)) return undefined
   const { code } = error as { code?: unknown }

@@ -53,7 +53,10 @@ export function registerServe(program: Command): void {
   })
 }
 
-/** commander does not get the defaults: it could not distinguish them from given flags, which beat the environment. */
+/**
+ * Defaults are not passed to commander, which could not distinguish them from explicit flags. Only explicit flags
+ * override the environment.
+ */
 function optionFor(name: string, setting: Setting): Option {
   const shown = setting.shownDefault ?? (setting.default === undefined ? undefined : quantity(setting, setting.default))
   const description = shown === undefined ? setting.description : `${setting.description} (default: ${shown})`
@@ -65,7 +68,7 @@ function optionFor(name: string, setting: Setting): Option {
 const quantity = (setting: Setting, value: string | number): string =>
   typeof value === 'number' ? showQuantity(setting.kind, value) : value
 
-/** The given flags by their names. commander has `--data-dir` as `dataDir`. */
+/** Returns the explicit flags by their original names (commander stores `--data-dir` as `dataDir`). */
 function flagsOf(command: Command): Record<string, string> {
   const flags: Record<string, string> = {}
   for (const option of command.options) {

@@ -1,4 +1,4 @@
-// The parts of the process that data commands use: streams, signals and the exit code. Tests replace them.
+// The process facilities that data commands use: streams, signals and the exit code. Tests substitute their own.
 import { fstatSync, writeFileSync } from 'node:fs'
 import { watchReader } from './reader-watch.ts'
 import type { StopSignal } from './signals.ts'
@@ -7,17 +7,17 @@ export interface DataIo {
   readonly stdin: AsyncIterable<Uint8Array> & { destroy(): unknown }
   readonly stdout: Output
   readonly stderr: Output
-  /** Calls back at each of these signals. They do not end the process until the returned function is called. */
+  /** Handles these signals, suppressing their default action until the returned function is called. */
   onSignals(signals: readonly StopSignal[], callback: (signal: StopSignal) => void): () => void
-  /** Calls back when stdout has lost its reader, even while nothing is written. */
+  /** Calls back when the reader of stdout closes it, even if nothing is being written. */
   onReaderGone(callback: () => void): () => void
-  /** Ends the command. Pending work is not awaited. */
+  /** Exits without waiting for pending work. */
   exitWith(code: number): void
 }
 
 export interface Output {
   readonly isTTY?: boolean
-  /** The file descriptor, if the output goes to a file. */
+  /** The file descriptor, if the stream is redirected to a regular file. */
   readonly file?: number
   write(chunk: string | Uint8Array, done: (error?: Error | null) => void): boolean
   on(event: 'error', listener: (error: Error) => void): unknown
@@ -37,13 +37,13 @@ export const processIo = (): DataIo => ({
     }
   },
   onReaderGone: (callback) => watchReader(process.stdout.fd, callback),
-  // All output is written. Without an explicit exit, the process would run until V8 has optimised the HTTP parser.
+  // All output has been written. Without an explicit exit, the process would wait for V8 to optimize the HTTP parser.
   exitWith: (code) => process.exit(code),
 })
 
 /**
- * Node.js writes a chunk to a redirected output once, and takes no notice if the file accepts only a part of it, as when the disk gets full.
- * This writes the rest, or fails.
+ * Node.js ignores short writes to a redirected stream, which occur when the disk fills up. This wrapper writes the
+ * remainder or reports an error.
  */
 function wholeWrites(stream: Output & { readonly fd: number }): Output {
   if (!fstatSync(stream.fd).isFile()) return stream
@@ -65,8 +65,8 @@ function wholeWrites(stream: Output & { readonly fd: number }): Output {
 }
 
 /**
- * Resolves when the stream has accepted the chunk. Returns false when the output has lost its reader, as behind `head`: this is not an
- * error, but further output is useless.
+ * Resolves when the stream has accepted the chunk. Resolves with false if the reader has closed the pipe, as `head`
+ * does; that is not an error, but the caller should stop writing.
  */
 export function write(output: Output, chunk: string | Uint8Array): Promise<boolean> {
   return new Promise((resolve, reject) => {
@@ -76,7 +76,7 @@ export function write(output: Output, chunk: string | Uint8Array): Promise<boole
       if (error && !isReaderGone) reject(new OutputError(error))
       else resolve(!isReaderGone)
     }
-    // A failed write is reported to the callback and as an event, which would end the process without a listener.
+    // A failed write is also emitted as an event, which would crash the process without a listener.
     output.on('error', settle)
     output.write(chunk, (error) => {
       if (error) setImmediate(settle, error)
@@ -85,7 +85,7 @@ export function write(output: Output, chunk: string | Uint8Array): Promise<boole
   })
 }
 
-/** The output could not be written, for example to a file on a full disk. */
+/** Writing the output failed, for example because the disk is full. */
 export class OutputError extends Error {
   override readonly name = 'OutputError'
 

@@ -1,4 +1,4 @@
-// Defines, checks and converts the options of data commands.
+// Defines, validates and parses the options of data commands.
 import { InvalidArgumentError, Option } from 'commander'
 import type { Command } from 'commander'
 import { WIRE_LIMITS } from '../../api/limits.ts'
@@ -14,13 +14,12 @@ const DEFAULT_ENDPOINTS = 'http://127.0.0.1:7700,http://127.0.0.1:7710,http://12
 
 export interface CommonOptions {
   readonly endpoints: readonly string[]
-  /** Paths of PEM files, for https. */
+  /** `ca`, `cert` and `key` are paths of PEM files for HTTPS. */
   readonly ca?: string
   readonly cert?: string
   readonly key?: string
-  /** Path. */
   readonly tokenFile?: string | undefined
-  /** Milliseconds. Undefined unless it was given: see `openClient`. */
+  /** In milliseconds. Undefined unless it was given explicitly; see `openClient`. */
   readonly timeout?: number
   readonly json?: true
 }
@@ -104,8 +103,8 @@ export interface StatusCommandOptions extends CommonOptions {
 const TIMEOUT = 'for the whole command with all attempts, such as 500ms or 10s'
 
 /**
- * Adds the options of all data commands. `timeoutOf`: what --timeout limits, for commands that continue after the first answer. A command with
- * another `timeoutMs` passes it to its calls.
+ * Adds the options common to all data commands. `timeoutOf` is the help text of --timeout. `timeoutMs` is only the
+ * default shown in the help; a command that overrides it must also pass it to its calls.
  */
 export const withCommonOptions = (
   command: Command,
@@ -145,7 +144,10 @@ export const withCommonOptions = (
     )
     .option('--json', 'results and errors as JSON')
 
-/** An empty variable counts as not set, as for `serve`: shells and Compose turn missing variables into empty ones. */
+/**
+ * Binds an option to an environment variable. As for `serve`, an empty variable counts as unset, because shells and
+ * Compose expand missing variables to empty strings.
+ */
 export const withVariable = (option: Option, name: string): Option =>
   process.env[name] === '' ? option : option.env(name)
 
@@ -175,11 +177,11 @@ export const noteOption = (): Option => new Option('-m, --note <TEXT>', 'why, fo
 export const fenceOption = (): Option =>
   new Option('--fence <LOCK:TOKEN>', 'only while this token holds this lock or leads this election').argParser(fence)
 
-/** Names of members, with blanks or commas between them: other lists, such as --endpoints, have commas. */
+/** Accepts member names separated by spaces or, like other lists such as --endpoints, by commas. */
 export const splitNames = (words: readonly string[]): readonly string[] =>
   words.flatMap((names) => names.split(',')).filter((name) => name !== '')
 
-/** Whether the command has one key or a range; undefined when it has neither or both. */
+/** Whether the command targets one key or a range. Undefined if it has neither or both. */
 export function keysOf(
   key: string | undefined,
   { prefix, from, to }: RangeCommandOptions,
@@ -189,24 +191,27 @@ export function keysOf(
   return isRange ? 'range' : 'one'
 }
 
-/** The flag of an option: `--if-revision` for `ifRevision`. */
+/** Converts an option name to its flag: `ifRevision` becomes `--if-revision`. */
 export const flagOf = (name: string): string => `--${name.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`
 
-/** The lock's name may contain colons. */
+/** Splits at the last colon, because the lock name may contain colons. */
 function fence(text: string): FenceOption {
   const at = text.lastIndexOf(':')
   if (at < 1) throw new InvalidArgumentError('It must be the name of a lock, a colon and a token, such as deploy:17.')
   return { name: text.slice(0, at), token: wholeNumber(text.slice(at + 1)) }
 }
 
-/** Lets all options that name a file or folder take it as people type it. */
+/** Installs the path parser on every option that takes a file or directory. */
 export function withTypedPaths(command: Command): void {
   for (const option of command.options)
     if (/ <(?:FILE|FOLDER|DIR|PATH|PLACE)>$/.test(option.flags)) option.argParser(pathOf)
   command.commands.forEach(withTypedPaths)
 }
 
-/** White space and quotes around it are ignored: files of variables may leave a carriage return, or keep quotes. */
+/**
+ * Ignores surrounding whitespace and quotes, because env files can leave a carriage return or literal quotes in a
+ * value.
+ */
 export function wholeNumber(text: string): number {
   return valueOf(parseNumber(bareText(text)))
 }

@@ -1,5 +1,5 @@
-// Fails at once when no endpoint accepts connections. Programs should retry until the timeout, because nodes restart. For a typed command,
-// it is more likely that no node was started.
+// A transport that fails immediately if no endpoint accepts connections. Applications should retry until their timeout,
+// because nodes restart; for an interactive command, it is more likely that no node is running.
 import { FailedAnswer } from '../../client/network/answers.ts'
 import { TransportError } from '../../client/network/transport.ts'
 import type { Transport, TransportRequest, TransportResponse, TransportStream } from '../../client/network/transport.ts'
@@ -7,9 +7,9 @@ import { tlsAdvice } from '../../client/network/tls-advice.ts'
 
 export class ImpatientTransport implements Transport {
   readonly #transport: Required<Transport>
-  /** Origins that have not refused a connection. Several endpoints may share an origin. */
+  /** The origins that have not yet refused a connection. Several endpoints may share an origin. */
   readonly #origins: Set<string>
-  /** An endpoint has accepted a connection: refusals after that mean a restarting node, and are retried. */
+  /** Once any endpoint has accepted a connection, later refusals indicate a restart and are retried. */
   #isAnyEndpointUp = false
 
   constructor(endpoints: readonly string[], transport: Required<Transport>) {
@@ -41,7 +41,7 @@ export class ImpatientTransport implements Transport {
     }
   }
 
-  /** Throws an error that the client does not retry, once all endpoints have refused. */
+  /** Once all endpoints have refused, throws an error that the client does not retry. */
   #refuse(endpoint: string, error: TransportError): void {
     this.#origins.delete(endpoint)
     if (this.#origins.size > 0) return
@@ -56,7 +56,10 @@ export class ImpatientTransport implements Transport {
   }
 }
 
-/** The port is closed, the host is unknown, or its certificate is not trusted. A host with several addresses fails with a list of errors. */
+/**
+ * Whether the port is closed, the host is unknown, or the certificate is untrusted. A host with several addresses fails
+ * with an AggregateError.
+ */
 const isRefusal = (error: unknown): error is TransportError =>
   error instanceof TransportError && error.kind === 'not-sent' && causesOf(error.cause).every(isRefused)
 

@@ -1,4 +1,4 @@
-// Output of data commands: data on stdout, errors on stderr with a hint, and exit codes.
+// Output conventions of data commands: data on stdout, errors and hints on stderr, and exit codes.
 import { isUtf8 } from 'node:buffer'
 import { constants } from 'node:os'
 import { asBuffer } from '../../lib/bytes.ts'
@@ -18,14 +18,14 @@ export const EXIT = {
   outcomeUnknown: 6,
 } as const
 
-/** 128 plus the signal's number, as in shells: 130 after Ctrl-C. */
+/** 128 plus the signal number, as in shells: 130 after Ctrl-C. */
 export const exitCodeOfSignal = (signal: NodeJS.Signals): number => 128 + constants.signals[signal]
 
-/** Exit code of a command that runs until a signal: 0 after Ctrl-C. */
+/** The exit code of a command that runs until it is signaled: 0 after Ctrl-C. */
 export const exitCodeOfStop = ({ aborted, reason }: AbortSignal): number =>
   aborted && reason !== 'SIGINT' ? exitCodeOfSignal(reason as StopSignal) : EXIT.ok
 
-/** A failure that was found by the command, not by the client. */
+/** A failure detected by the command rather than by the client. */
 export class CommandFailure extends Error {
   override readonly name = 'CommandFailure'
   readonly code: string
@@ -38,7 +38,7 @@ export class CommandFailure extends Error {
   }
 }
 
-/** Client errors that mean wrong usage. */
+/** Client errors that indicate invalid usage. */
 const USAGE_CODES: ReadonlySet<string> = new Set([
   'BAD_REQUEST',
   'BAD_PARAMETER',
@@ -55,9 +55,9 @@ export function exitCodeOf(error: ClientError): number {
   if (error.code === 'PRECONDITION_FAILED') return EXIT.precondition
   if (error.status === 404) return EXIT.notFound
   if (USAGE_CODES.has(error.code)) return EXIT.usage
-  // They may succeed later, and not by themselves: the message says what to do first.
+  // These are retryable, but only after the user has taken the action that the message describes.
   if (error.code === 'WOULD_LOSE_QUORUM' || error.code === 'NOT_CAUGHT_UP') return EXIT.notApplied
-  // An unexpected answer comes from another server, so the cluster is unavailable.
+  // An unexpected response comes from some other server, so the cluster counts as unavailable.
   return error.retryable || error.code === 'UNEXPECTED_ANSWER' ? EXIT.unavailable : EXIT.notApplied
 }
 
@@ -79,9 +79,9 @@ const HINTS: Hints = {
   UNEXPECTED_ANSWER: '--endpoints must be the HTTP ports of Quorate nodes, not their peer ports or other services',
 }
 
-/** Advice for the user, if there is any. `hints` replace the general ones. */
+/** Returns advice for the user, if there is any. `hints` overrides the default hints. */
 export function hintOf(error: ClientError, hints: Hints = {}): string | undefined {
-  // The message says what to do.
+  // The message already includes the remedy.
   if (error.details['needs'] !== undefined || isUntrusted(error.cause)) return undefined
   if (typeof error.details['deleted'] === 'number') return 'the same command deletes the rest'
   if (typeof error.details['written'] === 'number') return 'the same command goes on: it skips what is equal already'
@@ -91,7 +91,7 @@ export function hintOf(error: ClientError, hints: Hints = {}): string | undefine
   return hints[error.code] ?? HINTS[error.code]
 }
 
-/** The node was reached, but https with it failed. */
+/** Whether the node was reachable but the TLS handshake failed. */
 const isUntrusted = (cause: unknown): boolean => cause instanceof Error && tlsAdvice(cause.cause) !== undefined
 
 function hintOfPrecondition(currentRevision: unknown): string | undefined {
@@ -99,7 +99,7 @@ function hintOfPrecondition(currentRevision: unknown): string | undefined {
   return currentRevision === 0 ? 'the key does not exist' : `the key is at revision ${currentRevision}`
 }
 
-/** Prints the error and a hint; with --json one object. */
+/** Prints the error and a hint, or a single object with --json. */
 export async function reportError(
   io: DataIo,
   error: ClientError | CommandFailure,
@@ -114,7 +114,7 @@ export async function reportError(
   await write(io.stderr, `error: ${printable(error.message)}\n${hint === undefined ? '' : `hint: ${hint}\n`}`)
 }
 
-/** The fields of an HTTP error, and those that the client adds. */
+/** The fields of an HTTP error response, plus those that the client adds. */
 export function errorJson(error: ClientError | CommandFailure): Readonly<Record<string, unknown>> {
   const { code, message } = error
   if (!('outcome' in error)) return { code, message, outcome: 'not-applied', retryable: false }
@@ -122,10 +122,10 @@ export function errorJson(error: ClientError | CommandFailure): Readonly<Record<
   return { ...details, code, message, outcome, retryable, ...(status === undefined ? {} : { status }), attempts }
 }
 
-/** An entry in the JSON of the HTTP interface: text if the bytes are UTF-8, otherwise base64url. */
+/** Formats an entry as the HTTP API does: bytes are text if they are valid UTF-8, and base64url otherwise. */
 export function entryJson(entry: Entry): Readonly<Record<string, unknown>> {
   const { contentType, createRevision, revision, version, lease, ttlMs } = entry
-  // Not one literal with spreads: on Node.js 20, each property after a spread creates a hidden class for this object alone.
+  // Avoid a literal with spreads: in Node.js 20, each property after a spread creates a new hidden class per object.
   const document: Record<string, unknown> = keyJson(entry.key)
   Object.assign(document, bytesJson('value', entry.value))
   if (contentType !== 'application/octet-stream') document['contentType'] = contentType
@@ -137,14 +137,14 @@ export function entryJson(entry: Entry): Readonly<Record<string, unknown>> {
   return document
 }
 
-/** Who wrote an entry, when and why, if the answer said it. */
+/** The time, author and note of an entry, if the response included them. */
 export const originJson = ({ modifiedAt, modifiedBy, note }: Entry): object => ({
   ...(modifiedAt === undefined ? {} : { modifiedAt: modifiedAt.toISOString() }),
   ...(modifiedBy === undefined ? {} : { modifiedBy }),
   ...(note === undefined ? {} : { note }),
 })
 
-/** A key or value on one line, for terminals. */
+/** Formats a key or value for display on a single line. */
 export function shownBytes(bytes: string | Uint8Array): string {
   if (typeof bytes === 'string') return printable(bytes)
   return isUtf8(bytes)
@@ -160,17 +160,17 @@ export const bytesJson = (name: string, bytes: Uint8Array): Readonly<Record<stri
     ? { [name]: asBuffer(bytes).toString('utf8') }
     : { [`${name}64`]: asBuffer(bytes).toString('base64url') }
 
-/** Returns false when stdout has lost its reader. */
+/** Resolves with false if stdout has been closed. */
 export const writeJson = (io: DataIo, value: unknown): Promise<boolean> =>
   write(io.stdout, `${JSON.stringify(value)}\n`)
 
-/** Writes the unchanged value, and a newline on a terminal. */
+/** Writes the value unmodified, followed by a newline on a terminal. */
 export async function writeValue(io: DataIo, value: Uint8Array): Promise<void> {
   await write(io.stdout, value)
   if (io.stdout.isTTY === true) await write(io.stdout, '\n')
 }
 
-/** Escapes control characters in texts from other sources, such as keys and names of nodes. */
+/** Escapes control characters in untrusted text, such as keys and node names. */
 export function printable(text: string): string {
   return text.replaceAll(/[\p{Cc}\p{Cf}]/gu, (character) => {
     const code = character.codePointAt(0)!

@@ -1,33 +1,34 @@
-// Progress of long work: how much is done, how fast, and the time that is left. One line on a terminal, from the second second on.
+// A progress line for long operations, with the amount done, the rate and the remaining time. It appears only on a
+// terminal, after one second.
 import { write } from './data-io.ts'
 import type { Output } from './data-io.ts'
 
-/** Milliseconds. */
+/** Initial delay and redraw interval, in milliseconds. */
 const TIMES = { quiet: 1_000, redraw: 250 }
 const ERASE = '\r\u001B[K'
 
 export interface ProgressOptions {
-  /** Such as `exported`: it stands before the amount. */
+  /** Printed before the amount, for example `exported`. */
   readonly verb: string
   readonly unit: 'keys' | 'bytes' | 'tasks'
   readonly total?: number | undefined
-  /** Milliseconds. */
+  /** A monotonic clock, in milliseconds. */
   readonly now?: () => number
 }
 
 export class Progress {
-  /** May be set later, when it is known. */
+  /** Can be set later, once it is known. */
   total: number | undefined
   readonly #output: Output
   readonly #verb: string
   readonly #unit: Unit
   readonly #now: () => number
-  /** The amounts of the last redraws, the oldest first. */
+  /** Samples from recent redraws, oldest first. */
   readonly #seen: { readonly atMs: number; readonly done: number }[]
   #redrawAtMs: number
   #isShown = false
 
-  /** Writes only if `output`, which should be standard error, is a terminal. */
+  /** `output` should be stderr. Nothing is written unless it is a terminal. */
   constructor(output: Output, { verb, unit, total, now = () => performance.now() }: ProgressOptions) {
     this.total = total
     this.#output = output
@@ -39,7 +40,7 @@ export class Progress {
     this.#redrawAtMs = output.isTTY === true ? atMs + TIMES.quiet : Infinity
   }
 
-  /** `done`: since the start, in the unit. `detail` stands at the end. Cheap enough for each step of the work. */
+  /** `done` is the cumulative amount, and `detail` is appended to the line. Cheap enough to call for every item. */
   update(done: number, detail = ''): void {
     if (this.#redrawAtMs === Infinity) return
     const atMs = this.#now()
@@ -50,7 +51,7 @@ export class Progress {
     this.#draw(`${this.#text(done)}${detail}`)
   }
 
-  /** Erases the line. Call it before anything else is written. */
+  /** Erases the line. Call it before writing any other output. */
   async end(): Promise<void> {
     this.#redrawAtMs = Infinity
     if (this.#isShown) await write(this.#output, ERASE).catch(ignore)
@@ -75,7 +76,9 @@ export class Progress {
   }
 }
 
-/** Shows how many bytes went through. The line is erased at the end, also when the reader stops early. */
+/**
+ * Passes chunks through and reports their total size. The line is erased at the end, even if the consumer stops early.
+ */
 export async function* counted(chunks: AsyncIterable<Uint8Array>, progress: Progress): AsyncGenerator<Uint8Array> {
   let bytes = 0
   try {
@@ -88,15 +91,15 @@ export async function* counted(chunks: AsyncIterable<Uint8Array>, progress: Prog
   }
 }
 
-/** The work does not fail because nobody sees how far it is. */
+/** A failure to display progress must not fail the operation. */
 const ignore = (): void => {}
 
 interface Unit {
   readonly show: (amount: number) => string
   readonly name: string
-  /** Not shown for what takes seconds each. */
+  /** Suffix of the rate. Without one, no rate is shown, which suits units that take seconds each. */
   readonly rate?: string
-  /** The speed is that of this time: longer for what is done in large steps. */
+  /** The window over which the rate is averaged. It is longer for units that advance in large steps. */
   readonly rateWindowMs: number
 }
 

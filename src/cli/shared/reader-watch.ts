@@ -1,12 +1,16 @@
-// Detects that an output has lost its reader, even while nothing is written: `quorate watch KEY | head -1` must not wait for the next change.
-// This needs a poll of the pipe, which Node.js does not offer and GNU `tail` does.
+// Detects that the reader of a pipe has exited, even while nothing is written, so that `quorate watch KEY | head -1`
+// does not wait for the next change. This requires polling the pipe, which GNU `tail` can do and Node.js cannot.
 import { spawn } from 'node:child_process'
 import { fstatSync } from 'node:fs'
 
-/** Works for pipes with GNU `tail` only; otherwise the next write fails. Returns a function that ends the watch. */
+/**
+ * Works only for pipes and with GNU `tail`; otherwise the next write detects the closed pipe. Returns a function that
+ * stops watching.
+ */
 export function watchReader(fd: number, onGone: () => void): () => void {
   if (!fstatSync(fd).isFIFO()) return () => {}
-  // `tail` shares the output. SIGPIPE ends it when the output has no reader. It also ends within a second after this process.
+  // `tail` inherits the pipe and dies of SIGPIPE when the reader exits. It also exits within a second after this
+  // process does.
   const poller = spawn('tail', ['-f', `--pid=${process.pid}`, '/dev/null'], { stdio: ['ignore', fd, 'ignore'] })
   poller.unref()
   poller.on('exit', (_code, signal) => {
@@ -18,7 +22,7 @@ export function watchReader(fd: number, onGone: () => void): () => void {
     process.off('exit', end)
     poller.kill('SIGKILL')
   }
-  // While `tail` runs, the reader does not see the end of the output.
+  // The reader does not see EOF while `tail` holds the pipe open.
   process.on('exit', end)
   return end
 }

@@ -1,4 +1,4 @@
-// Runs a data command: creates its client, handles signals, and reports failures with an exit code.
+// Runs a data command: creates its client, handles signals, and maps failures to exit codes.
 import { hostname, userInfo } from 'node:os'
 import { REMARK_LIMITS } from '../../api/origin.ts'
 import { Client, ClientError } from '../../client/index.ts'
@@ -17,20 +17,22 @@ import type { StopSignal } from './signals.ts'
 export interface CommandContext {
   readonly client: Client
   readonly io: DataIo
-  /** Fires when the command must end and report the outcome of its write. The reason is the {@link StopSignal}. */
+  /** Aborted when the command must stop and report the outcome of its write. The reason is the {@link StopSignal}. */
   readonly signal: AbortSignal
 }
 
 export interface CommandNature {
-  /** Signals that the command handles. Other signals end the process at once. */
+  /** The signals that the command handles. Other signals terminate the process immediately. */
   readonly endsAt?: readonly StopSignal[]
-  /** The command prints until it is stopped, so it also ends when stdout has lost its reader. */
+  /** The command prints until it is stopped, so it also exits when stdout is closed. */
   readonly isEndless?: boolean
-  /** Hints for errors whose general hint does not fit this command. */
+  /** Command-specific hints that override the default ones. */
   readonly hints?: Hints
 }
 
-/** Runs a command with its own client. Failures of the user or the cluster set the exit code; only bugs reject. */
+/**
+ * Runs a command with its own client. Usage and cluster errors set the exit code; the promise rejects only on a bug.
+ */
 export async function runCommand(
   io: DataIo,
   options: CommonOptions,
@@ -41,7 +43,7 @@ export async function runCommand(
   const unlisten = io.onSignals(endsAt, (signal) => {
     if (controller.signal.aborted) return
     controller.abort(signal)
-    // After this time, a second signal ends the process at once.
+    // After this delay, a second signal terminates the process immediately.
     setTimeout(unlisten, SAME_SIGNAL_MS).unref()
   })
   const unwatch = isEndless ? io.onReaderGone(() => controller.abort()) : undefined
@@ -64,8 +66,9 @@ export async function runCommand(
 }
 
 /**
- * Single writes use no session, because opening and closing it would be two more writes. With a timeout, the client waits for a cluster that
- * is starting; without one, it fails at once when no endpoint accepts connections.
+ * Commands with a single write use no session, because opening and closing it would take two more writes. With an
+ * explicit timeout, the client waits for a cluster that is starting; without one, it fails immediately if no endpoint
+ * accepts connections.
  */
 export function openClient(options: CommonOptions, { sessions }: { sessions: boolean }): Client {
   const { endpoints, timeout: timeoutMs, ca, cert, key, tokenFile } = options
@@ -75,14 +78,17 @@ export function openClient(options: CommonOptions, { sessions }: { sessions: boo
   return new Client({ endpoints, timeoutMs, sessions, tls, ...identityOf(tokenFile) }, ports)
 }
 
-/** The token, or without one a name for the history. Not from a flag: arguments are visible to others. A file that is named by a flag wins. */
+/**
+ * Returns the token, or else a client name for the history. A token file takes precedence over QUORATE_TOKEN. No flag
+ * takes the token itself, because arguments are visible to other users.
+ */
 function identityOf(tokenFile: string | undefined): Pick<ClientOptions, 'name' | 'token' | 'tokenFile'> {
   const token = process.env['QUORATE_TOKEN']?.trim() ?? ''
   if (tokenFile !== undefined) return { tokenFile }
   return token === '' ? { name: userName() } : { token }
 }
 
-/** `ada@laptop`. */
+/** For example `ada@laptop`. */
 function userName(): string {
   const all = `${userOf()}@${hostname()}`.replaceAll(/\p{Cc}/gu, '')
   return Array.from(all).slice(0, REMARK_LIMITS.client).join('')
@@ -92,12 +98,12 @@ function userOf(): string {
   try {
     return userInfo().username
   } catch {
-    // In containers, the number of the user may have no name.
+    // In a container, the user id may have no passwd entry.
     return String(process.getuid?.() ?? 'unknown')
   }
 }
 
-/** The bounds of a range. With --key64 they are base64url, like KEY. */
+/** Returns the bounds of a range. With --key64 they are base64url, like KEY. */
 export function boundsOf(options: RangeCommandOptions & { readonly key64?: true }): RangeOptions {
   const bound = (name: 'prefix' | 'from' | 'to'): { [name: string]: string | Uint8Array } => {
     const text = options[name]
@@ -106,7 +112,7 @@ export function boundsOf(options: RangeCommandOptions & { readonly key64?: true 
   return { ...bound('prefix'), ...bound('from'), ...bound('to') }
 }
 
-/** The argument, decoded if it is base64url. */
+/** Returns the argument, decoded from base64url if requested. */
 export function argumentBytes(text: string, isBase64: boolean | undefined, what: string): string | Uint8Array {
   if (isBase64 !== true) return text
   const bytes = fromBase64url(text)

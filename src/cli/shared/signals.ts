@@ -1,10 +1,10 @@
-// The signals that tell a process to end.
+// The signals that request termination.
 
 export const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT'] as const
 export type StopSignal = (typeof STOP_SIGNALS)[number]
 
 /**
- * Signals within this time count as one: npm and `timeout` repeat a signal that the process group has already got. A later one is a second
- * request. Milliseconds.
+ * Signals within this interval count as one, because npm and `timeout` forward a signal that the process group has
+ * already received. A later signal is a second request.
  */
 export const SAME_SIGNAL_MS = 500

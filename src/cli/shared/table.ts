@@ -1,4 +1,4 @@
-// Tables with aligned columns and without lines.
+// Formats borderless tables with aligned columns.
 import Table from 'cli-table3'
 import { printable } from './output.ts'
 
@@ -22,7 +22,7 @@ const NO_LINES = {
 
 export type Cell = string | number | boolean | null
 
-/** Formats a table. null is shown as a dash. */
+/** Null and empty cells are shown as a dash. */
 export function tableText(head: readonly string[], rows: readonly (readonly Cell[])[]): string {
   const table = new Table({
     head: [...head],

@@ -1,4 +1,4 @@
-// Arguments, options and help of `export` and `import`. Their code is loaded when they run.
+// Arguments, options and help of `export` and `import`. The implementations are loaded on demand.
 import { Option } from 'commander'
 import type { Command } from 'commander'
 import type { DataIo } from '../shared/data-io.ts'
@@ -15,7 +15,7 @@ import type { EtcdOptions } from '../from-etcd/etcd-options.ts'
 import type { ExportOptions } from './export.ts'
 import type { ImportOptions } from './import.ts'
 
-/** How long a long copy waits for nodes that do not answer. Milliseconds. */
+/** How long an export or import waits for unavailable nodes by default. */
 export const PATIENCE_MS = 30_000
 
 const EXPORT_HELP = `

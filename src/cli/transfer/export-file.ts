@@ -1,4 +1,5 @@
-// A file that appears under its name when it is complete. Until then it has another name, and if the work fails, it is removed.
+// A file that is written under a temporary name and renamed when it is complete. The temporary file is removed on
+// failure.
 import { open, realpath, rename, rm, stat } from 'node:fs/promises'
 import type { FileHandle } from 'node:fs/promises'
 import { dirname } from 'node:path'
@@ -20,10 +21,10 @@ export class NewFile {
       const known = await stat(path).catch(() => undefined)
       // Renaming a file over a device or a pipe would replace it.
       if (known?.isFile() === false) throw new Error('it is not a file; use > instead')
-      // A link stays, and its target is replaced.
+      // For a symbolic link, replace the target and keep the link.
       const target = known === undefined ? path : await realpath(path)
       const temporary = `${target}.${process.pid}.tmp`
-      // What only its owner could read stays so.
+      // Preserve the permissions of an existing file.
       return new NewFile(target, temporary, await open(temporary, 'w', known && known.mode & 0o777))
     })
   }
@@ -32,7 +33,7 @@ export class NewFile {
     return orFailure(this.#path, () => this.#handle.writeFile(text))
   }
 
-  /** Resolves when the content is durable under the file's name. */
+  /** Resolves when the content is durable under the final name. */
   finish(): Promise<void> {
     return orFailure(this.#path, async () => {
       await this.#handle.sync()
@@ -47,7 +48,7 @@ export class NewFile {
     })
   }
 
-  /** Removes the file unless it is finished. */
+  /** Removes the temporary file, if it still exists. */
   async discard(): Promise<void> {
     await this.#handle.close().catch(() => {})
     await rm(this.#temporary, { force: true })

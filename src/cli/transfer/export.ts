@@ -1,5 +1,5 @@
-// `quorate export`: the entries of a range at one revision as lines of JSON, like those of `GET /v1/kv`. The last line tells a reader that
-// nothing is missing.
+// `quorate export`: writes a range at one revision as JSON lines, in the format of `GET /v1/kv`. A trailer line marks
+// the export as complete.
 import type { Client } from '../../client/index.ts'
 import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
@@ -18,7 +18,7 @@ export interface ExportOptions extends KeyOptions, RangeCommandOptions {
   readonly output?: string
 }
 
-/** Lines are written in pieces of about this length. Characters. */
+/** Output is buffered and written in chunks of about this many characters. */
 const PIECE_LENGTH = 65_536
 
 export const exportRange = (io: DataIo, options: ExportOptions): Promise<void> =>
@@ -41,11 +41,11 @@ export const exportRange = (io: DataIo, options: ExportOptions): Promise<void> =
         await file.discard()
       }
     },
-    // The file must be removed.
+    // Handle all stop signals, so that the temporary file is removed.
     { endsAt: STOP_SIGNALS },
   )
 
-/** A reader that is gone has not got everything, so this is an error. */
+/** A closed stdout is an error here, because the reader has received an incomplete export. */
 async function writeOut(io: DataIo, text: string): Promise<void> {
   if (!(await write(io.stdout, text)))
     throw new CommandFailure('OUTPUT', EXIT.notApplied, 'the output has lost its reader before the export was complete')
@@ -62,13 +62,13 @@ async function exportTo(
   take: (text: string) => Promise<unknown>,
 ): Promise<End> {
   const range = { ...boundsOf(options), revision: options.revision, timeoutMs: options.timeout ?? PATIENCE_MS, signal }
-  // Entries that are printed on the terminal are progress enough.
+  // No progress line is needed if the entries are printed to the terminal.
   const isPrinted = options.output === undefined && io.stdout.isTTY === true
   const progress = isPrinted ? undefined : new Progress(io.stderr, { verb: 'exported', unit: 'keys' })
   if (progress !== undefined && io.stderr.isTTY === true)
     void client.count(range).then(
       (total) => (progress.total = total),
-      // The scan meets the same failure, and reports it.
+      // The scan encounters the same failure and reports it.
       () => {},
     )
   const scan = client.scan(range)
@@ -78,7 +78,7 @@ async function exportTo(
   try {
     for await (const entry of scan) {
       const { lease, ttlMs } = entry
-      // An import needs the time. Entries of past revisions, and those behind a break of the connection, come without it.
+      // An import needs the TTL, which entries lack at past revisions and after a reconnect.
       const isTimed = lease === undefined || ttlMs !== undefined
       const line = isTimed ? entryJson(entry) : { ...entryJson(entry), ttlMs: await leases.remainingMs(lease) }
       text += `${JSON.stringify(line)}\n`
@@ -100,7 +100,7 @@ async function exportTo(
   return end
 }
 
-/** The remaining time of each lease, read once, when the first entry needs it. */
+/** The remaining TTL of each lease, fetched once on first use. */
 class Leases {
   readonly #client: Client
   readonly #timeoutMs: number

@@ -1,4 +1,5 @@
-// The exports of other stores, each of which is one JSON document: `etcdctl get --prefix '' -w json` and `consul kv export`.
+// Readers for input that is a single JSON document: `etcdctl get --prefix '' -w json`, `consul kv export`, and arrays
+// of entries.
 import { isObject } from '../../client/values/json.ts'
 import type { JsonObject } from '../../client/values/json.ts'
 import { InputError } from './import-entry.ts'
@@ -8,13 +9,16 @@ import { entryOf } from './import-lines.ts'
 
 const CUT_SHORT = 'ends within the document'
 
-/** `{"header": …, "kvs": [{"key", "value", "lease", …}], "more": true, "count": N}`. Members that are zero or empty are absent. */
+/**
+ * Reads `{"header": …, "kvs": [{"key", "value", "lease", …}], "more": true, "count": N}`. etcd omits zero and empty
+ * fields.
+ */
 export class EtcdReader implements EntryReader {
   readonly #json = new JsonChunks(['$.kvs.*', '$.count', '$.more'], (value, key) => this.#take(value, key))
   #entries: ImportedEntry[] = []
   #entryCount = 0
   #hasValue = false
-  /** Keys of the range, of which `--limit` may have left some out. */
+  /** The number of keys in the range. With `--limit`, the document contains fewer. */
   #count = 0
 
   push(chunk: Buffer): readonly ImportedEntry[] {
@@ -45,7 +49,7 @@ export class EtcdReader implements EntryReader {
     this.#entries.push({
       key: bytesOf(entry, 'key', this.#entryCount),
       value: entry['value'] === undefined ? new Uint8Array(0) : bytesOf(entry, 'value', this.#entryCount),
-      // The number may be too large to be exact. It means nothing in another store.
+      // The id may exceed the precision of a number, but only its presence matters.
       hasLease: lease !== undefined && Number(lease) !== 0,
     })
   }

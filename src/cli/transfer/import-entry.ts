@@ -1,34 +1,33 @@
-// What every format of an import gives, and the error of input that is none.
+// The types that all import formats share.
 import type { Key } from '../../client/index.ts'
 
 export interface ImportedEntry {
   readonly key: Key
   readonly value: Uint8Array
   readonly contentType?: string | undefined
-  /** Milliseconds. */
   readonly ttlMs?: number | undefined
-  /** The key was to end with a lease. Without `ttlMs`, the input does not say when. */
+  /** Whether the key had a lease. If `ttlMs` is undefined, the input does not include its TTL. */
   readonly hasLease: boolean
-  /** Why the entry cannot be what it was in the other store. */
+  /** Set if the exporting tool has corrupted the entry; describes how. */
   readonly damage?: string | undefined
 }
 
-/** Turns the chunks of an input into entries. */
+/** Parses chunks of input into entries. */
 export interface EntryReader {
-  /** The entries that end in this chunk. Throws an {@link InputError}. */
+  /** Returns the entries that this chunk completes. Throws an {@link InputError} for invalid input. */
   push(chunk: Buffer): readonly ImportedEntry[]
-  /** There are no more chunks. */
+  /** Signals the end of the input. */
   end(): InputEnd
 }
 
 export interface InputEnd {
-  /** Entries that only the end has completed. */
+  /** The entries that the end of the input completes. */
   readonly entries: readonly ImportedEntry[]
-  /** Why the input is incomplete, if it is: continues a sentence that begins with its name. */
+  /** Set if the input is incomplete. The text continues a sentence that starts with the input's name. */
   readonly lack?: string | undefined
 }
 
-/** The input is no export. The message says where and why. */
+/** The input is malformed. The message gives the position and the reason. */
 export class InputError extends Error {
   override readonly name = 'InputError'
 }

@@ -1,10 +1,11 @@
-// A flat JSON object, such as {"shop/theme": "dark", "shop/port": 8080}: each member is a key with its value.
+// Reads a flat JSON object, such as {"shop/theme": "dark", "shop/port": 8080}, in which each member is a key and its
+// value.
 import { LONE_SURROGATE } from '../../client/values/key-path.ts'
 import { InputError } from './import-entry.ts'
 import type { EntryReader, ImportedEntry, InputEnd } from './import-entry.ts'
 import { JsonChunks, membersOf } from './import-json.ts'
 
-/** Unlike the other formats, this one is held in memory. */
+/** The size is limited because, unlike the other formats, this one is held in memory. */
 const MEBIBYTES_MAX = 64
 
 export class FlatReader implements EntryReader {

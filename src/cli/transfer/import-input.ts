@@ -1,4 +1,4 @@
-// Recognises what an input is by its content: the encoding of its text, and which store has written it.
+// Detects the text encoding and the format of an import from its content.
 import { encodingOf } from '../../config/file-text.ts'
 import { ArrayReader, EtcdReader } from './import-documents.ts'
 import { InputError } from './import-entry.ts'
@@ -7,14 +7,14 @@ import { FlatReader } from './import-flat.ts'
 import { membersOf } from './import-json.ts'
 import { ENTRY_MEMBERS, LineReader } from './import-lines.ts'
 
-/** Enough to tell the formats apart, whatever white space an editor has added. Bytes. */
+/** Enough to distinguish the formats, even with whitespace added by an editor. */
 const BEGINNING_MAX = 4_096
 const GZIP = Buffer.of(0x1f, 0x8b)
 
 export class InputReader implements EntryReader {
   #beginning = Buffer.alloc(0)
   #reader: EntryReader | undefined
-  /** Windows PowerShell redirects to UTF-16. */
+  /** Set for UTF-16, which Windows PowerShell produces when redirecting output. */
   #decoder: InstanceType<typeof TextDecoder> | undefined
 
   push(chunk: Buffer): readonly ImportedEntry[] {
@@ -31,7 +31,7 @@ export class InputReader implements EntryReader {
     return { ...rest, entries: [...entries, ...rest.entries] }
   }
 
-  /** `isEnough`: decides, whatever there is. */
+  /** Waits for more input if the format is still ambiguous, unless `mustDecide` is set. */
   #recognise(isEnough: boolean): readonly ImportedEntry[] {
     const bytes = this.#beginning
     if (bytes.subarray(0, 2).equals(GZIP))
@@ -64,10 +64,12 @@ export class InputReader implements EntryReader {
 const BYTE_ORDER_MARK = Buffer.of(0xef, 0xbb, 0xbf)
 
 const ENTRY_CORE = /^"(?:key|value)(?:64)?"$/
-/** Members that only a document of etcd has, with the first token of their values. */
+/** Members that identify an etcd document, each with the first token of its value. */
 const ETCD_MARK = /^(?:"header"\{|"kvs"\[)$/
 
-/** Undefined if the beginning does not tell. `isEnough`: no more of the input is going to be inspected. */
+/**
+ * Chooses the reader, or returns undefined if more input is needed. `mustDecide` means that no more will be inspected.
+ */
 function readerOf(beginning: string, isEnough: boolean): EntryReader | undefined {
   const first = beginning.trimStart()[0]
   if (first === undefined) return undefined

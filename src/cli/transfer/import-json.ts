@@ -1,8 +1,8 @@
-// A JSON document that arrives in chunks. Only the wanted parts of it are in memory, and a fault has its line and column.
+// A streaming JSON parser that keeps only the selected values in memory and reports errors with line and column.
 import { JSONParser, TokenType } from '@streamparser/json'
 import { InputError } from './import-entry.ts'
 
-/** Makes long strings faster. Bytes. */
+/** Size of the parser's string buffer in bytes, which speeds up long strings. */
 const STRING_BUFFER = 65_536
 
 export const duplicateText = (name: string): string => `the member ${JSON.stringify(name)} occurs more than once`
@@ -11,21 +11,21 @@ class DuplicateMemberError extends Error {}
 
 export class JsonChunks {
   readonly #parser: JSONParser
-  /** The parser would silently replace bytes that are not UTF-8. */
+  /** Validates the input, because the parser would silently replace invalid UTF-8. */
   readonly #utf8 = new TextDecoder('utf-8', { fatal: true })
-  /** Bytes of all chunks before this one. */
+  /** Total size of the previous chunks. */
   #before = 0
-  /** Offset of the token that is being parsed. */
+  /** Offset of the current token. */
   #token = 0
   #line = 1
-  /** Offset of the first byte of that line. */
+  /** Offset of the start of the current line. */
   #lineStart = 0
   /** The member names of each open object. The parser would silently keep the last of two members with one name. */
   readonly #names: Set<string>[] = []
   /** The previous token, if it is a string. */
   #lastString: string | undefined
 
-  /** `onValue` gets the values at `paths`, such as `$.kvs.*`, each with its key or index. */
+  /** `onValue` receives the values at `paths`, such as `$.kvs.*`, each with its key or index. */
   constructor(paths: string[], onValue: (value: unknown, key: string | number | undefined) => void) {
     this.#parser = new JSONParser({ paths, keepStack: false, stringBufferSize: STRING_BUFFER })
     this.#parser.onToken = ({ token, value, offset }) => {
@@ -35,7 +35,7 @@ export class JsonChunks {
     this.#parser.onValue = ({ value, key }) => onValue(value, key)
   }
 
-  /** Throws an {@link InputError} where the text stops being JSON, or repeats a member of an object. */
+  /** Throws an {@link InputError} on a syntax error or a duplicate member. */
   write(chunk: Buffer): void {
     this.#checkEncoding(chunk)
     try {
@@ -51,7 +51,7 @@ export class JsonChunks {
     this.#before += chunk.length
   }
 
-  /** Whether the document is complete. */
+  /** Returns whether the document is complete. */
   end(): boolean {
     if (this.#parser.isEnded) return true
     try {
@@ -94,7 +94,7 @@ export class JsonChunks {
 
 const NEWLINE = 0x0a
 
-/** Offset of the first byte that is not JSON. The length of a text that only ends too early. */
+/** Returns the offset of the first syntax error, or the length of the text if it is merely truncated. */
 export function faultIn(text: Buffer): number {
   const parser = new JSONParser({ paths: [] })
   let token = 0
@@ -109,18 +109,18 @@ export function faultIn(text: Buffer): number {
   }
 }
 
-/** Errors of the tokenizer name the byte, those of the parser concern the last token. */
+/** Tokenizer errors include a byte offset; parser errors refer to the last token. */
 function offsetOf({ message }: Error, token: number): number {
   const byte = /absolute position "(\d+)"/.exec(message)?.[1]
   return byte === undefined ? token : Number(byte)
 }
 
-/** A string, which may be cut off, a punctuation mark, or a literal. */
+/** Matches a string (possibly truncated), a punctuation mark, or a literal. */
 const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"?|[{}[\]:,]|[^\s"{}[\]:,]+/g
 
 /**
- * The members of the object with which `text` begins, as source text: the quoted name, and the first token of the value.
- * Does not validate the text, which may be cut off. Returns whether the object is closed.
+ * Yields the members of the object at the start of `text`, as source text: the quoted name and the first token of the
+ * value. The text is not validated and may be truncated. Returns whether the object is closed.
  */
 export function* membersOf(text: string): Generator<readonly [name: string, token: string], boolean> {
   let depth = 0
@@ -138,7 +138,7 @@ export function* membersOf(text: string): Generator<readonly [name: string, toke
 /** Matches after each member name that does not end in a backslash, and rarely elsewhere. */
 const NAME_END = /(?<!\\)"\s*:/g
 
-/** The first repeated member name in `text`, a valid JSON object with `distinct` different names. */
+/** Returns the first duplicate member name in `text`, a valid JSON object with `distinct` different names. */
 export function duplicateIn(text: string, distinct: number): string | undefined {
   // Counting is much faster than tokenizing, and settles almost every line of an export.
   if (text.match(NAME_END)?.length === distinct) return undefined

@@ -1,5 +1,5 @@
-// Exports of Quorate: an entry a line, as `GET /v1/kv` has them, and a last line by which a complete file is known.
-// Hand-written entries have no revisions and need no last line.
+// Reads Quorate's export format: one entry per line, as in `GET /v1/kv`, followed by a trailer line that marks the
+// export as complete. Hand-written entries have no revisions and need no trailer.
 import { isUtf8 } from 'node:buffer'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { isCount, isObject, keyOfJson, valueOfJson } from '../../client/values/json.ts'
@@ -9,7 +9,7 @@ import { InputError } from './import-entry.ts'
 import type { EntryReader, ImportedEntry, InputEnd } from './import-entry.ts'
 import { duplicateIn, duplicateText, faultIn, membersOf } from './import-json.ts'
 
-/** A key and a value of the largest size, each byte escaped as \u0000, with room for the rest. */
+/** Fits the largest key and value with every byte escaped as \u0000, plus the other fields. */
 const LINE_BYTES_MAX = 8 * WIRE_LIMITS.valueBytesMax
 
 export const ENTRY_MEMBERS: ReadonlySet<string> = new Set([
@@ -30,14 +30,14 @@ export const ENTRY_MEMBERS: ReadonlySet<string> = new Set([
 ])
 
 export class LineReader implements EntryReader {
-  /** The beginning of a line that has not ended. */
+  /** The start of an unterminated line. */
   #rest: Buffer[] = []
   #restLength = 0
-  /** Of the last line that has ended. */
+  /** The number of the last complete line. */
   #line = 0
-  /** Entries since the last line that ends an export. */
+  /** The number of entries since the last trailer. */
   #count = 0
-  /** An exported entry was read, and the last line of its export was not. */
+  /** True between an exported entry and the trailer of its export. */
   #isInExport = false
   #isEmpty = true
   #endsWithReturn = false
@@ -84,7 +84,7 @@ export class LineReader implements EntryReader {
     const entries: ImportedEntry[] = []
     for (const text of lines.toString('utf8').split('\n')) {
       this.#line++
-      // Files that were saved with a byte-order mark may have been joined.
+      // Concatenated files may have a byte order mark on any line.
       const line = text.startsWith('\ufeff') ? text.slice(1) : text
       if (/^\s*$/.test(line)) continue
       const document = this.#parse(line)
@@ -115,7 +115,7 @@ export class LineReader implements EntryReader {
     return document
   }
 
-  /** Several exports may follow each other. */
+  /** Checks the trailer's count. The input may contain several concatenated exports. */
   #endExport({ count }: JsonObject): void {
     if (count !== this.#count)
       this.#lack ??= `lacks entries before line ${this.#line}: it has ${this.#count} of ${String(count)}`
@@ -151,7 +151,7 @@ export class LineReader implements EntryReader {
 const NEWLINE = 0x0a
 const RETURN = 0x0d
 
-/** Whether a line is the beginning of a JSON text, rather than malformed. */
+/** Whether a line is a truncated JSON text, as opposed to a malformed one. */
 function isUnfinished(line: Buffer): boolean {
   const text = line.toString('utf8')
   const members = membersOf(text)
@@ -165,7 +165,7 @@ const ALTERNATIVES = [
   ['value', 'value64'],
 ] as const
 
-/** Checks an entry in Quorate's format. `where` names its position in the input, for errors. */
+/** Validates an entry in Quorate's format. `where` is its position in the input, for error messages. */
 export function entryOf(document: JsonObject, where: string): ImportedEntry {
   const invalid = (why: string): InputError => new InputError(`${where}: ${why}`)
   for (const name in document)

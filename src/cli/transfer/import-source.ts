@@ -1,4 +1,5 @@
-// The file or the standard input of an import. A file can be read twice: once to check it, before anything is written.
+// The input of an import: a file or standard input. A file is read twice, so that it can be validated before anything
+// is written.
 import { createReadStream } from 'node:fs'
 import { stat } from 'node:fs/promises'
 import { asBuffer } from '../../lib/bytes.ts'
@@ -9,19 +10,19 @@ import { InputReader } from './import-input.ts'
 import { CommandFailure, EXIT } from '../shared/output.ts'
 import { Progress } from '../shared/progress.ts'
 
-/** Bytes that are read at once. The entries of larger chunks live so long that collecting them takes half of the time. */
+/** With larger chunks, entries live so long that garbage collection takes half of the running time. */
 const CHUNK_BYTES = 65_536
 
 type Source = AsyncIterable<Uint8Array> & { destroy(): unknown }
 
 export class ImportSource {
-  /** For messages. */
+  /** The name used in messages. */
   readonly name: string
   readonly #io: DataIo
   readonly #path: string | undefined
   readonly #signal: AbortSignal
 
-  /** `file`: a path, or `-` for standard input. */
+  /** `file` is a path, or `-` for standard input. */
   constructor(io: DataIo, file: string, signal: AbortSignal) {
     this.#io = io
     this.#path = file === '-' ? undefined : file
@@ -30,8 +31,8 @@ export class ImportSource {
   }
 
   /**
-   * Reads a file to its end. Resolves with the number of its entries; undefined for a pipe, which can be read only once. Throws if it is
-   * invalid, or incomplete without `allowsIncomplete`.
+   * Validates a file and resolves with its number of entries, or with undefined for a pipe, which can be read only
+   * once. Throws if the file is invalid, or if it is incomplete and `allowsIncomplete` is false.
    */
   async check(allowsIncomplete: boolean): Promise<number | undefined> {
     const size = await this.#sizeOfFile()
@@ -52,8 +53,8 @@ export class ImportSource {
   }
 
   /**
-   * Passes all entries on, with the number of bytes so far. Resolves with why the input is incomplete, if it is. Throws an {@link InputError}
-   * that names the input.
+   * Passes all entries to `take`, with the number of bytes read so far. If the input is incomplete, resolves with the
+   * reason. Throws an {@link InputError} that names the input.
    */
   async read(take: (entries: readonly ImportedEntry[], bytes: number) => unknown): Promise<string | undefined> {
     const reader = new InputReader()
@@ -84,11 +85,11 @@ export class ImportSource {
     return this.#path === undefined ? this.#io.stdin : createReadStream(this.#path, { highWaterMark: CHUNK_BYTES })
   }
 
-  /** Undefined for what is no file, such as the pipe of `<(command)`. */
+  /** Resolves with undefined for anything but a regular file, such as the pipe of `<(command)`. */
   async #sizeOfFile(): Promise<number | undefined> {
     if (this.#path === undefined) return undefined
     const found = await stat(this.#path).catch(() => undefined)
-    // A missing file fails when it is opened.
+    // A missing file is reported when it is opened.
     return found === undefined || found.isFile() ? (found?.size ?? 0) : undefined
   }
 }

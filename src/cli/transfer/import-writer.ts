@@ -1,4 +1,5 @@
-// Writes imported entries through the client's session, many in a transaction; what is equal already is not written at all.
+// Writes imported entries in batched transactions through the client's session. Entries that are already identical are
+// not written.
 import type { PutCommand } from '../../api/commands.ts'
 import { checkCommand } from '../../client/batches/batch-request.ts'
 import { ClientError } from '../../client/index.ts'
@@ -13,47 +14,47 @@ import { shownBytes } from '../shared/output.ts'
 
 const BATCH = {
   entries: 500,
-  /** Entries of a transaction, nearly as many as it may have. */
+  /** Entries per transaction, just under the limit. */
   atomic: 125,
-  /** Also fit into a transaction. A single entry may have more. */
+  /** Keeps each transaction under the size limit. A single entry may be larger. */
   bytes: 1_048_576,
-  /** One is compared while another is written, and the next is on its way. */
+  /** Concurrent batches, so that parsing, comparing and writing overlap. */
   inflight: 4,
 } as const
 
 export interface WriteRules {
   readonly ifAbsent: boolean
   readonly isDryRun: boolean
-  /** Entries outside `from` are left out; `to` replaces it. */
+  /** Entries outside the prefix `from` are skipped. In the others, `to` replaces it. */
   readonly prefix: { readonly from: KeyString; readonly to: KeyString } | undefined
-  /** For keys whose lease has no time in the input. Milliseconds. */
+  /** The TTL for leased keys whose TTL is not in the input. */
   readonly leaseTtlMs: number | undefined
   readonly note: string | undefined
   readonly timeoutMs: number
   readonly signal: AbortSignal
 }
 
-/** Why an entry was not written, though it is not equal. */
+/** Why an entry that differs from the store was not written. */
 export type LeftOut = 'outside-prefix' | 'existing' | 'lease-without-time' | 'refused'
 
 export class ImportWriter {
-  /** Keys that were written, or would be without `isDryRun`. */
+  /** The number of keys written, or that would be written in a dry run. */
   written = 0
-  /** Keys that had the same value, content type and kind of lifetime. */
+  /** The number of keys that already had the same value and content type, and likewise had or lacked a TTL. */
   equal = 0
   readonly leftOut = new Map<LeftOut, number>()
-  /** The first refused keys, with the reason. */
+  /** The first few rejected keys, with the reasons. */
   readonly refusals: string[] = []
   readonly #client: Client
   readonly #rules: WriteRules
   #batch: Item[] = []
   #batchBytes = 0
   readonly #running = new Set<Promise<void>>()
-  /** Keys of the batch and of those that are running. */
+  /** The keys in the current batch and in the batches in flight. */
   readonly #unfinished = new Set<KeyString>()
-  /** No batch so far has met keys of the store. */
+  /** True as long as no batch has overlapped existing keys. */
   #isFresh = true
-  /** The store had no key between these two. Undefined as an end: none above the first. */
+  /** A range that is known to contain no keys. If `to` is undefined, it is unbounded. */
   #gap: { readonly after: KeyString; readonly to: KeyString | undefined } | undefined
   #failure: unknown
 
@@ -62,12 +63,12 @@ export class ImportWriter {
     this.#rules = rules
   }
 
-  /** Resolves when there is room for more. Throws the first failure of a write. */
+  /** Resolves when the writer can accept more entries. Throws the first write failure. */
   async write(entries: readonly ImportedEntry[]): Promise<void> {
     for (const entry of entries) {
       const item = this.#itemOf(entry)
       if (item === undefined) continue
-      // The last of several entries with one key counts, as in the input.
+      // Preserve the input order for duplicate keys, so that the last entry wins.
       if (this.#unfinished.has(item.name)) await this.finish()
       if (this.#batch.length > 0 && this.#batchBytes + item.bytes > BATCH.bytes) await this.#send()
       this.#unfinished.add(item.name)
@@ -84,7 +85,7 @@ export class ImportWriter {
     this.#checkFailure()
   }
 
-  /** Resolves when nothing is under way, also after a failure. */
+  /** Resolves when no batch is in flight, even after a failure. */
   async settled(): Promise<void> {
     await Promise.all(this.#running)
   }
@@ -103,10 +104,10 @@ export class ImportWriter {
     if (this.#failure !== undefined) throw this.#failure
   }
 
-  /** Never rejects. All reads of a turn of the event loop share a request, and so do all writes. */
+  /** Never rejects. The client combines the reads of one event loop turn into one request, and likewise the writes. */
   async #run(batch: readonly Item[]): Promise<void> {
     let wanted = batch
-    // Undefined after a failure: what waited for nodes that do not answer must not wait again.
+    // A failed attempt yields undefined and skips the comparison, which would otherwise wait for the timeout again.
     if ((await this.#attempt(() => this.#areNew(batch))) === false) {
       const compared = await Promise.all(batch.map((item) => this.#attempt(() => this.#compare(item))))
       wanted = compared.filter((item) => item !== undefined)
@@ -115,7 +116,7 @@ export class ImportWriter {
     for (const { name } of batch) this.#unfinished.delete(name)
   }
 
-  /** Keeps the first error, and resolves with undefined. */
+  /** On failure, records the first error and resolves with undefined. */
   async #attempt<T>(step: () => Promise<T>): Promise<T | undefined> {
     try {
       return await step()
@@ -126,8 +127,8 @@ export class ImportWriter {
   }
 
   /**
-   * Whether the store has no key from the first to the last of the batch: a single read instead of one for each. Where keys come in their order, it
-   * tells the same of the batches that follow.
+   * Whether the store has no keys in the range that the batch spans. This takes one read instead of one per key, and
+   * for sorted input the same read also covers the following batches.
    */
   async #areNew(batch: readonly Item[]): Promise<boolean> {
     if (!this.#isFresh) return false
@@ -149,7 +150,7 @@ export class ImportWriter {
     return isBelow(to)
   }
 
-  /** Resolves with the entry if it needs a write, and counts it if not. */
+  /** Resolves with the item if it needs a write; otherwise counts it as equal or skipped. */
   async #compare(item: Item): Promise<Item | undefined> {
     const { timeoutMs, signal, ifAbsent } = this.#rules
     const { entry, ttlMs } = item
@@ -166,7 +167,7 @@ export class ImportWriter {
     return undefined
   }
 
-  /** A condition is for a key alone, so it needs a write of its own. */
+  /** With --if-absent, each key needs its own write, because the condition applies per key. */
   #writes(items: readonly Item[]): (() => Promise<void>)[] {
     if (this.#rules.ifAbsent) return items.map((item) => () => this.#putIfAbsent(item))
     const { atomic } = BATCH
@@ -192,13 +193,13 @@ export class ImportWriter {
       if (!isDryRun) await this.#client.put(key, value, { contentType, ttlMs, ifAbsent: true, note, timeoutMs, signal })
       this.written++
     } catch (error) {
-      // Another client has created the key meanwhile.
+      // Another client has created the key in the meantime.
       if (!(error instanceof ClientError) || error.code !== 'PRECONDITION_FAILED') throw error
       this.#leaveOut('existing')
     }
   }
 
-  /** Undefined if the entry is left out. */
+  /** Returns undefined if the entry is skipped. */
   #itemOf(entry: ImportedEntry): Item | undefined {
     const { prefix, leaseTtlMs } = this.#rules
     let name = keyFromBytes(typeof entry.key === 'string' ? Buffer.from(entry.key) : entry.key)
@@ -212,7 +213,7 @@ export class ImportWriter {
     const key = keyOfString(name)
     try {
       const { value, contentType } = entry
-      // A lease that is about to end has no time left.
+      // A lease that was about to expire is exported with a TTL of 0.
       const lifetime = ttlMs === undefined ? undefined : Math.max(1, ttlMs)
       const command = putCommand(key, value, { contentType, ttlMs: lifetime })
       return { name, key, entry, ttlMs: lifetime, command, bytes: checkCommand(command) }
@@ -233,7 +234,7 @@ export class ImportWriter {
 }
 
 const REFUSALS_SHOWN = 10
-/** Characters of a key in a message. */
+/** Keys in messages are truncated to this many characters. */
 const SHOWN_MAX = 100
 
 function shownKey(name: KeyString): string {
@@ -242,7 +243,7 @@ function shownKey(name: KeyString): string {
 }
 
 interface Item {
-  /** The key as the store orders it. */
+  /** The key in a form that sorts in the store's order. */
   readonly name: KeyString
   readonly key: Key
   readonly entry: ImportedEntry

@@ -1,5 +1,5 @@
-// `quorate import`: puts the entries of a file into the store. A file is checked as a whole before the first write; a pipe cannot be. Whatever
-// ends an import, the same command goes on with it, because what is equal is skipped.
+// `quorate import`: writes the entries of a file to the store. A file is validated before the first write; a pipe
+// cannot be. Identical keys are skipped, so rerunning the command resumes an interrupted import.
 import { ClientError } from '../../client/index.ts'
 import { boundString } from '../../client/values/key-path.ts'
 import { write } from '../shared/data-io.ts'
@@ -37,7 +37,7 @@ export const importFile = (io: DataIo, file: string, options: ImportOptions): Pr
       signal,
     }
     const source = new ImportSource(io, file, signal)
-    // With a session, each write can be repeated until its outcome is known.
+    // A session allows each write to be retried until its outcome is known.
     const client = openClient(options, { sessions: true })
     const writer = new ImportWriter(client, rules)
     try {
@@ -52,7 +52,7 @@ export const importFile = (io: DataIo, file: string, options: ImportOptions): Pr
     }
   })
 
-/** Resolves with why the input is incomplete, if it is. */
+/** Writes all entries. If the input is incomplete, resolves with the reason. */
 async function copy(
   io: DataIo,
   source: ImportSource,
@@ -74,9 +74,9 @@ async function copy(
   }
 }
 
-/** The error of an import that wrote a part: the same command goes on. */
+/** Adds the number of keys already written to the error of a failed import. */
 export function failureOf(error: unknown, written: number, signal: AbortSignal): unknown {
-  // The outcome of writes that were under way is unknown.
+  // "At least", because the outcome of in-flight writes is unknown.
   const part = written === 0 ? '' : ` after at least ${written} keys`
   if (signal.aborted)
     return new CommandFailure(
@@ -100,7 +100,7 @@ export function failureOf(error: unknown, written: number, signal: AbortSignal):
   })
 }
 
-/** `isAsked`: the command was told to leave them out. */
+/** `isRequested` means that the user's options asked for these keys to be skipped. */
 const REASONS: Readonly<Record<LeftOut, { readonly text: string; readonly isAsked: boolean }>> = {
   'outside-prefix': { text: 'not below --from-prefix', isAsked: true },
   existing: { text: 'in the store with another value', isAsked: true },
@@ -133,7 +133,7 @@ async function report(
   return isWhole ? EXIT.ok : EXIT.notApplied
 }
 
-/** What keys begin with in the input, and in the store. */
+/** Returns the key prefix in the input and its replacement in the store. */
 export function prefixOf(options: ImportOptions): WriteRules['prefix'] {
   const { prefix, fromPrefix = prefix, toPrefix = prefix, key64 } = options
   if (fromPrefix === undefined && toPrefix === undefined) return undefined

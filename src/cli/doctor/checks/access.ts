@@ -1,4 +1,4 @@
-// What nodes do not show: without it, nothing is known to be well.
+// Reports information that could not be retrieved, because the cluster cannot be declared healthy without it.
 import { nameOf, note, problem } from '../check.ts'
 import type { Finding, NodeFacts, Unseen, View } from '../check.ts'
 

@@ -1,4 +1,4 @@
-// Scheduled backups that are missing, old or behind.
+// Detects missing, outdated or lagging scheduled backups.
 import type { ClusterStatus } from '../../../client/index.ts'
 import { note, problem } from '../check.ts'
 import type { Check, Finding, NodeFacts } from '../check.ts'
@@ -10,21 +10,21 @@ const isAnyAway = (nodes: readonly NodeFacts[], cluster: ClusterStatus | undefin
   nodes.some(({ status }) => status === undefined) ||
   cluster?.members.some(({ reachable }) => reachable === false) === true
 
-/** The node that is away may have written the latest backup, and another one needs a minute to take over. */
+/** An unreachable node may have written the latest backup, and another node needs a minute to take over. */
 const doubtful = (finding: Finding): Finding =>
   finding.level === 'note'
     ? finding
     : { ...finding, level: 'note', why: `${finding.why}; or a node that does not answer knows of later ones` }
 
 const FIRST_BACKUP_SECONDS = 600
-/** Later writes are copied at least once an hour. */
+/** The log is archived at least once an hour; this adds a margin. */
 const LOG_LATE_SECONDS = 4_500
 
-/** Of the node that has been running for longest. Seconds. */
+/** The start time of the longest-running node, in Unix seconds. */
 const startOf = (nodes: readonly NodeFacts[]): number =>
   Math.min(...nodes.map(({ samples }) => samples?.one('process_start_time_seconds') ?? Infinity))
 
-/** A node that begins to write the backups looks for the last one first. */
+/** A node that takes over the backups must first look up the latest one, so none may be known for a while. */
 function unknownBackup(nodes: readonly NodeFacts[], nowMs: number): Finding {
   const startedAt = startOf(nodes)
   return nowMs / 1_000 - startedAt < FIRST_BACKUP_SECONDS

@@ -1,4 +1,4 @@
-// Certificates of nodes that expire.
+// Detects node certificates that have expired or expire soon.
 import { nameOf, problem } from '../check.ts'
 import type { Check, Finding, NodeFacts } from '../check.ts'
 

@@ -1,4 +1,5 @@
-// A change of voters that is not finished. Without a leader, a node that has missed it does not know of it, so each is asked.
+// Detects an unfinished change of voters. Without a leader, every node's status is consulted, because some may have
+// missed the change.
 import { note, problem } from '../check.ts'
 import type { Check } from '../check.ts'
 

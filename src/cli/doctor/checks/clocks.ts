@@ -1,11 +1,12 @@
-// Clocks that differ. Nothing that a cluster answers depends on them, but people do: with times in logs, certificates, and `restore --at`.
+// Detects clock skew. Correctness does not depend on wall clocks, but log timestamps, certificates and `restore --at`
+// do.
 import { nameOf, problem } from '../check.ts'
 import type { Check } from '../check.ts'
 
-/** Times of answers are whole seconds, and answers take a while. */
+/** Allows for the one-second resolution of the Date header and for response latency. */
 const APART_MS = 5_000
 
-/** One that differs from the median is wrong. This machine counts where the nodes alone would have no majority. */
+/** Reports each clock that deviates from the median. The local clock breaks the tie if the number of nodes is even. */
 export const clocks: Check = ({ answering }) => {
   const nodes = answering.flatMap((node) =>
     node.aheadMs === undefined ? [] : [{ name: nameOf(node), aheadMs: node.aheadMs }],

@@ -1,4 +1,5 @@
-// Endpoints that belong to several clusters, as after a recovery when machines of the lost cluster are switched on again.
+// Detects endpoints that belong to different clusters, for example when machines of a lost cluster come back after a
+// recovery.
 import { nameOf, problem } from '../check.ts'
 import type { Check } from '../check.ts'
 

@@ -1,4 +1,4 @@
-// Disks that are full, slow, or quicker than a disk can be.
+// Detects disks that are full, slow, or implausibly fast.
 import { nameOf, note, problem } from '../check.ts'
 import type { Check, Finding, NodeFacts } from '../check.ts'
 

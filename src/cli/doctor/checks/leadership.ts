@@ -1,4 +1,4 @@
-// Nodes without a leader.
+// Detects nodes that know no leader.
 import { nameOf, problem } from '../check.ts'
 import type { Check } from '../check.ts'
 

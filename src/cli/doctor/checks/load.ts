@@ -1,4 +1,4 @@
-// Nodes that have too little processor time or memory.
+// Detects nodes that are short of CPU time or cache memory.
 import { SETTINGS_SCHEMA } from '../../../config/settings.ts'
 import { nameOf, note, problem } from '../check.ts'
 import type { Check, Finding, NodeFacts } from '../check.ts'

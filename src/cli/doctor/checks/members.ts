@@ -1,4 +1,4 @@
-// Members that are away, how many there are, and what they advertise.
+// Detects unreachable voters, an unsuitable number of voters, and advertised URLs that clients cannot use.
 import { note, problem } from '../check.ts'
 import type { Check } from '../check.ts'
 

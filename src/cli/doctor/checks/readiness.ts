@@ -1,4 +1,4 @@
-// Nodes that answer, but say that they are not ready.
+// Detects nodes whose readiness checks fail.
 import { nameOf, problem } from '../check.ts'
 import type { Check, Finding, NodeFacts } from '../check.ts'
 
@@ -6,6 +6,6 @@ export const readiness: Check = ({ answering }) => answering.flatMap(unready)
 
 const unready = (node: NodeFacts): Finding[] =>
   Object.entries(node.unready ?? {})
-    // These have findings of their own.
+    // Other checks report these.
     .filter(([check]) => check !== 'leader' && check !== 'disk')
     .map(([check, reason]) => problem(`${nameOf(node)} is not ready: ${check}`, reason, 'see the log of this node'))

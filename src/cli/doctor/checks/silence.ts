@@ -1,8 +1,8 @@
-// Nodes that do not answer here.
+// Detects endpoints that are unreachable from this machine.
 import { isSamePlace, note, problem } from '../check.ts'
 import type { Check } from '../check.ts'
 
-/** Members that the leader cannot reach either have a finding of their own. */
+/** Skips members that the leader cannot reach either, because the `members` check reports them. */
 export const silence: Check = ({ nodes, cluster }) =>
   nodes
     .filter(({ status, refusal, endpoint }) => {
@@ -11,7 +11,7 @@ export const silence: Check = ({ nodes, cluster }) =>
     })
     .map(({ endpoint, isAdvertised, failure = 'there was no answer in time' }) => {
       const runs = cluster?.members.find(({ url, reachable }) => isSamePlace(url, endpoint) && reachable === true)
-      // Normal in a container, and behind a proxy.
+      // This is normal for a node in a container or behind a proxy.
       if (isAdvertised === true && runs !== undefined)
         return note(
           `${runs.name} runs, but ${endpoint} does not answer here`,

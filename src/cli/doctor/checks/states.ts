@@ -1,4 +1,4 @@
-// Members whose states differ.
+// Detects members whose states have diverged.
 import { problem } from '../check.ts'
 import type { Check } from '../check.ts'
 

@@ -1,4 +1,4 @@
-// Upgrades that are not finished.
+// Detects unfinished upgrades.
 import { note } from '../check.ts'
 import type { Check } from '../check.ts'
 
@@ -6,7 +6,7 @@ export const versions: Check = ({ cluster }) => {
   if (cluster === undefined) return []
   const { members: all, clusterVersion } = cluster
   const releases = new Set(all.flatMap(({ version }) => version ?? []))
-  // Unknown while a member is away: the upgrade cannot be finished without it.
+  // An unreachable member counts as 0, because the upgrade cannot be finished without it.
   const supported = Math.min(...all.map(({ supports }) => supports ?? 0))
   if (releases.size > 1)
     return [
