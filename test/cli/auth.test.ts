@@ -1,4 +1,5 @@
-// `quorate auth` against a node: no secret is lost, and none can be read by others. `--json` and exit codes say the same as the text.
+// Tests `quorate auth` against a node: tokens are never lost or readable by other users, and `--json` and exit codes
+// agree with the text output.
 import {
   closeSync,
   existsSync,
@@ -30,7 +31,7 @@ const auth = (args, options) => {
   return run(['auth', ...args, '--endpoints', endpoint, '--timeout', '20s'], options)
 }
 
-/** As the shell runs it with `> name`. */
+/** Runs the command with stdout redirected to a file, like `> name` in a shell. */
 async function redirected(name, args) {
   const file = openSync(pathOf(name), 'w', 0o644)
   const stdout = {
@@ -69,7 +70,7 @@ beforeEach(async () => {
 })
 
 describe('a new token', () => {
-  it('goes to a new file that nobody else can read, and never over another one', async () => {
+  it('is written to a private file and never overwrites an existing one', async () => {
     const made = await auth(['init', '--output', pathOf('admin.token')])
     expect(made).toMatchObject({ exitCode: 0, stdout: Buffer.alloc(0) })
     expect([textOf('admin.token'), modeOf('admin.token')]).toEqual([expect.stringMatching(/^qt_\S+\n$/), 0o600])
@@ -84,7 +85,7 @@ describe('a new token', () => {
     expect(tokens).toHaveLength(1)
   })
 
-  it('leaves no file when the store refuses to make it', async () => {
+  it('leaves no file if the store rejects the request', async () => {
     await auth(['init', '--output', pathOf('admin.token')])
     const refused = await auth([
       'token',
@@ -98,7 +99,7 @@ describe('a new token', () => {
     expect(existsSync(pathOf('shop.token'))).toBe(false)
   })
 
-  it('comes back when the shell has emptied the file of the first administrator', async () => {
+  it('is restored after the shell truncates the file of the first admin token', async () => {
     expect(await redirected('admin.token', ['init'])).toMatchObject({ exitCode: 0 })
     const first = textOf('admin.token')
     expect([first, modeOf('admin.token')]).toEqual([expect.stringMatching(/^qt_\S+\n$/), 0o600])
@@ -111,7 +112,7 @@ describe('a new token', () => {
     expect(copies.map(modeOf)).toEqual([0o600])
   })
 
-  it('of another store does not come back', async () => {
+  it('is not restored if it belongs to another store', async () => {
     writeFileSync(pathOf('admin.token.0123456789abcdef~'), 'qt_of-another-store\n')
     await auth(['init', '--output', pathOf('other.token')])
     expect(await redirected('admin.token', ['init'])).toMatchObject({ exitCode: 1 })
@@ -119,7 +120,7 @@ describe('a new token', () => {
   })
 })
 
-it('self says with its exit code whether the token is valid, with --json too', async () => {
+it('self reports through its exit code whether the token is valid, also with --json', async () => {
   expect(await auth(['self', '--json'])).toMatchObject({ exitCode: 0 })
   await auth(['init', '--output', pathOf('admin.token')])
   for (const json of [[], ['--json']]) {
@@ -128,7 +129,7 @@ it('self says with its exit code whether the token is valid, with --json too', a
   }
 })
 
-it('list names what a role lacks, and nothing that it has by now', async () => {
+it('list shows missing permissions, except those that have since been granted', async () => {
   await auth(['init', '--output', pathOf('admin.token')])
   const admin = ['--token-file', pathOf('admin.token')]
   await auth(['role', 'web', '--read', 'config/', ...admin])
@@ -146,14 +147,14 @@ const rescue = (peer, secret) =>
   run(['auth', 'rescue', '--peer', peer, '--peer-secret-file', secret, '--output', pathOf('new.token')])
 
 describe('rescue', () => {
-  it('makes an administrator for those who know the secret of the nodes', async () => {
+  it('creates an admin token with the peer secret', async () => {
     const { host, port } = node.peerAddress
     await auth(['init', '--output', pathOf('admin.token')])
     expect(await rescue(`${host}:${port}`, pathOf('secret'))).toMatchObject({ exitCode: 0 })
     expect(await auth(['self', '--token-file', pathOf('new.token')])).toMatchObject({ exitCode: 0 })
   })
 
-  it('ends with 5 if nobody answers, with 1 if the secret is missing, and leaves no file', async () => {
+  it('exits with 5 if no node responds and with 1 if the secret is missing, and leaves no file', async () => {
     const gone = new URL(await refusedEndpoint()).host
     expect(await rescue(gone, pathOf('secret'))).toMatchObject({ exitCode: 5 })
     expect(await rescue(gone, pathOf('none'))).toMatchObject({ exitCode: 1 })

@@ -1,4 +1,4 @@
-// `quorate backup FILE`: an earlier file stays until the new one is whole.
+// Tests that `quorate backup FILE` keeps an existing file until the new one is complete.
 import { existsSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
@@ -29,18 +29,18 @@ async function backupOf(bytes, prepare = () => {}) {
   return { exitCode, stderr, names, content: readFileSync(file) }
 }
 
-it('replaces the earlier file by a whole one', async () => {
+it('replaces the existing file with a complete backup', async () => {
   const bytes = await bytesOfBackup()
   const { exitCode, names, content } = await backupOf(bytes)
   expect([exitCode, names, content.equals(bytes)]).toEqual([0, ['today.backup'], true])
 })
 
-it('leaves the earlier file, and nothing else, if the answer was cut short', async () => {
+it('leaves only the existing file if the response is truncated', async () => {
   const { exitCode, names, content } = await backupOf((await bytesOfBackup()).subarray(0, -10))
   expect([exitCode, names, content.toString()]).toEqual([1, ['today.backup'], 'earlier'])
 })
 
-it.runIf(existsSync('/dev/full'))('leaves the earlier file, and nothing else, if the disk is full', async () => {
+it.runIf(existsSync('/dev/full'))('leaves only the existing file if the disk is full', async () => {
   const full = await backupOf(await bytesOfBackup(), (file) => symlinkSync('/dev/full', `${file}.partial`))
   expect(full).toMatchObject({ exitCode: 1, names: ['today.backup'], stderr: expect.stringContaining('ENOSPC') })
   expect(full.content.toString()).toBe('earlier')

@@ -1,4 +1,4 @@
-// What `quorate doctor` says of clocks.
+// Tests the clock skew check of `quorate doctor`.
 import { expect, it, onTestFinished } from 'vitest'
 import { clocks } from '../../src/cli/doctor/checks/clocks.ts'
 import { ok, ScriptedCluster } from '../support/scripted-node.ts'
@@ -22,7 +22,7 @@ it.each([
   expect(wrong(...ahead)).toEqual(expected)
 })
 
-it('are read from the answers of the nodes', async () => {
+it('reads the clocks from the responses of the nodes', async () => {
   const cluster = await ScriptedCluster.start(['n1', 'n2', 'n3'])
   onTestFinished(() => cluster[Symbol.asyncDispose]())
   for (const node of cluster.nodes)

@@ -1,4 +1,4 @@
-// How all processes of a command are found and ended: as a group, or as a tree of parents and children.
+// Tests finding and terminating the processes of a command, as a process group and as a process tree.
 import { spawn } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
 import { existsSync } from 'node:fs'
@@ -13,7 +13,7 @@ afterEach(() => {
   shell?.kill('SIGKILL')
 })
 
-/** A shell and what it started, by its output: one process id a line. */
+/** Starts a shell that prints the ids of its processes, one per line. */
 async function started(script: string, { detached, count }: { detached: boolean; count: number }): Promise<number[]> {
   let output = ''
   shell = spawn('sh', ['-c', script], { detached, stdio: ['ignore', 'pipe', 'ignore'] })
@@ -26,7 +26,7 @@ async function started(script: string, { detached, count }: { detached: boolean;
 const running = (pids: readonly number[]): number[] =>
   pids.filter((pid) => listProcesses().some((process) => process.pid === pid))
 
-test('a signal to a group reaches what has lost its parent', async () => {
+test('a signal to a group reaches orphaned processes', async () => {
   const pids = await started('(sleep 100 & echo $!); sleep 100 & echo $!; wait', { detached: true, count: 2 })
   const group = processGroup(pids[0]!)
   expect(group.isAnyAlive()).toBe(true)
@@ -35,7 +35,7 @@ test('a signal to a group reaches what has lost its parent', async () => {
   expect(running(pids)).toEqual([])
 })
 
-test('a tree remembers those whose parent has ended', async () => {
+test('a tree keeps track of processes whose parent has exited', async () => {
   const pids = await started('sh -c "sleep 100 & echo \\$!; wait" & echo $!; wait', { detached: false, count: 2 })
   const tree = processTree(pids[0]!, 'no such mark')
   tree.look()
@@ -47,7 +47,7 @@ test('a tree remembers those whose parent has ended', async () => {
   expect(running(pids)).toEqual([])
 })
 
-test.runIf(existsSync('/proc/self/environ'))('a tree has marked processes whose parent had ended before', async () => {
+test.runIf(existsSync('/proc/self/environ'))('a tree finds already orphaned processes by their marker', async () => {
   const pids = await started('MARK=a-mark; export MARK; sleep 100 & echo $!; wait', { detached: false, count: 1 })
   process.kill(pids[0]!, 'SIGKILL')
   await vi.waitFor(() => expect(running(pids)).toHaveLength(1), { timeout: 20_000 })
@@ -58,13 +58,13 @@ test.runIf(existsSync('/proc/self/environ'))('a tree has marked processes whose 
   await vi.waitFor(() => expect(tree.isAnyAlive()).toBe(false), { timeout: 20_000 })
 })
 
-test('ps tells the same as /proc', () => {
+test('ps and /proc agree', () => {
   const self = { pid: process.pid, parent: process.ppid }
   expect(processesOfPs()).toContainEqual(expect.objectContaining(self))
   expect(listProcesses()).toContainEqual(expect.objectContaining(self))
 })
 
-test('a tree has grandchildren, in whatever order they are listed', () => {
+test('a tree includes grandchildren regardless of listing order', () => {
   const table = [
     { pid: 5, parent: 4, group: 1 },
     { pid: 4, parent: 2, group: 1 },
@@ -74,14 +74,14 @@ test('a tree has grandchildren, in whatever order they are listed', () => {
   expect(treeOf([2], table)).toEqual(new Set([2, 4, 5]))
 })
 
-/** Processes that end at a signal of their choice. */
+/** Fake processes that exit on a given signal. */
 function obeying(last: NodeJS.Signals | undefined): CommandProcesses & { readonly signals: NodeJS.Signals[] } {
   const signals: NodeJS.Signals[] = []
   const isAnyAlive = (): boolean => last === undefined || !signals.includes(last)
   return { signals, send: (signal) => void signals.push(signal), isAnyAlive, isAnyLeft: isAnyAlive, look: () => {} }
 }
 
-test('the earliest deadline counts, and the first signal is sent once', async () => {
+test('the earliest deadline applies, and SIGTERM is sent only once', async () => {
   const processes = obeying('SIGKILL')
   const stopper = new Stopper(processes)
   await stopper.allEnded()
@@ -93,7 +93,7 @@ test('the earliest deadline counts, and the first signal is sent once', async ()
   expect(processes.signals).toEqual(['SIGTERM', 'SIGCONT', 'SIGKILL'])
 })
 
-test('what not even SIGKILL ends is given up', async () => {
+test('gives up on processes that survive SIGKILL', async () => {
   const stopper = new Stopper(obeying(undefined))
   stopper.stop(0)
   expect(await stopper.givenUp).toBe('given up')

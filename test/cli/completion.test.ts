@@ -1,4 +1,4 @@
-// Tab completes commands, flags and values. It neither runs nor writes what is on the unfinished line.
+// Tests completion of commands, flags and values, and that completion never executes the line or opens its files.
 import { spawnSync } from 'node:child_process'
 import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -27,16 +27,16 @@ describe('candidates', () => {
     ],
     [['get', '--consistency=s'], ['--consistency=stale']],
     [['auth', 'mode', 'enf'], ['enforce']],
-    // The value of a flag is no command, and neither is a key.
+    // Neither a flag's value nor a key is a command.
     [['get', 'help', 'p'], []],
     [['get', '--prefix', 'put', '--keys'], ['--keys-only']],
-    // What follows belongs to another program.
+    // Arguments after `--` belong to another program.
     [['lock', 'name', '--', 'make', '--w'], []],
-  ])('of %j', (words, expected) => {
+  ])('for %j', (words, expected) => {
     expect(complete(...words)).toEqual(expected)
   })
 
-  it('are the same where bash breaks words at = and :', () => {
+  it('are unaffected by bash splitting words at = and :', () => {
     expect(complete('get', '--consistency', '=', 's')).toEqual(['--consistency=stale'])
     expect(complete('auth', 'mode', '--endpoints', 'http', ':', '//a', ':', '7700', 'enf')).toEqual(['enforce'])
     expect(complete('get', '--prefix', 'user', ':', '--keys')).toEqual(['--keys-only'])
@@ -49,15 +49,15 @@ describe('candidates', () => {
 
 const BASH = ['/bin/bash', '/usr/bin/bash', '/usr/local/bin/bash'].find((path) => existsSync(path))
 
-describe.skipIf(BASH === undefined)('the script for bash', () => {
+describe.skipIf(BASH === undefined)('the bash script', () => {
   const folder = mkdtempSync(join(tmpdir(), 'quorate-completion-'))
   const work = mkdtempSync(join(folder, 'work-'))
   afterAll(() => rmSync(folder, { recursive: true, force: true }))
   const shim = join(folder, 'quorate')
-  // In the folder of the project, where Node.js finds the loader of the sources.
+  // Run in the project root, where Node.js finds the TypeScript loader.
   writeFileSync(shim, `#!/bin/sh\ncd ${shellQuote(process.cwd())}\nexec ${commandLine([])} "$@"\n`, { mode: 0o755 })
 
-  /** As bash does it for Tab: the words as they were typed are in an array. */
+  /** Like bash on Tab, pass the typed words in an array. */
   function tab(...words) {
     const script = `${SCRIPTS.bash}
 COMP_WORDS=(quorate "$@"); COMP_CWORD=$#
@@ -68,12 +68,12 @@ _quorate; printf '%s\\n' "\${COMPREPLY[@]}"`
     return stdout.trim().split('\n')
   }
 
-  it('completes words, and the part after =', () => {
+  it('completes words and the value after =', () => {
     expect(tab('member', 'pro')).toEqual(['promote'])
     expect(tab('get', '--consistency', '=', 's')).toEqual(['stale'])
   })
 
-  it('runs no command and opens no file that the line names', () => {
+  it('does not run commands or open files that the line names', () => {
     const typed = ['put', '$(touch a)', '`touch b`', '"it; touch c"', "'", '&&', 'touch d', '>', 'e']
     expect(tab(...typed, '--pre')).toEqual(['--prev'])
     expect(tab('member', '>', 'l')).toEqual([''])

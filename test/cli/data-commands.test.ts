@@ -1,4 +1,4 @@
-// The data commands against the real HTTP edge over a node in memory: what they print, and what they exit with.
+// Tests the output and exit codes of the data commands against the real HTTP server and an in-memory node.
 import type { AddressInfo } from 'node:net'
 import { Readable } from 'node:stream'
 import pino from 'pino'
@@ -35,7 +35,7 @@ const quorate = (args: readonly string[], options: RunOptions = {}): Promise<Run
 const json = (text: string | Buffer): unknown => JSON.parse(text.toString())
 
 describe('put and get', () => {
-  test('write and read back, byte for byte, a newline only on a terminal', async () => {
+  test('round-trip a value byte for byte, adding a newline only on a terminal', async () => {
     expect(await quorate(['put', 'greeting', 'hello'])).toMatchObject({ stderr: '', exitCode: 0 })
     expect((await quorate(['get', 'greeting'])).stdout.toString()).toBe('hello')
     expect((await quorate(['get', 'greeting'], { isTTY: true })).stdout.toString()).toBe('hello\n')
@@ -43,7 +43,7 @@ describe('put and get', () => {
     expect(again.stdout.toString()).toBe(`replaced at revision ${node.revision}\n`)
   })
 
-  test('a minus reads standard input, whatever bytes it holds', async () => {
+  test('read arbitrary bytes from standard input for the value -', async () => {
     const bytes = Uint8Array.from({ length: 256 }, (_, byte) => byte)
     expect(await quorate(['put', 'piped', '-'], { stdin: bytes })).toMatchObject({ exitCode: 0 })
     expect((await quorate(['get', 'piped'])).stdout).toEqual(Buffer.from(bytes))
@@ -53,7 +53,7 @@ describe('put and get', () => {
     expect((await quorate(['get', 'minus'])).stdout.toString()).toBe('-')
   })
 
-  test('an endless standard input is refused as soon as it is too long', async () => {
+  test('reject endless standard input as soon as it exceeds the limit', async () => {
     let read = 0
     const endless = Readable.from(
       (function* () {
@@ -72,7 +72,7 @@ describe('put and get', () => {
     expect((await quorate(['get', 'k'])).stdout).toHaveLength(largest.length)
   })
 
-  test('keys and values that are not text are spelt in base64url', async () => {
+  test('accept binary keys and values in base64url', async () => {
     await quorate(['put', '_w', '_v8', '--key64', '--value64'])
     expect(Buffer.from(node.entries.get('\xff')!.value)).toEqual(Buffer.from([0xfe, 0xff]))
     expect(json((await quorate(['get', '_w', '--key64', '--json'])).stdout)).toMatchObject({
@@ -85,7 +85,7 @@ describe('put and get', () => {
     })
   })
 
-  test('--json gives the entry as the HTTP interface spells it', async () => {
+  test('--json prints the entry in the format of the HTTP API', async () => {
     const { stdout } = await quorate(['put', 'json', '{}', '--content-type', 'application/json', '--json', '--prev'])
     const { revision } = json(stdout) as { revision: number }
     expect(json(stdout)).toEqual({ revision, created: true, prev: null })
@@ -112,7 +112,7 @@ describe('put and get', () => {
     expect(put.stderr).toMatch(/^replaced at revision \d+\n$/)
   })
 
-  test('get passes its options on', async () => {
+  test('get forwards its options', async () => {
     await quorate(['get', 'greeting', '--max-stale', '2s', '--min-revision', '1', '--timeout', '3s'])
     const { options } = node.reads.at(-1)!
     expect(options).toMatchObject({ consistency: 'stale', maxStaleMs: 2_000, minRevision: 1 })
@@ -121,7 +121,7 @@ describe('put and get', () => {
 })
 
 describe('del', () => {
-  test('says whether there was something to delete, and fails on neither', async () => {
+  test('reports whether the key existed, and succeeds either way', async () => {
     await quorate(['put', 'gone', 'v'])
     expect((await quorate(['del', 'gone', '--prev'])).stdout.toString()).toBe('v')
     const again = await quorate(['del', 'gone'])
@@ -133,7 +133,7 @@ describe('del', () => {
 })
 
 describe('exit codes', () => {
-  test('3: there is no such key', async () => {
+  test('3: the key does not exist', async () => {
     const { stdout, stderr, exitCode } = await quorate(['get', 'nothing'])
     expect({ exitCode, stderr, length: stdout.length }).toEqual({
       exitCode: 3,
@@ -145,7 +145,7 @@ describe('exit codes', () => {
     })
   })
 
-  test('4: a condition does not hold, and the hint says what holds', async () => {
+  test('4: a precondition fails, and the hint shows the current state', async () => {
     await quorate(['put', 'held', 'v'])
     const { revision } = node
     expect(await quorate(['put', 'held', 'w', '--if-absent'])).toMatchObject({
@@ -169,8 +169,8 @@ describe('exit codes', () => {
     ['INTERNAL', 6],
   ]
   for (const [code, expected] of answers) {
-    test(`${expected}: a put that meets ${code}`, async () => {
-      // Asked to wait for longer than it has, the client gives up at the first answer.
+    test(`${expected}: a put that fails with ${code}`, async () => {
+      // The suggested retry delay exceeds the timeout, so the client gives up after the first response.
       node.failure = new QuorateError(code, `about ${code}`, { details: { retryAfterMs: 30_000 } })
       const { stderr, exitCode } = await quorate(['put', 'k', 'v', '--timeout', '5s'])
       expect(exitCode).toBe(expected)
@@ -178,7 +178,7 @@ describe('exit codes', () => {
     })
   }
 
-  test('5: nobody is there', async () => {
+  test('5: no node is reachable', async () => {
     const { stderr, exitCode } = await quorate([
       'get',
       'k',
@@ -221,7 +221,7 @@ describe('exit codes', () => {
 })
 
 describe('status and cluster', () => {
-  test('status lists every endpoint, also those that do not answer', async () => {
+  test('status lists every endpoint, including unreachable ones', async () => {
     const refused = await refusedEndpoint()
     const { stdout, stderr, exitCode } = await quorate(['status', '--endpoints', `${endpoint},${refused}`])
     const [head, first, second] = stdout.toString().split('\n')
@@ -234,7 +234,7 @@ describe('status and cluster', () => {
     expect(await quorate(['status', '--endpoints', refused])).toMatchObject({ exitCode: 5 })
   })
 
-  test('status --check exits with 0 only where the first endpoint is ready', async () => {
+  test('status --check exits with 0 only if the first endpoint is ready', async () => {
     expect(await quorate(['status', '--check'])).toMatchObject({
       exitCode: 0,
       stdout: Buffer.from('ready\n'),
@@ -249,7 +249,7 @@ describe('status and cluster', () => {
     expect(await quorate(['status', '--check', '--endpoints', `${refused},${endpoint}`])).toMatchObject({ exitCode: 5 })
   })
 
-  test('cluster shows the members, transfer-leader hands leadership over', async () => {
+  test('cluster shows the members, and transfer-leader transfers leadership', async () => {
     const { stdout } = await quorate(['cluster'])
     expect(stdout.toString()).toMatch(/^cluster [0-9a-f]+, term 3\nNAME +ID +KIND +ROLE/)
     expect(json((await quorate(['cluster', '--json'])).stdout)).toEqual(await node.cluster())
@@ -260,7 +260,7 @@ describe('status and cluster', () => {
 
 const nothing = (): void => {}
 
-/** A stdout that takes nothing. */
+/** A stdout on which every write fails. */
 const failing = (code: string): RunOptions => ({
   stdout: {
     write: (_chunk, done) => {
@@ -273,7 +273,7 @@ const failing = (code: string): RunOptions => ({
 })
 
 describe('interruptions', () => {
-  test('Ctrl-C during a write says that its outcome is unknown', async () => {
+  test('Ctrl-C during a write reports an unknown outcome', async () => {
     const write = node.write.bind(node)
     let interrupt = nothing
     node.write = () => interrupt()
@@ -283,7 +283,7 @@ describe('interruptions', () => {
     expect(stderr).toMatch(/may or may not have been applied/)
   })
 
-  test('Ctrl-C while standard input is awaited writes nothing', async () => {
+  test('Ctrl-C while waiting for standard input writes nothing', async () => {
     const writes = node.writes.length
     const stdin = new Readable({ read: () => setImmediate(() => interrupt()) })
     let interrupt = nothing
@@ -295,7 +295,7 @@ describe('interruptions', () => {
     expect(node.writes).toHaveLength(writes)
   })
 
-  test('a reader that went away is no failure, a full disk is one', async () => {
+  test('a closed pipe is not a failure, but a full disk is', async () => {
     await quorate(['put', 'k', 'v'])
     expect(await quorate(['get', 'k'], failing('EPIPE'))).toMatchObject({ exitCode: 0, stderr: '' })
     expect(await quorate(['get', 'k'], failing('ENOSPC'))).toMatchObject({
@@ -305,7 +305,7 @@ describe('interruptions', () => {
   })
 })
 
-test('every command teaches with examples', async () => {
+test('the help of every command has examples', async () => {
   for (const command of ['put', 'get', 'del', 'status', 'cluster', 'transfer-leader']) {
     const { stderr, exitCode } = await run([command, '--help'])
     expect(exitCode).toBe(0)

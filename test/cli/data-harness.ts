@@ -1,4 +1,4 @@
-// Runs data commands as a shell would, without a process: arguments in; stdout, stderr and exit code out.
+// Runs data commands in the test process, and captures their stdout, stderr and exit code.
 import { Readable } from 'node:stream'
 import { Command, CommanderError } from 'commander'
 import { registerBackupCommands } from '../../src/cli/backup/backup-commands.ts'
@@ -17,17 +17,17 @@ export interface Run {
 export interface RunOptions {
   readonly stdin?: Readable | Uint8Array | string
   readonly isTTY?: boolean
-  /** Called with what a signal does, Ctrl-C unless it is named, once the command listens for it. */
+  /** Once the command handles signals, receives a function that delivers one (SIGINT by default). */
   readonly onReady?: (interrupt: (signal?: StopSignal) => void) => void
-  /** Called with what happens when nobody reads stdout any more, once the command wants to know. */
+  /** Once the command watches stdout, receives a function that simulates closing it. */
   readonly onRead?: (leave: () => void) => void
-  /** Called with each piece of stderr. */
+  /** Called with each chunk written to stderr. */
   readonly onStderr?: (text: string) => void
   /** Replaces stdout. */
   readonly stdout?: Output
 }
 
-/** A commander that is not allowed to end the process. */
+/** A commander program that throws instead of exiting the process. */
 function programFor(io: DataIo, onText: (text: string) => void): Command {
   const program = new Command('quorate').exitOverride().configureOutput({ writeOut: onText, writeErr: onText })
   registerDataCommands(program, io)

@@ -1,4 +1,4 @@
-// Ranges of more keys than one command may touch: deleted in parts, told as it goes, and gone on with after an interruption.
+// Tests deleting ranges that exceed the limit of one command: batching, progress, and resuming after an interruption.
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest'
 import { isInRange } from '../../src/api/ranges.ts'
 import { QuorateError } from '../../src/api/errors.ts'
@@ -6,7 +6,7 @@ import { ModelCluster } from '../client/model-cluster.ts'
 import { run } from './data-harness.ts'
 import type { Run, RunOptions } from './data-harness.ts'
 
-/** As the state machine has it. */
+/** The same limit as in the state machine. */
 const COMMAND_KEYS_MAX = 50_000
 const KEYS = 50_001
 
@@ -37,7 +37,7 @@ beforeEach(async () => {
 const del = (args: readonly string[], options?: RunOptions): Promise<Run> =>
   run(['del', ...args, '--endpoints', cluster.endpoints.join(',')], options)
 
-test('a large range is deleted in parts, and that is said', async () => {
+test('deletes a large range in batches and reports it', async () => {
   const { stdout, stderr, exitCode } = await del(['--prefix', 'many/'])
   expect(exitCode).toBe(0)
   expect(stderr).toBe('too many keys for one revision: they are deleted in parts, one after another\n')
@@ -45,13 +45,13 @@ test('a large range is deleted in parts, and that is said', async () => {
   expect([...cluster.node.entries.keys()]).toEqual(['beside'])
 })
 
-test('a terminal shows how far it is; JSON has the sum', async () => {
+test('shows progress on a terminal, and totals with --json', async () => {
   const { stdout, stderr } = await del(['--from', 'many/', '--json'], { isTTY: true })
   expect(JSON.parse(stdout.toString())).toMatchObject({ deleted: KEYS, parts: 6 })
   expect(stderr).toContain(`\r\u001B[K20000 of ${KEYS} keys deleted`)
 })
 
-test('what was interrupted says how far it came, and the same command deletes the rest', async () => {
+test('reports the progress of an interrupted delete, and a rerun deletes the rest', async () => {
   const { script } = cluster.node
   let parts = 0
   cluster.node.script = (command) => {

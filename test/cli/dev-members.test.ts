@@ -1,4 +1,4 @@
-// How `quorate dev` changes the members: which nodes it asks.
+// Tests which nodes `quorate dev` contacts when it changes the membership.
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -9,7 +9,7 @@ import { json, ScriptedCluster } from '../support/scripted-node.ts'
 
 const member = (name: string, kind: string) => ({ name, kind, reachable: true, lagEntries: 0 })
 
-it('asks nodes that leave while others join in their place, and those that have joined afterwards', async () => {
+it('contacts the leaving nodes while their replacements join, and the replacements afterwards', async () => {
   await using cluster = await ScriptedCluster.start(['n1', 'n2'])
   const dataDir = await mkdtemp(join(tmpdir(), 'quorate-dev-members-'))
   await nodeFileSystem.makeDirectory(join(dataDir, 'n2'))

@@ -1,4 +1,4 @@
-// What a person in front of `quorate dev` reads.
+// Tests the output of `quorate dev`.
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
@@ -14,20 +14,20 @@ async function prefixed(...chunks: readonly (string | Buffer)[]): Promise<string
   return output
 }
 
-describe('lines of a node', () => {
-  it('get its name in front, however they arrive', async () => {
+describe('log lines of a node', () => {
+  it('are prefixed with its name regardless of chunk boundaries', async () => {
     expect(await prefixed('one\ntw', 'o\n', '\nthree')).toBe('n1| one\nn1| two\nn1| \nn1| three\n')
   })
 
-  it('keep characters that arrive in two pieces', async () => {
+  it('preserve characters that span two chunks', async () => {
     const bytes = Buffer.from('grün\n')
     expect(await prefixed(bytes.subarray(0, 3), bytes.subarray(3))).toBe('n1| grün\n')
   })
 
-  it('are broken when they never end', async () => {
+  it('are split if they are too long', async () => {
     const output = await prefixed('x'.repeat(70_000), 'y\n')
     expect(output).toBe(`n1| ${'x'.repeat(70_000)}\nn1| y\n`)
-    // The second one has as much room as the first, and what follows is whole again.
+    // The second part has the same limit as the first, and the following line is intact.
     const twice = await prefixed('x'.repeat(70_000), 'x'.repeat(60_000), 'y\n', 'z\n')
     expect(twice).toBe(`n1| ${'x'.repeat(70_000)}\nn1| ${'x'.repeat(60_000)}y\nn1| z\n`)
   })
@@ -44,7 +44,7 @@ const banner = (nodes, basePort = 7700, upCount = nodes, news = []) =>
   })
 
 describe('the banner', () => {
-  it('shows how to use https', () => {
+  it('shows how to use HTTPS', () => {
     const nodes = planNodes({ nodes: 1, basePort: 7700, dataDir: './data', logLevel: 'info' })
     const facts = { upCount: 1, leader: 'n1', dataDir: './data', command: 'quorate', news: [] }
     expect(bannerText({ nodes, ...facts, caFile: 'data/tls/ca.pem' })).toContain(`
@@ -57,7 +57,7 @@ Try:
 `)
   })
 
-  it('names the leader, the addresses, and what to try', () => {
+  it('shows the leader, the addresses and example commands', () => {
     expect(banner(3)).toBe(`
 Quorate is ready: 3 nodes are up, n2 leads. Data is in ./data; Ctrl-C stops everything.
 
@@ -73,29 +73,29 @@ Try:
 `)
   })
 
-  it('says when some nodes are missing', () => {
+  it('reports missing nodes', () => {
     expect(banner(3, 7700, 2)).toContain('Quorate is ready: 2 of 3 nodes are up, n2 leads.')
   })
 
-  it('says who joined or left', () => {
+  it('reports nodes that joined or left', () => {
     expect(banner(3, 7700, 3, ['n4 left the cluster.'])).toContain('stops everything.\nn4 left the cluster.\n\n')
   })
 
-  it('names the endpoints where they are not the default ones', () => {
+  it('includes the endpoints if they are not the defaults', () => {
     expect(banner(2, 8800)).toContain('quorate status --endpoints http://127.0.0.1:8800,http://127.0.0.1:8810\n')
   })
 })
 
-it('calls this program as a person would', () => {
+it('shows the command that invokes this program', () => {
   expect(commandName('/usr/local/bin/quorate', '/home/me')).toBe('quorate')
   expect(commandName('/src/q/dist/cli/quorate.cjs', '/src/q')).toBe('node dist/cli/quorate.cjs')
 })
 
-describe('asking for the leader', () => {
+describe('fetching the leader', () => {
   it.each([
     [{ 'Quorate-Leader': 'n3' }, 'n3'],
     [{}, undefined],
-  ])('an answer with the headers %o means %s', async (headers, expected) => {
+  ])('a response with the headers %o yields %s', async (headers, expected) => {
     const server = createServer((_request, response) => response.writeHead(200, headers).end('ok'))
     await new Promise<void>((resolve) => {
       server.listen({ host: '127.0.0.1', port: 0 }, resolve)

@@ -1,4 +1,4 @@
-// What `quorate dev` decides before it starts anything.
+// Tests the planning and checks that `quorate dev` performs before it starts any node.
 import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
@@ -31,7 +31,7 @@ describe('the plan', () => {
     expect(new Set(lists)).toEqual(new Set(['--initial-cluster=n1=127.0.0.1:7701,n2=127.0.0.1:7711,n3=127.0.0.1:7721']))
   })
 
-  it('has a certificate for this machine, and keeps it with its CA until the last day', () => {
+  it('creates a local certificate, and reuses it and its CA until its last day', () => {
     const folder = mkdtempSync(join(tmpdir(), 'quorate-dev-'))
     try {
       const certificates = prepareCertificates(folder)
@@ -54,7 +54,7 @@ describe('the plan', () => {
     }
   })
 
-  it('keeps the founding list of nodes that have data, and lets the others join', () => {
+  it('keeps the initial members of nodes that have data, and lets the others join', () => {
     const founders = ['n1', 'n2', 'n3']
     const holdings = new Map([
       ['n1', founders],
@@ -77,7 +77,7 @@ describe('the plan', () => {
     ])
   })
 
-  it('is a command line that serve accepts, whatever the environment says', () => {
+  it('is a command line that serve accepts, regardless of the environment', () => {
     const hostile = {
       QUORATE_NAME: 'x',
       QUORATE_ADVERTISE: 'http://x:1',
@@ -103,7 +103,7 @@ describe('the plan', () => {
     expect(configs.flatMap(({ warnings }) => warnings)).toEqual([])
   })
 
-  it('refuses a base port without room above it', () => {
+  it('rejects a base port that is too high', () => {
     expect(() => planNodes({ ...OPTIONS, basePort: 65_520 })).toThrow('--base-port 65520 is too high')
     expect(planNodes({ ...OPTIONS, basePort: 65_514 })).toHaveLength(3)
   })
@@ -117,25 +117,25 @@ describe('the data directory', () => {
   afterEach(() => rmSync(root, { recursive: true, force: true }))
   const options = (nodes: number): typeof OPTIONS => ({ ...OPTIONS, nodes, dataDir: join(root, 'data') })
 
-  /** As nodes leave it. */
+  /** Creates a directory in the state in which a node leaves it. */
   const fill = async (name, identity, isRegistered = true) => {
     const folder = join(root, 'data', name)
     mkdirSync(folder, { recursive: true })
     await replaceSmallFile(nodeFileSystem, join(folder, 'identity'), { name, ...identity })
     await replaceSmallFile(nodeFileSystem, join(folder, 'incarnations'), { isRegistered })
   }
-  it('is made, one folder a node, and accepted again', async () => {
+  it('is created with one subdirectory per node, and can be reused', async () => {
     expect(await prepareDirectory(options(3))).toEqual(new Map())
     expect(await prepareDirectory(options(3))).toEqual(new Map())
     expect(readdirSync(join(root, 'data'))).toEqual(['n1', 'n2', 'n3'])
   })
 
-  it('may hold other files', async () => {
+  it('may contain other files', async () => {
     mkdirSync(join(root, 'data', 'notes'), { recursive: true })
     await prepareDirectory(options(1))
   })
 
-  it('tells which nodes have data, and sets aside what removed nodes had', async () => {
+  it('reveals which nodes have data; directories of removed nodes are moved aside', async () => {
     await fill('n1', founded('n1', 'n2'))
     await fill('n2', founded('n1', 'n2'), false)
     await fill('n3', { ...founded('n1', 'n2', 'n3'), joined: { isRejoining: false } })
@@ -150,7 +150,7 @@ describe('the data directory', () => {
     expect(readdirSync(join(root, 'data', 'n4', 'retired-1'))).toContain('identity')
   })
 
-  it('of a cluster that never formed is used again for the same nodes, and set aside for others', async () => {
+  it('of a cluster that never bootstrapped is reused for the same nodes, and moved aside otherwise', async () => {
     await fill('n1', founded('n1', 'n2'), false)
     expect(await prepareDirectory(options(2))).toEqual(new Map())
     expect(readdirSync(join(root, 'data', 'n1'))).toContain('identity')
@@ -158,7 +158,7 @@ describe('the data directory', () => {
     expect(readdirSync(join(root, 'data', 'n1'))).not.toContain('identity')
   })
 
-  it('that another process uses is refused, or waited for while that ends', async () => {
+  it('is rejected while another process uses it, unless that process exits in time', async () => {
     const { dataDir } = options(2)
     await prepareDirectory(options(2))
     await checkUnused(dataDir, 0)
@@ -169,14 +169,14 @@ describe('the data directory', () => {
     await patient
   })
 
-  it('that cannot be made is refused, and the flag named', async () => {
+  it('is rejected with the flag name if it cannot be created', async () => {
     writeFileSync(join(root, 'data'), '')
     await expect(prepareDirectory(options(1))).rejects.toThrow(/^--data-dir .* cannot be used: EEXIST/)
   })
 })
 
 describe('ports', () => {
-  it('a taken one is named together with its node and the flag', async () => {
+  it('a port in use is reported with its node and the flag', async () => {
     const server = createServer()
     await new Promise<void>((resolve) => {
       server.listen({ host: '127.0.0.1', port: 0 }, resolve)
@@ -195,7 +195,7 @@ describe('ports', () => {
   })
 })
 
-it('quotes what a shell would take apart', () => {
+it('quotes arguments with shell metacharacters', () => {
   expect(shellQuote('./data/n1')).toBe('./data/n1')
   expect(shellQuote("it's here")).toBe(String.raw`'it'\''s here'`)
 })

@@ -1,4 +1,5 @@
-// `quorate dev` as a process: three real nodes, one killed, all stopped; and children that never outlive it.
+// Tests `quorate dev` as a process with real nodes: restart after a kill, shutdown, resizing, and that no child
+// outlives it.
 import { spawn } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -20,7 +21,7 @@ afterEach(async () => {
 
 const pidsIn = (output: string): number[] => [...output.matchAll(/\| pid (\d+)$/gm)].map((match) => Number(match[1]))
 
-it('runs a cluster that survives a kill, restarts the node, and stops with 0 leaving nothing behind', async () => {
+it('runs a cluster that survives a kill, restarts the node, and exits with 0 leaving no processes', async () => {
   const basePort = await freeBasePort(3)
   running = quorate(['dev', `--data-dir=${folder}`, `--base-port=${basePort}`])
   await running.until(/Quorate is ready: 3 nodes are up, n[123] leads/)
@@ -42,7 +43,7 @@ it('runs a cluster that survives a kill, restarts the node, and stops with 0 lea
   expect(pids.filter(isAlive)).toEqual([])
 }, 60_000)
 
-it('children close when their parent is killed', async () => {
+it('children shut down when their parent is killed', async () => {
   running = quorate(['dev', '--nodes=1', `--data-dir=${folder}`, `--base-port=${await freeBasePort(1)}`])
   await running.until(/Quorate is ready: one node is up, n1 leads/)
   const [pid] = pidsIn(running.output())
@@ -50,20 +51,20 @@ it('children close when their parent is killed', async () => {
   await vi.waitFor(() => expect(isAlive(pid!)).toBe(false), 15_000)
 })
 
-it('ends with its nodes when nobody reads what they say', async () => {
+it('exits with its nodes when its output is closed', async () => {
   const line = commandLine(['dev', '--nodes=1', `--data-dir=${folder}`, `--base-port=${await freeBasePort(1)}`])
   const shell = spawn('sh', ['-c', `${line} 2>&1 >/dev/null | grep -m1 'pid [0-9]*$'`], {
     stdio: ['ignore', 'pipe', 'inherit'],
   })
   let output = ''
   shell.stdout.on('data', (chunk: Buffer) => (output += chunk.toString()))
-  // The pipeline ends when both of its ends have.
+  // The pipeline finishes when both of its commands have exited.
   expect(await new Promise((resolve) => shell.once('exit', resolve))).toBe(0)
   const [pid] = pidsIn(output)
   expect(isAlive(pid!)).toBe(false)
 }, 40_000)
 
-it('with another number of nodes grows and shrinks the cluster, which keeps its data', async () => {
+it('grows and shrinks the cluster without losing data when the number of nodes changes', async () => {
   const basePort = await freeBasePort(3)
   const url = `http://127.0.0.1:${basePort}/v1/kv/a`
   let runs = 0
@@ -79,7 +80,7 @@ it('with another number of nodes grows and shrinks the cluster, which keeps its 
     await running.until(banner)
     const cluster = await (await fetch(`http://127.0.0.1:${basePort}/v1/cluster`)).json()
     expect(cluster).toMatchObject({ members: Array.from({ length: nodes }, () => ({ kind: 'voter' })) })
-    // Each run finds what the one before wrote.
+    // Each run reads what the previous run wrote.
     const put = await fetch(url, { method: 'PUT', body: 'one' })
     expect(put.status).toBe(runs++ === 0 ? 201 : 200)
     running.child.kill('SIGTERM')

@@ -1,4 +1,4 @@
-// The children of `quorate dev`, with small scripts instead of nodes: restarts, and stopping each once.
+// Tests how `quorate dev` restarts and stops its children, using small scripts in place of nodes.
 import { PassThrough } from 'node:stream'
 import { afterEach, expect, it, vi } from 'vitest'
 import { DevSupervisor } from '../../src/cli/dev/dev-supervisor.ts'
@@ -7,7 +7,7 @@ import { planNodes } from '../../src/cli/dev/dev-plan.ts'
 let supervisor: DevSupervisor | undefined
 afterEach(() => supervisor?.kill())
 
-/** Counts its SIGTERMs, like a node that takes a moment to close. */
+/** Counts SIGTERMs and exits after a short delay, like a node that is shutting down. */
 const WELL_BEHAVED = `
   let signals = 0
   process.on('SIGTERM', () => { signals++; setTimeout(() => { console.log('signals ' + signals); process.exit(0) }, 100) })
@@ -32,7 +32,7 @@ function run(script: string, options: { nodes: number; restart: boolean }): { re
 
 const pids = (output: string): number[] => [...output.matchAll(/\| pid (\d+)$/gm)].map((match) => Number(match[1]))
 
-it('prints each pid, stops each child once, and ends with 0', async () => {
+it('prints each pid, signals each child once, and exits with 0', async () => {
   const { output } = run(WELL_BEHAVED, { nodes: 2, restart: true })
   await vi.waitFor(() => expect(output().match(/\| up$/gm)).toHaveLength(2), 20_000)
   expect(pids(output())).toHaveLength(2)
@@ -42,7 +42,7 @@ it('prints each pid, stops each child once, and ends with 0', async () => {
   await vi.waitFor(() => expect(output().match(/\| signals 1$/gm)).toHaveLength(2))
 })
 
-it('a child that dies is started again, and that is said', async () => {
+it('restarts a child that dies, and reports it', async () => {
   const { output } = run(WELL_BEHAVED, { nodes: 1, restart: true })
   await vi.waitFor(() => expect(output()).toMatch(/\| up$/m), 20_000)
   process.kill(pids(output())[0]!, 'SIGKILL')
@@ -54,7 +54,7 @@ it('a child that dies is started again, and that is said', async () => {
   expect(await supervisor!.ended).toBe(0)
 }, 60_000)
 
-it('a child that says that restarting will not help is not started again', async () => {
+it('does not restart a child that reports a permanent failure', async () => {
   const { output } = run('process.exit(7)', { nodes: 1, restart: true })
   expect(supervisor!.isActive('n1')).toBe(true)
   expect(await supervisor!.ended).toBe(1)
@@ -62,20 +62,20 @@ it('a child that says that restarting will not help is not started again', async
   expect(supervisor!.isActive('n1')).toBe(false)
 })
 
-it('stopping while a restart waits ends at once', async () => {
+it('stops immediately while a restart is pending', async () => {
   const { output } = run('process.exit(3)', { nodes: 1, restart: true })
   await vi.waitFor(() => expect(output()).toMatch(/ended with code 3; restarting it/), 20_000)
   supervisor!.stop()
   expect(await supervisor!.ended).toBe(0)
 })
 
-it('without restarts it ends with 1 when the last child is dead', async () => {
+it('exits with 1 after the last child dies if restarts are disabled', async () => {
   const { output } = run('process.exit(3)', { nodes: 2, restart: false })
   expect(await supervisor!.ended).toBe(1)
   expect(output()).toMatch(/n1\| pid \d+ ended with code 3$/m)
 })
 
-it('a child has a process group of its own, so that a terminal cannot signal it a second time', async () => {
+it('runs each child in its own process group, so that a terminal cannot signal it twice', async () => {
   const { output } = run(`${WELL_BEHAVED}; console.log('channel ' + process.connected)`, { nodes: 1, restart: false })
   await vi.waitFor(() => expect(output()).toMatch(/\| channel true$/m), 20_000)
   const [pid] = pids(output())

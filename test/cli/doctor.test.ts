@@ -1,4 +1,5 @@
-// What `quorate doctor` concludes from the answers of nodes: the right cause in each planted situation, and nothing in a sound cluster.
+// Tests that `quorate doctor` identifies the cause in each simulated failure, and reports nothing for a healthy
+// cluster.
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -32,7 +33,7 @@ const member = (name, facts = {}) => {
   return { name, url: `http://10.0.0.${name.slice(1)}:7700`, ...steady, ...facts }
 }
 
-/** Three sound nodes, changed by the situation. */
+/** Three healthy nodes, with the overrides of a scenario. */
 function nodesWith({ cluster = {}, metrics = {}, node = {} } = {}) {
   const members = ['n1', 'n2', 'n3'].map((name) => member(name))
   const view = { clusterVersion: 4, tolerance: 1, difference: null, members, ...cluster }
@@ -55,7 +56,7 @@ function nodesWith({ cluster = {}, metrics = {}, node = {} } = {}) {
 
 const of = (situation) => diagnose(nodesWith(situation), NOW_MS).map(({ level, what }) => `${level}: ${what}`)
 
-it('finds nothing in a sound cluster', () => {
+it('finds nothing in a healthy cluster', () => {
   expect(of()).toEqual([])
 })
 
@@ -63,7 +64,7 @@ const leaderless = (name) => ({ status: { name, leader: null }, cluster: undefin
 
 const unseen = (code) => ({ what: 'metrics', code, reason: 'it says so' })
 
-describe('names the cause', () => {
+describe('identifies the cause', () => {
   const away = [member('n1'), member('n2'), member('n3', { reachable: false })]
   const gone = { status: undefined, failure: 'connect ECONNREFUSED' }
   const forgotten = { process_start_time_seconds: 1, quorate_backup_last_verified_timestamp_seconds: 0 }
@@ -198,7 +199,7 @@ describe('names the cause', () => {
     expect(of(situation)).toEqual(expected)
   })
 
-  it('and a remedy that the node takes', () => {
+  it('and suggests a setting that the node accepts', () => {
     const [finding] = diagnose(nodesWith({ metrics: { n1: { quorate_cache_wanted_bytes: 3_000 * MiB } } }), NOW_MS)
     expect(finding.remedy).toBe('start it with --cache-size 1024MiB')
     const full = { quorate_cache_limit_bytes: 1_024 * MiB, quorate_cache_wanted_bytes: 3_000 * MiB }
@@ -208,7 +209,7 @@ describe('names the cause', () => {
   it.each([
     [60, 'note: there is no whole backup yet'],
     [3_600, 'problem: no node knows of a whole backup'],
-  ])('of a missing backup, %i seconds after the start', (seconds, expected) => {
+  ])('of a missing backup, %i seconds after startup', (seconds, expected) => {
     const unknown = {
       process_start_time_seconds: NOW_MS / 1_000 - seconds,
       quorate_backup_last_verified_timestamp_seconds: 0,
@@ -216,20 +217,20 @@ describe('names the cause', () => {
     expect(of({ metrics: { n1: unknown, n2: unknown, n3: unknown } })).toEqual([expected])
   })
 
-  it('of a cluster without a majority', () => {
+  it('of a cluster without a quorum', () => {
     expect(of({ node: { n1: leaderless('n1'), n2: leaderless('n2'), n3: gone } })).toEqual([
       'problem: http://10.0.0.3:7700 does not answer',
       'problem: there is no leader',
     ])
   })
 
-  it('of a cluster that is down, with each reason', () => {
+  it('of a cluster that is down, with the reason for each endpoint', () => {
     const [finding] = diagnose([{ endpoint: 'http://a', failure: 'connect ECONNREFUSED' }], NOW_MS)
     expect(finding).toMatchObject({ what: 'no node answers', why: 'http://a: connect ECONNREFUSED' })
   })
 })
 
-/** A node whose metrics change between two looks. */
+/** A node whose metrics change between two samples. */
 async function scripted(...answers) {
   const cluster = await ScriptedCluster.start(['n1'])
   onTestFinished(() => cluster[Symbol.asyncDispose]())
@@ -246,14 +247,14 @@ async function scripted(...answers) {
 const late = (sum, count) =>
   `quorate_event_loop_delay_seconds_sum ${sum}\nquorate_event_loop_delay_seconds_count ${count}`
 
-it('looks twice: what counts is what happens now', async () => {
+it('samples twice and judges only current behavior', async () => {
   const quorate = await scripted(late(1, 1_000_000), late(11, 1_000_100))
   const { stdout, exitCode } = await quorate('doctor')
   expect(stdout.toString()).toContain('n1 is too busy: its timers are 100 ms late')
   expect(exitCode).toBe(1)
 })
 
-it('a bundle says what is missing in it', async () => {
+it('a support bundle lists what it is missing', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'quorate-doctor-'))
   onTestFinished(() => rmSync(folder, { recursive: true }))
   const quorate = await scripted(problemStep('PERMISSION_DENIED'))
@@ -265,7 +266,7 @@ it('a bundle says what is missing in it', async () => {
   })
 })
 
-it('nodes that want a token are not said to be away', async () => {
+it('nodes that require a token are not reported as unreachable', async () => {
   const cluster = await ScriptedCluster.start(['n1'])
   onTestFinished(() => cluster[Symbol.asyncDispose]())
   cluster.script(problemStep('UNAUTHENTICATED'))
@@ -278,7 +279,7 @@ it('nodes that want a token are not said to be away', async () => {
 const delays = (sum, count, before) => new Samples(`delay_sum ${sum}\ndelay_count ${count}`, before)
 
 describe('the mean of a histogram', () => {
-  it('is that of the time between two looks', () => {
+  it('covers the interval between two samples', () => {
     expect(delays(28_810, 1_100, delays(28_800, 1_000)).mean('delay')).toBe(0.1)
     expect(delays(50, 100, delays(28_800, 1_000)).mean('delay')).toBe(0.5)
   })
@@ -288,7 +289,7 @@ describe('the mean of a histogram', () => {
     expect(delays(500, 1_000, other).mean('delay')).toBe(0.5)
   })
 
-  it('is older where little has happened since, and unknown where little ever has', () => {
+  it('falls back to the lifetime mean, and is undefined with too few observations', () => {
     expect(delays(50, 100, delays(49, 99)).mean('delay')).toBe(0.5)
     expect(delays(1, 3).mean('delay')).toBeUndefined()
   })
@@ -301,12 +302,12 @@ const busyNode = (cpuSeconds, syncs) => ({
 })
 const rowAfter = (before, now) => rowOf(now, countsOf(before, 0), countsOf(now, 2_000))
 
-it('top shows no rates of a node that has just restarted', () => {
+it('top shows no rates for a node that has just restarted', () => {
   expect(rowAfter(busyNode(100, 50), busyNode(101, 51)).slice(5, 7)).toEqual(['0.0 ms', '50 %'])
   expect(rowAfter(busyNode(100, 50), busyNode(1, 5)).slice(5, 7)).toEqual([null, null])
 })
 
-it('commands end with 5 if no node answers, and with 1 if the bundle cannot be written', async () => {
+it('commands exit with 5 if no node responds, and with 1 if the bundle cannot be written', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'quorate-doctor-'))
   onTestFinished(() => rmSync(folder, { recursive: true }))
   const endpoints = ['--endpoints', await refusedEndpoint()]

@@ -1,4 +1,5 @@
-// The exit code of every command, as docs/cli.md has them, and JSON alone with --json: on a node that runs, and where none answers.
+// Tests that every command uses the exit codes in docs/cli.md and prints only JSON with --json, with and without a
+// running node.
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -38,7 +39,7 @@ afterAll(async () => {
 
 const NONE = '00000000000000ff'
 
-/** The words of a call, and its exit code. Each is called twice, without and with --json. */
+/** The arguments and the expected exit code. Each command runs with and without --json. */
 const CALLS = [
   [['put', 'b', '1'], 0],
   [['put', 'a', '1', '--if-absent'], 4],
@@ -106,12 +107,12 @@ const CALLS = [
   [['mapreduce', file('none.mjs'), file('text'), '--output', file('result')], 2],
 ]
 
-/** On a node they run until Ctrl-C, depend on the machine, or change what the others see. */
+/** With a running node, these commands run until Ctrl-C, depend on the machine, or interfere with the other cases. */
 const NEED_A_NODE = [['watch'], ['top'], ['worker'], ['doctor'], ['auth', 'init'], ['member', 'remove', 'n2']]
 
 const LOCAL = /^(?:backup (?:list|verify)|restore|recover) /
 
-/** Flags stand before `--`, behind which another program has its own. */
+/** Flags go before `--`, because later arguments belong to another program. */
 async function codesOf(words, flags) {
   const end = words.indexOf('--')
   const call = (...more) =>
@@ -120,25 +121,25 @@ async function codesOf(words, flags) {
   const json = await call('--json')
   const lines = `${json.stdout.toString()}\n${json.stderr}`.split('\n').filter((line) => line !== '')
   for (const line of lines) expect(() => JSON.parse(line), line).not.toThrow()
-  // A command that uses no cluster ends by itself.
+  // A command that needs no cluster returns without an explicit exit.
   return [plain, json].map(({ exitCode = 0 }) => exitCode)
 }
 
-describe.concurrent('on a node', () => {
+describe.concurrent('with a running node', () => {
   it.each(CALLS)('%j', async (words, exitCode) => {
     const flags = LOCAL.test(`${words.join(' ')} `) ? [] : ['--endpoints', endpoint]
     expect(await codesOf(words, flags)).toEqual([exitCode, exitCode])
   })
 })
 
-describe.concurrent('where no node answers', () => {
+describe.concurrent('without a reachable node', () => {
   const calls = CALLS.filter(([words, exitCode]) => exitCode !== 2 && !LOCAL.test(`${words.join(' ')} `))
   it.each([...calls, ...NEED_A_NODE.map((words) => [words])])('%j', async (words) => {
     expect(await codesOf(words, ['--endpoints', nobody])).toEqual([5, 5])
   })
 })
 
-it('every command is called here', () => {
+it('every command is covered', () => {
   const leaves = (command, path = []) =>
     command.commands.length === 0
       ? [path.join(' ')]

@@ -1,4 +1,4 @@
-// `quorate export`: whole files or none, also where connections break.
+// Tests that `quorate export` produces a complete file or none, even if connections fail.
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -38,7 +38,7 @@ const linesOf = (text) =>
     .map((line) => JSON.parse(line))
 
 describe('an export', () => {
-  test('has the lines of the HTTP interface, and one that says how many they are', async () => {
+  test('has entries in the format of the HTTP API, and a trailer with their count', async () => {
     const { stdout, stderr, exitCode } = await exported([])
     expect({ stderr, exitCode }).toEqual({ stderr: '', exitCode: 0 })
     const answer = await fetch(`${cluster.endpoints[0]}/v1/kv`, { headers: { accept: 'application/x-ndjson' } })
@@ -49,7 +49,7 @@ describe('an export', () => {
     )
   })
 
-  test('is of a range, and of a revision', async () => {
+  test('can select a range and a revision', async () => {
     expect(linesOf((await exported(['--prefix', 'config/'])).stdout)).toHaveLength(3)
     expect(linesOf((await exported(['--from', 'config/b', '--to', 'd'])).stdout)).toHaveLength(2)
     expect(linesOf((await exported(['--revision', '2'])).stdout)).toMatchObject([
@@ -67,7 +67,7 @@ describe('an export', () => {
     })
   })
 
-  test('that fails on the way has no last line', async () => {
+  test('has no trailer if it fails midway', async () => {
     cluster.node.failAtPage = 1
     const { stdout, stderr, exitCode } = await exported([])
     expect(exitCode).toBe(5)
@@ -75,7 +75,7 @@ describe('an export', () => {
     expect(stdout.toString()).not.toContain('"end"')
   })
 
-  test('whose output loses its reader is an error, because the reader lacks the rest', async () => {
+  test('fails if its output is closed, because the reader has incomplete data', async () => {
     const gone = {
       write: (_, done) => void done(Object.assign(new Error('write EPIPE'), { code: 'EPIPE' })),
       on: () => {},
@@ -89,7 +89,7 @@ describe('an export', () => {
 })
 
 describe('an export to a file', () => {
-  test('replaces it when it is complete, and says how much it has', async () => {
+  test('replaces the file on completion and reports the count', async () => {
     const [file, link] = [join(folder, 'all.jsonl'), join(folder, 'link')]
     writeFileSync(file, 'older', { mode: 0o600 })
     symlinkSync(file, link)
@@ -105,7 +105,7 @@ describe('an export to a file', () => {
     expect(readdirSync(folder).toSorted()).toEqual(['all.jsonl', 'link'])
   })
 
-  test('that fails leaves the file as it was, and nothing beside it', async () => {
+  test('leaves the file unchanged and no temporary file after a failure', async () => {
     const file = join(folder, 'kept.jsonl')
     writeFileSync(file, 'older')
     const before = readdirSync(folder)
@@ -115,7 +115,7 @@ describe('an export to a file', () => {
     expect(readdirSync(folder)).toEqual(before)
   })
 
-  test('is removed by a signal that ends the command', async () => {
+  test('removes the temporary file after a signal', async () => {
     const before = readdirSync(folder)
     const file = join(folder, 'interrupted.jsonl')
     const interrupted = await exported(['--output', file], {
@@ -125,7 +125,7 @@ describe('an export to a file', () => {
     expect(readdirSync(folder)).toEqual(before)
   })
 
-  test('is refused where no file can be', async () => {
+  test('fails if the file cannot be created', async () => {
     expect(await exported(['--output', folder])).toMatchObject({
       exitCode: 1,
       stderr: expect.stringMatching(/is not a file; use > instead/),

@@ -1,4 +1,4 @@
-// Parts of an import from etcd: addresses as people type them, and whole revisions out of the answers of a watch.
+// Unit tests for the etcd import: parsing endpoints, and reassembling revisions from watch responses.
 import { describe, expect, test } from 'vitest'
 import { etcdEndpoints } from '../../src/cli/from-etcd/etcd-options.ts'
 import { RevisionReader } from '../../src/cli/from-etcd/revisions.ts'
@@ -9,9 +9,9 @@ test.each([
   ['http://a,https://b,http://c:80', ['http://a:2379', 'https://b:2379', 'http://c']],
   ['localhost:2379,localhost', ['http://localhost:2379']],
   ['[::1]:2379', ['http://[::1]:2379']],
-])('understands %s', (text, endpoints) => expect(etcdEndpoints(text)).toEqual(endpoints))
+])('parses %s', (text, endpoints) => expect(etcdEndpoints(text)).toEqual(endpoints))
 
-test.each(['', ',', 'a b', 'ftp://a', 'http://a/v3', 'http://user:secret@a'])('refuses %j', (text) =>
+test.each(['', ',', 'a b', 'ftp://a', 'http://a/v3', 'http://user:secret@a'])('rejects %j', (text) =>
   expect(() => etcdEndpoints(text)).toThrow(/such as http|--etcd-user/),
 )
 
@@ -22,8 +22,8 @@ const read = (reader) => {
   return [through, ...revisions.map(({ revision, changes }) => `${revision}:${changes.map(({ kv }) => kv.key)}`)]
 }
 
-describe('whole revisions', () => {
-  test('come from answers with many, and from many answers', () => {
+describe('complete revisions', () => {
+  test('are split from one response and assembled from several', () => {
     const reader = new RevisionReader(4, Buffer.alloc(0))
     reader.take(answer([], { created: true }))
     expect(read(reader)).toEqual([undefined])
@@ -37,13 +37,13 @@ describe('whole revisions', () => {
     expect(read(reader)).toEqual([9, '9:e,f,g'])
   })
 
-  test('leave out other keys, and count them as arrived', () => {
+  test('omit keys outside the prefix, but still advance the position', () => {
     const reader = new RevisionReader(1, Buffer.from('shop/'))
     reader.take(answer([event(2, 'shop'), event(3, 'shop/a'), event(3, 'bank/a'), event(4, 'bank/a', 1)]))
     expect(read(reader)).toEqual([4, '3:shop/a'])
   })
 
-  test('go on behind repeated answers, and up to the revision of an answer without events', () => {
+  test('ignore repeated responses, and advance on progress notifications', () => {
     const reader = new RevisionReader(1, Buffer.alloc(0))
     reader.take(answer([event(2, 'a'), event(3, 'a')]))
     reader.take(answer([event(2, 'a'), event(3, 'a'), event(4, 'b')]))

@@ -1,4 +1,4 @@
-// `quorate import --from-etcd`: two real nodes, one of which is asked as programs ask etcd. What arrives, in which steps, and what a second run does.
+// Tests `quorate import --from-etcd` with two real nodes, one of which acts as the source through its etcd API.
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { connect, createServer } from 'node:net'
 import { tmpdir } from 'node:os'
@@ -46,7 +46,7 @@ const once = async (prefix, ...args) => {
   return { text: stdout.toString().replaceAll(/revision \d+/g, 'revision N'), stderr, exitCode }
 }
 
-/** Follows etcd while `work` runs, and ends with Ctrl-C. `work` gets a function that waits for a message. */
+/** Follows etcd while `work` runs, and then sends Ctrl-C. `work` receives a function that waits for a message. */
 async function following(prefix, work, args = [], port = source.port) {
   let interrupt
   let said = ''
@@ -60,7 +60,7 @@ async function following(prefix, work, args = [], port = source.port) {
   return { text: stdout.toString(), stderr, exitCode }
 }
 
-/** The values of all keys with a prefix, by the rest of the key. */
+/** The values under a prefix, indexed by the rest of the key. */
 async function content(prefix) {
   const found = {}
   for await (const { key, value } of client.list({ prefix }))
@@ -71,7 +71,7 @@ const arrival = (key, value) =>
   until(`${key} is ${value}`, async () => (await client.get(key))?.text() === value || undefined)
 const absence = (key) => until(`${key} is gone`, async () => (await client.get(key)) === undefined)
 
-test('copies all keys, or those with a prefix, to another prefix if that is wanted', async () => {
+test('copies all keys or a prefix, optionally to another prefix', async () => {
   await transaction(Array.from({ length: 100 }, (_, at) => [`copy/a/${at}`, `${at}`]))
   for (let at = 100; at < 700; at += 100)
     await transaction(Array.from({ length: 100 }, (_, more) => [`copy/a/${at + more}`, `${at + more}`]))
@@ -105,7 +105,7 @@ test('follows changes, each transaction in one revision, until Ctrl-C', async ()
   expect(a.revision).toBe(b.revision)
 })
 
-test('goes on where an earlier run has ended, and loses no deletion if etcd has compacted its history', async () => {
+test('resumes an earlier run, and misses no deletion if etcd has compacted its history', async () => {
   for (const key of ['a', 'b', 'c']) await put(`again/${key}`, '1')
   await once('again/')
   await remove('again/a')
@@ -125,7 +125,7 @@ test('goes on where an earlier run has ended, and loses no deletion if etcd has 
   expect(await client.get('again/e')).toMatchObject({ revision })
 })
 
-test('leaves what somebody else has written or deleted here, says so, and replaces it if it is told to', async () => {
+test('keeps and reports changes by other clients, and overwrites them with --replace', async () => {
   for (const key of ['a', 'b', 'c', 'd']) await put(`mine/${key}`, 'etcd')
   await client.put('mine/a', 'here')
   await client.put('mine/own', 'here')
@@ -148,7 +148,7 @@ test('leaves what somebody else has written or deleted here, says so, and replac
   expect(await content('mine/')).toEqual({ a: 'etcd', b: 'later', c: 'etcd', own: 'here' })
 })
 
-test('copies keys with a lease only with a time to live, which begins with the end of the import', async () => {
+test('copies leased keys only with --lease-ttl, which starts when the import exits', async () => {
   const { ID: lease } = await etcd.call('Lease/LeaseGrant', { TTL: 600 })
   await put('leased/a', '1', { lease })
   await put('leased/b', '1')
@@ -157,7 +157,7 @@ test('copies keys with a lease only with a time to live, which begins with the e
     exitCode: 0,
   })
   expect(await content('leased/')).toEqual({ b: '1' })
-  // A key that gets a lease later is no more to be kept here for ever.
+  // A key that later acquires a lease must no longer be permanent in the destination.
   await following('leased/', async () => {
     await put('leased/b', '2', { lease })
     await absence('leased/b')
@@ -169,7 +169,7 @@ test('copies keys with a lease only with a time to live, which begins with the e
   expect(a.ttlMs).toBeLessThanOrEqual(600_000)
 })
 
-test('leaves out what is too large, and copies larger transactions in parts', async () => {
+test('skips oversized values, and splits large transactions', async () => {
   const many = Array.from({ length: 128 }, (_, at) => [`large/${at}`, 'x'])
   const { text, stderr } = await following('large/', async () => {
     await transaction(many)
@@ -193,7 +193,7 @@ test('leaves out what is too large, and copies larger transactions in parts', as
   })
 })
 
-test('waits for an etcd that goes away, and goes on when it is back', async () => {
+test('waits for an unavailable etcd, and resumes when it returns', async () => {
   let isUp = true
   const sockets = new Set()
   const proxy = createServer((socket) => {
@@ -223,7 +223,7 @@ test('waits for an etcd that goes away, and goes on when it is back', async () =
   await new Promise((resolve) => proxy.close(resolve))
 })
 
-test('ends when another import copies the same keys', async () => {
+test('fails if another import copies the same keys', async () => {
   const interrupts = []
   const both = [1, 2].map(() => imported('twice/', [], { onReady: (interrupt) => interrupts.push(interrupt) }))
   let first
@@ -240,7 +240,7 @@ test('ends when another import copies the same keys', async () => {
   expect(new Set(codes)).toEqual(new Set([0, 1]))
 })
 
-test('refuses an etcd that knows less than was copied, and the cluster itself', async () => {
+test('rejects an etcd that is behind the checkpoint, and the destination cluster itself', async () => {
   await put('back/a', '1')
   await once('back/')
   const [record] = (await client.page({ prefix: 'quorate/from-etcd/back/' })).entries
@@ -286,7 +286,7 @@ describe('with accounts', () => {
     rmSync(folder, { recursive: true })
   })
 
-  test('logs in as a user of etcd, who may see only a part of the keys', async () => {
+  test('authenticates as an etcd user who can see only some keys', async () => {
     await admin.put('users/a', '1')
     const refused = await imported('users/', [], {}, guarded.port)
     expect(refused).toMatchObject({ stderr: 'error: etcd has users: name one with --etcd-user\n', exitCode: 1 })
@@ -300,7 +300,7 @@ describe('with accounts', () => {
     expect(await following('users/', work, args, guarded.port)).toMatchObject({ exitCode: 0 })
   })
 
-  test('needs rights on its own keys alone', async () => {
+  test('needs permissions only on its own keys', async () => {
     await put('rights/a', '1')
     const args = ['--endpoints', `http://127.0.0.1:${guarded.port}`, '--token-file', join(folder, 'mover')]
     expect(await once('rights/', ...args)).toMatchObject({ stderr: PREFIX_WARNING, exitCode: 0 })
@@ -312,7 +312,7 @@ describe('with accounts', () => {
   })
 })
 
-test('trusts an etcd by its CA, and shows it a certificate', async () => {
+test('verifies etcd against its CA, and presents a client certificate', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'quorate-from-etcd-'))
   const authority = new Authority('etcd')
   const saved = (name, text) => {
@@ -326,7 +326,7 @@ test('trusts an etcd by its CA, and shows it a certificate', async () => {
   await open().call('KV/Put', { key: bytes('tls/a'), value: bytes('1') })
   const copied = (...args) => once('tls/', '--from-etcd', `https://127.0.0.1:${port}`, ...args)
   expect((await copied()).stderr).toContain('from a CA that is not known here: give that of the CA with --etcd-ca')
-  // A node tells such a client why, in answers like those that pass.
+  // A node explains the rejection to such a client, in responses that look like transient errors.
   const refused = await copied('--etcd-ca', ca, '--timeout', '300ms')
   expect(refused).toMatchObject({ stderr: expect.stringContaining('certificate'), exitCode: 5 })
   const shown = ['--etcd-ca', ca, '--etcd-cert', cert, '--etcd-key', key]

@@ -1,4 +1,4 @@
-// Commands under a lock: how they are ended, all of them, and what they exit with. Real processes; the cluster is in memory.
+// Tests termination and exit codes of commands under a lock, with real processes and an in-memory cluster.
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -25,7 +25,7 @@ afterEach(() => rmSync(folder, { recursive: true, force: true }))
 const holder = (name: string) => cluster.node.locks.get(`lock/${name}`)?.holder
 const runs = (pid: number): boolean => listProcesses().some((process) => process.pid === pid)
 
-/** The process ids that the script wrote into its file, once there are `count` whole lines. */
+/** Waits until the script has written `count` complete lines to its file, and returns the process ids. */
 const pidsOf = (count: number): Promise<number[]> =>
   vi.waitFor(
     () => {
@@ -43,7 +43,7 @@ interface UnderLock {
   readonly signal: (name?: StopSignal) => void
 }
 
-/** Runs a shell script under a lock; `$PIDS` is where it says who runs. */
+/** Runs a shell script under a lock. The script writes its process ids to `$PIDS`. */
 function underLock(name: string, script: string, options: readonly string[] = []): UnderLock {
   let signal: UnderLock['signal'] = nothing
   const words = ['lock', name, ...options, '--endpoints', cluster.endpoints.join(',')]
@@ -63,35 +63,32 @@ describe('a command under a lock', () => {
     ['SIGHUP', 129],
     ['SIGQUIT', 131],
     ['SIGINT', 130],
-  ] as const)(
-    'is ended by %s with all that it started, exits with %i, and the lock is free',
-    async (name, exitCode) => {
-      const { ended, signal } = underLock('told', WORK)
-      const [worker] = await pidsOf(1)
-      signal(name)
-      expect(await ended).toMatchObject({ exitCode, stderr: '' })
-      expect(runs(worker!)).toBe(false)
-      expect(holder('told')).toBeUndefined()
-    },
-  )
+  ] as const)('is terminated with its children on %s, exits with %i, and releases the lock', async (name, exitCode) => {
+    const { ended, signal } = underLock('told', WORK)
+    const [worker] = await pidsOf(1)
+    signal(name)
+    expect(await ended).toMatchObject({ exitCode, stderr: '' })
+    expect(runs(worker!)).toBe(false)
+    expect(holder('told')).toBeUndefined()
+  })
 
-  test('decides by its own exit code how it took the signal', async () => {
+  test('keeps its own exit code if it handles the signal', async () => {
     const { ended, signal } = underLock('clean', `trap 'exit 7' TERM; ${WORK}`)
     await pidsOf(1)
     signal('SIGTERM')
     expect(await ended).toMatchObject({ exitCode: 7 })
   })
 
-  test('ends with all that it started when the lock is lost, also what ignores SIGTERM', async () => {
+  test('is terminated with its children when the lock is lost, even if they ignore SIGTERM', async () => {
     const { ended } = underLock('lost', `trap '' TERM; echo $$ >> $PIDS; ${WORK}`, ['--ttl', '10s'])
     const pids = await pidsOf(2)
     cluster.node.expireLease(holder('lost')!.lease)
-    // The client hears of it with its next sign of life.
+    // The client notices on its next keep-alive.
     expect(await ended).toMatchObject({ exitCode: 1, stderr: expect.stringContaining('lock lost was lost') })
     expect(pids.filter(runs)).toEqual([])
   }, 20_000)
 
-  test('is killed by a second signal, which is not the same one told twice', async () => {
+  test('is killed by a second signal, but not by a duplicate of the first', async () => {
     const { ended, signal } = underLock('twice', `trap '' TERM; ${WORK}`)
     const [worker] = await pidsOf(1)
     signal('SIGTERM')
@@ -105,7 +102,7 @@ describe('a command under a lock', () => {
     expect(runs(worker!)).toBe(false)
   })
 
-  test('that takes its time after a signal loses it with the lock', async () => {
+  test('is killed if the lock is lost during the grace period', async () => {
     const { ended, signal } = underLock('both', `trap '' TERM; ${WORK}`, ['--ttl', '3s'])
     const [worker] = await pidsOf(1)
     signal('SIGTERM')
@@ -114,7 +111,7 @@ describe('a command under a lock', () => {
     expect(runs(worker!)).toBe(false)
   }, 20_000)
 
-  test('may run again under the same lock, with a higher token, after one that was ended', async () => {
+  test('can run again with a higher token after a termination', async () => {
     const tokens = []
     for (const end of ['SIGTERM', 'SIGTERM'] as const) {
       const { ended, signal } = underLock('again', 'echo $QUORATE_LOCK_TOKEN >> $PIDS; sleep 100')
@@ -125,7 +122,7 @@ describe('a command under a lock', () => {
     expect(tokens[1]).toBeGreaterThan(tokens[0]!)
   })
 
-  test('of an election ends when leadership is lost', async () => {
+  test('is terminated when leadership of an election is lost', async () => {
     const words = ['elect', 'chief', '--ttl', '3s', '--endpoints', cluster.endpoints.join(',')]
     const ended = run([...words, '--', 'sh', '-c', `echo $QUORATE_LEADER_TOKEN >> ${folder}/pids; sleep 100`])
     const [token] = await pidsOf(1)
@@ -135,7 +132,7 @@ describe('a command under a lock', () => {
     expect(await ended).toMatchObject({ exitCode: 1, stderr: expect.stringContaining('election chief was lost') })
   }, 20_000)
 
-  test('that ends by itself may leave something behind', async () => {
+  test('may leave background processes if it exits normally', async () => {
     const { ended } = underLock('left', 'sleep 100 & echo $! >> $PIDS; exit 3')
     const [daemon] = await pidsOf(1)
     expect(await ended).toMatchObject({ exitCode: 3 })
@@ -143,7 +140,7 @@ describe('a command under a lock', () => {
     process.kill(daemon!)
   })
 
-  test('does not outlive quorate, even when that is killed', async () => {
+  test('does not outlive quorate, even after SIGKILL', async () => {
     const endpoints = cluster.endpoints.join(',')
     const script = `PIDS=${folder}/pids; ${WORK}`
     const running = quorate(['lock', 'killed', '--ttl', '3s', '--endpoints', endpoints, '--', 'sh', '-c', script])
@@ -152,7 +149,7 @@ describe('a command under a lock', () => {
     await vi.waitFor(() => expect(runs(worker!)).toBe(false), { timeout: 10_000 })
   }, 40_000)
 
-  test('whose lock cannot be given back has done its work all the same', async () => {
+  test('still succeeds if the lock cannot be released', async () => {
     const gone = await ModelCluster.start()
     const script = `echo $$ >> ${folder}/pids; while [ ! -e ${folder}/go ]; do sleep 0.1; done; exit 4`
     const words = ['lock', 'stuck', '--timeout', '500ms', '--endpoints', gone.endpoints.join(',')]
@@ -168,7 +165,7 @@ describe('a command under a lock', () => {
 })
 
 describe.skipIf(!hasTerminals)('on a terminal', () => {
-  test('a command reads what is typed', async () => {
+  test('a command can read from the keyboard', async () => {
     const { type, running } = onTerminal(
       'typed',
       'echo ready; read line; echo "$line" > /dev/tty; read line < /dev/tty; exit $line',
@@ -180,7 +177,7 @@ describe.skipIf(!hasTerminals)('on a terminal', () => {
     expect(await running.exitCode).toBe(9)
   }, 40_000)
 
-  test('Ctrl-C is for the command, which may go on', async () => {
+  test('Ctrl-C goes to the command, which may keep running', async () => {
     const { type, running } = onTerminal('kept', "trap 'echo again' INT; echo ready; read a; read b; exit 8")
     await running.until(/ready/)
     type('\x03')
@@ -190,7 +187,7 @@ describe.skipIf(!hasTerminals)('on a terminal', () => {
     expect(await running.exitCode).toBe(8)
   }, 40_000)
 
-  test('Ctrl-C ends a command with what it runs in the background', async () => {
+  test('Ctrl-C terminates a command and its background processes', async () => {
     const { type, running } = onTerminal('left', `PIDS=${folder}/pids; ${WORK}`)
     const [worker] = await pidsOf(1)
     type('\x03')
@@ -199,8 +196,8 @@ describe.skipIf(!hasTerminals)('on a terminal', () => {
     expect(holder('left')).toBeUndefined()
   }, 40_000)
 
-  test('a command ends with what it runs in the background when quorate is killed', async () => {
-    // The end of the terminal's first process sends SIGHUP to the others.
+  test('a command and its background processes are terminated when quorate is killed', async () => {
+    // When the session leader exits, the other processes on the terminal receive SIGHUP.
     const { running } = onTerminal('orphaned', `trap '' HUP; PIDS=${folder}/pids; ${WORK}`)
     const [worker] = await pidsOf(1)
     process.kill(listProcesses().find(({ parent }) => parent === running.child.pid)!.pid, 'SIGKILL')
@@ -209,7 +206,7 @@ describe.skipIf(!hasTerminals)('on a terminal', () => {
 })
 
 describe('without a command', () => {
-  test('SIGTERM gives the lock back, too, and leaves the line without a trace', async () => {
+  test('SIGTERM releases the lock, or removes the waiter from the queue', async () => {
     const options = ['--endpoints', cluster.endpoints.join(',')]
     let first: UnderLock['signal'] = nothing
     const holding = run(['lock', 'queue', ...options], { onReady: (send) => (first = send) })

@@ -1,4 +1,4 @@
-// The help is the first documentation that anyone reads; a wrong call says what is wrong and exits with 2.
+// Tests the help output, and that invalid usage is explained and exits with 2.
 import { CommanderError } from 'commander'
 import type { Command } from 'commander'
 import { describe, expect, it } from 'vitest'
@@ -10,7 +10,7 @@ interface Run {
   readonly error: CommanderError | undefined
 }
 
-/** Runs a command line that must end before any action. */
+/** Runs a command line that must exit before any action runs. */
 async function run(...argv: readonly string[]): Promise<Run> {
   let output = ''
   const capture = (text: string): void => {
@@ -37,7 +37,7 @@ async function run(...argv: readonly string[]): Promise<Run> {
 }
 
 describe('help', () => {
-  it('groups the commands and teaches with examples', async () => {
+  it('groups the commands and has examples', async () => {
     const { output } = await run('--help')
     expect(output).toMatch(/Run nodes:\n +serve .*run one node\n +dev .*run a cluster on this machine/)
     expect(output).toMatch(/Use a cluster:\n/)
@@ -45,7 +45,7 @@ describe('help', () => {
     expect(output).toContain('6 outcome unknown')
   })
 
-  it('of serve groups common before advanced, and has every setting with its default', async () => {
+  it('of serve lists common options before advanced ones, and every setting with its default', async () => {
     const { output } = await run('serve', '--help')
     expect(output.indexOf('Common options:')).toBeGreaterThan(0)
     expect(output.indexOf('Advanced options:')).toBeGreaterThan(output.indexOf('Common options:'))
@@ -57,7 +57,7 @@ describe('help', () => {
     expect(output).not.toMatch(/--peer-secret(?!-file|-also)/)
   })
 
-  it('of dev names its options, their variables and their defaults', async () => {
+  it('of dev lists its options with their variables and defaults', async () => {
     const text = (await run('dev', '--help')).output.replaceAll(/\s+/g, ' ')
     expect(text).toMatch(/--nodes <COUNT> how many nodes, 1 to 7 \(default: 3, env: QUORATE_NODES\)/)
     expect(text).toMatch(/--data-dir <DIR> .* \(default: "\.\/data", env: QUORATE_DATA_DIR\)/)
@@ -66,7 +66,7 @@ describe('help', () => {
   })
 })
 
-describe('a wrong call', () => {
+describe('invalid usage', () => {
   it.each([
     [['srve'], /unknown command 'srve'[\s\S]*Did you mean serve\?/],
     [['serve', '--nmae', 'n1'], /unknown option '--nmae'[\s\S]*Did you mean --name\?/],
@@ -75,13 +75,13 @@ describe('a wrong call', () => {
     [['dev', '--nodes', '8'], /'--nodes <COUNT>' argument '8' is invalid\. It must be a whole number from 1 to 7/],
     [['dev', '--base-port', '7e3'], /argument '7e3' is invalid/],
     [['dev', '--log-level', 'loud'], /Allowed choices are trace, debug/],
-  ])('%j says what is wrong', async (argv, expected) => {
+  ])('%j is explained', async (argv, expected) => {
     const { output, error } = await run(...argv)
     expect(output).toMatch(expected)
     expect(error?.exitCode).not.toBe(0)
   })
 
-  it('is one JSON object with --json', async () => {
+  it('is reported as one JSON object with --json', async () => {
     const program = buildProgram()
     reportAsJson(program)
     let output = ''

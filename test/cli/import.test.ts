@@ -1,4 +1,4 @@
-// `quorate import` into a real node: what arrives, what is left out and why, and what a second attempt does.
+// Tests `quorate import` against a real node: what is written, what is skipped and why, and how a rerun behaves.
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -50,7 +50,7 @@ function imported(content, ...args) {
 }
 const piped = (stdin, ...args) => quorate(['import', '-', ...args], { stdin })
 
-/** The values of all keys, by the key's text. */
+/** The values of all keys, indexed by key. */
 async function content() {
   const found = {}
   for await (const entry of client.list())
@@ -63,7 +63,7 @@ const end = (count) => ({ end: true, count, revision: 7 })
 
 const ok = (stdout) => ({ stdout: Buffer.from(stdout), stderr: '', exitCode: 0 })
 
-/** The lines of an export, without what is the store's own. */
+/** The lines of an export, without store-specific fields. */
 function entriesOf(text) {
   const entries = text
     .split('\n')
@@ -76,8 +76,8 @@ function entriesOf(text) {
   return entries
 }
 
-describe('an export of Quorate', () => {
-  test('comes back as it was, whatever the keys and values are', async () => {
+describe('a Quorate export', () => {
+  test('round-trips arbitrary keys and values', async () => {
     const text = string({ unit: 'grapheme', minLength: 1, maxLength: 30 })
     const entry = record({
       key: oneof(text, uint8Array({ minLength: 1, maxLength: 30 })),
@@ -103,7 +103,7 @@ describe('an export of Quorate', () => {
     )
   })
 
-  test('of many keys is written in batches, and keeps its order where a key occurs again', async () => {
+  test('is written in batches, preserving the order of duplicate keys', async () => {
     const many = Array.from({ length: 3_000 }, (_, at) => ({ key: `k${at % 1_700}`, value: `${at}` }))
     expect(await imported(lines(...many, end(3_000)))).toEqual(ok('3000 keys written, 0 equal already\n'))
     const found = await content()
@@ -111,7 +111,7 @@ describe('an export of Quorate', () => {
     expect(found).toMatchObject({ k0: '1700', k1299: '2999', k1300: '1300', k1699: '1699' })
   })
 
-  test('of values of any size fits into the transactions that write them', async () => {
+  test('fits into its transactions with values of any size', async () => {
     const sizes = [1_000_000, 1_048_576, 5, 40_000, 1_048_576, 1_048_575, 600_000, 600_000]
     const large = sizes.map((size, at) => ({ key: `large/${at}`, value: 'x'.repeat(size) }))
     expect(await imported(lines(...large, end(8)))).toEqual(ok('8 keys written, 0 equal already\n'))
@@ -119,7 +119,7 @@ describe('an export of Quorate', () => {
     expect(Object.values(found).map(({ length }) => length)).toEqual(sizes)
   })
 
-  test('a part can be put elsewhere, only where nothing is, and tried first', async () => {
+  test('supports prefix mapping, --if-absent and --dry-run', async () => {
     const file = lines({ key: 'a/1', value: 'x' }, { key: 'a/2', value: 'y' }, { key: 'b', value: 'z' }, end(3))
     await client.put('c/1', 'mine')
     const args = ['--from-prefix', 'a/', '--to-prefix', 'c/', '--if-absent']
@@ -137,7 +137,7 @@ describe('an export of Quorate', () => {
     expect(await imported(file, '--to-prefix', 'c/')).toMatchObject({ exitCode: 2 })
   })
 
-  test('may be a listing over HTTP, which also says who wrote an entry when', async () => {
+  test('may be an HTTP listing with change metadata', async () => {
     await fetch(`${endpoint}/v1/kv/a?client=ada&note=why`, { method: 'PUT', body: '1' })
     const listing = await (await fetch(`${endpoint}/v1/kv`, { headers: { accept: 'application/x-ndjson' } })).text()
     expect(JSON.parse(listing)).toMatchObject({ key: 'a', value: '1', client: 'ada', note: 'why' })
@@ -147,7 +147,7 @@ describe('an export of Quorate', () => {
     expect(await content()).toEqual({ a: '1', b: '2' })
   })
 
-  test('gives keys their remaining time, and asks for it where the file has none', async () => {
+  test('preserves the remaining TTL, and requires --lease-ttl if the file has none', async () => {
     const file = lines(
       { key: 't', value: '', ttlMs: 60_000 },
       { key: 'l', value: '', lease: '00000000000000aa' },
@@ -162,7 +162,7 @@ describe('an export of Quorate', () => {
   })
 })
 
-describe('a file that is not whole', () => {
+describe('an incomplete file', () => {
   const entries = [
     { key: 'a', value: '1', modRevision: 7 },
     { key: 'b', value: '2', modRevision: 7 },
@@ -187,7 +187,7 @@ describe('a file that is not whole', () => {
     ],
     ['one of etcd with --keys-only', '{"header":{},"kvs":[{"key":"YQ=="}],"count":1}', /no value for any key/, ['a']],
     ['one of Consul that was cut', '[{"key":"a","flags":0,"value":""},', /ends within the document/, ['a']],
-  ])('%s is refused, or imported as far as it goes', async (_, text, expected, keys) => {
+  ])('%s is rejected, or partly imported with --incomplete', async (_, text, expected, keys) => {
     const refused = await imported(text)
     expect(refused).toMatchObject({ exitCode: 1, stderr: expect.stringMatching(expected) })
     expect(refused.stderr).toMatch(/nothing was written \(--incomplete imports the others\)/)
@@ -197,7 +197,7 @@ describe('a file that is not whole', () => {
     expect(Object.keys(await content())).toEqual(keys)
   })
 
-  test('is found out at the end of a pipe, too', async () => {
+  test('is also detected at the end of a pipe', async () => {
     const { stdout, stderr, exitCode } = await piped(lines(...entries))
     expect({ stdout: stdout.toString(), exitCode }).toEqual({
       stdout: '2 keys written, 0 equal already\n',
@@ -207,7 +207,7 @@ describe('a file that is not whole', () => {
   })
 })
 
-describe('input that is no export', () => {
+describe('malformed input', () => {
   const good = lines({ key: 'a', value: '1' })
 
   test.each([
@@ -233,16 +233,16 @@ describe('input that is no export', () => {
     ['[{"flags": 0, "value": "MQ=="}]', /entry 1 has no "key"/],
     ['{"kvs": [{"key": "a"}]}', /the "key" of entry 1 is not base64/],
     ['{"kvs": [5]}', /entry 1 is not an object/],
-  ])('%j is refused before anything is written', async (text, expected) => {
+  ])('%j is rejected before anything is written', async (text, expected) => {
     const refusal = { exitCode: 2, stderr: expect.stringMatching(expected) }
     expect(await imported(text)).toMatchObject(refusal)
-    // Byte by byte, the place is the same.
+    // The reported position is the same when the input arrives byte by byte.
     const bytes = [...Buffer.from(text)].map((byte) => Buffer.of(byte))
     expect(await piped(Readable.from(bytes))).toMatchObject(refusal)
     expect(await content()).toEqual({})
   })
 
-  test('in a pipe says how far it came', async () => {
+  test('from a pipe reports how many keys were written', async () => {
     const many = lines(...Array.from({ length: 700 }, (_, at) => ({ key: `k${at}`, value: '' })))
     const { stderr, exitCode } = await piped(Readable.from([Buffer.from(many), Buffer.from('{"key"\n')]))
     expect(exitCode).toBe(2)
@@ -251,7 +251,7 @@ describe('input that is no export', () => {
     )
   })
 
-  test('a file that is not there is said to be so', async () => {
+  test('a missing file is reported', async () => {
     expect(await quorate(['import', join(folder, 'missing')])).toMatchObject({
       exitCode: 2,
       stderr: expect.stringMatching(/missing cannot be read: ENOENT/),
@@ -259,18 +259,18 @@ describe('input that is no export', () => {
   })
 })
 
-test('an import of new keys in their order asks less often for them than it writes', async () => {
+test('an import of sorted new keys needs fewer reads than writes', async () => {
   await using cluster = await ModelCluster.start()
   const keys = Array.from({ length: 5_000 }, (_, at) => ({ key: `k${10_000 + at}`, value: '' }))
   const args = ['import', '-', '--endpoints', cluster.endpoints.join(',')]
   expect(await run(args, { stdin: lines(...keys, end(5_000)) })).toEqual(ok('5000 keys written, 0 equal already\n'))
-  // It writes ten batches.
+  // The import writes ten batches.
   expect(cluster.node.lists.length).toBeLessThan(10)
   expect(cluster.node.reads).toHaveLength(0)
 })
 
-describe('an import that ends early', () => {
-  test('by Ctrl-C says how far it came, and the same command goes on', async () => {
+describe('an import that stops early', () => {
+  test('after Ctrl-C reports its progress, and a rerun resumes it', async () => {
     const many = lines(...Array.from({ length: 700 }, (_, at) => ({ key: `k${at}`, value: '' })))
     const stdin = new Readable({ read() {} })
     stdin.push(many)
@@ -285,7 +285,7 @@ describe('an import that ends early', () => {
     expect(await piped(many + lines(end(700)))).toEqual(ok('200 keys written, 500 equal already\n'))
   })
 
-  test('because no node can answer waits once', async () => {
+  test('because no node responds waits for only one timeout', async () => {
     await using cluster = await ModelCluster.start()
     cluster.node.failure = new QuorateError('NO_LEADER', 'There is no leader.')
     const args = ['import', '-', '--timeout', '200ms', '--endpoints', cluster.endpoints.join(',')]
@@ -294,7 +294,7 @@ describe('an import that ends early', () => {
     expect(cluster.node.reads).toHaveLength(0)
   })
 
-  test('because the store takes no more says so, too', async () => {
+  test('because the store rejects writes also reports its progress', async () => {
     await using cluster = await ModelCluster.start()
     let transactions = 0
     cluster.node.script = (command) =>
@@ -311,12 +311,12 @@ describe('an import that ends early', () => {
   })
 })
 
-describe('an export of another store', () => {
-  /** As etcdctl 3.4 prints it. */
+describe('an export from', () => {
+  /** The output format of etcdctl 3.4. */
   const ETCD =
     '{"header":{"cluster_id":15875391935852295136,"member_id":7383792418829112008,"revision":6,"raft_term":2},"kvs":[{"key":"Ymlu/w==","create_revision":5,"mod_revision":5,"version":1,"value":"dg=="},{"key":"Y29uZmlnL2J5dGVz","create_revision":4,"mod_revision":4,"version":1,"value":"/wAB"},{"key":"Y29uZmlnL2NvbG9y","create_revision":2,"mod_revision":2,"version":1,"value":"ZGFyaw=="},{"key":"Y29uZmlnL2VtcHR5","create_revision":3,"mod_revision":3,"version":1},{"key":"c2VydmljZS93ZWI=","create_revision":6,"mod_revision":6,"version":1,"value":"MTAuMC4wLjc=","lease":1353510468693969161}],"count":5}\n'
 
-  test('of etcd has bytes as keys and values, and leases without their time', async () => {
+  test('etcd has binary keys and values, and leases without a TTL', async () => {
     const { stdout, exitCode } = await piped(ETCD)
     expect(exitCode).toBe(1)
     expect(stdout.toString()).toMatch(/^4 keys written, 0 equal already\nleft out: 1 with a lease whose time is not in/)
@@ -331,7 +331,7 @@ describe('an export of another store', () => {
     expect(await imported(nothing)).toEqual(ok('0 keys written, 0 equal already\n'))
   })
 
-  test('of Consul is a list', async () => {
+  test('Consul is an array', async () => {
     const entries = [
       { key: 'app/', flags: 0, value: '' },
       { key: 'app/größe', flags: 42, value: 'w7w=' },
@@ -345,7 +345,7 @@ describe('an export of another store', () => {
     expect(await imported('[]\n')).toEqual(ok('0 keys written, 0 equal already\n'))
   })
 
-  test('may have keys and values that are too large here', async () => {
+  test('another store may have oversized keys and values', async () => {
     const kvs = [
       { key: Buffer.alloc(5_000, 'k').toString('base64'), value: 'MQ==' },
       { key: 'Yg==', value: Buffer.alloc(1_572_865).toString('base64') },
@@ -359,7 +359,7 @@ describe('an export of another store', () => {
   })
 })
 
-describe('texts of all editors', () => {
+describe('text encodings and line endings', () => {
   const text = lines({ key: 'größe', value: 'ü' }, end(1))
 
   test.each([
@@ -372,7 +372,7 @@ describe('texts of all editors', () => {
   ])('%s', async (_, bytes) => {
     expect(await imported(bytes)).toMatchObject({ exitCode: 0, stderr: '' })
     expect(await content()).toEqual({ größe: 'ü' })
-    // Byte by byte, no boundary of a chunk is left out.
+    // Feeding single bytes covers every possible chunk boundary.
     expect(await piped(Readable.from([...bytes].map((byte) => Buffer.of(byte))))).toEqual(
       ok('0 keys written, 1 equal already\n'),
     )

@@ -1,4 +1,4 @@
-// The lines that differ between two texts.
+// Tests the line diff.
 import { expect, it } from 'vitest'
 import { diffParts } from '../../src/cli/history/line-diff.ts'
 import { Prng } from '../../src/lib/prng.ts'
@@ -7,7 +7,7 @@ import { SEED } from '../support/seed.ts'
 const shown = (before, after) =>
   diffParts(before, after).map((part) => part.map(({ sign, text }) => `${sign}${text}`).join('|'))
 
-it('shows changed lines with three lines around them, and parts that are far apart by themselves', () => {
+it('shows three lines of context, and distant changes as separate hunks', () => {
   const lines = Array.from({ length: 30 }, (_, at) => `line ${at}`)
   const changed = lines.with(5, 'new').toSpliced(20, 1)
   expect(shown(lines.join('\n'), changed.join('\n'))).toEqual([
@@ -18,14 +18,14 @@ it('shows changed lines with three lines around them, and parts that are far apa
   expect(shown('same\ntext', 'same\ntext')).toEqual([])
 })
 
-it('leads from any text to any other', () => {
+it('transforms any text into any other', () => {
   const seed = `diff ${SEED}`
   const prng = new Prng(seed)
-  // So short that no more than six equal lines are between two differences.
+  // The texts are so short that at most six equal lines separate two changes.
   const text = () => Array.from({ length: prng.below(7) + 1 }, () => prng.pick(['a', 'b', 'c'])).join('\n')
   for (let round = 0; round < 500; round++) {
     const [before, after] = [text(), text()]
-    // Short texts are shown whole, unless they are equal at the ends.
+    // Short texts are shown in full, except for equal lines at either end.
     const lines = diffParts(`${before}\n!`, `${after}\n?`).flat()
     const side = (sign) => lines.flatMap((line) => (line.sign === ' ' || line.sign === sign ? [line.text] : []))
     const message = `${seed}: ${JSON.stringify([before, after])}`
@@ -36,7 +36,7 @@ it('leads from any text to any other', () => {
 
 const longText = (name) => Array.from({ length: 3_000 }, (_, at) => `${name} ${at}`).join('\n')
 
-it('shows very long texts without a common beginning as replaced', () => {
+it('shows very long, entirely different texts as replaced', () => {
   expect(diffParts(longText('old'), longText('new'))[0]).toHaveLength(6_000)
 })
 

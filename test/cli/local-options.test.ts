@@ -1,4 +1,4 @@
-// The flags of `quorate worker` for map outputs that stay on the machine.
+// Tests the `quorate worker` flags for local map outputs.
 import { Command } from 'commander'
 import { expect, test } from 'vitest'
 import { localOptionsOf, withLocalOptions } from '../../src/cli/mapreduce/local-options.ts'
@@ -10,7 +10,7 @@ function parse(...argv: readonly string[]) {
   return localOptionsOf(command.parse([...argv], { from: 'user' }).opts())
 }
 
-test('without flags, map outputs are in the shared folder', () => {
+test('map outputs are in the shared directory by default', () => {
   expect(parse()).toBeUndefined()
   expect(parse('--local-dir', 'x', '--listen', '10.0.0.5:7800', '--advertise', 'http://worker:80/')).toEqual({
     folder: 'x',
@@ -25,6 +25,6 @@ test.each([
   [['--local-dir', 'x', '--listen', '0.0.0.0:7800'], '--listen on every interface needs --advertise'],
   [['--local-dir', 'x', '--listen', '7800'], 'It must be host:port'],
   [['--local-dir', 'x', '--advertise', 'worker'], 'It must be a URL'],
-])('%j is refused, with the reason', (argv, message) => {
+])('%j is rejected with a reason', (argv, message) => {
   expect(() => parse(...argv)).toThrow(message)
 })

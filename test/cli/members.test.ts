@@ -1,4 +1,4 @@
-// `quorate member` against a node that says what members there are: what is printed, and what it exits with.
+// Tests the output and exit codes of `quorate member` against a node with scripted membership.
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import { json, problem, reset, ScriptedCluster } from '../support/scripted-node.ts'
 import type { Step } from '../support/scripted-node.ts'
@@ -32,7 +32,7 @@ const done = (voters: number, tolerance: number): Step => json(200, { voters, to
 const quorate = (args: readonly string[], options?: RunOptions): Promise<Run> =>
   run(['member', ...args, '--endpoints', cluster.endpoints[0]!], options)
 
-/** The requests other than questions about the members. */
+/** All requests except those for the cluster status. */
 const orders = (): readonly string[] =>
   cluster.requests
     .filter(({ url }) => url !== '/v1/cluster')
@@ -41,7 +41,7 @@ const orders = (): readonly string[] =>
 beforeEach(() => cluster.script(viewOf(three)))
 
 describe('member list', () => {
-  test('says who counts, who does not and why, and what to do about a lost voter', async () => {
+  test('shows voters, non-voters with the reason, and the remedy for a lost voter', async () => {
     const learners = [learner('n4', 'it lacks 7 entries'), learner('n5', 'it is a standby by order', true)]
     const replaced = member('n6', { ...LOST, waitsFor: 'n7 takes its place' })
     cluster.script(viewOf([member('n1'), member('n2'), member('n3', LOST), ...learners, replaced], { tolerance: 0 }))
@@ -68,26 +68,26 @@ describe('member list', () => {
   })
 })
 
-describe('an order', () => {
+describe('a membership command', () => {
   test.each([
     [['remove', 'n2', 'n3'], 'DELETE /v1/members?names=n2,n3 {}', 'n2 and n3 removed: 3 voters, 1 more may fail\n'],
     [['remove', 'n2,n3'], 'DELETE /v1/members?names=n2,n3 {}', 'n2 and n3 removed: 3 voters, 1 more may fail\n'],
     [['promote', 'n2'], 'POST /v1/members/n2/promote {}', 'n2 promoted: 3 voters, 1 more may fail\n'],
     [['demote', 'n2'], 'POST /v1/members/n2/demote {}', 'n2 demoted: 3 voters, 1 more may fail\n'],
-  ])('%j is passed on, and its result told', async (args, request, text) => {
+  ])('%j is forwarded, and its result is printed', async (args, request, text) => {
     cluster.script(viewOf(three), done(3, 1))
     expect(await quorate(args)).toEqual({ exitCode: 0, stdout: Buffer.from(text), stderr: '' })
     expect(orders()).toEqual([request])
   })
 
-  test('names the members that do not exist, and succeeds when there is nothing to do', async () => {
+  test('reports unknown members, and succeeds if there is nothing to do', async () => {
     cluster.script(viewOf(three), done(3, 1))
     const { exitCode, stdout, stderr } = await quorate(['remove', 'n8'])
     expect([exitCode, stdout.toString()]).toEqual([0, 'nothing to do: 3 voters, 1 more may fail\n'])
     expect(stderr).toBe('note: there is no member named n8\n')
   })
 
-  test('warns when the cluster survives no further failure', async () => {
+  test('warns if the cluster tolerates no further failure', async () => {
     cluster.script(viewOf(three), done(2, 0))
     const { stdout, stderr } = await quorate(['remove', 'n3'])
     expect(stdout.toString()).toBe('n3 removed: 2 voters, no more may fail\n')
@@ -106,14 +106,14 @@ describe('an order', () => {
     ['MEMBER_NOT_FOUND', 3],
     ['CHANGE_IN_PROGRESS', 5],
     ['LEADERSHIP_LOST', 6],
-  ] as const)('that is refused with %s exits with %i and the explanation', async (code, exitCode) => {
+  ] as const)('that is rejected with %s exits with %i and an explanation', async (code, exitCode) => {
     cluster.script(viewOf(three), problem(code, { detail: 'n3 has been silent for 12 min.' }))
     const refused = await quorate(['remove', 'n2', '--timeout', '500ms'])
     expect(refused).toMatchObject({ exitCode, stdout: Buffer.alloc(0) })
     expect(refused.stderr).toContain('n3 has been silent for 12 min.')
   })
 
-  test('with a name that cannot be one is wrong usage', async () => {
+  test('with an invalid name is a usage error', async () => {
     expect(await quorate(['remove', 'n/2'])).toMatchObject({ exitCode: 2 })
     expect(await quorate(['add', 'n 2'])).toMatchObject({ exitCode: 2 })
     expect(orders()).toEqual([])
@@ -123,7 +123,7 @@ describe('an order', () => {
 describe('member add', () => {
   const LOCAL = '--join 127.0.0.1:7701,127.0.0.1:7711,127.0.0.1:7721'
 
-  test('prints a command that is complete where all members run on this machine', async () => {
+  test('prints a complete command if all members are local', async () => {
     const { stdout, stderr, exitCode } = await quorate(['add', 'n4'])
     expect([exitCode, stderr]).toEqual([0, 'Start n4 with an empty data directory:\n'])
     expect(stdout.toString()).toBe(
@@ -132,7 +132,7 @@ describe('member add', () => {
     expect(orders()).toEqual([])
   })
 
-  test('uses the ports of the other machines, and asks for the address of the new one', async () => {
+  test('uses the ports of the other members, and a placeholder for the new address', async () => {
     const far = [1, 2].map((number) => {
       const host = `10.0.0.${number}`
       return member(`n${number}`, { url: number === 1 ? null : `http://${host}:80${number}0`, peer: `${host}:8021` })
@@ -148,7 +148,7 @@ describe('member add', () => {
     expect(command.slice(6, 10)).toEqual(['--listen', '[fd00::4]:8020', '--peer-listen', '[fd00::4]:8021'])
   })
 
-  test('asks for a certificate where the others serve https', async () => {
+  test('adds certificate flags if the other members serve HTTPS', async () => {
     const secure = three.map((one) => ({ ...one, url: one.url!.replace('http:', 'https:') }))
     cluster.script(viewOf(secure))
     expect((await quorate(['add', 'n4'])).stdout.toString()).toContain(
@@ -156,14 +156,14 @@ describe('member add', () => {
     )
   })
 
-  test('refuses a machine that cannot reach the others', async () => {
+  test('rejects a host that cannot reach the other members', async () => {
     const refused = await quorate(['add', 'n4', '--host', '10.0.0.4'])
     expect(refused).toMatchObject({ exitCode: 2, stdout: Buffer.alloc(0) })
     expect(refused.stderr).toContain('addresses of one machine, such as 127.0.0.1:7701')
     expect((await quorate(['add', 'n4', '--host', 'localhost'])).stdout.toString()).toContain('127.0.0.1:7730')
   })
 
-  test('refuses a name that is taken, and any before the upgrade is finished', async () => {
+  test('rejects a name in use, and any name during an unfinished upgrade', async () => {
     const taken = await quorate(['add', 'n2'])
     expect(taken).toMatchObject({ exitCode: 1, stdout: Buffer.alloc(0) })
     expect(taken.stderr).toContain('quorate member replace n2')
@@ -177,7 +177,7 @@ describe('member add', () => {
 describe('member replace', () => {
   const withLost = [member('n1'), member('n2'), member('n3', LOST)]
 
-  test('orders it, and prints a command with the addresses of the lost member', async () => {
+  test('requests the replacement, and prints a command with the addresses of the lost member', async () => {
     cluster.script(viewOf(withLost), done(3, 0), viewOf(withLost))
     const { stdout, exitCode } = await quorate(['replace', 'n3'])
     expect(exitCode).toBe(0)
@@ -191,7 +191,7 @@ describe('member replace', () => {
     expect(orders()).toEqual(['POST /v1/members/n3/replace {"by":"n6"}'])
   })
 
-  test('prints no command to start a standby that runs', async () => {
+  test('prints no command if the replacement is a running standby', async () => {
     const view = viewOf([...withLost, learner('n4', 'it waits', true)])
     cluster.script(view, done(3, 0), view)
     const { stdout, stderr } = await quorate(['replace', 'n3', '--by', 'n4'])
@@ -199,7 +199,7 @@ describe('member replace', () => {
     expect(orders()).toEqual(['POST /v1/members/n3/replace {"by":"n4"}'])
   })
 
-  test('names no port that another member has', async () => {
+  test('avoids the ports of other members', async () => {
     const sideBySide = [1, 2, 3].map((number) =>
       member(`n${number}`, { url: `http://127.0.0.1:770${number}`, peer: `127.0.0.1:771${number}` }),
     )
@@ -209,14 +209,14 @@ describe('member replace', () => {
     expect(stdout.toString()).toContain(' --listen 127.0.0.1:7720 --peer-listen 127.0.0.1:7713 ')
   })
 
-  test('looks who answers after the leader has: before, a member that has just died seemed to run', async () => {
+  test('refetches the status, because a member that just died appeared reachable before', async () => {
     cluster.script(viewOf(three), done(3, 0), viewOf(withLost))
     const { stdout, stderr } = await quorate(['replace', 'n3'])
     expect(stdout.toString()).toMatch(/^quorate serve --name n3 /)
     expect(stderr).toMatch(/^Start n3/)
   })
 
-  test('prints no command when it is refused', async () => {
+  test('prints no command if the request is rejected', async () => {
     cluster.script(viewOf(three), problem('CONFLICT', { detail: 'n3 answers. Stop it first.' }))
     expect(await quorate(['replace', 'n3'])).toMatchObject({ exitCode: 1, stdout: Buffer.alloc(0) })
   })
@@ -225,7 +225,7 @@ describe('member replace', () => {
 describe('member cancel', () => {
   const change = 'the voters are changing from n1, n2, n3 to n1, n2'
 
-  test('takes back the change that the list shows', async () => {
+  test('cancels the change that the list shows', async () => {
     cluster.script(viewOf(three, { change }))
     expect((await quorate(['list'])).stderr).toBe(`note: ${change}\n`)
     cluster.script(viewOf(three, { change }), done(3, 1))
@@ -233,28 +233,28 @@ describe('member cancel', () => {
     expect(orders()).toEqual(['DELETE /v1/cluster/change {}'])
   })
 
-  test('says that there is nothing to do', async () => {
+  test('reports that there is nothing to cancel', async () => {
     cluster.script(viewOf(three), done(3, 1))
     expect((await quorate(['cancel'])).stdout.toString()).toMatch(/^no change was under way: /)
   })
 })
 
 describe('member distrust', () => {
-  test('orders it for one member', async () => {
+  test('sends the request for one member', async () => {
     cluster.script(done(3, 1))
     expect(await quorate(['distrust', 'n3'])).toMatchObject({ exitCode: 0, stderr: '' })
     expect(orders()).toEqual(['POST /v1/members/n3/distrust {}'])
     expect(await quorate(['distrust', 'n3', 'n4'])).toMatchObject({ exitCode: 2 })
   })
 
-  test('follows a difference that the list shows', async () => {
+  test('resolves a divergence that the list shows', async () => {
     const difference = 'The states of n1, n2 differ after entry 7, and no majority agrees.'
     cluster.script(viewOf(three, { difference }))
     expect((await quorate(['list'])).stderr).toBe(`warning: ${difference}\n`)
   })
 })
 
-/** The next view or failure is there when the progress matches. */
+/** Advances to the next status or failure when the progress output matches. */
 async function waitThrough(args: readonly string[], turns: readonly (readonly [RegExp, Step])[]): Promise<Run> {
   const left = [...turns]
   const onStderr = (text: string): void => {
@@ -266,7 +266,7 @@ async function waitThrough(args: readonly string[], turns: readonly (readonly [R
 }
 
 describe('--wait', () => {
-  test('ends when the new member is a voter, whatever happens on the way', async () => {
+  test('returns when the new member is a voter, despite intermediate failures', async () => {
     const { stdout, stderr, exitCode } = await waitThrough(
       ['add', 'n4', '--timeout', '100ms'],
       [
@@ -280,7 +280,7 @@ describe('--wait', () => {
     expect(stderr.endsWith('\r\u001B[K')).toBe(true)
   })
 
-  test('ends when it is a standby, and says why; a member that has joined already is waited for, too', async () => {
+  test('returns with the reason when it is a standby, also if it had already joined', async () => {
     cluster.script(viewOf([...three, learner('n4', 'with 4 voters it would survive no more', true)]))
     const { stdout, stderr } = await quorate(['add', 'n4', '--wait'])
     expect([stdout.toString(), stderr]).toEqual(['n4 is a standby: with 4 voters it would survive no more\n', ''])
@@ -288,7 +288,7 @@ describe('--wait', () => {
     expect(JSON.parse(asJson.stdout.toString())).toMatchObject({ member: { name: 'n4', standby: true }, tolerance: 1 })
   })
 
-  test('of a replacement ends when the lost member is gone, not before', async () => {
+  test('for a replacement returns only after the lost member has left', async () => {
     const fresh = (facts: object): object => member('n3', { id: 'f'.repeat(16), ...facts })
     const before = [member('n1'), member('n2'), member('n3', LOST)]
     const during = [...before, fresh({ kind: 'learner', standby: true, waitsFor: 'it waits' })]
@@ -303,7 +303,7 @@ describe('--wait', () => {
     expect(stdout.toString()).toMatch(/^quorate serve .*\nn3 is a voter: 3 voters, 1 more may fail\n$/)
   })
 
-  test('of a replacement ends when the lost member is back', async () => {
+  test('for a replacement fails if the lost member returns', async () => {
     const before = [member('n1'), member('n2'), member('n3', LOST)]
     cluster.script(viewOf(before), done(3, 0), viewOf(before))
     const { stderr, exitCode } = await waitThrough(['replace', 'n3'], [[/waiting until n3 joins/, viewOf(three)]])

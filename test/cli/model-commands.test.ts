@@ -1,4 +1,5 @@
-// The commands beyond single keys against real HTTP edges over a node in memory: what they print, and what they exit with.
+// Tests the output and exit codes of range, transaction, lease and lock commands against real HTTP servers and an
+// in-memory node.
 /* oxlint-disable unicorn/no-thenable -- the JSON of transactions says `then` */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -16,7 +17,7 @@ beforeAll(async () => {
 })
 afterAll(() => cluster[Symbol.asyncDispose]())
 
-/** Options come before what is behind a double dash. */
+/** Inserts the options before any `--`. */
 function quorate(args: readonly string[], options: RunOptions = {}): Promise<Run> {
   const at = args.indexOf('--')
   const [own, behind] = at === -1 ? [args, []] : [args.slice(0, at), args.slice(at)]
@@ -28,7 +29,7 @@ const nothing = (): void => {}
 const lines = ({ stdout }: Run): string[] => stdout.toString().split('\n').slice(0, -1)
 
 describe('ranges', () => {
-  test('get lists, counts and looks back; del deletes', async () => {
+  test('get lists, counts and reads past revisions; del deletes', async () => {
     for (const key of ['a/1', 'a/2', 'b']) await quorate(['put', key, `of ${key}`])
     expect(lines(await quorate(['get', '--prefix', 'a/']))).toEqual(['a/1\tof a/1', 'a/2\tof a/2'])
     expect(lines(await quorate(['get', '--from', 'a/2', '--keys-only', '--reverse']))).toEqual(['b', 'a/2'])
@@ -41,7 +42,7 @@ describe('ranges', () => {
     expect(await quorate(['get', 'a/1'])).toMatchObject({ exitCode: 3 })
   })
 
-  test('get writes many entries in few pieces, all of them in their order', async () => {
+  test('get prints many entries in order with few writes', async () => {
     const input = Array.from({ length: 2_500 }, (_, nth) => ({ key: `many/${10_000 + nth}`, value: 'x'.repeat(40) }))
     await quorate(['import', '-', '--incomplete'], { stdin: input.map((entry) => JSON.stringify(entry)).join('\n') })
     const pieces: string[] = []
@@ -69,13 +70,13 @@ describe('ranges', () => {
         .map((line) => /many\/\d+/.exec(line)?.[0])
       expect(keys).toEqual(input.map(({ key }) => key))
     }
-    // The whole range at once, and three pages.
+    // One scan of the whole range, and three pages.
     expect([stream.mock.calls.length, list.mock.calls.length]).toEqual([1, 3])
     vi.restoreAllMocks()
     await quorate(['del', '--prefix', 'many/'])
   })
 
-  test('neither or both of key and range is wrong usage', async () => {
+  test('giving neither or both of a key and a range is a usage error', async () => {
     for (const args of [['get'], ['get', 'k', '--prefix', 'a'], ['del'], ['get', 'k', '--limit', '1']])
       expect(await quorate(args)).toMatchObject({ exitCode: 2 })
     expect(await quorate(['get', '--prefix', 'a', '--from', 'b'])).toMatchObject({ exitCode: 2 })
@@ -89,7 +90,7 @@ describe('writes', () => {
     expect(await quorate(['add', 'n', 'much'])).toMatchObject({ exitCode: 2 })
   })
 
-  test('put passes lifetimes and fences on', async () => {
+  test('put forwards TTLs and fences', async () => {
     await quorate(['put', 'k', 'v', '--ttl', '30s', '--fence', 'a:b:17'])
     expect(cluster.node.executed.at(-1)).toMatchObject({ ttlMs: 30_000, fence: { lock: 'a:b', token: 17 } })
     expect(await quorate(['put', 'k', 'v', '--ttl', '30s', '--lease', '00000000000000aa'])).toMatchObject({
@@ -98,7 +99,7 @@ describe('writes', () => {
     expect(await quorate(['put', 'k', 'v', '--fence', '17'])).toMatchObject({ exitCode: 2 })
   })
 
-  test('txn reads standard input, and says by its exit code which branch it was', async () => {
+  test('txn reads standard input, and its exit code indicates the branch', async () => {
     const stdin = JSON.stringify({ if: [{ key: 't', version: 0 }], then: [{ put: { key: 't', value: '1' } }] })
     const first = await quorate(['txn'], { stdin })
     expect(first).toMatchObject({ exitCode: 0, stderr: '' })
@@ -111,7 +112,7 @@ describe('writes', () => {
     expect(await quorate(['txn', '/does/not/exist'])).toMatchObject({ exitCode: 2 })
   })
 
-  test('a transaction is the same however an editor has saved it; what cannot be read says why', async () => {
+  test('txn accepts any text encoding, and explains unreadable input', async () => {
     const text = '{\n  "if": [],\n  "then": [{ "put": { "key": "größe", "value": "ü" } }]\n}\n'
     const saved = [
       Buffer.from(`\ufeff${text}`),
@@ -129,19 +130,19 @@ describe('writes', () => {
     expect(latin1).toMatchObject({ exitCode: 2, stderr: expect.stringMatching(/standard input is not UTF-8 \(line 3/) })
   })
 
-  test('a value from standard input stays as it is, whatever it looks like', async () => {
+  test('a value from standard input is stored unmodified', async () => {
     const stdin = Buffer.from('\ufeffa\r\n', 'utf16le')
     await quorate(['put', 'raw', '-'], { stdin })
     expect((await quorate(['get', 'raw'])).stdout).toEqual(stdin)
   })
 
-  test('compact says from where on history is known', async () => {
+  test('compact prints the first retained revision', async () => {
     expect(lines(await quorate(['compact', '2']))).toEqual(['history is known from revision 2 on'])
   })
 })
 
 describe('watch', () => {
-  test('prints what there is and what changes, until Ctrl-C', async () => {
+  test('prints existing entries and changes until Ctrl-C', async () => {
     await quorate(['put', 'w/1', 'one'])
     let interrupt = nothing
     const watching = quorate(['watch', '--prefix', 'w/', '--initial', '--json'], {
@@ -163,7 +164,7 @@ describe('watch', () => {
 })
 
 describe('lease, lock and elect', () => {
-  test('a lease is granted, kept, listed and revoked', async () => {
+  test('a lease is granted, renewed, listed and revoked', async () => {
     const [id] = lines(await quorate(['lease', 'grant', '30s']))
     expect(id).toMatch(/^[0-9a-f]{16}$/)
     await quorate(['put', 'leased', 'v', '--lease', id!])
@@ -174,14 +175,14 @@ describe('lease, lock and elect', () => {
     expect(await quorate(['lease', 'revoke', 'none'])).toMatchObject({ exitCode: 2 })
   })
 
-  test('lock runs a command while it is held, and exits as it did', async () => {
+  test('lock runs a command under the lock and returns its exit code', async () => {
     const script = 'process.exit(/^job:\\d+$/.test(process.env.QUORATE_FENCE) ? 7 : 1)'
     expect(await quorate(['lock', 'job', '--', process.execPath, '-e', script])).toMatchObject({ exitCode: 7 })
     expect(cluster.node.locks.get('lock/job')!.holder).toBeUndefined()
     expect(await quorate(['lock', 'job', '--', '/does/not/exist'])).toMatchObject({ exitCode: 2 })
   })
 
-  test('lock without a command holds until Ctrl-C; others who do not wait are turned away', async () => {
+  test('lock without a command holds until Ctrl-C, and clients that do not wait are rejected', async () => {
     let interrupt = nothing
     const holding = quorate(['lock', 'held'], { onReady: (end) => (interrupt = end) })
     await expect.poll(() => cluster.node.locks.get('lock/held')?.holder).toBeDefined()
@@ -191,7 +192,7 @@ describe('lease, lock and elect', () => {
     expect(cluster.node.locks.get('lock/held')!.holder).toBeUndefined()
   })
 
-  test('a command ends when the lock under it is lost', async () => {
+  test('a command is terminated when its lock is lost', async () => {
     const sleeping = quorate([
       'lock',
       'lost',
@@ -202,7 +203,8 @@ describe('lease, lock and elect', () => {
       '-e',
       'setTimeout(() => {}, 20000)',
     ])
-    // On a busy machine the lock may end before the client hears that it has it. Then it queues again, and loses the next one.
+    // On a loaded machine, the lock may be revoked before the client learns of it. The client then queues again, and
+    // loses the next lock.
     const losing = setInterval(() => {
       const holder = cluster.node.locks.get('lock/lost')?.holder
       if (holder !== undefined) cluster.node.expireLease(holder.lease)
@@ -226,7 +228,7 @@ describe('lease, lock and elect', () => {
   })
 })
 
-test('help of each command teaches with examples', async () => {
+test('the help of each command has examples', async () => {
   for (const name of ['get', 'put', 'del', 'add', 'txn', 'watch', 'lease', 'lock', 'elect', 'compact']) {
     const { stderr, exitCode } = await run([name, '--help'], { stdin: Readable.from([]) })
     expect(exitCode).toBe(0)
@@ -235,7 +237,7 @@ test('help of each command teaches with examples', async () => {
 })
 
 describe('auth', () => {
-  test('init works with the token file that its output goes to, which the shell has emptied', async () => {
+  test('init works when its token file is the output file, which the shell has truncated', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'quorate-init-'))
     onTestFinished(() => rmSync(folder, { recursive: true }))
     const file = join(folder, 'admin.token')

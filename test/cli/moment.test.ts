@@ -1,4 +1,4 @@
-// Times as people type them.
+// Tests parsing of the timestamps for `restore --at`.
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { momentIn } from '../../src/cli/backup/moment.ts'
 
@@ -46,6 +46,6 @@ it.each([
   '2026-03-01 09:30 CET',
   '2026-03-01 09:30 +99:00',
   '2026-03/01',
-])('%s may be several moments, or none', (text) => {
+])('%s is ambiguous or invalid', (text) => {
   expect(momentIn(text)).toBeUndefined()
 })

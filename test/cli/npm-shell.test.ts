@@ -1,4 +1,4 @@
-// The shell between npm and this program: its end counts as a signal, unless the script has further commands.
+// Tests that the exit of the npm shell counts as a signal, unless the script contains other commands.
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { endWithNpm } from '../../src/cli/npm-shell.ts'
 
@@ -11,7 +11,7 @@ function startedBy(script: string | undefined) {
 }
 
 test.each(["'quorate'", 'quorate', 'quorate serve --config node.json'])(
-  '%s ends with its shell, told once',
+  '%s receives one SIGTERM when its shell exits',
   (script) => {
     const host = startedBy(script)
     endWithNpm(host)
@@ -25,7 +25,7 @@ test.each(["'quorate'", 'quorate', 'quorate serve --config node.json'])(
 )
 
 test.each([undefined, 'quorate serve & sleep 1', 'quorate dev; echo done', 'node test.js'])(
-  '%s may go on without it',
+  '%s may outlive its shell',
   (script) => {
     const host = startedBy(script)
     endWithNpm(host)

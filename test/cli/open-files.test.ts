@@ -1,26 +1,26 @@
-// The limit of open files and its shares, also when the limit changes while the process runs.
+// Tests how the open file limit is divided, including when it changes at run time.
 import { execFileSync } from 'node:child_process'
 import { expect, it } from 'vitest'
 import { adviceOn, fileShares, openFilesLimit } from '../../src/open-files.ts'
 
-it.each([256, 1_024, 4_096, 20_000, 1_048_576])('a limit of %i files leaves room for all parts', (limit) => {
+it.each([256, 1_024, 4_096, 20_000, 1_048_576])('a limit of %i files leaves room for every component', (limit) => {
   const { data, clients } = fileShares(limit)
   expect(data).toBeGreaterThanOrEqual(64)
   expect(clients).toBeGreaterThanOrEqual(data)
   expect(limit - data - clients).toBeGreaterThanOrEqual(128)
 })
 
-it('a limit below what a node has open itself leaves nothing, and none at all leaves no limit', () => {
+it('a limit below the needs of the node leaves nothing, and no limit means unlimited', () => {
   expect(fileShares(100)).toEqual({ data: 0, clients: 0 })
   expect(fileShares(Infinity).clients).toBe(Infinity)
 })
 
-it('a small limit is worth advice, which names both parts', () => {
+it('a low limit produces advice that names both shares', () => {
   expect(adviceOn(1_024)).toMatch(/1024 files: 448 connections of clients and 448 files of data.*LimitNOFILE/)
   expect(adviceOn(65_536)).toBeUndefined()
 })
 
-it.runIf(process.platform === 'linux')('the limit is that of this moment', () => {
+it.runIf(process.platform === 'linux')('reads the current limit', () => {
   const script = `import('${new URL('../../src/open-files.ts', import.meta.url).href}').then(({ openFilesLimit }) => {
       const before = openFilesLimit()
       require('node:child_process').execFileSync('prlimit', ['--pid', String(process.pid), '--nofile=700:700'])

@@ -1,4 +1,4 @@
-// Moments of the past as people type them, in local time.
+// Tests parsing of points in time, in the local time zone.
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { localTime, readMoment } from '../../src/cli/history/moments.ts'
 
@@ -9,7 +9,7 @@ afterEach(() => {
   else process.env.TZ = zone
 })
 
-/** A Wednesday, half past two in the afternoon. */
+/** A Wednesday at 14:30. */
 const now = () => new Date(2026, 6, 15, 14, 30, 20)
 
 it.each([
@@ -43,7 +43,7 @@ it.each([
   const { moment, text } = readMoment(typed, now())
   expect(text).toBe(expected)
   expect(localTime(moment)).toBe(expected)
-  // What is printed can be typed again.
+  // The printed form can be parsed again.
   expect(readMoment(text, now()).moment).toEqual(moment)
 })
 
@@ -58,7 +58,7 @@ it.each([
   ['1.5 hours', 5_400_000],
   ['a day ago', 86_400_000],
   ['2 weeks ago', 1_209_600_000],
-])('%s counts back by the clock of the node', (typed, agoMs) => {
+])('%s is relative to the clock of the node', (typed, agoMs) => {
   expect(readMoment(typed, now())).toEqual({
     moment: `${agoMs}ms`,
     text: localTime(new Date(now().getTime() - agoMs)),
@@ -69,7 +69,7 @@ it('r812 is a revision', () => {
   expect(readMoment(' R812 ', now())).toEqual({ moment: 812, text: 'revision 812' })
 })
 
-describe('what is not one moment of the past is refused', () => {
+describe('rejects ambiguous and future times', () => {
   it.each([
     '',
     'tomorrow',

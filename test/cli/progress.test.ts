@@ -1,4 +1,4 @@
-// The line of progress, in simulated time.
+// Tests the progress line with a simulated clock.
 import { expect, test } from 'vitest'
 import { Progress } from '../../src/cli/shared/progress.ts'
 
@@ -24,7 +24,7 @@ function terminal(options) {
   return { progress, written, at }
 }
 
-test('it appears after a second, four times a second, and leaves no trace', async () => {
+test('appears after a second, updates four times a second, and is erased at the end', async () => {
   const { progress, written, at } = terminal({ total: 1_000_000 })
   expect(at(999, 20_000)).toEqual([])
   expect(at(1_000, 20_000)).toEqual(['\r\u001B[Kcopied 20,000 of 1,000,000 keys (2 %), 20,000/s, 49 s left'])
@@ -35,7 +35,7 @@ test('it appears after a second, four times a second, and leaves no trace', asyn
   expect(at(9_000, 1_000_000)).toEqual([])
 })
 
-test('the rate is that of the last seconds, and decides about the time that is left', () => {
+test('estimates the remaining time from the recent rate', () => {
   const { at } = terminal({ total: 100_000_000 })
   for (let second = 1; second <= 20; second++) at(second * 1_000, second * 100_000)
   for (let second = 21; second <= 25; second++) at(second * 1_000, 2_000_000)
@@ -43,14 +43,14 @@ test('the rate is that of the last seconds, and decides about the time that is l
   expect(at(30_000, 2_010_000)[0]).toMatch(/ 2,000\/s, 13 h 37 min left$/)
 })
 
-test('without a total, or beyond it, there is no time left to show', () => {
+test('shows no remaining time without a total, or beyond it', () => {
   const { progress, at } = terminal({ unit: 'bytes' })
   expect(at(2_000, 10_485_760)).toEqual(['\r\u001B[Kcopied 10.0 MiB, 5.0 MiB/s'])
   progress.total = 5
   expect(at(3_000, 10_485_760)[0]).toMatch(/copied 10\.0 MiB, /)
 })
 
-test('nothing is written where nobody watches, or to work that was quick', async () => {
+test('writes nothing without a terminal, or for a short operation', async () => {
   const quiet = terminal({ isTTY: false })
   expect(quiet.at(60_000, 1)).toEqual([])
   const quick = terminal({})
@@ -59,7 +59,7 @@ test('nothing is written where nobody watches, or to work that was quick', async
   expect([...quiet.written, ...quick.written]).toEqual([])
 })
 
-test('tasks take seconds each: they have no speed, and the time that is left is that of the last minute', () => {
+test('shows no rate for tasks, and estimates the remaining time from the last minute', () => {
   const { at } = terminal({ unit: 'tasks', total: 100 })
   for (let second = 5; second <= 35; second += 5) at(second * 1_000, second / 5)
   expect(at(40_000, 8, ', 3 running')).toEqual(['\r\u001B[Kcopied 8 of 100 tasks (8 %), 8 min left, 3 running'])

@@ -1,11 +1,11 @@
-// The table of docs/cli.md leads from every command to the section that has it with all its flags, on whatever page of the manual.
+// Checks that the table in docs/cli.md links every command to a section that documents all its flags.
 import type { Command } from 'commander'
 import { expect, test } from 'vitest'
 import { buildProgram } from '../../src/cli/main.ts'
 import { readPage, sectionOf } from '../support/docs/page.ts'
 
 const OVERVIEW = 'docs/cli.md'
-/** Its flags are the settings, which test/config looks for in docs/configuration.md. */
+/** The flags of `serve` are settings, which test/config checks against docs/configuration.md. */
 const ELSEWHERE = 'serve'
 
 const shared = sectionOf(OVERVIEW, '#flags-of-all-commands-that-use-a-cluster')
@@ -25,7 +25,7 @@ const linksIn = (text: string): readonly string[] =>
   [...text.matchAll(/\]\(([\w-]*(?:\.md)?(?:#[\w-]+)?)\)/g)].map(([, link]) => link!)
 
 test.each(visibleIn(buildProgram()).map((command) => [command.name(), command] as const))(
-  'the manual has %s with all its flags',
+  'the manual documents %s with all its flags',
   (name, command) => {
     const link = new RegExp(String.raw`^\|.*\[\`${name}\`\]\(([^)]+)\)`, 'm').exec(readPage(OVERVIEW))?.[1]
     expect(link, `the table at the beginning of ${OVERVIEW} links ${name}`).toBeDefined()

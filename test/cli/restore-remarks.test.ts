@@ -1,4 +1,4 @@
-// What `quorate restore` and `backup list` say of backups that end too early, or go on beyond a gap.
+// Tests the warnings of `quorate restore` and `backup list` for backups that end too early or contain a gap.
 import { Readable } from 'node:stream'
 import { expect, it } from 'vitest'
 import { Archive } from '../../src/archive/archive.ts'
@@ -16,7 +16,7 @@ const preamble = (index) => {
   return preambleOf({ ...identity, takenAtMs, index, revision: index, digest: 'x' })
 }
 
-/** A whole copy after entry 10, and pieces of the log with ten entries each, one a minute. */
+/** A base backup at entry 10, and one log segment of ten entries per minute. */
 async function backupsWith(...pieces) {
   const folder = temporaryFolder()
   const archive = new Archive(new FolderPlace(folder), undefined)
@@ -30,14 +30,14 @@ async function backupsWith(...pieces) {
     }))
     await archive.writeLog({ ...preamble(last), log: { after: last - 10, clusterTimeMs: 0 } }, entries)
   }
-  // The plan is made, and the place of the new directory refused.
+  // The restore is planned, and then fails on the destination directory.
   const restore = (...args) => run(['restore', folder, '--data-dir', folder, '--name', 'n1', '--copy', ...args])
   return { archive, folder, restore }
 }
 
 const at = (minute) => ['--at', new Date(START_MS + minute * MINUTE_MS).toISOString()]
 
-it('tells of later pieces that it cannot reach, if they are wanted', async () => {
+it('warns about unreachable log segments if the target needs them', async () => {
   const { folder, restore } = await backupsWith(20, 40, 50)
   const gap = /up to \S+ and revision 50, that no restore can reach: entries 21 to 30 before them are missing/
   for (const args of [[], at(4.5), ['--revision', '45']]) expect((await restore(...args)).stderr).toMatch(gap)
@@ -45,7 +45,7 @@ it('tells of later pieces that it cannot reach, if they are wanted', async () =>
   expect((await run(['backup', 'list', folder])).stderr).toMatch(gap)
 })
 
-it('tells that the backups end before the wanted point', async () => {
+it('warns that the backups end before the requested point', async () => {
   const { restore } = await backupsWith(20)
   const end = new Date(START_MS + 2 * MINUTE_MS).toISOString()
   expect((await restore(...at(5))).stderr).toContain(`the backups end ${end}, at revision 20: before the time of --at`)
@@ -53,12 +53,12 @@ it('tells that the backups end before the wanted point', async () => {
   expect((await restore()).stderr).not.toContain('warning')
 })
 
-it('refuses a time that has not come yet: a clock is wrong', async () => {
+it('rejects a time in the future, which indicates a wrong clock', async () => {
   const { restore } = await backupsWith(20)
   expect(await restore(...at(120))).toMatchObject({ exitCode: 2, stderr: expect.stringContaining('in the future') })
 })
 
-it('tells of a clock that was wrong between two copies', async () => {
+it('warns about a clock that was wrong between two backups', async () => {
   const { archive, restore } = await backupsWith(20)
   const copy = (index, minute, clusterMinute) => {
     const [takenAtMs, clusterTimeMs] = [START_MS + minute * MINUTE_MS, clusterMinute * MINUTE_MS]
@@ -67,7 +67,7 @@ it('tells of a clock that was wrong between two copies', async () => {
   await copy(21, 3, 3)
   await copy(22, 10, 8)
   expect((await restore(...at(3.5))).stderr).not.toContain('warning: a clock')
-  // An hour of cluster time has passed, and half an hour by the clock.
+  // Cluster time has advanced by an hour, but the wall clock by only half an hour.
   await copy(23, 40, 68)
   expect((await restore(...at(3.5))).stderr).toMatch(/a clock was wrong .* went back by 30 min/)
   expect((await restore()).stderr).not.toContain('a clock')

@@ -1,4 +1,5 @@
-// How a serving process ends: signals, failures, and what nobody caught. The process is an event emitter here.
+// Tests how a `serve` process exits on signals, failures and uncaught errors. An event emitter stands in for the
+// process.
 import { EventEmitter } from 'node:events'
 import { expect, it, vi } from 'vitest'
 import { CLOSE_DEADLINE_MS, superviseNode } from '../../src/cli/serve/serve-lifecycle.ts'
@@ -89,7 +90,7 @@ function scene(channel: 'none' | 'open' | 'closed' = 'none', settings: object = 
 
 const exited = (host: FakeProcess): Promise<unknown> => vi.waitFor(() => expect(host.exits).not.toEqual([]))
 
-it('says in one line who it is and where it listens', async () => {
+it('logs its name and addresses in one line', async () => {
   const { lines, begin } = scene()
   await begin()
   expect(lines[0]).toMatchObject({
@@ -98,20 +99,23 @@ it('says in one line who it is and where it listens', async () => {
   })
 })
 
-it.each(['SIGTERM', 'SIGINT', 'SIGHUP'])('%s closes the node once, then exits with 0, flushed', async (signal) => {
-  const it = scene()
-  await it.begin()
-  it.host.emit(signal)
-  expect(it.calls).toEqual(['start', 'close'])
-  expect(it.host.exits).toEqual([])
-  it.closed.resolve()
-  await exited(it.host)
-  expect(it.host.exits).toEqual([0])
-  expect(it.isFlushed).toBe(true)
-  expect(it.lines.at(-1)?.msg).toBe('stopped')
-})
+it.each(['SIGTERM', 'SIGINT', 'SIGHUP'])(
+  '%s closes the node once, flushes the log, and exits with 0',
+  async (signal) => {
+    const it = scene()
+    await it.begin()
+    it.host.emit(signal)
+    expect(it.calls).toEqual(['start', 'close'])
+    expect(it.host.exits).toEqual([])
+    it.closed.resolve()
+    await exited(it.host)
+    expect(it.host.exits).toEqual([0])
+    expect(it.isFlushed).toBe(true)
+    expect(it.lines.at(-1)?.msg).toBe('stopped')
+  },
+)
 
-it('a second signal exits at once with 1, but not one that tells the first one again', async () => {
+it('a second signal exits immediately with 1, but a duplicate of the first does not', async () => {
   const it = scene()
   await it.begin()
   const now = vi.spyOn(performance, 'now').mockReturnValue(1_000)
@@ -129,13 +133,13 @@ it('a second signal exits at once with 1, but not one that tells the first one a
   expect(it.calls).toEqual(['start', 'close'])
 })
 
-it('a signal while starting exits at once with 0', () => {
+it('a signal during startup exits immediately with 0', () => {
   const { host } = scene()
   host.emit('SIGTERM')
   expect(host.exits).toEqual([0])
 })
 
-it('a node that does not close in time is left behind, with a fatal line', async () => {
+it('exits with a fatal log line if the node does not close in time', async () => {
   const it = scene()
   await it.begin()
   vi.useFakeTimers()
@@ -159,7 +163,7 @@ it('a node that fails to close exits with 1', async () => {
   expect(it.lines.at(-1)).toMatchObject({ msg: 'closing failed', err: { message: 'disk on fire' } })
 })
 
-it('a node that had to stop itself exits with 1 and its reason', async () => {
+it('a node that stops itself exits with 1 and logs the reason', async () => {
   const it = scene()
   await it.begin()
   it.failed.resolve(new Error('the log is corrupt at 4096'))
@@ -199,7 +203,7 @@ it.each([
   [{ code: 'EADDRNOTAVAIL', port: 7701 }, '--peer-listen 127.0.0.1:7701: this machine does not have this address'],
   [{ code: 'EACCES', port: 7700 }, '--listen 127.0.0.1:7700: this user may not listen on this port'],
   [{ code: 'EACCES' }, 'original'],
-])('a start that fails with %j says what to look at', async (details, expected) => {
+])('a startup failure with %j points to the cause', async (details, expected) => {
   const it = scene()
   it.started.reject(Object.assign(new Error('original'), details))
   await exited(it.host)
@@ -207,7 +211,7 @@ it.each([
   expect(it.lines.at(-1)).toMatchObject({ level: 'fatal', msg: `n1 cannot start: ${expected}` })
 })
 
-it('a refusal of the system is told without a stack trace, also when it is wrapped', async () => {
+it('a system error is logged without a stack trace, even if it is wrapped', async () => {
   const it = scene()
   const cause = Object.assign(new Error('listen EADDRINUSE'), { code: 'EADDRINUSE', port: 7701 })
   it.started.reject(new Error('cannot listen for peers', { cause }))
@@ -219,14 +223,14 @@ it('a refusal of the system is told without a stack trace, also when it is wrapp
   expect(it.lines.at(-1)).not.toHaveProperty('err')
 })
 
-it('a child closes when its parent is gone', async () => {
+it('a child shuts down when its parent exits', async () => {
   const it = scene('open')
   await it.begin()
   it.host.emit('disconnect')
   expect(it.calls).toEqual(['start', 'close'])
 })
 
-it('a child whose parent is gone already does not start', () => {
+it('a child does not start if its parent has already exited', () => {
   const { host, calls } = scene('closed')
   expect(calls).toEqual([])
   expect(host.exits).toEqual([0])

@@ -1,4 +1,5 @@
-// A serving process and its clients' connections: none of them waits for ever when it stops, and they cannot take the files it needs.
+// Tests a `serve` process under client load: no request hangs at shutdown, and connections cannot exhaust its file
+// descriptors.
 import { execFileSync } from 'node:child_process'
 import { Agent, request } from 'node:http'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -43,7 +44,7 @@ function put(port: number, agent: Agent, key: string, value: Uint8Array): Promis
   })
 }
 
-/** Writes until nobody listens any more; the statuses of all answers. */
+/** Writes until the server stops listening, and returns the status codes of all responses. */
 async function writeUntilRefused(port: number, name: string): Promise<(number | undefined)[]> {
   const agent = new Agent({ keepAlive: true, maxSockets: 1 })
   const statuses: (number | undefined)[] = []
@@ -58,7 +59,7 @@ async function writeUntilRefused(port: number, name: string): Promise<(number | 
   }
 }
 
-it('SIGTERM leaves no request without an answer, and no client keeps the process', async () => {
+it('SIGTERM responds to every request, and no client delays the exit', async () => {
   const { running, port } = await serve()
   const agent = new Agent({ keepAlive: true })
   onTestFinished(() => agent.destroy())
@@ -67,7 +68,7 @@ it('SIGTERM leaves no request without an answer, and no client keeps the process
   onTestFinished(() => void stalled.destroy())
   stalled.pause().write('GET /v1/kv/large HTTP/1.1\r\nHost: localhost\r\n\r\n'.repeat(8))
   const writers = Array.from({ length: 16 }, (_, at) => writeUntilRefused(port, `w/${at}`))
-  // Each of them writes without a pause by now.
+  // By now, all clients are writing continuously.
   await expect
     .poll(async () => (await fetch(`http://127.0.0.1:${port}/v1/kv/w/15`)).status, { timeout: 20_000 })
     .toBe(200)
@@ -80,7 +81,7 @@ it('SIGTERM leaves no request without an answer, and no client keeps the process
 })
 
 it.runIf(process.platform === 'linux')(
-  'idle connections leave the files that the data needs, also when the limit is lowered',
+  'idle connections leave enough file descriptors for storage, even if the limit is lowered',
   async () => {
     const { running, port } = await serve()
     execFileSync('prlimit', ['--pid', String(running.child.pid), '--nofile=300:300'])
@@ -93,7 +94,7 @@ it.runIf(process.platform === 'linux')(
     }
     const agent = new Agent({ keepAlive: true })
     onTestFinished(() => agent.destroy())
-    // More than the database keeps in memory: it has to open new files.
+    // Write more than the database buffers in memory, so that it must open new files.
     for (let at = 0; at < 24; at++) expect(await put(port, agent, `v/${at}`, Buffer.alloc(1_000_000, at))).toBe(201)
     running.child.kill('SIGTERM')
     expect(await running.exitCode).toBe(0)

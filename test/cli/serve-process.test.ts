@@ -1,4 +1,4 @@
-// `quorate serve` as a process: what it says, what it exits with, and that a restart finds the data.
+// Tests the output, exit codes and restarts of `quorate serve` as a process.
 import { spawn } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -30,7 +30,7 @@ const serve = (...more: readonly string[]): Running =>
 
 const START_LINE = /n1 \(pid \d+\) serves (http:\/\/127\.0\.0\.1:\d+), peers on 127\.0\.0\.1:\d+/
 
-it('a node starts, keeps what was written over a SIGTERM and a kill, and exits with 0 when it is asked to', async () => {
+it('a node keeps its data across SIGTERM and SIGKILL, and exits with 0 on SIGTERM', async () => {
   const first = serve()
   const [, url] = await first.until(START_LINE)
   const put = await fetch(`${url}/v1/kv/greeting`, { method: 'PUT', body: 'hello' })
@@ -54,13 +54,13 @@ it('a node starts, keeps what was written over a SIGTERM and a kill, and exits w
   expect(await third.exitCode).toBe(0)
 })
 
-it('a wrong configuration exits with 2 and one line for each mistake', async () => {
+it('an invalid configuration exits with 2 and one line per error', async () => {
   const { exitCode, output } = quorate(['serve', '--listen', 'here'], { QUORATE_CACHE_SIZE: '64MB' })
   expect(await exitCode).toBe(2)
   expect(output()).toMatch(/^error: QUORATE_CACHE_SIZE must be .*, not "64MB"$/m)
 })
 
-it('a second process on a data directory is refused with 1', async () => {
+it('a second process on the same data directory exits with 1', async () => {
   const first = serve()
   await first.until(START_LINE)
   const second = quorate([
@@ -76,7 +76,7 @@ it('a second process on a data directory is refused with 1', async () => {
 })
 
 it.runIf(process.platform === 'linux')(
-  'a node whose log is on a full disk serves, and ends when it is asked to',
+  'a node whose log output is on a full disk still serves and shuts down',
   async () => {
     const port = await freeBasePort(1)
     const flags = [

@@ -1,5 +1,5 @@
-// Runs the command line as a real process and collects what it prints. The compiled one where it is up to date, as `npm test`
-// makes it; else the sources through a loader, which costs seconds.
+// Runs the CLI as a real process and collects its output. It uses the compiled program if that is up to date, as after
+// `npm test`, and otherwise runs the sources through a loader, which takes seconds longer.
 import { spawn } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
 import { existsSync, readdirSync, statSync } from 'node:fs'
@@ -25,23 +25,23 @@ export interface Running {
   readonly child: ChildProcess
   readonly exitCode: Promise<number | null>
   readonly output: () => string
-  /** Waits until both streams together match. */
+  /** Waits until the combined stdout and stderr match. */
   readonly until: (pattern: RegExp) => Promise<RegExpExecArray>
 }
 
 export const quorate = (args: readonly string[], env: Readonly<Record<string, string>> = {}): Running =>
   run([process.execPath, ...COMMAND, ...args], { stdin: 'ignore', env })
 
-/** Whether this machine can give a process a terminal: with the `script` of util-linux. */
+/** Whether util-linux `script` is available to run a process on a pseudo-terminal. */
 export const hasTerminals = process.platform === 'linux' && existsSync('/usr/bin/script')
 
 export interface OnTerminal {
   readonly running: Running
-  /** As on a keyboard: `\x03` is Ctrl-C. */
+  /** Sends keystrokes; `\x03` is Ctrl-C. */
   readonly type: (text: string) => void
 }
 
-/** What a shell runs. */
+/** The shell command that runs the CLI with these arguments. */
 export const commandLine = (args: readonly string[]): string =>
   [process.execPath, ...COMMAND, ...args].map(shellQuote).join(' ')
 
@@ -82,7 +82,7 @@ function run([file, ...args]: readonly string[], { stdin, env }: Surroundings): 
   return { child, exitCode, output: () => output, until }
 }
 
-/** A base port for `dev` whose ports are free just now. */
+/** Finds a base port for `dev` whose ports are currently free. */
 export async function freeBasePort(nodes: number): Promise<number> {
   for (let attempt = 0; ; attempt++) {
     const basePort = 20_000 + Math.floor(Math.random() * 10_000)

@@ -1,4 +1,4 @@
-// `quorate upgrade`: what it says of members of several kinds, and what it exits with.
+// Tests the output and exit codes of `quorate upgrade` for various mixes of members.
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { json, problem, ScriptedCluster } from '../support/scripted-node.ts'
 import { run } from './data-harness.ts'
@@ -17,7 +17,7 @@ const NEW: Member = ['0.2.0', 2]
 const LATEST: Member = ['0.2.0', 3]
 const AWAY: Member = [null, null]
 
-/** n1 leads. */
+/** n1 is the leader. */
 const answerWith = (clusterVersion: number, members: readonly Member[]): void =>
   cluster.script(
     json(200, {
@@ -102,7 +102,7 @@ describe('upgrade status', () => {
 })
 
 describe('upgrade finish', () => {
-  test('says which version holds, and takes members that are gone with blanks or commas', async () => {
+  test('prints the new cluster version, and accepts --without names separated by spaces or commas', async () => {
     cluster.script(json(200, { clusterVersion: 2 }))
     const plain = await upgrade('finish')
     expect(plain).toMatchObject({ exitCode: 0, stderr: '' })

@@ -1,4 +1,5 @@
-// When a command ends: at once when no endpoint listens or its output has no reader, and with --timeout not before that time.
+// Tests when a command exits: immediately if no endpoint listens or its output is closed, but not before an explicit
+// --timeout.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtemp, rm, stat } from 'node:fs/promises'
@@ -41,8 +42,8 @@ const attemptsOf = async (args: readonly string[]): Promise<number> => {
   return error.attempts
 }
 
-describe('when nobody listens', () => {
-  test('every endpoint is asked once, and that is told at once', async () => {
+describe('when no endpoint listens', () => {
+  test('each endpoint is tried once, and the command fails immediately', async () => {
     for (const args of [['get', 'k'], ['put', 'k', 'v'], ['lock', 'k'], ['cluster']])
       expect(await attemptsOf(args)).toBe(2)
     expect(await run(['watch', '--endpoints', await refusedEndpoint()])).toMatchObject({ exitCode: 5 })
@@ -54,7 +55,7 @@ describe('when nobody listens', () => {
     expect(await attemptsOf(['put', 'k', 'v'])).toBeGreaterThan(2)
   })
 
-  test('a node that was there is waited for, by calls and streams', async () => {
+  test('calls and streams wait for a node that was reachable earlier', async () => {
     const refusal = new TransportError('not-sent', 'refused', Object.assign(new Error(), { code: 'ECONNREFUSED' }))
     const answers = [Promise.reject(refusal), Promise.resolve({ status: 200 }), ...Array<unknown>(4)]
     const next = async (): Promise<never> => {
@@ -76,7 +77,7 @@ describe('when nobody listens', () => {
   })
 })
 
-test('--timeout of an endless command is for its beginning: a node that says nothing is given up then', async () => {
+test('--timeout of a streaming command limits the wait for the first response', async () => {
   const silent = createServer().listen(0, '127.0.0.1')
   await once(silent, 'listening')
   const endpoint = `http://127.0.0.1:${(silent.address() as AddressInfo).port}`
@@ -92,7 +93,7 @@ test('--timeout of an endless command is for its beginning: a node that says not
 })
 
 describe('QUORATE_TIMEOUT', () => {
-  test('is what --timeout is, which wins', async () => {
+  test('is equivalent to --timeout, which takes precedence', async () => {
     vi.stubEnv('QUORATE_TIMEOUT', 'soon')
     for (const args of [['get', 'k'], ['status', '--check'], ['lease', 'list'], ['watch']])
       expect(await quorate(args)).toMatchObject({
@@ -101,14 +102,14 @@ describe('QUORATE_TIMEOUT', () => {
       })
     vi.stubEnv('QUORATE_TIMEOUT', '50S\r')
     await quorate(['put', 'k', 'v'])
-    // One attempt gets a third of it.
+    // Each attempt gets a third of the timeout.
     await quorate(['get', 'k', '--timeout', '3s'])
     expect(cluster.node.reads.at(-1)!.options.timeoutMs).toBeLessThanOrEqual(1_000)
     await quorate(['get', 'k'])
     expect(cluster.node.reads.at(-1)!.options.timeoutMs).toBeGreaterThan(1_000)
   })
 
-  test('is not set when it is empty, as no variable is', async () => {
+  test('counts as unset if it is empty, like all variables', async () => {
     vi.stubEnv('QUORATE_TIMEOUT', '')
     vi.stubEnv('QUORATE_ENDPOINTS', '')
     expect(await run(['get', '--help'])).toMatchObject({ exitCode: 0 })
@@ -116,7 +117,7 @@ describe('QUORATE_TIMEOUT', () => {
   })
 })
 
-/** A stdout whose reader leaves after some writes; `refused` has the later writes. */
+/** A stdout that is closed after a few writes; `refused` records the later writes. */
 function leaving(writes: number): RunOptions & { readonly refused: string[] } {
   const refused: string[] = []
   let taken = 0
@@ -131,10 +132,10 @@ function leaving(writes: number): RunOptions & { readonly refused: string[] } {
   return { refused, stdout: { write, on: () => undefined, off: () => undefined } }
 }
 
-describe('when nobody reads any more', () => {
-  test('a long listing asks for no more pages', async () => {
+describe('when the output is closed', () => {
+  test('a long listing requests no more pages', async () => {
     await quorate(['put', 'k', 'v'])
-    // Lines are written in pieces of 64 KiB.
+    // Lines are written in chunks of 64 KiB.
     const entry = { ...cluster.node.entries.get('k')!, value: Buffer.alloc(70_000, 'x') }
     for (let at = 0; at < 250; at++) cluster.node.entries.set(`long/${at}`, { ...entry, key: `long/${at}` })
     const pages = cluster.node.lists.length
@@ -143,7 +144,7 @@ describe('when nobody reads any more', () => {
     expect(cluster.node.lists.length - pages).toBe(1)
   })
 
-  test('watch and elect --observe end, though nothing changes', async () => {
+  test('watch and elect --observe exit without waiting for a change', async () => {
     for (const args of [
       ['watch', 'quiet'],
       ['elect', 'quiet', '--observe'],
@@ -156,7 +157,7 @@ describe('when nobody reads any more', () => {
     }
   })
 
-  test('a lock is held on: only its token was to be read', async () => {
+  test('a lock stays held, because the reader only needed its token', async () => {
     let interrupt = nothing
     const stdout = leaving(0)
     const ended = quorate(['lock', 'read'], { ...stdout, onReady: (send) => (interrupt = send) })
@@ -167,7 +168,7 @@ describe('when nobody reads any more', () => {
   })
 
   test.runIf(process.platform === 'linux')(
-    '`quorate watch | head -1` ends with the line, not with the next one',
+    '`quorate watch | head -1` exits after the first line, without waiting for the next',
     async () => {
       const watch = `${commandLine(['watch', 'k', '--initial', '--endpoints', cluster.endpoints.join(',')])} | head -1`
       const shell = spawn('sh', ['-c', watch], { stdio: ['ignore', 'ignore', 'inherit'] })
@@ -178,13 +179,13 @@ describe('when nobody reads any more', () => {
 })
 
 test.runIf(process.platform === 'linux')(
-  'a file that accepts a part of the output only, as on a disk that gets full, is a failure',
+  'a short write to a redirected file, as on a full disk, is a failure',
   async () => {
     await quorate(['put', 'long', 'x'.repeat(WIRE_LIMITS.valueBytesMax)])
     const directory = await mkdtemp(join(tmpdir(), 'quorate-cut-'))
     const file = join(directory, 'value')
     const get = commandLine(['get', 'long', '--endpoints', cluster.endpoints.join(',')])
-    // In blocks of 512 bytes: a little less than the value has.
+    // In 512-byte blocks; slightly less than the size of the value.
     const shell = spawn('sh', ['-c', `ulimit -f 2000; ${get} > ${file}`], { stdio: ['ignore', 'ignore', 'pipe'] })
     let stderr = ''
     shell.stderr.on('data', (text: Buffer) => (stderr += text.toString()))
