@@ -1,4 +1,4 @@
-// Deletes all keys of a prefix, however many there are.
+// Deletes all keys under a prefix, regardless of the limit on range deletions.
 import { ClientError } from '../client/index.ts'
 import type { Client, Key } from '../client/index.ts'
 

@@ -1,4 +1,4 @@
-// Reports which keys of a prefix change, and survives every error of the underlying watch.
+// Reports changes to the keys under a prefix, and recovers from any error in the underlying watch.
 import { setTimeout as pause } from 'node:timers/promises'
 import { ClientError } from '../client/index.ts'
 import type { Client } from '../client/index.ts'
@@ -60,7 +60,7 @@ export class KeyChanges {
     }
   }
 
-  /** `next`: the revision from which a watch misses nothing after the listing. */
+  /** Lists the keys. A watch that starts at `next` misses no change made after the listing. */
   async #list(): Promise<{ keys: Map<string, number>; next: number }> {
     const range = { prefix: this.#prefix, keysOnly: true, signal: this.#stopped.signal } as const
     await this.#client.page({ ...range, limit: 1 })

@@ -1,11 +1,11 @@
-// `quorate/keyv`: a store for Keyv, and so for cache-manager, cacheable and what else keeps its data in Keyv. Typed by its shape alone, so
-// that no version of Keyv is needed here.
+// `quorate/keyv`: a storage adapter for Keyv, and for libraries built on it such as cache-manager and cacheable. It is
+// structurally typed, so Keyv is not a dependency.
 import { op } from '../client/index.ts'
 import type { Client } from '../client/index.ts'
 import { deletePrefix } from './delete-prefix.ts'
 
 export interface KeyvStoreOptions {
-  /** What all keys begin with in the store. Default: keyv/ */
+  /** Prefix for all keys in the store. Default: `keyv/`. */
   readonly prefix?: string
 }
 
@@ -15,9 +15,9 @@ const SHARED =
   'This KeyvQuorate is shared by several namespaces, and Keyv does not say which one clear() or iterator() is for. ' +
   'Give each Keyv its own KeyvQuorate; they can share the client.'
 
-/** `new Keyv({ store: new KeyvQuorate(client) })`. Closing the client is up to you. */
+/** A Keyv store: `new Keyv({ store: new KeyvQuorate(client) })`. The caller is responsible for closing the client. */
 export class KeyvQuorate {
-  /** Keyv iterates only over stores that look like one of its own, and reads both. */
+  /** Keyv enables iteration only for dialects that it knows, and reads both fields. */
   readonly opts = { dialect: 'redis', url: '' }
   #namespace: string | undefined
   readonly #namespaces = new Set<string | undefined>()
@@ -64,7 +64,7 @@ export class KeyvQuorate {
     return Promise.all(keys.map((key) => this.get(key)))
   }
 
-  /** `ttl` in milliseconds. */
+  /** `ttl` is in milliseconds. */
   async set(key: string, value: string, ttl?: number): Promise<boolean> {
     const lifetime = ttl === undefined || ttl <= 0 ? {} : { ttlMs: Math.ceil(ttl) }
     const [name, legacy] = this.#namesOf(key)

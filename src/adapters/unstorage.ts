@@ -1,17 +1,18 @@
-// `quorate/unstorage`: a driver for unstorage, and so for Nitro and Nuxt. Typed by its shape alone, so that no version of unstorage is needed here.
+// `quorate/unstorage`: a driver for unstorage, which Nitro and Nuxt use. It is structurally typed, so unstorage is not
+// a dependency.
 import { Client } from '../client/index.ts'
 import type { ClientOptions } from '../client/index.ts'
 import { deletePrefix } from './delete-prefix.ts'
 import { KeyChanges } from './key-changes.ts'
 
 interface CommonOptions {
-  /** What all keys begin with in the store. Default: storage/ */
+  /** Prefix for all keys in the store. Default: `storage/`. */
   readonly prefix?: string
-  /** A namespace below the prefix, as in the other drivers of unstorage. */
+  /** A namespace under the prefix, as in other unstorage drivers. */
   readonly base?: string
-  /** Default time to live of items. Seconds. */
+  /** Default TTL of items, in seconds. */
   readonly ttl?: number
-  /** Receives errors of a watch, which is retried, and of its callback. Default: a process warning. */
+  /** Receives errors from watches, which are retried, and from their callbacks. Default: emit a process warning. */
   readonly onError?: (error: unknown) => void
   /** The name of this module, which Nitro passes along with the options. */
   readonly driver?: string
@@ -25,7 +26,7 @@ export interface StorageDriverOptions extends CommonOptions {
 export type StorageDriverSettings = CommonOptions & ClientOptions
 
 export interface SetItemOptions {
-  /** Time to live. Seconds. */
+  /** TTL in seconds. */
   readonly ttl?: number
 }
 
@@ -39,13 +40,16 @@ export interface StorageDriver {
   removeItem(key: string): Promise<void>
   getKeys(base?: string): Promise<string[]>
   clear(base?: string): Promise<void>
-  /** Resolves with what ends it. */
+  /** Resolves with a function that stops the watch. */
   watch(callback: (event: 'update' | 'remove', key: string) => unknown): Promise<() => Promise<void>>
   /** Stops all watches, and closes the client if the driver created it. */
   dispose?(): Promise<void>
 }
 
-/** `createStorage({ driver: quorateDriver({ client }) })`. Closing the client is up to you. */
+/**
+ * Creates a driver: `createStorage({ driver: quorateDriver({ client }) })`. If you pass a client, you are responsible
+ * for closing it.
+ */
 export function quorateDriver(options: StorageDriverOptions | StorageDriverSettings): StorageDriver {
   const {
     prefix: root = 'storage/',
@@ -95,7 +99,7 @@ export function quorateDriver(options: StorageDriverOptions | StorageDriverSetti
   }
 }
 
-/** A new client rejects unknown options itself. */
+/** The Client constructor rejects unknown options itself. */
 function clientOf(options: { readonly client: Client } | ClientOptions): Client {
   if (!('client' in options)) {
     if (!('endpoints' in options)) throw new TypeError('The Quorate driver needs the option client or endpoints.')

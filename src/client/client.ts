@@ -1,4 +1,4 @@
-// The class `Client`: its public calls. They check their options and pass the request on to ClientCore.
+// The public methods of `Client`. Each validates its options and delegates to ClientCore.
 import type { MemberOrder, MembersAnswer } from '../api/documents/members.ts'
 import { readBackup } from './features/backup.ts'
 import { purge, purgeStatus } from './features/purge.ts'
@@ -63,18 +63,19 @@ import * as writes from './features/writes.ts'
 import type { WatchOptions } from './features/watch.ts'
 
 /**
- * A client of one cluster. Keep one for the life of the program: it holds connections and remembers the leader.
+ * A client for one cluster. Create one and share it: it pools connections and tracks the leader.
  *
  * ```ts
- * await using client = new Client({ endpoints: 'http://127.0.0.1:7700,http://127.0.0.1:7710,http://127.0.0.1:7720' })
+ * const client = new Client({ endpoints: 'http://127.0.0.1:7700,http://127.0.0.1:7710,http://127.0.0.1:7720' })
  * await client.put('greeting', 'hello')
  * const entry = await client.get('greeting')
  * console.log(entry?.text())
+ * await client.close()
  * ```
  */
 export class Client {
   readonly #core: ClientCore
-  /** Accounts, roles and tokens. */
+  /** Manages accounts, roles and tokens. */
   readonly auth: ClientAuth
 
   constructor(options: ClientOptions, ports: ClientPorts = {}) {
@@ -83,129 +84,143 @@ export class Client {
     this.auth = new ClientAuth(this.#core)
   }
 
-  /** The highest store revision in any answer to this client. Pass it as `minRevision` to read your own writes from any node. */
+  /**
+   * The highest store revision that this client has seen. Pass it as `minRevision` to read your own writes from any
+   * node.
+   */
   get lastRevision(): number {
     return this.#core.context.lastRevision()
   }
 
-  /** The addresses in use: the configured ones and, unless `followAdvertised` is false, others that the members advertise. */
+  /** The URLs in use: the configured endpoints, plus the addresses discovered under `followAdvertised`. */
   get endpoints(): readonly string[] {
     return this.#core.context.endpoints.all.map(({ url }) => url)
   }
 
-  // ------------------------------------------------------------------------------------------------------------ one key
+  // Single keys
 
-  /** Reads a key. Resolves with undefined if it does not exist. */
+  /** Reads a key. Resolves with undefined if the key does not exist. */
   async get(key: Key, options: GetOptions = NO_OPTIONS): Promise<GetResult | undefined> {
     checkOptions(options, ALLOWED.get)
-    // Batches cannot carry reads of past revisions.
+    // The batch endpoint does not support historical reads.
     if (options.revision !== undefined || options.at !== undefined)
       return this.#core.run(requests.getRequest(key, options), options)
     return this.#core.get(key, options)
   }
 
   /**
-   * Writes a value: a string (stored as UTF-8) or bytes. Do not change the bytes before the promise settles: they are not copied.
-   * Rejects with PRECONDITION_FAILED if `ifRevision`, `ifAbsent` or `ifExists` does not hold.
+   * Writes a string (stored as UTF-8) or bytes. The bytes are not copied, so do not modify them until the promise
+   * settles. Rejects with PRECONDITION_FAILED if `ifRevision`, `ifAbsent` or `ifExists` is not satisfied.
    */
   put(key: Key, value: string | Uint8Array, options: PutOptions = NO_OPTIONS): Promise<PutResult> {
     return writes.put(this.#core, key, value, options)
   }
 
-  /** Writes `JSON.stringify(value)` with the content type application/json. Read it with `entry.json()`. */
+  /** Writes `JSON.stringify(value)` with the content type `application/json`. */
   async putJson(key: Key, value: unknown, options: PutJsonOptions = {}): Promise<PutResult> {
     checkOptions(options, ALLOWED.putJson)
     return this.put(key, jsonText(value), { ...options, contentType: 'application/json' })
   }
 
-  /** Deletes a key. If it does not exist, `deleted` is false; that is not an error. */
+  /** Deletes a key. Deleting a missing key succeeds with `deleted: false`. */
   delete(key: Key, options: DeleteOptions = NO_OPTIONS): Promise<DeleteResult> {
     return writes.remove(this.#core, key, options)
   }
 
   /**
-   * Adds to a counter: a key whose value is a decimal 64-bit integer. A missing key counts as 0. Rejects with NOT_A_NUMBER if the
-   * value is not such a number, or if the sum does not fit into 64 bits.
+   * Atomically adds to a counter, a key whose value is a decimal 64-bit integer. A missing key counts as 0. Rejects
+   * with NOT_A_NUMBER if the value is not such an integer or the sum overflows.
    */
   add(key: Key, by: bigint | number = 1, options: AddOptions = NO_OPTIONS): Promise<AddResult> {
     return writes.add(this.#core, key, by, options)
   }
 
-  /** Appends to a value, which is empty where there is no such key. */
+  /** Atomically appends to a value. Creates the key if it does not exist. */
   append(key: Key, value: string | Uint8Array, options: AddOptions = NO_OPTIONS): Promise<PutResult> {
     return writes.append(this.#core, key, value, options)
   }
 
-  // -------------------------------------------------------------------------------------------------------------- ranges
+  // Ranges
 
-  /** Lists a range with `for await`: all its entries at one revision, in the byte order of their keys. Fetches page after page. */
+  /** Iterates over a range in key byte order. Pages are fetched on demand, all at the same revision. */
   list(options: ListOptions = {}): AsyncGenerator<Entry, void, undefined> {
     checkOptions(options, ALLOWED.list)
     return listEntries(this.#core, options)
   }
 
-  /** Lists a range over one connection: for ranges that take longer than the history of their revision is kept. */
+  /**
+   * Streams a range over one connection. Use it instead of `list` when reading may take longer than history is
+   * retained.
+   */
   scan(options: ScanOptions = {}): Scan {
     return new Scan(this.#core, options)
   }
 
-  /** Reads one page of a listing. Pass its `cursor` to read the next one. */
+  /** Reads one page of a range. Pass the returned `cursor` to read the next page. */
   async page(options: PageOptions = {}): Promise<Page> {
     checkOptions(options, ALLOWED.page)
     return this.#core.run(pageRequest(options), options)
   }
 
-  /** Counts the keys of a range. */
+  /** Counts the keys in a range. */
   async count(options: CountOptions = {}): Promise<number> {
     checkOptions(options, ALLOWED.count)
     return this.#core.run(countRequest(options), options)
   }
 
-  /** Deletes all keys of a range, at most 50,000, in one revision. `{ prefix: '' }` deletes all keys of the store. */
+  /** Atomically deletes a range of up to 50,000 keys. `{ prefix: '' }` deletes every key in the store. */
   deleteRange(options: DeleteRangeOptions): Promise<DeleteRangeResult> {
     return writes.deleteRange(this.#core, options)
   }
 
-  // ------------------------------------------------------------------------------------------------------------ the past
+  // History
 
-  /** Lists the changes of a key or range with `for await`, the newest first: who, when and why. Fetches page after page. */
+  /** Iterates over the changes to a key or range, newest first, with the time, author and note of each. */
   history(keys: PastKeys, options: HistoryOptions = {}): AsyncGenerator<Change, void, undefined> {
     checkOptions(options, ALLOWED.history)
     return listChanges(this.#core, keys, options)
   }
 
-  /** Compares a key or range with what it was at a moment. */
+  /** Compares a key or range between two points in time. */
   async diff(keys: PastKeys, options: DiffOptions): Promise<DiffResult> {
     return diff(this.#core, keys, options)
   }
 
   /**
-   * Puts a key, or all keys with a prefix, back to what they were at a moment: atomically for up to 128 changed keys, beyond that
-   * only with `batches`. Rejects with PRECONDITION_FAILED if an affected key changes meanwhile.
+   * Rolls a key or prefix back to an earlier point in time. The rollback is atomic for up to 128 changed keys; more
+   * require `batches`. Rejects with PRECONDITION_FAILED if an affected key is modified concurrently.
    */
   async revert(keys: PastKeys, options: RevertOptions): Promise<RevertResult> {
     return revert(this.#core, keys, options)
   }
 
-  // -------------------------------------------------------------------------------------------------------- transactions
+  // Transactions
 
   /**
-   * Builds an atomic transaction: comparisons, the operations to run if all of them hold, and those to run otherwise.
-   * `client.txn().if(when('a').isAbsent).then(op.put('a', '1')).else(op.get('a')).commit()`
+   * Builds an atomic transaction from comparisons, the operations to run if all of them succeed, and the operations to
+   * run otherwise.
+   *
+   * ```ts
+   * await client.txn().if(when('a').isAbsent).then(op.put('a', '1')).else(op.get('a')).commit()
+   * ```
    */
   txn(): Txn {
     return new Txn(this.#core, [], [], [])
   }
 
-  /** Runs a transaction given in the JSON of the HTTP interface. It is never repeated: if the answer is lost, the outcome is `unknown`. */
+  /**
+   * Runs a transaction written in the JSON format of the HTTP API. If the response is lost, the transaction is not
+   * retried and its outcome is `unknown`.
+   */
   async txnDocument(document: object, options: NotedOptions = {}): Promise<Readonly<Record<string, unknown>>> {
     checkOptions(options, ALLOWED.noted)
     return this.#core.runWrite(txnDocumentRequest(document), options)
   }
 
   /**
-   * An optimistic transaction. Runs the function and commits its writes atomically, unless a key that it read has changed; then the function
-   * runs again. So it must have no side effects except through its argument. Rejects with CONFLICT after `attempts` runs.
+   * Runs an optimistic transaction: calls `body`, then commits its writes atomically. If a key that it read has
+   * changed, `body` is called again, so it must have no other side effects. Rejects with CONFLICT after `attempts`
+   * tries.
    */
   async transaction<T>(
     body: (transaction: Transaction) => Promise<T> | T,
@@ -214,19 +229,25 @@ export class Client {
     return runTransaction(this.#core, body, options)
   }
 
-  // ---------------------------------------------------------------------------------------- watches, leases, coordination
+  // Watches, leases and coordination
 
-  /** Watches a key or a range with `for await`: each change once and in order, from now or from `revision`, also when nodes fail. */
+  /**
+   * Watches a key or range, starting now or at `revision`. Every change is delivered exactly once and in order, even
+   * across node failures.
+   */
   watch(options: WatchOptions = {}): Watcher {
     return new Watcher(this.#core, options)
   }
 
-  /** Keeps a copy of all entries below a prefix in memory, updated by a watch. */
+  /** Maintains an in-memory copy of all entries under a prefix. */
   mirror(prefix: Key, options: Omit<CallOptions, 'revision'> = {}): Mirror {
     return new Mirror(this.#core, prefix, options)
   }
 
-  /** Opens the settings of a program: keys below a prefix, with the defaults, types and checks given here, kept current by a watch. */
+  /**
+   * Loads typed application settings from the keys under a prefix, and keeps them up to date. `defaults` gives each
+   * setting a default value or a Standard Schema.
+   */
   settings<D extends object>(prefix: string, defaults: Defaults<D>, options?: SettingsOptions): Promise<Settings<D>> {
     return Settings.open(this.#core, prefix, defaults, options)
   }
@@ -236,83 +257,86 @@ export class Client {
     return grantLease(this.#core, options)
   }
 
-  /** Lists all leases of the store, also those of other clients. */
+  /** Lists all leases in the store, including those of other clients. */
   async leases(options: CallOptions = {}): Promise<readonly LeaseSummary[]> {
     checkOptions(options, ALLOWED.call)
     return allLeases(this.#core, options)
   }
 
-  /** Reads one lease and its keys. Rejects with LEASE_NOT_FOUND if it does not exist. */
+  /** Reads a lease and its keys. Rejects with LEASE_NOT_FOUND if it does not exist. */
   async leaseInfo(id: string, options: CallOptions = {}): Promise<LeaseInfo> {
     checkOptions(options, ALLOWED.call)
     return this.#core.run(leaseRequest(checkLeaseId(id)), options)
   }
 
-  /** Renews a lease once, also that of another client. Resolves with its time to live in milliseconds. */
+  /** Renews any client's lease once. Resolves with its TTL in milliseconds. */
   async keepLeaseAlive(id: string, options: CallOptions = {}): Promise<number> {
     checkOptions(options, ALLOWED.call)
     return (await keepAlive(this.#core, checkLeaseId(id), options)).ttlMs
   }
 
-  /** Ends a lease, also that of another client, and deletes its keys. Resolves with their number. */
+  /** Revokes any client's lease and deletes its keys. Resolves with the number of deleted keys. */
   async revokeLease(id: string, options: NotedOptions = {}): Promise<number> {
     checkOptions(options, ALLOWED.noted)
     return writes.revokeLease(this.#core, checkLeaseId(id), options)
   }
 
-  /** Acquires a lock, first come first served. Rejects with LOCKED after `waitMs`. */
+  /** Acquires a lock. Waiters are served in FIFO order. Rejects with LOCKED after `waitMs`. */
   async lock(name: Key, options: LockOptions = {}): Promise<Lock> {
     checkOptions(options, ALLOWED.lock)
     return new Lock(this.#core, name, await acquire(this.#core, { kind: 'lock', name }, options))
   }
 
-  /** Reads the holder of a lock and its queue. */
+  /** Reads the holder and the waiters of a lock. */
   async lockInfo(name: Key, options: CallOptions = {}): Promise<LockInfo> {
     checkOptions(options, ALLOWED.call)
     return this.#core.run(lockInfoRequest(name), options)
   }
 
-  /** An election: candidates queue, the first one leads. Sends nothing by itself. */
+  /** Returns a handle for a leader election, without sending a request. */
   election(name: Key): Election {
     return new Election(this.#core, name)
   }
 
-  /** A counter in one key. Sends nothing by itself. */
+  /** Returns a handle for a counter stored in one key, without sending a request. */
   counter(key: Key): Counter {
     return new Counter(this.#core, key)
   }
 
-  /** A semaphore: at most `permits` holders at once. Every client must give the same number. Its keys are below `<name>/`. */
+  /**
+   * Returns a semaphore that admits up to `permits` holders. All clients must use the same `permits`. Its keys are
+   * stored under `<name>/`.
+   */
   semaphore(name: string, permits: number): Semaphore {
     return new Semaphore(this.#core, name, permits)
   }
 
-  /** A lock for many readers or one writer. Its keys are below `<name>/`. */
+  /** Returns a lock that admits many readers or one writer. Its keys are stored under `<name>/`. */
   readWriteLock(name: string): ReadWriteLock {
     return new ReadWriteLock(this.#core, name)
   }
 
-  // --------------------------------------------------------------------------------------------------------- the cluster
+  // Cluster administration
 
-  /** Reads the status of one node: of `endpoint`, in a single attempt, or of any node. */
+  /** Reads the status of the node at `endpoint` (without retries), or of any node if `endpoint` is omitted. */
   async status(endpoint?: string, options: CallOptions = {}): Promise<NodeStatus> {
     checkOptions(options, ALLOWED.call)
     return this.#core.run(requests.statusRequest(), options, endpoint)
   }
 
-  /** Reads the members of the cluster, as the leader sees them. */
+  /** Reads the cluster membership as the leader sees it. */
   async cluster(options: CallOptions = {}): Promise<ClusterStatus> {
     checkOptions(options, ALLOWED.call)
     return this.#core.run(requests.clusterRequest(), options)
   }
 
-  /** Reads the metrics of one node, of `endpoint` or of any, in the text format of Prometheus. */
+  /** Reads the Prometheus metrics of the node at `endpoint`, or of any node if `endpoint` is omitted. */
   async metrics(endpoint?: string, options: CallOptions = {}): Promise<string> {
     checkOptions(options, ALLOWED.call)
     return this.#core.run(requests.metricsRequest(), options, endpoint)
   }
 
-  /** Reads the release of one node: of `endpoint`, in a single attempt, or of any node. */
+  /** Reads the version of the node at `endpoint` (without retries), or of any node if `endpoint` is omitted. */
   async version(endpoint?: string, options: CallOptions = {}): Promise<VersionInfo> {
     checkOptions(options, ALLOWED.call)
     return this.#core.run(requests.versionRequest(), options, endpoint)
@@ -325,51 +349,66 @@ export class Client {
   }
 
   /**
-   * Finishes an upgrade once all members run the new release: from then on there is no way back to the older one. `without` names members
-   * that are gone for good. Gives the cluster version that holds then.
+   * Finishes a rolling upgrade once all members run the new release, and resolves with the new cluster version. The
+   * cluster cannot be downgraded afterwards. List permanently lost members in `without`.
    */
   async finishUpgrade(options: FinishUpgradeOptions = {}): Promise<number> {
     checkOptions(options, ALLOWED.finishUpgrade)
     return this.#core.run(requests.raiseVersionRequest(options.without), options)
   }
 
-  /** Removes members for good, in one change. Names that no member has are ignored. */
+  /** Permanently removes members in one membership change. Unknown names are ignored. */
   async removeMembers(names: readonly string[], options: CallOptions = {}): Promise<MembersAnswer> {
     checkOptions(options, ALLOWED.call)
     return this.#order({ action: 'remove', names }, options)
   }
 
-  /** Makes members voters, in one change. Rejects with NOT_CAUGHT_UP if one of them lacks entries or does not answer. */
+  /**
+   * Promotes members to voters in one membership change. Rejects with NOT_CAUGHT_UP if one of them is lagging or
+   * unreachable.
+   */
   async promoteMembers(names: readonly string[], options: CallOptions = {}): Promise<MembersAnswer> {
     checkOptions(options, ALLOWED.call)
     return this.#order({ action: 'promote', names }, options)
   }
 
-  /** Makes members standbys, in one change: they keep all data, and do not count. */
+  /**
+   * Demotes members to standbys (learners) in one membership change. Standbys replicate all data but do not count
+   * toward the quorum.
+   */
   async demoteMembers(names: readonly string[], options: CallOptions = {}): Promise<MembersAnswer> {
     checkOptions(options, ALLOWED.call)
     return this.#order({ action: 'demote', names }, options)
   }
 
-  /** Lets a new member take the place of a lost one as soon as it has all data. Rejects with CONFLICT if the old one answers. */
+  /**
+   * Replaces a lost member with a new one as soon as the new one has caught up. Rejects with CONFLICT if the old member
+   * still responds.
+   */
   async replaceMember(name: string, options: ReplaceMemberOptions = {}): Promise<MembersAnswer> {
     checkOptions(options, ALLOWED.replaceMember)
     return this.#order({ action: 'replace', names: [name], by: options.by ?? name }, options)
   }
 
-  /** Lets a member whose state is wrong receive another one from the leader. It does not serve meanwhile. */
+  /**
+   * Makes a member with a diverged state discard it and load a snapshot from the leader. The member serves no requests
+   * until it has done so.
+   */
   async distrustMember(name: string, options: CallOptions = {}): Promise<MembersAnswer> {
     checkOptions(options, ALLOWED.call)
     return this.#order({ action: 'distrust', names: [name] }, options)
   }
 
-  /** Takes back a change of voters that has not taken effect yet. Rejects with CONFLICT if it is too late. */
+  /** Cancels a pending change to the set of voters. Rejects with CONFLICT if it can no longer be cancelled. */
   async cancelMemberChange(options: CallOptions = {}): Promise<MembersAnswer> {
     checkOptions(options, ALLOWED.call)
     return this.#core.run(requests.orderRequest({ action: 'cancel', names: [] }), options)
   }
 
-  /** Compacts the history: revisions below `revision` can no longer be read or watched. Resolves with the lowest readable revision. */
+  /**
+   * Compacts the history, so that revisions below `revision` can no longer be read or watched. Resolves with the lowest
+   * readable revision.
+   */
   async compact(revision: number, options: CallOptions = {}): Promise<number> {
     checkOptions({ ...options, revision }, ALLOWED.compact)
     return writes.compact(this.#core, revision, options)
@@ -385,7 +424,7 @@ export class Client {
     return purge(this.#core, key, options)
   }
 
-  /** Reads which members have erased the values of all purges. */
+  /** Reads each member's progress in erasing purged values. */
   async purgeStatus(options: CallOptions = {}): Promise<PurgeStatus> {
     checkOptions(options, ALLOWED.call)
     return purgeStatus(this.#core, options)
@@ -393,22 +432,26 @@ export class Client {
 
   /**
    * Raises the revision of the store to `revision` unless it is already higher, and resolves with the store's revision.
-   * From then on the etcd API reports lower revisions as compacted. Requires the admin permission and cluster version 6.
+   * From then on the etcd API reports lower revisions as compacted. Requires the admin permission and cluster version
+   * 6.
    */
   async advanceRevision(revision: number, options: CallOptions = {}): Promise<number> {
     checkOptions({ ...options, revision }, ALLOWED.compact)
     return writes.advanceRevision(this.#core, revision, options)
   }
 
-  /** Reads a backup of the whole state, with everything that was acknowledged before. Write the bytes to a file for `quorate restore`. */
+  /**
+   * Streams a backup of the entire store, including every write acknowledged before the call. Save the bytes to a file
+   * for `quorate restore`.
+   */
   backup(options: CallOptions = {}): AsyncGenerator<Uint8Array, void, undefined> {
     checkOptions(options, ALLOWED.call)
     return readBackup(this.#core, options)
   }
 
   /**
-   * Closes the client. Calls in flight reject with CLOSED, loops over watches end without an error. Leases and locks are not released: they
-   * expire after their time to live. A second call does nothing.
+   * Closes the client. Calls in flight reject with CLOSED, and `for await` loops over watches end normally. Leases and
+   * locks are not released; they expire after their TTL. Closing twice has no effect.
    */
   async close(): Promise<void> {
     await this.#core.close()

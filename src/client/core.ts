@@ -1,4 +1,4 @@
-// ClientCore runs the calls and commands of a client, bounds their number, and ends them on close. The public methods are in client.ts.
+// ClientCore executes the calls of a client, limits how many are in flight, and cancels them on close.
 import { encodeBatchRequest } from '../api/batch-codec.ts'
 import type { ClientCommand } from '../api/commands.ts'
 import type { CommandResult } from '../api/command-results.ts'
@@ -29,12 +29,12 @@ import type { SessionWriter } from './batches/session-writer.ts'
 import { Turns } from './batches/turns.ts'
 import type { TurnLimits } from './batches/turns.ts'
 
-/** The result of a command that was not refused. */
+/** The result of a command that the store accepted. */
 export type Answer = Exclude<CommandResult, { kind: 'refused' | 'precondition-failed' | 'replayed' }>
 
 export interface CoreSettings extends TurnLimits {
   readonly timeoutMs: number
-  /** Who writes, for the history; '' for nobody. */
+  /** The author recorded in the history, or '' for none. */
   readonly name: string
 }
 
@@ -43,13 +43,13 @@ export class ClientCore implements CallHost {
   readonly prng: Prng
   readonly timeoutMs: number
   readonly #turns: Turns
-  /** All requests in flight, also batches and the client's own. `close` ends them. */
+  /** Every request in flight, including batches and internal requests. `close` cancels them. */
   readonly #calls = new TransientSet<Call<unknown>>()
-  /** Calls of the program that have a request of their own. */
+  /** Number of application calls in flight that are not part of a batch. */
   #running = 0
   readonly #companions = new Set<Closable>()
   readonly #reads: ReadGatherer
-  /** Set once, directly after construction, because they need the core themselves. */
+  /** Set once, immediately after construction, because both depend on the core. */
   discovery: Discovery | undefined
   sessions: SessionWriter | undefined
   readonly remarks: Remarks
@@ -68,7 +68,7 @@ export class ClientCore implements CallHost {
     )
   }
 
-  /** A call has ended: starts the next waiting one. */
+  /** Called when a call finishes. Starts the next queued call. */
   ended(): void {
     this.#turns.next()
   }
@@ -81,7 +81,7 @@ export class ClientCore implements CallHost {
     })
   }
 
-  /** Runs a request. Queues it while `inflightMax` calls are in flight, except requests with `isApart`, which do not count either. */
+  /** Runs a request, queueing it while `inflightMax` calls are in flight. Requests with `isApart` bypass the limit. */
   async run<T>(request: HttpRequest<T>, options: CallOptions, endpoint?: string): Promise<T> {
     const only = endpoint === undefined ? undefined : this.#endpoint(endpoint)
     const { timeoutMs = this.timeoutMs, signal } = options
@@ -114,7 +114,7 @@ export class ClientCore implements CallHost {
     }
   }
 
-  /** Reads the current state of a key, in one request with the other reads of this turn of the event loop. */
+  /** Reads the current value of a key, batched with the other reads in this turn of the event loop. */
   get(key: Key, options: GetOptions): Promise<GetResult | undefined> {
     this.#refuseClosed()
     if (!this.#turns.mustWait) return this.#reads.read(key, options, this.context.lastRevision())
@@ -124,7 +124,7 @@ export class ClientCore implements CallHost {
     )
   }
 
-  /** Runs a request that writes keys, with the client's name and the note. */
+  /** Runs a request that modifies keys, adding the client's name and the note. */
   async runWrite<T>(
     request: HttpRequest<T>,
     options: CallOptions & { readonly note?: string | undefined },
@@ -136,7 +136,7 @@ export class ClientCore implements CallHost {
     return this.run({ ...request, query: [...request.query, ...query] }, { timeoutMs: asked.timeoutMs, signal })
   }
 
-  /** Executes a command, once if it has a session. Throws if the store refuses it. */
+  /** Executes a command, exactly once if it uses a session. Throws if the store rejects it. */
   async write(command: ClientCommand, options: WriteOptions): Promise<Answer> {
     if (this.remarks.isSilent(options.note) || !changesKeys(command)) return this.#execute(command, options)
     const { remark, timeoutMs } = await this.remarks.of(options)
@@ -154,7 +154,7 @@ export class ClientCore implements CallHost {
     return this.answer(name, isTooLarge(written) ? await writeInHalves(this, command, options, madeAtMs) : written)
   }
 
-  /** Executes a command in a request of its own, without a session. */
+  /** Executes a command in a separate request, without a session. */
   async writeAlone(command: ClientCommand, options: WriteOptions & { readonly kind: RequestKind }): Promise<Written> {
     const attempts = { count: 0 }
     return {
@@ -163,7 +163,9 @@ export class ClientCore implements CallHost {
     }
   }
 
-  /** Executes a command in the client's session. Not `async`: each further promise makes small writes measurably slower. */
+  /**
+   * Executes a command in the client's session. Not `async`, because every extra promise measurably slows small writes.
+   */
   writeNumbered(command: ClientCommand, options: WriteOptions): Promise<Written> {
     return isCoordination(command) ? this.#writeCoordination(command, options) : this.#writeInSession(command, options)
   }
@@ -189,7 +191,10 @@ export class ClientCore implements CallHost {
     return this.#turns.wait({ name, timeoutMs, signal }, (madeAtMs) => sessions.write(command, options, madeAtMs))
   }
 
-  /** The result of a write. Throws if the store refused it. Called from `async` methods, so that the error's stack leads to the program. */
+  /**
+   * Unwraps the result of a write, or throws if the store rejected it. Call it from an `async` method so that the stack
+   * trace includes the application's frames.
+   */
   answer(name: string, { result, attempts }: Written): Answer {
     const first = result.kind === 'replayed' ? result.result : result
     this.context.onRevision(first.revision)
@@ -199,7 +204,7 @@ export class ClientCore implements CallHost {
     return first
   }
 
-  /** Registers an object to close with the client. Returns a function that removes it. */
+  /** Registers a resource to be closed with the client. Returns a function that unregisters it. */
   accompany(companion: Closable): () => void {
     this.#refuseClosed()
     if (this.#companions.size >= COMPANIONS_MAX) {
@@ -231,10 +236,12 @@ export class ClientCore implements CallHost {
   }
 }
 
-/** Watches, observers, leases and waits for locks, all together. Each has a connection of its own or regular keep-alives. */
+/**
+ * Combined limit on watches, observers, leases and lock waiters. Each needs its own connection or periodic keep-alives.
+ */
 const COMPANIONS_MAX = 1_000
 
-/** A request with a single command. */
+/** Builds a batch request that contains a single command. */
 function commandRequest(
   command: ClientCommand,
   options: WriteOptions & { readonly kind: RequestKind; readonly attempts: { count: number } },

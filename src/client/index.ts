@@ -1,4 +1,4 @@
-// The public surface of `quorate/client`, listed by hand.
+// The public API of `quorate/client`.
 /// <reference types="node" preserve="true" />
 export { Client } from './client.ts'
 export type { ClientPorts } from './open-core.ts'

@@ -1,4 +1,4 @@
-// Puts the parts of a client together.
+// Wires up the components of a client.
 import { hostname } from 'node:os'
 import { Prng } from '../lib/prng.ts'
 import { AbortListeners } from './network/abort-listeners.ts'
@@ -15,7 +15,7 @@ import type { ClientClock, Transport } from './network/transport.ts'
 import { LateTransport } from './network/late-transport.ts'
 import { memoryPorts } from './network/memory-endpoints.ts'
 
-/** Replacements for the network, the clock, the random numbers and the name of the process, for simulations and tests. */
+/** Overrides for the network, clock, random number generator and process name, for tests and simulations. */
 export interface ClientPorts {
   readonly transport?: Transport
   readonly clock?: ClientClock
@@ -23,7 +23,7 @@ export interface ClientPorts {
   readonly processName?: string
 }
 
-/** `client`: whose core this is. */
+/** Creates the core for `client`. */
 export function openCore(options: ClientOptions, given: ClientPorts, client: object): ClientCore {
   const urls = parseEndpoints(options.endpoints)
   const ports = given.transport === undefined ? { ...memoryPorts(urls, client), ...given } : given
@@ -46,7 +46,7 @@ export function openCore(options: ClientOptions, given: ClientPorts, client: obj
     timeoutMs: options.timeoutMs ?? DEFAULTS.timeoutMs,
     name: options.name ?? '',
     inflightMax: options.inflightMax ?? DEFAULTS.inflightMax,
-    // With `inflightMax` alone, calls beyond it are refused instead of queued.
+    // If only `inflightMax` is set, excess calls are rejected instead of queued.
     waitingMax: options.waitingMax ?? (options.inflightMax === undefined ? DEFAULTS.waitingMax : 0),
   })
   const follows = options.followAdvertised ?? DEFAULTS.followAdvertised
@@ -59,10 +59,10 @@ export function openCore(options: ClientOptions, given: ClientPorts, client: obj
   return core
 }
 
-/** 104 random bits. The ids of sessions and leases derive from it, and must be unique among all clients. */
+/** Returns 104 random bits. Session and lease IDs are derived from this seed and must be unique across clients. */
 const randomSeed = (): string => `${Math.random()}/${Math.random()}`
 
-/** Leaves room for the rest of an owner name, also if each character takes several bytes. */
+/** Leaves space for the rest of a lock owner's name, even if the host name has multi-byte characters. */
 const HOST_LENGTH_MAX = 64
 
 const processName = (): string => `${hostname().slice(0, HOST_LENGTH_MAX)} pid ${process.pid}`

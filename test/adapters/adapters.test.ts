@@ -1,4 +1,4 @@
-// The stores for Keyv and unstorage, called directly and through the real libraries.
+// Tests the Keyv and unstorage adapters, both directly and through the real libraries.
 import { Keyv } from 'keyv'
 import { createStorage } from 'unstorage'
 import { afterAll, beforeAll, expect, test, vi } from 'vitest'
@@ -21,7 +21,7 @@ beforeAll(async () => {
 })
 afterAll(() => cluster.close())
 
-test('a store for Keyv keeps values for their time, and clears its namespace alone', async () => {
+test('the Keyv store honors TTLs and clears only its own namespace', async () => {
   const store = new KeyvQuorate(client)
   await store.set('a:1', 'one', 60_000)
   await store.set('a:2', 'two')
@@ -40,7 +40,7 @@ test('a store for Keyv keeps values for their time, and clears its namespace alo
   expect([await store.get('a:2'), await store.get('b:1')]).toEqual([undefined, 'other'])
 })
 
-test('a driver for unstorage keeps texts and bytes for their time, and tells of all changes', async () => {
+test('the unstorage driver stores text and bytes with TTLs, and reports all changes', async () => {
   const driver = quorateDriver({ client, prefix: 'mine/' })
   const seen = []
   const unwatch = await driver.watch((event, key) => seen.push(`${event} ${key}`))

@@ -1,11 +1,11 @@
-// Backups through the client: how they end before their last byte.
+// Tests how a backup stream ends when it is interrupted.
 import { createServer } from 'node:http'
 import type { Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { Client } from '../../src/client/index.ts'
 
-/** Answers with the beginning of a backup, and never with its end. */
+/** Responds with the start of a backup and never finishes it. */
 let server: Server
 let requests: number
 let client: Client
@@ -25,7 +25,7 @@ afterEach(async () => {
   await new Promise((resolve) => server.close(resolve))
 })
 
-test('a signal ends a backup, and says so', async () => {
+test('aborting the signal stops a backup with ABORTED', async () => {
   const controller = new AbortController()
   const backup = client.backup({ signal: controller.signal })
   expect((await backup.next()).value).toEqual(Buffer.from('the beginning'))
@@ -34,12 +34,12 @@ test('a signal ends a backup, and says so', async () => {
   await rest
 })
 
-test('a signal that has fired lets no backup begin', async () => {
+test('an already aborted signal prevents a backup from starting', async () => {
   await expect(client.backup({ signal: AbortSignal.abort() }).next()).rejects.toMatchObject({ code: 'ABORTED' })
   expect(requests).toBe(0)
 })
 
-test('a closed client ends its backups, and begins none', async () => {
+test('closing the client stops its backups and rejects new ones', async () => {
   const backup = client.backup()
   await backup.next()
   const rest = expect(backup.next()).rejects.toMatchObject({ code: 'CLOSED' })

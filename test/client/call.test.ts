@@ -1,4 +1,4 @@
-// The end of a call in simulated time: by its deadline, its signal or the closing of the client, and the resulting error.
+// Tests deadlines, aborts and closing in simulated time, and the errors that they produce.
 import { describe, expect, test } from 'vitest'
 import { Client, ClientError, TransportError } from '../../src/client/index.ts'
 import type { ClientClock } from '../../src/client/index.ts'
@@ -18,7 +18,7 @@ function setUp(endpoints: Readonly<Record<string, FakeEndpoint>>, urls: readonly
   return { clock, transport, client }
 }
 
-/** Advances time until the call is settled. Returns its error and duration. */
+/** Advances time until the call settles. Returns its error and duration. */
 async function failureOf(clock: VirtualClock, call: Promise<unknown>): Promise<{ error: ClientError; tookMs: number }> {
   const startedMs = clock.now()
   const settled: unknown[] = []
@@ -35,8 +35,8 @@ async function failureOf(clock: VirtualClock, call: Promise<unknown>): Promise<{
   return { error: settled[0] as ClientError, tookMs: clock.now() - startedMs }
 }
 
-describe('the deadline', () => {
-  test('a write without an answer ends at the deadline, unknown, after one attempt', async () => {
+describe('deadlines', () => {
+  test('a write without a response fails as unknown at the deadline, after one attempt', async () => {
     const { clock, client, transport } = setUp({ [A]: neverAnswers, [B]: neverAnswers })
     const { error, tookMs } = await failureOf(clock, client.put('k', 'v', { timeoutMs: 3_000 }))
     expect(error).toMatchObject({ code: 'TIMEOUT', outcome: 'unknown', retryable: true, attempts: 1 })
@@ -45,9 +45,9 @@ describe('the deadline', () => {
     expect(transport.requests).toHaveLength(1)
   })
 
-  test('a read does not spend all its time on one silent node', async () => {
+  test('a read does not spend its whole timeout on one unresponsive node', async () => {
     const { clock, client, transport } = setUp({ [A]: neverAnswers, [B]: healthyNode('b', cluster) })
-    // The first endpoint is random: of several reads, some start at the silent one.
+    // The first endpoint is random, so some of these reads start at the unresponsive one.
     for (let read = 0; read < 5; read++) {
       const answer = client.get('k', { timeoutMs: 3_000 })
       await clock.drain()
@@ -58,14 +58,14 @@ describe('the deadline', () => {
     expect(transport.requests.some(({ endpoint }) => endpoint === A)).toBe(true)
   })
 
-  test('reads that nobody answers end at the deadline as a timeout that changed nothing', async () => {
+  test('a read without a response times out as not-applied', async () => {
     const { clock, client } = setUp({ [A]: neverAnswers, [B]: neverAnswers })
     const { error, tookMs } = await failureOf(clock, client.get('k', { timeoutMs: 6_000 }))
     expect(error).toMatchObject({ code: 'TIMEOUT', outcome: 'not-applied', attempts: 3 })
     expect(tookMs).toBeCloseTo(6_000, -1)
   })
 
-  test('every attempt tells the node a time shorter than its own', async () => {
+  test('each attempt gives the node a shorter timeout than its own', async () => {
     const { client, transport } = setUp({ [A]: healthyNode('a', cluster) })
     await client.put('k', 'v', { timeoutMs: 2_000 })
     await client.put('k', 'v', { timeoutMs: 10 })
@@ -74,7 +74,7 @@ describe('the deadline', () => {
     expect(told).toEqual([1_800, 9, 1])
   })
 
-  test('a pause that would outlast the deadline is not begun: the caller learns the reason at once', async () => {
+  test('fails immediately if the backoff would outlast the deadline', async () => {
     const { clock, client } = setUp({ [A]: problemAnswer('OVERLOADED', 429, { retryAfterMs: 60_000 }) })
     const { error, tookMs } = await failureOf(clock, client.put('k', 'v'))
     expect(error).toMatchObject({
@@ -87,7 +87,7 @@ describe('the deadline', () => {
     expect(tookMs).toBe(0)
   })
 
-  test('the reason is told, not the deadline, when attempts kept failing', async () => {
+  test('reports the last failure instead of a timeout when attempts keep failing', async () => {
     const { clock, client } = setUp({ [A]: problemAnswer('NO_LEADER', 503, { retryAfterMs: 100 }) })
     const { error, tookMs } = await failureOf(clock, client.put('k', 'v', { timeoutMs: 1_000 }))
     expect(error).toMatchObject({ code: 'NO_LEADER', outcome: 'not-applied' })
@@ -96,7 +96,7 @@ describe('the deadline', () => {
     expect(tookMs).toBeLessThanOrEqual(1_000)
   })
 
-  test('a refused write does not end unknown because a last attempt had no time to be answered', async () => {
+  test('a rejected write does not become unknown because the deadline cut off its last attempt', async () => {
     const refuses = problemAnswer('NO_LEADER', 503, { retryAfterMs: 10 })
     const refusesLate: FakeEndpoint = async (request) => {
       await new Promise<void>((resolve, reject) => {
@@ -109,14 +109,14 @@ describe('the deadline', () => {
       return refuses(request)
     }
     const { clock, client } = setUp({ [A]: refusesLate })
-    // Wherever the deadline falls, among the pauses and between them.
+    // Try deadlines that fall both during and between backoffs.
     for (let timeoutMs = 200; timeoutMs < 500; timeoutMs++) {
       const { error } = await failureOf(clock, client.put('k', 'v', { timeoutMs }))
       expect(error).toMatchObject({ code: 'NO_LEADER', outcome: 'not-applied' })
     }
   })
 
-  test('the reason is told when the deadline ends an attempt that had sent nothing yet', async () => {
+  test('reports the previous failure when the deadline cuts off an unsent attempt', async () => {
     let attempts = 0
     const refusesOnce: FakeEndpoint = ({ cancellation }) => {
       if (attempts++ === 0) throw new TransportError('not-sent', `${A} refuses connections`)
@@ -130,14 +130,14 @@ describe('the deadline', () => {
     expect(error.message).toMatch(/refuses connections/)
   })
 
-  test('a dead cluster costs a caller few attempts', async () => {
+  test('makes few attempts while the cluster is down', async () => {
     const { clock, client, transport } = setUp({}, [A, B])
     await failureOf(clock, client.get('k', { timeoutMs: 60_000 }))
     expect(transport.requests.length).toBeLessThan(150)
   })
 })
 
-describe('giving up', () => {
+describe('cancellation', () => {
   test('an aborted signal stops a call before anything is sent', async () => {
     const { clock, client, transport } = setUp({ [A]: healthyNode('a', cluster) })
     const reason = new Error('not any more')
@@ -146,7 +146,7 @@ describe('giving up', () => {
     expect(transport.requests).toHaveLength(0)
   })
 
-  test('a write that is aborted under way is unknown, a read is not', async () => {
+  test('aborting in flight makes a write unknown, but not a read', async () => {
     const { clock, client } = setUp({ [A]: neverAnswers })
     for (const [call, outcome] of [
       [(signal: AbortSignal) => client.put('k', 'v', { signal }), 'unknown'],
@@ -160,7 +160,7 @@ describe('giving up', () => {
     }
   })
 
-  test('an abort during a pause ends the call at once, not applied', async () => {
+  test('aborting during a backoff fails the call immediately as not-applied', async () => {
     const { clock, client } = setUp({ [A]: problemAnswer('NO_LEADER', 503, { retryAfterMs: 2_000 }) })
     const controller = new AbortController()
     clock.after(50, () => controller.abort())
@@ -169,7 +169,7 @@ describe('giving up', () => {
     expect(tookMs).toBe(50)
   })
 
-  test('closing ends the calls in flight and refuses new ones', async () => {
+  test('closing cancels the calls in flight and rejects new ones', async () => {
     const { clock, client, transport } = setUp({ [A]: neverAnswers })
     const write = client.put('k', 'v')
     await clock.drain()
@@ -189,7 +189,7 @@ describe('giving up', () => {
     expect(transport.isClosed).toBe(true)
   })
 
-  test('a call leaves no timer and no listener behind', async () => {
+  test('a call leaks no timer or listener', async () => {
     let open = 0
     const clock: ClientClock = {
       now: () => 0,
@@ -213,7 +213,7 @@ describe('giving up', () => {
   })
 })
 
-/** The requests of a client with seed 7 to a failing cluster. */
+/** Returns the requests that a client with seed 7 sends to a failing cluster. */
 async function trace(): Promise<string[]> {
   const clock = new VirtualClock()
   const transport = new FakeTransport({ [A]: problemAnswer('NO_LEADER', 503, {}), [B]: neverAnswers })
@@ -226,7 +226,7 @@ async function trace(): Promise<string[]> {
   return transport.requests.map(({ endpoint, path }) => `${endpoint} ${path}`)
 }
 
-test('the same seed and the same world make the same requests', async () => {
+test('the same seed and responses produce the same requests', async () => {
   expect(await trace()).toEqual(await trace())
 })
 

@@ -1,4 +1,4 @@
-// The public calls over real sockets: requests, results, and arguments that are refused before anything is sent.
+// Tests the public methods over real sockets: requests, results and argument validation.
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import { Client, ClientError } from '../../src/client/index.ts'
 import { BATCH_TYPE, foundEverywhere, readsOf } from '../support/batch-answers.ts'
@@ -23,7 +23,7 @@ const sent = (): string => {
   return `${method} ${url.replace(/timeout=\d+ms/, 'timeout')}`
 }
 
-/** Answers reads with this value. */
+/** Responds to reads with this value. */
 const answer =
   (value: Buffer): Step =>
   ({ body }, response) => {
@@ -31,7 +31,7 @@ const answer =
   }
 
 describe('get', () => {
-  test('gives the value, its text and its counters', async () => {
+  test('returns the value, its text and its revisions', async () => {
     const entry = (await client.get('k'))!
     expect(Buffer.from('hello').equals(entry.value)).toBe(true)
     expect(entry.text()).toBe('hello')
@@ -47,7 +47,7 @@ describe('get', () => {
     expect(sent()).toBe('POST /v1/batch?timeout')
   })
 
-  test('gives undefined for a key that is not there, and only for that', async () => {
+  test('returns undefined only for a missing key', async () => {
     const missing = { code: 'KEY_NOT_FOUND', outcome: 'not-applied', retryable: false }
     cluster.script((_request, response) => {
       response.writeHead(404, { 'content-type': 'application/problem+json' }).end(JSON.stringify(missing))
@@ -63,7 +63,7 @@ describe('get', () => {
     await expect(client.get('k')).rejects.toMatchObject({ code: 'NOT_FOUND' })
   })
 
-  test('passes its options on', async () => {
+  test('forwards its options', async () => {
     await client.get('k', { consistency: 'stale', maxStaleMs: 1_500, minRevision: 9 })
     const asked = { op: 'read', key: 'k', consistency: 'stale', maxStaleMs: 1_500, minRevision: 9 }
     expect(readsOf(cluster.requests.at(-1)!.body)).toEqual([asked])
@@ -71,7 +71,7 @@ describe('get', () => {
     expect(sent()).toBe('GET /v1/kv/k?consistency=stale&maxStale=1500ms&minRevision=9&revision=3&timeout')
   })
 
-  test('text and json refuse what they cannot read', async () => {
+  test('text and json throw on invalid data', async () => {
     cluster.script(answer(Buffer.from([0xff, 0xfe])))
     const binary = (await client.get('k'))!
     expect(() => binary.text()).toThrow(TypeError)
@@ -85,7 +85,7 @@ describe('get', () => {
 })
 
 describe('put', () => {
-  test('sends text as UTF-8, bytes as they are, and says whether it created', async () => {
+  test('sends text as UTF-8 and bytes unchanged, and reports whether it created the key', async () => {
     expect(await client.put('k', 'größe')).toEqual({ revision: 42, created: true, previous: undefined })
     expect(cluster.requests.at(-1)!.body).toEqual(Buffer.from('größe'))
     const all = Uint8Array.from({ length: 256 }, (_, byte) => byte)
@@ -97,7 +97,7 @@ describe('put', () => {
     expect(cluster.requests.at(-1)!.body).toHaveLength(1_048_576)
   })
 
-  test('turns conditions into what the interface calls them', async () => {
+  test('translates preconditions to their HTTP form', async () => {
     await client.put('k', 'v', { ifRevision: 17 })
     expect(sent()).toBe('PUT /v1/kv/k?cas=17&timeout')
     await client.put('k', 'v', { ifAbsent: true })
@@ -109,7 +109,7 @@ describe('put', () => {
     expect(cluster.requests.at(-1)!.headers).not.toHaveProperty('content-type')
   })
 
-  test('a condition that does not hold tells the current revision', async () => {
+  test('a failed precondition reports the current revision', async () => {
     const body = { code: 'PRECONDITION_FAILED', outcome: 'not-applied', retryable: false, currentRevision: 5 }
     cluster.script((_request, response) => {
       response.writeHead(412, { 'content-type': 'application/problem+json' }).end(JSON.stringify(body))
@@ -122,7 +122,7 @@ describe('put', () => {
     })
   })
 
-  test('gives the entry that was replaced on request', async () => {
+  test('returns the replaced entry with prev', async () => {
     const { previous } = await client.put('k', 'v', { prev: true })
     expect(previous).toMatchObject({ key: 'k', revision: 17, createRevision: 7, version: 3 })
     expect(previous!.text()).toBe('before')
@@ -138,14 +138,14 @@ describe('put', () => {
 })
 
 describe('delete', () => {
-  test('says whether the key was there', async () => {
+  test('reports whether the key existed', async () => {
     expect(await client.delete('k')).toEqual({ deleted: true, revision: 42, previous: undefined })
     expect((await client.delete('k', { prev: true, ifRevision: 17 })).previous?.text()).toBe('before')
     expect(sent()).toBe('DELETE /v1/kv/k?cas=17&prev&timeout')
   })
 })
 
-describe('what is asked of nodes', () => {
+describe('administration', () => {
   test('status, cluster, version and transferLeadership', async () => {
     expect(await client.status()).toMatchObject({ name: 'n1', role: 'leader', leader: { name: 'n1' } })
     expect((await client.status(`${cluster.endpoints[0]}/`)).term).toBe(3)
@@ -157,7 +157,7 @@ describe('what is asked of nodes', () => {
     await expect(client.status('http://other:1')).rejects.toMatchObject({ code: 'BAD_PARAMETER' })
   })
 
-  test('finishUpgrade names the members that are gone, and says when the node that answers is too old', async () => {
+  test('finishUpgrade sends the lost members, and reports a node that is too old', async () => {
     cluster.script(json(200, { clusterVersion: 2 }))
     expect(await client.finishUpgrade({ without: ['n3'] })).toBe(2)
     expect(cluster.requests.at(-1)).toMatchObject({ method: 'POST', url: '/v1/cluster/version' })
@@ -171,7 +171,7 @@ describe('what is asked of nodes', () => {
     })
   })
 
-  test('cluster tells what members support, also where release 0.1.0 answers', async () => {
+  test('cluster reports the versions that members support, even from a 0.1.0 node', async () => {
     const { members, ...rest } = await client.cluster()
     expect(rest.clusterVersion).toBe(1)
     expect(members.map(({ supports }) => supports)).toEqual([1, 1])
@@ -186,7 +186,7 @@ describe('what is asked of nodes', () => {
     expect((await client.cluster()).members.map(({ supports }) => supports)).toEqual([1, 3, null])
   })
 
-  test('an answer with a member of the wrong kind is refused, not shown', async () => {
+  test('rejects a response with a field of the wrong type', async () => {
     cluster.script((_request, response) => {
       response.writeHead(200, { 'content-type': 'application/json' }).end('{"name":"n1","id":7}')
     })
@@ -197,7 +197,7 @@ describe('what is asked of nodes', () => {
   })
 })
 
-describe('what cannot be right', () => {
+describe('invalid arguments', () => {
   const wrong: readonly (readonly [what: string, code: string, call: () => Promise<unknown>])[] = [
     ['an empty key', 'KEY_REQUIRED', () => client.get('')],
     ['an empty key of bytes', 'KEY_REQUIRED', () => client.get(new Uint8Array(0))],
@@ -225,7 +225,7 @@ describe('what cannot be right', () => {
     ],
   ]
   for (const [what, code, call] of wrong) {
-    test(`${what} is refused with ${code}, before anything is sent`, async () => {
+    test(`${what} is rejected with ${code} before anything is sent`, async () => {
       await expect(call()).rejects.toMatchObject({ name: 'ClientError', code, outcome: 'not-applied', attempts: 0 })
       expect(cluster.requests).toHaveLength(0)
     })
@@ -242,23 +242,23 @@ describe('what cannot be right', () => {
     ['http://a?q', /it contains \? or #/],
     ['http://a/store?', /it contains \? or #/],
     ['http://a/store#part', /it contains \? or #/],
-  ])('an endpoint %j is refused, and the message says why', (endpoints, why) => {
+  ])('the endpoint %j is rejected with an explanation', (endpoints, why) => {
     expect(() => new Client({ endpoints })).toThrow(/is not an endpoint/)
     expect(() => new Client({ endpoints })).toThrow(why)
   })
 
-  test('a client without endpoints is refused', () => {
+  test('a client without endpoints is rejected', () => {
     expect(() => new Client({ endpoints: [] })).toThrow(ClientError)
   })
 })
 
 describe('endpoints', () => {
-  test('are kept once each, without a slash at their end', () => {
+  test('are deduplicated and have no trailing slash', () => {
     const endpoints = ' http://a:1/ , http://b:2,http://a:1,http://gateway/store/,http://gateway/store'
     expect(new Client({ endpoints }).endpoints).toEqual(['http://a:1', 'http://b:2', 'http://gateway/store'])
   })
 
-  test('are http:// if they have no scheme', () => {
+  test('default to http://', () => {
     const endpoints = 'localhost:7700, 10.0.0.1:7700/,[::1]:7700,gateway:80/store'
     expect(new Client({ endpoints }).endpoints).toEqual([
       'http://localhost:7700',

@@ -1,4 +1,4 @@
-// Leases, locks, elections and the recipes: who holds them, and when the holder learns of a loss.
+// Tests leases, locks, elections and recipes: who holds them, and when a holder detects a loss.
 import { hostname } from 'node:os'
 import { pid } from 'node:process'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
@@ -21,10 +21,10 @@ afterEach(async () => {
   await cluster[Symbol.asyncDispose]()
 })
 
-/** As the lock queues have it: a name and random digits. */
+/** The owner format in lock queues: a name and random digits. */
 const ownerOf = (name: string) => expect.stringMatching(new RegExp(`^${name}/[0-9a-f]{16}$`))
 
-/** A lease in simulated time, with given answers to its keep-alives. */
+/** Creates a lease in simulated time, with scripted responses to its keep-alives. */
 async function virtual(answer: () => 'kept' | 'gone' | 'silence') {
   const clock = new VirtualClock()
   const node: FakeEndpoint = ({ body, cancellation }) => {
@@ -60,7 +60,7 @@ async function virtual(answer: () => 'kept' | 'gone' | 'silence') {
 const text = (leader: Leader | undefined) => leader && Buffer.from(leader.value).toString()
 
 describe('a lease', () => {
-  test('takes its keys with it', async () => {
+  test('deletes its keys when revoked', async () => {
     const lease = await client.lease({ ttlMs: 30_000 })
     await client.put('a', 'v', { lease })
     expect(await client.get('a')).toMatchObject({ lease: lease.id, ttlMs: 30_000 })
@@ -72,14 +72,14 @@ describe('a lease', () => {
     await expect(client.leaseInfo(lease.id)).rejects.toMatchObject({ code: 'LEASE_NOT_FOUND' })
   })
 
-  test('whose grant was answered by nobody is taken for granted, not granted twice', async () => {
+  test('is granted only once if the response is lost', async () => {
     let asked = 0
     cluster.fate = () => (asked++ === 0 ? 'lost answer' : 'answered')
     await using lease = await client.lease({ ttlMs: 30_000 })
     expect(cluster.node.leaseInfos.map((info) => info.lease)).toEqual([lease.id])
   })
 
-  test('keeps itself alive, three times in its time to live', async () => {
+  test('is renewed three times per TTL', async () => {
     const { lease, pass, transport } = await virtual(() => 'kept')
     await pass(27_000)
     expect(lease.signal.aborted).toBe(false)
@@ -87,12 +87,12 @@ describe('a lease', () => {
     expect(transport.requests.length).toBeLessThanOrEqual(11)
   })
 
-  test('that nobody answers for is lost before it can have expired', async () => {
+  test('is reported lost before it can expire if keep-alives get no response', async () => {
     let says: 'kept' | 'silence' = 'kept'
     const { lease, pass } = await virtual(() => says)
     await pass(3_100)
     says = 'silence'
-    // Renewed by what was sent at 3,000: 90 % of 9,000 later it counts as lost.
+    // The last successful renewal was sent at 3,000 ms, so the lease is lost 90% of 9,000 ms later.
     await pass(7_900)
     expect(lease.signal.aborted).toBe(false)
     await pass(200)
@@ -100,7 +100,7 @@ describe('a lease', () => {
     expect(lease.remainingMs).toBe(0)
   })
 
-  test('whose grant was answered after 90 % of it is not handed out', async () => {
+  test('is not returned if the grant took more than 90% of its TTL', async () => {
     const clock = new VirtualClock()
     const node: FakeEndpoint = async ({ body }) => {
       const [command] = decodeBatchRequest(body!)
@@ -121,7 +121,7 @@ describe('a lease', () => {
     expect(await granting).toMatchObject({ code: 'LEASE_NOT_FOUND', outcome: 'unknown', retryable: true })
   })
 
-  test('that is gone is told at once', async () => {
+  test('is reported lost immediately if it no longer exists', async () => {
     const { lease, pass } = await virtual(() => 'gone')
     await pass(3_100)
     expect(lease.signal.reason).toMatchObject({ code: 'LEASE_NOT_FOUND' })
@@ -129,7 +129,7 @@ describe('a lease', () => {
 })
 
 describe('a lock', () => {
-  test('is held by one, first come first served, with a token that grows', async () => {
+  test('has one holder at a time, in FIFO order, with increasing tokens', async () => {
     const first = await client.lock('deploy', { owner: 'one' })
     await expect(client.lock('deploy', { waitMs: 0 })).rejects.toMatchObject({ code: 'LOCKED', outcome: 'not-applied' })
     const waiting = client.lock('deploy', { owner: 'two' })
@@ -143,7 +143,7 @@ describe('a lock', () => {
     expect(cluster.node.locks.get('lock/deploy')!.holder!.token).toBe(second.token)
   })
 
-  test('names its holder: by machine and process, unless the program has a better name', async () => {
+  test('identifies its holder by host and process unless an owner is given', async () => {
     await using lock = await client.lock('deploy')
     await using leader = await client.election('deploy').campaign('', { owner: 'web' })
     const { locks } = cluster.node
@@ -154,14 +154,14 @@ describe('a lock', () => {
     expect(locks.get('election/deploy')!.holder).toMatchObject({ token: leader.token, owner: ownerOf('web') })
   })
 
-  test('whose answer was lost does not wait for itself', async () => {
+  test('does not wait behind its own request after a lost response', async () => {
     let asked = 0
     cluster.fate = ({ path }) => (path.startsWith('/v1/locks') && asked++ === 0 ? 'lost answer' : 'answered')
     await using lock = await client.lock('deploy', { waitMs: 10_000 })
     expect(cluster.node.locks.get('lock/deploy')).toMatchObject({ holder: { token: lock.token }, queue: [] })
   })
 
-  test('that was only tried and whose answer was lost is not held by nobody', async () => {
+  test('is not left orphaned when the response to a try-lock is lost', async () => {
     cluster.fate = ({ path, method }) =>
       path.startsWith('/v1/locks/') && method === 'POST' ? 'lost answer' : 'answered'
     const tried = client.lock('l', { waitMs: 0, ttlMs: 60_000 })
@@ -170,7 +170,7 @@ describe('a lock', () => {
     await (await client.lock('l', { waitMs: 0 })).release()
   })
 
-  test('that was waited for lasts from when its keep-alive was sent, not from when that was answered', async () => {
+  test('counts its TTL after a long wait from when the keep-alive was sent', async () => {
     const clock = new VirtualClock()
     const after = (ms: number): Promise<void> => new Promise((resolve) => void clock.after(ms, resolve))
     const held = { token: 7, lease: '00000000000000aa' }
@@ -201,14 +201,14 @@ describe('a lock', () => {
     await pass(60_000)
     await pass(4_000)
     const { signal } = await locking
-    // 90 % of 9,000 from sending; 4,000 of them are over.
+    // 90% of 9,000 ms from the send time, of which 4,000 ms have passed.
     await pass(4_099)
     expect(signal.aborted).toBe(false)
     await pass(1)
     expect(signal.aborted).toBe(true)
   })
 
-  test('fences the writes that are made under it', async () => {
+  test('fences writes', async () => {
     await using lock = await client.lock('a/b:c')
     await client.put('k', 'v', { fence: lock })
     expect(cluster.node.executed.at(-1)).toMatchObject({ fence: { lock: 'a/b:c', token: lock.token } })
@@ -219,7 +219,7 @@ describe('a lock', () => {
 })
 
 describe('an election', () => {
-  test('has one leader, whose value observers are told', async () => {
+  test('has one leader, whose value reaches observers', async () => {
     const seen: (string | undefined)[] = []
     const election = client.election('scheduler')
     const controller = new AbortController()
@@ -244,7 +244,7 @@ describe('an election', () => {
 })
 
 describe('recipes', () => {
-  test('a semaphore lets in so many', async () => {
+  test('a semaphore limits the number of holders', async () => {
     const semaphore = client.semaphore('pool', 2)
     const one = await semaphore.acquire()
     const two = await semaphore.acquire()
@@ -259,7 +259,7 @@ describe('recipes', () => {
     expect(cluster.node.leaseInfos).toHaveLength(0)
   })
 
-  test('a read-write lock lets in many readers or one writer, in their order', async () => {
+  test('a read-write lock admits many readers or one writer, in order', async () => {
     const lock = client.readWriteLock('doc')
     const readers = [await lock.read(), await lock.read()]
     const order: string[] = []
@@ -273,7 +273,7 @@ describe('recipes', () => {
     expect(order).toEqual(['writer', 'reader'])
   })
 
-  test('giving up a wait leaves no place behind', async () => {
+  test('an aborted wait leaves the queue', async () => {
     const semaphore = client.semaphore('pool', 1)
     await using _held = await semaphore.acquire()
     const controller = new AbortController()
@@ -285,7 +285,7 @@ describe('recipes', () => {
     expect(cluster.node.entries.size).toBe(1)
   })
 
-  test('other keys below the name take no place', async () => {
+  test('unrelated keys under the prefix are not waiters', async () => {
     await client.put('jobs/1', 'mail')
     await client.put('jobs/read/1', 'mail')
     await using _inner = await client.semaphore('jobs/mail', 1).acquire()
@@ -293,7 +293,7 @@ describe('recipes', () => {
     await using _lock = await client.readWriteLock('jobs/mail/permit').write({ signal: AbortSignal.timeout(5_000) })
   })
 
-  test('a wait goes on when the history of its queue is gone', async () => {
+  test("a wait continues after its queue's history is compacted", async () => {
     const semaphore = client.semaphore('pool', 1)
     const held = await semaphore.acquire()
     const waiting = semaphore.acquire({ signal: AbortSignal.timeout(5_000) })
@@ -304,7 +304,7 @@ describe('recipes', () => {
     await (await waiting).release()
   })
 
-  test('a wait whose place was deleted ends', async () => {
+  test('a wait fails if its key is deleted', async () => {
     const semaphore = client.semaphore('pool', 1)
     await using _held = await semaphore.acquire()
     const waiting = semaphore.acquire({ signal: AbortSignal.timeout(5_000) })
@@ -314,7 +314,7 @@ describe('recipes', () => {
     await told
   })
 
-  test('a counter counts', async () => {
+  test('a counter adds and reads', async () => {
     const counter = client.counter('n')
     expect(await counter.value()).toBe(0n)
     expect(await counter.add()).toBe(1n)

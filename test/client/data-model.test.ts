@@ -1,4 +1,4 @@
-// Ranges, counters, transactions and past revisions, as programs use them.
+// Tests ranges, counters, transactions and historical reads.
 /* oxlint-disable unicorn/no-thenable, promise/valid-params -- the builder and the JSON of transactions say `then` */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { op, when } from '../../src/client/index.ts'
@@ -27,7 +27,7 @@ describe('ranges', () => {
     await Promise.all(['a/1', 'a/2', 'a/3', 'b/1', 'c d', 'é'].map((key) => client.put(key, `value of ${key}`)))
   })
 
-  test('are listed over all pages, in either direction, up to a limit', async () => {
+  test('are listed across pages, in either direction, up to a limit', async () => {
     expect(await keys(client.list({ pageSize: 2 }))).toEqual(['a/1', 'a/2', 'a/3', 'b/1', 'c d', 'é'])
     expect(await keys(client.list({ prefix: 'a/', reverse: true, pageSize: 1 }))).toEqual(['a/3', 'a/2', 'a/1'])
     expect(await keys(client.list({ from: 'a/2', to: 'c', limit: 2 }))).toEqual(['a/2', 'a/3'])
@@ -35,7 +35,7 @@ describe('ranges', () => {
     expect(await keys(client.list({ prefix: Uint8Array.of(0xc3) }))).toEqual(['é'])
   })
 
-  test('show one revision, whatever is written between their pages', async () => {
+  test('are listed at one revision despite writes between pages', async () => {
     const found: string[] = []
     for await (const { key } of client.list({ prefix: 'a/', pageSize: 1 })) {
       found.push(String(key))
@@ -45,7 +45,7 @@ describe('ranges', () => {
     expect(found).toEqual(['a/1', 'a/2', 'a/3'])
   })
 
-  test('have pages, prefixes and counts', async () => {
+  test('support pages, prefixes and counts', async () => {
     const page = await client.page({ separator: '/', limit: 2 })
     expect(page.prefixes).toEqual(['a/', 'b/'])
     const next = await client.page({ separator: '/', limit: 2, cursor: page.cursor })
@@ -57,7 +57,7 @@ describe('ranges', () => {
     expect(await client.count()).toBe(6)
   })
 
-  test('are deleted only when they were named', async () => {
+  test('are deleted only if given explicitly', async () => {
     expect(await client.deleteRange({ prefix: 'a/' })).toMatchObject({ deleted: 3 })
     await expect(client.deleteRange({})).rejects.toMatchObject({ code: 'BAD_PARAMETER', attempts: 0 })
     await expect(client.deleteRange({ prefix: 'a', from: 'b' })).rejects.toMatchObject({ code: 'BAD_PARAMETER' })
@@ -65,7 +65,7 @@ describe('ranges', () => {
     expect(await client.deleteRange({ prefix: '' })).toMatchObject({ deleted: 3 })
   })
 
-  test('and keys can be read as they were', async () => {
+  test('can be read at an earlier revision, as can keys', async () => {
     const { revision } = await client.put('k', 'old')
     await client.put('k', 'new')
     expect((await client.get('k', { revision }))!.text()).toBe('old')
@@ -76,7 +76,7 @@ describe('ranges', () => {
 })
 
 describe('add', () => {
-  test('counts beyond what a double holds', async () => {
+  test('handles values beyond 2^53', async () => {
     await client.add('n', 2n ** 62n)
     expect((await client.add('n', 1)).value).toBe(2n ** 62n + 1n)
     await expect(client.add('n', 2n ** 63n)).rejects.toMatchObject({ code: 'BAD_PARAMETER', attempts: 0 })
@@ -85,7 +85,7 @@ describe('add', () => {
 })
 
 describe('a transaction', () => {
-  test('gives its results in order', async () => {
+  test('returns its results in order', async () => {
     const builder = client
       .txn()
       .if(when('a').isAbsent, when({ prefix: 'x/' }).version('=', 0))
@@ -99,7 +99,7 @@ describe('a transaction', () => {
     expect(second.results[0]!.text()).toBe('1')
   })
 
-  test('holds others, and reads their results', async () => {
+  test('can contain nested transactions', async () => {
     const inner = client.txn().if(when('a').exists).then(op.get('a')).else(op.put('a', 'inner'))
     const outcome = await client
       .txn()
@@ -109,12 +109,12 @@ describe('a transaction', () => {
     expect(outcome.results[1]).toMatchObject({ count: 1, more: false, entries: [{ key: 'a' }] })
   })
 
-  test('that is awaited without commit says so', async () => {
+  test('throws if it is awaited without commit', async () => {
     const builder: unknown = client.txn().then(op.get('a'))
     await expect(Promise.resolve(builder)).rejects.toThrow(/call commit\(\) to run a transaction/)
   })
 
-  test('of what was not made by op and when says who makes it', () => {
+  test('rejects steps that were not created with op or when', () => {
     const wrong = {} as never
     expect(() => client.txn().if(undefined as never)).toThrow(/when\(key\)/)
     expect(() => client.txn().if(wrong)).toThrow(/when\(key\)/)
@@ -122,14 +122,14 @@ describe('a transaction', () => {
     expect(() => client.txn().else(wrong)).toThrow(/op\.put/)
   })
 
-  test('that a node would refuse is refused before it is sent', async () => {
+  test('is validated before it is sent', async () => {
     const before = cluster.requests.length
     const twice = client.txn().then(op.put('a', '1'), op.put('a', '2'))
     await expect(twice.commit()).rejects.toMatchObject({ code: 'BAD_REQUEST', attempts: 0 })
     expect(cluster.requests.length).toBe(before)
   })
 
-  test('can be given in the JSON of the interface', async () => {
+  test('can be given as HTTP API JSON', async () => {
     const document = { if: [{ key: 'a', version: 0 }], then: [{ put: { key: 'a', value: '1' } }] }
     expect(await client.txnDocument(document)).toMatchObject({ succeeded: true })
     expect(await client.txnDocument(document)).toMatchObject({ succeeded: false })
@@ -137,7 +137,7 @@ describe('a transaction', () => {
 })
 
 describe('an optimistic transaction', () => {
-  test('runs again when what it read has changed, and then has seen the change', async () => {
+  test('retries and sees the new value when a key that it read changes', async () => {
     await client.put('from', '10')
     await client.put('to', '0')
     let runs = 0
@@ -155,7 +155,7 @@ describe('an optimistic transaction', () => {
     expect((await client.get('to'))!.text()).toBe('5')
   })
 
-  test('many at once lose nothing', async () => {
+  test('loses no updates under contention', async () => {
     const one = () =>
       client.transaction(async (tx) => tx.put('n', String(Number((await tx.get('n'))?.text() ?? '0') + 1)), {
         attempts: 100,
@@ -164,7 +164,7 @@ describe('an optimistic transaction', () => {
     expect((await client.get('n'))!.text()).toBe('8')
   })
 
-  test('all that it reads is of one revision', async () => {
+  test('reads everything at one revision', async () => {
     await client.put('a', '1')
     await client.put('b', '1')
     const seen = await client.transaction(async (tx) => {
@@ -176,7 +176,7 @@ describe('an optimistic transaction', () => {
     expect(seen).toEqual(['1', '1'])
   })
 
-  test('gives up in the end', async () => {
+  test('gives up after its last attempt', async () => {
     const losing = client.transaction(
       async (tx) => {
         await tx.get('k')
@@ -194,7 +194,7 @@ describe('an optimistic transaction', () => {
   })
 })
 
-test('a write with a lifetime says so in both forms', async () => {
+test('a write sends its TTL or lease in both request formats', async () => {
   await using plain = cluster.client({ sessions: false })
   for (const own of [client, plain]) {
     await own.put('t', 'v', { ttlMs: 1_500 })

@@ -1,4 +1,5 @@
-// The client follows members that are replaced, and believes an advertised address only while the expected node answers there.
+// Tests that the client follows membership changes, and uses an advertised address only while the expected node
+// responds there.
 import { beforeEach, describe, expect, test } from 'vitest'
 import { Client } from '../../src/client/index.ts'
 import { Prng } from '../../src/lib/prng.ts'
@@ -12,9 +13,9 @@ const secure = (name) => `https://${name}:1`
 
 let clock
 let transport
-/** By origin: who answers there. */
+/** The server at each origin. */
 let network
-/** As the leader sees them. */
+/** The members as the leader sees them. */
 let members
 let state
 
@@ -33,7 +34,7 @@ const json = (document, status = 200) => ({
   body: Buffer.from(JSON.stringify(document)),
 })
 
-/** Answers as a node does, also behind a path. */
+/** Responds like a node, including behind a gateway path. */
 function node(name, { clusterId = 'one', basePath = '' } = {}) {
   const answer = healthyNode(name, state)
   return (request) => {
@@ -59,7 +60,7 @@ const member = ({ name, url: address }) => ({
   role: name === state.leader ? 'leader' : 'follower',
 })
 
-/** A new member. `answer`: who answers at its address, if not its node. */
+/** Adds a member. `answer` overrides the server that responds at its address. */
 function join(name, address = url(name), answer = node(name)) {
   members.push({ name, url: address })
   network[new URL(address).origin] = answer
@@ -75,7 +76,7 @@ function connect(options = {}) {
   return new Client({ sessions: false, endpoints, ...options }, { transport, clock, prng: new Prng('discovery') })
 }
 
-/** Lets time pass as a program sees it: answers arrive in between. */
+/** Advances time in steps, delivering responses in between. */
 async function pass(ms) {
   for (let left = ms; left > 0; left -= 100) {
     clock.advance(Math.min(100, left))
@@ -92,8 +93,8 @@ async function following(options = {}) {
   return client
 }
 
-describe('members that are replaced', () => {
-  test('are followed one after the other, also by a client that makes no calls', async () => {
+describe('replaced members', () => {
+  test('are followed one by one, even by an idle client', async () => {
     const client = await following()
     for (const [gone, next] of ['ad', 'be', 'cf']) {
       join(next)
@@ -118,7 +119,7 @@ describe('members that are replaced', () => {
     expect(asked(url('d'))).toEqual([])
   })
 
-  test('are found at once when the leader is an unknown member', async () => {
+  test('are discovered immediately when the leader is unknown', async () => {
     const client = await following()
     join('d')
     await pass(2_000)
@@ -130,7 +131,7 @@ describe('members that are replaced', () => {
     expect(transport.requests.map(({ endpoint }) => endpoint)).toEqual([url('d')])
   })
 
-  test('are found at once when an endpoint fails', async () => {
+  test('are discovered immediately when an endpoint fails', async () => {
     const client = await following()
     join('d')
     await pass(2_000)
@@ -141,7 +142,7 @@ describe('members that are replaced', () => {
     expect(client.endpoints).toContain(url('d'))
   })
 
-  test('are forgotten when they leave, configured endpoints never', async () => {
+  test('are dropped when they leave, unless they are configured endpoints', async () => {
     join('d')
     const client = await following()
     expect(client.endpoints).toContain(url('d'))
@@ -150,7 +151,7 @@ describe('members that are replaced', () => {
     expect(client.endpoints).toEqual(['a', 'b', 'c'].map(url))
   })
 
-  test('are not forgotten because a node without a leader has not heard of them', async () => {
+  test('are not dropped on the word of a node without a leader', async () => {
     join('d')
     const client = await following()
     members = members.filter(({ name }) => name !== 'd')
@@ -159,7 +160,7 @@ describe('members that are replaced', () => {
     expect(client.endpoints).toContain(url('d'))
   })
 
-  test('one that moves is followed to its new address, and its old one is hardly tried any more', async () => {
+  test('are followed to a new address, and the old one is rarely retried', async () => {
     const client = await following({ readFrom: 'any' })
     for (let read = 0; read < 20; read++) await client.get('k')
     delete network[url('c')]
@@ -190,7 +191,7 @@ describe('an advertised address', () => {
     ['a service without such a page answers', () => () => json({}, 404)],
     ['release 0.1.0 answers', () => oldRelease],
     ['something fails that should not', () => () => Promise.reject(new TypeError('a bug of the transport'))],
-  ])('is not used where %s, and gets one question a minute', async (_, answer) => {
+  ])('is not used if %s, and is probed once a minute', async (_, answer) => {
     join('d')
     network[url('d')] = answer()
     const client = await following({ readFrom: 'any' })
@@ -204,7 +205,7 @@ describe('an advertised address', () => {
     expect(questions.length).toBeLessThanOrEqual(5)
   })
 
-  test('is asked who answers there without any header', async () => {
+  test('is probed without any headers', async () => {
     join('d')
     const client = await following()
     expect(client.endpoints).toContain(url('d'))
@@ -212,7 +213,7 @@ describe('an advertised address', () => {
     expect(first).toMatchObject({ method: 'GET', path: '/version', headers: {}, body: undefined })
   })
 
-  test('is not used again after a failure until its node answers there', async () => {
+  test('is not reused after a failure until it is verified again', async () => {
     join('d')
     state.leader = 'd'
     const client = await following()
@@ -233,7 +234,7 @@ describe('an advertised address', () => {
     expect(client.endpoints).toContain(url('d'))
   })
 
-  test('is left when another node answers there', async () => {
+  test('is dropped when another node responds there', async () => {
     join('d')
     state.leader = 'd'
     const client = await following()
@@ -242,7 +243,7 @@ describe('an advertised address', () => {
     expect(client.endpoints).not.toContain(url('d'))
   })
 
-  test('may have the path of a gateway', async () => {
+  test('may include a gateway path', async () => {
     join('d', 'http://gateway:1/store/d/', node('d', { basePath: '/store/d' }))
     state.leader = 'd'
     const client = await following()
@@ -252,7 +253,7 @@ describe('an advertised address', () => {
     expect(paths).toEqual(['/store/d/version', '/store/d/v1/kv/k'])
   })
 
-  test('is left out where a configured one leads to the same node', async () => {
+  test('is skipped if a configured endpoint leads to the same node', async () => {
     members = []
     for (const name of ['a', 'b', 'c']) join(name, `http://${name}.internal:1`)
     for (const name of ['a', 'b', 'c']) network[url(name)] = node(name)
@@ -275,7 +276,7 @@ describe('an advertised address', () => {
 })
 
 describe('the client', () => {
-  test('asks for one document a minute while nothing changes, and for none before the first call', async () => {
+  test('sends one request a minute while nothing changes, and none before the first call', async () => {
     const client = connect()
     await pass(10 * MINUTE)
     expect(transport.requests).toEqual([])
@@ -289,7 +290,7 @@ describe('the client', () => {
     expect(paths.length).toBeLessThanOrEqual(14)
   })
 
-  test('follows the cluster that answered first, and no other one', async () => {
+  test('follows only the cluster that responded first', async () => {
     const client = await following()
     for (const name of ['a', 'b', 'c']) network[url(name)] = node(name, { clusterId: 'two' })
     join('d', url('d'), node('d', { clusterId: 'two' }))
@@ -297,7 +298,7 @@ describe('the client', () => {
     expect(client.endpoints).toEqual(['a', 'b', 'c'].map(url))
   })
 
-  test('does not avoid a gateway that refuses to list the members', async () => {
+  test('keeps using a gateway that rejects the member listing', async () => {
     const client = await following()
     for (const name of ['a', 'b', 'c']) {
       const answer = node(name)
@@ -312,7 +313,7 @@ describe('the client', () => {
     expect(puts.every(({ endpoint }) => endpoint === url('a'))).toBe(true)
   })
 
-  test('finds its members again after all of them were out of reach', async () => {
+  test('rediscovers its members after all of them were unreachable', async () => {
     join('d')
     const client = await following()
     for (const name of ['a', 'b', 'c']) leave(name)
@@ -328,7 +329,7 @@ describe('the client', () => {
     expect((await call).created).toBe(true)
   })
 
-  test('sends nothing and leaves no timer once it is closed, also in the middle of a question', async () => {
+  test('sends nothing and leaves no timer after closing, even during a probe', async () => {
     join('d', url('d'), neverAnswers)
     const client = await following()
     expect(asked(url('d'))).toHaveLength(1)
@@ -339,7 +340,7 @@ describe('the client', () => {
     expect(clock.timerCount).toBe(0)
   })
 
-  test('is not kept in memory by its timer when a program forgets it', async () => {
+  test('can be garbage collected without being closed', async () => {
     const references = []
     for (let made = 0; made < 10; made++) references.push(new WeakRef(await following()))
     transport.requests.length = 0
@@ -348,7 +349,7 @@ describe('the client', () => {
     expect(transport.requests).toEqual([])
   })
 
-  test('uses all addresses without a question with followAdvertised: true, and none with false', async () => {
+  test('uses all addresses unverified with followAdvertised: true, and none with false', async () => {
     join('d', url('d'), () => json({}, 404))
     const trusting = await following({ followAdvertised: true })
     expect(trusting.endpoints).toEqual(['a', 'b', 'c', 'd'].map(url))

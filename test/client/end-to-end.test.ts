@@ -1,4 +1,4 @@
-// The client and the real HTTP server, over a node in memory.
+// Tests the client against the real HTTP server, backed by an in-memory node.
 import type { AddressInfo } from 'node:net'
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import pino from 'pino'
@@ -31,7 +31,7 @@ beforeEach(() => {
 })
 
 describe('keys and values', () => {
-  test('every odd key holds its own value', async () => {
+  test('unusual keys stay distinct', async () => {
     const keys: (string | Uint8Array)[] = [
       ...Array.from({ length: 256 }, (_, byte) => Uint8Array.of(byte)),
       Uint8Array.of(0xff, 0xfe),
@@ -58,7 +58,7 @@ describe('keys and values', () => {
     expect(node.entries.size).toBe(keys.length)
   })
 
-  test('values come back byte for byte, from none to the limit', async () => {
+  test('values round-trip exactly, from empty to the size limit', async () => {
     const all = Uint8Array.from({ length: 256 }, (_, byte) => byte)
     const large = Buffer.alloc(1_048_576, 'quorate ')
     for (const value of [new Uint8Array(0), Uint8Array.of(0), all, large.subarray(1), large]) {
@@ -68,7 +68,7 @@ describe('keys and values', () => {
     }
   })
 
-  test('a page may be full of bytes that JSON escapes, such as those between the files of a tar archive', async () => {
+  test('a page can consist entirely of bytes that JSON escapes', async () => {
     // A node fills a page with up to 4 MiB.
     const keys = [1, 2, 3, 4].map((number) => `archives/${number}`)
     for (const key of keys) await client.put(key, Buffer.alloc(1_048_000))
@@ -78,7 +78,7 @@ describe('keys and values', () => {
     await client.deleteRange({ prefix: 'archives/' })
   })
 
-  test('counters, media types and previous entries are told', async () => {
+  test('revisions, media types and previous entries are returned', async () => {
     const first = await client.put('counted', 'one', { contentType: 'text/plain; charset=utf-8' })
     expect(first.created).toBe(true)
     const second = await client.put('counted', Uint8Array.of(0xff), { prev: true, ifRevision: first.revision })
@@ -103,7 +103,7 @@ describe('keys and values', () => {
     expect(client.lastRevision).toBe(gone.revision)
   })
 
-  test('conditions hold or are told with the current revision', async () => {
+  test('failed preconditions report the current revision', async () => {
     const { revision } = await client.put('conditional', 'v', { ifAbsent: true })
     for (const options of [{ ifAbsent: true }, { ifRevision: 0 }, { ifRevision: revision + 1 }]) {
       await expect(client.put('conditional', 'w', options)).rejects.toMatchObject({
@@ -119,7 +119,7 @@ describe('keys and values', () => {
     })
   })
 
-  test('JSON goes in and out', async () => {
+  test('JSON round-trips', async () => {
     await client.putJson('json', { list: [1, 'ü', null] })
     const entry = (await client.get('json'))!
     expect(entry.json()).toEqual({ list: [1, 'ü', null] })
@@ -127,8 +127,8 @@ describe('keys and values', () => {
   })
 })
 
-describe('reads and questions', () => {
-  test('a read carries its options to the node', async () => {
+describe('reads and administration', () => {
+  test('read options reach the node', async () => {
     await client.get('k', { maxStaleMs: 1_500, minRevision: 1, timeoutMs: 1_000 })
     expect(node.reads.at(-1)!.options).toMatchObject({ consistency: 'stale', maxStaleMs: 1_500, minRevision: 1 })
     expect(node.reads.at(-1)!.options.timeoutMs).toBeLessThan(1_000)
@@ -136,7 +136,7 @@ describe('reads and questions', () => {
     expect(node.reads.at(-1)!.options).toMatchObject({ consistency: 'linearizable', maxStaleMs: undefined })
   })
 
-  test('status, cluster, version and transfer are understood', async () => {
+  test('status, cluster, version and transfer responses are parsed', async () => {
     expect(await client.status()).toEqual(node.status())
     expect(await client.cluster()).toEqual(await node.cluster())
     expect(await client.version()).toEqual({ version: '0.1.0', node: 'v20.0.0', api: 1 })
@@ -145,7 +145,7 @@ describe('reads and questions', () => {
     expect(node.transfers).toEqual([undefined, 'n1'])
   })
 
-  test('orders about members reach the node', async () => {
+  test('membership changes reach the node', async () => {
     expect(await client.removeMembers(['n4', 'n5'])).toEqual({ voters: 3, tolerance: 1 })
     await client.promoteMembers(['n2', 'n3'])
     await client.demoteMembers(['n3'])
@@ -160,7 +160,7 @@ describe('reads and questions', () => {
 })
 
 describe('errors', () => {
-  test('what the node refuses keeps its code and outcome', async () => {
+  test('a rejection keeps its code and outcome', async () => {
     node.failure = new QuorateError('LEADERSHIP_LOST', 'the leader changed')
     await expect(client.put('k', 'v')).rejects.toMatchObject({
       code: 'LEADERSHIP_LOST',
@@ -174,7 +174,7 @@ describe('errors', () => {
     await expect(client.get('k', { timeoutMs: 100 })).rejects.toMatchObject({ code: 'TIMEOUT', outcome: 'not-applied' })
   })
 
-  test('a pause without a leader is waited out', async () => {
+  test('a call waits out an election', async () => {
     node.failure = new QuorateError('NO_LEADER', 'an election', { details: { retryAfterMs: 20 } })
     const write = client.put('patient', 'v')
     const attempts = node.writes.length

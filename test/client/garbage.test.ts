@@ -1,5 +1,6 @@
-// Objects of a call must not survive the next collection of the young generation. A set that calls pass through, an object
-// literal with a getter or a closure after a spread, or an AbortController for each attempt would keep every call until a full collection.
+// The objects of a call must not survive the next young-generation collection. Any of the following would retain every
+// call until a full collection: a Set that calls pass through, an object literal with a getter or with a closure after
+// a spread, or an AbortController per attempt.
 import { expect, test } from 'vitest'
 import { decodeBatchRequest, encodeBatchResponse } from '../../src/api/batch-codec.ts'
 import type { BatchAnswer, BatchItem } from '../../src/api/batch-codec.ts'
@@ -10,7 +11,7 @@ import { leftInOldGeneration } from '../support/memory.ts'
 
 const CALLS = 2_000
 
-/** Bytes for each call. A retained call takes at least 4,700, the test runner about 600, a signal 900. */
+/** Bytes per call. A retained call takes at least 4,700, the test runner about 600, and a signal 900. */
 const LEFT_BYTES_MAX = 2_500
 
 const value = Buffer.from('hello')
@@ -41,7 +42,7 @@ test.each([
   ['get', (client: Client) => client.get('key')],
   ['put', (client: Client) => client.put('key', value)],
   ['get with a signal of its own', (client: Client) => client.get('key', { signal: new AbortController().signal })],
-])('a %s leaves nothing behind', async (_, call) => {
+])('a %s retains no memory', async (_, call) => {
   await using client = new Client({ endpoints: 'http://a:1' }, { transport: node })
   expect(await leftInOldGeneration(() => call(client), CALLS)).toBeLessThan(LEFT_BYTES_MAX)
 })

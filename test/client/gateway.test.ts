@@ -1,9 +1,9 @@
-// The client behind a gateway that serves the store below a path.
+// Tests the client behind a gateway that serves the store under a path.
 import { expect, test } from 'vitest'
 import { openGateway } from '../support/gateway.ts'
 import { ModelCluster } from './model-cluster.ts'
 
-test('calls, watches and locks go through a gateway that serves the store below a path', async () => {
+test('calls, watches and locks work through a gateway path', async () => {
   await using cluster = await ModelCluster.start()
   await using proxy = await openGateway(cluster.endpoints[0]!)
   for (const sessions of [true, false]) {

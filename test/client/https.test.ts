@@ -1,4 +1,4 @@
-// The client over https: whom it trusts, what it says when it does not, and certificates that change while it runs.
+// Tests the client over HTTPS: trust, error messages and certificate rotation.
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -30,12 +30,12 @@ const failureOf = async (client: Client) =>
   )
 
 describe('a client with https endpoints', () => {
-  it('reads, writes and watches, with the CA as a text, as bytes or as a file', async () => {
+  it('reads, writes and watches with the CA given as text, bytes or a file', async () => {
     const { port, node } = await serve()
     const folder = mkdtempSync(join(tmpdir(), 'quorate-https-'))
     onTestFinished(() => rmSync(folder, { recursive: true, force: true }))
     writeFileSync(join(folder, 'ca.pem'), authority.cert)
-    // As editors on Windows save it.
+    // Formatted as a Windows editor would save it.
     const saved = `\ufeff${authority.cert.replaceAll('\n', '\r\n')}`
     writeFileSync(join(folder, 'saved.pem'), saved)
     const files = [join(folder, 'ca.pem'), join(folder, 'saved.pem')]
@@ -65,7 +65,7 @@ describe('a client with https endpoints', () => {
       { ca: authority.cert },
       'has expired',
     ],
-  ])('sends nothing to a node with %s, and says what to do', async (_what, server, tls, advice) => {
+  ])('sends nothing to a node with %s, and explains the fix', async (_what, server, tls, advice) => {
     const { port, node } = await serve(server)
     const client = open(`https://127.0.0.1:${port}`, tls, 300)
     const error = await failureOf(client)
@@ -77,7 +77,7 @@ describe('a client with https endpoints', () => {
     expect(node.writes).toEqual([])
   })
 
-  it('is told when a port has no TLS, and when a port needs it', async () => {
+  it('reports a port without TLS, and a port that requires it', async () => {
     const plain = await listenBench()
     expect(await failureOf(open(`https://127.0.0.1:${plain.port}`, {}, 300))).toMatchObject({
       code: 'UNAVAILABLE',
@@ -92,7 +92,7 @@ describe('a client with https endpoints', () => {
     })
   })
 
-  it('shows its own certificate, and uses a new one without a restart', async () => {
+  it('presents its certificate, and picks up a new one without a restart', async () => {
     const { port } = await serve({ needsClientCertificate: true, credentials: { ...issue(), ca: clients.cert } })
     const folder = mkdtempSync(join(tmpdir(), 'quorate-https-'))
     onTestFinished(() => rmSync(folder, { recursive: true, force: true }))
@@ -104,7 +104,7 @@ describe('a client with https endpoints', () => {
     }
     write(authority)
     const client = open(`https://127.0.0.1:${port}`, { ca: authority.cert, cert, key }, 300)
-    // At once: trying again brings no certificate.
+    // The call fails immediately, because a retry cannot supply a certificate.
     expect(await failureOf(client)).toMatchObject({
       code: 'FORBIDDEN',
       retryable: false,
@@ -115,7 +115,7 @@ describe('a client with https endpoints', () => {
     await expect.poll(() => failureOf(client), { timeout: 20_000 }).toBeUndefined()
   })
 
-  it('refuses options that cannot be used', () => {
+  it('rejects invalid TLS options', () => {
     const endpoints = 'https://127.0.0.1:1'
     const { cert, key } = issue()
     for (const [tls, reason] of [

@@ -1,20 +1,20 @@
-// Keys in request targets: every key of bytes survives the encoding, proxies and URL parsers.
+// Tests that every binary key survives encoding in a request path, proxies and URL parsers.
 import { describe, expect, test } from 'vitest'
 import { keyPath } from '../../src/client/values/key-path.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import { SEED } from '../support/seed.ts'
 
-/** The key that a node decodes from the target. */
+/** Returns the key that a node decodes from the path. */
 function decode(target: string): Buffer {
   if (target.startsWith('/v1/kv64/')) return Buffer.from(target.slice('/v1/kv64/'.length), 'base64url')
   expect(target.startsWith('/v1/kv/')).toBe(true)
   return Buffer.from(target.slice('/v1/kv/'.length), 'latin1')
 }
 
-/** The target after a URL parser. */
+/** Returns the path as a URL parser normalizes it. */
 const parsed = (target: string): string => new URL(`http://host${target}`).pathname
 
-describe('the request target of a key', () => {
+describe('the request path of a key', () => {
   const odd = [
     '.',
     '..',
@@ -48,7 +48,7 @@ describe('the request target of a key', () => {
     'trailing.',
   ]
   for (const key of odd) {
-    test(`names exactly ${JSON.stringify(key.length > 20 ? `${key.slice(0, 20)}…` : key)}`, () => {
+    test(`round-trips ${JSON.stringify(key.length > 20 ? `${key.slice(0, 20)}…` : key)}`, () => {
       const target = keyPath(key)
       expect(decode(target)).toEqual(Buffer.from(key, 'utf8'))
       expect(parsed(target)).toBe(target)
@@ -56,7 +56,7 @@ describe('the request target of a key', () => {
     })
   }
 
-  test('names every single byte, and survives URL parsers', () => {
+  test('encodes every byte value, and survives URL parsers', () => {
     for (let byte = 0; byte < 256; byte++) {
       for (const key of [[byte], [byte, byte], [0x61, byte, 0x62]].map((bytes) => Uint8Array.from(bytes))) {
         const target = keyPath(key)
@@ -67,7 +67,7 @@ describe('the request target of a key', () => {
     }
   })
 
-  test('names random keys, each differently', () => {
+  test('is distinct for random keys', () => {
     const seed = `keys ${SEED}`
     const prng = new Prng(seed)
     const alphabet = Buffer.from('ab./~-_%+é?#', 'latin1')

@@ -1,4 +1,4 @@
-// Writes whose answers are too large for a session: they are applied once and return the complete answer.
+// Tests that writes whose results are too large for a session are applied once and return their complete result.
 import { isDeepStrictEqual } from 'node:util'
 import { describe, expect, test } from 'vitest'
 import { decodeResult, encodeResult } from '../../src/api/result-codec.ts'
@@ -16,21 +16,27 @@ const nameOf = (value: string | undefined): string | undefined => value?.replace
 /** Any command except a read of the current state. */
 const isCommand = (items: readonly { op: string }[]): boolean => items.some(({ op }) => op !== 'read')
 
-describe('a write that answers with a large value', () => {
-  test.each([KV_LIMITS.resultBytesMax, 1_048_576])('of %i bytes gives what it replaced or deleted', async (bytes) => {
-    const node = new ReplicaNode()
-    await using client = node.client()
-    const first = await client.put('k', 'x'.repeat(bytes), { contentType: 'text/plain' })
-    const second = await client.put('k', 'y'.repeat(bytes), { prev: true, ifExists: true })
-    expect(second).toMatchObject({ created: false, previous: { revision: first.revision, contentType: 'text/plain' } })
-    expect(second.previous!.text()).toBe('x'.repeat(bytes))
-    const third = await client.delete('k', { prev: true, ifRevision: second.revision })
-    expect(third).toMatchObject({ deleted: true, revision: second.revision + 1, previous: { version: 2 } })
-    expect(third.previous!.text()).toBe('y'.repeat(bytes))
-    expect(await client.delete('k', { prev: true })).toMatchObject({ deleted: false, previous: undefined })
-  })
+describe('a write that returns a large value', () => {
+  test.each([KV_LIMITS.resultBytesMax, 1_048_576])(
+    'of %i bytes returns the replaced or deleted entry',
+    async (bytes) => {
+      const node = new ReplicaNode()
+      await using client = node.client()
+      const first = await client.put('k', 'x'.repeat(bytes), { contentType: 'text/plain' })
+      const second = await client.put('k', 'y'.repeat(bytes), { prev: true, ifExists: true })
+      expect(second).toMatchObject({
+        created: false,
+        previous: { revision: first.revision, contentType: 'text/plain' },
+      })
+      expect(second.previous!.text()).toBe('x'.repeat(bytes))
+      const third = await client.delete('k', { prev: true, ifRevision: second.revision })
+      expect(third).toMatchObject({ deleted: true, revision: second.revision + 1, previous: { version: 2 } })
+      expect(third.previous!.text()).toBe('y'.repeat(bytes))
+      expect(await client.delete('k', { prev: true })).toMatchObject({ deleted: false, previous: undefined })
+    },
+  )
 
-  test('keeps its own condition when somebody is faster, whichever step that meets', async () => {
+  test('honors its precondition when a concurrent write interleaves at any step', async () => {
     for (let faster = 0; faster < 4; faster++) {
       const node = new ReplicaNode()
       await using client = node.client()
@@ -45,7 +51,7 @@ describe('a write that answers with a large value', () => {
     }
   })
 
-  test('ends with TIMEOUT, not applied, when others are faster until its time is over', async () => {
+  test('times out as not-applied under constant contention', async () => {
     const node = new ReplicaNode()
     await using client = node.client()
     await client.put('k', big(0))
@@ -56,7 +62,7 @@ describe('a write that answers with a large value', () => {
     expect(nameOf((await client.get('k'))!.text())).toBe('other')
   })
 
-  test('of many at once, under faults, each replaced value is given to exactly one', async () => {
+  test('returns each replaced value to exactly one caller, under contention and faults', async () => {
     const seed = `large answers ${SEED}`
     const prng = new Prng(seed)
     const fates: [Fate, ...Fate[]] = ['lost answer', 'lost request', 'not sent']
@@ -76,14 +82,14 @@ describe('a write that answers with a large value', () => {
     }
     const replaced = await Promise.all(names.map((name, at) => swap(at % 3 === 0 ? one : other, name, at)))
     const last = (await one.get('k'))!.text()
-    // All values are different: each was returned once.
+    // All values are distinct, so each was returned once.
     expect(new Set([...replaced, last].map(nameOf)), seed).toEqual(new Set(['start', ...names]))
     expect((await one.get('k'))!.version, seed).toBe(names.length + 1)
   })
 })
 
-describe('a transaction with a large answer', () => {
-  test('that only reads in the end is answered by a read: claim it, else see who has it', async () => {
+describe('a transaction with a large result', () => {
+  test('needs only the read phase if the chosen branch is read-only', async () => {
     const node = new ReplicaNode()
     await using client = node.client()
     await client.put('job', big('theirs'))
@@ -94,7 +100,7 @@ describe('a transaction with a large answer', () => {
     if (!outcome.succeeded) expect(nameOf(outcome.results[0]!.text())).toBe('theirs')
   })
 
-  test('that reads more than any transaction may is refused, and says how much that is', async () => {
+  test('is rejected with the limit if it reads too much', async () => {
     const node = new ReplicaNode()
     await using client = node.client()
     const keys = ['a', 'b', 'c', 'd', 'e']
@@ -107,7 +113,7 @@ describe('a transaction with a large answer', () => {
     await expect(reading).rejects.toThrow(/4 MiB/)
   })
 
-  test('that cannot be split is sent once, and unknown when its answer is lost', async () => {
+  test('is sent once if it cannot be split, and is unknown if the response is lost', async () => {
     const node = new ReplicaNode()
     await using client = node.client()
     await client.put('a', big('a'))
@@ -123,7 +129,7 @@ describe('a transaction with a large answer', () => {
     expect(await client.get('b')).toMatchObject({ version: 2 })
   })
 
-  test('whatever it holds answers as the same at once would, and changes the same, under faults', async () => {
+  test('has the same result and effect as the unsplit transaction, under faults', async () => {
     const seed = `large transactions ${SEED}`
     const prng = new Prng(seed)
     const fates: [Fate, ...Fate[]] = ['lost answer', 'lost request', 'not sent']
@@ -132,7 +138,7 @@ describe('a transaction with a large answer', () => {
     await using client = node.client({}, seed)
     let large = 0
     for (let round = 0; round < 100; round++) {
-      // Commands that are sent only once must not lose their answers here.
+      // Commands that are sent only once must not lose their responses here.
       node.fate = (items) => {
         const isRepeated = items.every((item) => 'once' in item || item.op === 'session-open')
         return isRepeated && prng.chance(1, 10) ? prng.pick(fates) : 'answered'
@@ -153,7 +159,7 @@ describe('a transaction with a large answer', () => {
       }
       const answer = await answered
       const wanted = read(decodeResult(encodeResult(expected)) as typeof expected)
-      // vitest needs seconds to compare large values, so it only describes a difference that was found before.
+      // vitest takes seconds to compare large values, so it is only used to describe a known difference.
       if (!isDeepStrictEqual(answer, wanted)) expect(answer, where).toEqual(wanted)
       large += node.commands.some((command) => command.op === 'txn' && command.once === undefined) ? 1 : 0
       node.commands.length = 0
@@ -165,7 +171,7 @@ describe('a transaction with a large answer', () => {
 
 const key = (prng: Prng): string => `k${prng.below(6)}`
 
-/** Commands of all kinds, on few keys, with values of all sizes. Some values are too large for a session by themselves. */
+/** Generates commands of all kinds on a few keys. Some values alone are too large for a session. */
 function steps(client: Client, prng: Prng, depth = 2): TxnStep<unknown>[] {
   const written = new Set<string>()
   const some = Array.from({ length: prng.below(4) }, (): TxnStep<unknown> => {
@@ -199,7 +205,7 @@ function steps(client: Client, prng: Prng, depth = 2): TxnStep<unknown>[] {
   ]
 }
 
-test('a lock that is lost between the two halves keeps the second from being written', async () => {
+test('the write phase fails if the lock is lost between the two phases', async () => {
   const node = new ReplicaNode()
   await using client = node.client()
   await client.put('k', big('before'))

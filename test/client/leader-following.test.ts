@@ -1,4 +1,4 @@
-// The choice of the endpoint: the leader if it is known, otherwise any, and a failed one only if there is no other.
+// Tests endpoint selection: the leader if known, otherwise any node, and a failed node only as a last resort.
 import { beforeEach, describe, expect, test } from 'vitest'
 import { Client } from '../../src/client/index.ts'
 import type { ClientOptions } from '../../src/client/index.ts'
@@ -30,7 +30,7 @@ function connect(options: Partial<ClientOptions> = {}, seed: string | number = 1
 const asked = (): string[] => transport.requests.map(({ endpoint }) => endpoint)
 
 describe('the leader', () => {
-  test('is found by ordinary calls within as many as there are endpoints, and then asked for everything', async () => {
+  test('is found within one call per endpoint, and then receives all requests', async () => {
     for (let seed = 0; seed < 20; seed++) {
       const client = connect({}, seed)
       for (let call = 0; call < 3; call++) await client.get('k')
@@ -46,12 +46,12 @@ describe('the leader', () => {
     const client = connect()
     for (let call = 0; call < 4; call++) await client.get('k')
     Object.assign(cluster, { leader: 'c', term: 6 })
-    // One more request goes to the old leader, whose answer names the new one.
+    // One more request goes to the old leader, whose response names the new one.
     for (let call = 0; call < 3; call++) await client.put('k', 'v')
     expect(asked().slice(-2)).toEqual([url('c'), url('c')])
   })
 
-  test('a node with an older term does not lead the client astray', async () => {
+  test('is not taken from a node with an older term', async () => {
     const client = connect({ readFrom: 'any' })
     nodes[url('a')] = healthyNode('a', { leader: 'a', term: 4 })
     transport = new FakeTransport(nodes)
@@ -66,7 +66,7 @@ describe('the leader', () => {
     await client.close()
   })
 
-  test('a former leader that names nobody is no longer preferred', async () => {
+  test('is no longer preferred once it reports no leader', async () => {
     const client = connect()
     for (let call = 0; call < 4; call++) await client.get('k')
     Object.assign(cluster, { leader: undefined })
@@ -76,7 +76,7 @@ describe('the leader', () => {
     expect(new Set(asked()).size).toBe(3)
   })
 
-  test('a cluster that was set up anew, with lower terms, is followed too', async () => {
+  test('is followed in a re-created cluster with lower terms', async () => {
     const client = connect()
     for (let call = 0; call < 4; call++) await client.get('k')
     Object.assign(cluster, { leader: 'a', term: 1 })
@@ -84,7 +84,7 @@ describe('the leader', () => {
     expect(asked().at(-1)).toBe(url('a'))
   })
 
-  test('a leader that refuses connections is left alone for a while, then tried again', async () => {
+  test('is avoided for a while if it refuses connections, then retried', async () => {
     const client = connect()
     for (let call = 0; call < 4; call++) await client.get('k')
     const leader = nodes[url('b')]!
@@ -105,7 +105,7 @@ describe('the leader', () => {
 })
 
 describe('reads', () => {
-  test('are spread over all nodes with readFrom any, writes are not', async () => {
+  test('are spread over all nodes with readFrom any, unlike writes', async () => {
     const client = connect({ readFrom: 'any' })
     for (let call = 0; call < 60; call++) await client.get('k')
     for (const at of URLS) expect(asked().filter((endpoint) => endpoint === at).length).toBeGreaterThan(8)
@@ -114,7 +114,7 @@ describe('reads', () => {
     expect(new Set(asked())).toEqual(new Set([url('b')]))
   })
 
-  test('lastRevision is the highest that any answer named', async () => {
+  test('lastRevision is the highest revision in any response', async () => {
     const client = connect()
     expect(client.lastRevision).toBe(0)
     await client.put('k', 'v')

@@ -1,4 +1,4 @@
-// Every limit of the client: at the limit, one above it, and free again. Queued calls must not delay the keep-alives of locks.
+// Tests each client limit: reaching it, exceeding it and recovering. Queued calls must not delay lock keep-alives.
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
@@ -27,7 +27,7 @@ const neverBegins = ({ cancellation }: TransportRequest): Promise<never> =>
 
 const openWatches = ({ node }: ModelCluster): number => node.watches.filter(({ isCancelled }) => !isCancelled).length
 
-/** Holds requests until the test releases their answers, in order. */
+/** Holds requests until the test releases their responses, in order. */
 function holding() {
   const waiting: (() => void)[] = []
   const node: FakeEndpoint = async (request) => {
@@ -44,7 +44,7 @@ function holding() {
 }
 
 describe('calls beyond inflightMax', () => {
-  test('wait, and begin in the order in which they were made, each when another has ended', async () => {
+  test('wait, and start in order as other calls finish', async () => {
     const { clock, transport, answer } = holding()
     const client = new Client(
       { endpoints: A, sessions: false, inflightMax: 2, waitingMax: 1_000 },
@@ -62,7 +62,7 @@ describe('calls beyond inflightMax', () => {
     await answer()
     await Promise.all(calls)
     expect(done).toEqual(['a', 'b', 'c', 'd', 'e'])
-    // Free again: two requests leave at once, as in the beginning.
+    // With capacity free again, two requests are sent immediately, as at the start.
     const more = [client.put('f', 'v'), client.put('g', 'v')]
     await clock.drain()
     expect(transport.requests).toHaveLength(7)
@@ -71,7 +71,7 @@ describe('calls beyond inflightMax', () => {
     await Promise.all(more)
   })
 
-  test('are ended by their time, their signal and the end of the client, without having been sent', async () => {
+  test('fail unsent on timeout, abort or close', async () => {
     const clock = new VirtualClock()
     const transport = new FakeTransport({ [A]: neverAnswers })
     const client = new Client(
@@ -101,7 +101,7 @@ describe('calls beyond inflightMax', () => {
     expect(clock.timerCount).toBe(0)
   })
 
-  test('have the time that is left, and share a request as others do', async () => {
+  test('keep their remaining time, and are batched like other calls', async () => {
     const { clock, transport, answer } = holding()
     const client = new Client({ endpoints: A, inflightMax: 3, waitingMax: 1_000 }, { transport, clock })
     const first = ['a', 'b', 'c'].map((key) => client.get(key))
@@ -120,7 +120,7 @@ describe('calls beyond inflightMax', () => {
     expect(await Promise.all(codes)).toEqual(['TIMEOUT', 'answered', 'answered'])
   })
 
-  test('are refused before anything is sent once waitingMax wait, and not any more when one has left', async () => {
+  test('are rejected unsent while waitingMax calls are queued', async () => {
     const { clock, transport, answer } = holding()
     const options = { endpoints: A, sessions: false, inflightMax: 1, waitingMax: 2 }
     const client = new Client(options, { transport, clock })
@@ -136,7 +136,7 @@ describe('calls beyond inflightMax', () => {
     await Promise.all(calls)
   })
 
-  test('are refused at once by a client that was given inflightMax alone, until one has ended', async () => {
+  test('are rejected immediately if only inflightMax is set, until a call finishes', async () => {
     const { clock, transport, answer } = holding()
     const client = new Client({ endpoints: A, inflightMax: 1 }, { transport, clock })
     for (let time = 0; time < 2; time++) {
@@ -148,7 +148,7 @@ describe('calls beyond inflightMax', () => {
     }
   })
 
-  test('that make no sense are told so in their turn, and hold up nobody', async () => {
+  test('fail validation when they start, without blocking other calls', async () => {
     const { clock, transport, answer } = holding()
     const client = new Client({ endpoints: A, inflightMax: 1, waitingMax: 1_000 }, { transport, clock })
     const calls = [client.get('1'), client.get(''), client.get('2')].map(codeOf)
@@ -158,7 +158,7 @@ describe('calls beyond inflightMax', () => {
     expect(await Promise.all(calls)).toEqual(['answered', 'KEY_REQUIRED', 'answered'])
   })
 
-  test('of all kinds are all answered, and never more than so many are under way', async () => {
+  test('of all kinds complete, without exceeding the limit', async () => {
     await using cluster = await ModelCluster.start()
     const seed = `limits ${SEED}`
     const prng = new Prng(seed)
@@ -191,7 +191,7 @@ describe('watches, leases and locks', () => {
     await cluster[Symbol.asyncDispose]()
   })
 
-  test('of one client may be 300 at one address, and each hears of the change', async () => {
+  test('a client can have 300 on one endpoint, and each sees the change', async () => {
     const watchers = Array.from({ length: 300 }, () => client.watch({ key: 'flag', timeoutMs: 60_000 }))
     await expect.poll(() => openWatches(cluster), { timeout: 50_000 }).toBe(300)
     const heard = Promise.all(watchers.map((watcher) => watcher.next()))
@@ -199,7 +199,7 @@ describe('watches, leases and locks', () => {
     expect((await heard).every(({ value }) => value?.kind === 'put')).toBe(true)
   })
 
-  test('waits for locks leave all connections to calls, and their number to inflightMax', async () => {
+  test('lock waits use neither the call connections nor inflightMax', async () => {
     await using busy = cluster.client({ endpoints: cluster.endpoints.slice(0, 1), inflightMax: 1, waitingMax: 1_000 })
     const held = await busy.lock('deploy')
     const waiting = Array.from({ length: 80 }, () => busy.lock('deploy').then((lock) => lock.release()))
@@ -211,7 +211,7 @@ describe('watches, leases and locks', () => {
   })
 })
 
-test('the 1,001st watch, lease or lock is refused at once and asks for nothing; when one has ended there is room again', async () => {
+test('the 1,001st watch, lease or lock is rejected without a request, until one is closed', async () => {
   const transport = new FakeTransport({ [A]: healthy })
   const silent = { send: transport.send.bind(transport), close: async () => {}, stream: neverBegins }
   await using client = new Client({ endpoints: A }, { transport: silent, clock: new VirtualClock() })
@@ -227,7 +227,7 @@ test('the 1,001st watch, lease or lock is refused at once and asks for nothing; 
   }
 })
 
-test('a lease is kept alive while every connection for calls waits for an answer', async () => {
+test('a lease is kept alive while all call connections are busy', async () => {
   const paths: string[] = []
   const server = createServer((request) => void paths.push(request.url!.split('?')[0]!))
   await new Promise<void>((resolve) => void server.listen(0, '127.0.0.1', resolve))

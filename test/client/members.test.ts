@@ -1,4 +1,4 @@
-// Orders about members: requests, answers, and repeats through changes of the leader.
+// Tests membership changes: requests, responses, and retries across leader changes.
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest'
 import { Client } from '../../src/client/index.ts'
 import { json, problem, reset, ScriptedCluster } from '../support/scripted-node.ts'
@@ -38,13 +38,13 @@ test.each([
   ['there is no leader', problem('NO_LEADER', { retryAfterMs: 1 })],
   ['another change is in progress', problem('CHANGE_IN_PROGRESS')],
   ['the connection ends without an answer', reset],
-])('an order is repeated when %s', async (_, failure) => {
+])('a membership change is retried when %s', async (_, failure) => {
   cluster.script(failure, failure, DONE)
   expect(await client.removeMembers(['n1'])).toEqual({ voters: 3, tolerance: 1 })
   expect(cluster.requests).toHaveLength(3)
 })
 
-test('a refusal of the leader is final, and keeps its explanation', async () => {
+test('a rejection by the leader is final and keeps its explanation', async () => {
   cluster.script(problem('WOULD_LOSE_QUORUM', { detail: 'n3 has been silent for 12 min.' }))
   await expect(client.removeMembers(['n2'])).rejects.toMatchObject({
     code: 'WOULD_LOSE_QUORUM',
@@ -54,7 +54,7 @@ test('a refusal of the leader is final, and keeps its explanation', async () => 
   })
 })
 
-test('a node of release 0.1.0 is told from a member that does not exist', async () => {
+test('a 0.1.0 node is distinguished from an unknown member', async () => {
   cluster.script(problem('NOT_FOUND'))
   await expect(client.promoteMembers(['n4'])).rejects.toMatchObject({
     code: 'CONFLICT',
@@ -64,7 +64,7 @@ test('a node of release 0.1.0 is told from a member that does not exist', async 
   await expect(client.promoteMembers(['n4'])).rejects.toMatchObject({ code: 'MEMBER_NOT_FOUND', status: 404 })
 })
 
-test('names and options that make no sense are refused before anything is sent', async () => {
+test('invalid names and options are rejected before anything is sent', async () => {
   const calls = [
     () => client.removeMembers([]),
     () => client.removeMembers('n4' as never),

@@ -1,4 +1,5 @@
-// Three HTTP servers over one node in memory, with connections that tests can break. Tests compare the client's results with the node's state.
+// Three HTTP servers backed by one in-memory node, with connections that tests can break. Tests compare the client's
+// results with the node's state.
 import type { AddressInfo } from 'node:net'
 import pino from 'pino'
 import { Client, TransportError } from '../../src/client/index.ts'
@@ -16,7 +17,10 @@ import type { App } from '../../src/http/app.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import { ModelNode } from './model-node.ts'
 
-/** The fate of a request: answered, lost before it arrives, executed without an answer, or certainly not sent. */
+/**
+ * What happens to a request: it succeeds, is lost before arriving, is executed but its response is lost, or is
+ * definitely not sent.
+ */
 export type Fate = 'answered' | 'lost request' | 'lost answer' | 'not sent'
 
 export class ModelCluster {
@@ -57,7 +61,7 @@ export class ModelCluster {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    // Like a real node: answers all waiting requests before its server closes.
+    // Like a real node, responds to all waiting requests before its server closes.
     this.node.release()
     for (const { server } of this.#apps) server.server.closeAllConnections()
     await Promise.all(this.#apps.map(({ server }) => server.close()))

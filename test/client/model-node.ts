@@ -1,4 +1,4 @@
-// The node in memory, extended by sessions, leases and transactions in their simplest form. Executes one command after another.
+// Extends the in-memory node with minimal sessions, leases and transactions. Commands execute sequentially.
 import type { ClientCommand, Compare, LockCommand, Once, TxnCommand, TxnOperation } from '../../src/api/commands.ts'
 import type { CommandResult, TxnOperationResult } from '../../src/api/command-results.ts'
 import { QuorateError } from '../../src/api/errors.ts'
@@ -15,9 +15,9 @@ interface RememberedSession {
 
 export class ModelNode extends MemoryNode {
   readonly sessions = new Map<string, RememberedSession>()
-  /** Executed commands, without repeats that were answered from memory. */
+  /** The executed commands, excluding retries that were served from the session. */
   readonly executed: ClientCommand[] = []
-  /** Errors for the next commands, returned after their execution. */
+  /** Errors to return for the next commands, after executing them. */
   readonly lostAnswers: QuorateError[] = []
   #tokens = 0
   #waiting: { place: LockPlace; done: (outcome: Outcome) => void; key: string }[] = []
@@ -110,7 +110,7 @@ export class ModelNode extends MemoryNode {
     return new QuorateError('INTERNAL', `no client of ours sends ${command.op} in a batch`)
   }
 
-  /** What the node in memory makes of it, at once. */
+  /** Executes the command synchronously on the in-memory node. */
   applyNow(command: ClientCommand): Outcome {
     let outcome: Outcome | undefined
     const immediate = globalThis.setImmediate
@@ -127,7 +127,7 @@ export class ModelNode extends MemoryNode {
     return this.leaseInfos.find(({ lease }) => lease === id)
   }
 
-  /** As an expiry does, too. */
+  /** Lease expiry has the same effect. */
   #revoke(id: string): CommandResult {
     const at = this.leaseInfos.findIndex(({ lease }) => lease === id)
     if (at === -1) return { kind: 'refused', revision: this.revision, reason: 'lease-not-found' }

@@ -1,4 +1,5 @@
-// Reads of one turn of the event loop share a request. Each has its own answer, and none is delayed by the others.
+// Tests that reads made in one turn of the event loop share a request, get separate results, and do not delay each
+// other.
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { encodeBatchResponse } from '../../src/api/batch-codec.ts'
 import { QuorateError } from '../../src/api/errors.ts'
@@ -23,7 +24,7 @@ afterEach(() => cluster[Symbol.asyncDispose]())
 
 const keys = (count: number): string[] => Array.from({ length: count }, (_, at) => `k${at}`)
 
-/** The answers to the next reads of a key, in order. */
+/** The results for the next reads of a key, in order. */
 function failing(key: string, ...errors: QuorateError[]): void {
   const { node } = cluster
   const read = node.read.bind(node)
@@ -34,8 +35,8 @@ function failing(key: string, ...errors: QuorateError[]): void {
   }
 }
 
-describe('the reads of one turn', () => {
-  test('share one request, and each has its own answer', async () => {
+describe('batched reads', () => {
+  test('share one request and get separate results', async () => {
     await using client = cluster.client()
     for (const key of keys(20)) await client.put(key, `value of ${key}`)
     const before = cluster.requests.length
@@ -45,7 +46,7 @@ describe('the reads of one turn', () => {
     expect(entries[3]).toMatchObject({ key: 'k3', version: 1, contentType: 'application/octet-stream' })
   })
 
-  test('of many under random faults, each is answered with its own value', async () => {
+  test('each return the right value under random faults', async () => {
     const seed = `reads ${SEED}`
     const prng = new Prng(seed)
     await using client = cluster.client({ timeoutMs: 20_000, readFrom: 'any' }, { seed })
@@ -61,7 +62,7 @@ describe('the reads of one turn', () => {
     }
   })
 
-  test('do not fail with one of them, which is repeated alone if that helps', async () => {
+  test('fail independently, and a retryable failure is retried alone', async () => {
     await using client = cluster.client()
     await client.put('k0', 'v')
     failing('k1', new QuorateError('NOT_READY', 'not yet'))
@@ -76,7 +77,7 @@ describe('the reads of one turn', () => {
     expect(failed).toMatchObject({ reason: { code: 'INTERNAL', outcome: 'not-applied', attempts: 1 } })
   })
 
-  test('come in several answers where their values have no room in one', async () => {
+  test('are split over several responses if their values do not fit in one', async () => {
     await using client = cluster.client()
     for (const key of keys(5)) await client.put(key, Buffer.alloc(WIRE_LIMITS.batchReadBytesMax / 2, key))
     const before = cluster.batches
@@ -85,7 +86,7 @@ describe('the reads of one turn', () => {
     expect(cluster.batches - before).toBe(3)
   })
 
-  test('have their own time also behind one that had no room in an earlier answer', async () => {
+  test('keep their own timeout when batched with a requeued read', async () => {
     const clock = new VirtualClock()
     const answers: ((...kinds: ('found' | 'left-out')[]) => void)[] = []
     const node: FakeEndpoint = ({ cancellation }) =>
@@ -114,7 +115,7 @@ describe('the reads of one turn', () => {
     await pass(990)
     const second = client.get('c')
     await pass(1)
-    // Two requests are on their way, so this read waits, and shares the next one with `b`.
+    // Two requests are in flight, so this read waits and shares the next one with `b`.
     const third = client.get('d')
     await pass(1)
     answers[0]!('found', 'left-out')
@@ -129,7 +130,7 @@ describe('the reads of one turn', () => {
     await client.close()
   })
 
-  test('are apart where one would wait for what another would not', async () => {
+  test('use separate requests if they wait for different things', async () => {
     await using client = cluster.client({ timeoutMs: 300 })
     await client.put('k', 'v')
     cluster.requests.length = 0
@@ -143,12 +144,12 @@ describe('the reads of one turn', () => {
       client.get('k', { minRevision: lastRevision + 1 }),
       client.get('k', { timeoutMs: 7_000 }),
     ])
-    // The read of a future revision is repeated, and delays no other.
+    // The read of a future revision is retried without delaying the others.
     const asked = cluster.requests.slice(0, 5).map(({ body }) => readsOf(body).length)
     expect(asked).toEqual([2, 2, 1, 1, 1])
   })
 
-  test('end one by one: by their signal, by their time, by the end of the client', async () => {
+  test('are cancelled individually by signal, timeout or close', async () => {
     const client = cluster.client()
     await client.put('k', 'v')
     cluster.node.isHolding = true
@@ -169,7 +170,7 @@ describe('the reads of one turn', () => {
     await expect(closed).resolves.toMatchObject({ code: 'CLOSED', outcome: 'not-applied' })
   })
 
-  test('leave without those that were given up before, and not at all if that is all of them', async () => {
+  test('omit cancelled reads, and send nothing if all were cancelled', async () => {
     await using client = cluster.client()
     const controller = new AbortController()
     const given = client.get('a', { signal: controller.signal })
@@ -186,8 +187,8 @@ describe('the reads of one turn', () => {
   })
 })
 
-describe('the gate', () => {
-  test('lets two in at once, one more after a while, and never more than its bound', () => {
+describe('the batch limiter', () => {
+  test('admits two batches immediately and one more after a delay, up to its maximum', () => {
     const clock = new VirtualClock()
     let opened = 0
     const gate = new Gate(clock, 3, () => opened++)
@@ -205,7 +206,7 @@ describe('the gate', () => {
 })
 
 describe('deadlines', () => {
-  test('are told once each, in time, however many others come and go', () => {
+  test('each fire once and on time, as others are added and removed', () => {
     const clock = new VirtualClock()
     const told: number[] = []
     const deadlines = new Deadlines<{ deadlineMs: number; place: number; late(): void }>(clock)

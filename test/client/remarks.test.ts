@@ -1,4 +1,4 @@
-// The name of a client and notes, with clusters that cannot keep them yet.
+// Tests client names and notes with clusters that do not support them yet.
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { deferred } from '../../src/lib/deferred.ts'
 import { ModelCluster } from './model-cluster.ts'
@@ -6,22 +6,25 @@ import { ModelCluster } from './model-cluster.ts'
 const remarks = ({ requests }) =>
   requests.filter(({ path, body }) => /client=|note=/.test(path) || Buffer.from(body ?? '').includes('ada'))
 
-describe('a cluster whose upgrade is not finished', () => {
-  test.each([true, false])('gets no name, and notes are refused without a request (sessions: %s)', async (sessions) => {
-    await using old = await ModelCluster.start()
-    await using client = old.client({ name: 'ada', sessions })
-    await Promise.all([client.put('a', '1'), client.put('b', '1'), client.add('n')])
-    expect(old.requests.filter(({ path }) => path.startsWith('/v1/cluster'))).toHaveLength(1)
-    await client.put('a', '2')
-    await expect(client.put('a', '3', { note: 'why' })).rejects.toMatchObject({
-      code: 'UPGRADE_PENDING',
-      outcome: 'not-applied',
-    })
-    expect(remarks(old)).toEqual([])
-    expect((await client.get('a')).text()).toBe('2')
-  })
+describe('a cluster with an unfinished upgrade', () => {
+  test.each([true, false])(
+    'receives no name, and notes are rejected before the write is sent (sessions: %s)',
+    async (sessions) => {
+      await using old = await ModelCluster.start()
+      await using client = old.client({ name: 'ada', sessions })
+      await Promise.all([client.put('a', '1'), client.put('b', '1'), client.add('n')])
+      expect(old.requests.filter(({ path }) => path.startsWith('/v1/cluster'))).toHaveLength(1)
+      await client.put('a', '2')
+      await expect(client.put('a', '3', { note: 'why' })).rejects.toMatchObject({
+        code: 'UPGRADE_PENDING',
+        outcome: 'not-applied',
+      })
+      expect(remarks(old)).toEqual([])
+      expect((await client.get('a')).text()).toBe('2')
+    },
+  )
 
-  test('time limits and signals hold while the client asks', async () => {
+  test('timeouts and signals apply during the version probe', async () => {
     await using old = await ModelCluster.start()
     const silent = deferred()
     old.node.cluster = () =>

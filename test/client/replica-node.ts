@@ -16,7 +16,7 @@ export const BIG = 20_000
 export class ReplicaNode {
   readonly replica = new Replica()
   readonly commands: Command[] = []
-  /** Chooses the fate of a request. */
+  /** Chooses what happens to each request. */
   fate: (items: readonly BatchItem[]) => Fate = () => 'answered'
   /** Called before each command. */
   onCommand: (command: Command) => void = () => {}
@@ -27,7 +27,7 @@ export class ReplicaNode {
         const items = decodeBatchRequest(body!)
         const fate = this.fate(items)
         if (fate === 'not sent') throw new TransportError('not-sent', 'nobody listens there')
-        // Requests of one turn arrive in any order.
+        // Requests made in one turn arrive in any order.
         await new Promise((resolve) => void setImmediate(resolve))
         if (fate === 'lost request') throw new TransportError('broken', 'the connection broke')
         const answers = items.map((item) => this.#answer(item))

@@ -1,4 +1,4 @@
-// The whole retry table, for each operation and failure, against servers that fail in this way.
+// Tests every combination of operation and failure in the retry table, against servers that produce each failure.
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { ERRORS } from '../../src/api/errors.ts'
 import type { ErrorCode } from '../../src/api/errors.ts'
@@ -10,7 +10,7 @@ import type { Step } from '../support/scripted-node.ts'
 
 type Fate = 'repeated' | 'not-applied' | 'unknown'
 
-/** The result of a call whose first attempt fails in this way, and whose second would succeed. */
+/** The expected result of a call whose first attempt fails this way and whose second would succeed. */
 interface Row {
   readonly failure: string
   readonly step: Step
@@ -123,14 +123,14 @@ const caught = async (call: Promise<unknown>): Promise<ClientError> => {
   return error as ClientError
 }
 
-describe('an operation that meets a failure', () => {
+describe('a failed attempt', () => {
   let cluster: ScriptedCluster
   beforeAll(async () => {
     cluster = await ScriptedCluster.start(['n1', 'n2'])
   })
   afterAll(() => cluster[Symbol.asyncDispose]())
 
-  test('every code of the error table has a row', () => {
+  test('every error code has a row', () => {
     const covered = new Set(ROWS.map(({ failure }) => failure.split(/[ ,]/, 1)[0]))
     // Only the retry of a write can get RESPONSE_PURGED, and the rows apply to reads as well.
     const exempt = new Set(['KEY_NOT_FOUND', 'RESPONSE_PURGED'])
@@ -141,7 +141,7 @@ describe('an operation that meets a failure', () => {
   for (const { failure, step, read, change, code } of ROWS) {
     for (const [name, call] of Object.entries(OPERATIONS)) {
       const fate = READS.has(name) ? read : change
-      test(`${name} after ${failure} is ${fate === 'repeated' ? 'repeated' : `told as ${fate}`}`, async () => {
+      test(`${name} after ${failure} is ${fate === 'repeated' ? 'retried' : `reported as ${fate}`}`, async () => {
         await using client = new Client({ sessions: false, followAdvertised: false, endpoints: cluster.endpoints })
         cluster.script(step, ok())
         if (fate === 'repeated') {
@@ -157,10 +157,10 @@ describe('an operation that meets a failure', () => {
   }
 
   for (const [name, call] of Object.entries(OPERATIONS)) {
-    test(`${name} goes elsewhere when a connection is refused`, async () => {
+    test(`${name} fails over when a connection is refused`, async () => {
       const refused = await refusedEndpoint()
       cluster.script(ok())
-      // Several clients, because each starts at a random endpoint.
+      // Use several clients, because each starts at a random endpoint.
       for (let seed = 0; seed < 6; seed++) {
         await using client = new Client(
           { sessions: false, followAdvertised: false, endpoints: [refused, cluster.endpoints[0]!] },
@@ -171,7 +171,7 @@ describe('an operation that meets a failure', () => {
       expect(cluster.requests).toHaveLength(6)
     })
 
-    test(`${name} is told as UNAVAILABLE and not applied when nobody accepts connections`, async () => {
+    test(`${name} fails with UNAVAILABLE and not-applied when all connections are refused`, async () => {
       await using client = new Client({
         sessions: false,
         endpoints: [await refusedEndpoint(), await refusedEndpoint()],
@@ -186,7 +186,7 @@ describe('an operation that meets a failure', () => {
 })
 
 describe('the policy', () => {
-  test('what can be applied only once is repeated exactly where a read is', () => {
+  test('idempotent writes are retried exactly when reads are', () => {
     for (const code of Object.keys(ERRORS) as ErrorCode[])
       for (const outcome of ['not-applied', 'unknown'] as const)
         expect(decide('repeatable', code, outcome)).toBe(decide('read', code, outcome))
@@ -194,7 +194,7 @@ describe('the policy', () => {
     expect(decide('repeatable', 'broken', 'unknown')).toBe('elsewhere')
   })
 
-  test('no change whose outcome is unknown is ever repeated, whatever the failure', () => {
+  test('a non-idempotent write with an unknown outcome is never retried', () => {
     const failures = [
       ...(Object.keys(ERRORS) as ErrorCode[]),
       'broken',
@@ -207,7 +207,7 @@ describe('the policy', () => {
     }
   })
 
-  test('pauses double up to a ceiling, are spread, and are never shorter than the node asked for', () => {
+  test('the backoff doubles up to a maximum, has jitter, and honors retryAfterMs', () => {
     const prng = new Prng('pauses')
     for (let pauses = 0; pauses < 40; pauses++) {
       const ceiling = Math.min(PAUSE.msMax, PAUSE.msMin * 2 ** pauses)

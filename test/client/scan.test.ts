@@ -1,4 +1,4 @@
-// Scans: each entry of one revision once and in order, also when connections break.
+// Tests that a scan yields each entry of one revision once and in order, even when connections break.
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import type { Client, Scan } from '../../src/client/index.ts'
 import { ModelCluster } from './model-cluster.ts'
@@ -30,11 +30,11 @@ async function readAnd(scan: Scan, then: () => unknown): Promise<void> {
   for await (const _ of scan) await then()
 }
 
-/** The connections of the scan. */
+/** The connections that the scan has opened. */
 const streams = (): string[] => cluster.requests.map(({ path }) => path).filter((path) => path.startsWith('/v1/kv?'))
 
 describe('a scan', () => {
-  test('gives the range of one revision, and says which', async () => {
+  test('yields the range at one revision, and reports that revision', async () => {
     const { revision } = await client.put('zzz', 'behind the range')
     const scan = client.scan({ prefix: 'key/' })
     expect(scan.revision).toBeUndefined()
@@ -44,19 +44,19 @@ describe('a scan', () => {
     expect(await keysOf(client.scan({ from: keyOf(5), to: keyOf(9), revision }))).toEqual(ALL.slice(5, 9))
   })
 
-  test('of nothing has a revision, too', async () => {
+  test('of an empty range has a revision', async () => {
     const scan = client.scan({ prefix: 'nothing' })
     expect(await keysOf(scan)).toEqual([])
     expect(scan.revision).toBe(client.lastRevision)
   })
 
-  test('goes on where a connection broke, at the same revision', async () => {
+  test('resumes at the same revision after a disconnect', async () => {
     let connections = 0
     cluster.streamBytes = () => (connections++ < 5 ? 3_000 : Infinity)
     const scan = client.scan({ prefix: 'key/' })
     const keys: string[] = []
     for await (const { key } of scan) {
-      // Neither of these is part of the revision that is read.
+      // Neither change is part of the scanned revision.
       if (keys.length === 0) await client.delete(keyOf(KEYS - 1))
       if (keys.length === 1) await client.put('key/new', 'later')
       keys.push(String(key))
@@ -70,7 +70,7 @@ describe('a scan', () => {
     )
   })
 
-  test('fails when no node answers for as long as it may take, and says so', async () => {
+  test('fails when no node responds within the timeout', async () => {
     cluster.streamBytes = () => 3_000
     const scan = client.scan({ prefix: 'key/', timeoutMs: 200 })
     const keys: string[] = []
@@ -85,13 +85,13 @@ describe('a scan', () => {
     expect(keys.length).toBeLessThan(KEYS)
   })
 
-  test('that a node breaks off at the same entry again and again fails, too', async () => {
+  test('fails when the connection keeps breaking at the same entry', async () => {
     cluster.node.streamPage = KEYS
     cluster.node.failAtPage = 1
     await expect(keysOf(client.scan({ timeoutMs: 200 }))).rejects.toMatchObject({ code: 'CONNECTION_LOST' })
   })
 
-  test('ends with its signal and with the client', async () => {
+  test('stops when it is aborted or the client is closed', async () => {
     const controller = new AbortController()
     cluster.streamBytes = () => 3_000
     await expect(readAnd(client.scan({ signal: controller.signal }), () => controller.abort())).rejects.toMatchObject({

@@ -1,4 +1,4 @@
-// The session of a client against the real state machine: full, free again, and forgotten repeatedly.
+// Tests a client session against the real state machine as it fills up, drains and repeatedly expires.
 import { expect, test } from 'vitest'
 import { KV_LIMITS } from '../../src/kv/limits.ts'
 import { Prng } from '../../src/lib/prng.ts'
@@ -6,7 +6,7 @@ import type { Fate } from './model-cluster.ts'
 import { ReplicaNode } from './replica-node.ts'
 import { SEED } from '../support/seed.ts'
 
-test('several times as many writes at once as a session remembers are each applied once, under faults, and again', async () => {
+test('bursts larger than the session window are applied exactly once under faults', async () => {
   const seed = `session life ${SEED}`
   const prng = new Prng(seed)
   const fates: [Fate, ...Fate[]] = ['lost answer', 'lost request', 'not sent']
@@ -22,7 +22,7 @@ test('several times as many writes at once as a session remembers are each appli
   expect(node.commands.filter(({ op }) => op === 'session-open').length, seed).toBeLessThan(10)
 })
 
-test('each time the store forgets the session, one write is unknown, and the next ones have another', async () => {
+test('each session expiry makes one write unknown, and later writes use a new session', async () => {
   const node = new ReplicaNode()
   await using client = node.client()
   for (let time = 1; time <= 3; time++) {

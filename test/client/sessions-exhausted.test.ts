@@ -36,7 +36,7 @@ test('a leader proclaims a value', async () => {
   await leadership.resign()
 })
 
-test('a semaphore gives a permit', async () => {
+test('a semaphore grants a permit', async () => {
   const permit = await client.semaphore('pool', 1).acquire()
   expect(permit.signal.aborted).toBe(false)
   await permit.release()

@@ -1,4 +1,4 @@
-// Writes in sessions: repeated through all failures, and applied once.
+// Tests that writes in a session are retried after any failure and applied exactly once.
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { QuorateError } from '../../src/api/errors.ts'
 import { Session, SESSION } from '../../src/client/batches/session.ts'
@@ -13,7 +13,7 @@ beforeEach(async () => {
 })
 afterEach(() => cluster[Symbol.asyncDispose]())
 
-/** The fates of the first requests. All others are answered. */
+/** Scripts what happens to the first requests. All later requests succeed. */
 function script(...fates: Fate[]): void {
   cluster.fate = ({ path }) => (path.startsWith('/v1/batch') ? (fates.shift() ?? 'answered') : 'answered')
 }
@@ -27,7 +27,7 @@ describe('a write in a session', () => {
     expect((await client.get('n'))!.text()).toBe('5')
   })
 
-  test('of many under random faults, each is applied once and each answer is its own', async () => {
+  test('is applied once and gets its own result under random faults', async () => {
     const seed = `sessions ${SEED}`
     const prng = new Prng(seed)
     await using client = cluster.client({ timeoutMs: 20_000 }, { seed })
@@ -42,7 +42,7 @@ describe('a write in a session', () => {
     expect(cluster.node.executed, seed).toHaveLength(200)
   })
 
-  test('what was refused the first time is refused again, however often it is asked', async () => {
+  test('that was rejected is rejected again on every retry', async () => {
     await using client = cluster.client()
     await client.put('k', 'v')
     script('lost answer')
@@ -54,7 +54,7 @@ describe('a write in a session', () => {
     })
   })
 
-  test('is repeated when only its leader changed in between', async () => {
+  test('is retried after a leader change', async () => {
     await using client = cluster.client()
     await client.put('k', 'v')
     cluster.node.lostAnswers.push(new QuorateError('LEADERSHIP_LOST', 'the leader changed'))
@@ -62,7 +62,7 @@ describe('a write in a session', () => {
     expect(cluster.node.executed).toHaveLength(2)
   })
 
-  test('those of one turn share one request, and each has its own answer', async () => {
+  test('shares a request with other writes of the same turn, and gets its own result', async () => {
     await using client = cluster.client()
     await client.put('first', 'opens the session')
     const before = cluster.batches
@@ -76,7 +76,7 @@ describe('a write in a session', () => {
     expect(answers[51]).toMatchObject({ value: { deleted: true, previous: { key: 'k0' } } })
   })
 
-  test('one that fails does not hold up the others of its request', async () => {
+  test('that fails does not delay the rest of its batch', async () => {
     await using client = cluster.client()
     await client.put('first', 'opens the session')
     cluster.node.lostAnswers.push(new QuorateError('NO_SPACE', 'the disk is nearly full'))
@@ -87,7 +87,7 @@ describe('a write in a session', () => {
 })
 
 describe('a session', () => {
-  test('that was forgotten leaves its write unknown, never sent again under another', async () => {
+  test('that expired leaves its write unknown and never resends it in a new session', async () => {
     await using client = cluster.client()
     await client.put('k', 'v')
     let lost = 0
@@ -110,7 +110,7 @@ describe('a session', () => {
     expect(cluster.node.sessions.size).toBe(0)
   })
 
-  test('that cannot be opened costs its writers nothing: not applied', async () => {
+  test('that cannot be opened fails its writes as not-applied', async () => {
     await using client = cluster.client({ timeoutMs: 300 })
     cluster.fate = () => 'lost answer'
     await expect(client.put('k', 'v')).rejects.toMatchObject({ outcome: 'not-applied' })
@@ -119,7 +119,7 @@ describe('a session', () => {
     expect(cluster.node.executed).toHaveLength(0)
   })
 
-  test('goes on behind a write that was given up, whose copy under way is then refused', async () => {
+  test('continues after an aborted write, whose delayed duplicate is rejected', async () => {
     await using client = cluster.client()
     await client.put('k', 'v')
     cluster.fate = () => 'lost answer'
@@ -133,7 +133,7 @@ describe('a session', () => {
     expect(session!.acknowledgedBelow).toBe(3)
   })
 
-  test('gives no number to a write that was given up before it left', async () => {
+  test('assigns no sequence number to a write that was aborted before sending', async () => {
     await using client = cluster.client()
     await client.put('first', 'opens the session')
     const controller = new AbortController()
@@ -144,13 +144,13 @@ describe('a session', () => {
     await kept
     expect(cluster.node.executed).toHaveLength(2)
     expect((await client.get('k'))!.text()).toBe('kept')
-    // A number that is never acknowledged would keep the store from forgetting later results.
+    // An unacknowledged number would prevent the store from discarding later results.
     await client.put('other', 'v')
     const [session] = cluster.node.sessions.values()
     expect(session!.acknowledgedBelow).toBe(3)
   })
 
-  test('acknowledges in order, and bounds what the store must remember', () => {
+  test('acknowledges in order, and bounds the results that the store keeps', () => {
     const session = new Session('0000000000000001', 0)
     const numbers = Array.from({ length: SESSION.windowMax }, () => session.take())
     expect(session.hasRoom).toBe(false)
@@ -172,7 +172,7 @@ describe('a session', () => {
 })
 
 describe('without sessions', () => {
-  test('a write whose answer was lost is not repeated, and unknown', async () => {
+  test('a write whose response was lost is unknown and is not retried', async () => {
     await using client = cluster.client({ sessions: false })
     cluster.fate = () => 'lost answer'
     for (const write of [client.put('k', 'v'), client.add('n', 1), client.deleteRange({ prefix: 'x' })])

@@ -1,4 +1,4 @@
-// Settings that follow the store, on clusters in memory: what people type, what programs write, and the bad hours of both.
+// Tests live settings on in-memory clusters: parsing, writing, invalid values and outages.
 import { once } from 'node:events'
 import { expect, onTestFinished, test } from 'vitest'
 import { op } from '../../src/client/index.ts'
@@ -11,7 +11,7 @@ async function open(definitions, { prefix = 'app/', ...options } = {}) {
   const problems = []
   const onProblem = ({ message }) => problems.push(message)
   const openAgain = () => cluster.client().settings(prefix, definitions, { onProblem, ...options })
-  /** As another program, or somebody at a terminal. */
+  /** Writes as another application or an operator would. */
   const write = async (texts) => {
     for (const [key, text] of Object.entries(texts)) await client.put(key, text)
     await cluster.settled()
@@ -26,7 +26,7 @@ const upTo = (max, preset) =>
     typeof value === 'number' && value <= max ? { value } : { issues: [{ message: `must be at most ${max}` }] },
   )
 
-test('texts become values of the type that the default has', async () => {
+test('text is parsed as the type of the default', async () => {
   const defaults = { timeout: 30, theme: 'light', paused: false, hosts: ['a'], labels: {} }
   const { settings, write, problems } = await open(defaults)
   expect(settings.values).toEqual(defaults)
@@ -48,7 +48,7 @@ test('texts become values of the type that the default has', async () => {
   expect(problems).toEqual([])
 })
 
-test('a deleted key brings the default back', async () => {
+test('deleting a key restores the default', async () => {
   const { settings, write, client, cluster } = await open({ timeout: 30 }, { prefix: 'app' })
   await write({ 'app/timeout': '45' })
   expect(settings.values.timeout).toBe(45)
@@ -57,7 +57,7 @@ test('a deleted key brings the default back', async () => {
   expect(settings.values.timeout).toBe(30)
 })
 
-test('a group can be written as JSON or by its members, and what was written last counts', async () => {
+test('a group can be written as JSON or as separate keys, and the last write wins', async () => {
   const { settings, write } = await open({ mail: { from: 'a@b', retry: { times: 3, pauseMs: 10 } } })
   await write({ 'app/mail/retry/times': '4', 'app/mail': '{"from":"c@d"}' })
   expect(settings.values.mail).toEqual({ from: 'c@d', retry: { times: 4, pauseMs: 10 } })
@@ -67,7 +67,7 @@ test('a group can be written as JSON or by its members, and what was written las
   expect(settings.values.mail.retry.times).toBe(6)
 })
 
-test('changes of one transaction are shown at once, and what has not changed stays the same object', async () => {
+test('a transaction is applied as one update, and unchanged groups keep their identity', async () => {
   const { settings, client, cluster } = await open({ url: 'a', port: 1, limits: { rate: 5 }, hosts: ['x'] })
   const seen = []
   const stop = settings.onChange((now, before) => seen.push([before, now]))
@@ -91,7 +91,7 @@ test('changes of one transaction are shown at once, and what has not changed sta
   expect(settings.values.port).toBe(3)
 })
 
-test('readers cannot change what others read', async () => {
+test('values are frozen', async () => {
   const hosts = ['a']
   const { settings, write } = await open({ hosts, limits: { rate: 5 } })
   hosts.push('b')
@@ -101,7 +101,7 @@ test('readers cannot change what others read', async () => {
   expect(() => settings.values.hosts.push('d')).toThrow(TypeError)
 })
 
-test('a refused value changes nothing, somebody is told, and programs that start later have the last good one, too', async () => {
+test('an invalid value is reported and ignored, including by processes that start later', async () => {
   const { cluster, settings, write, problems, openAgain } = await open({
     timeout: 30,
     workers: upTo(8, 4),
@@ -130,7 +130,7 @@ test('a refused value changes nothing, somebody is told, and programs that start
   expect(problems).toEqual(['the setting app/timeout, written by ada, is not a number; the last good value holds'])
 })
 
-test('without history, a program that finds a refused value has the default', async () => {
+test('without history, an invalid value falls back to the default', async () => {
   const { client, write, problems, openAgain } = await open({ timeout: 30 })
   await write({ 'app/timeout': '45' })
   const { revision } = await client.put('app/timeout', 'soon')
@@ -140,7 +140,7 @@ test('without history, a program that finds a refused value has the default', as
   expect(problems).toEqual(['the setting app/timeout is not a number; the default holds'])
 })
 
-test('a setting without a default must be there at the start, and stays when its key is deleted', async () => {
+test('a setting without a default must exist at startup, and survives deletion of its key', async () => {
   const { client, cluster, problems, openAgain } = await open({})
   const needed = { url: schema((value) => (value === undefined ? { issues: [{ message: 'required' }] } : { value })) }
   const opened = () => client.settings('app/', needed, { onProblem: ({ message }) => problems.push(message) })
@@ -154,7 +154,7 @@ test('a setting without a default must be there at the start, and stays when its
   expect((await openAgain()).values).toEqual({})
 })
 
-test('a schema may answer later, or fail', async () => {
+test('a schema may be asynchronous or throw', async () => {
   const late = schema(async (value = 'a') => {
     if (value === 'bad') throw new Error('no connection')
     return { value: `${value}!` }
@@ -167,7 +167,7 @@ test('a schema may answer later, or fail', async () => {
   expect(problems).toEqual(['the setting app/name cannot be checked: no connection; the last good value holds'])
 })
 
-test('a program writes what it reads again, and what people can read', async () => {
+test('set writes readable text that round-trips', async () => {
   const { settings, client, openAgain } = await open({
     text: '',
     on: false,
@@ -189,7 +189,7 @@ test('a program writes what it reads again, and what people can read', async () 
   expect(texts).toEqual(['app/any=3', 'app/list=["b"]', 'app/n=1.5', 'app/on=true', 'app/sub/n=2', 'app/text=dark'])
 })
 
-test('a program cannot write what it could not read', async () => {
+test('set rejects invalid values', async () => {
   const { settings, client } = await open({ n: 1, on: true, sub: { list: ['a'] }, few: upTo(9, 1) })
   const refused = [
     [{ n: '5' }, 'the value for the setting n is not a number'],
@@ -213,7 +213,7 @@ test('a program cannot write what it could not read', async () => {
   expect(await client.count({ prefix: 'app/' })).toBe(0)
 })
 
-test('definitions that say nothing about a type are refused', async () => {
+test('definitions without a type are rejected', async () => {
   const { client } = await open({})
   for (const wrong of [null, undefined, 5n, new Date(), () => 5])
     await expect(client.settings('app/', { wrong })).rejects.toThrow('the setting wrong needs a default')
@@ -222,7 +222,7 @@ test('definitions that say nothing about a type are refused', async () => {
   await expect(client.settings('app/', { a: 1 }, { timeout: 5 })).rejects.toThrow('there is no option timeout')
 })
 
-test('settings go on through dead leaders, restarts of all nodes and lost connections', async () => {
+test('settings survive leader failures, full restarts and lost connections', async () => {
   const { cluster, client, settings, problems } = await open({ n: 0 })
   const seen = []
   settings.onChange(({ n }) => seen.push(n))
@@ -238,7 +238,7 @@ test('settings go on through dead leaders, restarts of all nodes and lost connec
   expect(problems).toEqual([])
 })
 
-test('after changes that were compacted while nobody could be reached, the last good value is found', async () => {
+test('the last valid value is found after changes were compacted during an outage', async () => {
   const { cluster, client, problems } = await open({})
   const far = cluster.client()
   const settings = await far.settings('app/', { n: 0, m: 0 }, { onProblem: ({ message }) => problems.push(message) })
@@ -256,7 +256,7 @@ test('after changes that were compacted while nobody could be reached, the last 
   expect(problems).toEqual(['the setting app/n is not a number; the last good value holds'])
 })
 
-test('settings that may not be read any more keep their values, and go on when they may', async () => {
+test('settings keep their values while permission is revoked, and resume when it is restored', async () => {
   const cluster = await testCluster()
   onTestFinished(() => cluster.close())
   const admin = cluster.client({ token: (await cluster.client().auth.init()).token })
@@ -279,7 +279,7 @@ test('settings that may not be read any more keep their values, and go on when t
   expect(problems).toHaveLength(1)
 })
 
-test('a write that the values do not show yet resolves at the end of its time', async () => {
+test('set resolves at its timeout if the watch is behind', async () => {
   let checks = 0
   const slow = schema((value = 0) => (++checks > 2 ? new Promise(() => {}) : { value }))
   const { cluster, settings, client } = await open({ slow })
@@ -290,14 +290,14 @@ test('a write that the values do not show yet resolves at the end of its time', 
   expect((await client.get('app/slow')).text()).toBe('1')
 })
 
-test('a write counts at once, also when its answer is lost', async () => {
+test('set is visible immediately, even if its response is lost', async () => {
   const { cluster, settings } = await open({ n: 0 })
   cluster.loseNextAnswer()
   await settings.set({ n: 1 })
   expect(settings.values.n).toBe(1)
 })
 
-test('a listener that fails disturbs neither the others nor the program', async () => {
+test('a failing listener affects neither other listeners nor the application', async () => {
   const { settings, problems } = await open({ n: 0 })
   const seen = []
   settings.onChange(() => {
@@ -313,7 +313,7 @@ test('a listener that fails disturbs neither the others nor the program', async 
   expect(problems.map((problem) => problem.split(': ')[1])).toEqual(['first', 'second', 'first', 'second'])
 })
 
-test('without a listener for problems, the process warns', async () => {
+test('without onProblem, the process emits a warning', async () => {
   const { client } = await open({})
   await client.put('app/n', 'many')
   const warned = once(process, 'warning')
@@ -321,7 +321,7 @@ test('without a listener for problems, the process warns', async () => {
   expect((await warned)[0].message).toBe('the setting app/n is not a number; the default holds')
 })
 
-test('closed settings keep their values, and end with their client', async () => {
+test('settings close with their client and keep their values', async () => {
   const { cluster, client, settings, write, openAgain } = await open({ n: 0 })
   {
     await using inner = await openAgain()

@@ -1,4 +1,4 @@
-// The option timeoutMs reaches each call: where no node can be reached, the call fails in this time, and not in that of the client.
+// Tests that every call honors its own `timeoutMs`, rather than the client's, when no node is reachable.
 import { expect, test } from 'vitest'
 import { Client, TransportError } from '../../src/client/index.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'

@@ -1,4 +1,4 @@
-// Times are counted from the right moment: a lease from its request, a repeated write from the call.
+// Tests that a lease's TTL counts from its request, and that a retried write's timeout counts from the original call.
 import { expect, test } from 'vitest'
 import { decodeBatchRequest, encodeBatchResponse } from '../../src/api/batch-codec.ts'
 import { writeInHalves } from '../../src/client/batches/large-answers.ts'
@@ -9,7 +9,7 @@ import { FakeTransport, neverAnswers } from '../support/fake-transport.ts'
 import type { FakeEndpoint } from '../support/fake-transport.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
 
-test('a lease whose renewal was answered late may be lost as early as if the answer had been quick', async () => {
+test('a slow keep-alive response does not extend the lease', async () => {
   const clock = new VirtualClock()
   let answers = 0
   const node: FakeEndpoint = async (request) => {
@@ -30,11 +30,11 @@ test('a lease whose renewal was answered late may be lost as early as if the ans
     for (; clock.now() < untilMs; await clock.drain()) clock.advance(50)
     return signal.aborted
   }
-  // The renewal was sent after 3,000 ms, and a tenth of the time to live is kept in reserve.
+  // The renewal was sent at 3,000 ms, and 10% of the TTL is kept as a margin.
   expect([await passed(11_000), await passed(11_200)]).toEqual([false, true])
 })
 
-test('a write that is made again, because others were faster, has only the time that is left', async () => {
+test('a write retried after contention gets only the remaining time', async () => {
   const clock = new VirtualClock()
   const asked: (number | undefined)[] = []
   const tooLarge = { result: { kind: 'refused', revision: 1, reason: 'result-too-large' }, attempts: 1 } as const

@@ -1,4 +1,4 @@
-// Tokens that are exchanged while a program runs: the file is replaced, then the earlier token is revoked.
+// Tests token rotation at run time: the file is replaced, then the old token is revoked.
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -27,7 +27,7 @@ const request = (): TransportRequest => ({
   cancellation: new Cancellation(),
 })
 
-/** A store that takes one token. The requests wait until `answer`. */
+/** A store that accepts one token. Requests wait until the test releases them. */
 class Door implements Transport {
   valid = 'first'
   closed = 0
@@ -56,8 +56,8 @@ class Door implements Transport {
   async close(): Promise<void> {}
 }
 
-describe('a token that is exchanged', () => {
-  test('fails no request that was waiting meanwhile, although others have read the new one', async () => {
+describe('token rotation', () => {
+  test('does not fail a pending request after another has loaded the new token', async () => {
     const door = new Door()
     const transport = withToken(door, { endpoints: [], tokenFile })
     const waiting = [transport.send(request()), transport.send(request())]
@@ -68,7 +68,7 @@ describe('a token that is exchanged', () => {
     expect((await Promise.all(waiting)).map(({ status }) => status)).toEqual([200, 200])
   })
 
-  test('fails no stream that begins meanwhile', async () => {
+  test('does not fail a stream that starts during it', async () => {
     const door = new Door()
     const transport = withToken(door, { endpoints: [], tokenFile })
     const waiting = transport.stream!(request())
@@ -80,7 +80,7 @@ describe('a token that is exchanged', () => {
     expect(door.closed).toBe(1)
   })
 
-  test('is not tried again and again when there is no newer one', async () => {
+  test('does not retry when there is no newer token', async () => {
     const door = new Door()
     const transport = withToken(door, { endpoints: [], tokenFile })
     door.valid = 'second'
@@ -89,7 +89,7 @@ describe('a token that is exchanged', () => {
     expect((await refused).status).toBe(401)
   })
 
-  test('ends no watch', async () => {
+  test('does not end a watch', async () => {
     await using cluster = await ModelCluster.start()
     await using client = cluster.client({ tokenFile })
     const watcher = client.watch({ prefix: 'a/' })

@@ -1,4 +1,4 @@
-// The types of the client. The type checker proves this file; at run time it does nothing.
+// Type tests for the client. The type checker verifies this file; it does nothing at run time.
 /* oxlint-disable promise/valid-params -- the builder of transactions says `then` */
 import { expectTypeOf, test } from 'vitest'
 import { op } from '../../src/client/index.ts'
@@ -15,7 +15,7 @@ import type {
   StandardSchema,
 } from '../../src/client/index.ts'
 
-test('the types say what the calls give', () => {
+test('calls have the expected result types', () => {
   expectTypeOf<Client['get']>().returns.resolves.toEqualTypeOf<GetResult | undefined>()
   expectTypeOf<Client['put']>().returns.resolves.toEqualTypeOf<PutResult>()
   expectTypeOf<Client['delete']>().returns.resolves.toEqualTypeOf<DeleteResult>()
@@ -23,7 +23,7 @@ test('the types say what the calls give', () => {
   expectTypeOf<GetResult>().toExtend<Entry>()
   expectTypeOf<ReturnType<Entry['json']>>().toBeUnknown()
   expectTypeOf<ClientError['outcome']>().toEqualTypeOf<'not-applied' | 'unknown'>()
-  // A media type is put's to choose, not putJson's; a delete of what does not exist makes no sense.
+  // putJson takes no content type, and delete takes no ifAbsent.
   expectTypeOf<Parameters<Client['putJson']>[2]>().not.toHaveProperty('contentType')
   expectTypeOf<Parameters<Client['delete']>[1]>().not.toHaveProperty('ifAbsent')
 })
@@ -35,14 +35,14 @@ const commit = (client: Client) =>
     .else(op.get('a'))
     .commit()
 
-test('the past has typed moments and changes', () => {
+test('history calls are typed', () => {
   expectTypeOf<ReturnType<Client['history']>>().toExtend<AsyncIterable<Change>>()
   expectTypeOf<Change['modifiedAt']>().toEqualTypeOf<Date | undefined>()
   expectTypeOf<Moment>().toEqualTypeOf<Date | number | string>()
   expectTypeOf<Client['revert']>().parameter(1).toHaveProperty('to')
 })
 
-test('a transaction gives a tuple of the results of its steps', () => {
+test('a transaction returns a tuple of its results', () => {
   type Answer = Awaited<ReturnType<typeof commit>>
   expectTypeOf<Extract<Answer, { succeeded: true }>['results']>().toEqualTypeOf<
     [PutResult, AddResult, Entry | undefined, DeleteResult, number]
@@ -50,7 +50,7 @@ test('a transaction gives a tuple of the results of its steps', () => {
   expectTypeOf<Extract<Answer, { succeeded: false }>['results']>().toEqualTypeOf<[Entry | undefined]>()
 })
 
-/** As the schemas of Zod, Valibot and others, to the compiler. */
+/** Has the same type structure as a Zod or Valibot schema. */
 interface Schema<Input, Output> extends StandardSchema {
   readonly '~standard': StandardSchema['~standard'] & {
     readonly version: 1
@@ -79,7 +79,7 @@ test('settings have the types of their defaults and schemas', () => {
   type Opened = Awaited<ReturnType<typeof open>>
   expectTypeOf<Opened['values']>().toEqualTypeOf<{
     readonly timeout: number
-    /** Nothing keeps others from writing a third one. */
+    /** The type is widened, because anyone can write a third value. */
     readonly theme: string
     readonly paused: boolean
     readonly hosts: readonly string[]

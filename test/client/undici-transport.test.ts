@@ -1,4 +1,4 @@
-// The main promise of the transport: it reports `not-sent` only if that is certain, because the client repeats writes after it.
+// Tests that the transport reports `not-sent` only when that is certain, because the client retries writes after it.
 import { createServer } from 'node:net'
 import type { AddressInfo, Server, Socket } from 'node:net'
 import { afterEach, expect, test } from 'vitest'
@@ -46,7 +46,7 @@ const kindOf = async (attempt: Promise<unknown>): Promise<string> => {
 
 const ANSWER = 'HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n'
 
-test('a refused connection and an unknown host are not sent', async () => {
+test('a refused connection and an unknown host are not-sent', async () => {
   const transport = open()
   expect(await kindOf(put(transport, await refusedEndpoint()))).toBe('not-sent')
   expect(await kindOf(put(transport, 'http://host.invalid:7700'))).toBe('not-sent')
@@ -57,7 +57,7 @@ test('a refused connection and an unknown host are not sent', async () => {
   }
 })
 
-test('a refused connection is not sent, also after others succeeded', async () => {
+test('a refused connection is not-sent, even after successful ones', async () => {
   const transport = open()
   const server = createServer((socket) => socket.on('data', () => socket.write(ANSWER)))
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
@@ -68,12 +68,13 @@ test('a refused connection is not sent, also after others succeeded', async () =
   const closed = new Promise((resolve) => server.close(resolve))
   for (const socket of sockets) socket.destroy()
   await closed
-  // The idle connection's end may be noticed before or during the next attempt; after that it is a plain refusal.
+  // The idle connection's closure may be noticed before or during the next attempt. After that, the connection is
+  // simply refused.
   await put(transport, endpoint).catch(() => undefined)
   expect(await kindOf(put(transport, endpoint))).toBe('not-sent')
 })
 
-test('a connection that ends after the request arrived is broken, not unsent', async () => {
+test('a connection that closes after the request arrived is broken', async () => {
   for (const end of [(socket: Socket) => socket.destroy(), (socket: Socket) => socket.resetAndDestroy()]) {
     const transport = open()
     const endpoint = await listen((socket) => socket.once('data', () => end(socket)))
@@ -81,14 +82,14 @@ test('a connection that ends after the request arrived is broken, not unsent', a
   }
 })
 
-test('giving up after the request arrived is broken, not unsent', async () => {
+test('cancelling after the request arrived is broken', async () => {
   const transport = open()
   const cancellation = new Cancellation()
   const endpoint = await listen((socket) => socket.once('data', () => cancellation.cancel()))
   expect(await kindOf(put(transport, endpoint, cancellation))).toBe('broken')
 })
 
-test('giving up while no connection exists is not sent, and nothing is sent later', async () => {
+test('cancelling before a connection exists is not-sent, and nothing is sent later', async () => {
   const transport = open()
   let bytes = 0
   const endpoint = await listen((socket) => socket.on('data', (chunk: Buffer) => (bytes += chunk.length)))
@@ -96,7 +97,7 @@ test('giving up while no connection exists is not sent, and nothing is sent late
   const attempt = put(transport, endpoint, cancellation)
   cancellation.cancel()
   expect(await kindOf(attempt)).toBe('not-sent')
-  // A later request on the same connection arrives alone.
+  // Only the later request arrives on that connection.
   const next = new Cancellation()
   const second = put(transport, endpoint, next)
   await new Promise<void>((resolve) => {
@@ -112,7 +113,7 @@ test('giving up while no connection exists is not sent, and nothing is sent late
   expect(length).toBeLessThan(200)
 })
 
-test('a bounded number of sockets serves many requests, in turn', async () => {
+test('many requests share a bounded number of sockets', async () => {
   const transport = open()
   let sockets = 0
   const waiting: Socket[] = []
@@ -130,7 +131,7 @@ test('a bounded number of sockets serves many requests, in turn', async () => {
   expect(sockets).toBeLessThanOrEqual(64)
 })
 
-test('a request that waits for a socket and is given up was not sent', async () => {
+test('cancelling a request that is waiting for a socket is not-sent', async () => {
   const transport = open()
   const endpoint = await listen(() => {})
   const busy = Array.from({ length: 64 }, () => new Cancellation())
@@ -143,7 +144,7 @@ test('a request that waits for a socket and is given up was not sent', async () 
   await Promise.all(holders)
 })
 
-test('an answer that is not HTTP, or larger than any of ours, is unreadable', async () => {
+test('a non-HTTP or oversized response is unreadable', async () => {
   const transport = open()
   const talk = await listen((socket) => socket.once('data', () => socket.end('hello, this is SMTP\r\n')))
   expect(await kindOf(put(transport, talk))).toBe('unreadable')
@@ -156,7 +157,7 @@ test('an answer that is not HTTP, or larger than any of ours, is unreadable', as
   expect(await kindOf(put(transport, huge))).toBe('unreadable')
 })
 
-test('a redirect is handed over as it is, never followed', async () => {
+test('a redirect is returned, not followed', async () => {
   const transport = open()
   const endpoint = await listen((socket) =>
     socket.on('data', () =>

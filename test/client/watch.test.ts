@@ -1,4 +1,4 @@
-// Watches: every change once and in order, also when connections break.
+// Tests that watches deliver every change once and in order, even when connections break.
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { QuorateError } from '../../src/api/errors.ts'
 import type { Client, WatchEvent } from '../../src/client/index.ts'
@@ -31,7 +31,7 @@ async function take(watcher: AsyncIterable<WatchEvent>, count: number): Promise<
 }
 
 describe('a watch', () => {
-  test('from now on tells each change once, in order', async () => {
+  test('delivers each new change once, in order', async () => {
     const watcher = client.watch({ prefix: 'a/' })
     await expect.poll(() => cluster.node.watches.length).toBe(1)
     await client.put('a/1', 'x')
@@ -42,7 +42,7 @@ describe('a watch', () => {
     expect(watcher.revision).toBe(5)
   })
 
-  test('from a revision tells what happened since, with what was before', async () => {
+  test('replays changes from a revision, with previous values', async () => {
     await client.put('k', 'one')
     await client.put('k', 'two')
     await client.delete('k')
@@ -57,7 +57,7 @@ describe('a watch', () => {
     ])
   })
 
-  test('initial gives the entries, then sync, then changes', async () => {
+  test('with initial delivers the entries, then sync, then changes', async () => {
     await client.put('a/1', 'x')
     await client.put('a/2', 'y')
     const watcher = client.watch({ prefix: 'a/', initial: true })
@@ -71,23 +71,23 @@ describe('a watch', () => {
     expect(rest).toEqual(['put a/2@3', 'sync@3', 'put a/3@4'])
   })
 
-  test('connections that break anywhere lose nothing and repeat nothing', async () => {
+  test('loses and duplicates nothing wherever connections break', async () => {
     const seed = `watch ${SEED}`
     const prng = new Prng(seed)
-    // Revisions with several events, as of transactions.
+    // Some revisions have several events, as transactions produce.
     for (let round = 0; round < 12; round++) {
       for (let at = 0; at < 4; at++) await client.put(`a/${round}/${at}`, 'v'.repeat(prng.below(50)))
       await client.deleteRange({ prefix: `a/${round}/` })
     }
     const expected = cluster.node.history.map(({ kind, entry }) => `${kind} ${entry.key}@${entry.modRevision}`)
-    // Some connections last longer, so that there is progress.
+    // Some connections last longer, so that the watch makes progress.
     cluster.streamBytes = () => (prng.chance(1, 2) ? prng.below(400) : prng.below(4_000))
     const events = await take(client.watch({ prefix: 'a/', revision: 2 }), expected.length)
     expect(events, seed).toEqual(expected)
     expect(cluster.requests.filter(({ path }) => path.startsWith('/v1/watch')).length, seed).toBeGreaterThan(1)
   }, 20_000)
 
-  test('of history that was compacted ends with COMPACTED, at once or on the way', async () => {
+  test('fails with COMPACTED, initially or later, if its history is compacted', async () => {
     await client.put('k', 'v')
     await client.put('k', 'w')
     cluster.node.compactRevision = 3
@@ -104,7 +104,7 @@ describe('a watch', () => {
     await expect(take(watcher, 1)).rejects.toMatchObject({ code: 'COMPACTED', details: { compactRevision: 9 } })
   })
 
-  test('that was too slow goes on where it was', async () => {
+  test('resumes after lagging', async () => {
     cluster.node.isWatchScripted = true
     const watcher = client.watch({ prefix: 'a/' })
     await expect.poll(() => cluster.node.watches.length).toBe(1)
@@ -116,7 +116,7 @@ describe('a watch', () => {
     expect(await watcher.next()).toEqual({ done: true, value: undefined })
   })
 
-  test('that nothing happened to goes on from where it was told last, however often its connection breaks', async () => {
+  test('resumes from the last progress message while idle', async () => {
     cluster.node.isWatchScripted = true
     const watcher = client.watch({ prefix: 'a/' })
     for (let time = 1; time <= 5; time++) {
@@ -124,7 +124,7 @@ describe('a watch', () => {
       const { request, sink } = cluster.node.watches.at(-1)!
       expect(request.fromRevision).toBe(time === 1 ? undefined : time * 10 - 9)
       sink.onProgress(time * 10)
-      // After a reconnect, the node may lag behind the previous one.
+      // After a reconnect, the new node may lag behind the previous one.
       sink.onProgress(time * 10 - 5)
       await expect.poll(() => watcher.revision).toBe(time * 10)
       sink.onFailure(new QuorateError('SHUTTING_DOWN', 'this node stops'))
@@ -132,7 +132,7 @@ describe('a watch', () => {
     watcher.close()
   })
 
-  test('ends with its signal, its loop and its client', async () => {
+  test('stops on abort, on leaving the loop and on closing the client', async () => {
     const controller = new AbortController()
     const aborted = take(client.watch({ prefix: 'a/', signal: controller.signal }), 1)
     controller.abort(new Error('enough'))
@@ -147,14 +147,14 @@ describe('a watch', () => {
     await expect.poll(() => cluster.node.watches.every(({ isCancelled }) => isCancelled)).toBe(true)
   })
 
-  test('fails where nobody answers in the beginning', async () => {
+  test('fails if no node responds initially', async () => {
     cluster.fate = () => 'lost request'
     await expect(take(client.watch({ timeoutMs: 200 }), 1)).rejects.toMatchObject({ code: 'CONNECTION_LOST' })
   })
 })
 
 describe('a mirror', () => {
-  test('holds what the store holds, and tells each change', async () => {
+  test('matches the store and reports each change', async () => {
     await client.put('a/1', 'one')
     await client.put('a/2', 'two')
     await using mirror = client.mirror('a/')
@@ -175,7 +175,7 @@ describe('a mirror', () => {
     expect(changes).toEqual(['a/1: - to one', 'a/2: - to two', 'a/1: one to uno', 'a/2: two to -'])
   })
 
-  test('reads the range again each time the history is gone, and tells each difference once', async () => {
+  test('lists again after each compaction, and reports each difference once', async () => {
     await client.put('a/0', 'old')
     await using mirror = client.mirror('a/')
     const changes: string[] = []
@@ -196,7 +196,7 @@ describe('a mirror', () => {
   })
 })
 
-test('a mirror outlives an outage that comes while it reads the range again', async () => {
+test('a mirror survives an outage while it is listing again', async () => {
   await client.put('a/1', 'old')
   await using mirror = client.mirror('a/', { timeoutMs: 100 })
   await mirror.ready
@@ -208,14 +208,14 @@ test('a mirror outlives an outage that comes while it reads the range again', as
     return 'lost request'
   }
   cluster.node.watches.at(-1)!.sink.onCompacted(9)
-  // More than one call makes in its time.
+  // More attempts than one call makes before its timeout.
   await Promise.race([mirror.ended, expect.poll(() => lost, { timeout: 30_000 }).toBeGreaterThan(25)])
   cluster.fate = fate
   await client.put('a/2', 'new')
   await expect.poll(() => mirror.has('a/2'), { timeout: 30_000 }).toBe(true)
 })
 
-test('lines are found wherever a chunk ends', () => {
+test('lines are split correctly at any chunk boundary', () => {
   const text = Buffer.from('one\ntwo\n\nthree\n')
   for (let cut = 0; cut <= text.length; cut++) {
     const reader = new LineReader()

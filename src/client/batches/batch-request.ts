@@ -1,4 +1,4 @@
-// Requests to `POST /v1/batch`: their common parts, the checks before sending, and the parsing of their answers.
+// Builds and validates requests to `POST /v1/batch`, and parses their responses.
 import { BATCH_MEDIA_TYPE, decodeBatchResponse } from '../../api/batch-codec.ts'
 import type { BatchAnswer } from '../../api/batch-codec.ts'
 import type { BatchReadAnswer } from '../../api/batch-reads.ts'
@@ -23,8 +23,9 @@ const HEADERS = { 'content-type': BATCH_MEDIA_TYPE, accept: BATCH_MEDIA_TYPE, [O
 const NO_QUERY: readonly string[] = []
 
 /**
- * A request to the batch endpoint. A busy client makes thousands a second. Every field is written out: objects from a literal with a spread or
- * a getter survive until V8's next full collection, with everything they refer to (docs/decisions/client-batches.md).
+ * Builds a batch request. A busy client creates thousands per second, so every field is listed explicitly: objects from
+ * literals with a spread or a getter, and everything they reference, survive until V8's next full collection (see
+ * docs/decisions/client-batches.md).
  */
 export const batchRequest = <T>({
   name,
@@ -47,10 +48,12 @@ export const batchRequest = <T>({
   isApart,
 })
 
-/** Maximum bytes of the commands in one request, as in an entry of the log. A single command may be larger. */
+/**
+ * Maximum total size of the commands in one request, matching the limit on a log entry. A single command may be larger.
+ */
 export const BATCH_BYTES_MAX = 1_048_576
 
-/** Refuses a command that a node would refuse. Returns its encoded length. */
+/** Applies the node's validation to a command before it is sent. Returns its encoded length. */
 export function checkCommand(command: ClientCommand): number {
   try {
     checkClientCommand(command)
@@ -64,14 +67,14 @@ export function checkCommand(command: ClientCommand): number {
   return bytes
 }
 
-/** Maximum body of a request, less the bytes around a command. Only a transaction can exceed it. */
+/** The maximum request body, minus framing overhead. Only a transaction can exceed it. */
 const COMMAND_BYTES_MAX = 2 * WIRE_LIMITS.valueBytesMax - 4_096
 
 type Refused = Extract<BatchAnswer, { kind: 'error' }>
 export type CommandAnswer = { readonly kind: 'result'; readonly result: CommandResult } | Refused
 export type ReadAnswer = BatchReadAnswer | { readonly kind: 'left-out' } | Refused
 
-/** The answers to a batch of `count` commands. */
+/** Parses the response to a batch of `count` commands. */
 export function commandAnswers(response: TransportResponse, count: number): readonly CommandAnswer[] {
   const answers = batchAnswers(response, count)
   for (const { kind } of answers)
@@ -79,7 +82,7 @@ export function commandAnswers(response: TransportResponse, count: number): read
   return answers as readonly CommandAnswer[]
 }
 
-/** The answers to a batch of `count` reads. */
+/** Parses the response to a batch of `count` reads. */
 export function readAnswers(response: TransportResponse, count: number): readonly ReadAnswer[] {
   const answers = batchAnswers(response, count)
   for (const { kind } of answers)
@@ -112,13 +115,15 @@ export const failureOfAnswer = (answer: Refused): Failure => ({
   retryAfterMs: answer.retryAfterMs,
 })
 
-/** Of two failures inside one answer, the one that decides about the retry: a pause comes before an immediate retry. */
+/**
+ * Picks which of two failures in one response determines the retry. A backoff takes precedence over an immediate retry.
+ */
 export function worseOf(kind: RequestKind, a: Failure | undefined, b: Failure | undefined): Failure | undefined {
   if (a === undefined || b === undefined) return a ?? b
   return decide(kind, a.kind, a.outcome) === 'later' ? a : b
 }
 
-/** Cancels a request, by `close`, as soon as all its calls are settled. */
+/** Counts the unsettled calls in a batch, and calls `close` to cancel the request when none remain. */
 export function carrierOf(calls: number, close: () => void): Carrier {
   let left = calls
   return {

@@ -1,10 +1,12 @@
-// Limits the batches in flight to two: the node works on one while the other is on its way. Calls made meanwhile gather, so batches grow with the
-// load (docs/decisions/client-batches.md). A silent node must not block all calls: a further batch may leave whenever none has left for
-// PATIENCE_MS, up to a maximum.
+// Limits the batches in flight to two, so that the node processes one while the other is in transit. Calls accumulate
+// in the meantime, so batch size grows with load (see docs/decisions/client-batches.md).
+//
+// To keep an unresponsive node from blocking all calls, an extra batch is allowed, up to a maximum, whenever none has
+// been sent for STALL_MS.
 import type { ClientClock } from '../network/transport.ts'
 
 const STEADY = 2
-/** Several round trips of a healthy cluster. Milliseconds. */
+/** Several round trips in a healthy cluster. */
 const PATIENCE_MS = 20
 
 export class Gate {
@@ -15,7 +17,7 @@ export class Gate {
   #openAtMs = 0
   #timer: { cancel(): void } | undefined
 
-  /** `onOpen`: called when `enter` may succeed again. */
+  /** `onOpen` is called when `enter` may succeed again. */
   constructor(clock: ClientClock, requestsMax: number, onOpen: () => void) {
     this.#clock = clock
     this.#requestsMax = requestsMax
@@ -26,7 +28,7 @@ export class Gate {
     return this.#requests === 0
   }
 
-  /** Returns whether a batch may leave. If not, `onOpen` is called later. */
+  /** Returns whether a batch may be sent now. If not, `onOpen` is called later. */
   enter(): boolean {
     const nowMs = this.#clock.now()
     if (this.#requests < STEADY || (this.#requests < this.#requestsMax && nowMs >= this.#openAtMs)) {

@@ -1,5 +1,6 @@
-// Splits a transaction in two halves: the first reads all values that the answer needs, the second writes if these values have not changed. The
-// answer of the second half is small, whatever the size of the values. Both answers together make that of the whole transaction.
+// Splits a transaction into two phases. The read phase fetches every value that the result needs. The write phase
+// applies the writes if those values are unchanged, and its result is small regardless of their size. The two results
+// are merged into the result of the original transaction.
 import type { Compare, KeyRange, TxnCommand, TxnGet, TxnOperation } from '../../api/commands.ts'
 import type { RangeResult, TxnOperationResult, TxnResult } from '../../api/command-results.ts'
 import type { Use } from '../../api/operation.ts'
@@ -8,7 +9,10 @@ import { isEmptyRange, rangeOfKey, singleKeyOf } from '../../api/ranges.ts'
 import { assert } from '../../lib/assert.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 
-/** The first half: each write is replaced by a read of the values in its answer. Results keep their positions. */
+/**
+ * Builds the read phase by replacing each write with a read of the values that it would return. Results keep their
+ * positions.
+ */
 export const readingHalf = (txn: TxnCommand): TxnCommand => ({
   ...txn,
   success: txn.success.map(readingOperation),
@@ -17,7 +21,7 @@ export const readingHalf = (txn: TxnCommand): TxnCommand => ({
 
 export const readOfKey = (key: KeyString): TxnGet => ({ ...COUNT, range: rangeOfKey(key), limit: 1, countOnly: false })
 
-/** A cheap placeholder for operations whose answers have no values. */
+/** A cheap placeholder for operations that return no values. */
 const COUNT: TxnGet = { op: 'get', range: rangeOfKey('\0'), limit: 0, reverse: false, keysOnly: false, countOnly: true }
 
 function readingOperation(operation: TxnOperation): TxnOperation {
@@ -28,7 +32,7 @@ function readingOperation(operation: TxnOperation): TxnOperation {
   return range === undefined ? COUNT : { ...COUNT, range, limit: 1, countOnly: false }
 }
 
-/** The keys and ranges that an operation names and uses in this way. */
+/** Returns the keys and ranges of an operation whose use matches `isWanted`. */
 function rangesOf(operation: TxnOperation, isWanted: (use: Use) => boolean): KeyRange[] {
   const ranges: KeyRange[] = []
   touchesOf(operation, {
@@ -38,7 +42,7 @@ function rangesOf(operation: TxnOperation, isWanted: (use: Use) => boolean): Key
   return ranges
 }
 
-/** The chosen branches only read: the answer of the first half is complete. */
+/** Returns whether the branches taken contain only reads, in which case no write phase is needed. */
 export function isWholeAnswer(txn: TxnCommand, { succeeded, results }: TxnResult): boolean {
   return branchOf(txn, succeeded).every((operation, at) => {
     const result = results[at]!
@@ -50,16 +54,19 @@ export function isWholeAnswer(txn: TxnCommand, { succeeded, results }: TxnResult
 
 export interface WritingHalf {
   readonly command: TxnCommand
-  /** The answer of the whole transaction. Undefined if a value has changed, so that nothing was written. */
+  /** Returns the result of the original transaction, or undefined if a value changed and nothing was written. */
   merge(answer: TxnResult): TxnResult | undefined
 }
 
-/** Undefined if comparisons cannot guarantee that the whole transaction would have read the same values. */
+/**
+ * Builds the write phase. Returns undefined if comparisons cannot guarantee that the original transaction would have
+ * read the same values.
+ */
 export function writingHalf(txn: TxnCommand, seen: TxnResult): WritingHalf | undefined {
   const { succeeded } = seen
   const guards: Compare[] = []
   const writes: TxnOperation[] = []
-  /** For each operation of the branch: the first half has its complete answer. */
+  /** For each operation in the branch, whether the read phase produced its complete result. */
   const isAnswered: boolean[] = []
   const written: KeyRange[] = []
   for (const [at, operation] of branchOf(txn, succeeded).entries()) {
@@ -67,7 +74,7 @@ export function writingHalf(txn: TxnCommand, seen: TxnResult): WritingHalf | und
     const read = valueReadOf(operation)
     if (read !== undefined) {
       const found = seen.results[at]
-      // With `isMore`, changes behind the last entry would go unnoticed.
+      // If the read was truncated, changes after its last entry would go undetected.
       if (found?.kind !== 'range' || found.isMore) return undefined
       if (written.some((range) => overlap(range, read.range))) return undefined
       guards.push(...unchanged(read.range, found, seen.revision))
@@ -98,7 +105,7 @@ export function writingHalf(txn: TxnCommand, seen: TxnResult): WritingHalf | und
 const branchOf = ({ success, failure }: TxnCommand, succeeded: boolean): readonly TxnOperation[] =>
   succeeded ? success : failure
 
-/** The read in the first half that returns the values of this operation's answer, if it has any. */
+/** Returns the read that fetches the values in this operation's result, if it has any. */
 function valueReadOf(operation: TxnOperation): TxnGet | undefined {
   const read = readingOperation(operation)
   return read.op === 'get' && !read.countOnly ? read : undefined
@@ -113,7 +120,7 @@ function withPrevious(result: TxnOperationResult, found: TxnOperationResult): Tx
   return { ...result, previous: found.entries[0] }
 }
 
-/** Comparisons that hold as long as a read of the range returns the same entries. */
+/** Returns comparisons that succeed as long as the range contains the same entries. */
 function unchanged(range: KeyRange, { entries }: RangeResult, revision: number): Compare[] {
   const single = singleKeyOf(range)
   if (single !== undefined) return [isAt(single, entries[0]?.modRevision ?? 0)]

@@ -1,6 +1,9 @@
-// Writes with answers above 16 KiB, the maximum that a session remembers. The store refuses them without effect, because it could not answer a
-// repeat. The client splits such a write (guarded-txn.ts): it reads the values of the answer, then writes on the condition that they have not
-// changed. That second request has a small answer and is applied once. If a value has changed, the client starts again.
+// Handles writes whose result exceeds 16 KiB, the most that a session can store. The store rejects such a write without
+// applying it, because it could not replay the result for a retry.
+//
+// The client splits the write in two (see guarded-txn.ts). It first reads the values that the result needs, then writes
+// on the condition that they are unchanged. The second request has a small result and is applied exactly once. If a
+// value has changed, the client starts over.
 import type { ClientCommand, TxnCommand } from '../../api/commands.ts'
 import type { CommandResult, TxnResult } from '../../api/command-results.ts'
 import { checkCommand } from './batch-request.ts'
@@ -14,9 +17,9 @@ import type { RequestKind } from '../network/retry-policy.ts'
 
 /** The part of ClientCore that executes commands. */
 interface Writer extends CallHost {
-  /** In the client's session. */
+  /** Executes a command in the client's session. */
   writeNumbered(command: ClientCommand, options: WriteOptions): Promise<Written>
-  /** In a request of its own, without a session. */
+  /** Executes a command in a separate request, without a session. */
   writeAlone(command: ClientCommand, options: WriteOptions & { readonly kind: RequestKind }): Promise<Written>
 }
 
@@ -25,7 +28,7 @@ export const isTooLarge = ({ result }: Written): boolean => {
   return first.kind === 'refused' && first.reason === 'result-too-large'
 }
 
-/** Executes a command that was refused for the size of its answer. `madeAtMs`: when the call was made. */
+/** Executes a command that was rejected because its result is too large. The timeout counts from `calledAtMs`. */
 export async function writeInHalves(
   writer: Writer,
   command: ClientCommand,
@@ -37,7 +40,7 @@ export async function writeInHalves(
     const written = command.op === 'txn' ? await halves.txn(command) : await halves.oneKey(command)
     if (written !== undefined) return written
     await pause(writer.context, pauseMs(attempt, 0, writer.context.prng), options.signal)
-    // The whole command again: after the change, its answer may be small enough, or its own condition may fail.
+    // Retry the original command. After the concurrent change, its result may fit, or its own condition may fail.
     const again = await writer.writeNumbered(command, halves.options())
     if (!isTooLarge(again)) return again
   }
@@ -54,7 +57,7 @@ class Halves {
     this.#untilMs = madeAtMs + (options.timeoutMs ?? writer.timeoutMs)
   }
 
-  /** The options of the next request, with the remaining time. Throws TIMEOUT if there is none. */
+  /** Returns the options for the next request, with the remaining time. Throws TIMEOUT if none remains. */
   options(): WriteOptions {
     const { name } = this.#options
     const leftMs = Math.floor(this.#untilMs - this.#writer.context.clock.now())
@@ -63,7 +66,7 @@ class Halves {
     throw new ClientError('TIMEOUT', message, { outcome: 'not-applied', retryable: true })
   }
 
-  /** Executes a put or delete with `wantsPrevious`. Undefined if the key has changed, so that nothing was written. */
+  /** Executes a put or delete with `wantsPrevious`. Returns undefined if the key changed and nothing was written. */
   async oneKey(command: ClientCommand): Promise<Written | undefined> {
     if (command.op !== 'put' && command.op !== 'delete') return this.#alone(command, 'write')
     const read: TxnCommand = { op: 'txn', compares: [], success: [readOfKey(command.key)], failure: [] }
@@ -83,12 +86,13 @@ class Halves {
     return { result: whole, attempts }
   }
 
-  /** Executes a transaction. Undefined if a key has changed, so that nothing was written. */
+  /** Executes a transaction. Returns undefined if a key changed and nothing was written. */
   async txn(command: TxnCommand): Promise<Written | undefined> {
     const seen = await this.#alone(readingHalf(command), 'read')
     if (seen.result.kind !== 'txn' || isWholeAnswer(command, seen.result)) return seen
     const half = writingHalf(command, seen.result)
-    // Comparisons cannot guard this transaction. It is sent once, without a session: if the answer is lost, the outcome is `unknown`.
+    // Comparisons cannot guard this transaction, so send it once without a session. If the response is lost, the
+    // outcome is `unknown`.
     if (half === undefined || !isAllowed(half.command)) return this.#alone(command, 'write')
     const written = await this.#writer.writeNumbered(half.command, this.options())
     const first = firstOf(written.result)
@@ -98,18 +102,21 @@ class Halves {
     return result && { result, attempts: written.attempts }
   }
 
-  /** Without a session, the answer may have any size. */
+  /** Results are not subject to the session's size limit here. */
   #alone(command: ClientCommand, kind: 'read' | 'write'): Promise<Written> {
     return this.#writer.writeAlone(command, { ...this.options(), kind })
   }
 }
 
-/** Reasons for which the store refuses the second half, though not the whole: the added comparisons read too many keys, for example. */
+/**
+ * Rejections that can apply to the write phase but not to the original transaction, for example because the added
+ * comparisons read too many keys.
+ */
 const OF_HALVES: ReadonlySet<string> = new Set(['range-too-large', 'result-too-large'])
 
 const firstOf = (result: CommandResult): CommandResult => (result.kind === 'replayed' ? result.result : result)
 
-/** With the added comparisons, the command may exceed the limits of a transaction. */
+/** The added comparisons may push the command over the transaction limits. */
 function isAllowed(command: TxnCommand): boolean {
   try {
     checkCommand(command)

@@ -1,4 +1,4 @@
-// A call that is part of a batch: its promise, deadline, signal, and the failures of its attempts so far.
+// A call that is part of a batch, with its own promise, deadline, signal and failure state.
 import type { Outcome } from '../../api/errors.ts'
 import type { Failure } from '../network/answers.ts'
 import type { CallContext } from '../network/call.ts'
@@ -7,11 +7,11 @@ import type { RequestKind } from '../network/retry-policy.ts'
 import { decide } from '../network/retry-policy.ts'
 
 export interface PendingOptions {
-  /** For messages: `put`. */
+  /** The method name used in error messages, such as `put`. */
   readonly name: string
   readonly timeoutMs: number
   readonly signal?: AbortSignal | undefined
-  /** When the call was made, if it had to queue. */
+  /** When the call was made, if it was queued first. */
   readonly madeAtMs?: number | undefined
 }
 
@@ -20,7 +20,7 @@ export interface Gatherer<T> {
   settled(pending: T): void
 }
 
-/** The request that carries a call. `settled` is called when the call is settled. */
+/** The request that contains a call. `settled` is called when the call settles. */
 export interface Carrier {
   settled(): void
 }
@@ -28,13 +28,16 @@ export interface Carrier {
 const HINT_START = '; it may or may not'
 const UNKNOWN_HINT = `${HINT_START} have been applied, now or later: read before you repeat it`
 
-/** The request ends at the caller's deadline, and its error explains more than a timeout. So the call waits a little longer. Milliseconds. */
+/**
+ * The request itself fails at the caller's deadline, with a more informative error than a timeout. The call waits this
+ * much longer to receive that error.
+ */
 const GRACE_MS = 10
 
 export abstract class PendingCall<T> {
   readonly name: string
   readonly promise: Promise<T>
-  /** When the time limit of the call ends. */
+  /** The deadline set by the caller's timeout. */
   readonly callerDeadlineMs: number
   isSettled = false
   place = -1
@@ -58,7 +61,10 @@ export abstract class PendingCall<T> {
     })
   }
 
-  /** Must be the last step of construction: a signal that has already fired settles the call. */
+  /**
+   * Subscribes to the signal. Must be the last step of construction, because an already aborted signal settles the
+   * call.
+   */
   protected listen({ abortListeners }: CallContext): void {
     const signal = this.#signal
     if (signal === undefined) return
@@ -69,7 +75,7 @@ export abstract class PendingCall<T> {
   protected abstract readonly kind: RequestKind
   /** The outcome if the call failed now. */
   protected abstract get outcome(): Outcome
-  /** Called once, when the call is settled. */
+  /** Called once, when the call settles. */
   protected abstract leave(): void
 
   get deadlineMs(): number {
@@ -80,12 +86,15 @@ export abstract class PendingCall<T> {
     return this.#attempts
   }
 
-  /** Called for each attempt that sends the call. */
+  /** Called for each attempt that includes the call. */
   attempted(): void {
     this.#attempts++
   }
 
-  /** The node answered this call with an error. Returns the failure if another attempt should follow; otherwise rejects the call. */
+  /**
+   * Handles an error that the node returned for this call. Returns the failure if it should be retried; otherwise
+   * rejects the call.
+   */
   attemptFailed(failure: Failure): Failure | undefined {
     this.attemptEnded(failure)
     if (decide(this.kind, failure.kind, failure.outcome) !== 'fail') return failure
@@ -93,21 +102,21 @@ export abstract class PendingCall<T> {
     return undefined
   }
 
-  /** The attempt failed. */
+  /** Records a failed attempt. */
   attemptEnded(failure: Failure): void {
     this.#lastFailure = failure
   }
 
-  /** The request failed, and there will be no further attempt. */
+  /** Rejects the call after its request has failed permanently. */
   fail(error: ClientError): void {
     const { code, retryable, status, details, cause } = error
-    // The hint in the message is about the whole batch. This call has an outcome of its own.
+    // The hint in the message describes the whole batch, but this call has its own outcome.
     const [message = ''] = error.message.split(HINT_START)
     this.#attempts = Math.max(this.#attempts, error.attempts)
     this.#refuse(code, message, { retryable, status, details, cause })
   }
 
-  /** The time limit of the call has passed. */
+  /** Rejects the call with TIMEOUT. */
   late(): void {
     const last = this.#lastFailure
     const why = last === undefined ? '' : `; last failure: ${last.message}`

@@ -1,4 +1,4 @@
-// A read of a single key in a batch.
+// A single-key read in a batch.
 import type { BatchRead, BatchReadAnswer } from '../../api/batch-reads.ts'
 import { asBuffer } from '../../lib/bytes.ts'
 import type { CallContext } from '../network/call.ts'
@@ -38,7 +38,7 @@ export class PendingRead extends PendingCall<GetResult | undefined> {
     this.listen(context)
   }
 
-  /** `gatherer`: to be told when the read is settled. */
+  /** Registers the batcher to notify when the read settles. */
   join(gatherer: Gatherer<PendingRead>): void {
     this.#gatherer = gatherer
   }
@@ -48,7 +48,7 @@ export class PendingRead extends PendingCall<GetResult | undefined> {
     const { value, contentType, createRevision, modRevision, version, lease, origin } = entry
     const facts = {
       key: this.#key,
-      // Copied, so that a small value does not keep the whole answer in memory.
+      // Copy small values, so that they do not keep the whole response in memory.
       value: value.length < COPIED_BYTES_MAX ? Buffer.from(value) : asBuffer(value),
       contentType: contentType === '' ? OCTET_STREAM : contentType,
       revision: modRevision,
@@ -68,5 +68,5 @@ export class PendingRead extends PendingCall<GetResult | undefined> {
   }
 }
 
-/** Larger values are views of the answer, whose size is bounded. */
+/** Larger values are views into the response, whose size is bounded. */
 const COPIED_BYTES_MAX = 65_536

@@ -1,4 +1,4 @@
-// A write in a session: its sequence number, and its outcome so far.
+// A write in a session, with its sequence number and its outcome so far.
 import type { ClientCommand, PutCommand } from '../../api/commands.ts'
 import type { CommandResult } from '../../api/command-results.ts'
 import { isCoordination } from '../../api/operations.ts'
@@ -38,25 +38,25 @@ export class PendingWrite extends PendingCall<Written> {
     return isCoordination(this.#command)
   }
 
-  /** `gatherer`: to be told when the write is settled. */
+  /** Registers the batcher to notify when the write settles. */
   join(gatherer: Gatherer<PendingWrite>): void {
     this.#gatherer = gatherer
   }
 
-  /** Assigns the next sequence number of the session, for all attempts. */
+  /** Assigns the session's next sequence number, which every attempt reuses. */
   number(session: Session): void {
     this.#session = session
     this.#sequence = session.take()
   }
 
-  /** The command of the next attempt, with its session and sequence number. */
+  /** Returns the command for the next attempt, tagged with its session and sequence number. */
   numbered(session: string, acknowledgedBelow: number): ClientCommand {
     this.attempted()
     this.#isAtRisk = true
     const once = { kind: 'session', session, sequence: this.#sequence, acknowledgedBelow } as const
     const command = this.#command
     if (command.op !== 'put' || hasMore(command)) return { once, ...command } as ClientCommand
-    // The most frequent command, written out: copying it with a spread takes as long as encoding it.
+    // Fast path for a plain put: copying it with a spread takes as long as encoding it.
     const { key, value, contentType, condition, wantsPrevious } = command
     return { op: 'put', key, value, contentType, condition, wantsPrevious, once }
   }
@@ -65,7 +65,10 @@ export class PendingWrite extends PendingCall<Written> {
     this.resolve({ result, attempts: this.attempts })
   }
 
-  /** Only the first report of an attempt counts: an error for this write comes before the failure of the whole request. */
+  /**
+   * Records only the first failure of an attempt. An error for this write is reported before the failure of the whole
+   * request.
+   */
   override attemptEnded(failure: Failure): void {
     if (!this.#isAtRisk) return
     this.#isAtRisk = false
@@ -73,7 +76,7 @@ export class PendingWrite extends PendingCall<Written> {
     if (failure.outcome === 'unknown') this.#isUnknown = true
   }
 
-  /** The session could not be opened. */
+  /** Rejects the write because no session could be opened. */
   failUnsent(error: ClientError): void {
     const { code, outcome, retryable, status, details, attempts, cause } = error
     const message = `${this.name} failed: ${error.message}`
@@ -85,12 +88,11 @@ export class PendingWrite extends PendingCall<Written> {
   }
 
   protected leave(): void {
-    // Acknowledges the sequence number. The store then refuses a copy that is still on its way, instead of applying it.
+    // Acknowledge the sequence number, so that the store rejects any duplicate that is still in transit.
     this.#session?.resolve(this.#sequence)
     this.#gatherer?.settled(this)
   }
 }
 
-/** The put has fields that most puts lack. */
 const hasMore = ({ ttlMs, lease, fence, remark }: PutCommand): boolean =>
   ttlMs !== undefined || lease !== undefined || fence !== undefined || remark !== undefined

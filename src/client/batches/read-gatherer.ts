@@ -1,5 +1,5 @@
-// Sends the reads of single keys that were made in one turn of the event loop as one request. Each read has its own answer. A slow read delays all
-// others in its request, so only reads with the same consistency and the same time limit share one.
+// Batches the single-key reads made in one turn of the event loop. A slow read delays the rest of its batch, so reads
+// share a batch only if they have the same consistency and timeout.
 import { encodeBatchRequest } from '../../api/batch-codec.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { FailedAnswer } from '../network/answers.ts'
@@ -19,16 +19,16 @@ import type { Carrier, Gatherer } from './pending-call.ts'
 import { PendingRead } from './pending-read.ts'
 import { microtask } from '../../lib/microtask.ts'
 
-/** Maximum number of requests in flight of one lane. */
+/** Maximum requests in flight per queue. */
 const REQUESTS_MAX = 64
 
-/** Idle lanes beyond this number are dropped. Most programs use one or two. */
+/** Idle queues are dropped once there are this many. Most applications use one or two. */
 const LANES_KEPT = 16
 
 export class ReadGatherer {
   readonly #host: CallHost
   readonly #all: Deadlines<PendingRead>
-  /** By consistency and time limit. */
+  /** Keyed by consistency and timeout. */
   readonly #lanes = new Map<string | number, Lane>()
 
   constructor(host: CallHost) {
@@ -41,7 +41,10 @@ export class ReadGatherer {
     return this.#all.size
   }
 
-  /** `knownRevision`: the highest revision in any answer to this client. `madeAtMs`: when the call was made, if it had to queue. */
+  /**
+   * Adds a read to a batch. `knownRevision` is the highest revision that the client has seen. `calledAtMs` is set if
+   * the call was queued first.
+   */
   read(key: Key, options: GetOptions, knownRevision: number, madeAtMs?: number): Promise<GetResult | undefined> {
     const { context, timeoutMs } = this.#host
     const pending = new PendingRead(key, options, { timeoutMs: options.timeoutMs ?? timeoutMs, madeAtMs }, context)
@@ -57,14 +60,15 @@ export class ReadGatherer {
   }
 
   /**
-   * Linearizable reads wait for a leader, reads with `minRevision` for a node that has caught up, other stale reads for nothing. A revision that
-   * this client has not seen yet may never come: a read that waits for it only shares a lane with reads of the same `minRevision`.
+   * Groups reads by what they wait for. Linearizable reads wait for a leader, reads with `minRevision` wait for the
+   * node to catch up, and other stale reads do not wait. A revision that the client has not seen may never arrive, so
+   * such a read is batched only with reads that have the same `minRevision`.
    */
   #laneOf({ item, timeoutMs }: PendingRead, knownRevision: number): Lane {
     const { consistency, minRevision = 0 } = item
     const isUnseen = minRevision > knownRevision
     const awaits = isUnseen ? minRevision : consistency === 'stale' && minRevision > 0 ? 'known' : 'nothing'
-    // For most reads a number is enough, and no string has to be built.
+    // A numeric key avoids building a string in the common case.
     const isPlain = consistency === 'linearizable' && !isUnseen
     const name = isPlain ? timeoutMs : `${consistency} ${awaits} ${timeoutMs}`
     let lane = this.#lanes.get(name)
@@ -81,14 +85,14 @@ export class ReadGatherer {
   }
 }
 
-/** The queue of reads that may share a request. */
+/** A queue of reads that can share a request. */
 class Lane implements Gatherer<PendingRead> {
   readonly #host: CallHost
-  /** Shared by all lanes. */
+  /** Shared by all queues. */
   readonly #all: Deadlines<PendingRead>
   readonly #gate: Gate
   #queue: PendingRead[] = []
-  /** The queue contains settled reads. */
+  /** True if the queue contains settled reads. */
   #hasLeavers = false
   #isPlanned = false
 
@@ -114,7 +118,7 @@ class Lane implements Gatherer<PendingRead> {
     this.#host.ended()
   }
 
-  /** Sends the queue at the end of this turn of the event loop. */
+  /** Schedules a send for the end of this turn of the event loop. */
   #plan(): void {
     if (this.#isPlanned) return
     this.#isPlanned = true
@@ -143,7 +147,8 @@ class Lane implements Gatherer<PendingRead> {
 
   async #sendBatch(batch: readonly PendingRead[]): Promise<void> {
     const { context } = this.#host
-    // Not always that of the last one: reads that an answer left out are queued behind later ones.
+    // The last read does not always have the latest deadline, because reads omitted from a full response are requeued
+    // behind newer ones.
     let deadlineMs = 0
     for (const { callerDeadlineMs } of batch) deadlineMs = Math.max(deadlineMs, callerDeadlineMs)
     const timeoutMs = deadlineMs - context.clock.now()
@@ -161,10 +166,10 @@ class Lane implements Gatherer<PendingRead> {
     }
   }
 
-  /** The request of a batch. Each attempt contains the reads that are still unsettled. */
+  /** Builds the request for a batch. Each attempt includes only the unsettled reads. */
   #request(batch: readonly PendingRead[], carrier: Carrier): HttpRequest<void> {
     let sent: readonly PendingRead[] = []
-    /** The node left the read out, because the answer was full. It goes into another batch. */
+    /** Requeues a read that the node omitted because the response was full. */
     const leaveOut = (pending: PendingRead): void => {
       if (!isWaiting(pending)) return
       pending.carrier = undefined

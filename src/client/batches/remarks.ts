@@ -1,5 +1,5 @@
-// The name of a client and the reason of a write, which go with its commands. Nodes of older releases refuse requests that have them, with all
-// other writes of the same batch. So the client asks for the cluster version before the first of them.
+// Attaches change metadata (the client's name and the write's note) to commands. Older nodes reject an entire batch if
+// any command has metadata, so the client probes the cluster version before sending any.
 import { HISTORY_VERSION } from '../../api/cluster-version.ts'
 import type { ClientCommand } from '../../api/commands.ts'
 import { isKeyCommand } from '../../api/operations.ts'
@@ -11,47 +11,54 @@ import type { CallHost, WriteOptions } from '../network/call-host.ts'
 import { clusterRequest } from '../network/requests.ts'
 import { ClientError, refusal } from '../values/client-error.ts'
 
-/** While an upgrade is not finished, writes go without the client's name until the next question. New clusters finish at once. Milliseconds. */
+/**
+ * Bounds on the interval between probes while an upgrade is unfinished. Writes omit the client's name in the meantime.
+ */
 const ASK_AGAIN = { msMin: 500, msMax: 60_000 } as const
 
-/** A write after the question. */
 export interface Asked {
-  /** Undefined if the cluster cannot keep it. */
+  /** Undefined if the cluster cannot store metadata. */
   readonly remark: Remark | undefined
-  /** The time that is left for the write. */
+  /** The time remaining for the write. */
   readonly timeoutMs: number
 }
 
 export class Remarks {
   readonly #host: CallHost
   readonly #client: string
-  /** All members keep remarks. That stays so. */
+  /** True once all members support metadata. This never reverts. */
   #isKept = false
   #askAgainAtMs = -Infinity
   #pauseMs: number = ASK_AGAIN.msMin
-  /** The question under way, with its failure. One serves all writes. */
+  /** The probe in progress, shared by all writes. Resolves with its error, if any. */
   #question: Promise<ClientError | undefined> | undefined
 
-  /** `client`: the name of this client, or ''. Throws a ClientError if it cannot be kept. */
+  /** `client` is the client's name, or ''. Throws a ClientError if the name is invalid. */
   constructor(host: CallHost, client: string) {
     this.#host = host
     this.#client = client
     check({ client, note: '' })
   }
 
-  /** There is nothing to say with a write. */
+  /** Returns whether a write with this note has no metadata. */
   isSilent(note: string | undefined): boolean {
     return this.#client === '' && (note === undefined || note === '')
   }
 
-  /** The same in the JSON of routes that only nodes which know remarks have. */
+  /**
+   * Returns the metadata as JSON fields. No probe is needed, because the routes that take these fields all support
+   * them.
+   */
   members(note = ''): { readonly client?: string; readonly note?: string } {
     const client = this.#client
     check({ client, note })
     return { ...(client === '' ? {} : { client }), ...(note === '' ? {} : { note }) }
   }
 
-  /** What goes with a write. Without an answer, or before the upgrade is finished, a name is left out and a note is refused. */
+  /**
+   * Resolves the metadata for a write. If the probe fails or the upgrade is unfinished, the name is omitted and a write
+   * with a note is rejected.
+   */
   async of({ name, note = '', timeoutMs = this.#host.timeoutMs, signal }: WriteOptions): Promise<Asked> {
     const { clock } = this.#host.context
     const remark = { client: this.#client, note }
@@ -64,13 +71,13 @@ export class Remarks {
       const isOwn = this.#question === undefined
       this.#question ??= this.#ask(name, timeoutMs)
       failure = await this.#answerTo(this.#question, isOwn ? undefined : untilMs, signal)
-      // The question of another write may have had less time.
+      // A probe started by another write may have had a shorter timeout, so try again.
       if (isOwn || clock.now() >= untilMs) break
     }
     const leftMs = Math.floor(untilMs - clock.now())
-    // Who was reached by no endpoint need not try them again.
+    // If no endpoint was reachable, do not make the write try them all again.
     if (failure?.code === 'UNAVAILABLE') throw failure
-    // The write itself reports the signal.
+    // The write itself reports the abort.
     if (isAborted(signal)) return { remark: undefined, timeoutMs: Math.max(1, leftMs) }
     if (leftMs < 1) throw failure ?? tooLate(name, timeoutMs)
     if (this.#isKept) return { remark, timeoutMs: leftMs }
@@ -95,7 +102,7 @@ export class Remarks {
     }
   }
 
-  /** Ends early at `untilMs` and by the signal. */
+  /** Waits for the probe. Resolves early at `untilMs` or when the signal is aborted. */
   #answerTo(
     question: Promise<ClientError | undefined>,
     untilMs: number | undefined,
@@ -134,11 +141,11 @@ function check(remark: Remark): void {
   }
 }
 
-/** Whether the history shows the command. */
+/** Returns whether the command appears in the history. */
 export const changesKeys = (command: ClientCommand): command is Extract<ClientCommand, { readonly remark?: Remark }> =>
   isKeyCommand(command) || command.op === 'lease-revoke'
 
-/** The same as parameters of HTTP. */
+/** Returns the metadata as query parameters. */
 export const remarkQuery = ({ client, note }: Remark): string[] =>
   Object.entries({ client, note }).flatMap(([name, text]) =>
     text === '' ? [] : [`${name}=${encodeURIComponent(text)}`],

@@ -1,5 +1,5 @@
-// Opens the client's session with the first write, replaces it when it is too old, and closes it with the client.
-// Writes keep the session alive. An idle client lets it expire, and opens another with its next write.
+// Opens the client's session on the first write, replaces it before it can expire, and closes it with the client.
+// Writes keep the session alive; an idle client lets it expire and opens a new one on its next write.
 import { encodeBatchRequest } from '../../api/batch-codec.ts'
 import type { ClientCommand } from '../../api/commands.ts'
 import type { CommandResult } from '../../api/command-results.ts'
@@ -15,7 +15,7 @@ import { refusalError } from '../values/refusals.ts'
 import { Session, SESSION } from './session.ts'
 import type { TransportResponse } from '../network/transport.ts'
 
-/** Time limit for closing the session. If it fails, the session expires by itself. Milliseconds. */
+/** Timeout for closing the session. If closing fails, the session expires on its own. */
 const LEAVE_MS_MAX = 500
 
 export class SessionOpener {
@@ -30,7 +30,7 @@ export class SessionOpener {
     this.#onFull = onFull
   }
 
-  /** The session for new writes. Undefined if one has to be opened. */
+  /** The session for new writes, or undefined if one must be opened. */
   get session(): Session | undefined {
     if (this.#session?.isUsable(this.#host.context.clock.now()) === false) this.#session = undefined
     return this.#session
@@ -40,7 +40,7 @@ export class SessionOpener {
     return this.#opening !== undefined
   }
 
-  /** Opens a session. Throws a ClientError if that fails until `deadlineMs`. */
+  /** Opens a session. Throws a ClientError if it has not succeeded by `deadlineMs`. */
   async open(deadlineMs: number): Promise<void> {
     const { context } = this.#host
     const timeoutMs = Math.max(1, deadlineMs - context.clock.now())
@@ -53,17 +53,17 @@ export class SessionOpener {
     }
   }
 
-  /** Stops opening a session: no write needs it any more. */
+  /** Cancels the request that opens a session, once no write is waiting for it. */
   giveUp(): void {
     this.#opening?.close()
   }
 
-  /** The store has forgotten this session. */
+  /** Discards a session that has expired in the store. */
   lost(session: Session): void {
     if (this.#session === session) this.#session = undefined
   }
 
-  /** Closes the session, so that the store need not remember it any longer. */
+  /** Closes the session, so that the store can free it. */
   async leave(): Promise<void> {
     const session = this.session
     if (session === undefined) return
@@ -72,7 +72,7 @@ export class SessionOpener {
     try {
       await new Call(this.#host.context, request, { timeoutMs: LEAVE_MS_MAX, signal: undefined }).run()
     } catch (error) {
-      // It expires by itself.
+      // The session expires on its own.
       if (!(error instanceof ClientError)) throw error
     }
   }
@@ -82,7 +82,7 @@ export class SessionOpener {
     let id = ''
     let sentAtMs = 0
     const command = (): ClientCommand => {
-      // A new id for each attempt: a session whose opening was not answered is never used, and expires.
+      // Use a new ID for each attempt. A session whose response was lost is never used, and expires.
       id = randomId(prng)
       sentAtMs = context.clock.now()
       return { op: 'session-open', session: id, ttlMs: SESSION.ttlMs }

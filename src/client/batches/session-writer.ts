@@ -1,6 +1,8 @@
-// Sends the writes of a client in its session: numbered, repeated until answered, applied once. All writes of one turn of the event loop share a
-// request. If the store has forgotten the session, its unanswered writes fail as `unknown`. They are never sent in another session, which could
-// apply them twice.
+// Sends writes in the client's session, where they are numbered, retried until a response arrives, and applied exactly
+// once. Writes made in one turn of the event loop share a request.
+//
+// If the session has expired in the store, its unacknowledged writes fail as `unknown`. They are never resent in a new
+// session, because that could apply them twice.
 import { encodeBatchRequest } from '../../api/batch-codec.ts'
 import type { ClientCommand } from '../../api/commands.ts'
 import type { CommandResult } from '../../api/command-results.ts'
@@ -31,7 +33,7 @@ import type { Session } from './session.ts'
 import { microtask } from '../../lib/microtask.ts'
 
 const REQUESTS_MAX = 8
-/** Maximum bytes that the session adds to a command: a byte, an id and two varints. */
+/** Maximum session overhead per command: a tag byte, an ID and two varints. */
 const NUMBER_BYTES_MAX = 1 + 8 + 2 * 8
 
 export class SessionWriter implements Gatherer<PendingWrite> {
@@ -39,7 +41,7 @@ export class SessionWriter implements Gatherer<PendingWrite> {
   readonly #opener: SessionOpener
   /** Writes that have not been sent, in order. */
   #queue: PendingWrite[] = []
-  /** The queue contains settled writes. */
+  /** True if the queue contains settled writes. */
   #hasLeavers = false
   readonly #all: Deadlines<PendingWrite>
   readonly #gate: Gate
@@ -57,7 +59,7 @@ export class SessionWriter implements Gatherer<PendingWrite> {
     return this.#all.size
   }
 
-  /** `madeAtMs`: when the call was made, if it had to queue. */
+  /** Adds a write to a batch. `calledAtMs` is set if the call was queued first. */
   write(command: ClientCommand, options: WriteOptions, madeAtMs?: number): Promise<Written> {
     const { context, timeoutMs } = this.#host
     const { name, signal } = options
@@ -92,7 +94,7 @@ export class SessionWriter implements Gatherer<PendingWrite> {
     return this.#opener.leave()
   }
 
-  /** Sends the queue at the end of this turn of the event loop. */
+  /** Schedules a send for the end of this turn of the event loop. */
   #plan(): void {
     if (this.#isPlanned || this.#queue.length === 0) return
     this.#isPlanned = true
@@ -103,7 +105,7 @@ export class SessionWriter implements Gatherer<PendingWrite> {
   }
 
   #send(): void {
-    // Only if necessary: thousands of writes may wait behind a closed gate.
+    // Filter only when needed, because thousands of writes may be waiting for the limiter.
     if (this.#hasLeavers) this.#queue = this.#queue.filter(isWaiting)
     this.#hasLeavers = false
     if (this.#queue.length === 0) return
@@ -124,7 +126,7 @@ export class SessionWriter implements Gatherer<PendingWrite> {
       await this.#opener.open(Math.max(...waiting.map(({ callerDeadlineMs }) => callerDeadlineMs)))
     } catch (error) {
       if (!(error instanceof ClientError)) throw error
-      // Writes that were queued meanwhile may have more time, and try again.
+      // Writes queued in the meantime may have later deadlines, so they get another attempt.
       for (const pending of waiting) pending.failUnsent(error)
     }
     this.#plan()
@@ -166,7 +168,7 @@ export class SessionWriter implements Gatherer<PendingWrite> {
     }
   }
 
-  /** The request of a batch. Each attempt contains the writes that are still unsettled. */
+  /** Builds the request for a batch. Each attempt includes only the unsettled writes. */
   #request(session: Session, batch: readonly PendingWrite[]): HttpRequest<void> {
     let sent: readonly PendingWrite[] = []
     let sentAtMs = 0

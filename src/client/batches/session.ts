@@ -1,17 +1,21 @@
-// A session: numbers the writes of a client. The store remembers the result of each number until the client acknowledges it. It answers a repeated
-// write with this result instead of applying it again (Ongaro's thesis on Raft, section 6.3).
+// Assigns sequence numbers to a client's writes. The store keeps the result for each number until the client
+// acknowledges it, and returns that result for a retry instead of applying the write again (Ongaro's Raft dissertation,
+// section 6.3).
 import { assert } from '../../lib/assert.ts'
 import type { SessionId } from '../../api/commands.ts'
 
 export const SESSION = {
-  /** The store forgets a session that has not been used for this long. Milliseconds. */
+  /** The store expires a session after this much idle time. */
   ttlMs: 300_000,
   /**
-   * How long the client uses a session after the last answered request, counted from when that was sent: 90 % of the time to live, minus the
-   * longest time limit of a write. So every write ends before its session does. Milliseconds.
+   * How long the client keeps using a session after sending the last successful request. It is 90% of the TTL minus the
+   * maximum write timeout, so every write finishes before its session expires.
    */
   usableMs: 210_000,
-  /** Maximum distance between the lowest unresolved number and the next one. The store remembers 1,000 results of a session. */
+  /**
+   * Maximum gap between the lowest unresolved sequence number and the next one. The store keeps 1,000 results per
+   * session.
+   */
   windowMax: 900,
 } as const
 
@@ -19,7 +23,7 @@ export class Session {
   readonly id: SessionId
   /** The lowest unresolved number, or the next number if there is none. */
   #lowest = 1
-  /** Resolved numbers above `#lowest`. Few, because most answers come in the order of the numbers. */
+  /** Resolved numbers above `#lowest`. The set stays small, because most responses arrive in order. */
   readonly #resolvedAbove = new Set<number>()
   #next = 1
   #usableUntilMs: number
@@ -33,7 +37,7 @@ export class Session {
     return nowMs < this.#usableUntilMs
   }
 
-  /** The store has answered a request in this session that was sent at this time. */
+  /** Records a response to a request that was sent in this session at `sentAtMs`. */
   used(sentAtMs: number): void {
     this.#usableUntilMs = Math.max(this.#usableUntilMs, sentAtMs + SESSION.usableMs)
   }
@@ -46,13 +50,13 @@ export class Session {
     return this.#lowest
   }
 
-  /** Returns the next number. */
+  /** Allocates the next sequence number. */
   take(): number {
     assert(this.hasRoom, 'the session has too many unresolved numbers')
     return this.#next++
   }
 
-  /** The write with this number is settled and will not be repeated. Called once for each number. */
+  /** Marks a write as settled, so that it will not be retried. Call it once per sequence number. */
   resolve(sequence: number): void {
     const above = this.#resolvedAbove
     if (sequence !== this.#lowest) {

@@ -1,5 +1,5 @@
-// The queue of calls beyond `inflightMax`, first come first served. A wait ends early with the call's time limit or its signal. So a program that
-// makes many calls at once is slowed down instead of refused.
+// A FIFO queue for calls beyond `inflightMax`, which applies backpressure to bursts instead of rejecting them. A queued
+// call still honors its timeout and signal.
 import type { Placed } from '../../lib/transient.ts'
 import type { CallContext } from '../network/call.ts'
 import { ClientError, isRetryableHere } from '../values/client-error.ts'
@@ -10,11 +10,11 @@ export interface TurnLimits {
   readonly waitingMax: number
 }
 
-/** Starts the call. Its time limit counts from `madeAtMs`. */
+/** Starts the call. Its timeout counts from `calledAtMs`. */
 type Begin<T> = (madeAtMs: number) => Promise<T>
 
 interface QueuedCall {
-  /** For messages: `put`. */
+  /** The method name used in error messages, such as `put`. */
   readonly name: string
   readonly timeoutMs: number
   readonly signal: AbortSignal | undefined
@@ -24,14 +24,14 @@ export class Turns {
   readonly #context: Pick<CallContext, 'clock' | 'abortListeners'>
   readonly #limits: TurnLimits
   readonly #inflight: () => number
-  /** In the order of the calls. */
+  /** In arrival order. */
   readonly #waiting = new Set<Waiter>()
   readonly #deadlines: Deadlines<Waiter>
 
   constructor(
     context: Pick<CallContext, 'clock' | 'abortListeners'>,
     limits: TurnLimits,
-    /** Number of calls in flight. */
+    /** Returns the number of calls in flight. */
     inflight: () => number,
   ) {
     this.#context = context
@@ -40,7 +40,7 @@ export class Turns {
     this.#deadlines = new Deadlines(context.clock)
   }
 
-  /** A new call has to queue. */
+  /** True if a new call must be queued. */
   get mustWait(): boolean {
     return this.#waiting.size > 0 || this.#inflight() >= this.#limits.inflightMax
   }
@@ -70,7 +70,7 @@ export class Turns {
           try {
             resolve(begin(madeAtMs))
           } catch (error) {
-            // Arguments are checked when the call starts.
+            // Arguments are validated when the call starts.
             reject(error)
           }
         },
@@ -82,7 +82,7 @@ export class Turns {
     })
   }
 
-  /** A call has ended: starts the next ones, as far as `inflightMax` allows. */
+  /** Starts as many queued calls as `inflightMax` allows. */
   next(): void {
     while (this.#waiting.size > 0 && this.#inflight() < this.#limits.inflightMax) {
       const [first] = this.#waiting
@@ -112,7 +112,7 @@ interface Waiter extends Placed {
 
 type EndOfWait = 'TIMEOUT' | 'ABORTED' | 'CLOSED'
 
-/** The error of a call that ended in the queue. The outcome is `not-applied`: nothing was sent. */
+/** Creates the error for a call that failed while queued. Nothing was sent, so the outcome is `not-applied`. */
 function endedEarly(code: EndOfWait, { name, timeoutMs, signal }: QueuedCall, inflightMax: number): ClientError {
   const facts = { outcome: 'not-applied', retryable: code === 'TIMEOUT' || isRetryableHere(code) } as const
   if (code === 'TIMEOUT') {

@@ -1,4 +1,5 @@
-// Reads a backup as the node makes it. It cannot be continued elsewhere: another node's copy has other bytes.
+// Streams a backup from one node. An interrupted backup cannot resume on another node, because each node produces
+// different bytes.
 import { problem, FailedAnswer } from '../network/answers.ts'
 import type { Failure } from '../network/answers.ts'
 import { failureOf, learn } from '../network/call.ts'
@@ -11,10 +12,10 @@ import { connect, firstBytes, StreamEnd, streamError, within } from '../network/
 import { Cancellation } from '../network/transport.ts'
 import type { TransportStream } from '../network/transport.ts'
 
-/** A node copies its state first, which takes time on a slow disk. Milliseconds. */
+/** The node first copies its state, which can take a while on a slow disk. */
 const SILENCE_MS_MAX = 60_000
 
-/** Tries other nodes until one begins. Throws if the connection breaks after that. */
+/** Tries each node until one starts streaming. Throws if the connection breaks after that. */
 export async function* readBackup(core: ClientCore, options: CallOptions): AsyncGenerator<Uint8Array, void> {
   const cancellation = new Cancellation()
   const end = new StreamEnd(core, options.signal)

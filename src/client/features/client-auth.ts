@@ -1,4 +1,4 @@
-// Accounts, roles and tokens: `client.auth`. The store checks the documents.
+// `client.auth`: manages accounts, roles and tokens. The store validates the request bodies.
 import type { Account, AuthMode, ClusterRight, Grant, Role } from '../../api/auth.ts'
 import { successfulJson } from '../network/answers.ts'
 import type { ClientCore } from '../core.ts'
@@ -13,7 +13,7 @@ export interface Permissions {
   readonly roles: readonly (Role & { readonly name: string })[]
   readonly accounts: readonly (Account & { readonly name: string })[]
   readonly tokens: readonly TokenInfo[]
-  /** Requests that passed in permissive mode at the node that answered, and would be refused. */
+  /** Requests that the responding node allowed in permissive mode but would reject in enforce mode. */
   readonly missing: readonly MissingRight[]
 }
 
@@ -21,10 +21,10 @@ export interface MissingRight {
   /** Empty for requests without a valid token. */
   readonly account: string
   readonly needs: string
-  /** The prefix of the keys or locks, or the right on the cluster. Null where a token is missing. Undefined from nodes of 0.2.0. */
+  /** The key or lock prefix, or the cluster permission. Null if the token was missing. Undefined from 0.2.0 nodes. */
   readonly on?: string | null
   readonly count: number
-  /** Time since the last one. Undefined from nodes of 0.2.0. */
+  /** Milliseconds since the most recent such request. Undefined from 0.2.0 nodes. */
   readonly agoMs?: number
 }
 
@@ -33,27 +33,27 @@ export interface TokenInfo {
   readonly account: string
   readonly note: string
   readonly createdAtMs: number
-  /** Null: never. */
+  /** Null if the token never expires. */
   readonly expiresInMs: number | null
 }
 
-/** All of it takes effect, or nothing. `null` removes. */
+/** An atomic change to permissions. Set a role or account to `null` to remove it. */
 export interface PermissionChange {
   readonly mode?: AuthMode
   readonly roles?: Readonly<Record<string, Partial<Role> | null>>
   readonly accounts?: Readonly<Record<string, Account | null>>
-  /** Ids of tokens. */
+  /** IDs of the tokens to revoke. */
   readonly revoke?: readonly string[]
 }
 
 export interface NewTokenOptions extends CallOptions {
   readonly note?: string
-  /** Milliseconds. Without it, the token is valid until it is revoked. */
+  /** Lifetime in milliseconds. By default, the token is valid until it is revoked. */
   readonly ttlMs?: number
 }
 
 export interface NewToken {
-  /** Keep it: no other answer has it. */
+  /** The secret token. Save it, because it cannot be retrieved later. */
   readonly token: string
   readonly id: string
   readonly account: string
@@ -62,7 +62,7 @@ export interface NewToken {
 
 export interface Self {
   readonly mode: AuthMode
-  /** Empty without a valid token. */
+  /** Empty if the request had no valid token. */
   readonly account: string
   readonly tokenId: string | null
   readonly roles: readonly string[]
@@ -75,7 +75,7 @@ export class ClientAuth {
     this.#core = core
   }
 
-  /** Makes the first administrator. Requests without a token still pass, until the mode is `enforce`. */
+  /** Creates the first administrator. Requests without a token are still allowed until the mode is set to `enforce`. */
   async init(options: NewTokenOptions = {}): Promise<NewToken> {
     checkOptions(options, ALLOWED.newToken)
     return this.#run('auth.init', 'POST', '/v1/auth/init', options, tokenDocument(options))
@@ -86,13 +86,15 @@ export class ClientAuth {
     return this.#run('auth.createToken', 'POST', '/v1/auth/tokens', options, { account, ...tokenDocument(options) })
   }
 
-  /** Holds for each request from its success on, on all nodes. */
+  /** Changes permissions. Once the call resolves, the change applies to every request on every node. */
   async change(change: PermissionChange, options: CallOptions = {}): Promise<void> {
     checkOptions(options, ALLOWED.call)
     await this.#run('auth.change', 'POST', '/v1/auth', options, change)
   }
 
-  /** `missing` is that of one node: of `endpoint`, or of any. */
+  /**
+   * Lists roles, accounts and tokens. `missing` comes from the node at `endpoint`, or from any node if it is omitted.
+   */
   async list(endpoint?: string, options: CallOptions = {}): Promise<Permissions> {
     checkOptions(options, ALLOWED.call)
     return this.#run('auth.list', 'GET', '/v1/auth', options, undefined, endpoint)

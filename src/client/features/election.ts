@@ -1,4 +1,4 @@
-// Elections: candidates queue, the first one leads and proclaims a value to observers.
+// Leader elections. Candidates wait in a queue; the first one is the leader and publishes a value to observers.
 import { valueBytes } from '../values/commands.ts'
 import type { ClientCore } from '../core.ts'
 import { keyString, nameTarget } from '../values/key-path.ts'
@@ -17,7 +17,7 @@ export type CampaignOptions = LockOptions
  */
 export class Leadership {
   readonly name: Key
-  /** Each leader of the election has a higher token than the leader before. */
+  /** The fencing token. Each leader has a higher token than the previous one. */
   readonly token: number
   readonly #core: ClientCore
   readonly #held: Held
@@ -29,7 +29,10 @@ export class Leadership {
     this.#held = held
   }
 
-  /** Fires when the leadership may be lost, before another candidate can lead, and after `resign`. Stop the leader's work then. */
+  /**
+   * Aborted after `resign`, and when leadership may be lost, before another candidate can take over. Stop acting as the
+   * leader when this happens.
+   */
   get signal(): AbortSignal {
     return this.#held.lease.signal
   }
@@ -42,7 +45,7 @@ export class Leadership {
     await this.#core.write(command, { ...options, name: 'proclaim' })
   }
 
-  /** Ends the leadership. Succeeds also if it is already lost. */
+  /** Gives up leadership. Succeeds even if it was already lost. */
   async resign(options: CallOptions = {}): Promise<void> {
     checkOptions(options, ALLOWED.call)
     await leaveQueue(this.#core, { kind: 'election', name: this.name, held: this }, this.#held.lease, options)
@@ -64,7 +67,10 @@ export class Election {
     this.name = name
   }
 
-  /** Becomes a candidate, and resolves when this candidate leads. Observers see `value`, such as an address; at most 4,096 bytes. */
+  /**
+   * Joins the election and resolves once this candidate is the leader. `value`, such as an address, is published to
+   * observers and may have up to 4,096 bytes.
+   */
   async campaign(value: string | Uint8Array = '', options: CampaignOptions = {}): Promise<Leadership> {
     checkOptions(options, ALLOWED.campaign)
     const queue = { kind: 'election', name: this.name } as const
@@ -72,15 +78,16 @@ export class Election {
     return new Leadership(this.#core, this.name, held)
   }
 
-  /** Reads the leader, linearizably. Undefined if there is none. */
+  /** Reads the current leader (linearizably). Resolves with undefined if there is none. */
   async leader(options: CallOptions = {}): Promise<Leader | undefined> {
     checkOptions(options, ALLOWED.call)
     return this.#core.run(leaderRequest(this.name), options)
   }
 
   /**
-   * Yields the leader, then every change of the leader or its value; undefined while there is none. A slow reader gets the latest state only.
-   * Continues when nodes fail, and never returns to an earlier leader.
+   * Yields the current leader, then each change of leader or value; undefined means that there is no leader. A slow
+   * consumer receives only the latest state. The iterator survives node failures and never goes back to an earlier
+   * leader.
    */
   async *observe(options: CallOptions = {}): AsyncGenerator<Leader | undefined, void> {
     checkOptions(options, ALLOWED.call)
@@ -95,7 +102,7 @@ export class Election {
       for await (const { event, leader } of streamDocuments(this.#core, request)) {
         if (event !== 'leader') continue
         const next = leader === null ? undefined : leaderOf(leader)
-        // After a reconnect, the node may lag behind the previous one.
+        // After a reconnect, the new node may lag behind the previous one.
         if (next !== undefined && next.token < highest) continue
         if (hasTold && isSame(next, last)) continue
         highest = Math.max(highest, next?.token ?? 0)

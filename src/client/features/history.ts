@@ -1,4 +1,4 @@
-// The past of a key or range: its changes, what differs between two moments, and the way back.
+// History operations on a key or range: listing changes, diffs between two points in time, and rollback.
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { successfulJson, unexpected } from '../network/answers.ts'
 import { readRequest } from '../network/requests.ts'
@@ -24,33 +24,33 @@ export type PastKeys = Key | RangeOptions | { readonly key: Key }
 export interface Change {
   readonly key: Key
   readonly type: 'put' | 'delete'
-  /** Store revision that the change made. */
+  /** Store revision of the change. */
   readonly revision: number
-  /** 1 when the key is created, plus 1 for each change since. Undefined for a deletion. */
+  /** The key's version: 1 on creation, plus 1 for each change. Undefined for a deletion. */
   readonly version: number | undefined
-  /** Size of the value. Undefined for a deletion. */
+  /** Size of the value in bytes. Undefined for a deletion. */
   readonly bytes: number | undefined
-  /** The value was purged: it is missing, and `bytes` is 0. */
+  /** Set if the value was purged. `value` is then missing and `bytes` is 0. */
   readonly erased?: true
-  /** With `values: true`. */
+  /** Present only with `values: true`. */
   readonly value: Uint8Array | undefined
   readonly contentType: string | undefined
-  /** Of the key; for a deletion, of the lease that ended. */
+  /** The key's lease or, for a deletion, the lease whose expiry or revocation caused it. */
   readonly lease: string | undefined
-  /** Undefined for changes from before the upgrade that records times. */
+  /** Undefined for changes made before cluster version 5. */
   readonly modifiedAt: Date | undefined
   /** The account that made the change. */
   readonly account: string | undefined
-  /** The `name` of a client without an account. Nobody has checked it. */
+  /** The unverified `name` of a client without an account. */
   readonly client: string | undefined
-  /** Why. */
+  /** The note attached to the change. */
   readonly note: string | undefined
 }
 
-/** A revision that was current at a moment. */
+/** The revision that was current at a point in time. */
 export interface FoundMoment {
   readonly revision: number
-  /** When it was written, if that is known. */
+  /** When the revision was written, if known. */
   readonly at: Date | undefined
 }
 
@@ -64,31 +64,31 @@ export interface Difference {
 export interface DiffResult {
   readonly from: FoundMoment
   readonly to: FoundMoment
-  /** The keys whose value differs, in their order. */
+  /** The keys whose values differ, in key order. */
   readonly keys: readonly Difference[]
-  /** Keys that were changed, but what they were is no longer known. */
+  /** Keys that changed, but whose earlier value is no longer retained. */
   readonly unknown: readonly Key[]
 }
 
 export interface RevertResult {
   /** Store revision after the call. */
   readonly revision: number
-  /** What the keys went back to. */
+  /** The point in time that the keys were rolled back to. */
   readonly to: FoundMoment
   /** The keys that were written, or would be with `dryRun`. */
   readonly keys: readonly { readonly key: Key; readonly type: 'put' | 'delete'; readonly precedenceOnly?: true }[]
-  /** Keys with a lease, now or then. They stay as they are. */
+  /** Keys that were left unchanged because they have or had a lease. */
   readonly skipped: readonly Key[]
-  /** Changed keys that `except` names. */
+  /** Changed keys that `except` excluded. */
   readonly excluded: readonly Key[]
   /** A response names at most 1,000 skipped and 1,000 excluded keys. These are the full numbers. */
   readonly skippedCount: number
   readonly excludedCount: number
-  /** The number of transactions, also with `dryRun`. */
+  /** The number of transactions used, or that would be used with `dryRun`. */
   readonly transactions: number
 }
 
-/** Reads the changes page by page, the newest first. */
+/** Reads changes page by page, newest first. */
 export async function* listChanges(
   core: ClientCore,
   keys: PastKeys,
@@ -133,7 +133,7 @@ export async function diff(core: ClientCore, keys: PastKeys, options: DiffOption
 }
 
 export async function revert(core: ClientCore, keys: PastKeys, options: RevertOptions): Promise<RevertResult> {
-  // Elsewhere `to` is a key.
+  // The generic check treats `to` as a key, but here it is a point in time.
   checkOptions(isObject(options) ? { ...options, to: undefined } : options, ALLOWED.revert)
   const { to, ifRevision, dryRun, batches, except, note, onProgress } = options
   if ((to as unknown) === undefined)
@@ -196,11 +196,11 @@ function incomplete(error: unknown, done: number, { revision }: FoundMoment): un
   return new ClientError(code, message, { outcome: 'unknown', retryable, status, details, attempts, cause: error })
 }
 
-// ------------------------------------------------------------------------------------------------------------ requests
+// Requests
 
 const isKey = (keys: PastKeys): keys is Key => typeof keys === 'string' || keys instanceof Uint8Array
 
-/** The key, if there is only one. */
+/** Returns the key if `keys` selects a single key, and undefined for a range. */
 function singleOf(keys: PastKeys): Key | undefined {
   if (isKey(keys)) return keys
   if (typeof keys !== 'object' || (keys as unknown) === null)
@@ -233,7 +233,7 @@ function keysMember(keys: PastKeys): object {
   return member('prefix', prefix)
 }
 
-/** Bytes are sent in base64url. */
+/** Binary keys are sent in base64url. */
 const member = (name: string, key: Key): object =>
   typeof key === 'string' ? { [name]: key } : { [`${name}64`]: Buffer.from(key).toString('base64url') }
 
@@ -246,7 +246,7 @@ const momentsQuery = (options: {
     return moment === undefined ? [] : [`${name}=${encodeURIComponent(momentText(moment))}`]
   })
 
-// ------------------------------------------------------------------------------------------------------------- answers
+// Responses
 
 type Paged<T> = T & { readonly cursor: string | undefined }
 

@@ -1,4 +1,4 @@
-// Reads leases: their remaining time and their keys.
+// Reads the remaining TTL and the keys of leases.
 import { successfulJson, unexpected } from '../network/answers.ts'
 import type { ClientCore } from '../core.ts'
 import { isCount, isObject, isTexts, keyOfJson } from '../values/json.ts'
@@ -10,11 +10,11 @@ import type { TransportResponse } from '../network/transport.ts'
 
 export interface LeaseSummary {
   readonly id: string
-  /** Time to live. Milliseconds. */
+  /** The granted TTL in milliseconds. */
   readonly ttlMs: number
-  /** Time until the lease expires unless it is kept alive, as the node knows it. Milliseconds. */
+  /** Milliseconds until the lease expires unless it is renewed, according to the node. */
   readonly remainingMs: number
-  /** Number of keys that the end of the lease deletes. */
+  /** Number of keys attached to the lease. */
   readonly keyCount: number
 }
 
@@ -27,7 +27,7 @@ interface LeasePage {
   readonly cursor: string | undefined
 }
 
-/** Reads all pages. Leases that are granted or end meanwhile may be missing or included. */
+/** Reads all pages. Leases that are granted or removed during the listing may or may not be included. */
 export async function allLeases(core: ClientCore, options: CallOptions): Promise<readonly LeaseSummary[]> {
   const found: LeaseSummary[] = []
   let cursor: string | undefined

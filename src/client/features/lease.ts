@@ -1,5 +1,5 @@
-// Leases, with their keep-alives. The client treats a lease as lost after 90 % of its time to live, counted from when the last successful
-// request was sent. So the signal of a lease fires before the store can expire it.
+// Leases with automatic keep-alives. The client considers a lease lost once 90% of its TTL has passed since the last
+// successful request was sent, so the lease's signal is aborted before the store can expire it.
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { ClientError, refusal } from '../values/client-error.ts'
 import { wrongResult } from '../values/refusals.ts'
@@ -10,35 +10,35 @@ import type { CallOptions } from '../values/options.ts'
 import { randomId } from '../values/random-id.ts'
 
 export interface LeaseOptions extends CallOptions {
-  /** Time to live: the lease expires if it is not kept alive for this long. Milliseconds. */
+  /** TTL in milliseconds. The lease expires if it is not renewed within this time. */
   readonly ttlMs: number
 }
 
 const KEEPING = {
-  /** Longest time between two keep-alives. Keeps timers from overflowing, and detects a lost lease in time. Milliseconds. */
+  /** Maximum interval between keep-alives. It prevents timer overflow and ensures that a lost lease is detected. */
   everyMsMax: 600_000,
-  /** Pause after a failed keep-alive: a twentieth of the time to live, within these bounds. Milliseconds. */
+  /** Bounds on the delay after a failed keep-alive, which is 5% of the TTL. */
   againMsMin: 50,
   againMsMax: 1_000,
 } as const
 
 /**
- * A lease: its end deletes the keys that were put with it. The client keeps it alive until `revoke`. After the client is closed, the lease
- * expires after its time to live.
+ * A lease. Its keys are deleted when it expires or is revoked. The client keeps it alive until `revoke` is called. If
+ * the client is closed first, the lease expires after its TTL.
  */
 export class Lease {
   readonly id: string
-  /** Time to live. Milliseconds. */
+  /** TTL in milliseconds. */
   readonly ttlMs: number
   readonly #core: ClientCore
   readonly #controller = new AbortController()
   readonly #leave: () => void
-  /** From this time on, the store may have expired it. */
+  /** The time after which the lease is considered lost. */
   #expiresMs: number
   #expiry: { cancel(): void } | undefined
   #renewal: { cancel(): void } | undefined
 
-  /** `sentAtMs`: when the request that granted or renewed the lease was sent. */
+  /** `sentAtMs` is when the request that granted or renewed the lease was sent. */
   constructor(core: ClientCore, id: string, ttlMs: number, sentAtMs: number) {
     this.#core = core
     this.id = id
@@ -51,17 +51,17 @@ export class Lease {
     this.#planRenewal(sentAtMs + Math.min(ttlMs / 3, KEEPING.everyMsMax))
   }
 
-  /** Fires when the lease may be lost, before the store can expire it, and when it is revoked. */
+  /** Aborted when the lease is revoked, and when it may be lost, before the store can expire it. */
   get signal(): AbortSignal {
     return this.#controller.signal
   }
 
-  /** Time until `signal` fires if no further keep-alive succeeds. 0 if the lease is lost. Milliseconds. */
+  /** Milliseconds until `signal` is aborted if no further keep-alive succeeds. 0 if the lease is lost. */
   get remainingMs(): number {
     return this.signal.aborted ? 0 : Math.max(0, this.#expiresMs - this.#core.context.clock.now())
   }
 
-  /** Ends the lease and deletes its keys, in one revision. Succeeds also if the lease no longer exists. */
+  /** Revokes the lease and atomically deletes its keys. Succeeds even if the lease no longer exists. */
   async revoke(options: CallOptions = {}): Promise<void> {
     this.#end('the lease was revoked')
     try {
@@ -75,12 +75,12 @@ export class Lease {
     await this.revoke()
   }
 
-  /** Stops the keep-alives without telling the store. */
+  /** Stops the keep-alives without notifying the store. */
   abandon(why: string): void {
     this.#end(why)
   }
 
-  /** Ends the lease at once if its time is over: the answer may have taken longer than the lease lasts. */
+  /** Schedules the local expiry. If a response took longer than the TTL, the lease expires immediately. */
   #planExpiry(): void {
     const { clock } = this.#core.context
     this.#expiry?.cancel()
@@ -127,7 +127,7 @@ export class Lease {
 const whileHeld = (clock: ClientClock, delayMs: number, callback: () => void): { cancel(): void } =>
   clock.whileHeld?.(delayMs, callback) ?? clock.after(delayMs, callback)
 
-/** The client chooses the id, so that the store recognises a repeated grant. */
+/** Grants a lease. The client chooses the ID, so that the store can recognize a retry. */
 export async function grantLease(core: ClientCore, options: LeaseOptions): Promise<Lease> {
   checkOptions(options, ALLOWED.lease)
   const { ttlMs } = options
@@ -149,7 +149,8 @@ async function grant(core: ClientCore, options: LeaseOptions): Promise<{ lease: 
     try {
       await core.write({ op: 'lease-grant', lease, ttlMs }, { name: 'lease', isRepeatable: true, timeoutMs, signal })
     } catch (error) {
-      // After an unanswered attempt, the existing lease is ours. After a single attempt, another client uses this id: draw a new one.
+      // After a retry, the conflict is with our own earlier attempt. On the first attempt, another client has this ID,
+      // so pick a new one.
       if (!(error instanceof ClientError) || error.code !== 'CONFLICT') throw error
       if (error.attempts === 1) continue
     }
@@ -161,11 +162,11 @@ export interface GrantedLease {
   readonly lease: string
   readonly ttlMs: number
   readonly sentAtMs: number
-  /** Frees the place in the client's limit that was reserved for the request. The lease takes a place of its own. */
+  /** Releases the resource slot that was reserved for the request. The lease registers its own. */
   readonly leavePlace: () => void
 }
 
-/** Creates the lease after its grant was answered. @throws {ClientError} `LEASE_NOT_FOUND` if the answer took longer than the lease lasts. */
+/** Creates the Lease for a successful grant. Throws LEASE_NOT_FOUND if the response took longer than the TTL. */
 export function heldLease(core: ClientCore, { lease: id, ttlMs, sentAtMs, leavePlace }: GrantedLease): Lease {
   leavePlace()
   const lease = new Lease(core, id, ttlMs, sentAtMs)
@@ -176,7 +177,10 @@ export function heldLease(core: ClientCore, { lease: id, ttlMs, sentAtMs, leaveP
   })
 }
 
-/** Needs no session, since a repeated keep-alive does no harm. Does not queue behind other calls, or the lease could expire meanwhile. */
+/**
+ * Renews a lease. Keep-alives are idempotent, so they need no session. They bypass the call queue, where the lease
+ * could expire.
+ */
 export async function keepAlive(
   core: ClientCore,
   lease: string,

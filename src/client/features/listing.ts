@@ -1,4 +1,4 @@
-// Reads of ranges: pages, whole listings and counts.
+// Range reads: single pages, full listings and counts.
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { requiredNumber, successfulJson, unexpected } from '../network/answers.ts'
 import { rangeOf } from '../values/commands.ts'
@@ -15,11 +15,11 @@ import type { TransportResponse } from '../network/transport.ts'
 
 export interface Page {
   readonly entries: readonly Entry[]
-  /** With `separator`: the beginnings of the grouped keys, up to and including the separator. Each occurs once. */
+  /** With `separator`, the distinct common prefixes, each up to and including the separator. */
   readonly prefixes: readonly Key[]
   /** Store revision of the page. */
   readonly revision: number
-  /** Pass it to read the next page. Undefined on the last page. */
+  /** Pass this to read the next page. Undefined on the last page. */
   readonly cursor: string | undefined
 }
 
@@ -56,7 +56,7 @@ function parseCount(response: TransportResponse): number {
   return count
 }
 
-/** The query parameters of a range; none for all keys. */
+/** Returns the query parameters for a range. An unbounded range has none. */
 export function rangeQuery(options: RangeOptions): string[] {
   rangeOf(options)
   return (['prefix', 'from', 'to'] as const).flatMap((name) => {
@@ -65,7 +65,7 @@ export function rangeQuery(options: RangeOptions): string[] {
   })
 }
 
-/** The query parameter of a key: as text if nothing needs escaping, otherwise in base64url. */
+/** Returns the query parameter for a key: plain text if it needs no escaping, and base64url otherwise. */
 export function keyParameter(name: string, key: Key): string {
   const text = boundString(key)
   return PLAIN.test(text) ? `${name}=${text}` : `${name}64=${Buffer.from(text, 'latin1').toString('base64url')}`
@@ -101,7 +101,10 @@ const refuseText = (response: TransportResponse): never => {
   throw unexpected(response, 'its "prefixes" are not a list of texts')
 }
 
-/** Lists a range page by page, at the revision of the first page. Passes that revision to `onRevision` before the first entry. */
+/**
+ * Lists a range page by page, at the revision of the first page. Calls `onRevision` with that revision before yielding
+ * the first entry.
+ */
 export async function* listEntries(
   core: ClientCore,
   options: ListOptions,

@@ -1,5 +1,6 @@
-// Queues for locks and elections. A place in the queue belongs to the connection of its request: when that ends, the node gives the place up.
-// If the node fails, an orphaned place may stay in the queue. The client finds it by its unique owner name and releases it.
+// Acquires locks and election leadership. A queue position is tied to the request's connection, and the node removes it
+// when that connection closes. If the node fails, the position may be orphaned; the client then finds it by its unique
+// owner name and releases it.
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import type { LockKind } from '../../api/commands.ts'
 import { asBuffer } from '../../lib/bytes.ts'
@@ -21,27 +22,32 @@ import { pauseMs } from '../network/retry-policy.ts'
 import type { TransportResponse } from '../network/transport.ts'
 
 export interface LockOptions extends CallOptions {
-  /** Time to live: the lock is lost if the client cannot keep it alive for this long. Milliseconds. Default 15,000. */
+  /** TTL in milliseconds. The lock is lost if the client cannot renew it within this time. Default: 15,000. */
   readonly ttlMs?: number | undefined
-  /** Maximum time in the queue, in addition to `timeoutMs`. 0: rejects with LOCKED at once if the lock is held. Milliseconds. Default: a day. */
+  /**
+   * Maximum time to wait in the queue in milliseconds, in addition to `timeoutMs`. With 0, the call rejects with LOCKED
+   * immediately if the lock is held. Default: one day.
+   */
   readonly waitMs?: number | undefined
-  /** A name for this client, shown to people who look for the holder. At most 200 bytes. Default: its machine and process id. */
+  /** Identifies the holder in `lockInfo` and the CLI, up to 200 bytes. Default: the host name and process ID. */
   readonly owner?: string | undefined
 }
 
 export const LOCK_TTL_MS_DEFAULT = 15_000
 const OWNER_BYTES_MAX = 200
 
-/** The first place in a queue: its holder has the lock. */
+/** The head of a queue, which holds the lock. */
 export interface Held {
   readonly token: number
   readonly lease: Lease
 }
 
-/** A held lock. The client keeps it alive until `release`. Pass it as `fence` to the writes that it protects. */
+/**
+ * A held lock. The client keeps it alive until `release` is called. Pass it as `fence` to the writes that it protects.
+ */
 export class Lock {
   readonly name: Key
-  /** Fencing token: each holder of the lock has a higher one than the holder before. */
+  /** The fencing token. Each holder has a higher token than the previous one. */
   readonly token: number
   readonly #core: ClientCore
   readonly #lease: Lease
@@ -53,12 +59,15 @@ export class Lock {
     this.#lease = held.lease
   }
 
-  /** Fires when the lock may be lost, before another client can acquire it, and when it is released. Stop the protected work then. */
+  /**
+   * Aborted after `release`, and when the lock may be lost, before another client can acquire it. Stop the protected
+   * work when this happens.
+   */
   get signal(): AbortSignal {
     return this.#lease.signal
   }
 
-  /** Releases the lock. Succeeds also if it is already lost. */
+  /** Releases the lock. Succeeds even if it was already lost. */
   async release(options: CallOptions = {}): Promise<void> {
     await leaveQueue(this.#core, { kind: 'lock', name: this.name, held: this }, this.#lease, options)
   }
@@ -94,9 +103,9 @@ async function unlock(core: ClientCore, { kind, name }: Queue, token: number, op
 
 type QueueOptions = LockOptions & { readonly value?: Uint8Array }
 
-/** Waits until the own place is the first in the queue. Rejects with LOCKED after `waitMs`. */
+/** Joins the queue and waits to reach its head. Rejects with LOCKED after `waitMs`. */
 export async function acquire(core: ClientCore, queue: Queue, options: QueueOptions): Promise<Held> {
-  // Reserved before the request: an acquired lock must not exceed the client's limit.
+  // Reserve the resource slot first, so that an acquired lock cannot exceed the client's limit.
   const leavePlace = core.accompany({ close: () => {} })
   try {
     return await queueUp(core, queue, { ...options, leavePlace })
@@ -116,7 +125,7 @@ async function queueUp(
     throw refusal('BAD_PARAMETER', `the option owner must have at most ${OWNER_BYTES_MAX} bytes`)
   const untilMs = clock.now() + waitMs
   for (let attempt = 0; ; attempt++) {
-    // A unique owner name for each attempt identifies its orphaned place.
+    // Each attempt has a unique owner name, which identifies its queue position if it is orphaned.
     const owner = `${options.owner ?? core.context.processName}/${randomId(core.prng)}`
     const leftMs = Math.max(0, Math.ceil(untilMs - clock.now()))
     const sentAtMs = clock.now()
@@ -128,7 +137,7 @@ async function queueUp(
       if (!(error instanceof ClientError) || error.outcome !== 'unknown' || signal?.aborted === true) throw error
       if (!error.retryable && error.code !== 'UNEXPECTED_ANSWER' && error.code !== 'LEASE_NOT_FOUND') throw error
       const isOver = clock.now() >= untilMs
-      // After the wait, only the rest of the call's own time is left.
+      // Once `waitMs` has passed, only the rest of `timeoutMs` is available for cleanup.
       const releaseMs = isOver ? Math.floor(sentAtMs + leftMs + timeoutMs - clock.now()) : timeoutMs
       if (releaseMs > 0) await releaseOwn(core, queue, owner, { timeoutMs: releaseMs, signal })
       if (isOver) throw error
@@ -137,7 +146,7 @@ async function queueUp(
   }
 }
 
-/** Starts the keep-alives. After a long wait, the remaining time to live is unknown: a first keep-alive restarts it. */
+/** Starts the keep-alives. After a long wait the remaining TTL is unknown, so an immediate keep-alive resets it. */
 async function held(core: ClientCore, facts: GrantedLease & { readonly token: number }): Promise<Held> {
   const { token, lease, ttlMs } = facts
   const { clock } = core.context
@@ -148,7 +157,7 @@ async function held(core: ClientCore, facts: GrantedLease & { readonly token: nu
       await keepAlive(core, lease, { timeoutMs: Math.max(1, Math.min(core.timeoutMs, Math.floor(ttlMs))) })
     } catch (error) {
       if (!(error instanceof ClientError) || error.code !== 'LEASE_NOT_FOUND') throw error
-      // The lock expired before the caller had it. This error makes the caller queue again.
+      // The lock expired before it was returned to the caller. This error causes another attempt.
       throw new ClientError('LEASE_NOT_FOUND', 'the lock expired before the answer came', {
         outcome: 'unknown',
         retryable: true,
@@ -177,7 +186,7 @@ function lockRequest(queue: Queue, facts: LockFacts): HttpRequest<{ token: numbe
     kind: 'write',
     method: 'POST',
     path: pathOf(queue),
-    // `timeout` limits the time to enter the queue; `wait`, in the body, the time in it.
+    // `timeout` limits the time to join the queue. `wait`, in the body, limits the time spent in it.
     query: [`timeout=${timeoutMs}ms`],
     headers: { 'content-type': 'application/json' },
     body: () => Buffer.from(JSON.stringify(body)),
@@ -192,7 +201,7 @@ function lockRequest(queue: Queue, facts: LockFacts): HttpRequest<{ token: numbe
   }
 }
 
-/** The JSON member of a value: text if its bytes are UTF-8, otherwise base64url. */
+/** Encodes a value as a JSON field: text if it is valid UTF-8, and base64url otherwise. */
 function valueMember(value: Uint8Array): { value: string } | { value64: string } {
   try {
     return { value: decodeText(value) }
@@ -201,20 +210,20 @@ function valueMember(value: Uint8Array): { value: string } | { value64: string }
   }
 }
 
-/** A place in the queue of a lock. */
+/** The holder of a lock, or one of its waiters. */
 export interface LockPlace {
-  /** Fencing token. */
+  /** The fencing token. */
   readonly token: number
-  /** The `owner` option of the request, `/`, and a random id. */
+  /** The request's `owner` option, followed by `/` and a random ID. */
   readonly owner: string
-  /** Id of the lease that keeps the place. */
+  /** ID of the lease that holds this queue position. */
   readonly lease: string
 }
 
 export interface LockInfo {
   /** Undefined if the lock is free. */
   readonly holder: LockPlace | undefined
-  /** The waiting clients, the next holder first. */
+  /** The waiters, starting with the next holder. */
   readonly queue: readonly LockPlace[]
 }
 
@@ -232,11 +241,11 @@ const refusePlace = (response: TransportResponse): never => {
 
 /** The leader of an election. */
 export interface Leader {
-  /** Fencing token: each leader has a higher one than the leader before. */
+  /** The fencing token. Each leader has a higher token than the previous one. */
   readonly token: number
-  /** The `owner` option of its campaign, `/`, and a random id. */
+  /** The campaign's `owner` option, followed by `/` and a random ID. */
   readonly owner: string
-  /** The value that it proclaims. */
+  /** The value that the leader has published. */
   readonly value: Uint8Array
 }
 
@@ -261,7 +270,9 @@ export function leaderOf(value: unknown): Leader | undefined {
     : { token: place.token, owner: place.owner, value: proclaimed }
 }
 
-/** Releases the orphaned place of an unanswered attempt. If that fails, the place expires after its time to live. */
+/**
+ * Releases the queue position of an attempt whose response was lost. If that fails, the position expires after its TTL.
+ */
 async function releaseOwn(core: ClientCore, queue: Queue, owner: string, options: CallOptions): Promise<void> {
   try {
     const places =

@@ -1,5 +1,5 @@
-// A copy of a range in memory, updated by a watch. If the watch fails with COMPACTED, the mirror lists the range again and reports the
-// differences to its listeners.
+// An in-memory copy of a prefix, updated by a watch. If the watch fails with COMPACTED, the mirror lists the prefix
+// again and reports the differences to its listeners.
 import { boundString, keyString } from '../values/key-path.ts'
 import type { Key } from '../values/key-path.ts'
 import type { KeyString } from '../../lib/bytes.ts'
@@ -22,7 +22,7 @@ export interface MirrorChange {
 
 type Listener = (change: MirrorChange) => void
 
-/** A copy in memory of all entries below a prefix. Do not change the values: they are not copied. */
+/** An in-memory copy of all entries under a prefix. The values are shared, so do not modify them. */
 export class Mirror implements Iterable<readonly [Key, Entry]> {
   readonly #core: ClientCore
   readonly #prefix: Key
@@ -50,22 +50,22 @@ export class Mirror implements Iterable<readonly [Key, Entry]> {
       this.#onFailure = reject
     })
     this.#ended = this.#run().finally(() => unlisten?.())
-    // Reading these promises is optional: a failure must not become an unhandled rejection.
+    // Callers need not await these promises, so a failure must not become an unhandled rejection.
     this.#ready.catch(() => {})
     this.#ended.catch(() => {})
   }
 
-  /** Resolves when the mirror is complete. Rejects if it fails before that. */
+  /** Resolves when the initial listing has been loaded. Rejects if loading fails. */
   get ready(): Promise<void> {
     return this.#ready
   }
 
-  /** Resolves when the mirror is closed. Rejects if it cannot be updated any more. */
+  /** Resolves when the mirror is closed. Rejects if it can no longer be updated. */
   get ended(): Promise<void> {
     return this.#ended
   }
 
-  /** Store revision that the mirror shows. 0 until it is complete. */
+  /** The store revision that the mirror reflects. 0 until it is ready. */
   get revision(): number {
     return this.#revision
   }
@@ -83,7 +83,7 @@ export class Mirror implements Iterable<readonly [Key, Entry]> {
     return this.#entries.has(keyString(key))
   }
 
-  /** Iterates in the byte order of the keys. */
+  /** Iterates in key byte order. */
   *[Symbol.iterator](): Generator<readonly [Key, Entry], void> {
     const keys = [...this.#entries.keys()].sort()
     for (const key of keys) {
@@ -92,13 +92,16 @@ export class Mirror implements Iterable<readonly [Key, Entry]> {
     }
   }
 
-  /** Calls `listener` after each change, also for each entry of the initial listing. Returns a function that removes the listener. */
+  /**
+   * Calls `listener` after each change, including once for each entry in the initial listing. Returns a function that
+   * removes the listener.
+   */
   onChange(listener: Listener): () => void {
     this.#listeners.add(listener)
     return () => this.#listeners.delete(listener)
   }
 
-  /** Ends the updates. The entries stay readable. */
+  /** Stops the updates. The entries remain readable. */
   async close(): Promise<void> {
     this.#controller.abort()
     await this.#ended.catch(() => {})
@@ -119,7 +122,8 @@ export class Mirror implements Iterable<readonly [Key, Entry]> {
         } catch (error) {
           if (!(error instanceof ClientError)) throw error
           if (error.code === 'COMPACTED') continue
-          // Like a watch, a mirror that was complete outlives any outage. One may come while it reads the range again.
+          // Once ready, a mirror must survive any outage, including one that occurs while it is listing the prefix
+          // again.
           if (this.#revision === 0 || !error.retryable || signal.aborted) throw error
           await pause(context, pauseMs(pauses++, 0, context.prng), signal)
         }
@@ -134,7 +138,10 @@ export class Mirror implements Iterable<readonly [Key, Entry]> {
   async #follow(onComplete: () => void): Promise<void> {
     const { signal } = this.#controller
     const options = { prefix: this.#prefix, initial: true, timeoutMs: this.#timeoutMs, signal }
-    /** Keys of the listing. When it is complete, the mirror removes all others. Undefined from then on. */
+    /**
+     * The keys seen in the current listing. When the listing ends, all other keys are removed and this becomes
+     * undefined.
+     */
     let seen: Set<KeyString> | undefined = new Set()
     for await (const event of new Watcher(this.#core, options).untilClosed) {
       if (event.kind === 'sync') {

@@ -16,9 +16,9 @@ import { wrongResult } from '../values/refusals.ts'
 const POLL_MS = { first: 50, max: 1_000 }
 
 export interface PurgeResult extends PurgeStatus {
-  /** The revision of the store, which a purge does not change. */
+  /** The store revision, which a purge does not change. */
   readonly revision: number
-  /** The `modRevision` of the current value, which stays. Null if the key does not exist. */
+  /** The `modRevision` of the current value, which is kept. Null if the key does not exist. */
   readonly currentRevision: number | null
 }
 

@@ -1,4 +1,4 @@
-// Converts results of commands into the results of the client's calls.
+// Converts command results into the results of client calls.
 import type { CommandResult, RangeResult, TxnOperationResult } from '../../api/command-results.ts'
 import type { DeleteResult, PutResult } from '../network/answers.ts'
 import { wrongResult } from '../values/refusals.ts'
@@ -9,14 +9,14 @@ import type { Key } from '../values/key-path.ts'
 export interface DeleteRangeResult {
   /** Number of deleted keys. */
   readonly deleted: number
-  /** Store revision after the call. All keys were deleted in this one. */
+  /** Store revision after the call. All keys were deleted at this revision. */
   readonly revision: number
 }
 
 export interface AddResult {
-  /** The sum. */
+  /** The counter's new value. */
   readonly value: bigint
-  /** Store revision of this write: the new `revision` of the key. */
+  /** Store revision of this write, which is also the key's new `revision`. */
   readonly revision: number
 }
 
@@ -25,7 +25,7 @@ export interface RangeAnswer {
   readonly entries: readonly Entry[]
   /** Number of `entries`. */
   readonly count: number
-  /** The range has more entries than `limit`. */
+  /** True if the range has more than `limit` entries. */
   readonly more: boolean
 }
 

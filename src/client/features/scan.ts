@@ -1,5 +1,5 @@
-// Reads a whole range over one connection. The node holds the state of one revision for it, so the history may be compacted meanwhile. If the
-// connection breaks, the next one goes on at the same revision, as long as its history is kept.
+// Streams a whole range over one connection. The node pins one revision for the scan, so compaction does not affect it.
+// If the connection breaks, the scan resumes at the same revision, provided that it has not been compacted.
 import { keyToBytes } from '../../lib/bytes.ts'
 import { storeRevision } from '../network/answers.ts'
 import { ClientError, isRetryableHere } from '../values/client-error.ts'
@@ -13,12 +13,12 @@ import { ALLOWED, checkOptions } from '../values/option-checks.ts'
 import type { ScanOptions } from '../values/options.ts'
 import { NEW_CONNECTION, StreamEnd, streamDocuments } from '../network/streams.ts'
 
-/** The entries of a range at one revision, in the byte order of their keys. Read it with a single `for await` loop. */
+/** The entries of a range at one revision, in key byte order. Consume it with a single `for await` loop. */
 export class Scan implements AsyncIterable<Entry> {
   readonly #core: ClientCore
   readonly #options: ScanOptions
   #revision: number | undefined
-  /** The last entry that the loop has got. */
+  /** The last entry yielded. */
   #last: Entry | undefined
 
   constructor(core: ClientCore, options: ScanOptions) {
@@ -29,7 +29,7 @@ export class Scan implements AsyncIterable<Entry> {
     this.#revision = options.revision
   }
 
-  /** The revision of all entries. Undefined until the first one is read, or the end of an empty range. */
+  /** The revision of the scan. Undefined until the first entry is read or an empty scan ends. */
   get revision(): number | undefined {
     return this.#revision
   }
@@ -48,7 +48,7 @@ export class Scan implements AsyncIterable<Entry> {
         if (this.#last === undefined) this.#revision = this.#options.revision ?? storeRevision(head)
       },
     }
-    /** The next entry repeats the last one of the connection before. */
+    /** True if the next entry duplicates the last one from the previous connection. */
     let isRepeated = false
     try {
       for await (const document of streamDocuments(this.#core, request)) {
@@ -71,7 +71,10 @@ export class Scan implements AsyncIterable<Entry> {
     end.check('scan')
   }
 
-  /** After a break, the range begins with the last entry: the key behind it may be longer than a request allows. */
+  /**
+   * After a disconnect, the scan resumes at the last key itself, because its successor could exceed the key length
+   * limit.
+   */
   #query(): readonly string[] {
     const { revision } = this.#options
     if (this.#last === undefined)

@@ -1,5 +1,5 @@
-// Optimistic transactions. A run reads at one store revision and buffers its writes. The commit is one atomic command: it writes only if every
-// key that was read still has the same revision. Otherwise the function runs again.
+// Optimistic transactions. Each attempt reads at one store revision and buffers its writes. The commit is a single
+// atomic command that succeeds only if every key read is unchanged; otherwise the function is called again.
 import type { Compare, TxnOperation } from '../../api/commands.ts'
 import { rangeOfKey } from '../../api/ranges.ts'
 import type { KeyString } from '../../lib/bytes.ts'
@@ -19,7 +19,10 @@ import { pauseMs } from '../network/retry-policy.ts'
 import type { TransportResponse } from '../network/transport.ts'
 
 export interface TransactionOptions extends NotedOptions {
-  /** Maximum number of runs before CONFLICT is thrown. Default 16. `timeoutMs` applies to each read and each commit, not to the whole. */
+  /**
+   * Maximum number of attempts before rejecting with CONFLICT. Default: 16. `timeoutMs` applies to each read and commit
+   * separately.
+   */
   readonly attempts?: number | undefined
   /** Commits only while this lock is held. */
   readonly fence?: FenceOption | undefined
@@ -35,11 +38,14 @@ interface Reading {
 
 const requiredRevision = (response: TransportResponse): number => requiredNumber(response, 'quorate-revision')
 
-/** The argument of a transaction's function. Its writes are buffered, and applied together after the function has returned. */
+/**
+ * The argument passed to a transaction function. Writes are buffered, and applied atomically after the function
+ * returns.
+ */
 export class Transaction {
   readonly #core: ClientCore
   readonly #options: CallOptions
-  /** The revision of each key when it was first read; 0 if it did not exist. */
+  /** The revision of each key when it was first read, or 0 if it did not exist. */
   readonly #read = new Map<KeyString, { readonly revision: number; readonly entry: Entry | undefined }>()
   readonly #writes = new Map<KeyString, { readonly operation: TxnOperation; readonly entry: Entry | undefined }>()
   #first: Promise<Reading> | undefined
@@ -50,8 +56,8 @@ export class Transaction {
   }
 
   /**
-   * Reads a key, at the store revision of the transaction's first read. Returns undefined if it does not exist. A key that the transaction
-   * has written is returned as written, with a `revision` of 0.
+   * Reads a key at the store revision of the transaction's first read. Resolves with undefined if the key does not
+   * exist. For a key written in this transaction, returns the buffered value with a `revision` of 0.
    */
   async get(key: Key): Promise<Entry | undefined> {
     const name = keyString(key)
@@ -59,7 +65,7 @@ export class Transaction {
     if (written !== undefined) return written.entry
     const known = this.#read.get(name)
     if (known !== undefined) return known.entry
-    // The first read determines the store revision of all further ones.
+    // The first read fixes the store revision for all later reads.
     const first = this.#first
     const reading = this.#fetch(key, first === undefined ? undefined : (await first).revision)
     this.#first ??= reading
@@ -101,9 +107,9 @@ export class Transaction {
     this.#writes.set(operation.key, { operation, entry: undefined })
   }
 
-  /** Called by the client after the function has returned. False if a key that was read has changed. */
+  /** Called by the client after the function returns. Resolves with false if a key that was read has changed. */
   async commit(fence: FenceOption | undefined, note?: string): Promise<boolean> {
-    // All reads are of one revision: without writes there is nothing to check.
+    // All reads share one revision, so a read-only transaction needs no validation.
     if (this.#writes.size === 0) return true
     const compares: Compare[] = []
     for (const [key, { revision }] of this.#read)
@@ -121,7 +127,10 @@ export class Transaction {
 
 const PUT_OPTIONS = new Set(['ttlMs', 'lease', 'contentType'])
 
-/** Runs the function until its transaction commits, with pauses between the runs. Resolves with the function's result. */
+/**
+ * Calls the function until its transaction commits, with a backoff between attempts. Resolves with the function's
+ * result.
+ */
 export async function runTransaction<T>(
   core: ClientCore,
   body: (transaction: Transaction) => Promise<T> | T,
@@ -135,7 +144,7 @@ export async function runTransaction<T>(
       const value = await body(transaction)
       if (await transaction.commit(fence, note)) return value
     } catch (error) {
-      // The revision of the first read has been compacted during this run. Run again, as after a change.
+      // The revision of the first read was compacted during this attempt. Retry, as after a conflict.
       if (!(error instanceof ClientError) || error.code !== 'COMPACTED') throw error
     }
     if (attempt >= attempts) {

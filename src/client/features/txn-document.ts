@@ -1,4 +1,4 @@
-// Transactions in the JSON of the HTTP interface, as the command line gets them.
+// Sends transactions written in the JSON format of the HTTP API, as the CLI accepts them.
 import { successfulJson } from '../network/answers.ts'
 import type { JsonObject } from '../values/json.ts'
 import type { HttpRequest } from '../network/requests.ts'

@@ -1,5 +1,5 @@
-// The parts of a transaction: comparisons (`when`) and operations (`op`), as plain data. Each operation has the type of its result, so that the
-// results of a transaction are a typed tuple.
+// The building blocks of a transaction: comparisons (`when`) and operations (`op`). Each operation carries its result
+// type, so the results of a transaction form a typed tuple.
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import type { Compare, CompareOperator, KeyRange, TxnOperation } from '../../api/commands.ts'
 import type { TxnOperationResult } from '../../api/command-results.ts'
@@ -25,7 +25,7 @@ import type { Lifetime, PutOptions, RangeOptions } from '../values/options.ts'
 import { addResult, deleteRangeResult, deleteResult, putResult, rangeAnswer } from './results.ts'
 import type { AddResult, DeleteRangeResult, RangeAnswer } from './results.ts'
 
-/** An operation of a transaction, made by `op`. */
+/** An operation in a transaction, created with `op`. */
 export interface TxnStep<R> {
   readonly operation: TxnOperation
   /** Converts the result of this operation. */
@@ -37,9 +37,9 @@ export type TxnPutOptions = Lifetime & Pick<PutOptions, 'contentType' | 'prev'>
 export interface TxnRangeOptions extends RangeOptions {
   /** Maximum number of entries. Default 100, at most 1,000. */
   readonly limit?: number | undefined
-  /** Descending order of keys. */
+  /** Returns keys in descending order. */
   readonly reverse?: boolean | undefined
-  /** Omits the values: entries have an empty `value`. */
+  /** Returns entries with an empty `value`. */
   readonly keysOnly?: boolean | undefined
 }
 
@@ -50,7 +50,7 @@ const TXN_ALLOWED = {
   bounds: new Set(['prefix', 'from', 'to']),
 } as const
 
-/** Makes the operations of a transaction. Each operation sees the changes of those before it. */
+/** Creates transaction operations. Each operation sees the effects of the previous ones. */
 export const op = {
   /** Writes a value. */
   put(key: Key, value: string | Uint8Array, options: TxnPutOptions = {}): TxnStep<PutResult> {
@@ -64,7 +64,7 @@ export const op = {
     return { operation: deleteCommand(key, options), read: (result) => deleteResult(result, key) }
   },
 
-  /** Deletes all keys of a range. */
+  /** Deletes all keys in a range. */
   deleteRange(options: RangeOptions): TxnStep<DeleteRangeResult> {
     checkOptions(options, TXN_ALLOWED.bounds)
     return { operation: deleteRangeCommand(options), read: deleteRangeResult }
@@ -92,7 +92,7 @@ export const op = {
     }
   },
 
-  /** Reads the entries of a range, up to `limit`. */
+  /** Reads up to `limit` entries from a range. */
   range(options: TxnRangeOptions): TxnStep<RangeAnswer> {
     checkOptions(options, TXN_ALLOWED.range)
     const { limit = WIRE_LIMITS.pageEntriesDefault, reverse = false, keysOnly = false } = options
@@ -107,7 +107,7 @@ export const op = {
     }
   },
 
-  /** Counts the keys of a range. */
+  /** Counts the keys in a range. */
   count(options: RangeOptions): TxnStep<number> {
     checkOptions(options, TXN_ALLOWED.bounds)
     const range = rangeOf(options)
@@ -121,25 +121,25 @@ export const op = {
   },
 } as const
 
-/** Makes comparisons of one key, or of every key of a range. */
+/** Creates comparisons on one key, or on every key in a range. */
 export interface Comparison {
-  /** Compares the `version` of the entry; 0 if the key does not exist. */
+  /** Compares the entry's `version`, which is 0 if the key does not exist. */
   version(operator: CompareOperator, operand: number): Compare
-  /** Compares the `createRevision` of the entry; 0 if the key does not exist. */
+  /** Compares the entry's `createRevision`, which is 0 if the key does not exist. */
   createRevision(operator: CompareOperator, operand: number): Compare
-  /** Compares the `revision` of the entry; 0 if the key does not exist. */
+  /** Compares the entry's `revision`, which is 0 if the key does not exist. */
   revision(operator: CompareOperator, operand: number): Compare
-  /** Compares the bytes of the value. Never holds for a key that does not exist, not even with `!=`. */
+  /** Compares the value bytewise. Always fails for a missing key, even with `!=`. */
   value(operator: CompareOperator, operand: string | Uint8Array): Compare
-  /** Compares the lease of the entry with a `Lease`, the id of one, or undefined for none. */
+  /** Compares the entry's lease with a `Lease`, a lease ID, or undefined for no lease. */
   lease(operator: CompareOperator, operand: string | { readonly id: string } | undefined): Compare
-  /** Holds if the key exists. */
+  /** Succeeds if the key exists. */
   readonly exists: Compare
-  /** Holds if the key does not exist. */
+  /** Succeeds if the key does not exist. */
   readonly isAbsent: Compare
 }
 
-/** Starts a comparison of one key, or of every key of a range: `{ prefix }` or `{ from, to }`. */
+/** Starts a comparison on one key, or on every key in a range (`{ prefix }` or `{ from, to }`). */
 export function when(keys: Key | RangeOptions): Comparison {
   const range: KeyRange =
     typeof keys === 'string' || keys instanceof Uint8Array ? rangeOfKey(keyString(keys)) : rangeOf(keys)

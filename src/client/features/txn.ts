@@ -1,4 +1,4 @@
-// The builder of atomic transactions: comparisons, operations if all of them hold, operations otherwise.
+// The builder for atomic if/then/else transactions.
 import type { Compare, TxnCommand, TxnOperation } from '../../api/commands.ts'
 import type { TxnResult } from '../../api/command-results.ts'
 import { ClientError, refusal } from '../values/client-error.ts'
@@ -16,10 +16,12 @@ export interface CommitOptions extends NotedOptions {
 
 type Steps = readonly TxnStep<unknown>[]
 
-/** The results of the operations, in their order. */
+/** The results of the operations, in order. */
 export type ResultsOf<S extends Steps> = { -readonly [At in keyof S]: S[At] extends TxnStep<infer R> ? R : never }
 
-/** `succeeded`: all comparisons held, and `results` are those of `then`. Otherwise they are those of `else`. */
+/**
+ * If `succeeded` is true, all comparisons succeeded and `results` come from `then`. Otherwise they come from `else`.
+ */
 export type TxnOutcome<Then extends Steps, Else extends Steps> =
   | { readonly succeeded: true; readonly revision: number; readonly results: ResultsOf<Then> }
   | { readonly succeeded: false; readonly revision: number; readonly results: ResultsOf<Else> }
@@ -38,7 +40,9 @@ export class Txn<Then extends Steps = readonly [], Else extends Steps = readonly
     this.#else = otherwise
   }
 
-  /** Adds comparisons, made by `when`. If all hold, `then` is executed, otherwise `else`. Without comparisons: always `then`. */
+  /**
+   * Adds comparisons created with `when`. `then` runs if all of them succeed or there are none; otherwise `else` runs.
+   */
   if(...compares: readonly Compare[]): Txn<Then, Else> {
     for (const compare of compares as readonly unknown[]) {
       const isMade = typeof compare === 'object' && compare !== null && 'operand' in compare
@@ -47,8 +51,8 @@ export class Txn<Then extends Steps = readonly [], Else extends Steps = readonly
     return new Txn(this.#core, [...this.#compares, ...compares], this.#then, this.#else)
   }
 
-  /** Sets the operations, made by `op`, to execute if all comparisons hold. */
-  // `await` takes an object with this method for a promise, and calls it with functions. So the first check catches a missing `commit()`.
+  /** Sets the operations, created with `op`, to run if all comparisons succeed. */
+  // `await` treats the builder as a promise and calls this method with functions, which reveals a missing `commit()`.
   // oxlint-disable-next-line unicorn/no-thenable
   then<const S extends Steps>(...steps: S): Txn<S, Else> {
     for (const step of steps as readonly unknown[]) {
@@ -59,13 +63,13 @@ export class Txn<Then extends Steps = readonly [], Else extends Steps = readonly
     return new Txn(this.#core, this.#compares, steps, this.#else)
   }
 
-  /** Sets the operations to execute if a comparison does not hold. */
+  /** Sets the operations to run if any comparison fails. */
   else<const S extends Steps>(...steps: S): Txn<Then, S> {
     checkSteps(steps)
     return new Txn(this.#core, this.#compares, this.#then, steps)
   }
 
-  /** Makes this transaction an operation of another one. */
+  /** Turns this transaction into an operation for use inside another transaction. */
   nested(): TxnStep<TxnOutcome<Then, Else>> {
     return {
       operation: this.#command(),
@@ -76,7 +80,7 @@ export class Txn<Then extends Steps = readonly [], Else extends Steps = readonly
     }
   }
 
-  /** Executes the transaction: atomically, and in one store revision. */
+  /** Executes the transaction atomically, at a single store revision. */
   async commit(options: CommitOptions = {}): Promise<TxnOutcome<Then, Else>> {
     checkOptions(options, ALLOWED.commit)
     const { timeoutMs, signal, note, fence } = options

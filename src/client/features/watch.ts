@@ -1,5 +1,6 @@
-// Watches: every change of a range once and in order, also when nodes fail. A new connection starts at the first revision that was not
-// delivered completely, and skips its delivered events. All nodes send the events of a revision in the same order.
+// Delivers every change to a range exactly once and in order, across node failures. A new connection resumes at the
+// first revision that was not fully delivered, and skips the events already delivered from it. This works because all
+// nodes send the events of a revision in the same order.
 import { rangeOfKey } from '../../api/ranges.ts'
 import { keyToBytes } from '../../lib/bytes.ts'
 import { ClientError, isRetryableHere, refusal } from '../values/client-error.ts'
@@ -17,17 +18,25 @@ import { isErrorCode } from '../network/retry-policy.ts'
 import { streamDocuments } from '../network/streams.ts'
 
 export interface WatchOptions extends RangeOptions {
-  /** Watches a single key. Not together with a range. */
+  /** Watches a single key. Cannot be combined with a range. */
   readonly key?: Key | undefined
-  /** Starts with the changes of this revision. Default: now. The watch fails with COMPACTED if that history has been compacted. */
+  /**
+   * The first revision to deliver. Default: the next change. The watch fails with COMPACTED if the revision has been
+   * compacted.
+   */
   readonly revision?: number | undefined
-  /** Starts with a `put` event for each existing entry, followed by one `sync` event. Not together with `revision`. */
+  /**
+   * Starts with a `put` event for each existing entry, followed by one `sync` event. Cannot be combined with
+   * `revision`.
+   */
   readonly initial?: boolean | undefined
   /** Adds the replaced or deleted entry to each event, as `previous`. */
   readonly prev?: boolean | undefined
-  /** Time limit of the first connection. Later ones have none. Milliseconds. Default: the client's `timeoutMs`. */
+  /**
+   * Timeout for the first connection in milliseconds. Reconnection has no timeout. Default: the client's `timeoutMs`.
+   */
   readonly timeoutMs?: number | undefined
-  /** Ends the watch: its loop throws ABORTED. */
+  /** Aborts the watch. The `for await` loop then throws ABORTED. */
   readonly signal?: AbortSignal | undefined
 }
 
@@ -35,16 +44,16 @@ export type WatchEvent =
   | {
       readonly kind: 'put'
       readonly key: Key
-      /** Store revision of the change. All changes of a transaction have the same one. */
+      /** Store revision of the change. All changes in a transaction share one revision. */
       readonly revision: number
       readonly entry: Entry
       readonly previous: Entry | undefined
     }
   | { readonly kind: 'delete'; readonly key: Key; readonly revision: number; readonly previous: Entry | undefined }
-  /** With `initial`: the events so far were the entries at this revision. From here on, events are changes. */
+  /** With `initial`, marks the end of the existing entries as of this revision. All later events are changes. */
   | { readonly kind: 'sync'; readonly revision: number }
 
-/** A watch. Read it with a single `for await` loop. Leaving the loop ends the watch. */
+/** A watch. Consume it with a single `for await` loop. Leaving the loop closes the watch. */
 export class Watcher implements AsyncIterableIterator<WatchEvent> {
   readonly #core: ClientCore
   readonly #options: WatchOptions
@@ -52,16 +61,19 @@ export class Watcher implements AsyncIterableIterator<WatchEvent> {
   readonly #controller = new AbortController()
   readonly #events: AsyncGenerator<WatchEvent, void>
   readonly #leave: () => void
-  /** The first event, requested at construction: a watch "from now" starts when it is created, not when it is read. */
+  /**
+   * The first event is requested in the constructor, so that a watch starts when it is created rather than when it is
+   * first read.
+   */
   #first: Promise<IteratorResult<WatchEvent, void>> | undefined
   #end: 'aborted' | 'client closed' | 'closed' | undefined
-  /** First revision of the next connection. Undefined: from now. */
+  /** The revision at which the next connection resumes. Undefined means the current revision. */
   #next: number | undefined
-  /** Events of the revision `#next` that were delivered already. */
+  /** Number of events already delivered from revision `#next`. */
   #delivered = 0
   #isLooped = false
 
-  /** `isBackground`: once `initial` is over, the watch does not keep the process alive. */
+  /** With `isBackground`, the watch does not keep the process alive after the initial listing. */
   constructor(core: ClientCore, options: WatchOptions, { isBackground = false } = {}) {
     checkOptions(options, ALLOWED.watch)
     const { key, revision, initial, signal } = options
@@ -85,13 +97,13 @@ export class Watcher implements AsyncIterableIterator<WatchEvent> {
     if (signal?.aborted === true) this.#finish('aborted')
     this.#events = this.#run()
     this.#first = this.#events.next()
-    // The reader gets the error from `next`. Without this, Node.js reports an unhandled rejection if there is no reader yet.
+    // The consumer receives the error from `next`. This handler prevents an unhandled rejection until then.
     this.#first.catch(() => {})
   }
 
   /**
-   * All changes up to this revision have been delivered. To continue in another watch, start it at the next revision. Undefined until the
-   * first event or sign of life from a node.
+   * All changes up to this revision have been delivered. To resume in another watch, start at the next revision.
+   * Undefined until the first event or progress message.
    */
   get revision(): number | undefined {
     return this.#next === undefined ? undefined : this.#next - 1
@@ -103,7 +115,7 @@ export class Watcher implements AsyncIterableIterator<WatchEvent> {
     return this
   }
 
-  /** The same events, for a loop that must fail with CLOSED when the client is closed. */
+  /** The same events, but the loop throws CLOSED when the client is closed. */
   get untilClosed(): AsyncIterable<WatchEvent> {
     return { [Symbol.asyncIterator]: () => this }
   }
@@ -119,7 +131,7 @@ export class Watcher implements AsyncIterableIterator<WatchEvent> {
     return this.#events.return()
   }
 
-  /** Ends the watch. Its loop ends without an error. */
+  /** Closes the watch. The `for await` loop ends normally. */
   close(): void {
     this.#finish('closed')
   }
@@ -174,7 +186,7 @@ export class Watcher implements AsyncIterableIterator<WatchEvent> {
     const { signal } = this.#controller
     const isBackground = this.#isBackground
     const request = { name: 'watch', path: '/v1/watch', query: () => this.#query(), signal, timeoutMs, isBackground }
-    /** Position of this connection: the revision of its last event, and the number of events with that revision. */
+    /** The revision of this connection's last event, and the number of events received for that revision. */
     let at = { revision: -1, count: 0 }
     for await (const document of streamDocuments(this.#core, request)) {
       const { event, revision } = document
@@ -185,13 +197,13 @@ export class Watcher implements AsyncIterableIterator<WatchEvent> {
         at = number === at.revision ? { revision: number, count: at.count + 1 } : { revision: number, count: 1 }
         if (!this.#isNew(at)) continue
         const change = changeOf(document, event, number, this.#options.key)
-        // Before the `yield`: a reader that leaves the loop has received this event.
+        // Advance before yielding, because a consumer that leaves the loop has still received this event.
         this.#advance(at, document['id'] === number)
         yield change
       } else if (event === 'compacted' || (event === 'problem' && document['code'] !== 'UNAUTHENTICATED'))
         throw endOf(document)
-      // After `lagging` the node ends the stream, and the next connection continues. So it does when the token has ended: there may be a new
-      // one. Unknown events are ignored.
+      // After `lagging` or an expired token, the node closes the stream and the watch reconnects, possibly with a new
+      // token. Unknown events are ignored.
     }
   }
 
@@ -213,7 +225,7 @@ export class Watcher implements AsyncIterableIterator<WatchEvent> {
     this.#delivered = isLast ? 0 : count
   }
 
-  /** All events up to this revision have been delivered. */
+  /** Records that all events up to this revision have been delivered. */
   #whole(revision: number): void {
     if (this.#next !== undefined && revision < this.#next) return
     this.#next = revision + 1
@@ -247,7 +259,7 @@ const unreadable = (why: string): ClientError =>
     retryable: isRetryableHere('UNEXPECTED_ANSWER'),
   })
 
-/** The error in the last line of a stream. */
+/** Converts the final error line of a stream. */
 function endOf(document: JsonObject): ClientError {
   const { event, code, detail, compactRevision } = document
   if (event === 'compacted') {

@@ -1,4 +1,5 @@
-// The writes of keys, ranges and leases. The methods of Client return these promises as they are: another one would make small writes slower.
+// Writes to keys, ranges and leases. Client returns these promises directly, because an extra promise would slow small
+// writes.
 import type { DeleteResult, PutResult } from '../network/answers.ts'
 import type { ClientCore } from '../core.ts'
 import { deleteRequest, putRequest } from '../network/requests.ts'
@@ -28,7 +29,7 @@ export async function put(
   const { timeoutMs, signal, prev, note } = options
   const command = putCommand(key, value, options)
   const request = { name: 'put', timeoutMs, signal, note }
-  // Only `prev` can make the answer too large for a session. All other puts skip that check, which costs a promise.
+  // Only `prev` can make the result too large for a session. Plain puts skip that check, which saves a promise.
   if (prev === true || !core.remarks.isSilent(note)) return putResult(await core.write(command, request), key)
   return putResult(core.answer('put', await core.writeNumbered(command, request)), key)
 }
@@ -79,7 +80,7 @@ export async function compact(core: ClientCore, revision: number, options: CallO
   return result.revision
 }
 
-/** Resolves with the revision of the store. */
+/** Resolves with the store revision. */
 export async function advanceRevision(core: ClientCore, revision: number, options: CallOptions): Promise<number> {
   const result = await core.write({ op: 'advance-revision', revision }, { ...options, name: 'advanceRevision' })
   if (result.kind !== 'advanced') throw wrongResult('advanceRevision', result)

@@ -1,9 +1,10 @@
-// One listener for each AbortSignal, shared by all calls that use it: Node.js warns of a leak from the eleventh listener on.
+// Shares one listener per AbortSignal among all calls that use it, because Node.js warns about a leak when a signal has
+// more than ten listeners.
 
 export class AbortListeners {
   readonly #callbacks = new WeakMap<AbortSignal, Set<() => void>>()
 
-  /** Calls `callback` once when the signal fires. Returns a function that removes it. */
+  /** Calls `callback` once when the signal is aborted. Returns a function that removes the callback. */
   add(signal: AbortSignal, callback: () => void): () => void {
     let callbacks = this.#callbacks.get(signal)
     if (callbacks === undefined) {

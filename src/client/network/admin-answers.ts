@@ -1,4 +1,4 @@
-// Parses the status of nodes and of the cluster. Every field is checked.
+// Parses and validates the responses of the status and administration routes.
 import type { MembersAnswer } from '../../api/documents/members.ts'
 import type { ClusterStatus, MemberStatus, NodeRole, NodeStatus } from '../../api/documents/status.ts'
 import { FailedAnswer, problem, successfulJson, unexpected } from './answers.ts'
@@ -7,11 +7,11 @@ import type { JsonObject } from '../values/json.ts'
 import type { TransportResponse } from './transport.ts'
 
 export interface VersionInfo {
-  /** Release of Quorate, such as 0.1.0. */
+  /** The Quorate release, such as 0.1.0. */
   readonly version: string
-  /** Version of Node.js, such as v20.20.2. */
+  /** The Node.js version, such as v20.20.2. */
   readonly node: string
-  /** Version of the HTTP interface. */
+  /** The HTTP API version. */
   readonly api: number
 }
 
@@ -53,7 +53,10 @@ export function parseCluster(response: TransportResponse): ClusterStatus {
   }
 }
 
-/** Release 0.1.0 does not send the fields of cluster versions. It supports version 1, every later release at least 3. */
+/**
+ * A 0.1.0 leader does not report which cluster versions its members support. Release 0.1.0 supports version 1, and
+ * every later release supports at least 3.
+ */
 const withSupport = (member: MemberStatus): MemberStatus =>
   member.version === null ? member : { ...member, supports: member.version === '0.1.0' ? 1 : 3 }
 
@@ -93,7 +96,7 @@ export function parseMembers(response: TransportResponse): MembersAnswer {
   return { voters: read.count('voters'), tolerance: read.count('tolerance') }
 }
 
-/** Release 0.1.0 does not know the path. */
+/** Release 0.1.0 lacks these routes and responds with 404. */
 function refuseOldRelease(response: TransportResponse, what: string): void {
   if (response.status !== 404) return
   const failure = problem(response)
@@ -103,14 +106,14 @@ function refuseOldRelease(response: TransportResponse, what: string): void {
 }
 
 export function parseTransfer(response: TransportResponse): void {
-  // The body of a successful answer does not matter.
+  // The body of a successful response is ignored.
   if (response.status < 200 || response.status >= 300) throw new FailedAnswer(problem(response))
   if (response.headers['quorate-node'] === undefined) throw unexpected(response, 'the header quorate-node is missing')
 }
 
 const ROLES: readonly string[] = ['leader', 'follower', 'candidate', 'pre-candidate', 'learner'] satisfies NodeRole[]
 
-/** Reads the members of a JSON object. Throws at the first that is missing or of the wrong type. */
+/** Reads the fields of a JSON object. Throws if a field is missing or has the wrong type. */
 class Members {
   readonly #response: TransportResponse
   readonly #body: JsonObject
@@ -124,7 +127,7 @@ class Members {
     return unexpected(this.#response, `its "${name}" is missing or of the wrong type`)
   }
 
-  /** Absent as a rule, and from nodes of older releases. */
+  /** Describes a pending membership change. Older releases never send it. */
   get change(): { readonly change?: string } {
     const change = this.maybeText('change')
     return change === null ? {} : { change }

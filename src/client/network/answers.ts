@@ -1,5 +1,5 @@
-// Parses HTTP answers strictly: an answer that no node would send, such as a proxy's error page or a login form, is a failure and never a
-// value. Every required field is checked; unknown members are ignored.
+// Parses HTTP responses strictly. A response that no node would send, such as a proxy's error page or a login form, is
+// treated as a failure and never as a value. Unknown fields are ignored.
 import { ERRORS } from '../../api/errors.ts'
 import type { Outcome } from '../../api/errors.ts'
 import type { ClientErrorCode } from '../values/client-error.ts'
@@ -14,11 +14,11 @@ import { isErrorCode } from './retry-policy.ts'
 import type { FailureKind } from './retry-policy.ts'
 import type { TransportResponse } from './transport.ts'
 
-/** Why an attempt failed. */
+/** Describes why an attempt failed. */
 export interface Failure {
   readonly kind: FailureKind
   readonly code: ClientErrorCode
-  /** Relevant for changes only. The call reports `not-applied` for every read. */
+  /** Applies to writes only. Failed reads are always reported as `not-applied`. */
   readonly outcome: Outcome
   readonly retryable: boolean
   readonly message: string
@@ -28,7 +28,7 @@ export interface Failure {
   readonly cause?: unknown
 }
 
-/** An answer without its body. */
+/** A response without its body. */
 type Head = Pick<TransportResponse, 'headers'>
 
 /** Thrown by parsers. `Call` turns it into a failed attempt. */
@@ -42,7 +42,10 @@ export class FailedAnswer extends Error {
   }
 }
 
-/** The answer does not come from a node. The outcome is `unknown`: a node behind a proxy may have applied the change. */
+/**
+ * Creates the error for a response that did not come from a node. The outcome is `unknown`, because a node behind a
+ * proxy may have applied the write.
+ */
 export function unexpected(response: TransportResponse, why: string): FailedAnswer {
   const type = header(response, 'content-type') ?? 'no content type'
   return new FailedAnswer({
@@ -55,7 +58,7 @@ export function unexpected(response: TransportResponse, why: string): FailedAnsw
   })
 }
 
-// ------------------------------------------------------------------------------------------------------------- headers
+// Headers
 
 export function header(response: Head, name: string): string | undefined {
   const value = response.headers[name]
@@ -71,7 +74,7 @@ function numberHeader(response: Head, name: string): number | undefined {
   return text !== undefined && DIGITS.test(text) ? Number(text) : undefined
 }
 
-/** The names of the answering node and of the leader. Undefined if the headers are not those of a node. */
+/** Reads the names of the responding node and its leader. Returns undefined if the headers did not come from a node. */
 export function sighting(response: Head): Sighting | undefined {
   const name = header(response, 'quorate-node')
   const leaderName = header(response, 'quorate-leader')
@@ -81,10 +84,10 @@ export function sighting(response: Head): Sighting | undefined {
   return { name, leaderName, term }
 }
 
-/** Store revision of the state that the answer shows. */
+/** Returns the store revision that the response reflects. */
 export const storeRevision = (response: Head): number | undefined => numberHeader(response, 'quorate-revision')
 
-/** The number in a required header. */
+/** Reads a numeric header. Throws if it is missing. */
 export function requiredNumber(response: TransportResponse, name: string): number {
   const value = numberHeader(response, name)
   if (value === undefined) throw unexpected(response, `the header ${name} is missing or not a number`)
@@ -97,7 +100,7 @@ function requiredEtag(response: TransportResponse): number {
   return Number(digits)
 }
 
-// ---------------------------------------------------------------------------------------------------------- successes
+// Successful responses
 
 export function parseGet(response: TransportResponse, key: Key): GetResult | undefined {
   if (response.status === 404) {
@@ -125,7 +128,7 @@ export function parseGet(response: TransportResponse, key: Key): GetResult | und
   )
 }
 
-/** Nodes add these headers to entries that have a time. */
+/** Reads the change metadata headers, which are present only if the entry has a timestamp. */
 function originIn(response: Head): Pick<EntryFacts, 'modifiedAt' | 'modifiedBy' | 'note'> {
   const at = header(response, 'quorate-modified-at')
   const by = header(response, 'quorate-modified-by')
@@ -136,7 +139,7 @@ function originIn(response: Head): Pick<EntryFacts, 'modifiedAt' | 'modifiedBy' 
 }
 
 export interface PutResult {
-  /** Store revision of this write: the new `revision` of the key. */
+  /** Store revision of this write, which is also the key's new `revision`. */
   readonly revision: number
   /** True if the key did not exist before. */
   readonly created: boolean
@@ -146,7 +149,7 @@ export interface PutResult {
 
 export function parsePut(response: TransportResponse, key: Key, wantsPrevious: boolean): PutResult {
   expectStatus(response, 200, 201)
-  // A proxy may answer with status 200 as well. Only a node sets this header.
+  // A proxy can also respond with status 200, but only a node sets this header.
   requiredNumber(response, 'quorate-revision')
   const revision = requiredEtag(response)
   const created = response.status === 201
@@ -185,9 +188,9 @@ function previousOf(response: TransportResponse, body: JsonObject, key: Key): En
   return previous
 }
 
-// ----------------------------------------------------------------------------------------------------------- problems
+// Error responses
 
-/** The failure that an error answer describes. Nodes send application/problem+json; anything else is an unexpected answer. */
+/** Parses an error response. Nodes send application/problem+json; anything else is an unexpected response. */
 export function problem(response: TransportResponse): Failure {
   const type = header(response, 'content-type') ?? ''
   const body = /^application\/problem\+json(\s*;|$)/i.test(type) ? parseJson(response.body) : undefined
@@ -223,15 +226,15 @@ function problemText(from: { code: string; detail: unknown; title: unknown; isKn
   return isErrorCode(code) ? ERRORS[code].title : code
 }
 
-// --------------------------------------------------------------------------------------------------------------- JSON
+// Bodies
 
-/** The body of an answer with status 200. Throws the failure that any other answer describes. */
+/** Returns the body of a 200 response as text. Throws a ResponseError for any other status. */
 export function parseText(response: TransportResponse): string {
   expectStatus(response, 200)
   return Buffer.from(response.body).toString('utf8')
 }
 
-/** The same for a JSON object. */
+/** Returns the JSON object in a 200 response. Throws a ResponseError for any other status. */
 export function successfulJson(response: TransportResponse): JsonObject {
   expectStatus(response, 200)
   return jsonObject(response)
@@ -244,13 +247,13 @@ function jsonObject(response: TransportResponse): JsonObject {
   return body
 }
 
-/** Throws the failure that the answer describes, unless it has one of these statuses. */
+/** Throws a ResponseError unless the response has one of these statuses. */
 export function expectStatus(response: TransportResponse, ...statuses: readonly number[]): void {
   if (statuses.includes(response.status)) return
   throw new FailedAnswer(problem(response))
 }
 
-/** Undefined if the bytes are not JSON in UTF-8. */
+/** Returns undefined if the bytes are not valid UTF-8 JSON. */
 export function parseJson(bytes: Uint8Array): unknown {
   try {
     return JSON.parse(decodeText(bytes)) as unknown

@@ -1,4 +1,5 @@
-// What the parts below ClientCore need of it: the settings of calls, and the registers of all that `close` must end.
+// The part of ClientCore that lower layers depend on: call defaults, and registration of everything that `close` must
+// cancel.
 import type { Prng } from '../../lib/prng.ts'
 import type { CallOptions } from '../values/options.ts'
 import type { Call, CallContext } from './call.ts'
@@ -6,28 +7,28 @@ import type { Call, CallContext } from './call.ts'
 export interface CallHost {
   readonly context: CallContext
   readonly prng: Prng
-  /** The time limit of calls that give none. */
+  /** The default timeout for calls. */
   readonly timeoutMs: number
   /** Runs a request that does not count towards `inflightMax`. */
   track<T>(call: Call<T>): Promise<T>
-  /** A call has ended: starts the next waiting one. */
+  /** Called when a call finishes. Starts the next queued call. */
   ended(): void
-  /** Registers an object to close with the client. Returns a function that removes it. */
+  /** Registers a resource to be closed with the client. Returns a function that unregisters it. */
   accompany(companion: Closable): () => void
 }
 
-/** A watch, lease or observer, which the client ends when it is closed. */
+/** A watch, lease or observer that is closed together with the client. */
 export interface Closable {
   close(): void
 }
 
 export interface WriteOptions extends CallOptions {
-  /** For messages: `put`. */
+  /** The method name used in error messages, such as `put`. */
   readonly name: string
-  /** Why, for the history. */
+  /** The note to record in the history. */
   readonly note?: string | undefined
-  /** A repeat has no further effect: the command needs no session. */
+  /** The command is idempotent and needs no session. */
   readonly isRepeatable?: boolean
-  /** Does not queue behind other calls, and has connections of its own. For keep-alives. */
+  /** Bypasses the call queue and uses separate connections. Used for keep-alives. */
   readonly isUrgent?: boolean
 }

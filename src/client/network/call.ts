@@ -1,5 +1,5 @@
-// One request with its retries: attempts and pauses under a common deadline. retry-policy.ts decides what follows a failure.
-// The outcome is `unknown` if that of any attempt is.
+// Sends one request, retrying with backoff until its deadline. retry-policy.ts decides whether a failure is retried.
+// The outcome of the call is `unknown` if the outcome of any attempt is.
 import type { Outcome } from '../../api/errors.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import type { Prng } from '../../lib/prng.ts'
@@ -14,7 +14,7 @@ import { decide, isEndpointDown, pauseMs } from './retry-policy.ts'
 import { Cancellation, TransportError } from './transport.ts'
 import type { ClientClock, Transport, TransportResponse } from './transport.ts'
 
-/** Shared by all calls of a client. */
+/** State shared by all calls of a client. */
 export interface CallContext {
   readonly transport: Transport
   readonly clock: ClientClock
@@ -22,9 +22,9 @@ export interface CallContext {
   readonly endpoints: Endpoints
   readonly readFrom: 'leader' | 'any'
   readonly abortListeners: AbortListeners
-  /** The machine and the process of this client, as people know them. */
+  /** The host name and process ID, used as the default lock owner. */
   readonly processName: string
-  /** Called with the store revision of each answer. */
+  /** Called with the store revision of each response. */
   readonly onRevision: (revision: number) => void
   /** The highest revision passed to `onRevision`. */
   readonly lastRevision: () => number
@@ -36,33 +36,42 @@ export interface CallSettings {
   /** Makes a single attempt, at this endpoint. */
   readonly only?: Endpoint | undefined
   /**
-   * For requests that the client makes by itself. They ask each endpoint once at most, and neither an answer nor a failure changes what is known
-   * of the endpoints.
+   * Marks a background request. It tries each endpoint at most once, and its result does not affect endpoint health or
+   * leader tracking.
    */
   readonly isAside?: boolean | undefined
 }
 
 const ATTEMPT = {
   /**
-   * Time limit of one attempt of a repeatable request: a third of the call's time, within these bounds. Other requests get all the time that is
-   * left, because they cannot be sent again. Milliseconds.
+   * Bounds on the timeout of one attempt of a retryable request, which is a third of the call's timeout. Requests that
+   * cannot be retried get all the remaining time.
    */
   readMsMin: 500,
   readMsMax: 5_000,
-  /** Time that must be left after a pause. In an attempt cut off by the deadline, a refused write would become `unknown`. Milliseconds. */
+  /**
+   * Minimum time that must remain after a backoff. Otherwise the deadline could cut off the next attempt and turn a
+   * `not-applied` write into an `unknown` one.
+   */
   leftMsMin: 50,
-  /** The node gets this much less time than the attempt, so that its answer, which knows the outcome, still arrives. Milliseconds. */
+  /**
+   * The node's timeout is shorter than the attempt's by up to this margin, so that its response, which has the exact
+   * outcome, arrives in time.
+   */
   marginMsMax: 250,
 } as const
 
 interface FailedAttempt {
   readonly endpoint: Endpoint
   readonly failure: Failure
-  /** The deadline came before anything was sent. The previous failure then explains more, and is the one reported. */
+  /**
+   * The deadline passed before anything was sent. The previous failure is then more informative and is reported
+   * instead.
+   */
   readonly isCutShort: boolean
 }
 
-/** Why a call ends before its answer. */
+/** The reason that a call was cancelled. */
 type Interruption = 'aborted' | 'closed'
 
 export class Call<T> implements Placed {
@@ -77,7 +86,7 @@ export class Call<T> implements Placed {
   #pauses = 0
   #worst: Outcome = 'not-applied'
   #interruption: Interruption | undefined
-  /** Ends the current attempt or pause. */
+  /** Cancels the current attempt or backoff. */
   #interrupt: (() => void) | undefined
 
   constructor(context: CallContext, request: HttpRequest<T>, settings: CallSettings) {
@@ -100,7 +109,7 @@ export class Call<T> implements Placed {
     }
   }
 
-  /** The client is closing. */
+  /** Cancels the call with CLOSED. */
   close(): void {
     this.#end('closed')
   }
@@ -128,7 +137,7 @@ export class Call<T> implements Placed {
     }
   }
 
-  /** Returns whether to make another attempt, after the necessary pause. */
+  /** Waits for the backoff, if any, and returns whether to make another attempt. */
   async #shouldGoOn(endpoint: Endpoint, failure: Failure): Promise<boolean> {
     const { endpoints, clock, prng } = this.#context
     if (this.#settings.only !== undefined) return false
@@ -140,7 +149,7 @@ export class Call<T> implements Placed {
     if (decision === 'elsewhere' && endpoints.hasUntried(this.#tried, nowMs)) return nowMs < this.#deadlineMs
     if (this.#settings.isAside === true) return false
 
-    // After a pause, all endpoints may be tried again.
+    // After a backoff, every endpoint may be tried again.
     this.#tried.clear()
     const pause = pauseMs(this.#pauses++, failure.retryAfterMs ?? 0, prng)
     if (nowMs + pause > this.#deadlineMs - ATTEMPT.leftMsMin) return false
@@ -175,7 +184,7 @@ export class Call<T> implements Placed {
       const body = this.#request.body?.()
       const request = { endpoint: endpoint.origin, method, path, headers, body, cancellation, isApart }
       const response = await transport.send(request)
-      // Parsing the answer settles callers, which may close this call. Nothing is left to cancel then.
+      // Parsing settles the batched calls, which may close this call. There is nothing left to cancel by then.
       this.#interrupt = undefined
       const { isAside } = this.#settings
       if (isAside !== true) learn(this.#context, endpoint, response)
@@ -184,7 +193,7 @@ export class Call<T> implements Placed {
       return { value }
     } catch (error) {
       const failure = failureOf(error, isLate ? budgetMs : undefined)
-      // An interruption by the caller says nothing about the endpoint.
+      // Cancellation by the caller says nothing about the endpoint's health.
       if (this.#interruption === undefined) this.#judge(endpoint, failure)
       this.#request.onFailure?.(failure)
       return { endpoint, failure, isCutShort: isLate && failure.kind === 'not-sent' }
@@ -217,12 +226,10 @@ export class Call<T> implements Placed {
     else endpoints.up(endpoint)
   }
 
-  // -------------------------------------------------------------------------------------------------- telling the caller
-
   #failed({ endpoint, failure }: FailedAttempt): ClientError {
     const hint =
       this.#worst === 'unknown' ? '; it may or may not have been applied, now or later: read before you repeat it' : ''
-    // The messages of the transport name the endpoint themselves.
+    // Transport errors already name the endpoint.
     const where = failure.message.includes(endpoint.url) ? '' : `, last at ${endpoint.url}`
     return new ClientError(
       failure.code,
@@ -256,7 +263,7 @@ export class Call<T> implements Placed {
   }
 }
 
-/** Updates the endpoints and the last revision from the headers of an answer. */
+/** Updates the node names, the leader and the last revision from the headers of a response. */
 export function learn(
   context: Pick<CallContext, 'endpoints' | 'onRevision'>,
   endpoint: Endpoint,
@@ -268,7 +275,10 @@ export function learn(
   if (revision !== undefined) context.onRevision(revision)
 }
 
-/** The failure behind an error of a transport or a parser. Rethrows any other error: it is a bug. `lateAfterMs`: the exceeded time limit. */
+/**
+ * Converts a transport or parser error to a failure. Any other error is a bug and is rethrown. `timedOutAfterMs` is set
+ * if the attempt timed out.
+ */
 export function failureOf(error: unknown, lateAfterMs: number | undefined): Failure {
   if (error instanceof FailedAnswer) return error.failure
   if (!(error instanceof TransportError)) throw error

@@ -1,11 +1,11 @@
-// Waiting calls with a single timer for all their deadlines. A timer for each would be the largest cost of a small call.
+// Tracks the deadlines of many calls with a single timer. A timer per call would dominate the cost of a small call.
 import { TransientSet } from '../../lib/transient.ts'
 import type { Placed } from '../../lib/transient.ts'
 import type { ClientClock } from './transport.ts'
 
 export interface Waiting extends Placed {
   readonly deadlineMs: number
-  /** Called after `deadlineMs`. Must remove it from the Deadlines. */
+  /** Called after `deadlineMs`. Must remove this entry from its Deadlines. */
   late(): void
 }
 
@@ -28,7 +28,7 @@ export class Deadlines<T extends Waiting> {
     if (waiting.deadlineMs < this.#timerAtMs) this.#plan(waiting.deadlineMs)
   }
 
-  /** Keeps the timer, even if it fires too early for the others: it then sets itself anew. */
+  /** Leaves the timer running while other entries remain. If it then fires early, it reschedules itself. */
   delete(waiting: T): void {
     this.#waiting.delete(waiting)
     if (this.#waiting.size > 0) return
@@ -37,7 +37,7 @@ export class Deadlines<T extends Waiting> {
     this.#timerAtMs = Infinity
   }
 
-  /** A copy, so that calls can be settled, and thereby deleted, while the caller iterates. */
+  /** Returns a copy, so that entries can be deleted during iteration. */
   all(): readonly T[] {
     return this.#waiting.values()
   }

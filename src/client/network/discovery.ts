@@ -1,6 +1,8 @@
-// Follows the members of the cluster: once a minute, and when an endpoint fails, reads the addresses that they advertise. Configured endpoints
-// always stay. An advertised address is used only while the expected node answers there: outside of a container network it may not resolve, and
-// the address of a machine that is gone may belong to another cluster by now.
+// Discovers the addresses that cluster members advertise, once a minute and whenever an endpoint fails. Configured
+// endpoints are never removed.
+//
+// An advertised address is used only while the expected node responds there. It may not resolve outside a container
+// network, and the address of a lost machine may have been reassigned to another cluster.
 import type { ClusterStatus, MemberStatus } from '../../api/documents/status.ts'
 import { parseJson } from './answers.ts'
 import { Call } from './call.ts'
@@ -14,13 +16,16 @@ import type { HttpRequest } from './requests.ts'
 import type { TransportResponse } from './transport.ts'
 
 const LIMITS = {
-  /** Of one request. Milliseconds. */
+  /** Timeout for one request. */
   timeoutMs: 2_000,
-  /** Between two checks while all is well. Milliseconds. */
+  /** Interval between checks while the cluster is healthy. */
   everyMs: 60_000,
-  /** Minimum between two checks, and between the first answer and the first check: short programs end before. Milliseconds. */
+  /**
+   * Minimum interval between checks. It also delays the first check, so that short-lived processes exit without making
+   * one.
+   */
   spacingMs: 1_000,
-  /** Maximum between two checks while no endpoint can be reached. Milliseconds. */
+  /** Maximum interval between checks while no endpoint is reachable. */
   outageMs: 5_000,
 } as const
 
@@ -31,23 +36,23 @@ export class Discovery {
   readonly #run: Run
   readonly #mustVerify: boolean
   readonly #mustEncrypt: boolean
-  /** The cluster of the first answer. No other one is followed. */
+  /** The cluster ID in the first response. Members of other clusters are ignored. */
   #clusterId: string | undefined
-  /** The advertised addresses that were not configured, whether in use or not. */
+  /** Advertised addresses that are not configured endpoints, whether or not they are in use. */
   #places: readonly Endpoint[] = []
-  /** The places that have been in use: their names resolve from here. */
+  /** Candidates that have been used before, so their host names are known to resolve. */
   readonly #familiar = new WeakSet<Endpoint>()
   #lastMs: number | undefined
   #next: { readonly atMs: number; cancel(): void } | undefined
-  /** A check that was asked for during the current one. */
+  /** Another check was requested while one was running. */
   #isWanted = false
   #isChecking = false
   #isClosed = false
   #retryMs: number = LIMITS.spacingMs
 
   /**
-   * `mustVerify`: an address is used only after the expected node has answered there. `mustEncrypt`: the program gave `https:` addresses
-   * alone, so its data must not go to an advertised `http:` address.
+   * With `mustVerify`, an address is used only after the expected node has responded there. `mustEncrypt` is set if all
+   * configured endpoints use `https:`, in which case advertised `http:` addresses are ignored.
    */
   constructor(context: CallContext, run: Run, rules: { readonly mustVerify: boolean; readonly mustEncrypt: boolean }) {
     this.#context = context
@@ -62,8 +67,6 @@ export class Discovery {
     this.#next?.cancel()
   }
 
-  // -------------------------------------------------------------------------------------------------------------- when
-
   #hurry(): void {
     const nowMs = this.#context.clock.now()
     this.#lastMs ??= nowMs
@@ -71,12 +74,12 @@ export class Discovery {
     else this.#plan(Math.max(nowMs, this.#lastMs + LIMITS.spacingMs))
   }
 
-  /** Plans a check, unless an earlier one is planned. */
+  /** Schedules a check, unless an earlier one is already scheduled. */
   #plan(atMs: number): void {
     if (this.#isClosed || (this.#next !== undefined && this.#next.atMs <= atMs)) return
     this.#next?.cancel()
     const { clock } = this.#context
-    // Programs may forget a client without closing it. A timer that refers to the client would keep it for ever.
+    // The timer holds a weak reference, so that a client that is never closed can still be garbage collected.
     const self = new WeakRef(this)
     const check = (): void => {
       const discovery = self.deref()
@@ -98,7 +101,7 @@ export class Discovery {
     const nowMs = clock.now()
     if (isSettled) {
       this.#retryMs = LIMITS.spacingMs
-      // Random, so that clients that were started together do not ask together.
+      // Jitter spreads out the checks of clients that started at the same time.
       this.#plan(nowMs + prng.between(LIMITS.everyMs * 0.8, LIMITS.everyMs))
     } else {
       const retryMsMax = endpoints.hasUntried(NONE, nowMs) ? LIMITS.everyMs : LIMITS.outageMs
@@ -108,9 +111,7 @@ export class Discovery {
     if (this.#isWanted) this.#hurry()
   }
 
-  // -------------------------------------------------------------------------------------------------------------- what
-
-  /** Returns false if the next check should come soon. */
+  /** Updates the endpoints. Returns false if the check should be retried soon. */
   async #update(): Promise<boolean> {
     const { endpoints, clock } = this.#context
     const familiar = this.#places.filter((place) => this.#familiar.has(place))
@@ -120,7 +121,8 @@ export class Discovery {
     ])
     if (cluster !== undefined) this.#learn(cluster)
     if (endpoints.lacksLeader || this.#unreached().length > 0) await this.#nameEndpoints()
-    // One by one, and not for long: a name that does not resolve can occupy one of the few threads that look up names for the whole program.
+    // Verify addresses one at a time, for a limited time. A host name that does not resolve can block one of the few
+    // DNS threads that the whole process shares.
     const startedMs = clock.now()
     for (const place of this.#unreached()) {
       if (endpoints.isFull || clock.now() - startedMs >= LIMITS.timeoutMs) break
@@ -136,7 +138,7 @@ export class Discovery {
     const { endpoints } = this.#context
     const listed = members.flatMap((member) => this.#placesOf(member))
     const others = this.#places.filter((place) => !listed.includes(place))
-    // A node without a leader may have missed changes of the members.
+    // A node without a leader may have missed membership changes.
     const isCurrent = members.some(({ role }) => role === 'leader')
     this.#places = isCurrent ? listed : [...listed, ...others]
     if (!isCurrent) return
@@ -145,7 +147,10 @@ export class Discovery {
       if (name !== undefined && members.every((member) => member.name !== name)) endpoints.desert(name)
   }
 
-  /** Those of a member, without configured endpoints. A leader that does not know the member's address yet leaves it as it was. */
+  /**
+   * Returns a member's candidate addresses, excluding configured endpoints. If the leader does not know the member's
+   * address yet, the existing candidates are kept.
+   */
   #placesOf({ name, url }: MemberStatus): readonly Endpoint[] {
     const known = this.#places.filter((place) => place.name === name)
     if (url === null) return known
@@ -159,7 +164,7 @@ export class Discovery {
     return [newEndpoint(address, { name, isProvisional: this.#mustVerify })]
   }
 
-  /** The places of members that no working endpoint leads to. Those that failed least come first. */
+  /** Returns the candidates for members that have no working endpoint, ordered by fewest failures. */
   #unreached(): readonly Endpoint[] {
     const { all } = this.#context.endpoints
     const isReached = (name: string | undefined): boolean =>
@@ -169,7 +174,10 @@ export class Discovery {
       .toSorted((a, b) => a.failuresInRow - b.failuresInRow)
   }
 
-  /** A member may have an advertised and a configured address. Names tell which of them lead to one node. */
+  /**
+   * Looks up the node name of each unnamed endpoint, to detect when a configured and an advertised address lead to the
+   * same node.
+   */
   async #nameEndpoints(): Promise<void> {
     const { all } = this.#context.endpoints
     const unnamed = all.filter(({ name, failuresInRow }) => name === undefined && failuresInRow === 0)
@@ -181,7 +189,7 @@ export class Discovery {
     )
   }
 
-  /** Uses the place if the expected node answers there, and no longer if somebody else does. */
+  /** Adds the candidate if the expected node responds there, and removes it if another server does. */
   async #consider(place: Endpoint): Promise<void> {
     const { endpoints } = this.#context
     const identity = this.#mustVerify ? await this.#ask(identityRequest(), place) : undefined
@@ -191,12 +199,12 @@ export class Discovery {
       this.#familiar.add(place)
       return
     }
-    // Without an answer, calls decide whether an endpoint in use is down.
+    // If there is no response, regular calls determine whether the endpoint is down.
     if (identity !== undefined) endpoints.remove(place)
     if (!endpoints.all.includes(place)) place.failuresInRow++
   }
 
-  /** Undefined if there is no answer. No error may get out, whatever a transport throws: nobody awaits a check. */
+  /** Returns undefined on failure. Nothing awaits a check, so no error may propagate, even from a custom transport. */
   async #ask<T>(request: HttpRequest<T>, only?: Endpoint): Promise<T | undefined> {
     if (this.#isClosed) return undefined
     const settings = { timeoutMs: LIMITS.timeoutMs, signal: undefined, only, isAside: true }
@@ -210,11 +218,11 @@ export class Discovery {
 
 const NONE: ReadonlySet<Endpoint> = new Set()
 
-/** Who answers. Without any header: it may be anybody. */
+/** Asks a server to identify itself. The request has no headers, because the server is not trusted yet. */
 const identityRequest = (): HttpRequest<Identity> =>
   readRequest('identity', '/version', identityIn, { takesTimeout: false })
 
-/** Undefined members: the answer does not come from a node, or from one of release 0.1.0. */
+/** Both fields are undefined if the server is not a Quorate node, or runs release 0.1.0. */
 interface Identity {
   readonly name: string | undefined
   readonly clusterId: string | undefined

@@ -1,7 +1,7 @@
-// Parses the base URLs of nodes. A URL may have a path: that of a gateway, below which it serves the HTTP interface.
+// Parses the base URLs of nodes. A URL may include the path under which a gateway serves the HTTP API.
 import { refusal } from '../values/client-error.ts'
 
-/** Normalises the option `endpoints`. Throws a ClientError that names the first invalid one. */
+/** Normalizes the `endpoints` option. Throws a ClientError that names the first invalid URL. */
 export function parseEndpoints(endpoints: string | readonly string[]): string[] {
   const texts = typeof endpoints === 'string' ? endpoints.split(',') : endpoints
   if (!Array.isArray(texts) || texts.length === 0)
@@ -14,20 +14,20 @@ export function parseEndpoints(endpoints: string | readonly string[]): string[] 
   return [...new Set(urls)]
 }
 
-/** The normalised URL: `http://host:port` and the path, if any, without a final slash. Undefined if the text is not an endpoint. */
+/** Returns the normalized URL, without a trailing slash, or undefined if the text is not a valid endpoint. */
 export function endpointUrl(text: string): string | undefined {
   const read = readEndpoint(text)
   return 'url' in read ? read.url : undefined
 }
 
-/** Splits an endpoint into the origin to connect to, and the path that precedes each request target. */
+/** Splits an endpoint into its origin and the base path to prepend to each request path. */
 export function splitEndpoint(url: string): { readonly origin: string; readonly basePath: string } {
   const { origin } = new URL(url)
   return { origin, basePath: url.slice(origin.length) }
 }
 
 const EXPECTED = 'give scheme, host and port, as in http://127.0.0.1:7700'
-/** As people type it, and as other tools take it. `URL` would take `localhost:` for a scheme. */
+/** Matches `host:port` without a scheme. `URL` would parse `localhost:` as the scheme. */
 const HOST_AND_PORT = /^(?:[\w.-]+|\[[\da-f:.]+\]):\d+(?:\/|$)/i
 
 function readEndpoint(text: string): { readonly url: string } | { readonly fault: string } {
@@ -37,7 +37,7 @@ function readEndpoint(text: string): { readonly url: string } | { readonly fault
   const url = new URL(trimmed)
   if (url.protocol !== 'http:' && url.protocol !== 'https:') return { fault: EXPECTED }
   if (url.username !== '' || url.password !== '') return { fault: `it contains a user or a password; ${EXPECTED}` }
-  // `URL` drops a ? or # with nothing after it, so the text is searched.
+  // `URL` drops a trailing ? or #, so check the original text.
   if (/[?#]/.test(trimmed)) return { fault: `it contains ? or #; ${EXPECTED}` }
   return { url: url.origin + url.pathname.replace(/\/+$/, '') }
 }

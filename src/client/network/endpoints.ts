@@ -1,5 +1,5 @@
-// The endpoints of a client: their node names, the leader, recent failures, and the choice for the next attempt.
-// Names and the leader come from the headers of ordinary answers, without requests of their own.
+// Tracks the node name and health of each endpoint and the current leader, and chooses the endpoint for each attempt.
+// All of this is learned from the headers of regular responses.
 import { assert } from '../../lib/assert.ts'
 import type { Prng } from '../../lib/prng.ts'
 import { splitEndpoint } from './endpoint-address.ts'
@@ -8,18 +8,18 @@ export interface Endpoint {
   /** For example http://127.0.0.1:7700 or http://gateway/store. */
   readonly url: string
   readonly origin: string
-  /** Precedes each request target: empty, or for example /store. */
+  /** Prepended to each request path. Empty, or a gateway path such as /store. */
   readonly basePath: string
-  /** An advertised address that is used only while the expected node is known to answer there. See discovery.ts. */
+  /** True for an advertised address, which is dropped when it fails until it is verified again. See discovery.ts. */
   readonly isProvisional: boolean
-  /** Name of the node. Undefined until its first answer, and when the node has left this address. */
+  /** The node's name. Undefined before its first response, and after the node has moved or been removed. */
   name: string | undefined
   failuresInRow: number
   /** Until this time, other endpoints are preferred. */
   downUntilMs: number
 }
 
-/** The state of the cluster according to the headers of an answer. */
+/** What a node reports about itself and its leader in response headers. */
 export interface Sighting {
   readonly name: string
   readonly leaderName: string | undefined
@@ -29,10 +29,13 @@ export interface Sighting {
 const LIMITS = {
   /** Advertised addresses beyond this number are ignored. */
   endpointsMax: 64,
-  /** How long a failed endpoint is avoided: doubled with each failure in a row, within these bounds. Milliseconds. */
+  /** Bounds on how long a failed endpoint is avoided. The time doubles with each consecutive failure. */
   downMsMin: 100,
   downMsMax: 5_000,
-  /** The upper bound where no member is known to be: the machine may be gone for good, and each attempt may cost a time limit. */
+  /**
+   * The upper bound for an endpoint with no known member. The machine may be permanently gone, and each attempt may
+   * cost a full timeout.
+   */
   desertedMsMax: 60_000,
 } as const
 
@@ -41,7 +44,10 @@ export class Endpoints {
   #all: readonly Endpoint[]
   #leaderName: string | undefined
   #term = -1
-  /** Called when a node answers for the first time, when an endpoint begins to fail, and when the leader is none of the endpoints. */
+  /**
+   * Called when a node responds for the first time, when an endpoint starts failing, and when the leader has no known
+   * endpoint.
+   */
   onNews: (() => void) | undefined
 
   constructor(urls: readonly string[], prng: Prng) {
@@ -58,16 +64,16 @@ export class Endpoints {
     return this.#all.length >= LIMITS.endpointsMax
   }
 
-  /** The leader is known by name, but not by address. */
+  /** True if the leader's name is known but its address is not. */
   get lacksLeader(): boolean {
     const leader = this.#leaderName
     return leader !== undefined && this.#all.every(({ name }) => name !== leader)
   }
 
   /**
-   * Chooses the endpoint of the next attempt. Prefers untried endpoints, and among them those that have not failed recently. With `wantsLeader`:
-   * the leader, or an endpoint that has not been asked yet while the leader may be one of them. Every node takes every request, so a wrong
-   * guess only costs a hop.
+   * Chooses the endpoint for the next attempt, preferring untried endpoints that have not failed recently. With
+   * `wantsLeader`, chooses the leader, or an unidentified endpoint if the leader's address is unknown. Any node accepts
+   * any request, so a wrong guess only costs an extra hop.
    */
   choose(options: { wantsLeader: boolean; tried: ReadonlySet<Endpoint>; nowMs: number }): Endpoint {
     const { wantsLeader, tried, nowMs } = options
@@ -87,12 +93,12 @@ export class Endpoints {
     return up[this.#prng.below(up.length)]!
   }
 
-  /** There is an untried endpoint that has not failed recently. */
+  /** Returns whether there is an untried endpoint that has not failed recently. */
   hasUntried(tried: ReadonlySet<Endpoint>, nowMs: number): boolean {
     return this.#all.some((endpoint) => !tried.has(endpoint) && endpoint.downUntilMs <= nowMs)
   }
 
-  /** Updates names and the leader from an answer of this endpoint. */
+  /** Updates the endpoint's node name and the current leader from a response. */
   saw(endpoint: Endpoint, sighting: Sighting): void {
     const formerName = endpoint.name
     const formerLeader = this.#leaderName
@@ -101,7 +107,7 @@ export class Endpoints {
       this.onNews?.()
       return
     }
-    // A believed leader that reports a lower term is believed, too: the cluster may have been founded anew.
+    // The presumed leader is trusted even if it reports a lower term, because the cluster may have been re-created.
     const isLeaderItself = formerName !== undefined && formerName === formerLeader
     endpoint.name = sighting.name
     if (sighting.term >= this.#term || isLeaderItself) {
@@ -113,13 +119,13 @@ export class Endpoints {
     if (formerName === undefined || (this.#leaderName !== formerLeader && this.lacksLeader)) this.onNews?.()
   }
 
-  /** The endpoint has answered. */
+  /** Marks the endpoint as healthy. */
   up(endpoint: Endpoint): void {
     endpoint.failuresInRow = 0
     endpoint.downUntilMs = 0
   }
 
-  /** The endpoint has failed. */
+  /** Marks the endpoint as failed. */
   down(endpoint: Endpoint, nowMs: number): void {
     const max = endpoint.name === undefined ? LIMITS.desertedMsMax : LIMITS.downMsMax
     const ceiling = Math.min(max, LIMITS.downMsMin * 2 ** Math.min(endpoint.failuresInRow, 16))
@@ -129,7 +135,7 @@ export class Endpoints {
     if (endpoint.failuresInRow === 1 || endpoint.isProvisional) this.onNews?.()
   }
 
-  /** Adds an advertised endpoint, where the node of its name answers. */
+  /** Adds an advertised endpoint. */
   add(endpoint: Endpoint): void {
     if (this.isFull || this.#all.some(({ url }) => url === endpoint.url)) return
     endpoint.failuresInRow = 0
@@ -142,14 +148,14 @@ export class Endpoints {
     this.#all = this.#all.filter((other) => other !== endpoint)
   }
 
-  /** The node of this name was removed from the cluster, or answers elsewhere: it has left the endpoints that fail. */
+  /** Clears the node's name from its failing endpoints, after the node was removed or found at another address. */
   desert(nodeName: string | undefined): void {
     for (const endpoint of this.#all)
       if (endpoint.name === nodeName && endpoint.failuresInRow > 0 && !endpoint.isProvisional) endpoint.name = undefined
   }
 }
 
-/** It may be any member. */
+/** True if the endpoint has neither responded nor failed yet, so it could be any member. */
 const isUntested = ({ name, failuresInRow }: Endpoint): boolean => name === undefined && failuresInRow === 0
 
 export const newEndpoint = (url: string, facts: { name?: string; isProvisional?: boolean } = {}): Endpoint => ({

@@ -1,4 +1,5 @@
-// The transport of new clients: loads undici with the first request, because that takes longer than everything else of the client together.
+// The default transport. It loads undici on the first request, because undici takes longer to load than the rest of the
+// client.
 import type { TlsClientOptions } from '../values/options.ts'
 import { ClientTls } from './tls.ts'
 import { TransportError } from './transport.ts'
@@ -10,7 +11,7 @@ export class LateTransport implements Transport {
   #loading: Promise<UndiciTransport> | undefined
   #loaded: UndiciTransport | undefined
 
-  /** Throws a ClientError if the TLS settings cannot be used. */
+  /** Throws a ClientError if the TLS options are invalid. */
   constructor(tls: TlsClientOptions = {}) {
     this.#tls = new ClientTls(tls)
   }

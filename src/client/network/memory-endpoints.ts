@@ -1,25 +1,29 @@
-// Endpoints without sockets: the clusters of `quorate/testing` in this process. Their host names end with `.quorate.test`, which no DNS resolves.
+// Connects clients to in-process `quorate/testing` clusters. Their host names end in `.quorate.test`, which DNS never
+// resolves.
 import { refusal } from '../values/client-error.ts'
 import type { ClientClock, Transport } from './transport.ts'
 
 const DOMAIN = /\.?([^.]+\.quorate\.test)$/i
 
-/** What a client of such a cluster uses instead of the network and the time of the system. */
+/** Replaces the network and the system clock for a client of a test cluster. */
 export interface MemoryPorts {
   readonly transport: Transport
   readonly clock: ClientClock
 }
 
-/** Makes the ports of a new client. */
+/** Creates the ports for a new client. */
 export type OpenMemoryPorts = (client: object) => MemoryPorts
 
-/** By host name without the part that names a node. Shared by all copies of this module in the process. */
+/**
+ * Test clusters by domain (the host name without the node label). The registry is shared by all copies of this module
+ * in the process.
+ */
 const shared = globalThis as { [KEY]?: Map<string, OpenMemoryPorts> }
 const KEY = Symbol.for('quorate.memory')
 
 export const memoryClusters = (): Map<string, OpenMemoryPorts> => (shared[KEY] ??= new Map())
 
-/** Undefined if these endpoints are real ones. Throws a ClientError if their cluster does not run. */
+/** Returns undefined for real endpoints. Throws a ClientError if the test cluster is not running. */
 export function memoryPorts(urls: readonly string[], client: object): MemoryPorts | undefined {
   const names = new Set(urls.map((url) => DOMAIN.exec(new URL(url).hostname)?.[1]))
   const [name] = names

@@ -1,4 +1,4 @@
-// A pause that a signal can end early.
+// A sleep on the client's clock that resolves early if the signal is aborted.
 import type { CallContext } from './call.ts'
 
 export function pause(

@@ -1,4 +1,4 @@
-// The HTTP requests of the client as plain data: target, headers, body, and the parser of the answer.
+// Describes the client's HTTP requests as plain data: path, headers, body and response parser.
 import type { MemberOrder, MembersAnswer } from '../../api/documents/members.ts'
 import type { ClusterStatus, NodeStatus } from '../../api/documents/status.ts'
 import { parseDelete, parseGet, parsePut, parseText } from './answers.ts'
@@ -17,21 +17,21 @@ import type { RequestKind } from './retry-policy.ts'
 import type { TransportRequest, TransportResponse } from './transport.ts'
 
 export interface HttpRequest<T> {
-  /** For messages: `put`. */
+  /** The method name used in error messages, such as `put`. */
   readonly name: string
   readonly kind: RequestKind
   readonly method: TransportRequest['method']
   readonly path: string
-  /** Query parameters, already escaped, without the `timeout` that each attempt adds. */
+  /** Escaped query parameters, excluding the `timeout` that each attempt adds. */
   readonly query: readonly string[]
   readonly headers: Readonly<Record<string, string>>
   /** Called for each attempt. */
   readonly body?: (() => Uint8Array) | undefined
-  /** The route has the parameter `timeout`. */
+  /** The route accepts the `timeout` parameter. */
   readonly takesTimeout: boolean
-  /** Does not share connections with calls: see {@link TransportRequest}. */
+  /** Bypasses the connection limit. See {@link TransportRequest}. */
   readonly isApart?: boolean | undefined
-  /** Throws a FailedAnswer if the answer is an error or unreadable. */
+  /** Throws a ResponseError if the response is an error or is malformed. */
   readonly parse: (response: TransportResponse) => T
   /** Called after each failed attempt. */
   readonly onFailure?: ((failure: Failure) => void) | undefined
@@ -46,7 +46,7 @@ export function getRequest(key: Key, options: GetOptions): HttpRequest<GetResult
   return readRequest('get', keyPath(key), (response) => parseGet(response, key), { query })
 }
 
-/** The query parameters for the consistency of a read. */
+/** Returns the query parameters for a read's consistency options. */
 export function freshness(options: ReadOptions): string[] {
   checkFreshness(options)
   const { consistency, minRevision, maxStaleMs } = options
@@ -138,7 +138,7 @@ const ORDER_NAMES: Readonly<Record<MemberOrder['action'], string>> = {
   cancel: 'cancelMemberChange',
 }
 
-/** An order may be repeated: members that are gone or promoted stay so. */
+/** Membership changes are idempotent, so they can be retried. */
 export function orderRequest(order: MemberOrder): HttpRequest<MembersAnswer> {
   const { action } = order
   const names = order.names.join(',')
@@ -166,7 +166,7 @@ export const clusterRequest = (): HttpRequest<ClusterStatus> =>
 export const versionRequest = (): HttpRequest<VersionInfo> =>
   readRequest('version', '/version', parseVersion, WITHOUT_TIMEOUT)
 
-/** A GET request. */
+/** Builds a GET request. */
 export const readRequest = <T>(
   name: string,
   path: string,
@@ -177,7 +177,7 @@ export const readRequest = <T>(
 const fenceQuery = (fence: FenceOption | undefined): string[] =>
   fence === undefined ? [] : [`fence=${nameTarget(fence.name)}:${fence.token}`]
 
-/** Adds the condition of a write to its headers, or returns it as a query parameter. */
+/** Adds a write's precondition to its headers, or returns it as a query parameter. */
 function applyCondition(options: PutOptions & DeleteOptions, headers: Record<string, string>): string[] {
   checkConditions(options)
   if (options.ifAbsent === true) headers['if-none-match'] = '*'

@@ -1,55 +1,59 @@
-// The retry table: what follows a failed attempt, by failure and kind of request. A write is repeated only if it certainly was not applied, or
-// if a session makes sure that it is applied once.
+// Decides whether to retry a failed attempt, based on the failure and the kind of request. A write is retried only if
+// it was definitely not applied, or if a session guarantees that it is applied at most once.
 import { ERRORS } from '../../api/errors.ts'
 import type { ErrorCode, Outcome } from '../../api/errors.ts'
 import type { Prng } from '../../lib/prng.ts'
 import type { TransportFailure } from './transport.ts'
 
 /**
- * `read`: changes nothing, so it may always be repeated. `write` and `admin`: a repeat could do harm. A second put can undo another client's
- * write, a second transfer moves leadership twice. `repeatable`: a change that has its effect once, however often it is sent, due to a session
- * or by its nature.
+ * - `read`: has no side effects, so it can always be retried.
+ * - `write` and `admin`: a duplicate is harmful. A second put could overwrite another client's write, and a second
+ *   transfer would move leadership again.
+ * - `repeatable`: a write that is idempotent, either inherently or because it uses a session.
  */
 export type RequestKind = 'read' | 'write' | 'admin' | 'repeatable'
 
 /**
- * How an attempt can fail: in the transport, by a timeout, with an error code of the server, or with a code that this release does not know.
+ * The cause of a failed attempt: a transport failure, a timeout, a server error code, or a code that this release does
+ * not recognize.
  */
 export type FailureKind = TransportFailure | 'timeout' | 'unknown-code' | ErrorCode
 
 /**
- * `elsewhere`: retry at once at an endpoint that this call has not tried, or after a pause if there is none.
- * `later`: retry after a pause. `fail`: reject the call.
+ * - `elsewhere`: retry immediately at an untried endpoint, or after a backoff if there is none.
+ * - `later`: retry after a backoff.
+ * - `fail`: reject the call.
  */
 export type Decision = 'elsewhere' | 'later' | 'fail'
 
-/** The first column holds for reads as well. */
+/** The first column also applies to reads. */
 type Row = readonly [repeatable: Decision, write: Decision, admin: Decision]
 
 const FAIL: Row = ['fail', 'fail', 'fail']
 
-/** Holds while the outcome is `not-applied`, and for everything repeatable. `decide` overrules it for other changes. */
+/** Applies to retryable requests, and to other writes whose outcome is `not-applied`. `decide` handles the rest. */
 const RETRY_TABLE: Readonly<Record<FailureKind, Row>> = {
-  // Transport and timeout. Unless nothing was sent, a change may have been applied.
+  // Transport failures and timeouts. A write may have been applied unless nothing was sent.
   'not-sent': ['elsewhere', 'elsewhere', 'elsewhere'],
   broken: ['elsewhere', 'fail', 'fail'],
   unreadable: ['elsewhere', 'fail', 'fail'],
   timeout: ['elsewhere', 'fail', 'fail'],
 
-  // This node cannot serve the request now, but another may: a node without a leader may be the only one cut off.
+  // Another node may be able to serve the request. For example, a node without a leader may be the only one that is
+  // partitioned.
   NO_LEADER: ['elsewhere', 'elsewhere', 'elsewhere'],
   NOT_READY: ['elsewhere', 'elsewhere', 'elsewhere'],
   SHUTTING_DOWN: ['elsewhere', 'elsewhere', 'elsewhere'],
   TOO_STALE: ['elsewhere', 'elsewhere', 'elsewhere'],
   TIMEOUT: ['elsewhere', 'elsewhere', 'elsewhere'],
 
-  // All nodes forward to the same leader: an immediate retry elsewhere would only add to its load.
+  // All nodes forward to the same leader, so an immediate retry elsewhere would only add to its load.
   OVERLOADED: ['later', 'later', 'later'],
   LEADERSHIP_LOST: ['later', 'later', 'later'],
   CHANGE_IN_PROGRESS: ['later', 'later', 'later'],
   STATES_DIFFER: ['later', 'later', 'later'],
 
-  // A repeat gets the same answer, or this release does not know the code.
+  // A retry would get the same response, or the code is unknown to this release.
   'unknown-code': FAIL,
   BAD_REQUEST: FAIL,
   KEY_REQUIRED: FAIL,
@@ -90,7 +94,7 @@ const RETRY_TABLE: Readonly<Record<FailureKind, Row>> = {
 const COLUMN: Readonly<Record<RequestKind, 0 | 1 | 2>> = { read: 0, repeatable: 0, write: 1, admin: 2 }
 
 export function decide(kind: RequestKind, failure: FailureKind, outcome: Outcome): Decision {
-  // Before the table: the node sends SHUTTING_DOWN, TIMEOUT and LEADERSHIP_LOST with either outcome.
+  // Checked before the table, because SHUTTING_DOWN, TIMEOUT and LEADERSHIP_LOST can have either outcome.
   if (outcome === 'unknown' && (kind === 'write' || kind === 'admin')) return 'fail'
   return RETRY_TABLE[failure][COLUMN[kind]]
 }
@@ -106,20 +110,20 @@ const DOWN: ReadonlySet<FailureKind> = new Set<FailureKind>([
   'SHUTTING_DOWN',
 ])
 
-/** The failure concerns the endpoint itself: other calls should avoid it for a while. */
+/** Returns whether the failure is specific to the endpoint, so that other calls should avoid it for a while. */
 export const isEndpointDown = (failure: FailureKind): boolean => DOWN.has(failure)
 
 export const PAUSE = {
-  /** First pause: about one round trip of a healthy cluster. Milliseconds. */
+  /** The initial backoff, about one round trip in a healthy cluster. */
   msMin: 20,
-  /** Longest pause: while the cluster is down, each call makes about one request a second. Milliseconds. */
+  /** The maximum backoff. While the cluster is down, each call sends about one request per second. */
   msMax: 1_000,
 } as const
 
-/** The pause before the next attempt: doubles each time, with a random upper half, and is never shorter than `retryAfterMs` of the node. */
+/** Returns an exponential backoff with jitter. It is never shorter than the node's `retryAfterMs`. */
 export function pauseMs(pausesBefore: number, retryAfterMs: number, prng: Prng): number {
   const ceiling = Math.min(PAUSE.msMax, PAUSE.msMin * 2 ** Math.min(pausesBefore, 16))
   const drawn = prng.between(Math.ceil(ceiling / 2), ceiling)
-  // Random here, too: the node gave the same number to all its clients.
+  // Add jitter to `retryAfterMs` too, because the node sends the same value to all clients.
   return retryAfterMs > 0 ? Math.max(drawn, retryAfterMs + prng.below(Math.ceil(retryAfterMs / 4) + 1)) : drawn
 }

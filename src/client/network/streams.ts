@@ -1,5 +1,5 @@
-// Streams of JSON lines, for watches and observers. Reconnects to another node when a stream ends, breaks or falls silent. Callers interpret
-// the lines, and choose in `query` where the next connection starts.
+// Reads newline-delimited JSON streams for watches, observers and scans. Reconnects to another node when a stream ends,
+// breaks or goes silent. Callers interpret the lines and use `query` to set where the next connection resumes.
 import { problem, FailedAnswer, header, parseJson, unexpected } from './answers.ts'
 import type { Failure } from './answers.ts'
 import { failureOf, learn } from './call.ts'
@@ -14,44 +14,43 @@ import { Cancellation, inBackground, TransportError } from './transport.ts'
 import type { TransportStream } from './transport.ts'
 
 const STREAM = {
-  /** Maximum wait for the head of the answer. Milliseconds. */
+  /** Maximum wait for the response headers. */
   connectMsMax: 5_000,
-  /** Nodes send a line at least every five seconds. After three missing ones the connection counts as dead. Milliseconds. */
+  /** Nodes send a line at least every five seconds. The connection is considered dead after three missed lines. */
   silenceMsMax: 16_000,
-  /** The largest event has two values of 1.5 MiB, with up to six bytes for each escaped byte. Bytes. */
+  /** The largest event has two 1.5 MiB values, and JSON escaping expands a byte to as many as six. */
   lineBytesMax: 24 * 1_048_576,
-  /** Maximum part of an error's body that is read. Bytes. */
+  /** Maximum number of bytes read from an error body. */
   problemBytesMax: 65_536,
 } as const
 
 export interface StreamRequest {
-  /** For messages: `watch`. */
+  /** The method name used in error messages, such as `watch`. */
   readonly name: string
   readonly path: string
   /** Called before each connection. */
   readonly query: () => readonly string[]
-  /** Ends the stream. */
+  /** Cancels the stream. */
   readonly signal: AbortSignal
-  /** Time limit of the first connection. Later ones have none, unless the stream `isFinite`. Milliseconds. */
+  /** Timeout for the first connection. Reconnection has no timeout unless `isFinite` is set. */
   readonly timeoutMs: number
   /**
-   * The stream has an end, after which there is no further connection. Each connection but the first repeats the last document of the one
-   * before. `timeoutMs` also limits the time from a break to the next new document.
+   * The stream is not reopened after it ends normally. After a disconnect, the new connection starts by repeating the
+   * last document, and `timeoutMs` limits the wait for the next new one.
    */
   readonly isFinite?: boolean
-  /** Neither its connections nor its timers keep the process alive. */
+  /** The stream's connections and timers do not keep the process alive. */
   readonly isBackground?: boolean
-  /** Called with the head of each answer. */
+  /** Called with the status and headers of each response. */
   readonly onHead?: (head: TransportStream) => void
 }
 
-/** What a stream needs of the client. */
 type StreamHost = Pick<CallHost, 'context'>
 
-/** The first document of each connection. */
+/** The marker yielded at the start of each connection. */
 export const NEW_CONNECTION = { event: 'connected' } as const
 
-/** Ends a stream when the caller's signal fires or the client is closed. */
+/** Cancels a stream when the caller's signal is aborted or the client is closed. */
 export class StreamEnd {
   readonly #controller = new AbortController()
   readonly #callerSignal: AbortSignal | undefined
@@ -73,18 +72,18 @@ export class StreamEnd {
     }
   }
 
-  /** For the {@link StreamRequest}. */
+  /** The signal to pass in the {@link StreamRequest}. */
   get signal(): AbortSignal {
     return this.#controller.signal
   }
 
-  /** Ends the stream, if it has not ended. Must be called. */
+  /** Cancels the stream and unregisters it. Must always be called. */
   leave(): void {
     this.#forget()
     this.#controller.abort()
   }
 
-  /** Throws if the stream was ended early. */
+  /** Throws if the stream was cancelled by the caller's signal or by closing the client. */
   check(name: string): void {
     if (this.#why === undefined) return
     const facts = { outcome: 'not-applied', retryable: false, cause: this.#callerSignal?.reason as unknown } as const
@@ -94,15 +93,15 @@ export class StreamEnd {
 }
 
 /**
- * Yields the JSON documents of all connections, and `{ event: 'connected' }` at the start of each. Ends without an error when the signal
- * fires. Throws on a failure that a retry cannot fix.
+ * Yields the JSON documents from successive connections, with NEW_CONNECTION before each connection's documents.
+ * Returns normally when the signal is aborted. Throws on a non-retryable failure.
  */
 export async function* streamDocuments(caller: StreamHost, request: StreamRequest): AsyncGenerator<JsonObject, void> {
   const { isFinite = false, isBackground = false } = request
   const { clock, endpoints } = caller.context
   const host = isBackground ? { context: { ...caller.context, clock: inBackground(clock) } } : caller
   const tried = new Set<Endpoint>()
-  /** Documents of a connection that may be repeated. */
+  /** Number of leading documents on a connection that may be duplicates. */
   const knownMax = isFinite ? 1 : 0
   let giveUpMs = clock.now() + request.timeoutMs
   let hasBegun = false
@@ -140,7 +139,10 @@ export async function* streamDocuments(caller: StreamHost, request: StreamReques
   }
 }
 
-/** A node that shuts down ends its streams regularly. The client reconnects as after a broken connection. */
+/**
+ * A node that is shutting down ends its streams cleanly. The client treats this like a broken connection and
+ * reconnects.
+ */
 const ENDED: Failure = {
   kind: 'broken',
   code: 'CONNECTION_LOST',
@@ -180,13 +182,13 @@ async function* oneConnection(
     const chunks = stream.body[Symbol.asyncIterator]()
     const lines = new LineReader()
     for (;;) {
-      // Measures the wait for the node, not the time that the reader takes.
+      // The timeout covers only the wait for the node, not the time that the consumer takes.
       const chunk = await within(host, cancellation, STREAM.silenceMsMax, () => chunks.next())
       if (chunk.done !== true) {
         for (const line of lines.push(chunk.value)) yield documentOf(line)
         continue
       }
-      // Behind a proxy that speaks HTTP/1.0, this is all that tells a broken listing from a complete one.
+      // Behind an HTTP/1.0 proxy, a partial line is the only sign that a listing was truncated.
       if (lines.isWithinLine) throw new TransportError('broken', 'the stream ended within a line')
       return
     }
@@ -226,7 +228,7 @@ export function connect(
   })
 }
 
-/** Cancels the connection if a step takes longer than `ms`. */
+/** Cancels the connection if `step` takes longer than `ms`. */
 export async function within<T>(
   host: StreamHost,
   cancellation: Cancellation,
@@ -285,12 +287,12 @@ export class LineReader {
   #parts: Uint8Array[] = []
   #length = 0
 
-  /** The last line has no end yet. */
+  /** True if an unterminated line is buffered. */
   get isWithinLine(): boolean {
     return this.#length > 0
   }
 
-  /** Returns the lines that this chunk completes, without line ends. */
+  /** Returns the lines that this chunk completes, without their newlines. */
   push(chunk: Uint8Array): Uint8Array[] {
     const lines: Uint8Array[] = []
     let start = 0

@@ -1,10 +1,10 @@
-// What to do when https with a node fails. Without imports: health checks load it, too.
+// Explains common TLS failures and how to fix them. This module has no imports, because health checks also load it.
 
 const UNKNOWN_CA =
   'its certificate comes from a CA that this client does not know. Give the certificate of that CA: the option tls.ca, or --ca of commands'
 const NO_TLS = 'this port speaks no TLS. Use http://, or start the node with --tls-cert'
 
-/** Error codes of Node.js and OpenSSL for a certificate from a CA that is not known here. */
+/** Node.js and OpenSSL error codes for a certificate signed by an untrusted CA. */
 const UNKNOWN_CA_CODES = [
   'UNABLE_TO_VERIFY_LEAF_SIGNATURE',
   'UNABLE_TO_GET_ISSUER_CERT',
@@ -13,10 +13,10 @@ const UNKNOWN_CA_CODES = [
   'DEPTH_ZERO_SELF_SIGNED_CERT',
   'CERT_SIGNATURE_FAILURE',
 ]
-/** The same for a port without TLS. */
+/** Error codes for a port that does not use TLS. */
 const NO_TLS_CODES = ['ERR_SSL_WRONG_VERSION_NUMBER', 'ERR_SSL_PACKET_LENGTH_TOO_LONG']
 
-/** Advice by error code, for the most frequent mistakes. */
+/** Maps the error codes of the two most common mistakes to the given advice. */
 export const adviceByCode = (unknownCa: string, noTls: string): Readonly<Record<string, string>> =>
   Object.fromEntries([
     ...UNKNOWN_CA_CODES.map((code) => [code, unknownCa] as const),
@@ -29,7 +29,7 @@ const ADVICE: Readonly<Record<string, string>> = {
   CERT_NOT_YET_VALID: 'its certificate is not valid yet: correct the clock of this machine, or wait',
 }
 
-/** Why a node cannot be trusted, and what to do. Undefined for other errors, which may pass. */
+/** Explains why the TLS handshake failed and what to do. Returns undefined for other errors, which may be transient. */
 export function tlsAdvice(error: unknown): string | undefined {
   const { code, reason } = (error ?? {}) as { readonly code?: unknown; readonly reason?: unknown }
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID')

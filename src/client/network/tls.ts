@@ -1,4 +1,4 @@
-// TLS of a client: reads the CA, the certificate and the key, and opens connections with them.
+// Loads the client's CA, certificate and key, and opens TLS connections with them.
 import { readFileSync } from 'node:fs'
 import { createSecureContext } from 'node:tls'
 import type { SecureContext } from 'node:tls'
@@ -9,22 +9,22 @@ import type { TlsClientOptions } from '../values/options.ts'
 const NAMES = ['ca', 'cert', 'key'] as const
 type Texts = Readonly<Partial<Record<(typeof NAMES)[number], string>>>
 
-/** Files are read again at most this often. Milliseconds. */
+/** Minimum interval between reloads of the files. */
 const READ_MS = 1_000
 
 export type Connect = buildConnector.connector
 
-/** The TLS settings of a client. They are checked before undici is loaded. */
+/** The TLS configuration of a client. It is validated before undici is loaded. */
 export class ClientTls {
   readonly #options: TlsClientOptions
   readonly #hasFiles: boolean
-  /** Errors of connections that were never established. */
+  /** Errors that occurred before a connection was established. */
   readonly #failures = new WeakSet()
   #texts: Texts
   #context: SecureContext | undefined
   #readAtMs = performance.now()
 
-  /** Throws a ClientError if a file cannot be read, or the texts cannot be used. */
+  /** Throws a ClientError if a file is unreadable or the PEM data is invalid. */
   constructor(options: TlsClientOptions) {
     this.#options = options
     this.#hasFiles = NAMES.some((name) => isPath(options[name]))
@@ -32,7 +32,10 @@ export class ClientTls {
     this.#context = contextOf(this.#texts)
   }
 
-  /** Opens connections with the current settings. `build` makes what opens them with one context. */
+  /**
+   * Returns a connector that always uses the current certificates. `build` creates the connector for one secure
+   * context.
+   */
   connector(build: (context: SecureContext | undefined) => Connect): Connect {
     let context = this.#context
     let connect = build(context)
@@ -46,12 +49,14 @@ export class ClientTls {
     }
   }
 
-  /** Whether this error ended the attempt to connect, so that no request was sent. */
+  /** Returns whether the error occurred while connecting, in which case no request was sent. */
   hasFailedToConnect(error: unknown): boolean {
     return typeof error === 'object' && error !== null && this.#failures.has(error)
   }
 
-  /** While files are being replaced they may be missing or not fit together. Then the earlier ones are used. */
+  /**
+   * Reloads the files. During a rotation they may be missing or mismatched; the previous certificates then stay in use.
+   */
   #refresh(): void {
     const now = performance.now()
     if (!this.#hasFiles || now - this.#readAtMs < READ_MS) return
@@ -85,10 +90,10 @@ function textsOf(options: TlsClientOptions): Texts {
   )
 }
 
-/** OpenSSL would silently leave out the certificate behind a byte-order mark. */
+/** OpenSSL silently skips a certificate that follows a byte-order mark. */
 const withoutMarks = (text: string | Uint8Array): string => Buffer.from(text).toString('utf8').replaceAll('\ufeff', '')
 
-/** Undefined: the defaults of Node.js. */
+/** Returns undefined if the Node.js defaults apply. */
 function contextOf(texts: Texts): SecureContext | undefined {
   if (NAMES.every((name) => texts[name] === undefined)) return undefined
   if ((texts.cert === undefined) !== (texts.key === undefined))

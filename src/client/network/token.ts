@@ -1,5 +1,5 @@
-// Adds the token to the requests of a client. A file with the token is read again from time to time, and at once when a node refuses the token:
-// so it can be exchanged while the program runs.
+// Adds the bearer token to requests. A token file is reloaded periodically, and immediately when a node rejects the
+// token, so that the token can be rotated without a restart.
 import { readFileSync } from 'node:fs'
 import { refusal } from '../values/client-error.ts'
 import type { ClientOptions } from '../values/options.ts'
@@ -7,7 +7,9 @@ import type { Transport, TransportRequest, TransportResponse, TransportStream } 
 
 const READ_MS = 1_000
 
-/** The path by which addresses are verified. It needs no token, and another server may answer there. */
+/**
+ * Discovery uses this path to verify addresses. The token is never sent there, because the server is not trusted yet.
+ */
 const OPEN_PATH = '/version'
 
 export function withToken(transport: Transport, { token, tokenFile }: ClientOptions): Transport {
@@ -21,7 +23,7 @@ export function withToken(transport: Transport, { token, tokenFile }: ClientOpti
 
 interface TokenSource {
   current(): string
-  /** Looks for a newer token at once. */
+  /** Reloads the token immediately. */
   latest(): string
 }
 
@@ -50,7 +52,10 @@ class AuthorizedTransport implements Transport {
     return this.#transport.close()
   }
 
-  /** Sends the request again if its token was refused, and there is a newer one: the node has done nothing. */
+  /**
+   * Retries once if the token was rejected and a newer one is available. This is safe, because a 401 has no side
+   * effects.
+   */
   async #authorized<T extends { readonly status: number }>(
     request: TransportRequest,
     send: (complete: TransportRequest) => Promise<T>,
@@ -60,7 +65,7 @@ class AuthorizedTransport implements Transport {
     const token = this.#source.current()
     const answer = await send(withHeader(request, token))
     if (answer.status !== 401 || request.cancellation.isCancelled) return answer
-    // Another request may have found it while this one was waiting.
+    // Another request may have loaded a newer token while this one was in flight.
     const latest = this.#source.latest()
     if (latest === token) return answer
     drop(answer)
@@ -92,7 +97,7 @@ class TokenFile implements TokenSource {
     try {
       this.#token = this.#read()
     } catch {
-      // The file is being replaced. The earlier token is used meanwhile.
+      // The file is being replaced. Keep using the previous token.
     }
     return this.#token
   }
@@ -108,7 +113,7 @@ class TokenFile implements TokenSource {
   }
 }
 
-/** What a header can carry. The token itself must not be in the message. */
+/** Checks that the token is a valid header value. The error message must not include the token. */
 function checked(token: string, source: string): string {
   if (/^[!-~]+$/.test(token)) return token
   throw refusal('BAD_PARAMETER', `${source} must have a token: one line of letters, digits and signs, without blanks`)

@@ -1,9 +1,11 @@
-// The port between the client and the network: sends one HTTP request, and returns a complete answer or a stream. undici-transport.ts implements it;
-// simulations replace it. A transport must not repeat requests, follow redirects or set deadlines: the client does that.
+// The interface between the client and the network. A transport sends one HTTP request and returns a complete response
+// or a stream. It must not retry, follow redirects or set deadlines; the client does that. undici-transport.ts is the
+// real implementation, and simulations provide their own.
 import { isBranded } from '../../lib/brand.ts'
 
 /**
- * Cancels one attempt. Like an AbortController, but with a single listener and much cheaper to create (docs/decisions/client-batches.md).
+ * Cancels one attempt. It works like an AbortController, but has a single listener and is much cheaper to create (see
+ * docs/decisions/client-batches.md).
  */
 export class Cancellation {
   #isCancelled = false
@@ -26,53 +28,55 @@ export interface TransportRequest {
   /** Origin of the endpoint, such as http://127.0.0.1:7700. */
   readonly endpoint: string
   readonly method: 'GET' | 'PUT' | 'DELETE' | 'POST'
-  /** Request target. Must be sent byte for byte, without normalisation. */
+  /** The path and query. Must be sent byte for byte, without normalization. */
   readonly path: string
   readonly headers: Readonly<Record<string, string>>
   readonly body: Uint8Array | undefined
-  /** Cancels the attempt. `send` must then reject at once, in any state of the connection. */
+  /** Cancels the attempt. `send` must then reject immediately, whatever the state of the connection. */
   readonly cancellation: Cancellation
   /**
-   * The request waits for a lock, or keeps a lease alive. It must not count towards a limit of connections: the wait would block other calls, and
-   * a blocked keep-alive would lose the lease.
+   * Set for lock waits and lease keep-alives, which must be exempt from any connection limit. A lock wait would block
+   * other calls, and a delayed keep-alive could lose the lease.
    */
   readonly isApart?: boolean | undefined
   /** For streams: the connection must not keep the process alive. */
   readonly isBackground?: boolean | undefined
 }
 
-/** A complete HTTP answer. */
+/** A complete HTTP response. */
 export interface TransportResponse {
   readonly status: number
-  /** By lower-case name. A repeated header is a list. */
+  /** Keyed by lowercase name. A repeated header is an array. */
   readonly headers: Readonly<Record<string, string | readonly string[] | undefined>>
   readonly body: Uint8Array
 }
 
-/** An HTTP answer with a streamed body, as of watches. */
+/** An HTTP response with a streaming body, such as a watch. */
 export interface TransportStream {
   readonly status: number
   readonly headers: TransportResponse['headers']
   /**
-   * The chunks of the body. Can be read once. Buffers a bounded number of bytes ahead of the reader. Throws a {@link TransportError} if the
-   * connection ends before the body, or if the request is cancelled.
+   * The body chunks, readable once. Buffering ahead of the reader must be bounded. Throws a {@link TransportError} if
+   * the connection closes before the body is complete, or if the request is cancelled.
    */
   readonly body: AsyncIterable<Uint8Array>
-  /** Closes the connection. May be called at any time, and repeatedly. */
+  /** Closes the connection. Safe to call at any time, and more than once. */
   close(): void
 }
 
 /**
- * `not-sent`: certainly no byte of the request has reached the node. The client repeats writes after it, so a transport must use `broken` in
- * case of doubt. `broken`: the connection ended before the answer was complete. `unreadable`: the answer is not HTTP, or too large.
+ * - `not-sent`: no byte of the request reached the node. The client retries writes after this failure, so a transport
+ *   must report `broken` if in doubt.
+ * - `broken`: the connection closed before the response was complete.
+ * - `unreadable`: the response is not valid HTTP, or is too large.
  */
 export type TransportFailure = 'not-sent' | 'broken' | 'unreadable'
 
 const BRAND = 'quorate.TransportError'
 
-/** The error of a failed attempt, thrown by transports. */
+/** The error that a transport throws when an attempt fails. */
 export class TransportError extends Error {
-  /** Also true for errors of another copy of this module. */
+  /** Also matches errors created by another copy of the client. */
   static override [Symbol.hasInstance](value: unknown): boolean {
     return isBranded(BRAND, TransportError, this, value)
   }
@@ -92,26 +96,26 @@ export class TransportError extends Error {
 
 /** Sends the requests of a client. */
 export interface Transport {
-  /** Sends a request and resolves with its complete answer. Must reject with a {@link TransportError} only. */
+  /** Sends a request and resolves with the complete response. Must reject only with a {@link TransportError}. */
   send(request: TransportRequest): Promise<TransportResponse>
   /**
-   * Sends a request and resolves with the head of its answer. Must reject with a {@link TransportError} only. Cancelling the request also ends the
-   * stream. Without this method, the client has no watches.
+   * Sends a request and resolves when the response headers arrive. Must reject only with a {@link TransportError}.
+   * Cancelling the request also closes the stream. Watches require this method.
    */
   stream?(request: TransportRequest): Promise<TransportStream>
   /** Aborts all requests and closes all connections. */
   close(): Promise<void>
 }
 
-/** Time and timers of a client. Simulations replace them. */
+/** The clock and timers of a client. Simulations replace them. */
 export interface ClientClock {
-  /** Monotonic time. Milliseconds. */
+  /** Monotonic time in milliseconds. */
   now(): number
   /** Calls `callback` once, after the delay. */
   after(delayMs: number, callback: () => void): { cancel(): void }
-  /** Like `after`, but does not keep the process alive. Without this method, `after` is used. */
+  /** Like `after`, but does not keep the process alive. Defaults to `after`. */
   inBackground?(delayMs: number, callback: () => void): { cancel(): void }
-  /** Like `after`, for leases that are kept alive. Without this method, `after` is used. */
+  /** Like `after`, but for lease keep-alive and expiry timers. Defaults to `after`. */
   whileHeld?(delayMs: number, callback: () => void): { cancel(): void }
 }
 
@@ -127,7 +131,7 @@ export const SYSTEM_CLOCK: ClientClock = {
   },
 }
 
-/** The same time, with timers that do not keep the process alive. */
+/** Wraps a clock so that its timers do not keep the process alive. */
 export const inBackground = (clock: ClientClock): ClientClock => ({
   now: () => clock.now(),
   after: (delayMs, callback) => clock.inBackground?.(delayMs, callback) ?? clock.after(delayMs, callback),

@@ -1,5 +1,8 @@
-// The transport for real networks: undici pools for each endpoint. It passes request targets byte for byte, because URL parsers remove `..`.
-// The transport limits the sockets itself and queues requests beyond the limit. So it knows which requests have certainly not been sent.
+// The network transport, with undici connection pools for each endpoint. Paths are passed through unchanged, because
+// URL parsers remove `..` segments.
+//
+// The transport enforces the connection limit and queues excess requests itself, so it knows which requests were
+// definitely not sent.
 import { buildConnector, errors, Pool } from 'undici'
 import type { Dispatcher } from 'undici'
 import { ClientTls } from './tls.ts'
@@ -10,13 +13,18 @@ import { TransportError } from './transport.ts'
 import type { Cancellation, Transport, TransportRequest, TransportResponse, TransportStream } from './transport.ts'
 
 const LIMITS = {
-  /** Sockets to one node. Each carries one request at a time: with pipelining, a slow answer would delay the others. */
+  /** Maximum connections per node. Pipelining is off, because one slow response would delay the others. */
   connectionsMax: 64,
-  /** Streams to one node that are being opened. The node's operating system drops connections beyond its backlog. */
+  /**
+   * Maximum streams being opened to one node at a time. The node's kernel drops connections beyond its listen backlog.
+   */
   beginningMax: 64,
-  /** Time limit to connect. Short, because nothing has been sent yet and another node can be tried. Milliseconds. */
+  /** The connect timeout is short, because nothing has been sent yet and another node can be tried. */
   connectMsMax: 2_000,
-  /** The largest answer is a page of a listing in JSON: 4 MiB of keys and values, with up to six bytes for each escaped byte. Bytes. */
+  /**
+   * The largest response is a JSON listing page with 4 MiB of keys and values. Escaping expands a byte to as many as
+   * six.
+   */
   responseBytesMax: 32 * 1024 * 1024,
 } as const
 
@@ -55,7 +63,7 @@ export class UndiciTransport implements Transport {
   }
 }
 
-/** The connections to one endpoint. */
+/** The connection pools for one endpoint. */
 class Lane {
   readonly calls: Sockets
   readonly #origin: string
@@ -74,13 +82,16 @@ class Lane {
     })
   }
 
-  /** Without limits here: the client limits its watches, leases and waits for locks, and a stream may have any length. */
+  /**
+   * This pool is unlimited. The client already limits watches, leases and lock waits, and a stream can be of any
+   * length.
+   */
   get apart(): Sockets {
     this.#apart ??= new Sockets(this.#origin, this.#tls, this.#connect, { max: Infinity })
     return this.#apart
   }
 
-  /** Without limits, too. These connections do not keep the process alive. */
+  /** An unlimited pool whose connections do not keep the process alive. */
   get background(): Sockets {
     this.#background ??= new Sockets(this.#origin, this.#tls, unreferenced(this.#connect), { max: Infinity })
     return this.#background
@@ -91,7 +102,7 @@ class Lane {
   }
 }
 
-/** undici references a socket again with each request. */
+/** undici calls `ref` on a socket for each request, so `ref` has to be disabled. */
 const unreferenced =
   (connect: Connect): Connect =>
   (target, callback) =>
@@ -109,7 +120,10 @@ class Sockets {
   readonly #tls: ClientTls
   readonly #places: Places
   readonly #beginnings = new Places(LIMITS.beginningMax)
-  /** Number of connections ever established. A request during which there was none cannot have been sent. */
+  /**
+   * Total number of connections established. If the pool never had a connection during a request, the request was not
+   * sent.
+   */
   #connects = 0
 
   constructor(
@@ -146,7 +160,10 @@ class Sockets {
     }
   }
 
-  /** Only a failure to connect counts as `not-sent`. Streams change nothing, so more certainty has no use. */
+  /**
+   * Only connect failures are reported as `not-sent`. Streams have no side effects, so a finer distinction is
+   * unnecessary.
+   */
   async stream({ method, path, headers, body, cancellation, endpoint }: TransportRequest): Promise<TransportStream> {
     if (!(await this.#beginnings.take(cancellation))) throw neverSent(endpoint)
     const controller = new AbortController()
@@ -157,7 +174,8 @@ class Sockets {
       const request = this.#pool.request({ method, path, headers, body: body ?? null, signal })
       const response = await orAborted(request, signal)
       const stream = response.body
-      // The reader gets errors from the iterator. Without a listener, an error after the reader has left would end the process.
+      // The reader receives errors through the iterator. Without this listener, an error after the reader has stopped
+      // would crash the process.
       stream.on('error', ignore)
       const { statusCode: status, headers: answered } = response
       return { status, headers: answered, body: chunksOf(stream, endpoint), close: () => void stream.destroy() }
@@ -172,7 +190,7 @@ class Sockets {
     return this.#pool.destroy()
   }
 
-  /** The failures of this client's own sockets include those of TLS handshakes, which no code tells from later ones. */
+  /** TLS handshake errors cannot be told from later errors by their code, so ClientTls records them. */
   #isConnectFailure(error: unknown): boolean {
     return this.#tls.hasFailedToConnect(error) || isConnectFailure(error)
   }
@@ -188,7 +206,7 @@ class Sockets {
 const neverSent = (endpoint: string): TransportError =>
   new TransportError('not-sent', `no connection to ${endpoint} became free in time; nothing was sent`)
 
-/** A semaphore, first come first served. The client limits the number of waiting requests. */
+/** A FIFO semaphore. Its queue is bounded by the client's limit on calls. */
 class Places {
   readonly #max: number
   readonly #waiting = new Set<(isTurn: boolean) => void>()
@@ -198,7 +216,7 @@ class Places {
     this.#max = max
   }
 
-  /** Waits for a place and takes it. False if the request was cancelled before. */
+  /** Acquires a slot. Returns false if the request is cancelled first. */
   take(cancellation: Cancellation): boolean | Promise<boolean> {
     if (cancellation.isCancelled) return false
     if (this.#taken < this.#max) {
@@ -216,7 +234,7 @@ class Places {
     })
   }
 
-  /** Frees a place, or passes it to the first waiting request. */
+  /** Releases a slot, handing it to the first waiter if there is one. */
   giveBack(): void {
     const [first] = this.#waiting
     if (first === undefined) this.#taken--
@@ -227,11 +245,14 @@ class Places {
 interface Settle {
   resolve(response: TransportResponse): void
   reject(error: unknown): void
-  /** undici has finished the request. After a cancellation, this may be later than `reject`. */
+  /** Called when undici has finished with the request. After a cancellation, this may come later than `reject`. */
   onDone(): void
 }
 
-/** A request and its complete answer. A cancellation rejects it at once; undici notices only when it has a socket for the request. */
+/**
+ * Collects the response to one request. Cancellation rejects immediately, because undici only notices it once the
+ * request has a socket.
+ */
 class Exchange implements Dispatcher.DispatchHandler {
   readonly #cancellation: Cancellation
   readonly #settle: Settle
@@ -252,7 +273,7 @@ class Exchange implements Dispatcher.DispatchHandler {
     else this.#controller = controller
   }
 
-  /** Also called for informational answers (1xx). The last call counts. */
+  /** Also called for informational (1xx) responses. The last call wins. */
   onResponseStart(_: unknown, status: number, headers: TransportResponse['headers']): void {
     this.#status = status
     this.#headers = headers
@@ -285,7 +306,7 @@ class Exchange implements Dispatcher.DispatchHandler {
 
 const CANCELLED = new Error('the request was cancelled')
 
-/** Joins the chunks in a buffer of their own. */
+/** Concatenates the chunks into a new, unpooled buffer. */
 function joined(chunks: readonly Uint8Array[]): Uint8Array {
   let size = 0
   for (const chunk of chunks) size += chunk.length
@@ -308,7 +329,7 @@ async function* chunksOf(stream: AsyncIterable<Uint8Array>, endpoint: string): A
   }
 }
 
-/** Rejects as soon as the signal fires. undici notices an abort only when it has a socket for the request. */
+/** Rejects as soon as the signal is aborted. undici only notices an abort once the request has a socket. */
 function orAborted<T>(answer: Promise<T>, signal: AbortSignal): Promise<T> {
   return new Promise((resolve, reject) => {
     const onAbort = (): void => reject(CANCELLED)
@@ -330,7 +351,10 @@ function transportError(error: unknown, isCertain: boolean, endpoint: string): T
   )
 }
 
-/** System calls that precede a connection. The same error codes from `read` or `write` do not prove that nothing was sent. */
+/**
+ * System calls that run before a connection exists. The same error codes from `read` or `write` do not prove that
+ * nothing was sent.
+ */
 const CONNECT_CALLS: ReadonlySet<unknown> = new Set(['connect', 'getaddrinfo'])
 
 function isConnectFailure(error: unknown): boolean {
@@ -342,7 +366,10 @@ function isConnectFailure(error: unknown): boolean {
 const isUnreadable = (error: unknown): boolean =>
   error instanceof errors.HTTPParserError || error instanceof errors.ResponseExceededMaxSizeError
 
-/** A short reason. Connecting to a name with several addresses fails with an AggregateError without a message. */
+/**
+ * Returns a short description of the error. Connecting to a host with several addresses fails with an AggregateError
+ * that has no message.
+ */
 function reasonOf(error: unknown): string {
   const advice = tlsAdvice(error)
   if (advice !== undefined) return advice

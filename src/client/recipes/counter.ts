@@ -1,4 +1,4 @@
-// A counter in one key. Its value is a decimal 64-bit integer as text.
+// A counter stored in one key as a decimal 64-bit integer.
 import { asBuffer } from '../../lib/bytes.ts'
 import { ClientError } from '../values/client-error.ts'
 import { addCommand } from '../values/commands.ts'
@@ -8,7 +8,7 @@ import type { Key } from '../values/key-path.ts'
 import type { CallOptions, NotedOptions } from '../values/options.ts'
 import { addResult } from '../features/results.ts'
 
-/** A counter in one key. */
+/** An atomic 64-bit counter stored in one key. */
 export class Counter {
   readonly key: Key
   readonly #core: ClientCore
@@ -19,7 +19,9 @@ export class Counter {
     this.key = key
   }
 
-  /** Adds to the counter and resolves with the sum. While all callers add positive numbers, each gets a different sum. */
+  /**
+   * Adds to the counter and resolves with its new value. If all callers add positive numbers, each gets a unique value.
+   */
   async add(by: bigint | number = 1, options: NotedOptions = {}): Promise<bigint> {
     const command = addCommand(this.key, by, {})
     return addResult(await this.#core.write(command, { ...options, name: 'add' })).value
@@ -28,7 +30,7 @@ export class Counter {
   /** Reads the counter. Resolves with 0 if the key does not exist. */
   async value(options: CallOptions = {}): Promise<bigint> {
     const entry = await this.#core.get(this.key, options)
-    // Bytes that are not text are no number either.
+    // Latin-1 decoding cannot fail, so binary values are rejected by the pattern below.
     const text = entry === undefined ? '0' : asBuffer(entry.value).toString('latin1')
     const value = /^-?\d{1,19}$/.test(text) ? BigInt(text) : undefined
     if (value !== undefined && BigInt.asIntN(64, value) === value) return value

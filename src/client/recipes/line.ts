@@ -1,5 +1,6 @@
-// The queue behind semaphores and read-write locks: one key with a lease for each client, below a common prefix, ordered by creation revision.
-// Every client watches the prefix, and decides from the keys before its own whether it may proceed.
+// The queue that implements semaphores and read-write locks. Each client creates a leased key under a common prefix,
+// and the keys are ordered by creation revision. A client watches the prefix and uses the keys ahead of its own to
+// decide when it may proceed.
 import { ClientError } from '../values/client-error.ts'
 import { putCommand } from '../values/commands.ts'
 import type { ClientCore } from '../core.ts'
@@ -11,13 +12,18 @@ import type { CallOptions } from '../values/options.ts'
 import { Watcher } from '../features/watch.ts'
 
 export interface LineOptions extends CallOptions {
-  /** Time to live: the place is lost if the client cannot keep it alive for this long. Milliseconds. Default 15,000. */
+  /**
+   * TTL in milliseconds. The permit or queue position is lost if the client cannot renew it within this time. Default:
+   * 15,000.
+   */
   readonly ttlMs?: number | undefined
-  /** Time limit of each single request. Only `signal` limits the wait in the queue, for example `AbortSignal.timeout(10_000)`. */
+  /**
+   * Timeout for each request. To limit the wait in the queue, pass a `signal` such as `AbortSignal.timeout(10_000)`.
+   */
   readonly timeoutMs?: number | undefined
 }
 
-/** An acquired permit or lock. The client keeps it alive until `release`. */
+/** An acquired permit or lock. The client keeps it alive until `release` is called. */
 export class Hold {
   readonly #lease: Lease
 
@@ -25,12 +31,15 @@ export class Hold {
     this.#lease = lease
   }
 
-  /** Fires when the hold may be lost, before another client can take its place, and after `release`. Stop the protected work then. */
+  /**
+   * Aborted after `release`, and when the hold may be lost, before another client can acquire it. Stop the protected
+   * work when this happens.
+   */
   get signal(): AbortSignal {
     return this.#lease.signal
   }
 
-  /** Releases it. Succeeds also if it is already lost. */
+  /** Releases the permit or lock. Succeeds even if it was already lost. */
   async release(options: CallOptions = {}): Promise<void> {
     await this.#lease.revoke(options)
   }
@@ -40,13 +49,16 @@ export class Hold {
   }
 }
 
-/** Decides whether a client may proceed. `before`: the keys before its own, the earliest first. */
+/** Decides whether a client may proceed, given the keys ahead of its own in queue order. */
 export type Turn = (before: readonly string[]) => boolean
 
-/** What follows the prefix in the key of a place. Programs may keep other keys there: the jobs that a semaphore `jobs` is for. */
+/**
+ * Matches a waiter's key after the prefix. Applications may store other keys under the same prefix, such as the jobs
+ * that a semaphore named `jobs` protects.
+ */
 const PLACE = /^(?:permit|read|write)\/[0-9a-f]{16}$/
 
-/** Creates a key below `prefix` and waits until `isTurn` holds. */
+/** Creates a key under `prefix` and waits until `mayProceed` returns true. */
 export async function standInLine(
   core: ClientCore,
   place: { readonly prefix: string; readonly kind: string; readonly isTurn: Turn },
@@ -62,7 +74,7 @@ export async function standInLine(
     await waitForTurn(core, { ...place, key, lease }, options)
     return new Hold(lease)
   } catch (error) {
-    // The caller gets no Hold to release. If the revocation fails, the lease expires.
+    // The caller gets no Hold to release, so clean up here. If revoking fails, the lease expires.
     await lease.revoke({ timeoutMs }).catch(() => lease.abandon('its queue was left'))
     throw error
   }
@@ -91,9 +103,12 @@ async function waitForTurn(core: ClientCore, place: Place & { lease: Lease }, op
   }
 }
 
-/** Resolves with true at the turn, and with false if the line must be read again: its next changes have been compacted. */
+/**
+ * Resolves with true when the client may proceed, or with false if the watch was compacted and the queue must be listed
+ * again.
+ */
 async function watchLine(core: ClientCore, { prefix, key, isTurn }: Place, options: CallOptions): Promise<boolean> {
-  /** From the key of each place to its creation revision. */
+  /** Maps each waiter's key to its creation revision. */
   const line = new Map<string, number>()
   let isComplete = false
   try {
@@ -108,7 +123,7 @@ async function watchLine(core: ClientCore, { prefix, key, isTurn }: Place, optio
       // The revision that deletes the predecessor's key may delete this client's key, too.
       if (!isComplete || (watcher.revision ?? 0) < event.revision) continue
       const mine = line.get(key)
-      // The lease may live on: somebody has deleted the key.
+      // The key was deleted, although the lease may still exist.
       if (mine === undefined) throw lostPlace(undefined)
       const before = [...line].filter(([, revision]) => revision < mine).sort(([, a], [, b]) => a - b)
       if (isTurn(before.map(([other]) => other))) return true

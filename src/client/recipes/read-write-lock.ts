@@ -1,9 +1,9 @@
-// A lock for many readers or one writer, first come first served: readers do not overtake a waiting writer.
+// A fair read-write lock: readers do not overtake a waiting writer.
 import type { ClientCore } from '../core.ts'
 import { standInLine } from './line.ts'
 import type { Hold, LineOptions } from './line.ts'
 
-/** A lock for many readers or one writer, first come first served. Its keys are below `<name>/`. */
+/** A lock that admits many readers or one writer, in FIFO order. Its keys are stored under `<name>/`. */
 export class ReadWriteLock {
   readonly name: string
   readonly #core: ClientCore
@@ -13,14 +13,14 @@ export class ReadWriteLock {
     this.name = name
   }
 
-  /** Acquires the lock for reading, shared with other readers. */
+  /** Acquires a shared read lock. */
   read(options: LineOptions = {}): Promise<Hold> {
     const writers = `${this.name}/write/`
     const isTurn = (before: readonly string[]): boolean => !before.some((key) => key.startsWith(writers))
     return standInLine(this.#core, { prefix: `${this.name}/`, kind: 'read', isTurn }, options)
   }
 
-  /** Acquires the lock for writing, exclusively. */
+  /** Acquires the exclusive write lock. */
   write(options: LineOptions = {}): Promise<Hold> {
     return standInLine(
       this.#core,

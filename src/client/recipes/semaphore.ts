@@ -1,13 +1,13 @@
-// A semaphore: a limited number of holders, first come first served.
+// A distributed counting semaphore.
 import { refusal } from '../values/client-error.ts'
 import type { ClientCore } from '../core.ts'
 import { standInLine } from './line.ts'
 import type { Hold, LineOptions } from './line.ts'
 
-/** A semaphore with a fixed number of permits, first come first served. Its keys are below `<name>/`. */
+/** A semaphore with a fixed number of permits, granted in FIFO order. Its keys are stored under `<name>/`. */
 export class Semaphore {
   readonly name: string
-  /** Maximum number of holders. Every client must give the same number. */
+  /** Maximum number of holders. All clients must use the same value. */
   readonly permits: number
   readonly #core: ClientCore
 
@@ -19,7 +19,7 @@ export class Semaphore {
     this.permits = permits
   }
 
-  /** Acquires a permit. Waits until one is free; only `signal` limits the wait. */
+  /** Waits for a free permit and acquires it. Pass a `signal` to limit the wait. */
   acquire(options: LineOptions = {}): Promise<Hold> {
     const isTurn = (before: readonly string[]): boolean => before.length < this.permits
     return standInLine(this.#core, { prefix: `${this.name}/`, kind: 'permit', isTurn }, options)

@@ -1,10 +1,13 @@
-// What settings are made of: their definitions, and the texts in the store that stand for their values.
+// Setting definitions, and conversion between setting values and the text stored for them.
 import { refusal } from '../values/client-error.ts'
 import { jsonText } from '../values/commands.ts'
 import type { Entry } from '../values/entry.ts'
 import { isObject } from '../values/json.ts'
 
-/** The part of a Standard Schema (https://standardschema.dev) that settings need. Zod, Valibot, ArkType and others have it. */
+/**
+ * The subset of Standard Schema (https://standardschema.dev) that the client uses. Zod, Valibot, ArkType and others
+ * implement it.
+ */
 export interface StandardSchema {
   readonly '~standard': {
     readonly validate: (value: unknown) => SchemaResult | Promise<SchemaResult>
@@ -28,7 +31,10 @@ interface WithInput<T> {
   readonly '~standard': { readonly types?: { readonly input: T } | undefined }
 }
 
-/** The values of settings, by their definitions. Texts are `string`, whatever the default: anybody can write another one. */
+/**
+ * Infers the value types from setting definitions. Literal types are widened, because the store may contain any value
+ * of that type.
+ */
 export type SettingValues<D> =
   D extends WithOutput<infer T>
     ? T
@@ -42,7 +48,7 @@ export type SettingValues<D> =
             ? readonly SettingValues<M>[]
             : { readonly [K in keyof D]: SettingValues<D[K]> }
 
-/** What `set` takes: any part of the settings. */
+/** The argument of `set`: any subset of the settings. */
 export type SettingChanges<D> =
   D extends WithInput<infer T>
     ? T
@@ -50,24 +56,24 @@ export type SettingChanges<D> =
       ? SettingValues<D>
       : { readonly [K in keyof D]?: SettingChanges<D[K]> }
 
-/** The value that a reading stands for, or what is wrong with it. */
+/** The validated value, or the reason that validation failed. */
 type Verdict = { readonly value: unknown } | { readonly problem: string }
 
 export interface Setting {
-  /** As in the definitions: `limits`, `perMinute`. */
+  /** The setting's path in the definitions, such as `['limits', 'perMinute']`. */
   readonly path: readonly string[]
-  /** The keys that can hold it: its own, then those of the groups around it, from the inside out. */
+  /** The keys that can hold the setting: its own key, then those of its enclosing groups, innermost first. */
   readonly keys: readonly string[]
-  /** Judges a reading. That of undefined is the default. */
+  /** Validates a candidate value. Passing undefined yields the default. */
   readonly check: (reading: unknown) => Verdict | Promise<Verdict>
 }
 
-/** Settings by name. A group within a group has a slash in its keys. */
+/** Settings and nested groups by name. Each level of nesting adds a slash to the key. */
 export type Group = ReadonlyMap<string, Setting | Group>
 
 export const isGroup = (member: Setting | Group): member is Group => member instanceof Map
 
-/** `keys`: that of the group, then those around it. */
+/** Builds a group from definitions. `keys` lists the key of this group, then those of its enclosing groups. */
 export function groupOf(definitions: object, prefix: string, path: readonly string[] = [], keys: string[] = []): Group {
   const members = Object.entries(definitions).map(
     ([name, definition]: [string, unknown]): [string, Setting | Group] => {
@@ -127,7 +133,7 @@ function issueText({ message, path = [] }: SchemaIssue): string {
   return names.length === 0 ? message : `${names.join('.')}: ${message}`
 }
 
-/** The types of the definitions hold at run time, too. An empty list or object takes any members. */
+/** Checks that a value has the same shape as the default. An empty array or object accepts any contents. */
 function isLike(value: unknown, example: unknown): boolean {
   if (Array.isArray(example)) {
     const isMember = (member: unknown): boolean => example.some((one) => isLike(member, one))
@@ -144,7 +150,7 @@ function kindOf(example: unknown): string {
   return typeof example === 'number' ? 'a number' : `JSON like ${JSON.stringify(example)}`
 }
 
-/** All readers share the values. */
+/** Deep-freezes a value, because all readers share it. */
 function frozen<T>(json: T): T {
   if (typeof json === 'object' && json !== null) {
     for (const member of Object.values(json)) frozen(member)
@@ -153,17 +159,17 @@ function frozen<T>(json: T): T {
   return json
 }
 
-/** What is written for a setting. */
+/** The stored value of a setting. */
 export interface Written {
   readonly key: string
   readonly revision: number
-  /** The account or client, if it is known. */
+  /** The account or client that wrote it, if known. */
   readonly by: string | undefined
-  /** What the text can mean, the likeliest first. Empty if it can mean nothing. */
+  /** The possible interpretations of the stored text, most likely first. Empty if it cannot be parsed. */
   readonly readings: readonly unknown[]
 }
 
-/** A setting is in a key of its own, or in the JSON of a group around it. What was written last counts. */
+/** Finds a setting in its own key or in the JSON of an enclosing group. The most recent write wins. */
 export function writtenFor({ path, keys }: Setting, entries: ReadonlyMap<string, Entry>): Written | undefined {
   let latest: Written | undefined
   for (const [depth, key] of keys.entries()) {
@@ -175,7 +181,7 @@ export function writtenFor({ path, keys }: Setting, entries: ReadonlyMap<string,
   return latest
 }
 
-/** `path`: where the setting is in the JSON. Undefined if the JSON does not have it. */
+/** Returns the candidate values at `path` in the JSON text, or undefined if the path is absent. */
 function readingsWithin(text: string | undefined, path: readonly string[]): readonly unknown[] | undefined {
   if (text === undefined) return []
   if (path.length === 0) return readingsOf(text)
@@ -188,7 +194,7 @@ function readingsWithin(text: string | undefined, path: readonly string[]): read
   return [found]
 }
 
-/** Undefined if the bytes are not UTF-8. */
+/** Returns undefined if the value is not valid UTF-8. */
 function textIn(entry: Entry): string | undefined {
   try {
     return entry.text()
@@ -197,7 +203,7 @@ function textIn(entry: Entry): string | undefined {
   }
 }
 
-/** Editors and shells leave a byte-order mark and the end of the last line. */
+/** Strips the byte-order mark and trailing newline that editors and shells add. */
 const withoutMarks = (text: string): string => text.replace(/^\ufeff/, '').replace(/\r?\n$/, '')
 
 function jsonIn(text: string): unknown {
@@ -213,7 +219,7 @@ const SWITCHES: ReadonlyMap<string, boolean> = new Map([
   ...['false', 'no', 'off', '0'].map((word) => [word, false] as const),
 ])
 
-/** JSON, the text as it stands, then numbers and switches as people type them. */
+/** Interprets text as JSON, as a plain string, as a number, and as a boolean word such as `yes`, in that order. */
 function readingsOf(marked: string): readonly unknown[] {
   const text = withoutMarks(marked)
   const word = text.trim().toLowerCase()
@@ -223,12 +229,12 @@ function readingsOf(marked: string): readonly unknown[] {
 }
 
 export interface Found {
-  /** Undefined stands for the default. */
+  /** Undefined if the default is in use. */
   readonly reading: unknown
   readonly value: unknown
 }
 
-/** The first reading that passes the check, with its value. Otherwise the problem of the first one. */
+/** Returns the first candidate that passes validation, or the first candidate's problem if none does. */
 export async function firstValid(
   { check }: Setting,
   readings: readonly unknown[],
@@ -242,7 +248,7 @@ export async function firstValid(
   return { problem: problem ?? 'cannot be read: it must be UTF-8, and a group of settings a JSON object' }
 }
 
-/** The settings that `changes` names, with their new values. Throws a ClientError if there is no such setting. */
+/** Pairs each setting in `changes` with its new value. Throws a ClientError for an unknown setting. */
 export function changesIn(
   group: Group,
   changes: unknown,
@@ -262,7 +268,7 @@ export function changesIn(
   })
 }
 
-/** The text that the setting reads as this value. Throws a ClientError if the value is invalid. */
+/** Serializes a value so that it parses back unchanged. Throws a ClientError if the value is invalid. */
 export async function textFor(setting: Setting, value: unknown): Promise<string> {
   const name = `the setting ${setting.path.join('/')}`
   if (value === undefined)

@@ -1,4 +1,5 @@
-// Settings of a program: values below a prefix with defaults, types and checks, kept current by a watch. A value that is refused changes nothing.
+// Typed application settings stored under a prefix and kept up to date by a watch. Invalid values are reported and
+// ignored.
 import type { ClientCore } from '../core.ts'
 import { Txn } from '../features/txn.ts'
 import { op } from '../features/txn-steps.ts'
@@ -16,25 +17,34 @@ import type { CallOptions, NotedOptions } from '../values/options.ts'
 import { changesIn, firstValid, groupOf, isGroup, settingsOf, textFor, writtenFor } from './setting-values.ts'
 import type { Found, Group, Setting, SettingChanges, SettingValues, Written } from './setting-values.ts'
 
-/** Refused values in a row through which the last good one is sought in the history. */
+/** Maximum number of consecutive invalid values to skip when searching the history for the last valid one. */
 const LOOK_BACK_MAX = 20
 
 export interface SettingsOptions extends CallOptions {
-  /** Called when a value is refused, a listener fails, or the settings cannot be read any more. Default: a warning on stderr. */
+  /**
+   * Called when a value is invalid, a listener throws, or the settings can no longer be read. Default: emit a process
+   * warning.
+   */
   readonly onProblem?: ((problem: Error) => void) | undefined
 }
 
-/** Each setting has a default or a schema. One schema for all of them would let a single wrong value hold back the others. */
+/**
+ * Each setting has its own default or schema. With one schema for all settings, a single invalid value would block the
+ * others.
+ */
 export type Defaults<D> = D & { readonly '~standard'?: never }
 
 interface State extends Found {
-  /** What was written for it, also if that was refused. Not the revision alone: another store can have the same one. */
+  /**
+   * Identifies the stored value, even an invalid one. The revision alone is not enough, because a re-created store can
+   * reuse it.
+   */
   readonly source: string | undefined
 }
 
 type Listener<D> = (values: SettingValues<D>, previous: SettingValues<D>) => unknown
 
-/** Settings that follow the store. They do not keep the process alive. */
+/** Live application settings. They do not keep the process alive. */
 export class Settings<D extends object> implements AsyncDisposable {
   readonly #core: ClientCore
   readonly #prefix: string
@@ -44,15 +54,15 @@ export class Settings<D extends object> implements AsyncDisposable {
   readonly #keys: ReadonlySet<string>
   readonly #controller = new AbortController()
   readonly #listeners = new Set<Listener<D>>()
-  /** Calls of `set` that wait until `values` shows a revision. */
+  /** Calls to `set` that are waiting for `values` to reach a revision. */
   readonly #waiting = new Map<AbortController, number>()
   #states: ReadonlyMap<Setting, State> = new Map()
   #values: SettingValues<D> | undefined
   #revision = -1
-  /** Since the last success. */
+  /** Number of consecutive failures. */
   #failures = 0
   #isFailureTold = false
-  /** Refused values of which nobody has been told yet. One text can be wrong for several settings. */
+  /** Problems that have not been reported yet. A set, because one stored value can be invalid for several settings. */
   readonly #faults = new Set<string>()
   #ended: Promise<void> = Promise.resolve()
 
@@ -92,14 +102,15 @@ export class Settings<D extends object> implements AsyncDisposable {
     return settings
   }
 
-  /** The current values, which never change: a later change replaces the whole object. */
+  /** An immutable snapshot of the current values. Each change replaces the whole object. */
   get values(): SettingValues<D> {
     return this.#values!
   }
 
   /**
-   * Writes settings, all in one transaction, and resolves when `values` shows them. While the watch is interrupted, that may be later. Rejects
-   * with BAD_PARAMETER if a value is invalid; then nothing is written.
+   * Writes settings in one transaction, and resolves once `values` reflects them. If the watch is disconnected, it
+   * resolves at the timeout and `values` catches up later. Rejects with BAD_PARAMETER, writing nothing, if any value is
+   * invalid.
    */
   async set(changes: SettingChanges<D>, options: NotedOptions = {}): Promise<void> {
     checkOptions(options, ALLOWED.noted)
@@ -113,13 +124,16 @@ export class Settings<D extends object> implements AsyncDisposable {
     await this.#shows(revision, endMs, signal)
   }
 
-  /** Calls `listener` after each change with the new and the previous values. Returns a function that removes the listener. */
+  /**
+   * Calls `listener` after each change with the new and the previous values. Returns a function that removes the
+   * listener.
+   */
   onChange(listener: Listener<D>): () => void {
     this.#listeners.add(listener)
     return () => this.#listeners.delete(listener)
   }
 
-  /** Ends the updates. The values stay readable. */
+  /** Stops the updates. The values remain readable. */
   async close(): Promise<void> {
     this.#controller.abort()
     await this.#ended
@@ -129,7 +143,7 @@ export class Settings<D extends object> implements AsyncDisposable {
     await this.close()
   }
 
-  /** Resolves when `values` shows the revision, and otherwise at the end of the time. */
+  /** Resolves when `values` reaches the revision, or at `endMs` at the latest. */
   async #shows(revision: number, endMs: number, signal: AbortSignal | undefined): Promise<void> {
     const { context } = this.#core
     if (this.#revision >= revision || this.#controller.signal.aborted || signal?.aborted === true) return
@@ -145,7 +159,10 @@ export class Settings<D extends object> implements AsyncDisposable {
     for (const [shown, awaited] of this.#waiting) if (awaited <= revision) shown.abort()
   }
 
-  /** Rejects if the settings cannot be opened. Later it goes on through all failures, until the settings or the client are closed. */
+  /**
+   * Rejects if the initial load fails. After that, it retries every failure until the settings or the client are
+   * closed.
+   */
   async #run(onOpen: () => void): Promise<void> {
     const { context } = this.#core
     const { signal } = this.#controller
@@ -175,7 +192,7 @@ export class Settings<D extends object> implements AsyncDisposable {
     for await (const event of watch.untilClosed) {
       if (event.kind === 'delete') entries.delete(String(event.key))
       else if (event.kind === 'put' && this.#keys.has(String(event.key))) entries.set(String(event.key), event.entry)
-      // The entries of a listing, and all changes of a transaction, are shown at once.
+      // Apply the initial listing, and all changes in a transaction, as one update.
       if ((watch.revision ?? -1) < event.revision) continue
       await this.#show(entries, event)
       onOpen()
@@ -207,7 +224,7 @@ export class Settings<D extends object> implements AsyncDisposable {
     }
   }
 
-  /** `isListed`: changes may have been missed, and with them the last good value. */
+  /** `isListed` is true after a full listing, when changes (including the last valid value) may have been missed. */
   async #stateOf(setting: Setting, entries: ReadonlyMap<string, Entry>, isListed: boolean): Promise<State> {
     const known = this.#states.get(setting)
     const written = writtenFor(setting, entries)
@@ -225,7 +242,10 @@ export class Settings<D extends object> implements AsyncDisposable {
     return { ...kept(good, known), source }
   }
 
-  /** From the history of the store, so that programs which start later have the same value. Otherwise the known value or the default. */
+  /**
+   * Finds the last valid value in the history, so that processes that start later use the same value. Falls back to the
+   * current value, then to the default.
+   */
   async #lastGood(setting: Setting, refused: Written | undefined): Promise<Found | undefined> {
     const { signal } = this.#controller
     let written = refused
@@ -264,13 +284,13 @@ export class Settings<D extends object> implements AsyncDisposable {
 const warn = (problem: unknown): void =>
   process.emitWarning(problem instanceof Error ? problem.message : String(problem), 'QuorateWarning')
 
-/** Equal readings stand for equal values: the known one stays, so that programs can compare with `===`. */
+/** Reuses the previous value if it is equal, so that applications can detect changes with `===`. */
 const kept = (found: Found, known: Found | undefined): Found =>
   known !== undefined && found.reading !== undefined && JSON.stringify(found.reading) === JSON.stringify(known.reading)
     ? known
     : found
 
-/** What has not changed stays the same object. */
+/** Builds the `values` object, reusing unchanged groups. */
 function valuesOf(group: Group, states: ReadonlyMap<Setting, State>, previous: JsonObject | undefined): JsonObject {
   const members = [...group].map(([name, member]) => {
     const before = previous?.[name]

@@ -1,16 +1,16 @@
-// ClientError, the only error class of the client, and the codes that the client adds to those of the server.
+// ClientError, and the error codes that originate in the client.
 import type { ErrorCode, Outcome } from '../../api/errors.ts'
 import { isBranded } from '../../lib/brand.ts'
 
-/** Codes of the client itself, and whether they are retryable. All others are codes of the HTTP interface. */
+/** The client's own error codes, and whether each is retryable. All other codes come from the HTTP API. */
 const CLIENT_CODES = {
-  /** No endpoint could be reached: nothing was sent. */
+  /** No endpoint was reachable, so nothing was sent. */
   UNAVAILABLE: true,
-  /** The connection ended before the answer was complete. */
+  /** The connection closed before the response was complete. */
   CONNECTION_LOST: true,
-  /** The answer comes from a proxy, another service, or a newer release of Quorate. */
+  /** The response came from a proxy, another service or a newer release of Quorate. */
   UNEXPECTED_ANSWER: false,
-  /** The caller's signal fired. */
+  /** The caller's signal was aborted. */
   ABORTED: false,
   /** The client was closed. */
   CLOSED: false,
@@ -30,11 +30,12 @@ export interface ClientErrorFacts {
 const BRAND = 'quorate.ClientError'
 
 /**
- * The error of a failed call. After a failed write, look at `outcome` first. `not-applied`: the write had no effect and never will.
- * `unknown`: it may have been applied, or may still be; read the key before you repeat the write.
+ * The error that a failed call rejects with. After a failed write, check `outcome` first:
+ * - `not-applied`: the write had no effect and never will.
+ * - `unknown`: the write may have been applied, or may be applied later. Read the key before retrying.
  */
 export class ClientError extends Error {
-  /** Also true for errors of another copy of this module. */
+  /** Also matches errors created by another copy of the client. */
   static override [Symbol.hasInstance](value: unknown): boolean {
     return isBranded(BRAND, ClientError, this, value)
   }
@@ -47,13 +48,13 @@ export class ClientError extends Error {
   readonly code: ClientErrorCode
   /** `unknown` if any attempt may have been applied. Always `not-applied` for reads. */
   readonly outcome: Outcome
-  /** The same call may succeed later. Whether a repeat is safe depends on `outcome`. */
+  /** True if the same call may succeed later. Whether a retry is safe depends on `outcome`. */
   readonly retryable: boolean
-  /** HTTP status of the last answer, if there was one. */
+  /** HTTP status of the last response, if any. */
   readonly status: number | undefined
-  /** Further facts, such as `currentRevision` with PRECONDITION_FAILED. */
+  /** Additional fields, such as `currentRevision` for PRECONDITION_FAILED. */
   readonly details: Readonly<Record<string, unknown>>
-  /** Number of requests made. 0 if the call was refused before the first. */
+  /** Number of requests sent. 0 if the call failed before the first one. */
   readonly attempts: number
 
   constructor(code: ClientErrorCode, message: string, facts: ClientErrorFacts) {
@@ -67,9 +68,8 @@ export class ClientError extends Error {
   }
 }
 
-/** Whether a code of the client is retryable. */
 export const isRetryableHere = (code: keyof typeof CLIENT_CODES): boolean => CLIENT_CODES[code]
 
-/** The error of a call with invalid arguments. Nothing has been sent. */
+/** Creates the error for a call that is rejected before anything is sent. */
 export const refusal = (code: ErrorCode, message: string): ClientError =>
   new ClientError(code, message, { outcome: 'not-applied', retryable: false })

@@ -1,4 +1,4 @@
-// Builds commands of the state machine from the arguments of calls.
+// Builds state machine commands from the arguments of client calls.
 import { NO_CONDITION } from '../../api/commands.ts'
 import type {
   AddCommand,
@@ -54,7 +54,7 @@ export function deleteCommand(key: Key, options: DeleteOptions): DeleteCommand {
 
 export function deleteRangeCommand(options: DeleteRangeOptions): DeleteRangeCommand {
   const { prefix, from, to, fence } = options
-  // A forgotten option must not delete the whole store.
+  // Omitting the range by mistake must not delete the whole store.
   if (prefix === undefined && from === undefined && to === undefined)
     throw refusal('BAD_PARAMETER', "deleteRange needs prefix, from or to; use prefix: '' to delete all keys")
   return { op: 'delete-range', range: rangeOf({ prefix, from, to }), ...fenceOf(fence) }
@@ -76,14 +76,14 @@ export const appendCommand = (key: Key, value: string | Uint8Array, options: Add
   ...fenceOf(options.fence),
 })
 
-/** Without prefix and bounds: all keys. */
+/** Converts range options to a key range. With no prefix and no bounds, the range covers all keys. */
 export function rangeOf({ prefix, from, to }: RangeOptions): KeyRange {
   if (prefix !== undefined) {
     if (from !== undefined || to !== undefined)
       throw refusal('BAD_PARAMETER', 'a range takes either prefix, or from and to, not both')
     return rangeOfPrefix(boundString(prefix))
   }
-  // A request cannot express an empty end: it would mean a range without an end.
+  // A request cannot express an empty upper bound, because empty means unbounded.
   if (to?.length === 0) throw refusal('BAD_PARAMETER', 'the option "to" is empty; omit it for a range without an end')
   return { from: boundString(from ?? ''), to: to === undefined ? undefined : boundString(to) }
 }
@@ -99,7 +99,10 @@ function conditionOf(options: WriteConditions): Condition {
   return options.ifRevision === undefined ? NO_CONDITION : { kind: 'revision', revision: options.ifRevision }
 }
 
-/** As the HTTP interface stores it: '' for the default. curl sends the type of forms by default, so that one counts as the default, too. */
+/**
+ * Normalizes a content type as the HTTP API does, with '' for the default. The form type also counts as the default,
+ * because curl sends it unless told otherwise.
+ */
 function storedContentType(contentType: string | undefined): string {
   if (contentType === undefined || contentType === 'application/octet-stream') return ''
   return FORM.test(contentType) ? '' : contentType

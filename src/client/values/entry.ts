@@ -1,4 +1,4 @@
-// Entries: a key with its value and revisions, as calls return them.
+// The entries that reads return: a key with its value and metadata.
 import type { KeyEntry } from '../../api/command-results.ts'
 import { keyOfString } from './key-path.ts'
 import type { Key } from './key-path.ts'
@@ -17,28 +17,30 @@ export interface EntryFacts {
   readonly note?: string | undefined
 }
 
-/** A key with its value, as the store held it at the time of the read. */
+/** A key and its value at the time of the read. */
 export class Entry implements EntryFacts {
-  /** The key as the caller gave it. In listings and events: a string if its bytes are UTF-8, otherwise the bytes. */
+  /**
+   * The key as the caller passed it. In listings and events, it is a string if it is valid UTF-8, and bytes otherwise.
+   */
   readonly key: Key
   readonly value: Uint8Array
-  /** Media type given by the write. Default: `application/octet-stream`. */
+  /** The media type set by the write. Default: `application/octet-stream`. */
   readonly contentType: string
-  /** Store revision of the latest change to this key. Pass it as `ifRevision` to write only if nothing has changed since. */
+  /** Store revision of the last change to this key. Pass it as `ifRevision` for a compare-and-swap. */
   readonly revision: number
-  /** Store revision of the change that created the key. */
+  /** Store revision at which the key was created. */
   readonly createRevision: number
-  /** 1 when the key is created, plus 1 for each change since. */
+  /** Starts at 1 when the key is created, and increases by 1 with each change. */
   readonly version: number
-  /** Id of the lease whose end deletes the key, if any. */
+  /** ID of the lease that the key is attached to, if any. */
   readonly lease: string | undefined
-  /** Remaining time of that lease when the entry was read, if the answer contains it. Milliseconds. */
+  /** Remaining TTL of that lease in milliseconds, if the response included it. */
   readonly ttlMs: number | undefined
-  /** When the latest change was made. Known for `get`, listings, watches and differences, if the change has a time. */
+  /** Time of the last change, if the store recorded it. Available from `get`, listings, watches and diffs. */
   readonly modifiedAt: Date | undefined
-  /** Known as `modifiedAt` is: the account that made the change, or the `name` that a client without an account gave. */
+  /** Author of the last change: the account, or the `name` of a client without one. Set only with `modifiedAt`. */
   readonly modifiedBy: string | undefined
-  /** Why, if the change has a note. Known as `modifiedAt` is. */
+  /** The note attached to the last change, if any. Set only with `modifiedAt`. */
   readonly note: string | undefined
 
   constructor(facts: EntryFacts) {
@@ -55,22 +57,22 @@ export class Entry implements EntryFacts {
     this.note = facts.note
   }
 
-  /** The value as text. Throws a TypeError if the bytes are not UTF-8. */
+  /** Decodes the value as UTF-8. Throws a TypeError if it is not valid UTF-8. */
   text(): string {
     return decodeText(this.value)
   }
 
-  /** The value parsed as JSON. Throws a SyntaxError if it is not JSON. The result is `unknown`: check its type before use. */
+  /** Parses the value as JSON. Throws a SyntaxError if it is not valid JSON. */
   json(): unknown {
     return JSON.parse(this.text()) as unknown
   }
 }
 
-/** The result of `get`: an entry and the store revision it was read at. */
+/** The result of `get`: an entry, plus the store revision at which it was read. */
 export class GetResult extends Entry {
-  /** Store revision of the state that was read. */
+  /** Store revision at which the key was read. */
   readonly storeRevision: number
-  /** Stale reads only: upper bound of the answer's lag, if the node knows it. Milliseconds. */
+  /** For stale reads, an upper bound on the node's lag in milliseconds, if known. */
   readonly stalenessMs: number | undefined
 
   constructor(facts: EntryFacts, read: { storeRevision: number; stalenessMs: number | undefined }) {
@@ -80,7 +82,7 @@ export class GetResult extends Entry {
   }
 }
 
-/** Converts an entry of a command's result. `key`: the key as the caller gave it, if the command names one. */
+/** Converts an entry from a command result. Pass `key` to preserve the form in which the caller gave it. */
 export const entryOfResult = (entry: KeyEntry, key: Key = keyOfString(entry.key)): Entry =>
   new Entry({
     key,
@@ -92,10 +94,10 @@ export const entryOfResult = (entry: KeyEntry, key: Key = keyOfString(entry.key)
     lease: entry.lease === '' ? undefined : entry.lease,
   })
 
-/** The content type of entries that have none. */
+/** The default content type. */
 export const OCTET_STREAM = 'application/octet-stream'
 
 const STRICT_UTF8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
-/** Throws a TypeError if the bytes are not UTF-8. */
+/** Throws a TypeError if the bytes are not valid UTF-8. */
 export const decodeText = (bytes: Uint8Array): string => STRICT_UTF8.decode(bytes)

@@ -1,4 +1,5 @@
-// Parses entries, keys and values in JSON: text if their bytes are UTF-8, otherwise base64url. Functions return undefined for invalid ones.
+// Parses entries, keys and values from JSON, where they appear as text if they are valid UTF-8 and as base64url
+// otherwise. The parsers return undefined for invalid input.
 import { fromBase64url } from '../../lib/bytes.ts'
 import { Entry, OCTET_STREAM } from './entry.ts'
 import type { EntryFacts } from './entry.ts'
@@ -9,16 +10,19 @@ export type JsonObject = Readonly<Record<string, unknown>>
 export const isObject = (value: unknown): value is JsonObject =>
   typeof value === 'object' && value !== null && !Array.isArray(value)
 
-/** A whole number, 0 or higher. */
+/** True for a non-negative integer. */
 export const isCount = (value: unknown): value is number => Number.isSafeInteger(value) && (value as number) >= 0
 
-/** A time as nodes write it. */
+/** True for a timestamp string. */
 export const isTime = (value: unknown): value is string => typeof value === 'string' && !Number.isNaN(Date.parse(value))
 
 export const isTexts = (value: unknown): value is string[] =>
   Array.isArray(value) && value.every((text) => typeof text === 'string')
 
-/** `key`: the key as the caller gave it. Without it, the document must contain the key. With `keysOnly`, the value may be missing. */
+/**
+ * Parses an entry. `key` overrides the key in the document, which is otherwise required. With `keysOnly`, the value is
+ * optional.
+ */
 export function entryOfJson(entry: JsonObject, key?: Key, options: { keysOnly?: boolean } = {}): Entry | undefined {
   const { modRevision, createRevision, version, contentType = OCTET_STREAM, lease, ttlMs } = entry
   const name = key ?? keyOfJson(entry)
@@ -31,7 +35,7 @@ export function entryOfJson(entry: JsonObject, key?: Key, options: { keysOnly?: 
   return new Entry(Object.assign(facts, originOfJson(entry)))
 }
 
-/** When the entry was written, by whom and why. Entries from before cluster version 5 do not say it. */
+/** Parses the time, author and note of an entry. Entries written before cluster version 5 have none. */
 function originOfJson({ modifiedAt, account, client, note }: JsonObject): Partial<EntryFacts> {
   const atMs = typeof modifiedAt === 'string' ? Date.parse(modifiedAt) : NaN
   if (Number.isNaN(atMs)) return {}

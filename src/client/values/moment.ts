@@ -1,10 +1,13 @@
-// Moments of the past in calls.
+// Points in time, as accepted by historical reads.
 import { refusal } from './client-error.ts'
 
-/** A time, a revision of the store, or a text: a time ago such as `2h`, a time with its zone, or a revision such as `r812`. */
+/**
+ * A point in time: a Date, a store revision, or a string. The string is an age such as `2h`, a timestamp with a time
+ * zone, or a revision such as `r812`.
+ */
 export type Moment = Date | number | string
 
-/** The moment in requests. The node checks texts. */
+/** Formats a point in time for a request. Strings are validated by the node. */
 export function momentText(moment: Moment): string {
   if (typeof moment === 'string' && moment !== '') return moment
   if (typeof moment === 'number' && Number.isSafeInteger(moment) && moment >= 0) return `r${moment}`

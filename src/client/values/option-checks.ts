@@ -1,4 +1,5 @@
-// Checks options before anything is sent. Unknown options are refused: a misspelt `ifRevision` must not become an unconditional write.
+// Validates options before anything is sent. Unknown options are rejected, so that a misspelled `ifRevision` cannot
+// turn into an unconditional write.
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { MEMBER_NAME } from '../../api/documents/members.ts'
 import { refusal } from './client-error.ts'
@@ -57,10 +58,10 @@ export const ALLOWED = {
   campaign: new Set<string>([...CALL, 'ttlMs', 'waitMs', 'owner']),
 } as const
 
-/** The default of `options`: recognised by identity, so that calls without options need no check. */
+/** The default for `options` parameters. It is recognized by identity, so calls without options skip validation. */
 export const NO_OPTIONS = Object.freeze({})
 
-/** Throws a ClientError at the first option with an unknown name or an invalid value. */
+/** Throws a ClientError for the first unknown option or invalid value. */
 export function checkOptions(options: object, allowed: ReadonlySet<string>): void {
   if (options === NO_OPTIONS) return
   if (typeof options !== 'object' || options === null) throw refusal('BAD_PARAMETER', 'options must be an object')
@@ -76,7 +77,7 @@ export function checkOptions(options: object, allowed: ReadonlySet<string>): voi
 const isMemberName = (name: unknown): boolean => typeof name === 'string' && MEMBER_NAME.test(name)
 const MEMBER_NAME_RULE = '1 to 64 letters, digits, dots, underscores or dashes'
 
-/** Names of members go into request targets. */
+/** Validates member names, which are inserted into request paths unescaped. */
 export function checkNames(names: readonly string[]): void {
   if (Array.isArray(names) && names.length > 0 && names.every(isMemberName)) return
   throw refusal('BAD_PARAMETER', `members are named by a list of names, each with ${MEMBER_NAME_RULE}`)
@@ -84,7 +85,7 @@ export function checkNames(names: readonly string[]): void {
 
 const TEXTS: ReadonlySet<string> = new Set(['cursor', 'separator', 'owner', 'name', 'note', 'token', 'tokenFile'])
 
-/** Describes the valid values of an option if `value` is not one of them. */
+/** Returns a description of the valid values if `value` is invalid, and undefined otherwise. */
 function expectationOf(name: string, value: unknown): string | undefined {
   if (TEXTS.has(name)) return typeof value === 'string' ? undefined : 'a string'
   switch (name) {
@@ -152,7 +153,7 @@ function objectExpectation(name: 'fence' | 'signal' | 'tls', value: unknown): st
   return isTls(value) ? undefined : 'an object with ca, cert and key: texts in PEM, or paths of files'
 }
 
-/** The HTTP interface takes numbers of at most 15 digits. */
+/** The HTTP API accepts numbers of up to 15 digits. */
 const NUMBER_MAX = 999_999_999_999_999
 const CONTENT_TYPE = new RegExp(`^[!-~][ -~]{0,${WIRE_LIMITS.contentTypeBytesMax - 1}}(?<! )$`)
 const CONTENT_TYPE_RULE = `1 to ${WIRE_LIMITS.contentTypeBytesMax} printable ASCII characters, such as text/plain`
@@ -165,7 +166,7 @@ const durationExpectation = (value: unknown, min: number, max: number): string |
 
 const LEASE_ID = /^[0-7][0-9a-f]{15}$/
 
-/** The id of a lease given as a Lease or as its id. Undefined if it is neither. */
+/** Returns the ID of a Lease, or the argument itself if it is a lease ID. Returns undefined for anything else. */
 export function leaseIdOf(lease: unknown): string | undefined {
   const id: unknown = typeof lease === 'object' && lease !== null ? (lease as { id?: unknown }).id : lease
   return typeof id === 'string' && LEASE_ID.test(id) && id !== '0000000000000000' ? id : undefined

@@ -1,119 +1,134 @@
-// The options of the client and of its calls, and their defaults. option-checks.ts checks them.
+// Option types and defaults for the client and its calls. Validation is in option-checks.ts.
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import type { Key } from './key-path.ts'
 import type { Moment } from './moment.ts'
 
 export interface CallOptions {
-  /** Time limit of the whole call, with all attempts and pauses. Milliseconds, 1 to 60,000. Default: the client's `timeoutMs`. */
+  /**
+   * Timeout for the whole call, including retries, in milliseconds (1 to 60,000). Default: the client's `timeoutMs`.
+   */
   readonly timeoutMs?: number | undefined
-  /** Aborts the call, which rejects with ABORTED. The outcome of a write that was already sent is `unknown`. */
+  /** Aborts the call, which then rejects with ABORTED. If a write was already sent, its outcome is `unknown`. */
   readonly signal?: AbortSignal | undefined
 }
 
-/** The consistency of a read. */
+/** Options that control the consistency of a read. */
 export interface ReadOptions extends CallOptions {
   /**
-   * `linearizable` (default): the read sees every write that was acknowledged before the call. `stale`: one node answers from its own state,
-   * which may lag behind.
+   * - `linearizable` (default): the read sees every write that was acknowledged before the call.
+   * - `stale`: a single node responds from its local state, which may lag.
    */
   readonly consistency?: 'linearizable' | 'stale' | undefined
-  /** A stale read that lags behind by at most this time. Implies `consistency: 'stale'`. Milliseconds. */
+  /** Maximum acceptable lag in milliseconds. Implies `consistency: 'stale'`. */
   readonly maxStaleMs?: number | undefined
-  /** The node answers only once it has applied this revision. With `client.lastRevision`, a stale read sees your own writes. */
+  /**
+   * Makes the node wait until it has applied this revision. Pass `client.lastRevision` to see your own writes in a
+   * stale read.
+   */
   readonly minRevision?: number | undefined
 }
 
 export interface GetOptions extends ReadOptions {
-  /** Reads the key as it was at this revision of the store. Rejects with COMPACTED if that history has been compacted. */
+  /** Reads the key as of this store revision. Rejects with COMPACTED if the revision has been compacted. */
   readonly revision?: number | undefined
   /**
-   * Reads the key as it was at this moment: a Date, a time ago such as `2h`, or a revision. Rejects with COMPACTED if the history does not go
-   * back that far. Excludes `revision`.
+   * Reads the key as of a point in time: a Date, an age such as `2h`, or a revision. Rejects with COMPACTED if the
+   * history does not reach back that far. Cannot be combined with `revision`.
    */
   readonly at?: Moment | undefined
 }
 
-/** A range of keys: `prefix`, or `from` and `to`. Without any of them: all keys. */
+/** A key range, given as `prefix` or as `from` and `to`. If all three are omitted, the range covers all keys. */
 export interface RangeOptions {
-  /** Keys that begin with this. Not together with `from` or `to`. */
+  /** Selects the keys that start with this prefix. Cannot be combined with `from` or `to`. */
   readonly prefix?: Key | undefined
-  /** First key of the range, inclusive. Default: the first key of the store. */
+  /** Start of the range, inclusive. Default: unbounded. */
   readonly from?: Key | undefined
-  /** End of the range, exclusive. Default: the end of the store. */
+  /** End of the range, exclusive. Default: unbounded. */
   readonly to?: Key | undefined
 }
 
 export interface CountOptions extends ReadOptions, RangeOptions {
-  /** Reads the range as it was at this revision of the store. Rejects with COMPACTED if that history has been compacted. */
+  /** Reads the range as of this store revision. Rejects with COMPACTED if the revision has been compacted. */
   readonly revision?: number | undefined
 }
 
 export interface PageOptions extends CountOptions {
   /** Maximum number of entries and prefixes on the page. Default 100, at most 1,000. */
   readonly limit?: number | undefined
-  /** The `cursor` of the previous page. Repeat all other options. The listing stays at the revision of its first page. */
+  /**
+   * The `cursor` from the previous page. Pass the same other options again. All pages use the revision of the first.
+   */
   readonly cursor?: string | undefined
-  /** Descending order of keys. */
+  /** Returns keys in descending order. */
   readonly reverse?: boolean | undefined
-  /** Omits the values: entries have an empty `value`. */
+  /** Returns entries with an empty `value`. */
   readonly keysOnly?: boolean | undefined
-  /** Lists like a folder: keys with this separator after the prefix are not entries, but grouped into `prefixes`. */
+  /**
+   * Lists one level, like a directory: keys that contain this separator after the prefix are grouped into `prefixes`.
+   */
   readonly separator?: string | undefined
 }
 
 export interface ListOptions extends Omit<PageOptions, 'limit' | 'cursor' | 'separator'> {
-  /** Maximum number of entries of the whole listing. Default: all. `timeoutMs` applies to each page. */
+  /** Maximum total number of entries. Default: unlimited. `timeoutMs` applies to each page. */
   readonly limit?: number | undefined
   /** Entries per request. Default 100, at most 1,000. */
   readonly pageSize?: number | undefined
 }
 
 export interface ScanOptions extends RangeOptions {
-  /** Reads the range as it was at this revision of the store. Rejects with COMPACTED if that history has been compacted. */
+  /** Reads the range as of this store revision. Rejects with COMPACTED if the revision has been compacted. */
   readonly revision?: number | undefined
-  /** Time limit until the first entry, and after a break until the next one. Milliseconds. Default: the client's `timeoutMs`. */
+  /**
+   * Timeout in milliseconds for the first entry, and for the next entry after a disconnect. Default: the client's
+   * `timeoutMs`.
+   */
   readonly timeoutMs?: number | undefined
-  /** Ends the scan: its loop throws ABORTED. */
+  /** Aborts the scan. The `for await` loop then throws ABORTED. */
   readonly signal?: AbortSignal | undefined
 }
 
 export interface HistoryOptions extends CallOptions {
-  /** Only changes after this moment. */
+  /** Includes only changes after this point in time. */
   readonly since?: Moment | undefined
-  /** Only changes up to this moment. */
+  /** Includes only changes up to this point in time. */
   readonly until?: Moment | undefined
-  /** Reads the values, too. */
+  /** Includes the value of each change. */
   readonly values?: boolean | undefined
-  /** Maximum number of changes. Default: all. `timeoutMs` applies to each page. */
+  /** Maximum total number of changes. Default: unlimited. `timeoutMs` applies to each page. */
   readonly limit?: number | undefined
   /** Changes per request. Default 100, at most 1,000. */
   readonly pageSize?: number | undefined
 }
 
 export interface DiffOptions extends CallOptions {
-  /** The moment to compare with. */
+  /** The earlier point in time. */
   readonly since: Moment
-  /** The later moment. Default: now. */
+  /** The later point in time. Default: now. */
   readonly until?: Moment | undefined
 }
 
 export interface RevertOptions extends NotedOptions {
-  /** The moment to go back to. */
+  /** The point in time to roll back to. */
   readonly to: Moment
-  /** Writes only if no affected key was changed after this revision, such as that of a `dryRun`. */
+  /** Writes only if no affected key has changed since this revision, typically the one returned by a `dryRun`. */
   readonly ifRevision?: number | undefined
-  /** Writes nothing, and tells what would be written. */
+  /** Reports what would change, without writing. */
   readonly dryRun?: boolean | undefined
-  /** Allows several transactions if one is not enough. After a failure, repeat the call to resume. */
+  /** Allows a large rollback to use several transactions. After a failure, call `revert` again to resume. */
   readonly batches?: boolean | undefined
-  /** With `batches`: called after each request with the number of keys done so far. */
+  /** With `batches`, called after each request with the number of keys processed so far. */
   readonly onProgress?: ((keys: number) => void) | undefined
-  /** Keys, and prefixes that end with a slash, that stay as they are. */
+  /** Keys to leave unchanged. An item that ends with a slash is a prefix. */
   readonly except?: readonly string[] | undefined
 }
 
 export interface NotedOptions extends CallOptions {
-  /** Why, for the history: at most 200 characters on one line. Refused with UPGRADE_PENDING until the upgrade of the cluster is finished. */
+  /**
+   * The reason for the write, recorded in the history: one line of up to 200 characters. Rejected with UPGRADE_PENDING
+   * below cluster version 5.
+   */
   readonly note?: string | undefined
 }
 
@@ -122,9 +137,12 @@ export interface DeleteRangeOptions extends NotedOptions, RangeOptions {
   readonly fence?: FenceOption | undefined
 }
 
-/** The condition of a write: at most one of these options. If it does not hold, the call rejects with PRECONDITION_FAILED. */
+/**
+ * The precondition of a write. Set at most one of these options. If it is not satisfied, the call rejects with
+ * PRECONDITION_FAILED.
+ */
 export interface WriteConditions {
-  /** Writes only if the key has this `revision`. 0: only if it does not exist. */
+  /** Writes only if the key's `revision` equals this value. 0 means that the key must not exist. */
   readonly ifRevision?: number | undefined
   /** Writes only if the key does not exist. */
   readonly ifAbsent?: boolean | undefined
@@ -141,18 +159,18 @@ export interface FenceOption {
   readonly token: number
 }
 
-/** The lifetime of a key: `ttlMs` or `lease`, not both. Without them the key stays until it is deleted. */
+/** The lifetime of a key. Set either `ttlMs` or `lease`. Without them, the key does not expire. */
 export interface Lifetime {
-  /** Deletes the key after this time. A later `put` replaces this lifetime. Milliseconds. */
+  /** Deletes the key after this many milliseconds. A later `put` replaces the TTL. */
   readonly ttlMs?: number | undefined
-  /** Deletes the key when this lease ends. A `Lease`, or the id of one. */
+  /** Attaches the key to a `Lease` or lease ID. The key is deleted when the lease expires or is revoked. */
   readonly lease?: string | { readonly id: string } | undefined
 }
 
 export interface PutOptions extends NotedOptions, WriteConditions, Lifetime {
   /** Writes only while this lock is held. */
   readonly fence?: FenceOption | undefined
-  /** Media type, stored and returned with the value. At most 255 bytes. Default: application/octet-stream. */
+  /** Media type to store with the value, up to 255 bytes. Default: `application/octet-stream`. */
   readonly contentType?: string | undefined
   /** Returns the replaced entry as `previous`. */
   readonly prev?: boolean | undefined
@@ -168,66 +186,69 @@ export interface DeleteOptions extends NotedOptions, Omit<WriteConditions, 'ifAb
 }
 
 export interface AddOptions extends NotedOptions, WriteConditions {
-  /** Adds only while this lock is held. */
+  /** Writes only while this lock is held. */
   readonly fence?: FenceOption | undefined
 }
 
 export interface FinishUpgradeOptions extends CallOptions {
-  /** Names of members that are gone for good. */
+  /** Names of permanently lost members, which the upgrade does not wait for. */
   readonly without?: readonly string[] | undefined
 }
 
 export interface ReplaceMemberOptions extends CallOptions {
-  /** The name of the new member. Default: that of the lost one. */
+  /** Name of the new member. Default: the name of the lost member. */
   readonly by?: string | undefined
 }
 
 export interface ClientOptions {
   /**
-   * Base URLs of the nodes, as an array or as one string separated by commas, such as `http://127.0.0.1:7700`. Behind a gateway they may
-   * have a path: `http://gateway/store`.
+   * Base URLs of the nodes, such as `http://127.0.0.1:7700`, as an array or a comma-separated string. A URL may include
+   * a gateway path: `http://gateway/store`.
    */
   readonly endpoints: string | readonly string[]
   /**
-   * Who writes, for the history of a store without accounts: such as `ada@laptop`, at most 100 characters. Nobody checks it, and an account
-   * replaces it.
+   * The author to record in the history, such as `ada@laptop`, up to 100 characters. It is not verified. For
+   * authenticated requests, the account is recorded instead.
    */
   readonly name?: string | undefined
-  /** Default time limit of each call. Milliseconds, 1 to 60,000. Default 5,000. */
+  /** Default timeout for each call in milliseconds (1 to 60,000). Default: 5,000. */
   readonly timeoutMs?: number | undefined
-  /** `leader` (default): reads go to the leader. `any`: they are spread over all nodes. Both are linearizable. */
+  /** `leader` (default) sends reads to the leader; `any` spreads them over all nodes. Both are linearizable. */
   readonly readFrom?: 'leader' | 'any' | undefined
   /**
-   * Which of the addresses that the members advertise the client uses besides `endpoints`, which it always keeps. `verified` (default): those
-   * where the expected node of the same cluster answers. So members can be replaced while the program runs, and addresses that only exist
-   * inside a container network are left out. `true`: all. `false`: none.
+   * Controls which of the members' advertised addresses are used in addition to `endpoints`. Following them lets you
+   * replace members without restarting the application.
+   * - `verified` (default): addresses at which the expected node of the same cluster responds. This skips addresses
+   *   that are only reachable inside a container network.
+   * - `true`: all addresses.
+   * - `false`: none.
    */
   readonly followAdvertised?: 'verified' | boolean | undefined
   /**
-   * Default true: the client numbers its writes in a session, so that it can repeat them through crashes and changes of the leader and the
-   * store applies each once. With false, a write whose answer is lost is not repeated, and its outcome is `unknown`.
+   * If true (default), writes carry session sequence numbers, so they are retried across crashes and leader changes and
+   * applied exactly once. If false, a write whose response is lost fails with the outcome `unknown`.
    */
   readonly sessions?: boolean | undefined
   /** Maximum number of calls in flight. Default 10,000. */
   readonly inflightMax?: number | undefined
   /**
-   * Maximum number of calls that queue behind `inflightMax`. The wait counts towards `timeoutMs`. Further calls are refused with OVERLOADED
-   * before anything is sent. Default 100,000, or 0 if `inflightMax` is given.
+   * Maximum number of calls queued once `inflightMax` is reached. Time in the queue counts toward `timeoutMs`. Further
+   * calls are rejected with OVERLOADED. Default: 100,000, or 0 if `inflightMax` is set.
    */
   readonly waitingMax?: number | undefined
-  /** For `https:` endpoints: the CA of their certificates, and a certificate of this client. */
+  /** The trusted CA and the client certificate for `https:` endpoints. */
   readonly tls?: TlsClientOptions | undefined
-  /** For stores that need one. */
+  /** The bearer token, for stores that require authentication. */
   readonly token?: string | undefined
-  /** A file with the token, which is read again when it changes. Excludes `token`. */
+  /** Path of a file that contains the token. The file is reloaded when it changes. Cannot be combined with `token`. */
   readonly tokenFile?: string | undefined
 }
 
-/** Each is a text in PEM or the path of a file with it. A changed file counts for new connections. */
+/** Each field is PEM text or the path of a PEM file. Changes to a file apply to new connections. */
 export interface TlsClientOptions {
-  /** The CAs that may sign the certificates of nodes. Default: those of Node.js, and those in the file NODE_EXTRA_CA_CERTS. */
+  /** The CAs to trust. Default: those built into Node.js, plus those in NODE_EXTRA_CA_CERTS. */
   readonly ca?: string | Uint8Array | undefined
-  /** The certificate of this client, for nodes with `--tls-client-ca`. */
+  /** The client certificate, for nodes started with `--tls-client-ca`. */
   readonly cert?: string | Uint8Array | undefined
   /** The private key of `cert`. */
   readonly key?: string | Uint8Array | undefined
@@ -238,7 +259,7 @@ export const DEFAULTS = {
   readFrom: 'leader',
   followAdvertised: 'verified',
   sessions: true,
-  /** Bounds the memory of a program that starts calls without awaiting them. */
+  /** Bounds memory use when an application starts calls without awaiting them. */
   inflightMax: 10_000,
   waitingMax: 100_000,
 } as const

@@ -1,7 +1,7 @@
-// Random ids for sessions and leases, which the client chooses.
+// Generates session and lease IDs, which are chosen by the client.
 import type { Prng } from '../../lib/prng.ts'
 
-/** 16 hexadecimal digits: a positive int64. */
+/** Returns a positive int64 as 16 hexadecimal digits. */
 export function randomId(prng: Prng): string {
   const high = prng.uint32() & 0x7fffffff
   const low = prng.uint32() | 1

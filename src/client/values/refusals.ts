@@ -1,4 +1,4 @@
-// Converts refusals of the state machine, and results that do not belong to the command, into ClientErrors.
+// Converts rejected commands and unexpected results into ClientErrors.
 import type { CommandResult, RangeResult } from '../../api/command-results.ts'
 import { ERRORS } from '../../api/errors.ts'
 import type { Outcome } from '../../api/errors.ts'
@@ -18,7 +18,7 @@ export function refusalError(name: string, reason: RefusalReason, attempts: numb
   })
 }
 
-/** Turns a sentence into the part after a colon. */
+/** Lowercases a sentence and drops its period, so that it can follow a colon. */
 const asClause = (sentence: string): string => sentence.charAt(0).toLowerCase() + sentence.slice(1).replace(/\.$/, '')
 
 export function preconditionError(name: string, currentRevision: number, attempts: number): ClientError {
@@ -32,7 +32,7 @@ export function preconditionError(name: string, currentRevision: number, attempt
   })
 }
 
-/** The error of a command that was answered with the result of another one. Its outcome is unknown. */
+/** Creates the error for a result whose type does not match the command. The outcome is unknown. */
 export const wrongResult = (name: string, result: CommandResult | RangeResult): ClientError =>
   new ClientError(
     'UNEXPECTED_ANSWER',
