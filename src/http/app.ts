@@ -1,5 +1,5 @@
-// Builds the HTTP server: Fastify with routes, limits and error handling. It uses the node only through its facade, and neither the
-// process nor the environment.
+// Builds the HTTP server: Fastify with routes, limits and error handling. It accesses the node only through its facade,
+// and does not depend on the process or the environment.
 import Fastify from 'fastify'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
@@ -36,31 +36,33 @@ import { authorityOf, routeOf } from './parsing/target.ts'
 
 export interface AppOptions extends HandlerOptions {
   readonly node: NodeFacade
-  /** The node as a client with these credentials may use it. By default each client may do everything. */
+  /** Applies a client's permissions to the node. By default every client has full access. */
   readonly nodeFor?: NodeFor
   readonly log: FastifyBaseLogger
   readonly observer?: RequestObserver
   /** Whether the server will listen on a loopback address. */
   readonly isLoopback: boolean
-  /** Host names of the node besides localhost and IP addresses, such as the advertised one. Without ports. */
+  /**
+   * Host names accepted in addition to localhost and IP addresses, such as the advertised name. Ports are not included.
+   */
   readonly allowedHosts: readonly string[]
-  /** Origins of web pages that may use the node, besides its own. */
+  /** Origins that may send cross-origin requests to this node. */
   readonly allowedOrigins?: readonly string[] | undefined
-  /** Whether pages of these origins may show values, such as pictures. */
+  /** Whether pages from other origins may embed values, such as images. */
   readonly isEmbeddable?: boolean
-  /** The current maximum of client connections. Called repeatedly, because it can change. */
+  /** Returns the maximum number of client connections. It is polled because the limit can change at run time. */
   readonly connectionsMax?: () => number
-  /** Called when an assertion fails during a request. By default the error is thrown uncaught. */
+  /** Called when an assertion fails during a request. By default the error is rethrown as an uncaught exception. */
   readonly onBrokenClaim?: (error: AssertionError) => void
-  /** Makes ids for leases whose clients give none. Random by default. */
+  /** Generates a lease id when the client does not supply one. Defaults to random ids. */
   readonly newLeaseId?: () => LeaseId
-  /** The time of day, for moments such as 2h ago. By default that of this machine. Milliseconds since 1970. */
+  /** Returns Unix time in milliseconds, used to resolve relative times such as `2h`. Defaults to the system clock. */
   readonly wallMs?: () => number
-  /** By default, one with the standard limits. */
+  /** Defaults to a budget with the standard limits. */
   readonly budget?: MemoryBudget | undefined
   /** Serves another protocol on the same port. */
   readonly guest?: OpenGuest
-  /** Undefined: plain HTTP only. */
+  /** If undefined, the server accepts only plain HTTP. */
   readonly tls?: TlsOptions | undefined
 }
 
@@ -70,16 +72,16 @@ interface Address {
 }
 
 export interface App {
-  /** Not listening yet. Tests `inject` requests into it. */
+  /** The Fastify instance, not yet listening. Tests call `inject` on it. */
   readonly server: FastifyInstance
-  /** `localhost` means 127.0.0.1 and, if the machine has it, ::1. */
+  /** `localhost` binds 127.0.0.1 and, if available, ::1. */
   listen(address: Address): Promise<void>
   /**
-   * Stops accepting connections, then refuses new requests with SHUTTING_DOWN. Streams end with their position. Call `server.close()` when
-   * the node has answered the requests in progress.
+   * Stops accepting connections, then rejects new requests with SHUTTING_DOWN. Streams end with their resume position.
+   * Call `server.close()` after the node has completed the requests in progress.
    */
   drain(): Promise<void>
-  /** Exchanges certificate, key and client CA for new connections. */
+  /** Replaces the certificate, key and client CA for new connections. */
   useCredentials(credentials: TlsOptions['credentials']): void
 }
 
@@ -125,7 +127,7 @@ export function buildApp(options: AppOptions): App {
   const context: HttpContext = { ...parts, after: systemAfter }
   addRoutes(server, handlersOf(context, { ...options, gateway: guest }, meter))
   rawErrors.attach(server, continuations)
-  // The fast lane runs no hooks, so its requests could not be logged.
+  // The fast path bypasses hooks, so it is disabled when requests are logged.
   if (!isLogging) serveOnFastLane({ connections, edge, hosts, meter, rawErrors })
   server.addHook('preClose', () => connections.close())
   const drain = async (): Promise<void> => {
@@ -138,7 +140,10 @@ export function buildApp(options: AppOptions): App {
   return { server, listen, drain, useCredentials: (credentials) => entrance?.useCredentials(credentials) }
 }
 
-/** Node's parser emits the events of a request directly, outside those of its socket. */
+/**
+ * Node's parser emits request events directly rather than from a socket event, so they need their own exception
+ * handler.
+ */
 function containExchange(edge: Edge, request: IncomingMessage, response: ServerResponse): void {
   const { socket } = request
   const onFault = (error: unknown): void => edge.abort(socket, error)
@@ -166,7 +171,7 @@ const connect = (guest: Guest, socket: Socket, connections: Connections, entranc
     abort: (error) => connections.abort(socket, error),
   })
 
-/** For `localhost`, Fastify would open a second server without our hooks and limits. */
+/** Binds `localhost` explicitly, because Fastify would open a second server without our hooks and limits. */
 async function listenOn(
   { host, port }: Address,
   server: FastifyInstance,
@@ -184,9 +189,9 @@ async function listenOn(
 
 function createServer(rawErrors: RawErrors): FastifyInstance {
   const server: FastifyInstance = Fastify({
-    // With a logger, Fastify creates a child logger and listeners for each request. The edge logs errors instead.
+    // With a logger, Fastify creates a child logger and listeners for every request. The responder logs errors instead.
     logger: false,
-    // Replaces the target by an internal path, because the router must not interpret keys.
+    // Replace the target with an internal path, because the router must not interpret keys.
     rewriteUrl: (request) => {
       const target = request.url ?? ''
       const authority = authorityOf(target)
@@ -197,9 +202,9 @@ function createServer(rawErrors: RawErrors): FastifyInstance {
       maxHeaderSize: HTTP_LIMITS.headerBytesMax,
       headersTimeout: HTTP_LIMITS.headersTimeoutMs,
       connectionsCheckingInterval: HTTP_LIMITS.connectionsCheckingIntervalMs,
-      // Node would refuse a missing Host itself, without a problem document.
+      // Otherwise Node rejects a missing Host header itself, without a problem document.
       requireHostHeader: false,
-      // Repeated headers are joined, and the checks refuse the list. Node would silently drop the second one.
+      // Join repeated headers so that validation rejects them. By default Node silently drops the duplicate.
       joinDuplicateHeaders: true,
     },
     requestTimeout: HTTP_LIMITS.requestTimeoutMs,
@@ -207,11 +212,11 @@ function createServer(rawErrors: RawErrors): FastifyInstance {
     connectionTimeout: HTTP_LIMITS.idleTimeoutMs,
     exposeHeadRoutes: false,
     return503OnClosing: false,
-    // No route has a schema. This avoids loading the schema compilers, which would slow down the start.
+    // No route has a schema. Stubbing the schema compilers avoids loading them at startup.
     schemaController: { compilersFactory: { buildValidator: noSchemas, buildSerializer: noSchemas } },
     clientErrorHandler: (error, socket) => rawErrors.onClientError(error, socket),
   })
-  // One more than allowed, so that the guard can detect too many.
+  // Allow one more than the limit, so that the guard can detect an excess.
   server.server.maxHeadersCount = HTTP_LIMITS.headersMax + 1
   return server
 }
@@ -220,7 +225,7 @@ function noSchemas(): never {
   assert(false, 'routes cannot have schemas: there is no schema compiler')
 }
 
-/** Logs each request at level `debug`. Adds no hook if the logger would drop the lines. */
+/** Logs every request at `debug` level. Returns false, without adding a hook, if that level is disabled. */
 function logRequests(server: FastifyInstance, log: FastifyBaseLogger): boolean {
   if (log.level !== 'debug' && log.level !== 'trace') return false
   server.addHook('onResponse', (request, reply, done) => {
@@ -232,8 +237,8 @@ function logRequests(server: FastifyInstance, log: FastifyBaseLogger): boolean {
 }
 
 function addRoutes(server: FastifyInstance, handlers: Handlers): void {
-  // Declared bodiless to Fastify: handlers read the body themselves, after all other checks. This is faster than Fastify's parsers and
-  // accepts any content type.
+  // Tell Fastify that these methods have no body. Handlers read it themselves, after all other checks, which is faster
+  // than Fastify's parsers and accepts any content type.
   for (const method of ['PUT', 'POST', 'DELETE'])
     server.addHttpMethod(method, { hasBody: false, overrideExisting: true })
   for (const [path, methods] of Object.entries(ROUTES)) {

@@ -1,4 +1,5 @@
-// Shared by all writes: reads the body, proposes the command and answers the results that every command can have.
+// The steps shared by all writes: reading the body, proposing the command, and handling the results that any command
+// can produce.
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { ClientCommand } from '../api/commands.ts'
 import type { CommandResult } from '../api/command-results.ts'
@@ -17,13 +18,16 @@ import { parseQuery, timeoutMs } from './parsing/query.ts'
 import { answerRefusal, refusePrecondition } from './answers/refusals.ts'
 import { queryOf } from './parsing/target.ts'
 
-/** Answers a result that is neither a refusal nor a failed condition. The answer must have the headers `extra`. */
+/**
+ * Sends the response for a result that is neither a rejection nor a failed precondition. The response must include the
+ * `extra` headers.
+ */
 export type Answer = (result: CommandResult, extra: FlatHeaders) => void
 
 const REPLAYED: FlatHeaders = ['Quorate-Replayed', 'true']
 const NONE: FlatHeaders = []
 
-/** Proposes the command and answers. */
+/** Proposes the command and sends the response. */
 export function propose(
   edge: Edge,
   request: RequestLike,
@@ -38,7 +42,7 @@ export function propose(
   })
 }
 
-/** Writes to the node. If the result can contain entries, their memory is reserved first. */
+/** Submits a write to the node. If the result can contain entries, memory for them is reserved first. */
 export function writeWithin(
   edge: Edge,
   reply: ResponseLike,
@@ -79,11 +83,11 @@ export function answerOutcome(
   })
 }
 
-/** A result of a kind that the command cannot have, which is a bug. */
+/** Builds the error for a result kind that the command cannot produce, which indicates a bug. */
 export const unexpected = (result: CommandResult, command: string): Error =>
   new Error(`unexpected result of kind ${result.kind} for the command ${command}`)
 
-/** Calls `then` with the complete body. A request whose connection breaks before that has no effect. */
+/** Calls `then` with the complete body. If the connection is lost first, the request has no effect. */
 export function afterBody(
   { edge, bodies, continuations }: HttpContext,
   request: FastifyRequest,
@@ -102,7 +106,7 @@ export function afterBody(
   })
 }
 
-/** For requests that need no body: calls `then` at once, or after the complete body if there is one. */
+/** For requests that need no body. Calls `then` immediately, or, if a body was sent, after all of it has arrived. */
 export function afterOptionalBody(
   context: HttpContext,
   request: FastifyRequest,
@@ -116,16 +120,19 @@ export function afterOptionalBody(
   else then()
 }
 
-/** The timeout of a request that takes no other parameter. */
+/** Parses the query of a request whose only parameter is `timeout`. */
 export const timeoutOf = (target: string): number => timeoutMs(parseQuery(queryOf(target), ['timeout']))
 
 export interface JsonOptions {
   readonly bytesMax?: number
-  /** Whether the request takes an `Idempotency-Key`. */
+  /** Whether the request accepts an `Idempotency-Key` header. */
   readonly isRepeatable?: boolean
 }
 
-/** Checks the headers and reads the body as a JSON object. `then` must call `close` on it after reading all members. */
+/**
+ * Validates the headers and parses the body as a JSON object. `then` must call `close` on the object after reading its
+ * fields.
+ */
 export function withJson(
   context: HttpContext,
   request: FastifyRequest,
@@ -143,7 +150,7 @@ export function withJson(
   })
 }
 
-/** Refuses conditions where none are supported. Ignoring them would make the write unconditional. */
+/** Rejects conditional headers on routes that do not support them. Ignoring them would make the write unconditional. */
 export function refuseConditions(headers: FastifyRequest['raw']['headers']): void {
   if (headers['if-match'] !== undefined || headers['if-none-match'] !== undefined)
     throw new QuorateError(

@@ -1,4 +1,4 @@
-// What a route handler is, and the objects that all handlers of a server share.
+// The route handler type, and the context shared by all handlers of a server.
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { LeaseId } from '../api/commands.ts'
 import type { BodyReader, Continuations } from './parsing/body.ts'
@@ -12,15 +12,15 @@ export interface HttpContext {
   readonly bodies: BodyReader
   readonly continuations: Continuations
   readonly streams: Streams
-  /** Makes an id for a lease whose client gives none. */
+  /** Generates a lease id when the client does not supply one. */
   readonly newLeaseId: () => LeaseId
-  /** The time of day, for moments such as 2h ago. Milliseconds since 1970. */
+  /** Returns Unix time in milliseconds, used to resolve relative times such as `2h`. */
   readonly wallMs: () => number
-  /** Calls back once, after the delay. Milliseconds. */
+  /** Schedules a one-shot timer. */
   readonly after: (delayMs: number, callback: () => void) => { cancel(): void }
 }
 
-/** The timers of this process. */
+/** Implements `after` with the system timers. */
 export const systemAfter: HttpContext['after'] = (delayMs, callback) => {
   const timer = setTimeout(callback, delayMs)
   return { cancel: () => clearTimeout(timer) }

@@ -1,5 +1,5 @@
-// A guest serves clients of another protocol on the port of this server: connections over HTTP/2, and requests below the path of its gateway.
-// The server knows it by this interface only, and the composition root joins them.
+// A protocol handler serves another protocol on this server's port: HTTP/2 connections, and requests under its JSON
+// gateway path. The server depends only on these interfaces; the composition root connects the two.
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Socket } from 'node:net'
 import type { QuorateError } from '../api/errors.ts'
@@ -9,44 +9,46 @@ import type { Caller, Credentials, NodeFacade } from '../node/facade.ts'
 import type { RequestRecord } from './answers/request-meter.ts'
 import type { Served } from './connections/connections.ts'
 
-/** What is measured of a call of the guest. */
+/** The measurements that a protocol handler records for one call. */
 export type Measured = Pick<RequestRecord, 'isWaiting' | 'code' | 'course' | 'answered'>
 
-/** What the server gives its guest. */
+/** The services that the server provides to a protocol handler. */
 export interface Host {
-  /** For facts that need no permission. */
+  /** Unauthenticated access. Use it only for information that requires no permission. */
   readonly node: NodeFacade
   readonly budget: MemoryBudget
-  /** If `caller` is a socket, an exception in a callback of the node closes it. */
+  /** Applies a client's permissions to the node. If `caller` is a socket, an exception in a node callback closes it. */
   nodeFor(credentials: Credentials | undefined, caller?: Caller): NodeFacade
-  /** A call begins. `name` stands for its route in the metrics, so there may be only a few. */
+  /**
+   * Starts measuring a call. `name` becomes the route label in the metrics, so it must come from a small, fixed set.
+   */
   measure(name: string, traceparent: string | undefined): Measured
-  /** Logs an error that is a bug. */
+  /** Logs an error that indicates a bug. */
   report(error: unknown): void
 }
 
 export interface Visit {
-  /** Why nothing may be asked over this connection: it needs https or a client certificate. */
+  /** Set if all calls on this connection must be rejected because it lacks TLS or a client certificate. */
   readonly refusal: QuorateError | undefined
-  /** The address by which the client has reached this node. */
+  /** The local URL to which the client connected. */
   readonly localUrl: string
-  /** Call it for each request. */
+  /** Marks the connection as recently used. Call it for every request. */
   used(): void
   /** Logs an unexpected exception and closes the connection. */
   readonly abort: (error: unknown) => void
 }
 
-/** What happens to a stream. */
+/** Callbacks for a streaming gateway response. */
 export interface ExchangeEvents {
   /** The client has closed the connection. */
   readonly onGone: () => void
-  /** The server shuts down: end the stream. */
+  /** The server is shutting down, and the stream must end. */
   readonly onShutdown: () => void
 }
 
-/** A request of the gateway, and its answer: a whole one, or a stream of lines. */
+/** A gateway request and its response, which is either one document or a stream of lines. */
 export interface Exchange {
-  /** Behind `/v3/`. */
+  /** The part of the path after `/v3/`. */
   readonly path: string
   readonly headers: IncomingHttpHeaders
   readonly body: string
@@ -56,11 +58,14 @@ export interface Exchange {
   /** Closed when the response is sent or the client has disconnected. */
   readonly memory: Reservation
   answer(status: number, json: string): void
-  /** Sends a successful response whose text is produced as the client reads it. */
+  /** Sends a successful response whose text is generated as the client reads it. */
   answerInPieces(json: Pieces): void
-  /** Call it before the first line. Throws OVERLOADED. */
+  /**
+   * Registers the stream. Call it before writing the first line. Throws OVERLOADED if the connection already has a
+   * stream.
+   */
   listen(events: ExchangeEvents): void
-  /** Begins a stream of lines. */
+  /** Sends the headers of a streaming response. */
   begin(): Output
   end(lastLine?: string): void
   /** Logs an unexpected exception and closes the connection. */
@@ -68,9 +73,9 @@ export interface Exchange {
 }
 
 export interface Guest {
-  /** Serves a connection that begins with HTTP/2, for good. The socket is paused, and nothing of it has been read. */
+  /** Takes over an HTTP/2 connection permanently. The socket is paused, and none of its data has been consumed. */
   connect(socket: Socket, visit: Visit): Served
-  /** Answers a request of its gateway. */
+  /** Handles a gateway request. */
   answer(exchange: Exchange): void
 }
 

@@ -1,4 +1,5 @@
-// The handlers of all routes, without a server: Fastify calls them for requests from sockets, src/embed for those from memory.
+// The route table, independent of any server. Fastify calls these handlers for network requests, and embedded nodes
+// call them for in-memory requests.
 import type { LeaseId } from '../api/commands.ts'
 import type { BackupStatus } from '../api/documents/status.ts'
 import {
@@ -53,20 +54,20 @@ export interface MethodHandlers {
 
 export type Handlers = Readonly<Record<RoutePath, MethodHandlers>>
 
-/** What handlers need besides their context. */
+/** Handler dependencies that are not part of the context. */
 export interface HandlerOptions {
   readonly versions: Versions
-  /** Undefined while this node writes no backups. */
+  /** Returns undefined while this node is not writing backups. */
   readonly backupStatus?: () => BackupStatus | undefined
-  /** Without it, /metrics is refused. */
+  /** If absent, /metrics responds with 404. */
   readonly metrics?: MetricsSource
-  /** Serves clients of etcd's JSON gateway. */
+  /** Serves etcd's JSON gateway. */
   readonly gateway?: Pick<Guest, 'answer'> | undefined
-  /** The files of the web page. Without them browsers get what everybody gets. */
+  /** Provides the files of the web UI. If absent, browsers receive the same JSON as other clients. */
   readonly findPageFile?: FindPageFile
 }
 
-/** A positive int64. The state machine refuses an id that exists. */
+/** Returns a random positive int64. The state machine rejects an id that is already in use. */
 export function randomLeaseId(): LeaseId {
   const bytes = crypto.getRandomValues(new Uint8Array(8))
   bytes[0]! &= 0x7f
@@ -76,7 +77,7 @@ export function randomLeaseId(): LeaseId {
 
 const NO_PAGE: FindPageFile = () => Promise.resolve(undefined)
 
-/** The handlers of each route. HEAD uses that of GET; the edge omits the body. */
+/** Returns the handlers for every route. HEAD uses the GET handler, and the responder omits the body. */
 export function handlersOf(
   context: HttpContext,
   { versions, backupStatus, metrics, gateway, findPageFile = NO_PAGE }: HandlerOptions,

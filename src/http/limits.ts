@@ -1,53 +1,56 @@
-// The limits of the HTTP server. Those of keys, values and commands are in api/limits.ts.
+// Limits of the HTTP server. Limits on keys, values and commands are in api/limits.ts.
 
 export const HTTP_LIMITS = {
-  /** Request line and headers together. A percent-encoded key of 4,096 bytes fits. Bytes. */
+  /** Combined size of the request line and headers. Large enough for a percent-encoded key of 4,096 bytes. */
   headerBytesMax: 16_384,
-  /** Requests with more headers are refused. Node would silently drop the others, and with them perhaps a condition. */
+  /** Requests with more headers are rejected. Node would silently drop the excess, which could include a condition. */
   headersMax: 100,
-  /** Time for a client to send the headers of a request. */
+  /** Time allowed for a client to send the request headers. */
   headersTimeoutMs: 10_000,
-  /** Time for a client to send a whole request. */
+  /** Time allowed for a client to send an entire request. */
   requestTimeoutMs: 30_000,
-  /** Longer than the 60 s of common load balancers, so that they close idle connections first. */
+  /** Longer than the 60 s that common load balancers use, so that they close idle connections first. */
   keepAliveTimeoutMs: 72_000,
-  /** Interval of the checks for the timeouts above. */
+  /** How often the timeouts above are checked. */
   connectionsCheckingIntervalMs: 2_000,
-  /** A connection without any traffic is closed after this time. Longer than the maximum of `timeout`. */
+  /** A connection with no traffic is closed after this time. It exceeds the maximum `timeout` parameter. */
   idleTimeoutMs: 90_000,
-  /** Fewer if the process may open fewer files. */
+  /** The effective limit is lower if the process has too few file descriptors. */
   connectionsMax: 10_000,
-  /** The maximum number of connections is read again after this number of new ones. */
+  /** The connection limit is re-evaluated after this many new connections. */
   arrivalsPerCheck: 32,
-  /** Connections that are being answered with OVERLOADED. Further ones are closed without an answer. */
+  /** Maximum number of connections being sent OVERLOADED at one time. Any others are closed without a response. */
   refusalsMax: 32,
-  /** Minimum time between two warnings about too many connections. */
+  /** Minimum interval between repeated log messages about connections. */
   crowdedLogMs: 60_000,
-  /** How long an idle connection stays open for one more request during shutdown. */
+  /** During shutdown, an idle connection stays open this long, in case a request is in flight. */
   closingIdleMs: 500,
-  /** During shutdown, a connection is closed if its client neither reads its answer nor sends its request for this time. */
+  /** During shutdown, a connection is closed if its client stalls for this long while sending or reading. */
   closingStalledMs: 2_000,
-  /** After the node has stopped, all remaining connections are broken off after this time. */
+  /** Connections that are still open this long after the node has stopped are aborted. */
   closingMs: 2_000,
-  /** Body of a JSON request. Bytes. */
+  /** Maximum size of a JSON request body. */
   jsonBytesMax: 65_536,
   jsonDepthMax: 32,
-  /** Body of a transaction. One value of maximum size fits, also in base64url. Bytes. */
+  /** Maximum size of a transaction body. Large enough for one maximum-size value in base64url. */
   txnBytesMax: 3 * 1_048_576,
-  /** Body of a request of etcd's gateway. A value of maximum size fits, in base64. Bytes. */
+  /** Maximum size of an etcd gateway request body. Large enough for one maximum-size value in base64. */
   gatewayBytesMax: 3 * 1_048_576,
-  /** Body of a batch. Bytes. */
+  /** Maximum size of a batch body. */
   batchBytesMax: 3 * 1_048_576,
-  /** The connection of a waiting request may be idle for this much longer than its wait. */
+  /** A blocking request may leave its connection idle for this much longer than its `wait` time. */
   waitGraceMs: 30_000,
-  /** HTTP/1.1 answers in order, so a second stream could not send anything. */
+  /** HTTP/1.1 sends responses in order, so a second stream on a connection could never send anything. */
   streamsPerConnectionMax: 1,
-  /** Interval of progress events on a stream without other events. */
+  /** Interval between progress events on an otherwise idle stream. */
   streamIdleMs: 5_000,
-  /** How long a request body waits for the memory budget before OVERLOADED. Leaves time to send it. */
+  /**
+   * How long a request body waits for the memory budget before failing with OVERLOADED. The rest of the request timeout
+   * is left for the upload.
+   */
   uploadWaitMs: 20_000,
-  /** How long a refused connection is still read before it is closed, so that its client can read the answer. */
+  /** How long a rejected connection is drained before it is closed, so that the client can read the response. */
   lingerMs: 1_000,
-  /** Values up to this size are sent in one write with the headers. Bytes. */
+  /** Values up to this size are sent in the same write as the headers. */
   inlineValueBytesMax: 16_384,
 } as const

@@ -1,4 +1,4 @@
-// The frame of the page: views, the state of the cluster, and what must be said wherever one is.
+// The application shell: navigation, the active view, and the status and notifications shown on every view.
 import { render } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { html } from './parts/html.ts'

@@ -1,5 +1,5 @@
-// Writes all answers, with the headers that every answer has. It writes to Node's response directly, with a flat list of headers and a body
-// of known length, which is faster than Fastify's reply.
+// Writes every HTTP response and adds the common headers. It writes directly to Node's response object, with a flat
+// header list and a body of known length, which is faster than Fastify's reply.
 import type { IncomingHttpHeaders } from 'node:http'
 import { Socket } from 'node:net'
 import type { FastifyBaseLogger, FastifyReply } from 'fastify'
@@ -25,10 +25,13 @@ import type { RequestRecord } from './request-meter.ts'
 import { ResponseMemory } from './response-memory.ts'
 import type { Exchange } from './response-memory.ts'
 
-/** A JSON response is streamed if the request holds more memory than this. Its text can be six times as large. */
+/**
+ * A JSON response is streamed if its request has reserved more than this many bytes. The encoded text can be six times
+ * as large.
+ */
 export const STREAMED_BYTES_MIN = 4 * SLICE_BYTES
 
-/** Alternating names and values. */
+/** Header names and values, alternating. */
 export type FlatHeaders = string[]
 
 declare module 'fastify' {
@@ -38,17 +41,17 @@ declare module 'fastify' {
   }
 }
 
-/** The parts of a request that answers depend on. Implemented by Fastify's request and by the fast lane. */
+/** The parts of a request that the responder needs. Implemented by Fastify's request and by the fast path. */
 export interface RequestLike {
   readonly method: string
-  /** Undefined where nothing is measured. */
+  /** Undefined if the request is not measured. */
   readonly record?: RequestRecord
-  /** Its share of the memory budget, once it needs one. */
+  /** The request's reservation in the memory budget, created on first use. */
   memory?: Reservation | undefined
   readonly raw: { readonly headers: IncomingHttpHeaders; readonly socket?: Caller | null }
 }
 
-/** The target of an answer: Fastify's reply or a connection on the fast lane. */
+/** The destination of a response: Fastify's reply or a fast-path connection. */
 export interface ResponseLike {
   hijack(): unknown
   readonly request: RequestLike
@@ -64,31 +67,39 @@ export interface ResponseLike {
     Exchange['raw']
 }
 
-/** Returns the node as a client with these credentials may use it. `onFault` receives exceptions of its callbacks. */
+/**
+ * Returns a view of the node that enforces the permissions of `credentials`. `onFault` receives exceptions thrown by
+ * callbacks.
+ */
 export type NodeFor = (credentials: Credentials | undefined, caller?: Caller, onFault?: FaultHandler) => NodeFacade
 
 export interface EdgeOptions {
   readonly node: NodeFacade
-  /** The node as a client with these credentials may use it. By default each client may do everything. */
+  /** Applies a client's permissions to the node. By default every client has full access. */
   readonly nodeFor?: NodeFor | undefined
   readonly log: FastifyBaseLogger
   readonly onBrokenClaim?: ((error: AssertionError) => void) | undefined
-  /** Pages of other origins may show values, such as pictures. They send no Origin for these. */
+  /**
+   * Allows pages from other origins to embed values, such as images. Browsers send no Origin header for these requests.
+   */
   readonly isEmbeddable?: boolean
-  /** By default, one with the standard limits. */
+  /** Defaults to a budget with the standard limits. */
   readonly budget?: MemoryBudget | undefined
 }
 
-/** What needs no permission. */
+/** The node methods that require no permission. */
 export type OpenNode = Pick<NodeFacade, 'vitals' | 'identity' | 'liveness' | 'readiness' | 'leaseTtlMs'>
 
 export class Edge {
-  /** For everything else, ask `nodeFor`. */
+  /** Use `nodeFor` for anything that requires a permission. */
   readonly node: OpenNode
-  /** Headers of values: they run no scripts with the rights of this origin, and are no part of other sites. */
+  /**
+   * Headers sent with stored values. They prevent a value from running scripts in this origin and from being embedded
+   * in other sites.
+   */
   readonly isolation: FlatHeaders = ['Content-Security-Policy', "sandbox; frame-ancestors 'none'"]
   readonly memory: ResponseMemory
-  /** Only for estimates of sizes: it checks no permissions. */
+  /** Used only to estimate sizes, because it does not check permissions. */
   readonly sizes: SizeSource
   readonly #credentials = new CredentialReader()
   readonly #gate: NodeFor
@@ -107,18 +118,18 @@ export class Edge {
     this.#onBrokenClaim = onBrokenClaim
   }
 
-  /** The node as the client of this request may use it. */
+  /** Returns a view of the node that enforces the permissions of the request's client. */
   nodeFor(request: RequestLike): NodeFacade {
     const { headers, socket } = request.raw
     return this.nodeOf(this.#credentials.of(headers), socket ?? undefined)
   }
 
-  /** The node for a client of any protocol. An exception in one of its callbacks closes the connection `caller`. */
+  /** Like `nodeFor`, for a client of any protocol. An exception in a callback closes the `caller` connection. */
   nodeOf(credentials: Credentials | undefined, caller: Caller | undefined): NodeFacade {
     return this.#gate(credentials, caller, (error) => this.abort(caller, error))
   }
 
-  /** Handles an exception that no response can report: logs it and closes the connection. */
+  /** Handles an exception that cannot be reported in a response: logs it and closes the connection. */
   abort(caller: Caller | null | undefined, error: unknown): void {
     this.report(error, 'closed a client connection after an internal error')
     // An injected request has no socket.
@@ -129,12 +140,12 @@ export class Edge {
     return this.#isDraining
   }
 
-  /** Makes the guard refuse new requests. Requests in progress are answered with `Connection: close`. */
+  /** Makes the guard reject new requests. Requests in progress complete with `Connection: close`. */
   drain(): void {
     this.#isDraining = true
   }
 
-  /** The headers of every answer. `revision` is that of the state from which the answer was read, if there is one. */
+  /** Returns the headers common to all responses. `revision` is the revision at which the result was read, if any. */
   head(revision: number | undefined): FlatHeaders {
     const vitals = this.node.vitals()
     const headers = [
@@ -150,13 +161,17 @@ export class Edge {
     return headers
   }
 
-  /** A string body is sent as latin1, one byte a code unit. Without a body there is no Content-Length. */
+  /**
+   * Sends a complete response. A string body is encoded as latin1, one byte per code unit. Content-Length is omitted if
+   * there is no body.
+   */
   finish(reply: ResponseLike, status: number, headers: FlatHeaders, body: string | Uint8Array | undefined): void {
     reply.hijack()
     const response = reply.raw
     reply.request.record?.answered()
     if (response.headersSent) return
-    // A pipelined response has no socket yet. Node stops reading further requests when it holds the whole body.
+    // A pipelined response has no socket yet. It is not streamed: buffering the whole body makes Node stop reading
+    // further requests.
     const isLarge = body !== undefined && body.length > SLICE_BYTES && typeof body !== 'string'
     if (isLarge && response.socket !== null && canStream(reply)) {
       const memory = this.memory.of(reply)
@@ -170,7 +185,7 @@ export class Edge {
     this.memory.ended(reply, memory)
   }
 
-  /** Sends the body piece by piece, as fast as the client reads. A failure breaks the connection. */
+  /** Sends the body in chunks, with backpressure. A failure aborts the connection. */
   stream(reply: ResponseLike, status: number, headers: FlatHeaders, body: Pieces): void {
     const memory = this.memory.of(reply)
     const response = reply.raw as ResponseLike['raw'] & Output
@@ -191,7 +206,7 @@ export class Edge {
     this.memory.ended(reply, memory)
   }
 
-  /** Reads within the memory budget, and passes the result to `respond`. Errors become the response. */
+  /** Runs a read within the memory budget and passes the result to `respond`. Errors are sent to the client. */
   read<T>(reply: ResponseLike, read: BudgetedRead<T>, respond: (result: T) => void): void {
     const { request } = reply
     const done = (outcome: T | QuorateError, course?: Course): void => {
@@ -220,7 +235,7 @@ export class Edge {
     else response.end(body)
   }
 
-  /** Sends the head of a stream of events. The caller writes the events and ends the response. */
+  /** Sends the headers of an event stream. The caller writes the events and ends the response. */
   beginEvents(reply: FastifyReply, type: string): void {
     const headers = this.head(undefined)
     headers.push('Content-Type', type, 'Cache-Control', 'no-store', 'X-Content-Type-Options', 'nosniff')
@@ -257,7 +272,9 @@ export class Edge {
     this.finish(reply, refusal.status, headers, Buffer.from(refusal.body))
   }
 
-  /** Answers any error. An unexpected one is logged in full, and the client gets INTERNAL without its details. */
+  /**
+   * Sends an error response. An unexpected error is logged in full, and the client receives INTERNAL without details.
+   */
   fail(request: RequestLike, reply: ResponseLike, error: unknown, extra: FlatHeaders = []): void {
     try {
       this.#respondWithError(request, reply, error, extra)
@@ -270,7 +287,7 @@ export class Edge {
     const isRead = request.method === 'GET' || request.method === 'HEAD'
     if (error instanceof QuorateError) {
       if (error.code === 'FORBIDDEN') this.nodeFor(request).refused?.(error)
-      // An answer whose body has begun cannot become a problem document.
+      // Once the headers are sent, it is too late to send a problem document.
       if (reply.raw.headersSent) breakOff(reply.raw)
       else this.problem(reply, problemOf(error, isRead), undefined, [...extra, ...challengeOf(request, error)])
       return
@@ -289,13 +306,13 @@ export class Edge {
     this.problem(reply, problem('INTERNAL', 'Internal error; the log of this node has the details.', { outcome }))
   }
 
-  /** Logs an error that occurs after or beside an answer. */
+  /** Logs an error that cannot be sent to the client, for example because the response has already ended. */
   report(error: unknown, what = 'failed to release resources after a response'): void {
     if (error instanceof AssertionError) this.#onBrokenClaim(error)
     this.#log.error({ err: error }, what)
   }
 
-  /** Answers with the value of a promise, or with its error. */
+  /** Calls `respond` with the value of the promise, or sends its error to the client. */
   later<T>(request: RequestLike, reply: ResponseLike, value: Promise<T>, answer: (value: T) => void): void {
     value.then(
       (found) => this.guarded(request, reply, () => answer(found)),
@@ -303,7 +320,10 @@ export class Edge {
     )
   }
 
-  /** For callbacks, whose errors Fastify cannot catch: answers an error of `answer` to its client instead of throwing it into the node. */
+  /**
+   * Runs `respond` and sends any exception to the client. Use it in node callbacks, where Fastify cannot catch errors
+   * and an exception would propagate into the node.
+   */
   guarded(request: RequestLike, reply: ResponseLike, answer: () => void): void {
     try {
       answer()
@@ -316,19 +336,22 @@ export class Edge {
 export const canStream = ({ request, raw }: ResponseLike): boolean =>
   request.method !== 'HEAD' && raw.write !== undefined
 
-/** Tells generic clients which kind of token is needed, or that theirs is not valid (RFC 6750). */
+/**
+ * Returns the WWW-Authenticate header, which tells clients that a bearer token is required or that theirs is invalid
+ * (RFC 6750).
+ */
 function challengeOf({ raw }: RequestLike, { code }: QuorateError): FlatHeaders {
   if (code !== 'UNAUTHENTICATED') return []
   const reason = raw.headers.authorization === undefined ? '' : ', error="invalid_token"'
   return ['WWW-Authenticate', `Bearer realm="quorate"${reason}`]
 }
 
-/** Throws outside of all error handling of requests, because a failed assertion must stop the process. */
+/** Rethrows outside all request error handlers, because a failed assertion must stop the process. */
 function rethrow(error: AssertionError): void {
   queueMicrotask(() => {
     throw error
   })
 }
 
-/** Tells errors from results in callbacks of the node. */
+/** Distinguishes errors from results in node callbacks. */
 export const isRefusal = (outcome: object): outcome is QuorateError => outcome instanceof QuorateError

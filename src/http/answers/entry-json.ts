@@ -1,4 +1,4 @@
-// Keys, values and entries as JSON: text if the bytes are valid UTF-8, otherwise base64url.
+// Encodes keys, values and entries as JSON. Bytes are sent as text if they are valid UTF-8, and as base64url otherwise.
 import { isUtf8 } from 'node:buffer'
 import type { KeyEntry } from '../../api/command-results.ts'
 import type { Origin } from '../../api/origin.ts'
@@ -8,16 +8,16 @@ import { isoTime } from '../../lib/iso-time.ts'
 import type { ListedItem } from '../../node/facade.ts'
 import type { OpenNode } from './edge.ts'
 
-/** Keeps a byte-order mark, which is part of the value. */
+/** Preserves a byte-order mark, because it is part of the value. */
 const textOf = (bytes: Uint8Array): string | undefined => (isUtf8(bytes) ? asBuffer(bytes).toString('utf8') : undefined)
 
-/** `{name: text}`, or `{name64: base64url}`. */
+/** Returns `{name: text}` or `{name64: base64url}`. */
 export function namedBytes(name: string, bytes: Uint8Array): Readonly<Record<string, string>> {
   const text = textOf(bytes)
   return text === undefined ? { [`${name}64`]: asBuffer(bytes).toString('base64url') } : { [name]: text }
 }
 
-/** `{name: [texts]}`, and `name64` with the keys that are not text, if there are any. */
+/** Returns `{name: [texts]}`, plus `name64` for any keys that are not valid UTF-8. */
 export function namedKeys(name: string, keys: readonly KeyString[]): Readonly<Record<string, readonly string[]>> {
   const texts: string[] = []
   const others: string[] = []
@@ -30,29 +30,30 @@ export function namedKeys(name: string, keys: readonly KeyString[]): Readonly<Re
   return others.length === 0 ? { [name]: texts } : { [name]: texts, [`${name}64`]: others }
 }
 
-/** The first bytes, without the beginning of a character that is cut. */
+/** Truncates to at most `length` bytes without splitting a UTF-8 character. */
 export function beginningOf(bytes: Uint8Array, length: number): Uint8Array {
   let end = Math.min(length, bytes.length)
   while (end < bytes.length && end > 0 && (bytes[end]! & 0xc0) === 0x80) end--
   return bytes.subarray(0, end)
 }
 
-/** How much of a value an answer has. */
+/** Controls how much of an entry a response includes. */
 export interface EntryShape {
-  /** Leaves out the value, and who changed it when: a listing of keys reads no records for them. */
+  /** Omits the value and the change metadata, so that a listing does not have to read the records. */
   readonly keysOnly?: boolean
-  /** The value is cut after so many bytes, and its whole size is beside it. */
+  /** Truncates the value to this many bytes and adds its full size as `bytes`. */
   readonly valueBytes?: number | undefined
 }
 
 export interface EntryOptions extends EntryShape {
-  /** Remaining time of the entry's lease, if it is known. */
+  /** Remaining TTL of the entry's lease, if known. */
   readonly ttlMs?: number | undefined
 }
 
-/** The entry as in the schema `Entry`. Members without information are absent. */
+/** Converts an entry to the `Entry` schema. Empty fields are omitted. */
 export function entryDocument(entry: KeyEntry, { keysOnly = false, valueBytes, ttlMs }: EntryOptions = {}): object {
-  // Not one literal with a spread: on Node.js 20, each property after a spread creates a hidden class for this object alone.
+  // Avoid an object literal with a spread: on Node.js 20, each property after a spread creates a new hidden class per
+  // object.
   const document: Record<string, unknown> = namedBytes('key', keyToBytes(entry.key))
   if (!keysOnly) Object.assign(document, namedBytes('value', beginningOf(entry.value, valueBytes ?? Infinity)))
   if (valueBytes !== undefined) document['bytes'] = entry.value.length
@@ -65,7 +66,7 @@ export function entryDocument(entry: KeyEntry, { keysOnly = false, valueBytes, t
   return keysOnly || entry.origin === undefined ? document : Object.assign(document, originDocument(entry.origin))
 }
 
-/** Members without information are absent. */
+/** Converts change metadata to JSON fields. Empty fields are omitted. */
 export function originDocument({ atMs, account, client, note }: Origin): object {
   const document: Record<string, string> = { modifiedAt: isoTime(atMs) }
   if (account !== '') document['account'] = account
@@ -77,29 +78,32 @@ export function originDocument({ atMs, account, client, note }: Origin): object 
 export const entryOrNull = (entry: KeyEntry | undefined, shape?: EntryShape): object | null =>
   entry === undefined ? null : entryDocument(entry, shape)
 
-/** An entry of a listing as JSON. `isNow`: it is of the present, so the remaining time of its lease applies. */
+/**
+ * Encodes a listed entry as JSON. `isNow` is true for current entries, for which the lease's remaining TTL is included.
+ */
 export const listedText = (node: OpenNode, entry: KeyEntry, shape: EntryShape, isNow: boolean): string =>
   entryText(entry, shape, ttlOf(node, entry, isNow))
 
 const ttlOf = (node: OpenNode, { lease }: KeyEntry, isNow: boolean): number | undefined =>
   isNow && lease !== '' ? node.leaseTtlMs(lease) : undefined
 
-/** An item of a listing as one line of JSON. */
+/** Encodes a listed item as one line of JSON. */
 export function listedLine(node: OpenNode, item: ListedItem, shape: EntryShape, isNow: boolean): string {
   if (item.kind === 'prefix') return `{${keyMember('prefix', item.prefix)}}\n`
   return `${listedText(node, item.entry, shape, isNow)}\n`
 }
 
-// --------------------------------------------------------------------------------------------------------- fast encoding
+// ------------------------------------------------------------------------------------------------------- fast encoding
 
-/** ASCII text that JSON does not escape. */
+/** Matches ASCII text that needs no escaping in JSON. */
 const PLAIN = /^[ !#-[\]-~]*$/
-/** For longer values, decoding and `JSON.stringify` are faster than the regular expression. Bytes. */
+/** For values longer than this, decoding and `JSON.stringify` are faster than the regular expression. */
 const PLAIN_BYTES_MAX = 1_024
 
 /**
- * The same as `JSON.stringify(entryDocument(entry, { ...shape, ttlMs }))`, but faster and with less garbage, for streams. Joined options would
- * be a hidden class for each entry.
+ * Equivalent to `JSON.stringify(entryDocument(entry, { ...shape, ttlMs }))`, but faster and with fewer allocations,
+ * which matters for streams. `ttlMs` is a separate parameter because merging it into the options would create a hidden
+ * class per entry.
  */
 export function entryText(entry: KeyEntry, { keysOnly = false, valueBytes }: EntryShape = {}, ttlMs?: number): string {
   const { key, value, contentType, createRevision, modRevision, version, lease } = entry
@@ -131,5 +135,5 @@ function bytesMember(name: string, bytes: Uint8Array): string {
   return memberOf(namedBytes(name, bytes))
 }
 
-/** The members of an object, `"name":value`. */
+/** Serializes an object without the enclosing braces. */
 export const memberOf = (object: object): string => JSON.stringify(object).slice(1, -1)

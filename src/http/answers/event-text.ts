@@ -1,5 +1,5 @@
-// Encodes events in the two formats of a stream. Watchers share the text: it is cached for as long as the node holds the event, or the array
-// with the events of a revision.
+// Encodes watch events as server-sent events or NDJSON. Watchers share the encoded text, which is cached for as long as
+// the node references the event or the revision's event array.
 import { keyToBytes } from '../../lib/bytes.ts'
 import type { KeyEntry } from '../../api/command-results.ts'
 import type { WatchEvent } from '../../node/facade.ts'
@@ -10,7 +10,7 @@ export type StreamType = typeof EVENT_STREAM | typeof NDJSON
 
 type Kind = 'put' | 'delete' | 'sync' | 'progress' | 'compacted' | 'lagging' | 'leader' | 'problem'
 
-/** Encoder for one format. Events without an `id` are no position from which a client can resume. */
+/** Encodes events in one stream format. A client can resume only from an event that has an `id`. */
 export class EventText {
   readonly type: StreamType
   readonly #ofEvent = new WeakMap<WatchEvent, Buffer>()
@@ -21,7 +21,7 @@ export class EventText {
     this.type = type
   }
 
-  /** `data` is a JSON object that is not empty. */
+  /** `data` must be a non-empty JSON object. */
   event(kind: Kind, data: string, id?: number): string {
     if (this.type === NDJSON) {
       const mark = id === undefined ? '' : `"id":${id},`
@@ -31,17 +31,17 @@ export class EventText {
     return `event: ${kind}\n${mark}data: ${data}\n\n`
   }
 
-  /** An event that has the revision as its id. */
+  /** Encodes a position marker whose id is the revision. */
   mark(kind: 'sync' | 'progress', revision: number): string {
     return this.event(kind, `{"revision":${revision}}`, revision)
   }
 
-  /** An entry that existed when the watch began. */
+  /** Encodes an entry that existed when the watch started. */
   initial(entry: KeyEntry): string {
     return this.event('put', putData(entry, undefined))
   }
 
-  /** All events of one revision. The last one has the revision as its id. */
+  /** Encodes all events of one revision. Only the last event carries the revision as its id. */
   revision(revision: number, events: readonly WatchEvent[]): Buffer {
     if (events.length === 1) return this.#single(events[0]!, revision)
     let text = this.#ofRevision.get(events)
@@ -72,7 +72,7 @@ const putData = (entry: KeyEntry, previous: KeyEntry | undefined): string => {
   return `{"revision":${entry.modRevision},${entryText(entry).slice(1, -1)}${prev}}`
 }
 
-/** A deleted key has neither a value nor a createRevision. */
+/** A delete event has no value and no createRevision. */
 const deleteData = (entry: KeyEntry, previous: KeyEntry | undefined): string =>
   JSON.stringify({
     revision: entry.modRevision,
@@ -82,7 +82,7 @@ const deleteData = (entry: KeyEntry, previous: KeyEntry | undefined): string =>
     ...(previous === undefined ? {} : { prev: entryDocument(previous) }),
   })
 
-/** Call it once for each server, so that all watchers share the texts. */
+/** Call once per server, so that all watchers share one cache. */
 export const eventTexts = (): Readonly<Record<StreamType, EventText>> => ({
   [EVENT_STREAM]: new EventText(EVENT_STREAM),
   [NDJSON]: new EventText(NDJSON),

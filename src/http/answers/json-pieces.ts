@@ -1,7 +1,7 @@
-// Serializes a large JSON document piece by piece, so that its text is never in memory as a whole.
+// Serializes a large JSON document in chunks, so that the complete text is never held in memory.
 import { SLICE_BYTES } from '../../budget/limits.ts'
 
-/** An array whose elements are created when they are serialized. */
+/** An array whose elements are created lazily, during serialization. */
 export class LazyArray<T> {
   readonly #items: readonly T[]
   readonly #toDocument: (item: T) => unknown
@@ -20,7 +20,7 @@ export class LazyArray<T> {
   }
 }
 
-/** The text of `JSON.stringify(document)`, in pieces of about one slice. */
+/** Yields the output of `JSON.stringify(document)` in chunks of about `SLICE_BYTES`. */
 export function* jsonPieces(document: unknown): Generator<string> {
   let text = ''
   for (const token of tokens(document)) {
@@ -62,7 +62,7 @@ function* textTokens(text: string): Generator<string> {
   yield '"'
   for (let from = 0, to; from < text.length; from = to) {
     to = from + SLICE_BYTES
-    // A surrogate pair stays in one piece.
+    // Do not split a surrogate pair.
     if ((text.codePointAt(to - 1) ?? 0) > 0xffff) to++
     yield JSON.stringify(text.slice(from, to)).slice(1, -1)
   }

@@ -1,8 +1,8 @@
-// Problem documents, the format of all errors, built from the error table (api/errors.ts).
+// Builds problem documents, the format of all error responses, from the error table in api/errors.ts.
 import { ERRORS } from '../../api/errors.ts'
 import type { ErrorCode, Outcome, QuorateError } from '../../api/errors.ts'
 
-/** When to retry. Milliseconds. */
+/** The suggested retry delay for each error code. */
 const RETRY_AFTER_MS: Partial<Record<ErrorCode, number>> = {
   OVERLOADED: 100,
   NO_LEADER: 250,
@@ -15,7 +15,7 @@ const RETRY_AFTER_MS: Partial<Record<ErrorCode, number>> = {
 export interface Problem {
   readonly status: number
   readonly code: ErrorCode
-  /** The document, as JSON. */
+  /** The serialized JSON document. */
   readonly body: string
   readonly retryAfterMs: number | undefined
 }
@@ -25,7 +25,10 @@ export interface ProblemOptions {
   readonly details?: Readonly<Record<string, string | number>>
 }
 
-/** `detail` is sent as it is: it says what is wrong and what to do, and must not contain a stack, path or secret. */
+/**
+ * Builds a problem document. `detail` is sent verbatim: it should say what failed and what to do, and must not contain
+ * a stack trace, file path or secret.
+ */
 export function problem(code: ErrorCode, detail: string, options: ProblemOptions = {}): Problem {
   const row = ERRORS[code]
   const requested = options.details?.['retryAfterMs']
@@ -49,7 +52,7 @@ export function problem(code: ErrorCode, detail: string, options: ProblemOptions
   return { status: row.status, code, body: JSON.stringify(document), retryAfterMs }
 }
 
-/** Reads have no effect, so their outcome is always `not-applied`. */
+/** Converts an error to a problem document. Reads have no side effects, so their outcome is always `not-applied`. */
 export function problemOf(error: QuorateError, isRead: boolean): Problem {
   return problem(error.code, error.message, {
     outcome: isRead ? 'not-applied' : error.outcome,
@@ -57,7 +60,7 @@ export function problemOf(error: QuorateError, isRead: boolean): Problem {
   })
 }
 
-/** `Retry-After`, if there is a time to retry. In whole seconds, as HTTP requires. */
+/** Returns the `Retry-After` header if the problem has a retry delay. HTTP requires whole seconds. */
 export function retryHeaders(problem: Problem): string[] {
   return problem.retryAfterMs === undefined
     ? []

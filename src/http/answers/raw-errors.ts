@@ -1,5 +1,6 @@
-// Errors that Fastify does not see: malformed HTTP, requests that arrive too slowly, too many connections, CONNECT, and unknown values of
-// Expect. The answers are the usual problem documents, written to the socket directly if there is no response object.
+// Handles errors that never reach Fastify: malformed HTTP, request timeouts, too many connections, CONNECT, and unknown
+// Expect values. The responses are ordinary problem documents, written directly to the socket if there is no response
+// object.
 import { STATUS_CODES } from 'node:http'
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { ALLOW_ANYWHERE } from '../../api/routes.ts'
@@ -24,7 +25,7 @@ function refusalOf(error: ParserError): Problem {
     const detail = `The request line and the headers are too large; the limit is ${HTTP_LIMITS.headerBytesMax} bytes.`
     return problem('HEADERS_TOO_LARGE', detail)
   }
-  // Some clients, such as curl, encode non-ASCII characters in the path but not in the query.
+  // Some clients, such as curl, percent-encode non-ASCII characters in the path but not in the query.
   if (error.code === 'HPE_INVALID_URL') {
     const advice = "Percent-encode it; for a query, curl does so with -G --data-urlencode 'prefix=...'"
     return problem('MALFORMED_HTTP', `The request target contains a character that is not allowed in URLs. ${advice}.`)
@@ -36,17 +37,19 @@ function refusalOf(error: ParserError): Problem {
 
 const LATE = 'No complete request arrived in time.'
 
-/** Listeners for events that Fastify does not handle. */
+/** Listeners for the server events that Fastify does not handle. */
 export class RawErrors {
   readonly #edge: Edge
-  /** Sockets that have their answer. Their remaining bytes cause further parser errors, which are ignored. */
+  /**
+   * Sockets that have already been sent an error. Their remaining bytes cause further parser errors, which are ignored.
+   */
   readonly #refused = new WeakSet<Socket>()
 
   constructor(edge: Edge) {
     this.#edge = edge
   }
 
-  /** For Fastify's `clientErrorHandler`. */
+  /** Implements Fastify's `clientErrorHandler`. */
   onClientError(error: ParserError, socket: Socket): void {
     if (this.#refused.has(socket)) return
     if (error.code === 'ECONNRESET' || !socket.writable || isAnswering(socket)) {
@@ -56,17 +59,17 @@ export class RawErrors {
     this.#refuse(socket, refusalOf(error), [])
   }
 
-  /** For a connection that sends no request. */
+  /** Rejects a connection that sent no request before the timeout. */
   onSilence(socket: Socket): void {
     this.#refuse(socket, problem('REQUEST_TIMEOUT', LATE), [])
   }
 
-  /** For a client that closes its side within a request. */
+  /** Rejects a request whose client half-closed the connection before sending all of it. */
   onBreak(socket: Socket): void {
     this.#refuse(socket, problem('MALFORMED_HTTP', 'The request breaks off.'), [])
   }
 
-  /** For a new connection beyond the maximum number. */
+  /** Rejects a new connection that exceeds the connection limit. */
   onTooManyConnections(socket: Socket): void {
     const detail = 'This node has too many connections; retry later or on another node.'
     this.#refuse(socket, problem('OVERLOADED', detail), [])
@@ -77,7 +80,7 @@ export class RawErrors {
       const refusal = problem('METHOD_NOT_ALLOWED', 'CONNECT is not supported: this server is not a proxy.')
       this.#refuse(socket, refusal, ['Allow', ALLOW_ANYWHERE])
     })
-    // `100 Continue` is sent after all checks, so that a refusal can replace it.
+    // Defer `100 Continue` until all checks have passed, so that an error can be sent instead.
     app.server.on('checkContinue', (request: RawRequest, response: RawResponse) => {
       continuations.expect(request)
       app.routing(request, response)
@@ -96,7 +99,10 @@ export class RawErrors {
     return headers
   }
 
-  /** Answers, then reads for a while before closing: closing a socket with unread bytes resets it, and the client may lose the answer. */
+  /**
+   * Sends the error, then keeps reading briefly before closing. Closing a socket with unread data resets the
+   * connection, and the client could lose the response.
+   */
   #refuse(socket: Socket, refusal: Problem, extra: readonly string[]): void {
     this.#refused.add(socket)
     const headers = [...this.#headers(refusal), ...extra, 'Date', new Date().toUTCString()]
@@ -113,8 +119,8 @@ export class RawErrors {
 }
 
 /**
- * Whether an earlier request on this connection still waits for its answer. The client would take the refusal of the later, malformed
- * request for that answer, and believe that a write was not applied.
+ * True if an earlier request on this connection is still awaiting its response. The client would mistake the error for
+ * a later, malformed request for that response, and wrongly conclude that its write was not applied.
  */
 function isAnswering(socket: Socket): boolean {
   const response = responseOf(socket)

@@ -1,4 +1,4 @@
-// Answers for commands that the state machine has refused, and for failed conditions.
+// Error responses for commands that the state machine rejected and for failed preconditions.
 import { REFUSALS } from '../../api/refusals.ts'
 import type { RefusalReason } from '../../api/refusals.ts'
 import type { ResponseLike, Edge, FlatHeaders } from './edge.ts'
@@ -10,7 +10,7 @@ export function refusal(reason: RefusalReason, details?: Readonly<Record<string,
   return problem(code, detail, details === undefined ? {} : { details })
 }
 
-/** For a refused compaction, `revision` is the compact revision in force, not that of the store. */
+/** For a rejected compaction, `revision` is the current compact revision rather than the store revision. */
 export function answerRefusal(
   edge: Edge,
   reply: ResponseLike,
@@ -21,7 +21,7 @@ export function answerRefusal(
   else edge.problem(reply, refusal(reason), Math.max(revision, edge.node.vitals().revision), extra)
 }
 
-/** Answers a failed condition. `currentRevision` is the modRevision of the key, 0 if it is absent. */
+/** Sends PRECONDITION_FAILED. `currentRevision` is the key's modRevision, or 0 if the key does not exist. */
 export function refusePrecondition(
   edge: Edge,
   reply: ResponseLike,

@@ -1,5 +1,5 @@
-// Counts the answers of each route, and measures how long requests took. Each request adds to a few numbers; names and texts are made only
-// for those who ask: metrics, and the observer of slow or traced requests.
+// Counts responses and measures latency per route. A request only increments a few counters; labels and strings are
+// built on demand, for metrics and for the observer of slow or traced requests.
 import type { ErrorCode } from '../../api/errors.ts'
 import { KEY_ROUTE, PUBLIC_PATHS, ROUTES } from '../../api/routes.ts'
 import { Histogram, REQUEST_BOUNDS_MS } from '../../lib/histogram.ts'
@@ -8,42 +8,42 @@ import { keyOf } from '../parsing/target.ts'
 
 export type AnswerCode = ErrorCode | 'OK'
 
-/** The answers to one method of one route. */
+/** Response counters for one method of one route. */
 export interface RouteCounts {
-  /** As in the OpenAPI description, without keys, names and ids. */
+  /** The path template from the OpenAPI description, which contains no keys, names or ids. */
   readonly route: string
   readonly method: string
   okCount: number
   readonly errors: Map<ErrorCode, number>
-  /** Without requests that wait on purpose, such as watches. */
+  /** Excludes requests that block by design, such as watches. */
   readonly durations: Histogram
 }
 
-/** An answered request. */
+/** A completed request, as reported to the observer. */
 export interface AnsweredRequest {
   readonly route: string
   readonly method: string
   readonly code: AnswerCode
-  /** When the whole request had arrived. `performance.now()`, as all times here. */
+  /** When the request had been fully received. All timestamps here come from `performance.now()`. */
   readonly startedAtMs: number
   readonly endedAtMs: number
   readonly stages: readonly Stage[]
-  /** Whether this node led when it took the write. */
+  /** Whether this node was the leader when it accepted the write. */
   readonly isLeading: boolean
-  /** The entry of the log that holds the write. All nodes give it the same number. */
+  /** The index of the log entry that contains the write, which is the same on all nodes. */
   readonly entry: number | undefined
-  /** The header, as the client sent it. */
+  /** The traceparent header, verbatim. */
   readonly traceparent: string | undefined
-  /** Undefined unless the request names a single key. */
+  /** The length of the key. Undefined unless the request addresses a single key. */
   readonly keyBytes: number | undefined
-  /** The beginning of the key up to its first slash. Undefined if it has none. */
+  /** The key up to and including its first slash. Undefined if it contains no slash. */
   readonly prefix: string | undefined
 }
 
 export interface RequestObserver {
-  /** Requests that take longer are reported. */
+  /** Requests that take at least this long are reported. */
   readonly slowMs: number
-  /** Whether all requests are reported. Asked for each one. */
+  /** If true, all requests are reported. Read once per request. */
   readonly isTracing: boolean
   report(request: AnsweredRequest): void
 }
@@ -53,7 +53,7 @@ const PREFIX_BYTES_MAX = 64
 
 export class RequestMeter {
   readonly observer: RequestObserver
-  /** Of the routes and methods that were asked for, and those of the fast lane. */
+  /** Counters for every route and method requested so far, and for all fast-path routes. */
   readonly counts: RouteCounts[] = []
   readonly #byRoute = new Map<string, Map<string, RouteCounts>>()
 
@@ -61,15 +61,15 @@ export class RequestMeter {
     this.observer = observer
   }
 
-  /** `route` is a path of the router. */
+  /** `route` is an internal path, as returned by `routeOf`. */
   countsOf(route: string, method: string): RouteCounts {
     const known = this.#byRoute.get(route)?.get(method)
     if (known !== undefined) return known
-    // Paths that do not exist must not become labels.
+    // Unknown paths share one label, which bounds the cardinality of the metrics.
     return Object.hasOwn(ROUTES, route) || route === OTHER ? this.#add(route, method) : this.countsOf(OTHER, method)
   }
 
-  /** `name` is one of a few. */
+  /** `name` becomes a metric label, so it must come from a small, fixed set. */
   countsOfGuest(name: string): RouteCounts {
     return this.#byRoute.get(name)?.get('POST') ?? this.#add(name, 'POST')
   }
@@ -86,17 +86,17 @@ export class RequestMeter {
 
 const OTHER = 'other'
 
-/** What is measured of one request. The fast lane uses one for all requests of a connection. */
+/** The measurements of one request. The fast path reuses one record for all requests on a connection. */
 export class RequestRecord {
   readonly #meter: RequestMeter
   #counts: RouteCounts | undefined
   #target = ''
   #traceparent: string | undefined
   #startedAtMs = 0
-  /** It waits on purpose: its duration says nothing about this node. */
+  /** True if the request blocks by design. Its duration is then excluded from the latency histogram. */
   isWaiting = false
   code: AnswerCode = 'OK'
-  /** Where the time went, as far as the node says. */
+  /** The timing of the request's phases, if the node reported it. */
   course: Course | undefined
 
   constructor(meter: RequestMeter) {
@@ -113,12 +113,12 @@ export class RequestRecord {
     this.course = undefined
   }
 
-  /** The body is complete: how long a client takes to send it is not measured. */
+  /** Restarts the timer once the body is complete, so that upload time is not measured. */
   arrived(): void {
     this.#startedAtMs = performance.now()
   }
 
-  /** The answer, or the head of a stream, goes to the socket. Counts the first time only. */
+  /** Records that the response, or the headers of a stream, have been sent. Only the first call counts. */
   answered(): void {
     const counts = this.#counts
     if (counts === undefined) return
@@ -153,7 +153,7 @@ export class RequestRecord {
   }
 }
 
-/** Undefined for a target that was refused. */
+/** Returns undefined if the target is invalid. */
 function keyIn(target: string): string | undefined {
   try {
     return keyOf(target)

@@ -1,11 +1,11 @@
-// Results of writes as JSON. The answer to a single write and the results of a transaction have the same members.
+// Converts write results to JSON. A single write and an operation in a transaction produce the same fields.
 import type { StepName, TxnCommand, TxnOperation } from '../../api/commands.ts'
 import type { KeyResult, TxnOperationResult, TxnResult } from '../../api/command-results.ts'
 import { assert } from '../../lib/assert.ts'
 import { entryDocument, entryOrNull } from './entry-json.ts'
 import { LazyArray } from './json-pieces.ts'
 
-/** The JSON members for each kind of result. */
+/** The JSON fields for each kind of result. */
 const DONE: { readonly [K in KeyResult['kind']]: (result: Extract<KeyResult, { kind: K }>) => object } = {
   put: ({ isCreated }) => ({ created: isCreated }),
   deleted: ({ count }) => ({ deleted: count }),
@@ -16,14 +16,14 @@ const done = (result: KeyResult): object => (DONE[result.kind] as (result: KeyRe
 
 export const isKeyResult = (result: { readonly kind: string }): result is KeyResult => Object.hasOwn(DONE, result.kind)
 
-/** The answer to one write. */
+/** Builds the response body for a single write. */
 export const writeDocument = (result: KeyResult, wantsPrevious: boolean): object => ({
   ...done(result),
   revision: result.revision,
   ...previousOf(result, wantsPrevious),
 })
 
-/** One result for each operation of the executed branch. */
+/** Returns one result for each operation in the executed branch. */
 export function txnResults(command: TxnCommand, { succeeded, results }: TxnResult): object[] {
   const operations = succeeded ? command.success : command.failure
   return results.map((result, at) => stepDocument(operations[at]!, result))
@@ -51,6 +51,6 @@ function rangeDocument(
   return { ...counted, entries: new LazyArray(entries, (entry) => entryDocument(entry, { keysOnly })) }
 }
 
-/** The previous entry if it was requested, null if there was none. */
+/** Returns the `prev` field if it was requested. It is null if the key did not exist. */
 const previousOf = (result: KeyResult, wantsPrevious: boolean): object =>
   wantsPrevious && 'previous' in result ? { prev: entryOrNull(result.previous) } : {}

@@ -1,4 +1,5 @@
-// Reads of leases, locks and elections. They take the same parameters as reads of keys.
+// Shared handler for reading leases, locks and elections. These routes accept the same consistency parameters as key
+// reads.
 import type { QuorateError } from '../../api/errors.ts'
 import type { CoordinationFacts } from '../../node/facade.ts'
 import type { Handler, HttpContext } from '../context.ts'
@@ -7,10 +8,13 @@ import { parseQuery } from '../parsing/query.ts'
 import { READ_PARAMETERS, readOptions, stalenessHeaders } from '../parsing/read-options.ts'
 import { queryOf } from '../parsing/target.ts'
 
-/** Makes the answer from the state: a document, or an error. Called when the state is fresh enough. */
+/** Builds the response document, or an error, from the state. Called once the state meets the requested consistency. */
 type Inspection = (facts: CoordinationFacts) => object | QuorateError
 
-/** `prepare` checks the target and returns the read. `known` are further parameters, which `prepare` handles. */
+/**
+ * `prepare` validates the target and returns the read to run. `known` lists the additional parameters that `prepare`
+ * handles.
+ */
 export function inspect(
   { edge }: HttpContext,
   prepare: (target: string) => Inspection,

@@ -1,4 +1,4 @@
-// The routes of leases: grant, keep alive, read, list and revoke.
+// Lease routes: grant, keep-alive, read, list and revoke.
 import type { ClientCommand } from '../../api/commands.ts'
 import { QuorateError } from '../../api/errors.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
@@ -43,7 +43,10 @@ export function leaseRoutes(context: HttpContext): LeaseRoutes {
   }
 }
 
-/** All leases by id, or a page of them. Unlike pages of keys, each page shows the state at the time of its read. */
+/**
+ * Lists leases in id order, optionally paginated. Unlike key listings, each page reflects the state at the time it is
+ * read.
+ */
 function listing(target: string): (facts: CoordinationFacts) => object {
   const query = parseQuery(queryOf(target), [...READ_PARAMETERS, 'limit', 'cursor'])
   const limit = query.has('limit') ? limitOf(query, WIRE_LIMITS.pageEntriesMax) : Infinity

@@ -1,4 +1,4 @@
-// GET /v1/locks: the locks and elections that somebody holds, all of them or in pages.
+// GET /v1/locks: lists the locks and elections that are currently held, optionally paginated.
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import type { HeldLock } from '../../node/facade.ts'
 import type { Handler, HttpContext } from '../context.ts'
@@ -9,7 +9,7 @@ import { limitOf, parseQuery } from '../parsing/query.ts'
 import { READ_PARAMETERS } from '../parsing/read-options.ts'
 import { queryOf } from '../parsing/target.ts'
 
-/** The cursor is the token of the last holder. Each page shows the state at the time of its read. */
+/** The cursor is the token of the last holder listed. Each page reflects the state at the time it is read. */
 export const lockList = (context: HttpContext): Handler =>
   inspect(
     context,

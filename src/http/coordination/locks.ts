@@ -1,4 +1,4 @@
-// The routes of locks and elections, which use the same mechanism: queue, read and release; elections also have a value.
+// Lock and election routes. Both use the same mechanism to acquire, read and release; an election also carries a value.
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { LockCommand, LockKind } from '../../api/commands.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
@@ -104,7 +104,7 @@ export function electionRoutes(context: HttpContext): LockRoutes {
   }
 }
 
-/** The elected leader, or null. */
+/** Converts the elected leader to JSON, or returns null if there is none. */
 export const leaderDocument = (holder: LockPlace | undefined): object | null =>
   holder === undefined
     ? null
@@ -129,7 +129,10 @@ function lockCommand(
   return { op: 'lock', kind, name, lease: context.newLeaseId(), ttlMs, waitMs, owner, value }
 }
 
-/** Waits in the queue. A client that closes its connection loses its place, because it could not release the lock. */
+/**
+ * Waits in the lock's queue. A client that disconnects is removed from the queue, because it could never release the
+ * lock.
+ */
 function acquire(
   { edge }: HttpContext,
   request: FastifyRequest,

@@ -1,5 +1,5 @@
-// Streams the events of an election: each new leader and each proclaimed value. A slow observer gets only the latest one, so events are
-// not queued.
+// Streams election events: every new leader and every proclaimed value. Events are not queued; a slow observer receives
+// only the latest one.
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { LockPlace, NodeFacade, ReadOptions } from '../../node/facade.ts'
 import { EVENT_STREAM, NDJSON, preferredType } from '../parsing/accept.ts'
@@ -14,7 +14,7 @@ import { nameOf } from '../parsing/target.ts'
 
 const TEXTS = eventTexts()
 
-/** `options` define how fresh the initial state must be. */
+/** `options` sets the consistency of the initial state. */
 export function observeElection(
   context: HttpContext,
   request: FastifyRequest,
@@ -30,7 +30,7 @@ class ElectionStream {
   readonly #reply: FastifyReply
   readonly #text: EventText
   readonly #node: NodeFacade
-  /** The next event, for when the socket has room. */
+  /** Encodes the event to send when the socket becomes writable. */
   #latest: (() => string) | undefined
   #isBlocked = false
   #isOver = false
@@ -46,7 +46,7 @@ class ElectionStream {
     this.#text = TEXTS[preferredType(request.raw.headers.accept, [EVENT_STREAM, NDJSON]) ?? EVENT_STREAM]
   }
 
-  /** Begins after a read round, so that an observer that comes from another node never sees an earlier state than there. */
+  /** Starts with a read barrier, so that an observer that switches nodes never sees an older state than before. */
   start(options: ReadOptions): void {
     const { edge, streams } = this.#context
     const registration = streams.register(this.#request, { onGone: () => this.#stop(), onDrain: () => this.#end() })
@@ -64,7 +64,7 @@ class ElectionStream {
     )
   }
 
-  /** Regular events keep proxies from closing the stream, and detect clients that have vanished. */
+  /** Periodic events keep proxies from closing an idle stream, and detect dead clients. */
   #keepAlive(): void {
     this.#alive = this.#context.after(HTTP_LIMITS.streamIdleMs, () => {
       this.#keepAlive()

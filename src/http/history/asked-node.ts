@@ -1,4 +1,4 @@
-// The reads of the past that a request needs, as promises.
+// Promise-based access to the node for the history, diff and revert routes.
 import { QuorateError } from '../../api/errors.ts'
 import type { ClientCommand, KeyRange } from '../../api/commands.ts'
 import type { CommandResult, KeyEntry } from '../../api/command-results.ts'
@@ -23,7 +23,7 @@ export class AskedNode {
   readonly #options: ReadOptions
   readonly #memory: Reservation | undefined
 
-  /** With `memory`, the values that are read stay reserved until the response is sent. */
+  /** If `memory` is given, values that are read stay reserved until the response is sent. */
   constructor(node: NodeFacade, options: ReadOptions, memory?: Reservation) {
     this.#memory = memory
     this.#node = node
@@ -46,7 +46,7 @@ export class AskedNode {
     return answerOf((done) => this.#node.revisionAt(atMs, this.#options, done))
   }
 
-  /** The latest revision. */
+  /** Returns the latest revision. */
   async now(): Promise<{ readonly revision: number }> {
     return answerOf<Freshness>((done) => this.#node.inspect(this.#options, () => undefined, done))
   }

@@ -1,4 +1,4 @@
-// GET /v1/history: who changed the keys of a range, and when, newest first.
+// GET /v1/history: lists the changes to a range with their authors and times, newest first.
 import { QuorateError } from '../../api/errors.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { rangeOfKey } from '../../api/ranges.ts'
@@ -57,7 +57,7 @@ export function changesRoute({ edge, wallMs }: HttpContext): Handler {
   }
 }
 
-/** The range of a request about the past, which may be one key. */
+/** Parses the range of a history or diff request, which may be a single key. */
 export function pastRange(parameters: QueryParameters): KeyRange | undefined {
   const key = bytesParameter(parameters, 'key', WIRE_LIMITS.keyBytesMax)
   const named = rangeParameters(parameters)
@@ -67,7 +67,7 @@ export function pastRange(parameters: QueryParameters): KeyRange | undefined {
   return rangeOfKey(key)
 }
 
-/** The first revision after the moment; a moment before the history means all of it. */
+/** Returns the first revision after `since`, or 0 if `since` predates the retained history. */
 async function sinceOf(node: AskedNode, parameters: QueryParameters, nowMs: number): Promise<number> {
   try {
     const since = await momentParameter(node, parameters, 'since', nowMs)

@@ -1,4 +1,4 @@
-// GET /v1/diff: the keys of a range whose values differ between two points in time.
+// GET /v1/diff: lists the keys in a range whose values differ between two points in time.
 import { QuorateError } from '../../api/errors.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import type { KeyString } from '../../lib/bytes.ts'
@@ -20,9 +20,9 @@ import { decodeCursor, encodeCursor } from './page-cursor.ts'
 const PARAMETERS = [...PAST_RANGE_PARAMETERS, ...READ_PARAMETERS, 'since', 'until', 'valueBytes', 'limit', 'cursor']
 
 const MiB = 1_048_576
-/** Values of one page. A page has at least one key, however large its values are. */
+/** Maximum size of the values on one page. A page always contains at least one key, however large its values are. */
 const PAGE_BYTES = 4 * MiB
-/** Without `limit` the client does not expect pages, so the whole difference must fit into one response. */
+/** Without `limit` the client does not expect pagination, so the whole diff must fit in one response. */
 const UNPAGED = { keys: WIRE_LIMITS.pageEntriesMax, bytes: 64 * MiB }
 
 interface Bounds {

@@ -11,7 +11,7 @@ import { namedBytes } from '../answers/entry-json.ts'
 import type { AskedNode } from './asked-node.ts'
 
 const KEYS_PER_PAGE = 1_000
-/** Keys whose values are read concurrently. */
+/** Number of keys whose values are read concurrently. */
 const KEYS_AT_ONCE = 4
 
 /** A key at one revision: undefined if it did not exist, `unknown` if that version is no longer retained. */
@@ -26,9 +26,9 @@ export interface CompareRequest {
   readonly range: KeyRange
   readonly from: number
   readonly to: number
-  /** The part of the range to compare, when an earlier page has covered the beginning. */
+  /** The part of the range that remains after earlier pages. */
   readonly rest?: KeyRange | undefined
-  /** Keys for which this returns false are left out, and their values are not read. */
+  /** Keys for which this returns false are skipped without reading their values. */
   readonly filter?: ((key: KeyString) => boolean | Promise<boolean>) | undefined
   /** Also yields keys that have not been written since `from`. */
   readonly includesUnchanged?: boolean
@@ -54,7 +54,7 @@ export async function* changedKeys(
   node: AskedNode,
   { range, from, rest: start = range, includesUnchanged = false }: Omit<CompareRequest, 'to' | 'filter'>,
 ): AsyncGenerator<readonly ChangedKey[]> {
-  // A single key is always compared: it may have been deleted without a trace.
+  // A single key is always compared, because the record of its deletion may have been compacted.
   const single = singleKeyOf(range)
   if (single !== undefined) {
     yield [{ key: single, mayHaveChildren: false }]
@@ -81,7 +81,10 @@ export async function versionAt(node: AskedNode, key: KeyString, revision: numbe
   }
 }
 
-/** True if no deletion since `revision` is missing, and the key's next known version was created after `revision`. */
+/**
+ * True if the key provably did not exist at `revision`: all later deletions are retained, and its next known version
+ * was created after `revision`.
+ */
 async function wasAbsent(node: AskedNode, key: KeyString, revision: number, compactRevision: number): Promise<boolean> {
   const request = { range: rangeOfKey(key), since: revision + 1, limit: KEYS_PER_PAGE, wantsValues: false }
   let createRevision = Infinity
@@ -105,7 +108,7 @@ function checkDeletions({ compactRevision, deletionsFrom }: ChangedKeysResult, f
   )
 }
 
-/** True if a reader sees the same value and content type in both entries. */
+/** True if both entries have the same value and content type, or both are absent. */
 export const isSameValue = (a: KeyEntry | undefined, b: KeyEntry | undefined): boolean =>
   a === undefined || b === undefined
     ? a === b

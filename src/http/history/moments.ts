@@ -1,20 +1,20 @@
-// Moments of the past in requests: a revision (r812), a time of day with its zone, or a time ago (2h).
+// Parses a point in time in a request: a revision (`r812`), a timestamp with a time zone, or a relative time (`2h`).
 import { QuorateError } from '../../api/errors.ts'
 import { durationOf } from '../parsing/query.ts'
 import type { QueryParameters } from '../parsing/query.ts'
 import type { AskedNode } from './asked-node.ts'
 
-/** In a query, a plus sign that is not escaped arrives as a blank. */
+/** A space is accepted as the sign of the offset, because an unescaped `+` in a query is decoded as a space. */
 const TIME = /^(\d{4}-\d\d-\d\dT\d\d:\d\d(?::\d\d(?:\.\d{1,9})?)?)(Z|[+ -]\d\d:?\d\d)$/
 const REVISION = /^r(\d{1,15})$/
 
 export interface FoundMoment {
   readonly revision: number
-  /** When that revision was written, if it is known. Milliseconds since 1970. */
+  /** When the revision was written, if known, as Unix time in milliseconds. */
   readonly atMs?: number | undefined
 }
 
-/** The latest revision at the moment that a parameter names; undefined without the parameter. */
+/** Resolves the point in time given by parameter `name`. Returns undefined if the parameter is absent. */
 export async function momentParameter(
   node: AskedNode,
   parameters: QueryParameters,
@@ -25,7 +25,7 @@ export async function momentParameter(
   return text === undefined ? undefined : resolveMoment(node, name, text ?? '', nowMs)
 }
 
-/** The latest revision at the moment. `name`: of the parameter, for error texts. */
+/** Returns the latest revision at the given point in time. `name` is the parameter name, for error messages. */
 export async function resolveMoment(node: AskedNode, name: string, text: string, nowMs: number): Promise<FoundMoment> {
   const revision = REVISION.exec(text)?.[1]
   if (revision !== undefined) return { revision: Number(revision) }

@@ -10,18 +10,18 @@ import type { AskedNode } from './asked-node.ts'
 import { compare, versionAt } from './differences.ts'
 import type { Comparison, Version } from './differences.ts'
 
-/** Text size of the parsed parents that are cached. Each key counts as `ENTRY_BYTES` more. */
+/** Maximum total text size of the cached parent objects. Each key is charged an additional `ENTRY_BYTES`. */
 const CACHE_BYTES = 2 * 1_048_576
 const ENTRY_BYTES = 256
 
 type JsonObject = Readonly<Record<string, unknown>>
 
-/** A key of a group, without its values. */
+/** One key in a group of overlapping keys, without its values. */
 export interface Member {
   readonly key: KeyString
-  /** Its revision at the target of the revert. */
+  /** The key's modRevision at the revert target. */
   readonly target: number
-  /** Its revision now; 0 if it is deleted. */
+  /** The key's current modRevision, or 0 if it has been deleted. */
   readonly now: number
   readonly hasSameValue: boolean
 }
@@ -35,7 +35,7 @@ export class Overlaps {
   readonly #objects = new Map<KeyString, JsonObject | undefined>()
   #cachedBytes = 0
 
-  /** Only keys in `range` are considered. `from` is the target of the revert, `to` the present. */
+  /** Only keys in `range` are considered. `from` is the revert target and `to` is the current revision. */
   constructor(node: AskedNode, { range, from, to }: { range: KeyRange; from: number; to: number }) {
     this.#node = node
     this.#range = range
@@ -43,7 +43,9 @@ export class Overlaps {
     this.#to = to
   }
 
-  /** The outermost key that overlaps `key`, directly or through other keys. That is `key` itself if no parent does. */
+  /**
+   * Returns the outermost key that overlaps `key`, directly or transitively, or `key` itself if no parent overlaps it.
+   */
   async rootOf(key: KeyString): Promise<KeyString> {
     for (const parent of parentsOf(key)) {
       if (isInRange(this.#range, parent) && (await this.#overlap(parent, key))) return await this.rootOf(parent)
@@ -51,7 +53,7 @@ export class Overlaps {
     return key
   }
 
-  /** Yields the keys below `root` that overlap it, directly or through other keys, in key order. */
+  /** Yields the keys under `root` that overlap it, directly or transitively, in key order. */
   async *below(root: KeyString): AsyncGenerator<Comparison> {
     if ((await this.#objectOf(root)) === undefined) return
     const request = { range: rangeOfPrefix(`${root}/`), from: this.#from, to: this.#to, includesUnchanged: true }
@@ -59,7 +61,7 @@ export class Overlaps {
     yield* compare(this.#node, { ...request, filter: isMember })
   }
 
-  /** For each member, the members that are its overlapping parents. */
+  /** Maps each member to the parents in `members` that overlap it. */
   async parentsAmong(members: readonly Member[]): Promise<Map<Member, Member[]>> {
     const byKey = new Map(members.map((member) => [member.key, member]))
     const found = new Map<Member, Member[]>()
@@ -93,8 +95,8 @@ export class Overlaps {
 }
 
 /**
- * Assigns each member the pass in which it is written last. Pass 1 is the one that restores the values, each later pass
- * has a higher revision, and 0 means that the key is not written. A key is written only if its value or order requires it.
+ * Assigns each member the last pass in which it is written. Pass 1 restores the values, each later pass has a higher
+ * revision, and 0 means that the key is not written. A key is written only if its value or precedence requires it.
  */
 export function passesOf(parents: ReadonlyMap<Member, readonly Member[]>): Map<Member, number> {
   const overridden = new Map<Member, Member[]>([...parents.keys()].map((member) => [member, []]))
@@ -121,7 +123,7 @@ export function passesOf(parents: ReadonlyMap<Member, readonly Member[]>): Map<M
 
 export const isEntry = (version: Version): version is KeyEntry => version !== undefined && version !== 'unknown'
 
-/** Outermost first. */
+/** Yields the ancestors of a key, outermost first. */
 function* parentsOf(key: KeyString): Generator<KeyString> {
   for (let at = key.indexOf('/', 1); at !== -1; at = key.indexOf('/', at + 1)) yield key.slice(0, at)
 }
@@ -136,12 +138,12 @@ function parseObject(bytes: Uint8Array): JsonObject | undefined {
   try {
     return JSON.parse(text) as JsonObject
   } catch {
-    // A value that is not JSON has no members.
+    // A value that is not JSON has no nested settings.
     return undefined
   }
 }
 
-/** True if the object determines the value at `path`. The name of a member may itself contain slashes. */
+/** True if the object determines the value at `path`. A property name may itself contain slashes. */
 function hasPath(object: JsonObject, path: string): boolean {
   if (Object.hasOwn(object, path)) return true
   for (const name of parentsOf(path)) {

@@ -1,4 +1,4 @@
-// The cursor of a paged diff or revert. It fixes both revisions, so that all pages describe the same comparison.
+// The cursor of a paginated diff or revert. It pins both revisions, so that all pages describe the same comparison.
 import type { KeyRange } from '../../api/commands.ts'
 import { QuorateError } from '../../api/errors.ts'
 import { isInRange } from '../../api/ranges.ts'

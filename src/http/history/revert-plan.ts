@@ -1,5 +1,5 @@
 // Plans a revert one page at a time: which keys must be written so that a range reads as it did at an earlier revision.
-// A plan holds key names and small values only, so its size does not depend on the folder or its values.
+// A plan holds only key names and small values, so its size does not depend on the size of the range.
 import type { KeyRange } from '../../api/commands.ts'
 import type { KeyEntry } from '../../api/command-results.ts'
 import { QuorateError } from '../../api/errors.ts'
@@ -12,19 +12,19 @@ import type { Comparison, Version } from './differences.ts'
 import { isEntry, Overlaps, passesOf } from './overlaps.ts'
 import type { Member } from './overlaps.ts'
 
-/** Leased keys, and excluded keys, that one response names. */
+/** Maximum number of leased keys, and of excluded keys, listed in one response. */
 const NAMES_MAX = 1_000
-/** Keys in the text of an error. */
+/** Maximum number of keys listed in an error message. */
 const NAMES_IN_ERROR = 10
-/** Larger values are read again when they are written. Bytes. */
+/** Larger values are not kept in the plan; they are read again when they are written. */
 const HELD_VALUE_BYTES = 2_048
 
 export interface RevertScope {
   readonly range: KeyRange
   readonly except: readonly KeyRange[]
-  /** The revision to return to. */
+  /** The revision to restore. */
   readonly from: number
-  /** The revision that the plan takes as the present. */
+  /** The revision that the plan treats as current. */
   readonly to: number
 }
 
@@ -37,13 +37,13 @@ export interface PlannedWrite {
   readonly bytes: number
   /** The revision that the key must still have; 0 if it must be absent. */
   readonly expected: number
-  /** The key has the right value already, and is written only to restore its precedence. */
+  /** The key already has the right value and is rewritten only to restore its precedence. */
   readonly isPrecedenceOnly: boolean
   /** Values are restored in pass 1. A higher number means that the key is written (again) in that pass. */
   readonly pass: number
 }
 
-/** The first names of a set of keys, and its size. */
+/** The size of a set of keys, and the first `NAMES_MAX` of them. */
 export class Names {
   readonly keys: KeyString[] = []
   count = 0
@@ -54,7 +54,7 @@ export class Names {
 }
 
 export interface RevertPlan {
-  /** In key order. */
+  /** Sorted by key. */
   readonly writes: readonly PlannedWrite[]
   readonly leased: Names
   readonly excluded: Names
@@ -74,8 +74,8 @@ export class RevertPlanner {
   }
 
   /**
-   * Plans about `writesMax` writes, starting at `rest`. A group of overlapping keys is never split, so a page can have
-   * more. Throws COMPACTED if a version is no longer known.
+   * Plans about `writesMax` writes, starting at `rest`. A group of overlapping keys is never split, so a page can
+   * exceed the limit. Throws COMPACTED if a required version is no longer retained.
    */
   async page(rest: KeyRange | undefined, writesMax: number): Promise<RevertPlan> {
     const writes: PlannedWrite[] = []
@@ -98,7 +98,7 @@ export class RevertPlanner {
     return { writes: writes.sort((a, b) => (a.key < b.key ? -1 : 1)), leased, excluded, next }
   }
 
-  /** Throws if a key was changed after `seen` and the revert writes it now, or would have written it then. */
+  /** Throws if a key changed after revision `seen` and the revert writes it now, or would have written it at `seen`. */
   async checkUnchangedSince(seen: number): Promise<void> {
     const { range, from, to } = this.#scope
     if (seen >= to) return
@@ -123,14 +123,14 @@ export class RevertPlanner {
     return names
   }
 
-  /** The writes of a group are planned at its first changed key, whichever page that is on. */
+  /** All writes of a group are planned at its first changed key, on whichever page that key appears. */
   async #writesFor(comparison: Comparison, groups: Map<KeyString, Group>): Promise<readonly PlannedWrite[]> {
     const { key, before, after, mayHaveChildren } = comparison
     const root = isEntry(before) ? await this.#overlaps.rootOf(key) : key
     if (root === key && !(mayHaveChildren && isEntry(before)))
       return needsWrite(before, after) ? [writeOf(comparison, 1)] : []
     const group = groups.get(root) ?? (await this.#groupOf(root))
-    // The scan has left all groups whose root is not a prefix of this key.
+    // The scan has moved past every group whose root is not a prefix of this key.
     for (const other of groups.keys()) if (!key.startsWith(other)) groups.delete(other)
     groups.set(root, group)
     return group.first === key ? group.writes : []
@@ -157,7 +157,7 @@ export class RevertPlanner {
 }
 
 interface Group {
-  /** Its first key that was changed. */
+  /** The first key in the group that has changed. */
   readonly first: KeyString | undefined
   readonly writes: readonly PlannedWrite[]
 }

@@ -1,4 +1,5 @@
-// Splits the planned writes of a revert into transactions, and commits them. Each one checks only the keys it writes.
+// Splits the planned writes of a revert into transactions and commits them. Each transaction is conditional only on the
+// keys that it writes.
 import { NO_CONDITION } from '../../api/commands.ts'
 import type { TxnCommand, TxnOperation } from '../../api/commands.ts'
 import { QuorateError } from '../../api/errors.ts'
@@ -11,14 +12,14 @@ import { unexpected } from '../commands.ts'
 import type { AskedNode } from './asked-node.ts'
 import type { PlannedWrite } from './revert-plan.ts'
 
-/** A node accepts commands of up to 3 MiB. The margin is for the note and the framing. */
+/** A node accepts commands of up to 3 MiB. The margin leaves room for the note and the framing. */
 const BATCH_BYTES = 3 * 1_048_576 - 4_096
-/** Framing of one write and its comparison. */
+/** Encoding overhead of one write and its comparison. */
 const WRITE_BYTES = 48
 
 type Batch = readonly PlannedWrite[]
 
-/** The transactions of each pass. The first pass restores all values; later ones only restore precedence. */
+/** Returns the transactions of each pass. The first pass restores all values; later passes only restore precedence. */
 export function batchesOf(writes: readonly PlannedWrite[]): Batch[][] {
   const passes = [split(writes.filter(({ pass, isPrecedenceOnly }) => pass === 1 || !isPrecedenceOnly))]
   const last = writes.reduce((max, { pass }) => Math.max(max, pass), 0)
@@ -41,7 +42,7 @@ function split(writes: readonly PlannedWrite[]): Batch[] {
   return batches
 }
 
-/** Returns the revision of the last transaction, if there was one. `target` is the revision to return to. */
+/** Commits the batches and returns the revision of the last one, if any. `target` is the revision to restore. */
 export async function writeBatches(
   node: AskedNode,
   batches: readonly Batch[],

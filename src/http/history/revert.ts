@@ -25,17 +25,17 @@ import { batchesOf, writeBatches } from './revert-writes.ts'
 interface RevertRequest {
   readonly range: KeyRange
   readonly to: string
-  /** The revision at which the client saw the difference. */
+  /** The revision at which the client reviewed the diff. */
   readonly ifRevision: number | undefined
   readonly isDryRun: boolean
   readonly allowsBatches: boolean
   readonly cursor: PageCursor | undefined
-  /** Keys, and prefixes that end in a slash. */
+  /** Keys and prefixes to leave unchanged. */
   readonly except: readonly KeyRange[]
   readonly remark: Remark | undefined
 }
 
-/** Keys that one request writes in batches. */
+/** Maximum number of keys that one request writes in batch mode. */
 const PAGE_KEYS = 8 * WIRE_LIMITS.txnOperationsMax
 
 export function revertRoute(context: HttpContext): Handler {

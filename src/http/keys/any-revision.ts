@@ -1,5 +1,6 @@
-// A write whose If-Match lists several revisions. A command has one condition, so the key is read first, and the write depends on the
-// listed revision that is current. A change between read and write makes the write fail.
+// Handles a write whose If-Match header lists several revisions. A command supports only one condition, so the key is
+// read first, and the write is made conditional on whichever listed revision is current. It fails if the key changes in
+// between.
 import type { Condition, KeyCommand } from '../../api/commands.ts'
 import { QuorateError } from '../../api/errors.ts'
 import { answerOutcome, writeWithin } from '../commands.ts'
@@ -9,7 +10,7 @@ import type { ResponseLike, RequestLike, Edge } from '../answers/edge.ts'
 import { DEFAULT_READ } from '../parsing/read-options.ts'
 import { stateOfKey } from '../answers/refusals.ts'
 
-/** Read and write may each take half of the time. */
+/** The read and the write each get half of the timeout. */
 export function proposeToAnyRevision(
   edge: Edge,
   request: RequestLike,
@@ -25,7 +26,7 @@ export function proposeToAnyRevision(
       if (isRefusal(found)) throw notApplied(found)
       const revision = found.entry?.modRevision ?? 0
       const isCurrent = revisions.includes(revision)
-      // With an Idempotency-Key this may be the repeat of an applied write, which itself changed the revision.
+      // With an Idempotency-Key, this may be a retry of a write that was applied and thereby changed the revision.
       if (!isCurrent && !('once' in command)) throw noneIsCurrent(revision)
       const condition: Condition = isCurrent ? { kind: 'revision', revision } : { kind: 'never' }
       writeWithin(edge, reply, { ...command, condition }, stepMs, (outcome) => {
@@ -42,11 +43,14 @@ export function proposeToAnyRevision(
   })
 }
 
-/** The request is a write, but only its read has failed. */
+/** Marks the error of the preliminary read as `not-applied`, because the write was never proposed. */
 export const notApplied = ({ code, message, details }: QuorateError): QuorateError =>
   new QuorateError(code, message, { outcome: 'not-applied', details })
 
-/** 400 instead of 412: release 0.1.0 answers 400 to every list, and its clients then send a single tag. */
+/**
+ * Returns 400 rather than 412 for compatibility: release 0.1.0 rejects every list with 400, and its clients then retry
+ * with a single tag.
+ */
 function noneIsCurrent(currentRevision: number): QuorateError {
   const detail = `None of the entity tags in If-Match is current. ${stateOfKey(currentRevision)}`
   return new QuorateError('BAD_REQUEST', detail, { details: { currentRevision } })

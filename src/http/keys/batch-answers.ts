@@ -1,5 +1,5 @@
-// Executes the items of a batch. Commands are proposed one by one, reads share a read round, and the answers are returned together when
-// the last one is known. Independent of HTTP: the simulation uses it, too.
+// Executes the items of a batch. Commands are proposed individually, reads share one read round, and the results are
+// returned together when the last one is known. This file does not depend on HTTP, so that the simulator can use it.
 import type { BatchAnswer, BatchItem } from '../../api/batch-codec.ts'
 import type { BatchRead } from '../../api/batch-reads.ts'
 import type { CommandResult } from '../../api/command-results.ts'
@@ -12,12 +12,14 @@ import type { Course, NodeFacade, ReadAnswer } from '../../node/facade.ts'
 import { isRefusal } from '../answers/edge.ts'
 import { problemOf } from '../answers/problems.ts'
 
-/** `revision` is the highest one of the answers and of the node, `course` that of the last answer. */
+/**
+ * `revision` is the highest revision among the results and the node. `timing` belongs to the item that finished last.
+ */
 export type BatchDone = (answers: readonly BatchAnswer[], revision: number, course: Course | undefined) => void
 
 type BatchNode = Pick<NodeFacade, 'write' | 'read' | 'leaseTtlMs' | 'vitals'>
 
-/** Starts all items in the order of the batch. Calls `done` once, possibly before it returns. */
+/** Starts all items in batch order. Calls `done` exactly once, possibly synchronously. */
 export function answerBatch(
   node: BatchNode,
   items: readonly BatchItem[],
@@ -27,7 +29,8 @@ export function answerBatch(
 ): void {
   const batch = new PendingBatch(node, items.length, done)
   let isWaiting = false
-  // A value that does not fit into the memory budget is left out. If the batch has none yet, one read waits for memory.
+  // A value that does not fit in the memory budget is omitted. If the batch has no value yet, one read waits for memory
+  // instead.
   const readItem = (item: BatchRead, at: number): void => {
     read(node, item, timeoutMs, (outcome, course) => {
       const bytes = isRefusal(outcome) || !batch.hasRoomFor(outcome) ? 0 : readBytes(outcome)
@@ -58,7 +61,7 @@ class PendingBatch {
   readonly #answers: BatchAnswer[]
   readonly #done: BatchDone
   #waiting: number
-  /** Size of the values that wait here for the last answer. */
+  /** Total size of the values that are buffered until the batch completes. */
   #readBytes = 0
   #revision = 0
   #course: Course | undefined
@@ -74,7 +77,7 @@ class PendingBatch {
     return this.#readBytes > 0
   }
 
-  /** The first value always has room. Otherwise a client that retries the omitted reads could not make progress. */
+  /** The first value is always accepted, so that a client that retries omitted reads makes progress. */
   hasRoomFor({ entry }: ReadAnswer): boolean {
     return !this.hasValues || this.#readBytes + (entry?.value.length ?? 0) <= WIRE_LIMITS.batchReadBytesMax
   }

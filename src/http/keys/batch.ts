@@ -1,5 +1,5 @@
-// The route of batches: many commands and reads in one request, in binary encoding. Each one succeeds or fails alone; a batch is not a
-// transaction.
+// POST /v1/batch: many commands and reads in one binary request. A batch is not a transaction; each item succeeds or
+// fails independently.
 import {
   BATCH_MEDIA_TYPE,
   batchResponsePieces,
@@ -41,7 +41,7 @@ export function batchRoute(context: HttpContext): Handler {
   }
 }
 
-/** A batch on the fast lane, which has checked the media type. */
+/** Executes a batch received on the fast path, which has already checked the media type. */
 export function executePlainBatch(
   edge: Edge,
   request: RequestLike,
@@ -72,7 +72,7 @@ function answerBody(edge: Edge, request: RequestLike, reply: ResponseLike, body:
   })
 }
 
-/** The results of commands in a session are small. */
+/** Commands that belong to a session always have small results. */
 const mayReturnLargeResult = (item: BatchItem): item is ClientCommand =>
   item.op !== 'read' && !('once' in item) && answersWithEntries(item)
 
@@ -89,8 +89,9 @@ function decode(body: Uint8Array): BatchItem[] {
 }
 
 /**
- * All results wait in memory for the last one. Those of commands in a session are small, others can contain values. Reads are not counted,
- * because the response omits values for which it has no room.
+ * Limits the number of values that a batch can return, because all results are buffered until the last one is ready.
+ * Commands in a session have small results and are not counted. Nor are reads, because the response omits values that
+ * do not fit.
  */
 function checkValues(items: readonly BatchItem[]): void {
   const { batchValuesMax } = WIRE_LIMITS
@@ -110,7 +111,7 @@ function answer(
   answers: readonly BatchAnswer[],
   revision: number,
 ): void {
-  // The client looks for another token when a request is refused as a whole.
+  // The client refreshes its token only if the whole request is rejected.
   const [first] = answers
   if (first?.kind === 'error' && answers.every((one) => one.kind === 'error' && one.code === 'UNAUTHENTICATED'))
     throw new QuorateError('UNAUTHENTICATED', first.detail)

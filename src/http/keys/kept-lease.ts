@@ -1,5 +1,5 @@
-// PUT with `lease=keep`. A put command names its lease, so the key is read first. The write depends on the revision that was read: a key changes
-// its lease only together with its revision.
+// Handles PUT with `lease=keep`. A put command must name its lease, so the key is read first. This is safe because the
+// write is conditional on the key's revision, and the lease cannot change unless the revision does.
 import type { KeyCommand } from '../../api/commands.ts'
 import { notApplied } from './any-revision.ts'
 import { propose } from '../commands.ts'
@@ -8,7 +8,7 @@ import { isRefusal } from '../answers/edge.ts'
 import type { ResponseLike, RequestLike, Edge } from '../answers/edge.ts'
 import { DEFAULT_READ } from '../parsing/read-options.ts'
 
-/** The condition of the command must be a revision. Read and write may each take half of the time. */
+/** The command must have a revision condition. The read and the write each get half of the timeout. */
 export function proposeWithKeptLease(
   edge: Edge,
   request: RequestLike,
@@ -21,7 +21,8 @@ export function proposeWithKeptLease(
   edge.nodeFor(request).read(command.key, { ...DEFAULT_READ, timeoutMs: stepMs }, (found) => {
     edge.guarded(request, reply, () => {
       if (isRefusal(found)) throw notApplied(found)
-      // If the key has another revision, the write fails whatever its lease, or it is the repeat of an applied one.
+      // If the revision differs, the lease is irrelevant: the write either fails or is a retry of one that was already
+      // applied.
       const lease = found.entry?.lease ?? ''
       const complete = lease === '' ? command : { ...command, lease }
       propose(edge, request, reply, complete, stepMs, answer)

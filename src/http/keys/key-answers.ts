@@ -1,4 +1,4 @@
-// The answers of the routes of one key.
+// Responses of the single-key routes.
 import type { CommandResult, KeyEntry } from '../../api/command-results.ts'
 import type { QuorateError } from '../../api/errors.ts'
 import { readBytes } from '../../budget/sizes.ts'
@@ -45,7 +45,7 @@ export function answerWrite(
   } else throw unexpected(result, 'write of one key')
 }
 
-/** Reads a key within the memory budget. Errors become the response. */
+/** Reads a key within the memory budget. Errors are sent to the client. */
 export function readKey(
   edge: Edge,
   reply: ResponseLike,
@@ -62,7 +62,7 @@ export function readKey(
   )
 }
 
-/** `isNow`: the entry is of the present, so the remaining time of its lease applies. */
+/** `isNow` is true for a current entry, for which the lease's remaining TTL is included. */
 export function answerRead(
   edge: Edge,
   request: RequestLike,
@@ -122,7 +122,10 @@ function pushMetadata(edge: Edge, headers: FlatHeaders, entry: KeyEntry, isNow: 
   if (ttlMs !== undefined) headers.push('Quorate-Ttl-Ms', String(ttlMs))
 }
 
-/** A small value as a string, so that Node sends it in one write with the headers. Copying it is cheaper than a second write. */
+/**
+ * Converts a small value to a string, so that Node sends it in the same write as the headers. The copy is cheaper than
+ * a second write.
+ */
 function inline(value: Uint8Array): string | Uint8Array {
   return value.length <= HTTP_LIMITS.inlineValueBytesMax ? asBuffer(value).toString('latin1') : value
 }

@@ -1,5 +1,5 @@
-// The routes of one key: PUT, GET, HEAD, DELETE, and POST for counters. This is the hot path: callbacks instead of promises, no parsing of
-// absent parameters, and one call of the node for each request.
+// Single-key routes: PUT, GET, HEAD, DELETE, and POST for add and append. This is the hot path, so it uses callbacks
+// instead of promises, skips parsing when there are no parameters, and calls the node once per request.
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { NO_CONDITION } from '../../api/commands.ts'
 import type { Condition, Fence, KeyCommand, LeaseId } from '../../api/commands.ts'
@@ -28,7 +28,7 @@ import { DEFAULT_READ, READ_PARAMETERS, readOptions } from '../parsing/read-opti
 import { REMARK_PARAMETERS, remarkOf } from '../parsing/remark.ts'
 import { isLeaseId, keyOf, LEASE_ID_FORM, queryOf } from '../parsing/target.ts'
 
-/** The default type of curl for any body. It is not stored, because it does not describe the value. */
+/** curl's default content type for any body. It is not stored, because it does not describe the value. */
 const FORM = /^application\/x-www-form-urlencoded[ \t]*(?:;|$)/i
 
 const GET_PARAMETERS = [...READ_PARAMETERS, 'revision', 'at', 'wait', 'after']
@@ -39,13 +39,13 @@ const ADD_PARAMETERS = ['add', 'cas', 'timeout', 'fence', ...REMARK_PARAMETERS]
 
 interface WriteOptions {
   readonly condition: Condition
-  /** One of these revisions must be current. Replaces `condition`. */
+  /** One of these revisions must be current. Overrides `condition`. */
   readonly anyRevision: readonly number[] | undefined
   readonly wantsPrevious: boolean
   readonly timeoutMs: number
-  /** `lease=keep`: the key stays with the lease that it has. */
+  /** `lease=keep`: the key stays attached to its current lease. */
   readonly keepsLease: boolean
-  /** Rare fields of the command. */
+  /** Rarely used fields of the command. */
   readonly rest: WriteRest
 }
 
@@ -127,7 +127,7 @@ function add(context: HttpContext, request: FastifyRequest, reply: FastifyReply)
   })
 }
 
-/** The body is what is appended. */
+/** Appends the request body to the value. */
 function append(context: HttpContext, request: FastifyRequest, reply: FastifyReply): void {
   const target = request.originalUrl
   const key = keyOf(target)
@@ -141,12 +141,12 @@ function append(context: HttpContext, request: FastifyRequest, reply: FastifyRep
   })
 }
 
-/** A GET without parameters. */
+/** Handles a GET without parameters. */
 export function readUnconditional(edge: Edge, request: RequestLike, reply: ResponseLike, key: KeyString): void {
   readKey(edge, reply, key, DEFAULT_READ, (found) => answerRead(edge, request, reply, found, true))
 }
 
-/** A PUT without condition, parameters and Idempotency-Key. */
+/** Handles a PUT that has no condition, parameters or Idempotency-Key. */
 export function putUnconditional(
   edge: Edge,
   request: RequestLike,
@@ -157,7 +157,7 @@ export function putUnconditional(
   write(edge, request, reply, command, PLAIN)
 }
 
-/** A DELETE without condition, parameters and Idempotency-Key. */
+/** Handles a DELETE that has no condition, parameters or Idempotency-Key. */
 export function deleteUnconditional(edge: Edge, request: RequestLike, reply: ResponseLike, key: KeyString): void {
   write(edge, request, reply, { op: 'delete', key, condition: NO_CONDITION, wantsPrevious: false }, PLAIN)
 }
@@ -223,7 +223,7 @@ function write(
   else proposeToAnyRevision(edge, request, reply, command, anyRevision, timeout, answer)
 }
 
-// ------------------------------------------------------------------------------------------------------------- requests
+// ------------------------------------------------------------------------------------------------------------ requests
 
 type RequestHeaders = FastifyRequest['raw']['headers']
 
@@ -297,7 +297,7 @@ function summand(parameters: QueryParameters): bigint {
   return by
 }
 
-/** The content type to store. Refuses an encoded or partial body, because it would not be the value. */
+/** Returns the content type to store. Rejects an encoded or partial body, which would not be the actual value. */
 export function contentTypeOf(headers: RequestHeaders): string {
   refuseEncoding(headers['content-encoding'])
   if (headers['content-range'] !== undefined)

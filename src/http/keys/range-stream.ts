@@ -1,6 +1,7 @@
-// Streams a whole range as lines of JSON, at one revision. It reads page by page as the client takes them, so the memory does not depend on
-// the size of the range. A listing that fails ends within a line and breaks the connection: over HTTP/1.0, which nginx may speak to its
-// upstream, the end of the connection is the only end of an answer.
+// Streams an entire range as NDJSON at a single revision. Pages are read as the client consumes them, so memory use
+// does not depend on the size of the range. A failed listing stops in the middle of a line and aborts the connection,
+// because over HTTP/1.0, which nginx may use upstream, a closed connection is otherwise indistinguishable from a
+// complete response.
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { writePieces } from '../../budget/output.ts'
 import { nextPageWithin } from '../../budget/reads.ts'
@@ -15,8 +16,8 @@ import { stalenessHeaders } from '../parsing/read-options.ts'
 import type { Registration } from '../connections/streams.ts'
 
 /**
- * How each line ends. The end of the last line is held back until the next page, or until the listing is complete: if the connection or
- * the process ends before, the last line is not valid JSON.
+ * The last two bytes of every line. They are withheld from the last line sent until the next page is ready or the
+ * listing is complete, so that a truncated listing always ends in invalid JSON.
  */
 const LINE_END = '}\n'
 
@@ -30,7 +31,7 @@ export function streamRange(
 ): void {
   const { edge, streams } = context
   const { timeoutMs } = options
-  // A listing ends by itself, also during shutdown. If the client disconnects, its reservation is closed.
+  // A listing is finite, so it is allowed to finish during shutdown. A disconnect closes its reservation.
   const registration = streams.register(request, { onGone: () => {}, onDrain: () => {} })
   edge.nodeFor(request).stream(listing, options, (outcome) => {
     if (isRefusal(outcome)) {
@@ -61,22 +62,22 @@ async function send(
   try {
     const headers = edge.head(Math.max(stream.revision, stream.listedRevision))
     headers.push('Content-Type', NDJSON, 'Cache-Control', 'no-store', ...stalenessHeaders(stream.stalenessMs))
-    // Read the first page before sending the headers, so that its error can be a problem document.
+    // Read the first page before sending the headers, so that an error can be sent as a problem document.
     let lines = await nextLines(timeoutMs)
     reply.hijack()
-    // Node sends the headers with the first lines. Headers alone, followed by the end of the connection, would look like an empty listing.
+    // Do not flush the headers early: headers followed by a closed connection would look like an empty listing.
     request.record?.answered()
     if (memory.isClosed) return
     response.writeHead(200, headers)
     let held = ''
     while (lines !== undefined) {
-      // A search has pages without an item.
+      // A search can return empty pages.
       if (lines.length > 0) {
         if (!(await writePieces(memory, response, [held, lines.subarray(0, -LINE_END.length)]))) return
         held = LINE_END
       }
       memory.release(lines.length)
-      // The page must not stay in memory during the wait for the next one.
+      // Release the page while waiting for the next one.
       lines = undefined
       lines = await nextLines(Infinity)
     }

@@ -1,4 +1,4 @@
-// The routes of ranges: pages, the whole range as a stream of lines, and deletion.
+// Range routes: paginated listing, streaming listing, and deletion.
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { QuorateError } from '../../api/errors.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
@@ -92,9 +92,9 @@ interface Listing {
   readonly request: ListRequest
   readonly parameters: ListingParameters
   readonly shape: EntryShape
-  /** Whether keys are rolled up by a separator. */
+  /** Whether keys are grouped into common prefixes by a separator. */
   readonly isRolledUp: boolean
-  /** The revision of the previous pages. */
+  /** The revision at which the previous pages were read. */
   readonly cursorRevision: number | undefined
 }
 
@@ -132,7 +132,7 @@ function listingOf(query: QueryParameters): Listing {
       limit: countOnly ? 0 : limitOf(query, WIRE_LIMITS.pageEntriesDefault),
       reverse: parameters.reverse,
       countOnly,
-      // The size of a value is in its record.
+      // Reporting the size of a value requires reading its record.
       keysOnly: parameters.keysOnly && valueBytes === undefined,
       separator: separator === undefined ? undefined : { text: separator, offset: prefix.length },
       matches: contains === undefined ? undefined : havingWords(contains),
@@ -143,7 +143,7 @@ function listingOf(query: QueryParameters): Listing {
 
 function list(edge: Edge, request: FastifyRequest, reply: FastifyReply, listing: Listing, options: ReadOptions): void {
   const { cursorRevision } = listing
-  // The node of a later page may be behind: wait until it has the revision of the first one.
+  // A later page may be served by a lagging node, which must first reach the revision of the first page.
   const waiting =
     cursorRevision === undefined
       ? options

@@ -1,4 +1,4 @@
-// The route of transactions: translates JSON to a command and its result to JSON.
+// POST /v1/txn: translates the JSON request to a command, and the result back to JSON.
 import type { TxnCommand } from '../../api/commands.ts'
 import { checkClientCommand } from '../../api/client-command.ts'
 import { QuorateError } from '../../api/errors.ts'
@@ -37,7 +37,7 @@ export function txnRoute(context: HttpContext): Handler {
   }
 }
 
-/** Checks the rules for the transaction as a whole, such as the number of operations and keys that are written twice. */
+/** Checks the rules that span the whole transaction, such as the operation limit and duplicate writes to one key. */
 function checkWhole(command: TxnCommand): void {
   try {
     checkClientCommand(command)

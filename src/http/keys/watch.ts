@@ -1,4 +1,4 @@
-// The route of watches: parses the request. watch-stream.ts sends the events.
+// GET /v1/watch: parses the request. watch-stream.ts sends the events.
 import type { FastifyRequest } from 'fastify'
 import type { KeyRange } from '../../api/commands.ts'
 import { QuorateError } from '../../api/errors.ts'
@@ -31,7 +31,7 @@ function watchOf(request: FastifyRequest, parameters: QueryParameters): WatchReq
   if (wantsInitial && revision !== undefined)
     throw new QuorateError('BAD_PARAMETER', 'Give initial or revision, not both.')
   const last = lastEventId(request)
-  // A browser that reconnects repeats its first query, so Last-Event-ID takes precedence.
+  // A reconnecting browser sends its original query again, so Last-Event-ID takes precedence.
   const resumed = last === undefined ? undefined : Math.max(last + 1, revision ?? 0)
   return {
     range: watchedRange(parameters),

@@ -1,4 +1,4 @@
-// The operations of accounts, roles and tokens in the description of the API.
+// OpenAPI operations for accounts, roles and tokens.
 import { BODY_PROBLEMS, json, ok, problems, ref, timeout } from './openapi-parts.ts'
 import type { Json } from './openapi-parts.ts'
 

@@ -1,4 +1,4 @@
-// The OpenAPI description of leases, locks, elections, maintenance and the node itself.
+// OpenAPI operations for leases, locks, elections, maintenance and node status.
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import type * as schemas from '../../api/documents/schemas.ts'
 import { EVENT_STREAM, NDJSON } from '../parsing/accept.ts'
@@ -195,7 +195,7 @@ export const metricsOperation: Json = {
   },
 }
 
-/** A GET without parameters. */
+/** Describes a GET operation without parameters. */
 export const page = (summary: string, answer: SchemaName | undefined): Json => ({
   summary,
   responses: {

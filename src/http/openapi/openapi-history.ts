@@ -1,4 +1,4 @@
-// The OpenAPI description of the past: changes, differences, and going back.
+// OpenAPI operations for history, diff and revert.
 import {
   beginnings,
   BODY_PROBLEMS,

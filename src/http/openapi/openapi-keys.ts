@@ -1,4 +1,4 @@
-// The OpenAPI description of keys, ranges, transactions, batches and watches.
+// OpenAPI operations for keys, ranges, transactions, batches and watches.
 import { BATCH_MEDIA_TYPE } from '../../api/batch-codec.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { EVENT_STREAM, NDJSON } from '../parsing/accept.ts'

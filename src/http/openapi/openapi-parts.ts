@@ -44,7 +44,7 @@ export const timeout = query('timeout', `Time for the request, at most ${WIRE_LI
   default: '5s',
 })
 
-/** The parameters of all reads. */
+/** The parameters common to all reads. */
 export const freshness: readonly Json[] = [
   query('consistency', 'linearizable: the latest state. stale: the state of this node, which may be behind', {
     type: 'string',
@@ -64,7 +64,7 @@ export const beginnings = query(
 
 export const past = query('revision', 'Read the state at this revision; 410 if it has been compacted', digits)
 
-/** A range: a prefix, or from and to. */
+/** The parameters that define a range: either `prefix`, or `from` and `to`. */
 export const rangeParameters: readonly Json[] = [
   query('prefix', 'Keys that begin with this; all keys if it is empty', anyText),
   query('prefix64', 'The same as base64url', base64url),
@@ -117,8 +117,8 @@ export const problems = (...statuses: number[]): Record<string, Json> =>
 export const ok = (description: string, content?: Json): Json =>
   content === undefined ? { description } : { description, content }
 
-/** Statuses of the errors that every read and every write can get. */
+/** Error statuses that any read, or any write, can return. */
 export const READ_PROBLEMS = [400, 401, 403, 429, 500, 503, 504]
 export const WRITE_PROBLEMS = [400, 401, 403, 410, 422, 429, 500, 503, 504, 507]
-/** The same for requests with a body. */
+/** Additional error statuses for requests with a body. */
 export const BODY_PROBLEMS = [408, 413, 415]

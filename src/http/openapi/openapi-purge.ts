@@ -1,4 +1,4 @@
-// The OpenAPI description of purges.
+// OpenAPI operations for purges.
 import {
   BODY_PROBLEMS,
   idempotencyKey,

@@ -1,5 +1,5 @@
-// The description of the API in OpenAPI 3.1. It is built from the route table, schemas, limits and error table that the server uses, so it
-// cannot contradict them.
+// The OpenAPI 3.1 description of the API. It is built from the same route table, schemas, limits and error table as the
+// server, so the two cannot diverge.
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import {
   DEMOTE_ROUTE,
@@ -104,7 +104,7 @@ const lease = inPath('id', '16 hexadecimal digits in lower case')
 const name = inPath('name', `1 to ${WIRE_LIMITS.lockNameBytesMax} bytes, percent-encoded except for slashes`)
 const members = inPath('names', 'Names of members, separated by commas')
 
-/** The public paths of internal routes, with their path parameter. */
+/** Maps internal routes to their public paths and path parameters. */
 const OUTSIDE: Partial<Record<RoutePath, readonly { readonly path: string; readonly parameter: Json }[]>> = {
   [KEY_ROUTE]: [
     {
@@ -120,9 +120,9 @@ const OUTSIDE: Partial<Record<RoutePath, readonly { readonly path: string; reado
   [KEEP_ALIVE_ROUTE]: [{ path: PUBLIC_PATHS[KEEP_ALIVE_ROUTE], parameter: lease }],
   [LOCK_ROUTE]: [{ path: PUBLIC_PATHS[LOCK_ROUTE], parameter: name }],
   [ELECTION_ROUTE]: [{ path: PUBLIC_PATHS[ELECTION_ROUTE], parameter: name }],
-  // The files of the web page are no part of the API.
+  // The files of the web UI are not part of the API.
   [PAGE_ROUTE]: [],
-  // Described by etcd.
+  // The gateway is documented by etcd.
   [GATEWAY_ROUTE]: [],
   [MEMBERS_ROUTE]: [{ path: PUBLIC_PATHS[MEMBERS_ROUTE], parameter: members }],
   [PROMOTE_ROUTE]: [{ path: PUBLIC_PATHS[PROMOTE_ROUTE], parameter: members }],
@@ -149,7 +149,7 @@ function paths(): Json {
   return Object.fromEntries(all)
 }
 
-/** The document as the server sends it. */
+/** Returns the serialized document. */
 export function openApiText(release: string): string {
   return JSON.stringify({
     openapi: '3.1.0',
@@ -172,7 +172,7 @@ export function openApiText(release: string): string {
         },
       },
     },
-    // Stores without accounts need none.
+    // The token is optional, because a cluster without accounts does not require one.
     security: [{ token: [] }, {}],
   })
 }

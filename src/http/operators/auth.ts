@@ -1,4 +1,4 @@
-// The routes of accounts, roles and tokens. A token is in one answer only, the one that makes it.
+// Routes for accounts, roles and tokens. A token appears only in the response to the request that creates it.
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { ADMIN_ROLE, AUTH_LIMITS, checkAccount, checkMode, checkRole } from '../../api/auth.ts'
 import type { AuthChange } from '../../api/auth.ts'
@@ -22,7 +22,7 @@ export interface AuthRoutes {
   readonly createToken: Handler
 }
 
-/** Of the first administrator. */
+/** The name of the first administrator account. */
 const FIRST_ACCOUNT = 'admin'
 
 export function authRoutes(context: HttpContext): AuthRoutes {
@@ -43,7 +43,7 @@ export function authRoutes(context: HttpContext): AuthRoutes {
       order(context, request, reply, (document) => ({ changes: changesIn(document), answer: {} }))
     },
 
-    /** Requests without a token still pass: enforcing permissions is an order of its own. */
+    /** Requests without a token are still allowed afterwards. Enforcing permissions is a separate step. */
     init(request, reply) {
       order(context, request, reply, (document) => {
         const { change, answer } = tokenFor(FIRST_ACCOUNT, document)
@@ -97,8 +97,8 @@ function checked<T>(document: JsonObject, read: () => T): T {
 }
 
 /**
- * Roles and accounts by name; null removes one. In an order in which only the result counts: an account may get a new role, and lose one that
- * is removed.
+ * Parses changes to roles and accounts, keyed by name; null removes one. Roles are created before accounts are updated
+ * and removed afterwards, so one request can both assign a new role and drop an old one.
  */
 function changesIn(document: JsonObject): readonly AuthChange[] {
   const mode = document.value('mode')

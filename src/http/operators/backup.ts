@@ -1,5 +1,5 @@
-// `GET /v1/backup`: the whole state, as a file that `quorate restore` reads. The end of the file has its checksum, so an answer that was cut
-// short cannot be taken for a backup.
+// GET /v1/backup: streams the entire state as a file for `quorate restore`. The file ends with a checksum, so a
+// truncated response cannot be mistaken for a backup.
 import type { FastifyReply } from 'fastify'
 import { compressed } from '../../backup/compression.ts'
 import { writeBackup } from '../../backup/frames.ts'
@@ -59,7 +59,7 @@ async function send(
   }
 }
 
-/** The receiver of the answer, at its own pace. */
+/** Writes the backup to the client, with backpressure. */
 class Receiver {
   readonly reply: FastifyReply
   isGone = false
@@ -74,7 +74,7 @@ class Receiver {
     this.#wake?.()
   }
 
-  /** Resolves when the socket takes more, or the client is gone. */
+  /** Resolves when the socket can accept more data or the client has disconnected. */
   async take(bytes: Uint8Array): Promise<void> {
     if (this.reply.raw.write(bytes)) return
     await new Promise<void>((resolve) => {

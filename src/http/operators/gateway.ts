@@ -1,4 +1,4 @@
-// The requests below /v3/, which the guest answers as JSON.
+// Passes requests under /v3/ to the protocol handler that implements etcd's JSON gateway.
 import type { IncomingHttpHeaders } from 'node:http'
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { QuorateError } from '../../api/errors.ts'

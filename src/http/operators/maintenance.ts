@@ -1,4 +1,4 @@
-// The routes for operators: transfer of leadership, compaction of history, and digests.
+// Maintenance routes: leadership transfer, cluster version, compaction, advancing the revision, and state digests.
 import type { ClientCommand } from '../../api/commands.ts'
 import { ADVANCE_MAX } from '../../api/coordination-operations.ts'
 import { MEMBER_NAME } from '../../api/documents/members.ts'

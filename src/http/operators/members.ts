@@ -1,4 +1,4 @@
-// The routes that change the members of the cluster. The leader decides. A repeated order has no further effect.
+// Routes for membership changes. The leader validates each change, and retrying a request has no further effect.
 import { QuorateError } from '../../api/errors.ts'
 import { MEMBER_NAME } from '../../api/documents/members.ts'
 import type { MemberOrder } from '../../api/documents/members.ts'
@@ -11,7 +11,7 @@ import { membersIn, queryOf } from '../parsing/target.ts'
 
 export interface MemberRoutes {
   readonly remove: Handler
-  /** The same with the names in the query. */
+  /** Like `remove`, but takes the names from the query. */
   readonly removeNamed: Handler
   readonly promote: Handler
   readonly demote: Handler
@@ -54,7 +54,7 @@ export function memberRoutes(context: HttpContext): MemberRoutes {
   }
 }
 
-/** Separated by commas. */
+/** Parses a comma-separated list of member names. */
 function namesIn(text: string): readonly string[] {
   const names = text.split(',')
   if (names.every((name) => MEMBER_NAME.test(name))) return names
@@ -67,7 +67,7 @@ function nameIn(text: string): string {
   throw new QuorateError('BAD_PARAMETER', 'One request concerns one member. Send another one for each other.')
 }
 
-/** `read` checks the target, before the body arrives. */
+/** `read` validates the target before the body is read, and returns the parser for the body. */
 function route(
   context: HttpContext,
   parameters: readonly string[],

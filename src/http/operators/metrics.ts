@@ -1,4 +1,4 @@
-// The route of metrics in the text format of Prometheus.
+// GET /metrics: metrics in the Prometheus text format.
 import { QuorateError } from '../../api/errors.ts'
 import type { Handler } from '../context.ts'
 import type { Edge } from '../answers/edge.ts'
@@ -11,14 +11,14 @@ export interface MetricsText {
   readonly text: string
 }
 
-/** Makes the page. The meter has the counts of the HTTP server. */
+/** Renders the metrics. `meter` provides the HTTP server's counters. */
 export type MetricsSource = (meter: RequestMeter) => Promise<MetricsText>
 
 export function metricsRoute(edge: Edge, page: (() => Promise<MetricsText>) | undefined): Handler {
   return (request, reply) => {
     parseQuery(queryOf(request.originalUrl), [])
     if (page === undefined) throw new QuorateError('NOT_FOUND', 'This node has no metrics.')
-    // The first page loads a library: it is not slow because of the node.
+    // The first scrape loads a library, which should not be reported as a slow request.
     if (request.record !== undefined) request.record.isWaiting = true
     const answer = ({ contentType, text }: MetricsText): void =>
       edge.guarded(request, reply, () => {

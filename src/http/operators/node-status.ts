@@ -1,4 +1,5 @@
-// The routes about the node and its cluster: status, members, health, version, OpenAPI description and links.
+// Routes that describe the node and its cluster: status, members, health checks, version, OpenAPI description and
+// links.
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { BackupStatus, HealthReport } from '../../api/documents/status.ts'
 import type { Handler } from '../context.ts'
@@ -7,11 +8,11 @@ import { flag, parseQuery } from '../parsing/query.ts'
 import { queryOf } from '../parsing/target.ts'
 
 export interface Versions {
-  /** The release, such as 0.1.0. */
+  /** The Quorate release, such as 0.1.0. */
   readonly release: string
-  /** Of Node.js, such as v20.19.0. */
+  /** The Node.js version, such as v20.19.0. */
   readonly node: string
-  /** The release of etcd whose API is served, if any. */
+  /** The etcd release whose API is served, if any. */
   readonly etcd?: string
 }
 
@@ -46,12 +47,12 @@ export function pages(
     version: plain((_, reply) => {
       const { name, clusterId, life } = edge.node.identity()
       const { release, node, etcd } = versions
-      // Clients of etcd read from it what they may use.
+      // etcd clients read these fields to detect the available features.
       const asEtcd = etcd === undefined ? {} : { etcdserver: etcd, etcdcluster: etcd }
       edge.json(reply, 200, { version: release, node, api: 1, name, clusterId, life, ...asEtcd })
     }),
     openApi: plain((request, reply) => {
-      // Loaded with the first request: its schemas consist of hundreds of modules, which would slow down the start.
+      // Loaded on first use, because the schemas pull in hundreds of modules that would slow down startup.
       description ??= import('../openapi/openapi.ts').then(({ openApiText }) => openApiText(versions.release))
       description.then(
         (text) => edge.guarded(request, reply, () => edge.jsonText(reply, 200, text)),
@@ -79,7 +80,7 @@ export function pages(
   }
 }
 
-/** For routes without parameters. */
+/** Wraps a handler so that it rejects all query parameters. */
 function plain(handler: Handler): Handler {
   return (request, reply) => {
     parseQuery(queryOf(request.originalUrl), [])
@@ -87,7 +88,10 @@ function plain(handler: Handler): Handler {
   }
 }
 
-/** As in etcd, `serializable=true` needs no leader, `exclude=NOSPACE` ignores a full disk, and other parameters are ignored. */
+/**
+ * As in etcd, `serializable=true` does not require a leader, `exclude=NOSPACE` ignores a full disk, and other
+ * parameters are ignored.
+ */
 function answerEtcdHealth(edge: Edge, request: FastifyRequest, reply: FastifyReply): void {
   const query = new URLSearchParams(queryOf(request.originalUrl))
   const { ok, checks } = edge.node.readiness()
@@ -101,7 +105,7 @@ function answerEtcdHealth(edge: Edge, request: FastifyRequest, reply: FastifyRep
   edge.json(reply, isHealthy ? 200 : 503, { health: String(isHealthy) })
 }
 
-/** Reports the failed checks, and all of them with `verbose`. */
+/** Reports the failed checks, or all checks if `verbose` is set. */
 function answerHealth(edge: Edge, request: FastifyRequest, reply: FastifyReply, report: HealthReport): void {
   const isVerbose = flag(parseQuery(queryOf(request.originalUrl), ['verbose']), 'verbose')
   const checks = Object.entries(report.checks).filter(([, state]) => isVerbose || state !== 'ok')

@@ -1,4 +1,4 @@
-// The routes that purge the earlier values of a key, and report how far the members have erased them.
+// Routes that purge the earlier values of a key and report each member's progress in erasing them.
 import type { ClientCommand } from '../../api/commands.ts'
 import { QuorateError } from '../../api/errors.ts'
 import { propose, timeoutOf, unexpected, withJson } from '../commands.ts'

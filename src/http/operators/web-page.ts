@@ -1,4 +1,5 @@
-// The web page: its files under /ui/, and / for browsers. The composition root provides the files.
+// Serves the web UI: its files under /ui/, and its index page at / for browsers. The composition root provides the
+// files.
 import { QuorateError } from '../../api/errors.ts'
 import { asBuffer } from '../../lib/bytes.ts'
 import { preferredType } from '../parsing/accept.ts'
@@ -10,26 +11,27 @@ import { pageFileOf, queryOf } from '../parsing/target.ts'
 export interface PageFile {
   readonly type: string
   readonly bytes: Uint8Array
-  /** Compressed. */
+  /** The gzip-compressed content, if available. */
   readonly gzip: Uint8Array | undefined
-  /** Changes with the bytes. */
+  /** Changes whenever the content changes. */
   readonly version: string
-  /** What the page may load and run: `Content-Security-Policy`. */
+  /** The value of the `Content-Security-Policy` header. */
   readonly policy: string
 }
 
-/** Resolves with the file of this name below the folder of the page, or undefined if there is none. */
+/** Looks up a file of the web UI by name. Resolves with undefined if there is no such file. */
 export type FindPageFile = (name: string) => Promise<PageFile | undefined>
 
 const INDEX = 'index.html'
 
 const UNTIL_CHANGED = 'no-cache'
-/** A year, which is as long as any cache keeps a file. */
+/** One year, the longest that caches keep a file. */
 const FOR_EVER = 'public, max-age=31536000, immutable'
 
 /**
- * GET /ui/<name>. With its version in the address, a browser keeps the file without asking again. Another version is of a page from another
- * node, which runs another release behind the same address: it gets this node's file, and must not keep it.
+ * GET /ui/<name>. If the URL contains the file's current version, the browser may cache it indefinitely. A different
+ * version means that the page came from a node that runs another release behind the same address. This node's file is
+ * still returned, but must not be cached under that URL.
  */
 export const pageFile =
   (edge: Edge, find: FindPageFile): Handler =>
@@ -46,7 +48,9 @@ export const pageFile =
     )
   }
 
-/** The page for browsers, which name text/html in `Accept`, and `otherwise` for all others. */
+/**
+ * Serves the index page to browsers, which list text/html in `Accept`, and delegates all other requests to `otherwise`.
+ */
 export const pageOr =
   (edge: Edge, find: FindPageFile, otherwise: Handler): Handler =>
   (request, reply) => {
@@ -64,7 +68,7 @@ export const pageOr =
     )
   }
 
-/** The page with its full address for a gateway that says below which path it serves this node. */
+/** Rewrites the index page for a reverse proxy that serves this node under `path` (X-Forwarded-Prefix). */
 function below(path: string | string[] | undefined, file: PageFile): PageFile {
   if (typeof path !== 'string' || !/^(?:\/[\w.~-]+)+\/?$/.test(path)) return file
   const html = asBuffer(file.bytes)
@@ -77,7 +81,7 @@ function below(path: string | string[] | undefined, file: PageFile): PageFile {
 function sendFile(edge: Edge, request: RequestLike, reply: ResponseLike, file: PageFile, caching: string): void {
   const { 'accept-encoding': encodings, 'if-none-match': known } = request.raw.headers
   const headers: FlatHeaders = edge.head(undefined)
-  // The tag is equal for both encodings, and therefore weak.
+  // The ETag is weak because both encodings share it.
   const tag = `"${file.version}"`
   headers.push('ETag', `W/${tag}`, 'Cache-Control', caching, 'Vary', 'Accept, Accept-Encoding')
   if (known?.includes(tag) === true) {

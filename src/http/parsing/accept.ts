@@ -1,5 +1,5 @@
-// Content negotiation: chooses the media type with the highest weight in Accept, and the first one of equal weight. A wildcard never
-// chooses a type that streams.
+// Content negotiation: chooses the media type with the highest weight in the Accept header, or the first of several
+// with equal weight. A wildcard never selects a streaming type.
 
 export const NDJSON = 'application/x-ndjson'
 export const EVENT_STREAM = 'text/event-stream'
@@ -7,7 +7,10 @@ export const EVENT_STREAM = 'text/event-stream'
 /** A malformed weight is ignored. */
 const WEIGHT = /;[ \t]*q=(0(?:\.\d{0,3})?|1(?:\.0{0,3})?)[ \t]*(?:;|$)/i
 
-/** The preferred one of `types`. Undefined if the header names none of them, or gives a wildcard more weight. */
+/**
+ * Returns the client's preferred type among `types`. Returns undefined if the header lists none of them, or gives a
+ * wildcard a higher weight.
+ */
 export function preferredType<T extends string>(accept: string | undefined, types: readonly T[]): T | undefined {
   if (accept === undefined) return undefined
   let preferred: T | undefined

@@ -1,5 +1,4 @@
-// Reads request bodies from Node's request, for any content type. The size of each body is limited, and all of them
-// count against the memory budget.
+// Reads request bodies of any content type. Each body has a size limit and is charged to the memory budget.
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { QuorateError } from '../../api/errors.ts'
 import { SLICE_BYTES, SMALL_BYTES } from '../../budget/limits.ts'
@@ -10,7 +9,7 @@ import { HTTP_LIMITS } from '../limits.ts'
 type RawRequest = FastifyRequest['raw']
 type RawResponse = FastifyReply['raw']
 
-/** Requests that wait for `100 Continue`. */
+/** Tracks the requests that are waiting for `100 Continue`. */
 export class Continuations {
   readonly #waiting = new WeakSet<RawRequest>()
 
@@ -18,7 +17,9 @@ export class Continuations {
     this.#waiting.add(request)
   }
 
-  /** Refuses a body whose declared length is too large. Otherwise sends `100 Continue` if the client waits for it. */
+  /**
+   * Rejects a body whose declared length is too large. Otherwise sends `100 Continue` if the client is waiting for it.
+   */
   admit(request: RawRequest, response: RawResponse, bytesMax: number): void {
     const { headers } = request
     const declared = headers['content-length']
@@ -32,14 +33,14 @@ const tooLarge = (bytesMax: number): QuorateError =>
 
 export type BodyCallback = (body: Uint8Array | QuorateError) => void
 
-/** A body exists twice while it is processed: as it arrived, and parsed or encoded for the log. */
+/** A body is held twice during processing: as received, and parsed or encoded for the log. */
 const COPIES = 2
 
 /** Reads request bodies within the memory budget. */
 export class BodyReader {
   /**
-   * Calls `done` once with the whole body or an error, and never if the connection breaks before. A body that arrives in
-   * one chunk needs no reservation. Any other is not read until its size is reserved.
+   * Calls `done` once with the complete body or an error, unless the connection is lost first. A body that arrives in
+   * one chunk needs no reservation. For any other body, reading pauses until its size is reserved.
    */
   read(request: RawRequest, bytesMax: number, memoryOf: () => Reservation, done: BodyCallback): void {
     const declared = Number(request.headers['content-length'])
@@ -67,7 +68,7 @@ class Upload {
   readonly #done: BodyCallback
   #chunks: Buffer[] = []
   #length = 0
-  /** The length of the body for which memory is reserved. */
+  /** The body length for which memory has been reserved. */
   #capacity = 0
   #progressAt = 0
   #isOver = false
@@ -102,7 +103,7 @@ class Upload {
     this.#memory.close()
   }
 
-  /** A body of unknown length is assumed to be small first, and then to have the maximum size. */
+  /** Reserves more memory. A body of unknown length is first assumed to be small, and then to have the maximum size. */
   #grow(): void {
     const assumed = this.#length <= SMALL_BYTES / COPIES ? SMALL_BYTES / COPIES : this.#bytesMax
     const capacity = Math.max(this.#length, Number(this.#request.headers['content-length'] ?? assumed))
@@ -140,7 +141,10 @@ export const wrongMediaType = (expected: string, type = ''): QuorateError =>
     `Content-Type must be ${expected}${type === '' ? '' : `, not ${JSON.stringify(type.slice(0, 64))}`}.`,
   )
 
-/** Bodies are not decoded. An empty header, or a list of only `identity`, means no encoding. */
+/**
+ * Rejects compressed bodies, which the server does not decode. An empty header, or one that lists only `identity`, is
+ * accepted.
+ */
 export function refuseEncoding(header: string | undefined): void {
   if (header === undefined || /^(?:identity|[\s,])*$/i.test(header)) return
   throw new QuorateError(

@@ -1,6 +1,6 @@
-// Conditions: the headers If-Match and If-None-Match (RFC 9110) and the parameter cas. An entity tag is a revision in quotes, perhaps as a
-// compressing proxy has changed it. Other well-formed tags never match; malformed ones are refused. Lists may have empty members, which
-// proxies create when they join or drop header lines.
+// Parses preconditions: the If-Match and If-None-Match headers (RFC 9110) and the `cas` parameter. An entity tag is a
+// quoted revision, possibly modified by a compressing proxy. Other well-formed tags never match, and malformed tags are
+// rejected. Lists may contain empty elements, which proxies create when they join or drop header lines.
 import { NO_CONDITION } from '../../api/commands.ts'
 import type { Condition } from '../../api/commands.ts'
 import { QuorateError } from '../../api/errors.ts'
@@ -10,7 +10,7 @@ interface ConditionHeaders {
   readonly 'if-none-match'?: string | undefined
 }
 
-/** One of several revisions must be current. Commands have no such condition: any-revision.ts handles it. */
+/** Requires one of several revisions to be current. Commands cannot express this condition; see any-revision.ts. */
 export interface AnyRevision {
   readonly kind: 'any-revision'
   readonly revisions: readonly number[]
@@ -18,9 +18,12 @@ export interface AnyRevision {
 
 const ABSENT: Condition = { kind: 'revision', revision: 0 }
 
-/** nginx makes `W/"17"` of `"17"`; others make `"17-gzip"`, `"17--gzip"` or `"17;br"`. The value behind it is the same. */
+/**
+ * Compressing proxies rewrite the tag `"17"` without changing the value: nginx to `W/"17"`, others to `"17-gzip"`,
+ * `"17--gzip"` or `"17;br"`.
+ */
 const REVISION_TAG = /^(?:W\/)?"([1-9]\d{0,14})(?:(?:--?|;)[a-z]+)?"$/
-/** A comma or the end must follow each tag. */
+/** Each tag must be followed by a comma or the end of the header. */
 const TAG_LIST = /^[ \t,]*(?:(?:W\/)?"[\x21\x23-\x7e\x80-\xff]*"[ \t]*(?:,[ \t,]*|$))*$/
 const ANY = /^[ \t]*\*[ \t]*$/
 
@@ -28,7 +31,7 @@ const refuse = (detail: string): QuorateError => new QuorateError('BAD_REQUEST',
 
 export const entityTag = (revision: number): string => `"${revision}"`
 
-/** The condition of a write. A second one is refused. */
+/** Parses the precondition of a write. Rejects a request that has more than one. */
 export function writeCondition(headers: ConditionHeaders, cas: number | undefined): Condition | AnyRevision {
   const match = headers['if-match']
   const noneMatch = headers['if-none-match']
@@ -56,7 +59,7 @@ function matchCondition(match: string): Condition | AnyRevision {
 
 export type ReadVerdict = 'send' | 'not-modified' | 'precondition-failed'
 
-/** Evaluates the conditions of a GET or HEAD of an existing key: first If-Match, then If-None-Match. */
+/** Evaluates the preconditions of a GET or HEAD request for an existing key: first If-Match, then If-None-Match. */
 export function readVerdict(headers: ConditionHeaders, modRevision: number): ReadVerdict {
   const match = headers['if-match']
   const noneMatch = headers['if-none-match']
@@ -66,7 +69,7 @@ export function readVerdict(headers: ConditionHeaders, modRevision: number): Rea
   return ANY.test(noneMatch) || isIn(tagsOf('If-None-Match', noneMatch)) ? 'not-modified' : 'send'
 }
 
-/** Refuses malformed conditions, whether or not the key exists. */
+/** Rejects malformed preconditions, whether or not the key exists. */
 export function checkReadConditions(headers: ConditionHeaders): void {
   const match = headers['if-match']
   const noneMatch = headers['if-none-match']

@@ -1,4 +1,5 @@
-// Reads the token of a request. The node gets its hash only, so no token is in the state, in the log or in a core file of other nodes.
+// Extracts the bearer token from a request. Only its hash is passed to the node, so tokens never appear in the state,
+// the log, or another node's core dump.
 import { createHash, randomBytes } from 'node:crypto'
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Credentials } from '../../node/facade.ts'
@@ -6,13 +7,13 @@ import type { Credentials } from '../../node/facade.ts'
 const BEARER = /^bearer[ ]+(\S+)[ ]*$/i
 const ID_DIGITS = 16
 
-/** Headers whose hash is remembered. */
+/** Maximum number of Authorization headers whose hash is cached. */
 const CACHED_MAX = 1_000
 
 export class CredentialReader {
   readonly #known = new Map<string, Credentials | undefined>()
 
-  /** Undefined without a token. */
+  /** Returns undefined if the request has no bearer token. */
   of({ authorization }: IncomingHttpHeaders): Credentials | undefined {
     if (authorization === undefined) return undefined
     if (this.#known.has(authorization)) return this.#known.get(authorization)
@@ -24,11 +25,11 @@ export class CredentialReader {
   }
 }
 
-/** The beginning of the hash names the token in lists and orders. */
+/** Hashes a token. A prefix of the hash serves as the token's id, for listing and revoking it. */
 export function credentialsOf(token: string): Credentials {
   const hash = createHash('sha256').update(token).digest('hex')
   return { tokenId: hash.slice(0, ID_DIGITS), hash }
 }
 
-/** 256 random bits. The prefix lets tools that search for secrets recognise it. */
+/** Generates a token with 256 random bits. The prefix lets secret scanners recognize it. */
 export const newToken = (): string => `qt_${randomBytes(32).toString('base64url')}`

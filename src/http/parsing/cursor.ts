@@ -1,12 +1,12 @@
-// Cursors: opaque tokens for the next page of a listing. A cursor has the revision of all pages, the rest of the range and a hash of the
-// listing's parameters, because the next page must have the same ones.
+// A cursor is an opaque token for the next page of a listing. It contains the listing's revision, the remaining range,
+// and a hash of the parameters, which must be the same for every page.
 import type { KeyRange } from '../../api/commands.ts'
 import { QuorateError } from '../../api/errors.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { ByteReader, ByteWriter, DecodeError, fromBase64url } from '../../lib/bytes.ts'
 import { Hasher64 } from '../../lib/hash.ts'
 
-/** The parameters that must be equal for all pages. The limit may differ. */
+/** The parameters that must be identical for all pages. The limit may vary. */
 export interface ListingParameters {
   readonly range: KeyRange
   readonly reverse: boolean
@@ -23,13 +23,16 @@ export interface Cursor {
 
 const VERSION = 1
 
-/** The successor of the longest key has one byte more. */
+/** The successor of a maximum-length key is one byte longer. */
 const BOUND_BYTES_MAX = WIRE_LIMITS.keyBytesMax + 1
 
 export const invalidCursor = (): QuorateError =>
   new QuorateError('BAD_PARAMETER', 'Invalid cursor: use the cursor of the previous page.')
 
-/** Layout: version, revision, whether the rest has an end, length and bytes of both bounds, hash. */
+/**
+ * Layout: version, revision, a flag for whether the range is bounded, the length and bytes of both bounds, and the
+ * hash.
+ */
 export function encodeCursor({ revision, rest }: Cursor, parameters: ListingParameters): string {
   const writer = new ByteWriter()
     .uint8(VERSION)

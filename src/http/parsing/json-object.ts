@@ -1,12 +1,12 @@
-// Reads an object of a JSON request member by member. Invalid and unknown members are refused with their path, such as `then[0].put.ttl`.
-// A schema with nested unions could only say that nothing matched.
+// Reads and validates a JSON request object field by field. Errors name the path of the invalid or unknown field, such
+// as `then[0].put.ttl`, whereas a schema with nested unions could only report that no alternative matched.
 import { QuorateError } from '../../api/errors.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { fromBase64url, keyFromBytes } from '../../lib/bytes.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import { durationOf } from './query.ts'
 
-/** Half of a surrogate pair. JSON can contain it, UTF-8 cannot. */
+/** An unpaired surrogate, which is valid in JSON but cannot be encoded as UTF-8. */
 const LONE_SURROGATE = /\p{Surrogate}/u
 
 export class JsonObject {
@@ -34,12 +34,12 @@ export class JsonObject {
     return Object.hasOwn(this.#members, name)
   }
 
-  /** The member without a check of its type. */
+  /** Returns the field without checking its type. */
   value(name: string): unknown {
     return this.has(name) ? this.#members[name] : undefined
   }
 
-  /** Refuses unknown members. Call it after reading all known ones. */
+  /** Rejects unknown fields. Call it after reading all known fields. */
   close(): void {
     for (const name of Object.keys(this.#members)) {
       if (this.#known.has(name)) continue
@@ -70,7 +70,7 @@ export class JsonObject {
     return value
   }
 
-  /** A duration such as "30s", or whole seconds. Milliseconds. */
+  /** Parses a duration such as "30s", or a number of seconds, and returns milliseconds. */
   duration(name: string, minMs: number, maxMs: number): number | undefined {
     const value = this.value(name)
     if (value === undefined) return undefined
@@ -83,7 +83,7 @@ export class JsonObject {
     return durationMs
   }
 
-  /** The bytes of `name` as text, or of `name64` as base64url. */
+  /** Returns the bytes given as text in `name`, or as base64url in `name64`. */
   bytes(name: string, bytesMax: number): Buffer | undefined {
     const text = this.value(name)
     const text64 = this.value(`${name}64`)
@@ -98,7 +98,7 @@ export class JsonObject {
     return bytes
   }
 
-  /** The same for a key or a prefix. */
+  /** Like `bytes`, for a key or a prefix. */
   keyBytes(name: string): KeyString | undefined {
     const bytes = this.bytes(name, WIRE_LIMITS.keyBytesMax)
     return bytes === undefined ? undefined : keyFromBytes(bytes)
@@ -109,7 +109,7 @@ export class JsonObject {
     return value === undefined ? undefined : new JsonObject(value, this.pathOf(name))
   }
 
-  /** An absent list is an empty one. */
+  /** Returns an array of objects. A missing field is treated as an empty array. */
   objects(name: string): JsonObject[] {
     const value = this.value(name) ?? []
     if (!Array.isArray(value)) throw this.error('must be a list', name)

@@ -1,18 +1,19 @@
-// Parses JSON requests: UTF-8, limited depth, no duplicate members. Duplicates are refused because JSON.parse uses the last one, and a proxy
-// that checks requests may use the first. A byte-order mark is skipped, because some editors write one.
+// Parses JSON request bodies, which must be UTF-8, have limited depth, and contain no duplicate fields. Duplicates are
+// rejected because JSON.parse uses the last one, whereas a proxy that inspects requests may use the first. A byte-order
+// mark is skipped, because some editors write one.
 import { QuorateError } from '../../api/errors.ts'
 import { countMembers, scanJson } from '../../lib/json-members.ts'
 import { refuseEncoding, wrongMediaType } from './body.ts'
 import { HTTP_LIMITS } from '../limits.ts'
 
-/** Drops a byte-order mark. */
+/** This decoder strips a byte-order mark. */
 const utf8 = new TextDecoder('utf-8', { fatal: true })
 
 const refuse = (detail: string): QuorateError => new QuorateError('BAD_REQUEST', detail)
 
 /**
- * JSON, and the types that clients send by default: none, the form type of curl, and `text/plain;charset=UTF-8` of `fetch`. Bare
- * `text/plain` is refused: only HTML forms send it by default.
+ * Accepts JSON and the types that clients send by default: no type, curl's form type, and `text/plain;charset=UTF-8`
+ * from `fetch`. Plain `text/plain` is rejected, because only HTML forms send it by default.
  */
 const JSON_TYPES =
   /^(?:|application\/(?:json|x-www-form-urlencoded)[ \t]*(?:;.*)?|text\/plain[ \t]*;[ \t]*charset="?utf-8"?[ \t]*)$/i
@@ -26,7 +27,7 @@ export function checkJsonType(headers: {
   refuseEncoding(headers['content-encoding'])
 }
 
-/** An empty body means an empty object. */
+/** An empty body is treated as an empty object. */
 export function parseJson(body: Uint8Array): unknown {
   if (body.length === 0) return {}
   let text: string
@@ -50,10 +51,10 @@ export function parseJson(body: Uint8Array): unknown {
 
 const UTF_16 = 'The body is UTF-16: save the file as UTF-8.'
 
-/** Detects a byte-order mark of UTF-16, or a zero byte next to a first ASCII character. */
+/** Detects UTF-16 by its byte-order mark, or by a zero byte in the first character. */
 const isUtf16 = ([first, second]: Uint8Array): boolean =>
   first === 0 || second === 0 || (first === 0xff && second === 0xfe) || (first === 0xfe && second === 0xff)
 
-/** The message of the parser on one line. It may quote the body. */
+/** Returns the parser's message on one line. The message may quote the body. */
 const reasonOf = (error: unknown): string =>
   (error instanceof Error ? error.message : String(error)).replaceAll(/[\s\p{Cc}]+/gu, ' ')

@@ -1,4 +1,4 @@
-// The search for keys by parts of their names.
+// Implements the `contains` parameter, which searches key names.
 import { QuorateError } from '../../api/errors.ts'
 import { keyToBytes } from '../../lib/bytes.ts'
 import type { KeyString } from '../../lib/bytes.ts'
@@ -7,7 +7,7 @@ const ASCII = /^[\0-\x7f]*$/
 
 const textOf = (key: KeyString): string => (ASCII.test(key) ? key : keyToBytes(key).toString()).toLowerCase()
 
-/** Whether a key has each word of `text` in its name, in any order, whatever their case. */
+/** Returns a predicate that matches keys containing every word of `text`, in any order and ignoring case. */
 export function havingWords(text: KeyString): (key: KeyString) => boolean {
   const words = textOf(text).split(/\s+/).filter(Boolean)
   if (words.length === 0) throw new QuorateError('BAD_PARAMETER', 'The parameter contains must have a word.')

@@ -1,5 +1,5 @@
-// The header Idempotency-Key, by which the store recognises a repeated write. A fingerprint of the request is stored with it, so that the
-// same key with another request is refused.
+// Parses the Idempotency-Key header, which lets the store deduplicate a retried write. A fingerprint of the request is
+// stored with the key, so that reusing the key for a different request is rejected.
 import type { FastifyRequest } from 'fastify'
 import type { Once } from '../../api/commands.ts'
 import { QuorateError } from '../../api/errors.ts'
@@ -7,7 +7,7 @@ import { WIRE_LIMITS } from '../../api/limits.ts'
 import { EMPTY_BYTES } from '../../lib/bytes.ts'
 import { Hasher64, hashToHex } from '../../lib/hash.ts'
 
-/** Visible characters, or a quoted string with spaces (RFC 9651). The quotes are part of the key. */
+/** Visible ASCII characters, or a quoted string that may contain spaces (RFC 9651). The quotes are part of the key. */
 const KEY = /^(?:[\x21-\x7e]+|"(?:[\x20\x21\x23-\x5b\x5d-\x7e]|\\["\\])*")$/
 
 type RequestHeaders = FastifyRequest['raw']['headers']
@@ -17,7 +17,7 @@ const keyIn = (headers: RequestHeaders): string | undefined => {
   return Array.isArray(key) ? key.join(', ') : key
 }
 
-/** Refuses a malformed key before the body is read. A repeated header arrives as a list, which is malformed. */
+/** Rejects a malformed key before the body is read. A repeated header arrives as a list, which is malformed. */
 export function checkIdempotencyKey(headers: RequestHeaders): void {
   const key = keyIn(headers)
   if (key !== undefined && (key.length > WIRE_LIMITS.idempotencyKeyBytesMax || !KEY.test(key)))
@@ -27,13 +27,16 @@ export function checkIdempotencyKey(headers: RequestHeaders): void {
     )
 }
 
-/** Refuses the header where it is not supported. Ignoring it would break its promise. */
+/**
+ * Rejects the header on routes that do not support it. Ignoring it would make retries unsafe without the client
+ * knowing.
+ */
 export function refuseIdempotencyKey(headers: RequestHeaders): void {
   if (keyIn(headers) !== undefined)
     throw new QuorateError('BAD_REQUEST', 'This request does not support Idempotency-Key; remove it.')
 }
 
-/** To be spread into the command. Empty without the header. */
+/** Returns the deduplication field to spread into the command, or an empty object if the header is absent. */
 export function onceOf(
   request: FastifyRequest,
   body: Uint8Array = EMPTY_BYTES,

@@ -1,11 +1,12 @@
-// Parses query parameters. Unknown, repeated and malformed ones are refused: ignoring a misspelt condition would make a write unconditional.
+// Parses query parameters. Unknown, repeated and malformed parameters are rejected, because ignoring a misspelled
+// condition would make a write unconditional.
 import { QuorateError } from '../../api/errors.ts'
 import type { Fence } from '../../api/commands.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { fromBase64url, keyFromBytes } from '../../lib/bytes.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 
-/** Values by name. Null for a parameter without `=`. */
+/** Parameter values by name. The value is null for a parameter without `=`. */
 export type QueryParameters = ReadonlyMap<string, string | null>
 
 const NO_PARAMETERS: QueryParameters = new Map()
@@ -40,7 +41,7 @@ function decode(text: string): string {
   }
 }
 
-/** Bare or `=true` is on, `=false` is off. */
+/** Parses a boolean parameter. `name` and `name=true` enable it; `name=false` disables it. */
 export function flag(parameters: QueryParameters, name: string): boolean {
   const text = parameters.get(name)
   if (text === undefined || text === 'false') return false
@@ -48,7 +49,7 @@ export function flag(parameters: QueryParameters, name: string): boolean {
   throw refuse(`The parameter ${name} is a flag: write ${name}, ${name}=true or ${name}=false.`)
 }
 
-/** At most 15 decimal digits, because a number above 2^53 would not be exact. */
+/** Accepts at most 15 decimal digits, because numbers above 2^53 lose precision. */
 export function integer(parameters: QueryParameters, name: string): number | undefined {
   const text = parameters.get(name)
   if (text === undefined) return undefined
@@ -59,7 +60,7 @@ export function integer(parameters: QueryParameters, name: string): number | und
 
 const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 }
 
-/** A whole number with a unit, or of seconds. Milliseconds. */
+/** Parses an integer with a unit, or a number of seconds, and returns milliseconds. */
 export function duration(parameters: QueryParameters, name: string): number | undefined {
   const text = parameters.get(name)
   if (text === undefined) return undefined
@@ -69,7 +70,7 @@ export function duration(parameters: QueryParameters, name: string): number | un
   return durationMs
 }
 
-/** Milliseconds. Undefined if the text is not a duration. */
+/** Returns milliseconds, or undefined if the text is not a duration. */
 export function durationOf(text: string): number | undefined {
   const match = /^(\d{1,15})(ms|s|m|h|d)?$/.exec(text)
   if (match === null) return undefined
@@ -77,7 +78,7 @@ export function durationOf(text: string): number | undefined {
   return Number.isSafeInteger(durationMs) ? durationMs : undefined
 }
 
-/** Time to live. Milliseconds. */
+/** Parses `ttl` and returns milliseconds. */
 export function timeToLive(parameters: QueryParameters): number | undefined {
   const ttlMs = duration(parameters, 'ttl')
   if (ttlMs !== undefined && (ttlMs < 1 || ttlMs > WIRE_LIMITS.ttlMsMax))
@@ -85,7 +86,7 @@ export function timeToLive(parameters: QueryParameters): number | undefined {
   return ttlMs
 }
 
-/** Entries of one page. */
+/** Parses `limit`, the number of entries per page. */
 export function limitOf(parameters: QueryParameters, whenAbsent: number): number {
   const limit = integer(parameters, 'limit') ?? whenAbsent
   if (limit < 1 || limit > WIRE_LIMITS.pageEntriesMax)
@@ -93,7 +94,7 @@ export function limitOf(parameters: QueryParameters, whenAbsent: number): number
   return limit
 }
 
-/** How long to wait for a change. Milliseconds. */
+/** Parses `wait`, the duration of a long poll. */
 export function waitMs(parameters: QueryParameters): number | undefined {
   const wait = duration(parameters, 'wait')
   if (wait !== undefined && wait > WIRE_LIMITS.waitMsMax)
@@ -101,7 +102,7 @@ export function waitMs(parameters: QueryParameters): number | undefined {
   return wait
 }
 
-/** The bytes of `name` as text, or of `name64` as base64url. One code unit a byte. */
+/** Returns the bytes given as text in `name`, or as base64url in `name64`, with one code unit per byte. */
 export function bytesParameter(parameters: QueryParameters, name: string, bytesMax: number): KeyString | undefined {
   const text = parameters.get(name)
   const text64 = parameters.get(`${name}64`)
@@ -114,7 +115,7 @@ export function bytesParameter(parameters: QueryParameters, name: string, bytesM
   return keyFromBytes(bytes)
 }
 
-/** `<lock name>:<token>`, to be spread into the command. The name may contain colons. */
+/** Parses `fence=<lock name>:<token>` into a field to spread into the command. The name may contain colons. */
 export function fenceOf(parameters: QueryParameters): { readonly fence?: Fence } {
   const text = parameters.get('fence')
   if (text === undefined) return {}
@@ -125,7 +126,7 @@ export function fenceOf(parameters: QueryParameters): { readonly fence?: Fence }
   return { fence: { lock: keyFromBytes(lock), token: Number(match[2]) } }
 }
 
-/** The fencing token, which is required. */
+/** Parses the required fencing token. */
 export function token(parameters: QueryParameters): number {
   const value = integer(parameters, 'token')
   if (value === undefined || value === 0)
@@ -141,7 +142,7 @@ export function timeoutMs(parameters: QueryParameters): number {
   return timeout
 }
 
-/** A parameter with a fixed set of values. */
+/** Parses a parameter that has a fixed set of values. */
 export function choice<T extends string>(
   parameters: QueryParameters,
   name: string,

@@ -1,4 +1,4 @@
-// Ranges in requests: a prefix, or from and to. Queries and JSON have the same rules.
+// Parses a key range, given either as `prefix` or as `from` and `to`. The same rules apply to queries and JSON bodies.
 import type { KeyRange } from '../../api/commands.ts'
 import { QuorateError } from '../../api/errors.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
@@ -9,7 +9,7 @@ import type { QueryParameters } from './query.ts'
 
 export const RANGE_PARAMETERS = ['prefix', 'prefix64', 'from', 'from64', 'to', 'to64']
 
-/** `prefix` excludes the other two. */
+/** `prefix` cannot be combined with `from` or `to`. */
 interface Bounds {
   readonly prefix: KeyString | undefined
   readonly from: KeyString | undefined
@@ -18,13 +18,13 @@ interface Bounds {
 
 export interface NamedRange {
   readonly range: KeyRange
-  /** The common prefix of all its keys. Empty for a range with bounds. */
+  /** The prefix that defined the range. Empty if the range was given as `from` and `to`. */
   readonly prefix: KeyString
 }
 
 const refuse = (detail: string): QuorateError => new QuorateError('BAD_PARAMETER', detail)
 
-/** Undefined when no bound is given. */
+/** Returns undefined if no bound is given. */
 export function rangeOf({ prefix, from, to }: Bounds): NamedRange | undefined {
   if (prefix !== undefined) {
     if (from !== undefined || to !== undefined) throw refuse('prefix cannot be combined with from or to.')

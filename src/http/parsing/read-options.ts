@@ -1,4 +1,4 @@
-// The parameters of all reads: consistency and timeout.
+// Parses the parameters common to all reads: consistency and timeout.
 import { QuorateError } from '../../api/errors.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import type { ReadOptions } from '../../node/facade.ts'
@@ -27,6 +27,6 @@ export function readOptions(parameters: QueryParameters): ReadOptions {
   }
 }
 
-/** The header of a stale answer, if its staleness is known. */
+/** Returns the staleness header for a stale read, if the staleness is known. */
 export const stalenessHeaders = (stalenessMs: number | undefined): string[] =>
   stalenessMs === undefined ? [] : ['Quorate-Staleness-Ms', String(stalenessMs)]

@@ -1,4 +1,4 @@
-// Who writes, and why: the parameters `client` and `note` of writes.
+// Parses the change metadata of a write: `client` (the author) and `note` (the reason).
 import { QuorateError } from '../../api/errors.ts'
 import { checkRemark } from '../../api/origin.ts'
 import type { Remark } from '../../api/origin.ts'
@@ -9,7 +9,7 @@ import type { QueryParameters } from './query.ts'
 export const REMARK_PARAMETERS = ['note', 'client']
 const BYTES_MAX = 1_024
 
-/** To be spread into the command. */
+/** Returns the field to spread into the command. */
 export function remarkOf(parameters: QueryParameters): { readonly remark?: Remark } {
   const remark = checked(parameters.get('client') ?? '', parameters.get('note') ?? '')
   return remark === undefined ? {} : { remark }

@@ -1,5 +1,6 @@
-// Parses request targets: the route, and the key, lease or name in it. Keys and names are arbitrary bytes, so their percent-encoding is
-// decoded here. `decodeURIComponent` refuses bytes that are not UTF-8, and URL parsers remove `.` and `..`.
+// Parses a request target into a route and a key, lease id or name. Keys and names are arbitrary bytes, so this file
+// does its own percent-decoding: `decodeURIComponent` rejects invalid UTF-8, and URL parsers remove `.` and `..`
+// segments.
 import { QuorateError } from '../../api/errors.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import {
@@ -29,13 +30,13 @@ import type { KeyString } from '../../lib/bytes.ts'
 const SLASH = 0x2f
 const PERCENT = 0x25
 
-/** A path that has no route. */
+/** An internal path that matches no route. */
 const NOWHERE = '/_'
 
-/** `http://host:port` before the path. Clients send it to proxies, and servers must accept it. */
+/** Matches a leading `http://host:port`. Clients send this form to proxies, and servers must accept it. */
 const ABSOLUTE_FORM = /^[a-z][a-z0-9+.-]*:\/\/([^/?#]*)/i
 
-/** `host:port` of a target in absolute form, otherwise undefined. */
+/** Returns the `host:port` of a target in absolute form, or undefined for any other target. */
 export const authorityOf = (target: string): string | undefined =>
   target.charCodeAt(0) === SLASH ? undefined : ABSOLUTE_FORM.exec(target)?.[1]
 
@@ -47,7 +48,9 @@ function originForm(target: string): string {
   return rest.charCodeAt(0) === SLASH ? rest : `/${rest}`
 }
 
-/** The path for the router. It does not contain keys, names or ids, so the router cannot misinterpret them. */
+/**
+ * Returns the internal path for the router. It contains no keys, names or ids, so the router cannot misinterpret them.
+ */
 export function routeOf(target: string): string {
   const origin = originForm(target)
   if (origin.startsWith(KEY_PREFIX) || origin.startsWith(KEY64_PREFIX)) return KEY_ROUTE
@@ -61,7 +64,7 @@ export function routeOf(target: string): string {
   return ALLOW.has(route) ? route : NOWHERE
 }
 
-/** The part of the path after `/v3/` or `/v3beta/`. Undefined for other targets. */
+/** Returns the part of the path after `/v3/` or `/v3beta/`, or undefined for any other target. */
 export function gatewayPathOf(target: string): string | undefined {
   const path = pathOf(originForm(target))
   const prefix = GATEWAY_PREFIXES.find((one) => path.startsWith(one))
@@ -73,13 +76,13 @@ function pathOf(origin: string): string {
   return question === -1 ? origin : origin.slice(0, question)
 }
 
-/** The part after the first `?`. Undefined without a `?`. */
+/** Returns the part after the first `?`, or undefined if there is none. */
 export function queryOf(target: string): string | undefined {
   const question = target.indexOf('?')
   return question === -1 ? undefined : target.slice(question + 1)
 }
 
-/** The key in a target. Throws a QuorateError if it is invalid. */
+/** Extracts the key from a target. Throws a QuorateError if the key is invalid. */
 export function keyOf(target: string): KeyString {
   const origin = originForm(target)
   const question = origin.indexOf('?')
@@ -93,7 +96,7 @@ export function keyOf(target: string): KeyString {
   return key
 }
 
-/** The name of the lock or election in a target. */
+/** Extracts the lock or election name from a target. */
 export function nameOf(target: string): KeyString {
   const path = pathOf(originForm(target))
   const prefix = path.startsWith(LOCK_PREFIX) ? LOCK_PREFIX : ELECTION_PREFIX
@@ -107,29 +110,29 @@ export function nameOf(target: string): KeyString {
   return name
 }
 
-/** The name of a file of the web page in a target. */
+/** Extracts the name of a web UI file from a target. */
 export const pageFileOf = (target: string): string => pathOf(originForm(target)).slice(PAGE_PREFIX.length)
 
-/** `/v1/members/<names>`, or an order after the names. */
+/** Routes `/v1/members/<names>` and `/v1/members/<names>/<action>`. */
 function memberRoute(path: string): string {
   const end = path.lastIndexOf('/')
   const order = `${MEMBERS_ROUTE}${path.slice(end)}`
   return ALLOW.has(order) || end >= MEMBER_PREFIX.length ? order : MEMBERS_ROUTE
 }
 
-/** The part of a target after `/v1/members/`, and before what is ordered. */
+/** Extracts the member names from a target: the part between `/v1/members/` and the action, if there is one. */
 export function membersIn(target: string, isOrdered = true): string {
   const path = pathOf(originForm(target))
   return decodePercent(path.slice(MEMBER_PREFIX.length, isOrdered ? path.lastIndexOf('/') : undefined))
 }
 
 const LEASE_ID = /^(?!0{16})[0-7][0-9a-f]{15}$/
-/** For error texts. */
+/** Describes the lease id format in error messages. */
 export const LEASE_ID_FORM = 'a lease id: 16 lower-case hexadecimal digits, which are a positive int64'
 
 export const isLeaseId = (text: string): text is LeaseId => LEASE_ID.test(text)
 
-/** The lease id in a target. */
+/** Extracts the lease id from a target. */
 export function leaseOf(target: string): LeaseId {
   const path = pathOf(originForm(target)).slice(LEASE_PREFIX.length)
   const id = path.endsWith(KEEP_ALIVE_SUFFIX) ? path.slice(0, -KEEP_ALIVE_SUFFIX.length) : path
@@ -147,7 +150,10 @@ function decodeBase64url(text: string): KeyString {
   return keyFromBytes(bytes)
 }
 
-/** Node's parser refuses raw bytes above 0x7f. If one passed, it would be one code unit, as in the result. */
+/**
+ * Node's parser rejects raw bytes above 0x7f. If one got through, it would already be a single code unit, as the result
+ * requires.
+ */
 function decodePercent(text: string): KeyString {
   let isPlain = true
   for (let i = 0; i < text.length && isPlain; i++) {

@@ -1,4 +1,5 @@
-// Parses the JSON of transactions: `if`, `then` and `else` become comparisons and operations. Errors name the path of the wrong member.
+// Parses a JSON transaction: `if` becomes comparisons, and `then` and `else` become operations. Errors name the path of
+// the invalid field.
 import type { Compare, CompareOperator, KeyRange, StepName, TxnCommand, TxnOperation } from '../../api/commands.ts'
 import { NO_CONDITION } from '../../api/commands.ts'
 import { QuorateError } from '../../api/errors.ts'
@@ -24,15 +25,15 @@ export function txnOf(document: JsonObject, depth = 0): TxnCommand {
   return { op: 'txn', compares, success, failure }
 }
 
-// -------------------------------------------------------------------------------------------------------------- targets
+// ------------------------------------------------------------------------------------------------------------- targets
 
 interface Place {
   readonly range: KeyRange
-  /** Undefined if the request has a range. */
+  /** Undefined if the request specifies a range. */
   readonly key: KeyString | undefined
 }
 
-/** The key or the range of a comparison or an operation. */
+/** Parses the key or range that a comparison or operation applies to. */
 function placeOf(document: JsonObject): Place {
   const key = document.keyBytes('key')
   const bounds = { prefix: document.keyBytes('prefix'), from: document.keyBytes('from'), to: document.keyBytes('to') }
@@ -56,7 +57,7 @@ function keyOf(document: JsonObject): KeyString {
   return key
 }
 
-// ------------------------------------------------------------------------------------------------------------- compares
+// ------------------------------------------------------------------------------------------------------------ compares
 
 function compareOf(document: JsonObject): Compare {
   const { range } = placeOf(document)
@@ -72,7 +73,7 @@ function compareOf(document: JsonObject): Compare {
   return { range, operator, target, operand: holder.integer(name, 0, Number.MAX_SAFE_INTEGER) ?? 0 }
 }
 
-/** Finds the operand: the member itself, which means `=`, or the member for an operator in it. */
+/** Locates the operand. A plain value implies `=`; an object maps one operator to the operand. */
 function operandOf(
   document: JsonObject,
   target: string,
@@ -97,7 +98,7 @@ function valueOperand(holder: JsonObject, name: string, isBase64: boolean): Uint
   return bytes
 }
 
-/** The empty string and zero mean no lease. */
+/** An empty string or an all-zero id means no lease. */
 function leaseOperand(holder: JsonObject, name: string): string {
   const text = holder.text(name, 16) ?? ''
   if (text === '' || text === '0'.repeat(16)) return ''
@@ -109,7 +110,7 @@ function leaseIn(document: JsonObject, name: string, text: string): string {
   return text
 }
 
-// ----------------------------------------------------------------------------------------------------------- operations
+// ---------------------------------------------------------------------------------------------------------- operations
 
 const OPERATIONS: Readonly<Record<StepName, (document: JsonObject, depth: number) => TxnOperation>> = {
   put: putOf,
@@ -153,7 +154,7 @@ function putOf(document: JsonObject): TxnOperation {
   }
 }
 
-/** `by` is a number, or a string if a number would not be exact. */
+/** `by` is a number, or a string if it is too large to be represented exactly. */
 function addOf(document: JsonObject): TxnOperation {
   const key = keyOf(document)
   const by = document.value('by')

@@ -1,7 +1,8 @@
-// The fast lane reads plain GET, PUT and DELETE requests of one key, and the client's batches, from the socket and answers them there
-// (docs/decisions/fast-lane.md). A request must arrive in one turn of the event loop, with a plain target and only a few known headers. Any
-// other request hands its connection over to Node's server for good, so refusals, limits and all other headers are implemented only there.
-// A connection over HTTP/2 goes to the guest.
+// The fast path parses simple single-key GET, PUT and DELETE requests and client batches directly from the socket,
+// bypassing Node's HTTP server (docs/decisions/fast-lane.md). A request qualifies if it arrives within one event loop
+// iteration, has a simple target, and uses only a few known headers. Any other request moves the connection to Node's
+// server permanently, so validation errors, limits and all other headers are implemented only there. HTTP/2 connections
+// go to the protocol handler.
 import { STATUS_CODES } from 'node:http'
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Socket } from 'node:net'
@@ -27,10 +28,10 @@ const BATCH_LINE = /^(POST) (\/v1\/batch(?:\?timeout=\d{1,7}ms)?) HTTP\/1\.1$/
 const HEADER = /^([\w-]+):[ \t]*([\x20-\x7e]*?)[ \t]*$/
 const LENGTH = /^(?:0|[1-9]\d{0,6})$/
 
-/** Longer bodies that come in pieces are left to Node's server. Bytes. */
+/** If more than this many body bytes are still missing, the request is left to Node's server. */
 const GATHERED_BYTES_MAX = 65_536
 
-/** Headers that do not affect the answer. */
+/** Headers that do not affect the response. */
 const IDLE_HEADERS = new Set([
   'user-agent',
   'accept',
@@ -40,13 +41,13 @@ const IDLE_HEADERS = new Set([
   'tracestate',
 ])
 
-/** Headers that the edge reads. */
+/** Headers that the responder and the handlers read. */
 const EDGE_HEADERS = new Set(['content-type', 'authorization', 'traceparent', ORIGINS_HEADER])
 
-/** A parsed block of headers. */
+/** A parsed header block. */
 interface Heading {
   readonly block: string
-  /** Those that the edge reads. */
+  /** Only the headers that are read later. */
   readonly headers: IncomingHttpHeaders
   readonly length: number | undefined
   readonly contentType: string
@@ -60,7 +61,7 @@ export interface FastLaneOptions {
   readonly rawErrors: RawErrors
 }
 
-/** New connections begin on the fast lane. */
+/** Makes the fast path the initial handler of new connections. */
 export function serveOnFastLane(options: FastLaneOptions): void {
   const lane = new FastLane(options)
   options.connections.serveWith((socket) => new LaneConnection(lane, socket))
@@ -90,7 +91,7 @@ class FastLane {
     this.#hosts = hosts
   }
 
-  /** Parses the headers. Undefined if Node's server must handle the request. */
+  /** Parses a header block. Returns undefined if Node's server must handle the request. */
   read(block: string): Heading | undefined {
     let host: string | undefined
     const headers: IncomingHttpHeaders = {}
@@ -110,12 +111,12 @@ class FastLane {
       const size = length === undefined ? undefined : Number(length)
       return { block, headers, length: size, contentType: contentTypeOf(headers) }
     } catch {
-      // Node's server handles the request and refuses it.
+      // Let Node's server reject the request.
       return undefined
     }
   }
 
-  /** The headers that Node's server would add. */
+  /** Returns the final headers that Node's server would add, followed by the blank line. */
   ending(isClosing: boolean): string {
     const now = Date.now()
     if (now - this.#dateAtMs >= 1_000) {
@@ -129,7 +130,10 @@ class FastLane {
 const CLOSE = 'Connection: close\r\n\r\n'
 const KEEP_ALIVE = `Connection: keep-alive\r\nKeep-Alive: timeout=${HTTP_LIMITS.keepAliveTimeoutMs / 1_000}\r\n\r\n`
 
-/** A connection, with one request at a time. It is also the request and the response. */
+/**
+ * A connection that serves one request at a time. To avoid allocations, it also acts as the request and response
+ * objects.
+ */
 class LaneConnection implements RequestLike, ResponseLike, Served {
   readonly #lane: FastLane
   readonly #socket: Socket
@@ -139,12 +143,12 @@ class LaneConnection implements RequestLike, ResponseLike, Served {
   #heading: Heading | undefined
   lastUse: number
   #isBusy = false
-  /** The answer is written, but the socket has not sent all of it. */
+  /** The response has been written, but the socket has not flushed all of it. */
   #isSending = false
   #isClosing = false
-  /** Bytes that arrived during a request. */
+  /** Bytes that arrived while a request was in progress. */
   #waiting: Buffer | undefined
-  /** A request without the end of its body. */
+  /** A request whose body is incomplete. */
   #part: Buffer | undefined
   #head = ''
   headersSent = false
@@ -169,10 +173,10 @@ class LaneConnection implements RequestLike, ResponseLike, Served {
     return this.#isBusy && !this.#isSending
   }
 
-  // ------------------------------------------------------------------------------------------------------------- requests
+  // ---------------------------------------------------------------------------------------------------------- requests
 
   readonly #onData = (bytes: Buffer): void => {
-    // Requests after the last answer are ignored.
+    // Ignore requests that arrive after the final response.
     if (this.#isClosing && !this.#isBusy) return
     if (!this.#isBusy) {
       const part = this.#part
@@ -192,7 +196,7 @@ class LaneConnection implements RequestLike, ResponseLike, Served {
     const firstLine = lineEnd === -1 ? head : head.slice(0, lineEnd)
     const line = KEY_LINE.exec(firstLine) ?? BATCH_LINE.exec(firstLine)
     const block = head.slice(lineEnd + 2)
-    // Clients mostly send the same headers again: reuse the parsed block.
+    // Clients usually send identical headers, so reuse the parsed block.
     const heading = this.#heading?.block === block ? this.#heading : this.#lane.read(block)
     if (line === null || heading === undefined) return this.#handOver(bytes)
     const [, method, target] = line as unknown as [string, string, string]
@@ -219,7 +223,10 @@ class LaneConnection implements RequestLike, ResponseLike, Served {
     })
   }
 
-  /** TLS gives out 16 KiB at a time. So what arrived together comes in several pieces, but in one turn of the event loop. */
+  /**
+   * Waits until the end of this event loop iteration for the rest of the body. TLS delivers 16 KiB at a time, so data
+   * that arrived together can be split into several chunks.
+   */
   #awaitRest(bytes: Buffer): void {
     this.#part = bytes
     const giveUp = (): void => {
@@ -243,7 +250,7 @@ class LaneConnection implements RequestLike, ResponseLike, Served {
     socket.removeListener('error', this.#onError)
   }
 
-  // -------------------------------------------------------------------------------------------------------------- answers
+  // --------------------------------------------------------------------------------------------------------- responses
 
   get headers(): IncomingHttpHeaders {
     return this.#heading?.headers ?? {}
@@ -282,7 +289,7 @@ class LaneConnection implements RequestLike, ResponseLike, Served {
     this.#head = text + this.#lane.ending(this.#isClosing)
   }
 
-  /** For a response that is sent in slices. */
+  /** Writes one chunk of a streamed response. */
   write(chunk: Uint8Array): boolean {
     if (this.#head !== '') this.#socket.write(this.#head, 'latin1')
     this.#head = ''
@@ -307,7 +314,7 @@ class LaneConnection implements RequestLike, ResponseLike, Served {
       isTaken = socket.write(body)
       socket.uncork()
     }
-    // The next request waits until the client has read this answer.
+    // Do not start the next request until the socket has accepted this response.
     if (isTaken || socket.destroyed) {
       this.#answered()
       return
@@ -333,9 +340,9 @@ class LaneConnection implements RequestLike, ResponseLike, Served {
     this.#take(bytes)
   }
 
-  // ------------------------------------------------------------------------------------------------------------- the socket
+  // ----------------------------------------------------------------------------------------------------- socket events
 
-  /** The client has closed its side. It still gets the answer to a request in progress. */
+  /** The client has half-closed the connection. A request in progress still gets its response. */
   readonly #onEnd = (): void => {
     if (this.#part !== undefined) {
       this.#part = undefined
@@ -347,7 +354,7 @@ class LaneConnection implements RequestLike, ResponseLike, Served {
     if (!this.#isBusy) this.#socket.end()
   }
 
-  /** The socket was idle for too long. A request that waits for the node has its own timeout. */
+  /** The socket has been idle for too long. A request that is waiting for the node has its own timeout. */
   readonly #onTimeout = (): void => {
     if (this.isAwaited) return
     const { connections, rawErrors } = this.#lane

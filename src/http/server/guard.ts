@@ -1,5 +1,5 @@
-// The guard runs for every request before its body is read. It checks Host, Origin and the number of headers, answers unknown paths and
-// methods, and refuses new requests while the node shuts down.
+// The guard runs for every request before the body is read. It checks Host, Origin and the header count, handles
+// unknown paths and methods, and rejects new requests during shutdown.
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { QuorateError } from '../../api/errors.ts'
 import { ALLOW, ALLOW_ANYWHERE, KEY_ROUTE } from '../../api/routes.ts'
@@ -13,9 +13,11 @@ import { keyOf } from '../parsing/target.ts'
 export interface GuardOptions {
   /** Whether the server listens on a loopback address. */
   readonly isLoopback: boolean
-  /** Host names of the node besides localhost and IP addresses, such as the advertised one. Without ports. */
+  /**
+   * Host names accepted in addition to localhost and IP addresses, such as the advertised name. Ports are not included.
+   */
   readonly allowedHosts: readonly string[]
-  /** Origins of web pages that may use the node, besides its own. Spelled as browsers send them. */
+  /** Origins that may send cross-origin requests, in the form in which browsers send them. */
   readonly allowedOrigins?: readonly string[] | undefined
 }
 
@@ -23,15 +25,18 @@ const HOST = /^(\[[0-9a-f:.]+\]|[^:[\]/?#@,\s]+)(?::\d{1,5})?$/i
 const IPV4 = /^\d{1,3}(?:\.\d{1,3}){3}$/
 
 const ALLOW_ORIGIN = 'Access-Control-Allow-Origin'
-/** Answer to a preflight of a listed origin, valid for ten minutes. All headers are allowed; the asterisk does not stand for Authorization. */
+/**
+ * Preflight response headers for an allowed origin, cacheable for ten minutes. All request headers are allowed;
+ * Authorization is listed because `*` does not cover it.
+ */
 const PREFLIGHT = ['Access-Control-Allow-Headers', '*, Authorization', 'Access-Control-Max-Age', '600']
 
-/** Keeps web pages from using a local node through the browsers of their visitors, also by DNS rebinding. */
+/** Prevents web pages from reaching a local node through a visitor's browser, including by DNS rebinding. */
 export class HostRule {
   readonly #isLoopback: boolean
   readonly #names: ReadonlySet<string>
   readonly #origins: ReadonlySet<string>
-  /** The last valid Host. Most requests have the same one. */
+  /** The last Host header that passed validation. Most requests send the same one. */
   #passed = ''
 
   constructor(options: GuardOptions) {
@@ -40,7 +45,10 @@ export class HostRule {
     this.#origins = new Set(options.allowedOrigins)
   }
 
-  /** @returns whether the answer needs CORS headers: the origin is listed and not the node's own. */
+  /**
+   * Throws if the origin is not allowed. Returns true if the response needs CORS headers, that is, if the origin is
+   * allowed but is not the node's own.
+   */
   checkOrigin(origin: string, host: string | undefined, isOverTls = false): boolean {
     const known = origin.toLowerCase()
     if (host !== undefined && this.#isOwnOrigin(known, host.toLowerCase(), isOverTls)) return false
@@ -64,11 +72,12 @@ export class HostRule {
   }
 
   /**
-   * Over https, only the node's own `https:` origin is accepted: anybody on the way can change a page that came over plain HTTP.
+   * Over HTTPS, only the node's own `https:` origin is accepted, because a page loaded over plain HTTP can be modified
+   * in transit.
    *
-   * Over plain HTTP, an `https:` origin with the node's own name is accepted, too: browsers block plain HTTP requests from `https:` pages, so a proxy that ends
-   * TLS must be in between. IP addresses and localhost are excepted, because browsers allow such requests to them. There the page may come
-   * from another server.
+   * Over plain HTTP, an `https:` origin with the node's own name is also accepted. Browsers block plain HTTP requests
+   * from `https:` pages, so such a request must have passed through a TLS-terminating proxy. This does not hold for IP
+   * addresses and localhost, to which browsers do allow such requests; there the page may come from another server.
    */
   #isOwnOrigin(origin: string, host: string, isOverTls: boolean): boolean {
     const name = HOST.exec(host)?.[1]
@@ -84,12 +93,12 @@ export class HostRule {
   }
 }
 
-/** Answered also during shutdown, so that an orchestrator does not take the node for dead. */
+/** These paths are served even during shutdown, so that an orchestrator does not consider the node dead. */
 const ALWAYS = new Set(['/livez', '/readyz', '/health'])
 
 export type GuardHook = (request: FastifyRequest, reply: FastifyReply, done: (error?: Error) => void) => void
 
-/** The first hook of each request, also of those without a route. */
+/** Returns the first hook for every request, including requests that match no route. */
 export function guard(
   edge: Edge,
   streams: Streams,
@@ -120,7 +129,7 @@ function checkRequest(request: FastifyRequest, reply: FastifyReply, rule: HostRu
   if (host !== undefined) rule.checkHost(host)
   else if (httpVersionMinor > 0) throw new QuorateError('MALFORMED_HTTP', 'The Host header is missing.')
   if (origin !== undefined && rule.checkOrigin(origin, host, isEncrypted(request.raw.socket))) {
-    // Node adds them to any answer, also to a refusal.
+    // Node adds these headers to any response, including errors.
     reply.raw.setHeader(ALLOW_ORIGIN, origin)
     reply.raw.setHeader('Access-Control-Expose-Headers', '*')
     reply.raw.setHeader('Vary', 'Origin')
@@ -129,7 +138,7 @@ function checkRequest(request: FastifyRequest, reply: FastifyReply, rule: HostRu
     throw new QuorateError('BAD_REQUEST', 'The request target contains a raw #; write it as %23.')
 }
 
-/** Answers OPTIONS, other methods without a handler, and unknown paths. `raw.url` is the path from `routeOf`. */
+/** Responds to OPTIONS, unsupported methods and unknown paths. `raw.url` is the internal path from `routeOf`. */
 function refuseUnrouted(edge: Edge, request: FastifyRequest, reply: FastifyReply): void {
   const route = request.raw.url ?? ''
   const isServerWide = request.originalUrl === '*'

@@ -1,6 +1,6 @@
-// What somebody jumped to, such as a lock in its table: it is marked, and scrolled to when it appears.
+// Highlights the target of a jump, such as a lock in its table, and scrolls it into view when it is rendered.
 const reveal = (element: HTMLElement | null): void => element?.scrollIntoView({ block: 'center' })
 
-/** Properties for the element. */
+/** Returns the props to spread into the element. */
 export const arrival = (isWanted: boolean): object =>
   isWanted ? { ref: reveal, 'aria-current': 'true' } : { ref: undefined }

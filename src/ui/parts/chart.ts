@@ -1,4 +1,4 @@
-// A chart of lines over the last ten minutes, drawn by uPlot in the colours of the page.
+// A line chart of the last ten minutes, drawn by uPlot in the colors of the current theme.
 import { useEffect, useRef } from 'preact/hooks'
 import uPlot from 'uplot'
 import type { Series, Unit } from '../pure/figures.ts'
@@ -10,7 +10,7 @@ interface Props {
   readonly format: (value: number) => string
 }
 
-/** Distances of the lines of a scale. */
+/** Candidate spacings between the grid lines of the y-axis. */
 const POWERS = Array.from({ length: 50 }, (_, power) => 2 ** power)
 const WHOLE = Array.from({ length: 12 }, (_, power) => [1, 2, 5].map((digit) => digit * 10 ** power)).flat()
 
@@ -30,7 +30,7 @@ export function Chart({ series, unit, format }: Props) {
     draw()
     const sizes = new ResizeObserver(() => plot.current?.setSize({ width: element.clientWidth, height: HEIGHT }))
     sizes.observe(element)
-    // The colours change with the theme.
+    // Redraw when the theme changes.
     const themes = new MutationObserver(draw)
     themes.observe(document.documentElement, { attributeFilter: ['data-theme'] })
     const scheme = matchMedia('(prefers-color-scheme: dark)')
@@ -46,7 +46,7 @@ export function Chart({ series, unit, format }: Props) {
   return html`<div class="chart" ref=${host}></div>`
 }
 
-/** The time of day, with seconds where the lines of the scale are closer than a minute. */
+/** Formats an x-axis label. Seconds are included if the ticks are less than a minute apart. */
 const clock = (time: number, distance: number): string =>
   new Date(time * 1_000).toLocaleTimeString([], {
     hourCycle: 'h23',

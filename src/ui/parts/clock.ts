@@ -1,4 +1,5 @@
-// The time of the page, for everything that shows an age. It goes on every second, and at once when a sleeping browser wakes up.
+// A shared clock for components that display an age. It ticks every second, and immediately when a suspended tab
+// resumes.
 import type { Moment } from '../pure/moments.ts'
 import { Store } from './store.ts'
 
@@ -6,7 +7,7 @@ const read = (): Moment => ({ wall: Date.now(), steady: performance.now() })
 
 export const clock = new Store(read())
 
-/** The time now, also for all who follow the clock. */
+/** Returns the current time and notifies the clock's subscribers. */
 export function now(): Moment {
   clock.set(read())
   return clock.value

@@ -1,4 +1,5 @@
-// The editor for values: CodeMirror with JSON, and with a comparison when there is an earlier text. Loaded when the first value is shown.
+// The value editor: CodeMirror with syntax highlighting and an optional inline diff. It is loaded when the first value
+// is displayed.
 import { defaultKeymap, history, historyKeymap } from '@codemirror/commands'
 import { json } from '@codemirror/lang-json'
 import { bracketMatching, HighlightStyle, syntaxHighlighting } from '@codemirror/language'
@@ -13,22 +14,22 @@ import { lineSeparatorOf } from '../pure/bytes.ts'
 
 export interface EditorOptions {
   readonly text: string
-  /** The text in the store, if it is another one. */
+  /** The stored text, if it differs from `text`. */
   readonly saved?: string | undefined
   readonly label: string
   readonly isJson?: boolean
   readonly isReadOnly?: boolean
   readonly hasLineNumbers?: boolean
-  /** The text to compare with. What differs is marked. */
+  /** The text to diff against. */
   readonly original?: string | undefined
-  /** Offers to take back single differences. */
+  /** Shows a button that reverts each changed chunk. */
   readonly canRevert?: boolean
   readonly onChange?: () => void
 }
 
 /**
- * The content policy of the page forbids style elements, which CodeMirror makes for a document. For a shadow tree it makes a style sheet, which
- * the document can use, too.
+ * The content security policy forbids the style elements that CodeMirror creates for a document. For a shadow root it
+ * creates a constructed style sheet instead, which the document can adopt.
  */
 const shadowTree = document.createElement('div').attachShadow({ mode: 'open' })
 const mount = StyleModule.mount.bind(StyleModule)
@@ -37,7 +38,7 @@ StyleModule.mount = (_, modules) => {
   document.adoptedStyleSheets = shadowTree.adoptedStyleSheets
 }
 
-/** The colours are properties of the page. */
+/** The colors are CSS custom properties, so they follow the theme. */
 const colours = HighlightStyle.define([
   { tag: tags.propertyName, color: 'var(--code-name)' },
   { tag: tags.string, color: 'var(--code-string)' },
@@ -84,14 +85,14 @@ const look = EditorView.theme({
   '.cm-collapsedLines': { background: 'var(--raised) !important', color: 'var(--muted) !important' },
 })
 
-/** Gives back exactly the text that it got, whatever its line ends, except for what a person changes. */
+/** An editor that preserves the text exactly, including its line endings, apart from the user's edits. */
 export class CodeEditor {
   readonly #view: EditorView
   #saved: Text
 
   constructor(parent: HTMLElement, options: EditorOptions) {
     const extensions = extensionsFor(options)
-    // Splits texts with the separator of this editor.
+    // A temporary state that splits text with this editor's line separator.
     const state = EditorState.create({ extensions: extensions[0]! })
     const doc = state.toText(options.text)
     this.#saved = options.saved === undefined ? doc : state.toText(options.saved)
@@ -106,18 +107,18 @@ export class CodeEditor {
     return !this.#view.state.doc.eq(this.#saved)
   }
 
-  /** The text is now what the store has. */
+  /** Records that the current text has been saved. */
   markSaved(): void {
     this.#saved = this.#view.state.doc
   }
 
-  /** As an edit, which can be undone. */
+  /** Replaces the text as an undoable edit. */
   replace(text: string): void {
     const { state } = this.#view
     this.#view.dispatch({ changes: { from: 0, to: state.doc.length, insert: state.toText(text) } })
   }
 
-  /** `at` counts UTF-16 units of `text`. */
+  /** Moves the cursor to offset `at`, in UTF-16 code units of `text`. */
   select(at: number): void {
     const { state } = this.#view
     const position = state.toText(this.text.slice(0, at)).length
@@ -134,7 +135,10 @@ export class CodeEditor {
   }
 }
 
-/** For each difference, a button that takes the text of the original. Leaving it needs no button. */
+/**
+ * Renders the button that restores the original text of a chunk. The button that keeps the change is hidden, because
+ * that is the default.
+ */
 function revertButton(type: 'accept' | 'reject', act: (event: MouseEvent) => void): HTMLElement {
   const button = document.createElement('button')
   button.textContent = 'Use theirs'
@@ -168,7 +172,7 @@ function extensionsFor(options: EditorOptions): Extension[] {
     highlightSelectionMatches(),
     history(),
     search({ top: true }),
-    // Tab moves the focus on, so that the keyboard can leave the editor.
+    // Tab is left unbound, so that keyboard users can move the focus out of the editor.
     keymap.of([...defaultKeymap, ...historyKeymap, ...searchKeymap]),
     ...(isJson ? [json(), bracketMatching(), syntaxHighlighting(colours)] : []),
     ...(original === undefined

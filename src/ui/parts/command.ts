@@ -1,4 +1,4 @@
-// A command for a terminal, with a button that copies it.
+// Displays a shell command with a copy button.
 import { html } from './html.ts'
 import { tell } from './notices.ts'
 
@@ -8,7 +8,7 @@ export function Command({ text }: { text: string }) {
       await navigator.clipboard.writeText(text)
       tell('Copied')
     } catch {
-      // Browsers allow it only to pages of https and of this machine, which have a clipboard.
+      // Browsers provide the clipboard API only to HTTPS and localhost pages.
       tell('The browser does not allow to copy here. Select the text instead.')
     }
   }

@@ -1,13 +1,14 @@
-// A dialog that is open as long as it is rendered. The browser keeps the focus inside it, and gives it back when the dialog closes.
+// A modal dialog that is open while it is rendered. The browser traps the focus inside it and restores the focus when
+// it closes.
 import type { ComponentChildren } from 'preact'
 import { useLayoutEffect, useRef } from 'preact/hooks'
 import { html } from './html.ts'
 
 interface Props {
   readonly title: string
-  /** Escape was pressed, or the page beside the dialog. */
+  /** Called when the user presses Escape or clicks the backdrop. */
   readonly onCancel: () => void
-  /** Names a look of its own. */
+  /** A CSS class for the dialog. */
   readonly kind?: string
   readonly children?: ComponentChildren
 }
@@ -17,14 +18,14 @@ export function Dialog({ title, onCancel, kind, children }: Props) {
   useLayoutEffect(() => {
     const element = dialog.current!
     element.showModal()
-    // Runs while the element is still in the document. Only then does the focus go back.
+    // Close the dialog while it is still in the document; otherwise the browser does not restore the focus.
     return () => element.close()
   }, [])
-  // The event of `close` comes after the element is gone.
+  // The `close` event also fires after unmounting, and is ignored then.
   const onClose = (): void => {
     if (dialog.current !== null) onCancel()
   }
-  /** Beside the dialog. */
+  /** Cancels the dialog on a click on the backdrop. */
   const onClick = ({ target, clientX, clientY }: MouseEvent): void => {
     const { left, right, top, bottom } = dialog.current!.getBoundingClientRect()
     const isInside = clientX >= left && clientX <= right && clientY >= top && clientY <= bottom

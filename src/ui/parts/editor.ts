@@ -1,21 +1,21 @@
-// Shows a CodeEditor. Its code is a file of its own, which is loaded the first time.
+// A component that wraps CodeEditor, which is a separate bundle and is loaded on first use.
 import { useEffect, useRef } from 'preact/hooks'
 import type { CodeEditor, EditorOptions } from './code-editor.ts'
 import { isShown } from './focus.ts'
 import { html } from './html.ts'
 
 interface Props extends EditorOptions {
-  /** Another id makes a new editor. Other changes of the options do not. */
+  /** The editor is recreated when the id changes. Changes to other options are ignored. */
   readonly id: string
-  /** Gets the editor when it is ready, and undefined when it is closed. */
+  /** Called with the editor when it is ready, and with undefined when it is closed. */
   readonly onEditor?: (editor: CodeEditor | undefined) => void
 }
 
-/** The document has the address, with the version of the file. */
+/** The versioned URL of the bundle is in the HTML document. */
 const loadEditor = (): Promise<typeof import('./code-editor.ts')> =>
   import(document.querySelector<HTMLLinkElement>('#editor')!.href)
 
-/** Gives the keyboard to the editor that is shown, also if it is still loading. */
+/** Focuses the visible editor, even if it is still loading. */
 export function focusEditor(): void {
   const places = [...document.querySelectorAll<HTMLElement>('.cm-content, .editor:empty')]
   places.find(isShown)?.focus()

@@ -1,17 +1,17 @@
-// Keeps the focus of the keyboard when the element that has it is removed or hidden, such as the button of a lock that was released. The next
-// key would otherwise go nowhere.
+// Moves the keyboard focus to a nearby element when the focused element is removed or hidden, such as the button of a
+// released lock. Otherwise the next keystroke would be lost.
 
-/** The focused element and all around it, the innermost first. Empty while nothing has the focus. */
+/** The focused element and its ancestors, innermost first. Empty while nothing has the focus. */
 let path: readonly Element[] = []
 
-/** Where people go on most often in a part of the page, such as its list. */
+/** Marks the preferred focus target of a region, such as its list. */
 const HOME = '[data-home]'
-/** Another editor takes the place of the last one, as after a conflict. */
+/** If an editor is replaced, as after a conflict, the new editor gets the focus. */
 const EDITOR = '.editor'
-/** Fields are left out: on a telephone they open the keyboard. */
+/** Input fields are excluded, because focusing one opens the on-screen keyboard on a phone. */
 const FOCUSABLE = 'a[href], button:not(:disabled), summary, [tabindex="0"]'
 
-/** In the document, and not hidden with what is around it. */
+/** True if the element is in the document and neither it nor an ancestor is hidden. */
 export const isShown = (element: Element): boolean => element.getClientRects().length > 0
 
 const placeIn = (element: Element, kinds: readonly string[]): HTMLElement | undefined =>
@@ -19,7 +19,7 @@ const placeIn = (element: Element, kinds: readonly string[]): HTMLElement | unde
     .flatMap((kind) => [...element.querySelectorAll<HTMLElement>(kind)])
     .find((candidate) => candidate !== element && isShown(candidate))
 
-/** Gives the keyboard a place in a new view, unless it has one. */
+/** Focuses the preferred target of a newly opened view, unless something else has the focus. */
 export function focusHome(): void {
   if (document.activeElement === document.body) placeIn(document.body, [HOME])?.focus({ preventScroll: true })
 }
@@ -33,7 +33,7 @@ function keep(): void {
   for (const element of path) {
     const next = isShown(element) ? placeIn(element, [...(wasEditor ? [EDITOR] : []), HOME, FOCUSABLE]) : undefined
     next?.focus({ preventScroll: true })
-    // A view that is loading has no place yet. It gets one with a later change.
+    // A view that is still loading has no focus target. A later mutation retries.
     if (next !== undefined || element.localName === 'main') return
   }
 }
@@ -41,7 +41,8 @@ function keep(): void {
 addEventListener('focusin', (event) => {
   path = event.composedPath().filter((target) => target instanceof Element)
 })
-// Also dispatched where the element is about to be removed, which is over when the microtask runs.
+// `focusout` also fires just before an element is removed. The microtask runs after the removal, so it can distinguish
+// the two cases.
 addEventListener('focusout', () =>
   queueMicrotask(() => {
     if (path[0] !== undefined && isShown(path[0]) && document.activeElement === document.body) path = []

@@ -1,4 +1,4 @@
-// Templates of the page, with a type that components can return.
+// The htm template tag, typed so that components can return its result.
 import { html as template } from 'htm/preact'
 import type { ComponentChild } from 'preact'
 

@@ -1,4 +1,4 @@
-// Icons: 16 by 16, drawn with lines in the colour of the text.
+// 16×16 line icons, drawn in the current text color.
 import { html } from './html.ts'
 
 const PATHS = {
@@ -37,7 +37,7 @@ interface ButtonProps {
   readonly isOn?: boolean
 }
 
-/** A button without a text; the label is for the pointer and for screen readers. */
+/** An icon-only button. The label is its tooltip and its accessible name. */
 export const IconButton = ({ icon, label, onClick, isOn }: ButtonProps) =>
   html`<button class="quiet" type="button" title=${label} aria-label=${label} aria-pressed=${isOn} onClick=${onClick}>
     <${Icon} name=${icon} />

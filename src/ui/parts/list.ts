@@ -1,32 +1,33 @@
-// A long list of which only the visible rows are in the document. The keyboard moves through it, and stays at its item when rows come and go.
+// A virtualized list that renders only the visible rows. It supports keyboard navigation, and the active row follows
+// its item when rows are added or removed.
 import type { ComponentChild, RefObject } from 'preact'
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { html } from './html.ts'
 
 interface Props<T> {
   readonly label: string
-  /** Changes when other things are listed. The list then begins at its start. */
+  /** Identifies what is listed. When it changes, the list scrolls back to the top. */
   readonly subject: string
   readonly items: readonly T[]
   readonly idOf: (item: T) => string
-  /** The id of the item where the keyboard starts. Otherwise it is the first one. */
+  /** The id of the initially active item. Defaults to the first item. */
   readonly start?: string | undefined
   readonly render: (item: T) => ComponentChild
   readonly isSelected?: (item: T) => boolean
   readonly onOpen: (item: T) => void
-  /** Whether the keyboard opens each item that it comes to. */
+  /** Whether moving to an item with the keyboard also opens it. */
   readonly isFollowing?: boolean
-  /** For the keys that lead out of a folder. */
+  /** Called on Backspace or Left Arrow, to go to the parent folder. */
   readonly onLeave?: () => void
-  /** Called when the end comes near. */
+  /** Called when the user scrolls near the end. */
   readonly onEnd?: (() => void) | undefined
   readonly empty: ComponentChild
 }
 
-/** Rows above and below the visible ones. */
+/** Number of extra rows rendered above and below the viewport. */
 const SPARE = 12
 
-/** Gives the keyboard to the list of the open view, unless the list is hidden. */
+/** Focuses the list in the current view. Returns false if the list is hidden. */
 export function focusList(): boolean {
   const list = document.querySelector<HTMLElement>('.list')
   list?.focus()
@@ -93,7 +94,7 @@ export function List<T>(props: Props<T>) {
   `
 }
 
-/** The position of the keyboard, and the scroll position: both stay at their items when the list is read again. */
+/** Tracks the active row, and keeps it and the scroll position anchored to their items when the list is reloaded. */
 function useActive<T>(
   { subject, items, idOf, start }: Props<T>,
   box: RefObject<HTMLDivElement | null>,
@@ -109,7 +110,7 @@ function useActive<T>(
     const element = box.current!
     const isNew = last.subject !== subject || last.items.length === 0
     if (isNew) element.scrollTop = 0
-    // The item may come later than the wish to start there, as that of a new key.
+    // The `start` item may appear later than the prop, for example after a key is created.
     if (isNew || (at !== -1 && last.at === -1)) {
       setActive(Math.max(0, at))
       reveal(element, Math.max(0, at) * row, row)
@@ -121,7 +122,8 @@ function useActive<T>(
       const found = item === undefined ? -1 : positionOf(items, idOf, idOf(item), index)
       return found === -1 ? Math.min(index, Math.max(0, items.length - 1)) : found
     }
-    // At its top, a list shows what is new, unless the keyboard is in it.
+    // A list that is scrolled to the top stays there to show new items. Its first row stays active unless the list has
+    // the focus.
     const isTop = element.scrollTop < row
     if (!isTop || active > 0 || element === document.activeElement) setActive(moved(active))
     if (isTop) return
@@ -132,17 +134,17 @@ function useActive<T>(
   return { active, setActive }
 }
 
-/** Most items are where they were, at `guess`. */
+/** Finds an item by id. It checks index `guess` first, because most items do not move. */
 function positionOf<T>(items: readonly T[], idOf: (item: T) => string, id: string, guess = 0): number {
   const item = items[guess]
   return item !== undefined && idOf(item) === id ? guess : items.findIndex((other) => idOf(other) === id)
 }
 
-/** The visible part of the list. Pixels. */
+/** The visible part of the list, in pixels. */
 interface View {
   readonly top: number
   readonly height: number
-  /** Height of a row, which the style decides. */
+  /** The row height, which is set in the style sheet. */
   readonly row: number
 }
 
@@ -162,7 +164,7 @@ function useView(box: RefObject<HTMLDivElement | null>): { view: View; measure: 
   return { view, measure }
 }
 
-/** How many rows a key moves. */
+/** Returns the number of rows by which a keystroke moves. */
 function stepOf(key: string, length: number, { height, row }: View): number {
   const page = Math.max(1, Math.floor(height / row) - 1)
   const steps: Readonly<Record<string, number>> = {

@@ -1,4 +1,4 @@
-// A button with a menu of orders. Escape, an order and a click elsewhere close it.
+// A button with a drop-down menu of actions. The menu closes on Escape, on a selection, and on a click outside it.
 import { useRef } from 'preact/hooks'
 import { html } from './html.ts'
 import { Icon } from './icons.ts'
@@ -16,7 +16,7 @@ interface Props<T> {
 
 export function Menu<T extends Item>({ label, items, onChoose }: Props<T>) {
   const box = useRef<HTMLDetailsElement>(null)
-  /** The focus goes back to the button, from where a dialog takes it and returns it. */
+  /** Returns the focus to the button, so that a dialog opened next restores the focus there. */
   const close = (): void => {
     box.current!.open = false
     box.current!.querySelector('summary')!.focus()

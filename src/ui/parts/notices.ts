@@ -1,4 +1,4 @@
-// Short notices at the edge of the page, and questions before an order.
+// Toast notifications and confirmation dialogs.
 import { Dialog } from './dialog.ts'
 import { html } from './html.ts'
 import { IconButton } from './icons.ts'
@@ -11,7 +11,7 @@ interface Notice {
 }
 
 const notices = new Store<readonly Notice[]>([])
-/** Milliseconds. */
+/** How long a toast is displayed. */
 const SHOWN_MS = { plain: 5_000, important: 20_000 }
 
 const remove = (notice: Notice): void => notices.set(notices.value.filter((other) => other !== notice))
@@ -56,7 +56,7 @@ interface Question {
 
 const question = new Store<(Question & { readonly answer: (isYes: boolean) => void }) | undefined>(undefined)
 
-/** Resolves with whether the person agrees. */
+/** Shows a confirmation dialog. Resolves with true if the user confirms. */
 export const ask = (asked: Question): Promise<boolean> =>
   new Promise((resolve) => {
     const answer = (isYes: boolean): void => {

@@ -1,4 +1,4 @@
-// A view that scrolls as a whole, also with the keys of the keyboard.
+// A container for a view that scrolls as a whole. It is focusable, so that it can be scrolled with the keyboard.
 import type { ComponentChildren } from 'preact'
 import { html } from './html.ts'
 

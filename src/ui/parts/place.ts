@@ -1,4 +1,4 @@
-// Which view, folder and key are open. The address of the page has it, so that the browser can go back and keep bookmarks.
+// The current view, folder and key. They are stored in the URL fragment, so that the back button and bookmarks work.
 import { addressOf, parseAddress } from '../pure/address.ts'
 import type { Place, View } from '../pure/address.ts'
 import { Store } from './store.ts'
@@ -6,16 +6,19 @@ import { Store } from './store.ts'
 export const place = new Store<Place>(parseAddress(location.hash))
 addEventListener('hashchange', () => place.set(parseAddress(location.hash)))
 
-/** Where each view was when it was left. */
+/** The most recent route of each view. */
 const lastPlaces = new Map<View, Place>()
 place.subscribe((next) => lastPlaces.set(next.view, next))
 lastPlaces.set(place.value.view, place.value)
 
-/** Another view goes on where it was left. The open one begins anew. */
+/** Returns the link to a view. Another view resumes at its last route; the current view is reset. */
 export const addressOfView = (view: View): string =>
   addressOf(view === place.value.view ? { view } : (lastPlaces.get(view) ?? { view }))
 
-/** `isStep: false` replaces the current step of the browser's history, as for each letter that is typed. */
+/**
+ * Navigates to a route. `isStep: false` replaces the current browser history entry, which suits updates on every
+ * keystroke.
+ */
 export function go(next: Partial<Place> & { readonly view: View }, { isStep = true } = {}): void {
   const address = addressOf(next)
   if (isStep) location.hash = address

@@ -1,4 +1,4 @@
-// The key that goes with letters for orders: Command on machines of Apple, Control on others.
+// The modifier key for shortcuts: Command on Apple devices and Control elsewhere.
 const isApple = /Mac|iPhone|iPad/.test(navigator.platform)
 
 export const COMMAND_KEY = isApple ? '⌘' : 'Ctrl'

@@ -1,4 +1,4 @@
-// The prefix of a view, as text that can be edited. Each letter changes the view; only the browser's history does not keep them.
+// An input for the prefix of a view. Every keystroke updates the view without adding an entry to the browser history.
 import type { View } from '../pure/address.ts'
 import { keyOfText, labelOf, textOfKey } from '../pure/names.ts'
 import type { KeyName } from '../pure/names.ts'
@@ -9,7 +9,7 @@ interface PrefixInputProps {
   readonly view: View
   readonly prefix: KeyName
   readonly placeholder: string
-  /** Enter was pressed. */
+  /** Called when the user presses Enter. */
   readonly onEnter?: (typed: KeyName) => void
 }
 

@@ -1,4 +1,4 @@
-// Values that several parts of the page show, and hooks to show them.
+// Observable values that are shared between components, and hooks for subscribing and polling.
 import { useEffect, useState } from 'preact/hooks'
 
 export class Store<T> {
@@ -19,25 +19,28 @@ export class Store<T> {
     for (const listener of this.#listeners) listener(value)
   }
 
-  /** Returns a function that ends it. */
+  /** Returns a function that unsubscribes. */
   subscribe(listener: (value: T) => void): () => void {
     this.#listeners.add(listener)
     return () => void this.#listeners.delete(listener)
   }
 }
 
-/** The value, and a new rendering when it changes. */
+/** Returns the current value and re-renders the component when it changes. */
 export function useStore<T>(store: Store<T>): T {
   const [, render] = useState(store.value)
   useEffect(() => {
-    // It may have changed between the rendering and this effect.
+    // The value may have changed between the render and this effect.
     render(() => store.value)
     return store.subscribe((value) => render(() => value))
   }, [store])
   return store.value
 }
 
-/** Repeats `work` as long as the component is shown and the page is visible: at once, then `pauseMs` after the end of each run. */
+/**
+ * Polls while the component is mounted and the tab is visible. `work` runs immediately, and again `pauseMs` after each
+ * run ends.
+ */
 export function useRepeated(
   work: (signal: AbortSignal) => Promise<void>,
   pauseMs: number,
@@ -46,7 +49,10 @@ export function useRepeated(
   useEffect(() => repeat(work, pauseMs), inputs)
 }
 
-/** Returns a function that ends it. A hidden page pauses; when it is shown again, the next run begins at once. */
+/**
+ * Starts polling and returns a function that stops it. Polling pauses while the tab is hidden, and resumes immediately
+ * when it becomes visible.
+ */
 export function repeat(work: (signal: AbortSignal) => Promise<void>, pauseMs: number): () => void {
   const ending = new AbortController()
   const { signal } = ending

@@ -1,4 +1,4 @@
-// Light, dark, or as the system has it. The choice is remembered by the browser.
+// The color theme: light, dark, or the system setting. The user's choice is kept in local storage.
 const NAME = 'quorate-theme'
 const dark = matchMedia('(prefers-color-scheme: dark)')
 
@@ -11,7 +11,7 @@ const apply = (): void => {
 apply()
 dark.addEventListener('change', apply)
 
-/** The other one. Where that is what the system has, the page follows the system again. */
+/** Toggles between light and dark. If the result matches the system setting, the UI follows the system again. */
 export function nextTheme(): void {
   const next = document.documentElement.dataset['theme'] === 'dark' ? 'light' : 'dark'
   if (next === systemTheme()) localStorage.removeItem(NAME)

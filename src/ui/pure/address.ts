@@ -1,4 +1,4 @@
-// The part of the page's address behind #: which view is open, and for keys which folder and which key.
+// Parses and formats the URL fragment, which identifies the view, the prefix and the open key.
 import { decodeKey, encodeKey } from './names.ts'
 import type { KeyName } from './names.ts'
 
@@ -7,18 +7,18 @@ export type View = (typeof VIEWS)[number]
 
 export interface Place {
   readonly view: View
-  /** Keys that are listed or watched begin with it. */
+  /** The prefix of the keys that are listed or watched. */
   readonly prefix: KeyName
-  /** The open key. Undefined in other views, and while none is open. */
+  /** The open key. Undefined if no key is open, and in views other than Keys. */
   readonly key: KeyName | undefined
-  /** Whether the history of the open key is shown, or without one that of all keys below the prefix. */
+  /** Whether the history is displayed: that of the open key or, if no key is open, that of the prefix. */
   readonly isPast?: boolean
 }
 
 const ADDRESS = /^#?\/?(\w*)\/?([^?]*)(?:\?key=(.*))?$/
 const PAST = /[?&]history$/
 
-/** An unknown address leads to all keys. */
+/** An unrecognized fragment opens the root of the Keys view. */
 export function parseAddress(hash: string): Place {
   const isPast = PAST.test(hash)
   const [, name = '', prefix = '', key] = ADDRESS.exec(hash.replace(PAST, '')) ?? []

@@ -1,6 +1,8 @@
-// Values as people see them: text where the bytes are UTF-8, otherwise hexadecimal.
+// Converts values for display: text if the bytes are valid UTF-8, and a hex dump otherwise.
 
-/** Undefined if the bytes are not UTF-8. A byte-order mark stays, because it is a part of the value. */
+/**
+ * Returns undefined if the bytes are not valid UTF-8. A byte-order mark is preserved, because it is part of the value.
+ */
 export function decodeText(bytes: Uint8Array): string | undefined {
   try {
     return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes)
@@ -9,7 +11,7 @@ export function decodeText(bytes: Uint8Array): string | undefined {
   }
 }
 
-/** The first bytes, shortened so that no character is cut. */
+/** Truncates to at most `length` bytes without splitting a UTF-8 character. */
 export function head(bytes: Uint8Array, length: number): Uint8Array {
   let end = Math.min(length, bytes.length)
   while (end < bytes.length && end > 0 && (bytes[end]! & 0xc0) === 0x80) end--
@@ -19,7 +21,7 @@ export function head(bytes: Uint8Array, length: number): Uint8Array {
 const LINE = 16
 const hex = (value: number, digits: number): string => value.toString(16).padStart(digits, '0')
 
-/** Lines of 16 bytes: offset, bytes, and the printable characters among them. */
+/** Formats 16 bytes per line: the offset, the bytes in hexadecimal, and their printable characters. */
 export function hexDump(bytes: Uint8Array): string {
   const lines: string[] = []
   for (let at = 0; at < bytes.length; at += LINE) {
@@ -32,8 +34,8 @@ export function hexDump(bytes: Uint8Array): string {
 }
 
 /**
- * The separator of lines with which an editor gives back exactly the text that it got. Where line ends are mixed, only \n separates lines, and
- * each \r is a character of its line.
+ * Returns the line separator with which the editor preserves the text exactly. If line endings are mixed, only LF
+ * separates lines, and each CR is treated as an ordinary character.
  */
 export function lineSeparatorOf(text: string): '\n' | '\r\n' {
   const isWindows = text.includes('\r\n') && !/(?:^|[^\r])\n|\r(?!\n)/.test(text)

@@ -1,13 +1,13 @@
-// The charts of the view of figures: what each shows, and how it is taken from two readings of a node.
+// Defines the charts of the Metrics view, and how each data point is computed from two consecutive readings.
 import type { ClusterStatus, NodeStatus } from '../../api/documents/status.ts'
 import { quantile, rate } from './metrics.ts'
 import type { Metrics } from './metrics.ts'
 
-/** All that is read at one moment. */
+/** Everything that is read from the node in one poll. */
 export interface Reading {
   /** Unix time in seconds. */
   readonly at: number
-  /** Undefined where the node has no /metrics, or this token may not read it. */
+  /** Undefined if the node does not serve /metrics or the token lacks permission to read it. */
   readonly metrics: Metrics | undefined
   readonly status: NodeStatus
   readonly cluster: ClusterStatus | undefined
@@ -20,19 +20,19 @@ export type Unit = 'per second' | 'seconds' | 'entries' | 'bytes'
 interface Figure {
   readonly title: string
   readonly unit: Unit
-  /** Undefined if this node does not tell. */
+  /** Computes one data point per line. Returns undefined if the node does not provide the data. */
   readonly take: (now: Reading, before: Reading) => readonly Line[] | undefined
 }
 
 type Labels = Readonly<Record<string, string>>
 
-/** The TypeScript client sends reads and writes together. */
+/** The TypeScript client combines reads and writes in batches, so batches are charted separately. */
 const isBatch = ({ route }: Labels): boolean => route === '/v1/batch'
 const isRead = ({ method, route = '' }: Labels): boolean =>
   /^(?:GET|HEAD)$/.test(method ?? '') && route.startsWith('/v1/kv')
 const isWrite = (labels: Labels): boolean => !isBatch(labels) && !/^(?:GET|HEAD)$/.test(labels['method'] ?? '')
 
-/** For figures from metrics. */
+/** Adapts a computation that needs the Prometheus metrics of both readings. */
 const measured =
   (take: (span: Parameters<typeof rate>[0]) => readonly Line[]): Figure['take'] =>
   (now, before) => {
@@ -97,11 +97,11 @@ export const FIGURES: readonly Figure[] = [
 
 export interface Series {
   readonly names: readonly string[]
-  /** Times first, then the values of each name. */
+  /** The timestamps, followed by one array of values per name. */
   readonly data: readonly (readonly (number | null)[])[]
 }
 
-/** One figure over all readings. Undefined if none has a value for it. */
+/** Computes a chart's series over all readings. Returns undefined if there is no data. */
 export function seriesOf({ take }: Figure, readings: readonly Reading[]): Series | undefined {
   const points = readings.slice(1).map((now, at) => ({ at: now.at, lines: new Map(take(now, readings[at]!)) }))
   const names = [...new Set(points.flatMap(({ lines }) => [...lines.keys()]))]

@@ -1,4 +1,5 @@
-// Checks and formats JSON as text. It is never parsed into values, because that would change large numbers, repeated names and escapes.
+// Validates and formats JSON as text. The text is never parsed into values, because that would alter large numbers,
+// duplicate names and escapes.
 
 import { lineSeparatorOf } from './bytes.ts'
 
@@ -7,7 +8,7 @@ interface Token {
   readonly at: number
 }
 
-/** Strings, numbers and literals as JSON defines them, punctuation, or one character that does not belong there. */
+/** Matches a JSON string, number, literal or punctuation mark, or a single invalid character. */
 const TOKENS =
   /"(?:[^"\\\p{Cc}]|[\x7f-\x9f]|\\(?:["\\/bfnrt]|u[0-9a-fA-F]{4}))*"|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?(?![\w.])|(?:true|false|null)\b|[{}[\],:]|[^ \t\n\r]/gu
 
@@ -15,9 +16,9 @@ const tokensOf = (text: string): Token[] =>
   Array.from(text.matchAll(TOKENS), (match) => ({ text: match[0], at: match.index }))
 
 export interface Fault {
-  /** Index in the text. */
+  /** Offset in the text. */
   readonly at: number
-  /** From 1. */
+  /** One-based line number. */
   readonly line: number
   readonly reason: string
 }
@@ -30,7 +31,7 @@ const faultAt = (text: string, at: number, reason: string): Fault => ({
 
 type Expected = 'value' | 'value or ]' | 'name' | 'name or }' | ':' | 'end'
 
-/** Undefined if the text is one valid JSON value. */
+/** Returns undefined if the text is exactly one valid JSON value. */
 export function findFault(text: string): Fault | undefined {
   const open: string[] = []
   let expected: Expected = 'value'
@@ -42,7 +43,9 @@ export function findFault(text: string): Fault | undefined {
   return expected === 'end' && open.length === 0 ? undefined : faultAt(text, text.length, 'the text ends too early')
 }
 
-/** What may come after this token, or undefined if it may not be here. `open` holds the brackets around it. */
+/**
+ * Returns what may follow `token`, or undefined if the token is not allowed here. `open` is the stack of open brackets.
+ */
 function follow(token: string, expected: Expected, open: string[]): Expected | undefined {
   const isValue = /^(?:".+|[-\d].*|true|false|null)$/su.test(token)
   if (expected === ':') return token === ':' ? 'value' : undefined
@@ -75,7 +78,10 @@ function reasonFor(token: string, expected: Expected, open: readonly string[]): 
   return `here must be a comma or ${open.at(-1) === '{' ? '}' : ']'}`
 }
 
-/** Each member and element on a line of its own. Only the space between tokens changes. The text must be valid. */
+/**
+ * Puts each property and element on its own line. Only the whitespace between tokens changes. The text must be valid
+ * JSON.
+ */
 export function format(text: string): string {
   const tokens = tokensOf(text)
   let result = ''
@@ -96,22 +102,24 @@ export function format(text: string): string {
 
 const SPACE_BEHIND = /\s*$/
 
-/** Each member and element on a line of its own, with the line ends that the text has. What is not valid stays as it is. */
+/** Like `format`, but preserves the line endings and trailing whitespace. Invalid JSON is returned unchanged. */
 export function layOut(text: string): string {
   if (findFault(text) !== undefined) return text
   return format(text).replaceAll('\n', lineSeparatorOf(text)) + SPACE_BEHIND.exec(text)![0]
 }
 
-/** Without space between the tokens. The text must be valid. */
+/** Removes the whitespace between tokens. The text must be valid JSON. */
 export const compact = (text: string): string =>
   tokensOf(text)
     .map((token) => token.text)
     .join('') + SPACE_BEHIND.exec(text)![0]
 
-/** Whether somebody has given the text a layout with indented lines, which is theirs to keep. */
+/** True if the text already has indented lines. Such formatting is the author's choice and is preserved. */
 export const hasLayout = (text: string): boolean => /\n[ \t]+\S/.test(text)
 
-/** Two texts as they are compared: JSON without its layout, unless nothing else differs. */
+/**
+ * Prepares two texts for a diff. JSON is reformatted to hide whitespace changes, unless those are the only difference.
+ */
 export function comparable(text: string, original: string): readonly [string, string] {
   const [a, b] = [text, original].map((one) => (looksLikeJson(one) && findFault(one) === undefined ? format(one) : one))
   return a === b ? [text, original] : [a!, b!]

@@ -1,4 +1,4 @@
-// Reads the text format of Prometheus, and makes rates and quantiles of two readings.
+// Parses the Prometheus text format, and computes rates and quantiles from two scrapes.
 
 interface Sample {
   readonly labels: Readonly<Record<string, string>>
@@ -30,25 +30,28 @@ export function parseMetrics(text: string): Metrics {
 type Choice = (labels: Sample['labels']) => boolean
 const ALL: Choice = () => true
 
-/** Undefined if there is no such metric. */
+/** Sums the matching samples. Returns undefined if the metric does not exist. */
 export function total(metrics: Metrics, name: string, choose: Choice = ALL): number | undefined {
   return metrics.get(name)?.reduce((sum, { labels, value }) => (choose(labels) ? sum + value : sum), 0)
 }
 
-/** Two readings of one node, and the seconds between them. */
+/** Two scrapes of one node, and the number of seconds between them. */
 interface Span {
   readonly before: Metrics
   readonly now: Metrics
   readonly seconds: number
 }
 
-/** Growth of a counter a second. Null where it is not known, also after a restart of the node. */
+/** Returns the per-second increase of a counter, or null if it is unknown, for example after a node restart. */
 export function rate({ before, now, seconds }: Span, name: string, choose: Choice = ALL): number | null {
   const [first, last] = [total(before, name, choose), total(now, name, choose)]
   return first === undefined || last === undefined || last < first ? null : (last - first) / seconds
 }
 
-/** A quantile of what a histogram counted in the span, linear within a bucket. Null if it counted nothing. */
+/**
+ * Estimates a quantile of a histogram's observations in the span, interpolating linearly within a bucket. Returns null
+ * if there were none.
+ */
 export function quantile(span: Span, name: string, share: number, choose: Choice = ALL): number | null {
   const growth = new Map<number, number>()
   for (const [metrics, sign] of [[span.now, 1] as const, [span.before, -1] as const])

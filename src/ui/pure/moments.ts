@@ -1,14 +1,15 @@
-// Ages of what the page shows. Two clocks are read, because each of them can stand still or jump.
+// Measures the age of displayed data. Both the wall clock and the monotonic clock are read, because the first can jump
+// and the second can pause.
 
 export interface Moment {
-  /** Unix time in milliseconds. Somebody can set it. */
+  /** Unix time in milliseconds. It can be adjusted in either direction. */
   readonly wall: number
-  /** Milliseconds since the page was opened. On some systems it stands still while the machine sleeps. */
+  /** Milliseconds since the page was loaded. On some systems it pauses while the machine sleeps. */
   readonly steady: number
 }
 
-/** Milliseconds, never too few. */
+/** Returns the elapsed milliseconds. It uses the larger result of the two clocks, so it never underestimates. */
 export const ageOf = (then: Moment, now: Moment): number => Math.max(0, now.wall - then.wall, now.steady - then.steady)
 
-/** Nothing that is older is shown as the state of now. Milliseconds. A page that can ask does so every two seconds. */
+/** Data older than this is not presented as current. The UI normally polls every two seconds. */
 export const CURRENT_MS = 10_000

@@ -1,4 +1,4 @@
-// What an operator can order, for a member or for the cluster: the request, and what to know before it is sent.
+// The actions that an operator can take on a member or on the cluster, each with its request and its confirmation text.
 import type { ClusterStatus, MemberStatus } from '../../api/documents/status.ts'
 
 export interface Order {
@@ -6,12 +6,15 @@ export interface Order {
   readonly method: 'POST' | 'DELETE'
   readonly path: string
   readonly body?: object
-  /** What it does, for the question before it. */
+  /** Describes the effect in the confirmation dialog. */
   readonly effect: string
   readonly isDangerous: boolean
 }
 
-/** The leader refuses what the cluster might not survive, so an order is offered wherever it makes sense. */
+/**
+ * Returns the actions that apply to a member. They are not checked for safety here, because the leader rejects unsafe
+ * changes.
+ */
 export function ordersFor(member: MemberStatus, { members }: ClusterStatus): Order[] {
   const { name, kind, role, reachable } = member
   const path = `/v1/members/${name}`
@@ -52,7 +55,7 @@ export function ordersFor(member: MemberStatus, { members }: ClusterStatus): Ord
   return orders
 }
 
-/** Undefined while the voters do not change, or no leader is there to take it back. */
+/** Returns undefined if no membership change is in progress, or if there is no leader to cancel it. */
 export function takeChangeBack({ change, tolerance }: ClusterStatus): Order | undefined {
   if (change === undefined || tolerance === null) return undefined
   return {
@@ -64,7 +67,7 @@ export function takeChangeBack({ change, tolerance }: ClusterStatus): Order | un
   }
 }
 
-/** Undefined while there is no upgrade to finish, or a member lacks the new release. */
+/** Returns undefined if no upgrade is pending, or if a member does not run the new release yet. */
 export function finishUpgrade({ members, clusterVersion }: ClusterStatus): Order | undefined {
   const supported = Math.min(...members.map(({ supports }) => supports ?? 0))
   if (supported <= clusterVersion) return undefined

@@ -1,12 +1,14 @@
-// Changes as people read them: when, by whom and why, and which of them belong together.
+// Converts history records for display, and groups them into timeline steps.
 import { keyOfDocument } from './names.ts'
 import type { KeyName } from './names.ts'
 
-/** Who made a change, when and why. */
+/** The time, author and note of a change. */
 export interface Origin {
-  /** By the clock of the leader, Unix time in milliseconds. Undefined for changes from before the store recorded it. */
+  /**
+   * Unix time in milliseconds, by the leader's clock. Undefined for changes made before the store recorded timestamps.
+   */
   readonly atMs: number | undefined
-  /** An account, or what the client called itself. Empty if neither is known. */
+  /** The account, or the client's self-reported name. Empty if neither is known. */
   readonly by: string
   readonly note: string
 }
@@ -29,7 +31,7 @@ export interface ValueDocument {
   readonly value64?: string
 }
 
-/** The beginning of a value on one line. */
+/** Returns a one-line preview of a value. */
 export const lineOf = ({ value, value64 }: ValueDocument): string =>
   value === undefined ? (value64 === undefined ? '' : 'binary') : value.replaceAll(/\s+/g, ' ').trim() || 'empty'
 
@@ -48,7 +50,7 @@ export interface PastChange extends Origin {
   readonly isDeletion: boolean
   readonly revision: number
   readonly bytes: number
-  /** The beginning of the value, or what happened to it. */
+  /** A preview of the value, or a status such as "deleted". */
   readonly line: string
 }
 
@@ -60,16 +62,16 @@ export function changeOf(document: ChangeDocument): PastChange {
   return { key: keyOfDocument(key, key64), isDeletion, revision, bytes, line, ...originOf(document) }
 }
 
-/** Changes that are one line of a timeline: those of one revision. */
+/** One row of a timeline: all changes in one revision. */
 export interface Step {
   readonly newest: PastChange
-  /** The revision of its oldest change. */
+  /** The revision of the oldest change in the step. */
   readonly first: number
   readonly keys: ReadonlySet<KeyName>
   readonly count: number
 }
 
-/** `changes`: newest first. */
+/** Groups changes by revision. `changes` must be sorted newest first. */
 export function stepsOf(changes: readonly PastChange[]): readonly Step[] {
   const steps: Step[] = []
   let newest: PastChange | undefined
@@ -98,7 +100,7 @@ const DAY_MS = 86_400_000
 const two = (value: number): string => String(value).padStart(2, '0')
 const dayOf = (at: Date): number => Date.UTC(at.getFullYear(), at.getMonth(), at.getDate()) / DAY_MS
 
-/** A time in the zone of the browser, such as `yesterday 10:28`. */
+/** Formats a timestamp in the browser's time zone, such as `yesterday 10:28`. */
 export function dateOf(atMs: number, nowMs: number): string {
   const [at, now] = [new Date(atMs), new Date(nowMs)]
   const time = `${two(at.getHours())}:${two(at.getMinutes())}`

@@ -1,4 +1,4 @@
-// Numbers and states in words.
+// Formats numbers, durations and cluster states for display.
 import type { ClusterStatus, MemberStatus } from '../../api/documents/status.ts'
 
 const grouped = new Intl.NumberFormat('en-US')
@@ -9,13 +9,13 @@ export const plural = (value: number, word: string): string => `${count(value)} 
 
 export function size(bytes: number): string {
   if (bytes < 1_024) return plural(bytes, 'byte')
-  // What would be rounded to 1024 takes the next unit.
+  // A value that would round to 1024 uses the next unit.
   const power = Math.min(4, Math.floor(Math.log2(bytes * 1.0005) / 10))
   const value = bytes / 1_024 ** power
   return `${value < 10 ? value.toFixed(1).replace('.0', '') : Math.round(value)} ${['', 'KiB', 'MiB', 'GiB', 'TiB'][power]}`
 }
 
-/** For columns. */
+/** A shorter form of `size`, for table columns. */
 export const shortSize = (bytes: number): string => size(bytes).replace(/ bytes?$/, ' B')
 
 const UNITS: readonly (readonly [string, number])[] = [
@@ -25,7 +25,7 @@ const UNITS: readonly (readonly [string, number])[] = [
   ['s', 1_000],
 ]
 
-/** The two largest units, such as `2 h 5 min`. */
+/** Formats a duration with its two largest units, such as `2 h 5 min`. */
 export function duration(ms: number): string {
   if (ms < 1_000) return `${Math.round(ms)} ms`
   const at = UNITS.findIndex(([, length]) => ms >= length)
@@ -35,7 +35,7 @@ export function duration(ms: number): string {
   return `${Math.floor(ms / length)} ${unit}${second === 0 ? '' : ` ${second} ${rest![0]}`}`
 }
 
-/** The largest unit alone, for columns. */
+/** Formats an age with its largest unit only, for table columns. */
 export const age = (ms: number): string => (ms < 60_000 ? 'now' : duration(ms).split(' ').slice(0, 2).join(' '))
 
 export type Health = 'good' | 'warning' | 'bad'
@@ -47,7 +47,7 @@ interface Summary {
 
 const isVoter = ({ kind }: MemberStatus): boolean => kind === 'voter'
 
-/** How the cluster is: in a few words, and in a sentence what that means for the people who use it. */
+/** Summarizes the cluster's health as a short headline and a sentence that explains the consequences. */
 export function summarize({
   members,
   tolerance,
@@ -71,7 +71,7 @@ export function summarize({
   return { health: 'good', text: `${all} up`, meaning }
 }
 
-/** What follows if more voters fail. */
+/** Describes how many more voter failures the cluster can tolerate. */
 function meaningOf(tolerance: number, members: readonly MemberStatus[]): string {
   if (members.length === 1) return 'If it fails, nothing works until it is back. With three voters, any one can fail.'
   const voters = members.filter(isVoter)
@@ -82,16 +82,19 @@ function meaningOf(tolerance: number, members: readonly MemberStatus[]): string 
   return `If ${next} fails, ${tolerance === 1 ? 'the others go on' : 'nothing can be written until it is back'}.`
 }
 
-/** A change of the voters as a sentence. The page has a button in place of the command at its end. */
+/**
+ * Formats a pending membership change as a sentence. The trailing CLI command is removed, because the UI shows a button
+ * instead.
+ */
 export function changeText(change: string): string {
   const text = change.replace(/\. To take it back: .*$/, '')
   return `${text.slice(0, 1).toUpperCase()}${text.slice(1)}.`
 }
 
-/** Who holds or waits. The TypeScript client adds 16 random digits to the name, which tell nobody anything. */
+/** Returns an owner name without the 16 random hexadecimal digits that the TypeScript client appends. */
 export const holderOf = (owner: string): string => owner.replace(/\/[0-9a-f]{16}$/, '')
 
-/** What a member does, or what it waits for. */
+/** Describes a member's role, or what it is waiting for. */
 export function stateOf({ kind, role, reachable, lagEntries, standby, waitsFor }: MemberStatus): Summary {
   if (reachable === false) return { health: 'bad', text: 'does not answer' }
   if (role === 'leader') return { health: 'good', text: 'leads the cluster' }

@@ -1,4 +1,5 @@
-// What the header shows all the time: how the cluster is, and whether that is still true. Also decides how views read.
+// Polls the health of the node and the cluster for the header, and tracks whether that information is current. Views
+// also read through this file, which falls back to stale reads when there is no quorum.
 import type { ClusterStatus, NodeStatus } from '../../api/documents/status.ts'
 import { clock, now } from '../parts/clock.ts'
 import { repeat, Store, useStore } from '../parts/store.ts'
@@ -8,11 +9,11 @@ import { json, messageOf, parse, request, RequestError } from './request.ts'
 import type { RequestOptions } from './request.ts'
 
 export interface Health {
-  /** When the node answered last. */
+  /** When the node last responded. */
   readonly at: Moment
-  /** Why it does not answer now. Undefined while it does. */
+  /** The error of the last poll. Undefined while the node responds. */
   readonly failure: string | undefined
-  /** The last known ones. Undefined before the first answer, and if the token does not allow to see them. */
+  /** The last known status. Undefined before the first response, or if the token lacks permission. */
   readonly status: NodeStatus | undefined
   readonly cluster: ClusterStatus | undefined
 }
@@ -21,13 +22,13 @@ const UNKNOWN = { failure: undefined, status: undefined, cluster: undefined }
 
 export const health = new Store<Health>({ at: now(), ...UNKNOWN })
 
-/** How old the state of the node was at a moment. Undefined while reads show the latest state. */
+/** The staleness that the node last reported, and when. Undefined while reads are linearizable. */
 export const staleness = new Store<{ readonly at: Moment; readonly ageMs: number } | undefined>(undefined)
 
-/** For both requests together. Milliseconds. */
+/** Timeout for the status and cluster requests, which run concurrently. */
 const TIMEOUT_MS = 4_000
 
-/** Undefined if the node refuses to tell. */
+/** Resolves with undefined if the request fails with 403. */
 const unlessRefused = <T>(reading: Promise<T>): Promise<T | undefined> =>
   reading.catch((error: unknown) => {
     if (error instanceof RequestError && error.status === 403) return undefined
@@ -48,20 +49,20 @@ export async function refreshHealth(signal?: AbortSignal): Promise<void> {
   }
 }
 
-/** What was known before is forgotten: it may have been another account's. */
+/** Starts polling. The previous state is cleared, because it may have been read with another account. */
 export function followHealth(): () => void {
   health.set({ at: now(), ...UNKNOWN })
   return repeat(refreshHealth, 2_000)
 }
 
-/** The health, and how old it is. Nothing of it may be shown as the present state unless it is current. */
+/** Returns the health and its age. It must not be presented as the current state unless `isCurrent` is true. */
 export function useHealth(): Health & { readonly isCurrent: boolean; readonly ageMs: number } {
   const known = useStore(health)
   const ageMs = ageOf(known.at, useStore(clock))
   return { ...known, ageMs, isCurrent: known.failure === undefined && ageMs < CURRENT_MS }
 }
 
-/** A read of the latest state, or, while there is no quorum, of what this node has. */
+/** Performs a linearizable read, and falls back to a stale read from this node if there is no quorum. */
 export async function read(path: string, options: RequestOptions = {}): Promise<Response> {
   const separator = path.includes('?') ? '&' : '?'
   if (health.value.status?.leader !== null) {
@@ -70,7 +71,7 @@ export async function read(path: string, options: RequestOptions = {}): Promise<
       staleness.set(undefined)
       return response
     } catch (error) {
-      // There is no leader, or it did not answer in time. Answers to HEAD have no code.
+      // Fall back if there is no leader or it timed out. Check the status, because HEAD responses carry no error code.
       if (!(error instanceof RequestError) || (error.status !== 503 && error.status !== 504)) throw error
     }
   }

@@ -1,4 +1,4 @@
-// Requests for single keys: values with what belongs to them, now and in the past, and writes.
+// API calls for single keys: reading current and earlier values with their metadata, saving and deleting.
 import { encodeKey, toBase64url } from '../pure/names.ts'
 import type { KeyName } from '../pure/names.ts'
 import type { Origin } from '../pure/past.ts'
@@ -7,7 +7,7 @@ import { read } from './health.ts'
 import { remark } from './remark.ts'
 import { RequestError, write } from './request.ts'
 
-/** Grows when this page has created or deleted a key, so that lists are read again. */
+/** Incremented when the UI creates or deletes a key, so that lists reload. */
 export const listVersion = new Store(0)
 
 /** A key at one revision. */
@@ -16,7 +16,7 @@ export interface Entry {
   readonly value: Uint8Array<ArrayBuffer>
   readonly revision: number
   readonly version: number
-  /** Empty if none is stored. */
+  /** Empty if no content type is stored. */
   readonly contentType: string
   readonly lease: string | undefined
   readonly ttlMs: number | undefined
@@ -26,7 +26,7 @@ export interface Entry {
 const pathOf = (key: KeyName): string => `/v1/kv64/${toBase64url(key)}`
 const DEFAULT_TYPE = 'application/octet-stream'
 
-/** Resolves with undefined if the key does not exist, or did not at that revision. */
+/** Resolves with undefined if the key does not exist, or did not exist at revision `at`. */
 export async function readKey(
   key: KeyName,
   options: { signal?: AbortSignal | undefined; at?: number } = {},
@@ -60,7 +60,7 @@ function factsOf(headers: Headers): Omit<Entry, 'key' | 'value'> {
   }
 }
 
-/** The facts about a key without its value. The revision is 0 if the key does not exist. */
+/** Reads a key's metadata without its value. The revision is 0 if the key does not exist. */
 export async function currentFacts(key: KeyName, signal?: AbortSignal): Promise<Pick<Entry, 'revision' | 'ttlMs'>> {
   try {
     return factsOf((await read(pathOf(key), { method: 'HEAD', signal })).headers)
@@ -73,17 +73,17 @@ export async function currentFacts(key: KeyName, signal?: AbortSignal): Promise<
 export interface Change {
   readonly value: Uint8Array<ArrayBuffer>
   readonly contentType: string
-  /** The revision that it replaces; 0 if the key must not exist. */
+  /** The revision that the key must have, or 0 if the key must not exist. */
   readonly replaces: number
-  /** For a new key. An existing one keeps its lease. */
+  /** The lease for a new key. An existing key keeps its lease. */
   readonly lease?: string | undefined
-  /** Why. */
+  /** The reason for the change, which is recorded in the history. */
   readonly note?: string
 }
 
 type OnWait = (error: RequestError) => void
 
-/** Resolves with the new revision. Rejects with PRECONDITION_FAILED if somebody else has changed the key. */
+/** Resolves with the new revision. Rejects with PRECONDITION_FAILED if another client has changed the key. */
 export async function saveKey(
   key: KeyName,
   { value, contentType, replaces, lease, note = '' }: Change,
@@ -104,7 +104,7 @@ export async function deleteKey(key: KeyName, revision: number, onWait: OnWait):
   listVersion.set(listVersion.value + 1)
 }
 
-/** Saves bytes as a file of the person's machine. */
+/** Downloads the bytes as a file named after the key. */
 export function download(bytes: Uint8Array<ArrayBuffer>, key: KeyName): void {
   const link = document.createElement('a')
   link.href = URL.createObjectURL(new Blob([bytes], { type: DEFAULT_TYPE }))

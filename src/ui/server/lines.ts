@@ -1,6 +1,6 @@
-// Streams of JSON lines: listings and watches.
+// Parses NDJSON response bodies.
 
-/** The objects of a body, one array for each piece that arrives. Rejects if a line is broken off. */
+/** Yields the parsed objects, one array per received chunk. Throws if the stream ends in the middle of a line. */
 export async function* linesOf<T>(response: Response): AsyncGenerator<T[]> {
   if (response.body === null) return
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader()

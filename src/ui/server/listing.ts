@@ -1,4 +1,4 @@
-// Lists of keys, page by page: those of a folder, and those that contain a text.
+// API calls for paginated key listings: the contents of a folder, and search results.
 import { fromBase64url, keyOfDocument, keyOfText, toBase64url } from '../pure/names.ts'
 import type { KeyName } from '../pure/names.ts'
 import { lineOf, originOf } from '../pure/past.ts'
@@ -6,7 +6,7 @@ import type { Origin, OriginDocument, ValueDocument } from '../pure/past.ts'
 import { readJson } from './health.ts'
 import { json } from './request.ts'
 
-/** A key, or a folder: all keys that begin with the name, which ends with a slash. */
+/** A key or a folder. A folder's name ends with a slash and stands for all keys with that prefix. */
 export interface Row {
   readonly name: KeyName
   /** Undefined for a folder. */
@@ -14,7 +14,7 @@ export interface Row {
 }
 
 interface ListedKey extends Origin {
-  /** The beginning of the value. */
+  /** A preview of the value. */
   readonly line: string
   readonly bytes: number
   readonly hasLease: boolean
@@ -36,11 +36,11 @@ interface PageDocument {
 
 export interface Page {
   readonly rows: readonly Row[]
-  /** For the next page, if there is one. */
+  /** The cursor for the next page, if there is one. */
   readonly cursor: string | undefined
 }
 
-/** Bytes of each value that a row has room for. */
+/** Number of bytes of each value to request for the preview. */
 const LINE_BYTES = 100
 
 const rowOf = (document: EntryDocument): Row => ({
@@ -55,12 +55,14 @@ const rowOf = (document: EntryDocument): Row => ({
 
 interface PageOptions {
   readonly cursor?: string | undefined
-  /** Only keys with each of these words, whatever the case. Keys in folders below the prefix are then rows of their own. */
+  /**
+   * Lists only keys that contain all of these words, ignoring case. Keys in subfolders are then listed individually.
+   */
   readonly words?: string
   readonly limit?: number
 }
 
-/** One page of keys and folders that begin with the prefix, in byte order. */
+/** Reads one page of the keys and folders that start with the prefix, in byte order. */
 export async function listPage(
   prefix: KeyName,
   signal: AbortSignal,
@@ -69,7 +71,7 @@ export async function listPage(
   const next = cursor === undefined ? '' : `&cursor=${encodeURIComponent(cursor)}`
   const which = words === undefined ? 'separator=/' : `contains=${encodeURIComponent(words)}`
   const path = `/v1/kv?prefix64=${toBase64url(prefix)}&${which}&valueBytes=${LINE_BYTES}&limit=${limit}${next}`
-  // All pages are of the revision of the first one, which any node has as it was: no leader needs to be asked again.
+  // The cursor pins the revision of the first page, so later pages can use stale reads and need no leader.
   const page = await (cursor === undefined
     ? readJson<PageDocument>(path, { signal })
     : json<PageDocument>(`${path}&consistency=stale`, { signal }))
@@ -79,7 +81,7 @@ export async function listPage(
   return { rows, cursor: page.cursor }
 }
 
-/** Whether the text has each word, whatever its case. */
+/** True if the text contains every word, ignoring case. */
 export function hasWords(text: string, words: string): boolean {
   const lower = text.toLowerCase()
   return words
@@ -88,7 +90,7 @@ export function hasWords(text: string, words: string): boolean {
     .every((word) => lower.includes(word))
 }
 
-/** Finds the keys below the prefix that contain each word, page by page. Some pages are empty. Asks for the next one when it is wanted. */
+/** Lazily yields pages of the keys under the prefix that contain every word. Some pages may be empty. */
 export async function* findKeys(
   prefix: KeyName,
   words: string,

@@ -1,4 +1,4 @@
-// Requests about the past: who changed what, what differs from a moment, and going back to it.
+// API calls for history, diff and revert.
 import { changeOf, lineOf } from '../pure/past.ts'
 import type { ChangeDocument, PastChange, ValueDocument } from '../pure/past.ts'
 import { keyOfDocument, textOfKey, toBase64url } from '../pure/names.ts'
@@ -8,7 +8,7 @@ import { listVersion } from './keys.ts'
 import { remark } from './remark.ts'
 import { request } from './request.ts'
 
-/** One key, or all that begin with a prefix. */
+/** A single key, or all keys with a prefix. */
 export interface PastRange {
   readonly name: KeyName
   readonly isKey: boolean
@@ -16,11 +16,11 @@ export interface PastRange {
 
 const queryOf = ({ name, isKey }: PastRange): string => `${isKey ? 'key64' : 'prefix64'}=${toBase64url(name)}`
 
-/** Bytes of each value that a line has room for. */
+/** Number of bytes of each value to request for the preview. */
 const LINE_BYTES = 160
-/** Each page begins with a look at all keys of its range. */
+/** Changes per page. Pages are large because each request scans all keys in the range. */
 const PAGE = 200
-/** The store looks through the changes of many keys. Milliseconds. */
+/** History requests can scan many keys, so their timeout is longer than the default. */
 const TIMEOUT_MS = 30_000
 
 export interface PastPage {
@@ -28,7 +28,7 @@ export interface PastPage {
   readonly cursor: string | undefined
 }
 
-/** Newest first. A page can be empty although there is another one. */
+/** Reads one page of changes, newest first. A page can be empty even though more pages follow. */
 export async function readChanges(
   range: PastRange,
   cursor: string | undefined,
@@ -40,15 +40,15 @@ export async function readChanges(
   return { changes: page.changes.map(changeOf), cursor: page.cursor }
 }
 
-/** A key that is not what it was. */
+/** A key whose current value differs from its earlier value. */
 export interface Difference {
   readonly key: KeyName
-  /** The beginnings of its values. Undefined where it did not exist. */
+  /** Previews of the earlier and current values. Undefined if the key did not exist at that time. */
   readonly earlier: string | undefined
   readonly now: string | undefined
-  /** A key with a lease, then or now, is not put back. */
+  /** A key that has or had a lease is not reverted. */
   readonly hasLease: boolean
-  /** Whether it can be left out. */
+  /** Whether the key can be named in `except`, which requires UTF-8 text without a trailing slash. */
   readonly isText: boolean
 }
 
@@ -65,7 +65,7 @@ interface DiffDocument {
 }
 
 export interface Differences {
-  /** The revision of the store that was compared. */
+  /** The store revision at which the comparison was made. */
   readonly revision: number
   readonly keys: readonly Difference[]
   /** More keys differ than are listed. */
@@ -74,7 +74,7 @@ export interface Differences {
   readonly unknown: readonly KeyName[]
 }
 
-/** What differs now from what was at a revision. */
+/** Compares the current state with the state at revision `at`. */
 export async function readDifferences(range: PastRange, at: number, signal: AbortSignal): Promise<Differences> {
   const path = `/v1/diff?${queryOf(range)}&since=r${at}&limit=1000&valueBytes=${LINE_BYTES}`
   const { to, keys, more, unknown = [] } = await readJson<DiffDocument>(path, { signal, timeoutMs: TIMEOUT_MS })
@@ -98,9 +98,9 @@ export async function readDifferences(range: PastRange, at: number, signal: Abor
 
 export interface Return {
   readonly prefix: KeyName
-  /** The revision to go back to. */
+  /** The revision to restore. */
   readonly to: number
-  /** The one at which the person saw the differences. */
+  /** The revision at which the user reviewed the diff. */
   readonly seen: number
   readonly except: readonly KeyName[]
   readonly note: string

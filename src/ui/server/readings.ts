@@ -1,4 +1,4 @@
-// Readings of this node, ten minutes of them, for as long as the page is open.
+// Collects metrics from this node while the UI is open, and keeps the last ten minutes.
 import { Store } from '../parts/store.ts'
 import type { Reading } from '../pure/figures.ts'
 import { parseMetrics } from '../pure/metrics.ts'
@@ -11,7 +11,7 @@ const KEPT = 300
 
 export const readings = new Store<readonly Reading[]>([])
 
-/** When to ask again after a refusal. Milliseconds. */
+/** How long to wait before requesting /metrics again after a 4xx response. */
 const REFUSED_MS = 60_000
 let refusedUntil = 0
 
@@ -35,13 +35,13 @@ async function add({ status, cluster, failure }: Health, signal: AbortSignal): P
     const metrics = await readMetrics(signal)
     readings.set([...readings.value.slice(1 - KEPT), { at: Date.now() / 1_000, metrics, status, cluster }])
   } catch {
-    // The next answer of the node comes with another reading.
+    // Skip this reading. The next health poll triggers another one.
   } finally {
     isReading = false
   }
 }
 
-/** One reading for each answer on the health of the node. Returns a function that ends it. */
+/** Takes one reading after each health poll. Returns a function that stops it. */
 export function followFigures(): () => void {
   const ending = new AbortController()
   const end = health.subscribe((answer) => void add(answer, ending.signal))

@@ -1,13 +1,19 @@
-// What writes of this page say about themselves: who, and why.
+// The change metadata (author and note) that the UI attaches to its writes.
 import { health } from './health.ts'
 
-/** The version of the cluster from which on changes have a time, an author and a note. */
+/** The first cluster version that records the time, author and note of a change. */
 const TIMED_FROM = 5
 
-/** Whether changes are recorded with time, author and note. Where the page may not see the cluster, the store refuses what it cannot do. */
+/**
+ * Whether the cluster records change metadata. If the version is unknown, assume that it does; the node rejects what it
+ * does not support.
+ */
 export const hasOrigins = (version: number | undefined): boolean => (version ?? TIMED_FROM) >= TIMED_FROM
 
-/** An account takes the place of `client`. */
+/**
+ * Returns the metadata parameters for a write. If the request is authenticated, the account is shown instead of
+ * `client`.
+ */
 export function remark(note: string): { readonly client?: string; readonly note?: string } {
   if (!hasOrigins(health.value.cluster?.clusterVersion)) return {}
   const reason = note.trim()

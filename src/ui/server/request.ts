@@ -1,29 +1,29 @@
-// Requests to the node that served the page: token, time limits, and errors in words.
+// Sends requests to the node that served the UI, and handles the token, timeouts, errors and retries.
 import { Store } from '../parts/store.ts'
 
 /**
- * The address of the node, or the one that a gateway gives it. Without a slash at its end. A name and a password of the page's address are
- * left out, because browsers refuse requests to such addresses.
+ * The base URL of the node, which may include a reverse proxy's path prefix. It has no trailing slash. Credentials in
+ * the page's URL are omitted, because browsers reject requests to URLs that contain them.
  */
 export const NODE = `${location.origin}${location.pathname}`.replace(/\/$/, '')
 
 const TOKEN = 'quorate-token'
 
-/** The pasted token. It stays until this tab is closed. */
+/** The token that the user entered. It is kept until the tab is closed. */
 export const token = new Store(sessionStorage.getItem(TOKEN) ?? '')
 token.subscribe((value) => (value === '' ? sessionStorage.removeItem(TOKEN) : sessionStorage.setItem(TOKEN, value)))
 
-/** The node wants a token, or another one. */
+/** True when the node has rejected a request because the token is missing or invalid. */
 export const isLoginNeeded = new Store(false)
 
-/** The answer of the node that refused a request, or code UNREACHABLE if there was no answer. */
+/** An error response from the node. The code is UNREACHABLE if there was no response. */
 export class RequestError extends Error {
   readonly status: number
   readonly code: string
   readonly retryable: boolean
-  /** Whether a write may have taken effect all the same. */
+  /** Whether a write may have been applied despite the error. */
   readonly isUnknown: boolean
-  /** Of the key, if a condition failed; 0 if the key does not exist. */
+  /** The key's current revision after a failed precondition, or 0 if the key does not exist. */
   readonly currentRevision: number | undefined
 
   constructor(status: number, problem: Readonly<Record<string, unknown>>) {
@@ -36,7 +36,9 @@ export class RequestError extends Error {
   }
 }
 
-/** Of a gateway, a proxy or a login page in between. */
+/**
+ * The error for a response that came from an intermediary, such as a proxy or a login page, rather than from the node.
+ */
 const foreign = (status: number): RequestError =>
   new RequestError(status, {
     code: 'UNREACHABLE',
@@ -47,12 +49,14 @@ const foreign = (status: number): RequestError =>
 
 export const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error))
 
-/** How far the clock of the node is ahead of this machine's. Milliseconds. */
+/** How far the node's clock is ahead of the browser's. */
 let aheadMs = 0
-/** Answers name whole seconds, and take a moment. */
+/**
+ * Smaller differences are ignored, because the Date header has one-second resolution and responses take time to arrive.
+ */
 const EXACT_MS = 5_000
 
-/** The time by the clock of the node, with which the ages of changes are right also where this machine's clock is wrong. */
+/** Returns the time by the node's clock, so that ages are correct even if the browser's clock is wrong. */
 export const nodeNow = (): number => Date.now() + aheadMs
 
 function readClock({ headers }: Response): void {
@@ -65,11 +69,11 @@ export interface RequestOptions {
   readonly headers?: Readonly<Record<string, string>>
   readonly body?: BodyInit
   readonly signal?: AbortSignal | undefined
-  /** For the head of the answer. Milliseconds. */
+  /** Timeout for receiving the response headers. */
   readonly timeoutMs?: number
 }
 
-/** Resolves with a successful answer; rejects with a RequestError, or with the reason of `signal`. */
+/** Resolves with a successful response. Rejects with a RequestError, or with the abort reason of `signal`. */
 export async function request(path: string, options: RequestOptions = {}): Promise<Response> {
   const { method = 'GET', headers = {}, body, signal, timeoutMs = 10_000 } = options
   const ending = new AbortController()
@@ -99,13 +103,13 @@ export async function request(path: string, options: RequestOptions = {}): Promi
   readClock(response)
   if (response.ok) return response
   const problem = (await response.json().catch(() => ({}))) as Record<string, unknown>
-  // Answers to HEAD have no body, so they are known by a header.
+  // HEAD responses have no body, so recognize the node by its header.
   if (problem['code'] === undefined && !response.headers.has('Quorate-Node')) throw foreign(response.status)
   if (response.status === 401) isLoginNeeded.set(true)
   throw new RequestError(response.status, problem)
 }
 
-/** The document of a successful answer. */
+/** Parses the JSON body of a successful response. */
 export async function parse<T>(response: Response, signal: AbortSignal | undefined): Promise<T> {
   try {
     return (await response.json()) as T
@@ -120,12 +124,12 @@ export const json = async <T>(path: string, options?: RequestOptions): Promise<T
 
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms))
 
-/** How long a write is repeated while the cluster looks for a leader. Milliseconds. */
+/** How long a write is retried, for example during a leader election. */
 const PATIENCE_MS = 30_000
 
 /**
- * A write that is repeated until its outcome is known. All repeats have one Idempotency-Key, so it takes effect once. `onWait` is called before
- * each repeat.
+ * Sends a write and retries it until its outcome is known. All attempts use the same Idempotency-Key, so the write is
+ * applied at most once. `onWait` is called before each retry.
  */
 export async function write(
   path: string,

@@ -1,4 +1,4 @@
-// What a person can jump to: keys and folders, locks and elections, nodes.
+// The search behind the jump dialog, which finds keys, folders, locks, elections and nodes.
 import { addressOf } from '../pure/address.ts'
 import { keyOfDocument, keyOfText, labelOf, parentOf, spellingsOf } from '../pure/names.ts'
 import type { KeyName } from '../pure/names.ts'
@@ -10,9 +10,9 @@ import type { Row } from './listing.ts'
 export interface Target {
   readonly kind: 'folder' | 'key' | 'locks' | 'cluster'
   readonly label: string
-  /** What tells it from others: a value, a holder, a role. */
+  /** Secondary text, such as a value preview, a lock holder or a role. */
   readonly hint: string
-  /** The part of the page's address behind #. */
+  /** The URL fragment to navigate to. */
   readonly address: string
 }
 
@@ -59,9 +59,9 @@ async function locksWith(typed: string, signal: AbortSignal): Promise<readonly T
   return found.slice(0, EACH)
 }
 
-/** Targets of one kind, unless they are keys. */
+/** Maximum number of prefix matches, and of locks. */
 const EACH = 8
-/** A search ends when it has more. */
+/** The search stops once it has more results than this. */
 export const FOUND_MAX = 100
 
 export interface Targets {
@@ -69,7 +69,10 @@ export interface Targets {
   readonly isComplete: boolean
 }
 
-/** Yields what was found so far: what begins with the text, nodes and locks, then keys that contain it, as the node finds them. */
+/**
+ * Yields the accumulated results as they arrive: first prefix matches and nodes, then locks and keys that contain the
+ * text.
+ */
 export async function* findTargets(typed: string, signal: AbortSignal): AsyncGenerator<Targets, void> {
   const name = spellingsOf(keyOfText(typed)).at(-1) ?? ''
   const found = new Map<string, Target>()
@@ -80,7 +83,7 @@ export async function* findTargets(typed: string, signal: AbortSignal): AsyncGen
   if (name !== '') add((await listPage(name, signal, { limit: EACH })).rows.map(rowTarget))
   add(nodesWith(typed))
   yield state(false)
-  // An account may see keys and no locks.
+  // An account may have permission to read keys but not to list locks.
   add(await locksWith(typed, signal).catch(() => []))
   const pages = name === '' ? [] : findKeys('', typed, FOUND_MAX, signal)
   for await (const rows of pages) {

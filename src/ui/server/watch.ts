@@ -1,4 +1,4 @@
-// A watch that goes on after interruptions, from the revision where it ended.
+// A watch that reconnects after an interruption and resumes from the last revision it received.
 import { keyOfDocument, toBase64url } from '../pure/names.ts'
 import type { KeyName } from '../pure/names.ts'
 import { linesOf } from './lines.ts'
@@ -8,9 +8,9 @@ export interface Change {
   readonly kind: 'put' | 'delete'
   readonly key: KeyName
   readonly revision: number
-  /** The beginning of the value. */
+  /** A preview of the value. */
   readonly value: string
-  /** When this page received it. Unix time in milliseconds. */
+  /** When the UI received the event, as Unix time in milliseconds. */
   readonly at: number
 }
 
@@ -26,15 +26,15 @@ interface WatchEvent {
 
 interface Listener {
   readonly onChanges: (changes: readonly Change[]) => void
-  /** `failure` is empty while there is none. */
+  /** `failure` is empty if there is no error. */
   readonly onState: (isLive: boolean, failure: string) => void
 }
 
 const VALUE_MAX = 200
-/** Milliseconds. */
+/** Delay before reconnecting. */
 const PAUSE_MS = 1_000
 
-/** Resolves when the signal ends it. */
+/** Watches the prefix until the signal is aborted. */
 export async function watch(prefix: KeyName, signal: AbortSignal, { onChanges, onState }: Listener): Promise<void> {
   let from: number | undefined
   const take = (events: readonly WatchEvent[]): void => {
@@ -42,7 +42,8 @@ export async function watch(prefix: KeyName, signal: AbortSignal, { onChanges, o
     onChanges(events.filter(({ event }) => event === 'put' || event === 'delete').map((event) => changeOf(event, at)))
     for (const { event, id, revision } of events) {
       if (id !== undefined) from = id + 1
-      // Its history is gone, or this page was too slow: what lies between is not shown.
+      // After a compaction the missed events are gone, so restart at the present. After lagging, resume at the reported
+      // revision.
       if (event === 'compacted') from = undefined
       if (event === 'lagging') from = revision
     }

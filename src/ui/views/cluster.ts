@@ -1,4 +1,4 @@
-// The view of the cluster: how it is and what that means, what each member does or waits for, and orders of operators.
+// The Cluster view: overall health, the state of each member, and operator actions.
 import { useState } from 'preact/hooks'
 import type { ClusterStatus, HealthReport, MemberStatus, NodeStatus } from '../../api/documents/status.ts'
 import { arrival } from '../parts/arrival.ts'
@@ -42,7 +42,7 @@ export function Cluster() {
   `
 }
 
-/** While the node does not answer, nobody knows how the members are. What is left is where to find them. */
+/** While this node is unreachable, the state of the members is unknown, so only links to them are shown. */
 const LastMembers = ({ cluster: { members } }: { cluster: ClusterStatus }) => html`
   <p class="hint">How the members are is not known here. Each of them can tell:</p>
   <div class="cards">
@@ -94,11 +94,11 @@ function State({ cluster, status }: { cluster: ClusterStatus; status: NodeStatus
 interface MemberProps {
   readonly member: MemberStatus
   readonly cluster: ClusterStatus
-  /** The node that served the page. */
+  /** The name of the node that served the UI. */
   readonly own: string
 }
 
-/** A leader is not behind anybody. */
+/** Formats a member's replication lag. The leader's lag is zero by definition. */
 const lagOf = ({ lagEntries, role }: MemberStatus): string => {
   if (lagEntries === null) return 'unknown'
   if (lagEntries === 0 || role === 'leader') return 'nothing'
@@ -137,7 +137,7 @@ function Member({ member, cluster, own }: MemberProps) {
   `
 }
 
-/** The smallest name such as n4 that no member has. */
+/** Suggests an unused member name, such as n4. */
 function freeName({ members }: ClusterStatus): string {
   const names = new Set(members.map(({ name }) => name))
   let number = members.length + 1
@@ -158,7 +158,7 @@ function ThisNode({ status }: { status: NodeStatus }) {
   useRepeated(
     async (signal) => {
       try {
-        // 503 with the same document while the node is not ready.
+        // A node that is not ready responds with 503 and the same document.
         const response = await fetch(`${NODE}/readyz?verbose`, { signal })
         setChecks(((await response.json()) as HealthReport).checks)
       } catch {

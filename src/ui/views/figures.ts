@@ -1,4 +1,4 @@
-// The view of figures: what this node has done in the last ten minutes.
+// The Metrics view: charts of this node's activity over the last ten minutes.
 import { Chart } from '../parts/chart.ts'
 import { html } from '../parts/html.ts'
 import { Page } from '../parts/page.ts'

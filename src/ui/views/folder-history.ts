@@ -1,4 +1,4 @@
-// Who changed what below a prefix, and the way back: what differs from before a change, then one order for all keys.
+// The history of a prefix. Selecting a change previews the state before it, which the user can restore with one revert.
 import { useEffect, useMemo, useState } from 'preact/hooks'
 import { html } from '../parts/html.ts'
 import { IconButton } from '../parts/icons.ts'
@@ -18,7 +18,7 @@ import { Texts, useValueAt } from './key-history.ts'
 import { PastLine, Restore, Untimed, usePast } from './past.ts'
 
 interface Props {
-  /** Empty for all keys. */
+  /** Empty for the whole store. */
   readonly prefix: KeyName
   readonly onClose: () => void
 }
@@ -26,7 +26,7 @@ interface Props {
 const idOf = ({ newest: { revision, key } }: Step): string => `${revision} ${key}`
 
 export function FolderHistory({ prefix, onClose }: Props) {
-  /** Grows when something may have changed. */
+  /** Incremented to reload the history. */
   const [version, setVersion] = useState(0)
   const { changes, isLoading, failure, loadMore } = usePast({ name: prefix, isKey: false }, version)
   const steps = useMemo(() => stepsOf(changes), [changes])
@@ -63,7 +63,7 @@ export function FolderHistory({ prefix, onClose }: Props) {
   `
 }
 
-/** Names without the folder. */
+/** Joins the key names, relative to the folder. */
 const namesOf = (keys: Iterable<KeyName>, folder: KeyName): string =>
   Array.from(keys, (key) => labelOf(key.slice(folder.length))).join(', ')
 
@@ -85,7 +85,7 @@ interface BeforeProps {
   readonly onChanged: () => void
 }
 
-/** What differs now from before a change, and the order that puts it back. */
+/** Shows the diff between the current state and the state before a change, with a button that reverts to it. */
 function Before({ prefix, step, version, onChanged }: BeforeProps) {
   const at = step.first - 1
   const { found, failure } = useDifferences(prefix, at, version)
@@ -106,7 +106,7 @@ function Before({ prefix, step, version, onChanged }: BeforeProps) {
     } catch (error) {
       tell(messageOf(error), { isError: true })
     }
-    // Also after a failure: somebody may have changed the keys, or an answer may be lost.
+    // Reload even after a failure: another client may have changed the keys, or the response may have been lost.
     onChanged()
   }
   const toggle = (key: KeyName): void => {
@@ -142,7 +142,7 @@ function Before({ prefix, step, version, onChanged }: BeforeProps) {
   `
 }
 
-/** Keys that one transaction can write. */
+/** Maximum number of keys that one transaction can write. */
 const ATOMIC_KEYS = 128
 
 const summaryOf = ({ isPartial }: Differences, wanted: readonly Difference[]): string =>
@@ -150,7 +150,7 @@ const summaryOf = ({ isPartial }: Differences, wanted: readonly Difference[]): s
     ? `Current value → restored value. ${isPartial ? 'More keys differ than are listed. ' : ''}This revert runs in batches and is not atomic.`
     : 'Current value → restored value'
 
-/** What the button does, such as `Restore 2 keys, delete 1 key`. */
+/** Returns the label of the revert button, such as `Restore 2 keys, delete 1 key`. */
 function actionOf(wanted: readonly Difference[]): string {
   const deleted = wanted.filter(({ earlier }) => earlier === undefined).length
   const restore = `Restore ${plural(wanted.length - deleted, 'key')}`
@@ -158,7 +158,7 @@ function actionOf(wanted: readonly Difference[]): string {
   return deleted === wanted.length ? `Delete ${plural(deleted, 'key')}` : `${restore}, delete ${plural(deleted, 'key')}`
 }
 
-/** The full line diff of one key. */
+/** Shows the full line diff of one key. */
 function ValueDiff({ name, revisions }: { name: KeyName; revisions: readonly [number, number] }) {
   const reads = [useValueAt(name, revisions[0]), useValueAt(name, revisions[1])]
   if (reads.includes(undefined)) return html`<p class="empty">Loading …</p>`
@@ -192,9 +192,9 @@ const NOT_THERE = html`<span class="hint">absent</span>`
 interface LineProps {
   readonly difference: Difference
   readonly folder: KeyName
-  /** The target of the revert, and the present. */
+  /** The revert target and the current revision. */
   readonly revisions: readonly [number, number]
-  /** The only key that differs: its diff is open from the start. */
+  /** True if this is the only key that differs. Its diff is then expanded initially. */
   readonly isAlone: boolean
   readonly isLeft: boolean
   readonly onToggle: () => void

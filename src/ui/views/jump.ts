@@ -1,4 +1,4 @@
-// Jumps to any key, lock or node by a part of its name.
+// The jump dialog, which finds any key, lock or node by part of its name.
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { Dialog } from '../parts/dialog.ts'
 import { html } from '../parts/html.ts'
@@ -10,7 +10,7 @@ import { findTargets, FOUND_MAX, keyTarget } from '../server/targets.ts'
 import type { Target, Targets } from '../server/targets.ts'
 import { messageOf } from '../server/request.ts'
 
-/** Keys that were open, the latest first. */
+/** Recently opened keys, most recent first. */
 const recent = new Set<KeyName>()
 const RECENT = 6
 place.subscribe(({ key }) => {
@@ -20,7 +20,7 @@ place.subscribe(({ key }) => {
   for (const name of [key, ...others]) recent.add(name)
 })
 
-/** Between a letter and the search. Milliseconds. */
+/** Debounce delay between a keystroke and the search. */
 const TYPING_MS = 120
 const NOTHING = { typed: '', found: [], isComplete: false }
 
@@ -51,7 +51,7 @@ function useTargets(typed: string): Targets & { readonly isCurrent: boolean; rea
   return { ...targets, isCurrent: targets.typed === typed, failure }
 }
 
-/** In the header, with the keys that do the same. */
+/** The header button that opens the dialog. It also shows the keyboard shortcut. */
 export const JumpButton = ({ onClick }: { onClick: () => void }) => html`
   <button class="jump-button" type="button" aria-label="Jump to a key, lock or node" onClick=${onClick}>
     <${Icon} name="search" /><span>Jump to …</span><kbd>${COMMAND_KEY} K</kbd>
@@ -67,9 +67,12 @@ function noteOn(found: number, isComplete: boolean): string {
 export function Jump({ onClose }: { onClose: () => void }) {
   const [typed, setTyped] = useState('')
   const { found, isComplete, isCurrent, failure } = useTargets(typed.trim())
-  /** Enter was pressed before anything was found. */
+  /** True if Enter was pressed before results arrived. The first result then opens automatically. */
   const [isEager, setEager] = useState(false)
-  /** The address of the target that the arrows chose. What is found later does not move it. */
+  /**
+   * The target selected with the arrow keys. It is tracked by its link, so that later results do not move the
+   * selection.
+   */
   const [chosen, choose] = useState<string>()
   const at = Math.max(
     0,
@@ -87,7 +90,7 @@ export function Jump({ onClose }: { onClose: () => void }) {
     const step = { ArrowDown: 1, ArrowUp: -1 }[event.key]
     if (event.isComposing || (step === undefined && event.key !== 'Enter' && event.key !== 'Escape')) return
     event.preventDefault()
-    // By itself, the browser would only empty the input.
+    // By default, Escape would only clear the search input.
     if (event.key === 'Escape') onClose()
     else if (step === undefined && isCurrent && found.length > 0) open(found[at])
     else if (step === undefined) setEager(true)

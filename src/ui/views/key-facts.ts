@@ -1,4 +1,4 @@
-// One line about a key: revision, size, type, and when it ends.
+// The metadata line of a key: last change, revision, version, size, content type and TTL.
 import { useMemo } from 'preact/hooks'
 import { clock, now } from '../parts/clock.ts'
 import { html } from '../parts/html.ts'
@@ -13,7 +13,7 @@ interface Props {
   readonly entry: Entry | undefined
   readonly ttlMs: number | undefined
   readonly isNew: boolean
-  /** What a write waits for. */
+  /** The status of a write in progress. Empty if there is none. */
   readonly waiting: string
 }
 
@@ -34,7 +34,7 @@ export function KeyFacts({ entry, ttlMs, isNew, waiting }: Props) {
   </p>`
 }
 
-/** When it was changed last, and by whom. */
+/** Shows when the key was last changed, and by whom. */
 function Age({ atMs, by }: { atMs: number; by: string }) {
   useStore(clock)
   const past = age(nodeNow() - atMs)
@@ -42,11 +42,11 @@ function Age({ atMs, by }: { atMs: number; by: string }) {
   return html`<span title=${new Date(atMs).toLocaleString()}>${by === '' ? when : `${when} by ${by}`}</span>`
 }
 
-/** Counts down until the lease ends or is renewed. */
+/** Counts down the remaining TTL of a lease. */
 export function TimeLeft({ ms }: { ms: number }) {
   const start = useMemo(now, [ms])
   const left = Math.max(0, ms - ageOf(start, useStore(clock)))
-  // A lease may have been renewed since the node answered last.
+  // Hide the countdown while the node is unreachable, because the lease may have been renewed.
   if (useHealth().failure !== undefined) return null
   return html`<span class="number">${left < 1_000 ? 'ends now' : `ends in ${duration(left)}`}</span>`
 }

@@ -1,4 +1,4 @@
-// The values that a key had: each can be compared with the present one, and restored.
+// The history of one key. Each earlier value can be compared with the current value and restored.
 import { useEffect, useState } from 'preact/hooks'
 import { Editor } from '../parts/editor.ts'
 import { html } from '../parts/html.ts'
@@ -16,7 +16,7 @@ import { PastLine, Restore, Untimed, usePast } from './past.ts'
 
 interface Props {
   readonly name: KeyName
-  /** Undefined if the key does not exist now. */
+  /** Undefined if the key does not currently exist. */
   readonly entry: Entry | undefined
   readonly onRestored: () => void
 }
@@ -28,7 +28,7 @@ export function KeyHistory({ name, entry, onRestored }: Props) {
   useEffect(() => choose(undefined), [now])
   // As in the history of a folder, selecting a change shows the state before it.
   const chosen = changes.find((change) => change.revision === revision) ?? changes[0]
-  // Retained versions can have gaps. The previous row keeps the version before a gap reachable.
+  // Retained versions can have gaps. Use the next older row, so that the version before a gap remains reachable.
   const previous = chosen && (changes[changes.indexOf(chosen) + 1]?.revision ?? chosen.revision - 1)
   return html`
     <${Untimed} />
@@ -69,7 +69,7 @@ interface ComparisonProps extends Props {
   readonly revision: number
 }
 
-/** Undefined until the value is there. */
+/** Loads a key at revision `at`. Returns undefined while loading. */
 export function useValueAt(name: KeyName, at: number): { earlier: Entry | undefined; failure: string } | undefined {
   const [read, setRead] = useState<{ at: number; earlier: Entry | undefined; failure: string }>()
   useEffect(() => {

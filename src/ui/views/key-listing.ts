@@ -1,4 +1,5 @@
-// What the list of keys shows: the rows of a folder, or those below it that were searched for. It follows the store.
+// Loads the rows of the key list, either a folder's contents or search results, and reloads them when the store
+// changes.
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { useStore } from '../parts/store.ts'
 import type { KeyName } from '../pure/names.ts'
@@ -10,23 +11,25 @@ import type { Row } from '../server/listing.ts'
 import { messageOf, RequestError } from '../server/request.ts'
 
 export interface Listing {
-  /** All rows begin with it. */
+  /** The prefix that all rows share. */
   readonly prefix: KeyName
-  /** What was searched for below the prefix. Empty if nothing was. */
+  /** The search text. Empty if no search is active. */
   readonly text: string
   readonly rows: readonly Row[]
-  /** What stands below the list. */
+  /** The footer text of the list. */
   readonly note: string
-  /** Why there are no rows. Empty if there are none in the store. */
+  /** The error that prevented loading. Empty if there was none. */
   readonly failure: string
   readonly loadMore: (() => void) | undefined
-  /** There may be more rows in a moment. */
+  /** True while a search is still running. */
   readonly isSearching?: boolean
 }
 
 type Show = (listing: Omit<Listing, 'prefix' | 'text'>) => void
 
-/** Shows at least `wanted` rows of the folder, if there are so many. More are loaded when the end of the list comes near. */
+/**
+ * Loads at least `wanted` rows of the folder, if that many exist. More are loaded when the user scrolls near the end.
+ */
 async function readFolder(prefix: KeyName, wanted: number, signal: AbortSignal, show: Show): Promise<void> {
   const all: Row[] = []
   let cursor: string | undefined
@@ -50,7 +53,7 @@ function once(work: () => Promise<void>): () => void {
   return () => {
     if (isDone) return
     isDone = true
-    // What was loaded stays. If the revision of the list is forgotten, another one is read from the beginning.
+    // Keep the rows loaded so far. If the listing's revision has been compacted, reload from the start.
     work().catch((error: unknown) => {
       isDone = false
       if (error instanceof RequestError && error.code === 'COMPACTED') listVersion.set(listVersion.value + 1)
@@ -58,10 +61,10 @@ function once(work: () => Promise<void>): () => void {
   }
 }
 
-/** A search pauses after so many rows, until the end of the list comes near. */
+/** A search pauses after this many rows, until the user scrolls near the end. */
 const FOUND_STEP = 200
 
-/** Shows what is found page by page. */
+/** Shows search results incrementally, page by page. */
 async function search(prefix: KeyName, text: string, signal: AbortSignal, show: Show): Promise<void> {
   const pages = findKeys(prefix, text, FOUND_STEP, signal)
   const rows: Row[] = []
@@ -80,20 +83,23 @@ async function search(prefix: KeyName, text: string, signal: AbortSignal, show: 
   await goOn()
 }
 
-/** Lists of this length are read again when the store has changed. */
+/** Lists up to this length are reloaded automatically when the store changes. */
 const FOLLOWED_MAX = 1_000
-/** Between a failure and the next try. Milliseconds. */
+/** Delay before retrying a failed listing. */
 const RETRY_MS = 2_000
-/** Between the last letter of a search and its beginning. Milliseconds. */
+/** Debounce delay between a keystroke and the search. */
 const TYPING_MS = 150
 
-/** The last listing, until the one of this folder and text is there. Undefined before the first one. */
+/**
+ * Returns the listing for a prefix and search text. The previous listing is returned until the new one has loaded, and
+ * undefined before the first.
+ */
 export function useListing(prefix: KeyName, text: string): Listing | undefined {
   const version = useStore(listVersion)
   const revision = useStore(health).status?.revision
   const [listing, setListing] = useState<Listing>()
   const shown = useRef<Listing | undefined>(undefined)
-  /** After a change the list is read as far as it was, so that it does not jump. */
+  /** A reload fetches as many rows as were displayed, so that the list does not jump. */
   const length = shown.current?.prefix === prefix && shown.current.text === text ? shown.current.rows.length : 0
   useEffect(() => {
     const ending = new AbortController()
@@ -107,7 +113,7 @@ export function useListing(prefix: KeyName, text: string): Listing | undefined {
         await (text === '' ? readFolder(prefix, length, signal, show) : search(prefix, text, signal, show))
       } catch (error) {
         if (signal.aborted) return
-        // What was read before stays. The page says by itself how old it is.
+        // Keep any rows that are already displayed. The banner tells the user how old they are.
         if (length === 0) show({ rows: [], failure: messageOf(error), note: '', loadMore: undefined })
         timer = setTimeout(() => void read(), RETRY_MS)
       }

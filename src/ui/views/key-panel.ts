@@ -1,4 +1,4 @@
-// An open or new key: its value, what belongs to it, and what can be done with it.
+// The panel for an open or new key: its value, metadata and actions.
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { focusEditor } from '../parts/editor.ts'
 import { html } from '../parts/html.ts'
@@ -21,7 +21,7 @@ import type { ValueHandle } from './value-editor.ts'
 interface Props {
   /** Undefined for a new key. */
   readonly name: KeyName | undefined
-  /** The beginning of the name of a new key. */
+  /** The initial content of the name input for a new key. */
   readonly firstName: KeyName
   readonly onClose: () => void
   readonly onSaved: (name: KeyName) => void
@@ -35,7 +35,7 @@ const valueOf = ({ draft, entry }: Shown): Uint8Array<ArrayBuffer> => draft ?? e
 const isSaveKey = ({ key, ctrlKey, metaKey }: KeyboardEvent): boolean =>
   key.toLowerCase() === 's' && (ctrlKey || metaKey)
 
-/** Asks for a name where there is only that of a folder. */
+/** Returns false, and prompts for a name, if the input is empty or ends with a slash. */
 function isNamed(typed: KeyName): boolean {
   if (!/^$|\/$/.test(typed)) return true
   tell('The new key needs a name first.', { isError: true })
@@ -129,14 +129,14 @@ function NameInput({ name, onName }: { name: KeyName; onName: (name: KeyName) =>
       onKeyDown=${(event: KeyboardEvent) => {
         if (event.key !== 'Enter' || event.isComposing) return
         focusEditor()
-        // Otherwise the editor gets the line end.
+        // Otherwise the editor would receive the newline.
         event.preventDefault()
       }}
     />
   `
 }
 
-/** What the person should know about the value that is shown. */
+/** Warns about concurrent changes and unsaved drafts. */
 function Warnings({ session, shown, isNewer }: { session: KeySession; shown: Shown; isNewer: boolean }) {
   const { entry, draft, isConflict } = shown
   if (isNewer)

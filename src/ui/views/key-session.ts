@@ -1,4 +1,5 @@
-// The work on one key: loads it, follows the changes of others, saves and deletes it, and keeps edits that are not saved.
+// The editing state of one key. It loads, saves and deletes the key, detects concurrent changes, and preserves unsaved
+// edits.
 import { ask, tell } from '../parts/notices.ts'
 import { Store } from '../parts/store.ts'
 import type { Fault } from '../pure/json-text.ts'
@@ -11,14 +12,14 @@ import type { ValueHandle } from './value-editor.ts'
 
 type Bytes = Uint8Array<ArrayBuffer>
 
-/** What the editor shows. Each `id` has an editor of its own. */
+/** The content of the editor. A new `id` creates a new editor. */
 export interface Shown {
   readonly id: number
-  /** In the store, as far as this page knows. Undefined if the key does not exist. */
+  /** The last known stored entry. Undefined if the key does not exist. */
   readonly entry: Entry | undefined
-  /** A value that is not saved: from a file, from earlier edits, or after a conflict. */
+  /** An unsaved value, from an uploaded file, from earlier edits, or from a conflict. */
   readonly draft?: Bytes | undefined
-  /** Somebody else saved `entry` while this person was editing. */
+  /** Another client saved `entry` while the user was editing. */
   readonly isConflict?: boolean
 }
 
@@ -26,24 +27,24 @@ interface KeyState {
   /** Undefined until the key is loaded. */
   readonly shown: Shown | undefined
   readonly isEdited: boolean
-  /** There is a change of others that was not loaded, because this person is editing. */
+  /** Another client has changed the key, but the change was not loaded because the user is editing. */
   readonly isNewer: boolean
-  /** Until the lease of the key ends, if it has one. */
+  /** Remaining TTL of the key's lease, if it has one. */
   readonly ttlMs: number | undefined
-  /** What a write waits for. Empty if there is none. */
+  /** The status of a write in progress. Empty if there is none. */
   readonly waiting: string
-  /** Why the key could not be loaded. */
+  /** The error that prevented loading the key. */
   readonly failure: string
 }
 
 interface Draft {
   readonly value: Bytes
-  /** The revision that was edited. */
+  /** The revision on which the edits are based. */
   readonly replaces: number
 }
 
 const EMPTY = new Uint8Array(0)
-/** Edits of keys that are not open. That of a new key has the name NEW, which no key has. */
+/** Unsaved edits of keys that are not open. The draft of a new key is stored under `NEW`, which is not a valid key. */
 const drafts = new Map<KeyName, Draft>()
 const NEW = ''
 const open = new Set<KeySession>()
@@ -71,7 +72,7 @@ export class KeySession {
   /** Undefined for a new key. */
   readonly name: KeyName | undefined
   readonly state: Store<KeyState>
-  /** Of the editor that is shown. */
+  /** The handle of the current editor. */
   handle: ValueHandle | undefined
 
   constructor(name: KeyName | undefined) {
@@ -104,7 +105,7 @@ export class KeySession {
     open.add(this)
   }
 
-  /** Another panel for the key gets the edits. */
+  /** Keeps unsaved edits as a draft, which is restored when the key is opened again. */
   close(): void {
     open.delete(this)
     const { isEdited, shown } = this.state.value
@@ -112,13 +113,13 @@ export class KeySession {
     drafts.set(this.name ?? NEW, { value: this.handle.bytes(), replaces: shown?.entry?.revision ?? 0 })
   }
 
-  /** Loads the key the first time, and when others have changed it. Edits stay. */
+  /** Loads the key initially, and again when another client has changed it. Unsaved edits are never overwritten. */
   async follow(signal: AbortSignal): Promise<void> {
     const { shown } = this.state.value
     if (this.name === undefined) return
     if (shown === undefined) return this.load(signal)
     const { revision, ttlMs } = await currentFacts(this.name, signal)
-    // A save of this page may have come in between.
+    // The user may have saved while the request was in flight.
     if (this.state.value.shown !== shown || this.state.value.waiting !== '') return
     const isNewer = revision !== (shown.entry?.revision ?? 0)
     if (isNewer && !this.state.value.isEdited) await this.load(signal)
@@ -140,7 +141,7 @@ export class KeySession {
     }
   }
 
-  /** Shows the person's text beside the value that is in the store now. */
+  /** Shows a diff between the user's text and the currently stored value. */
   async compare(): Promise<void> {
     if (this.name === undefined) return
     const draft = this.handle?.bytes() ?? EMPTY
@@ -157,7 +158,7 @@ export class KeySession {
     return waiting === '' && shown !== undefined && (isEdited || shown.entry === undefined)
   }
 
-  /** Resolves with whether the value is in the store. `key` is the name of the key, also of a new one. */
+  /** Resolves with true if the value was saved. `key` is passed in because the session of a new key has no name. */
   async save(key: KeyName, note: string): Promise<boolean> {
     const { handle } = this
     if (handle === undefined || key === '' || !this.canSave) return false
@@ -173,20 +174,23 @@ export class KeySession {
     })
   }
 
-  /** The editor stays as it is, with its place and its steps to undo, unless it showed a comparison. */
+  /**
+   * Updates the state after a save. The editor keeps its cursor position and undo history, unless it showed a draft or
+   * a diff.
+   */
   async #saved(handle: ValueHandle, value: Bytes, revision: number): Promise<void> {
     const { shown } = this.state.value
     this.#set({ isEdited: false, isNewer: false })
     if (shown?.entry === undefined || shown.draft !== undefined) return this.load()
     handle.markSaved()
     const { version, origin } = shown.entry
-    // Before the end of an upgrade, changes have no time.
+    // A cluster that has not finished its upgrade does not record timestamps.
     const atMs = origin.atMs === undefined ? undefined : nodeNow()
     const entry = { ...shown.entry, value, revision, version: version + 1, origin: { atMs, by: '' } }
     this.#set({ shown: { ...shown, entry } })
   }
 
-  /** Resolves with whether the key was deleted. The notice offers to bring it back. */
+  /** Resolves with true if the key was deleted. The notification offers an undo. */
   async remove(): Promise<boolean> {
     const entry = this.#entry
     if (entry === undefined) return false
@@ -221,7 +225,7 @@ const questionFor = ({ line, reason }: Fault): Parameters<typeof ask>[0] => ({
   action: 'Save',
 })
 
-/** Without its lease, if that has ended. */
+/** Recreates a deleted key. If its lease has expired, the key is recreated without one. */
 async function bringBack({ key, value, contentType, lease }: Entry): Promise<void> {
   const save = (kept: string | undefined) => saveKey(key, { value, contentType, replaces: 0, lease: kept }, () => {})
   try {

@@ -1,4 +1,4 @@
-// The view of keys: folders and keys on one side, the open key on the other.
+// The Keys view: a list of folders and keys next to the open key.
 import type { ComponentChild } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { focusEditor } from '../parts/editor.ts'
@@ -24,11 +24,11 @@ import { FolderHistory } from './folder-history.ts'
 import { KeyPanel } from './key-panel.ts'
 import { Welcome } from './welcome.ts'
 
-/** Opens the key of this name. Resolves with false if there is none. */
+/** Opens the key with the typed name. Resolves with false if there is no such key. */
 async function openNamed(typed: KeyName): Promise<boolean> {
   for (const name of spellingsOf(typed)) {
     const { revision } = await currentFacts(name)
-    // The person has gone on.
+    // The user has navigated elsewhere in the meantime.
     if (place.value.prefix !== typed) return true
     if (revision === 0) continue
     go({ view: 'keys', prefix: parentOf(name), key: name }, { isStep: false })
@@ -37,14 +37,14 @@ async function openNamed(typed: KeyName): Promise<boolean> {
   return false
 }
 
-/** Enter opens the key that was typed, or leads to those that begin with it. */
+/** Handles Enter in the prefix input: opens the key if it exists, then focuses the list. */
 const jump = (typed: KeyName): void => {
   openNamed(typed)
     .then(() => focusList())
     .catch((error: unknown) => tell(messageOf(error), { isError: true }))
 }
 
-/** A link may have the name of a key in the place of a folder. */
+/** Opens the key when a link has a key name in the prefix position. */
 function useLinks(): void {
   useEffect(() => {
     const follow = (): void => {
@@ -63,7 +63,7 @@ const isEmptyStore = ({ prefix, text, rows, failure }: Listing): boolean =>
 export function Keys() {
   const { prefix, key, isPast = false } = useStore(place)
   const [text, setText] = useState('')
-  /** The beginning of the name of a new key, while there is one. */
+  /** The initial name of the key being created. Undefined if no key is being created. */
   const [created, create] = useState<KeyName>()
   const listing = useListing(prefix, text)
   useLinks()
@@ -113,7 +113,7 @@ export function Keys() {
   `
 }
 
-/** The value before the present one. */
+/** Returns the value that preceded the current one. */
 function usePrevious<T>(value: T): T {
   const seen = useRef({ now: value, before: value })
   if (seen.current.now !== value) seen.current = { now: value, before: seen.current.now }
@@ -200,7 +200,7 @@ interface ToolsProps {
   readonly onCreate: () => void
 }
 
-/** The prefix, which can be typed, and the search below it. */
+/** The toolbar: the prefix input, the search box, and the history and create buttons. */
 function Tools({ prefix, text, onText, onCreate }: ToolsProps) {
   const { key, isPast } = useStore(place)
   const isOpen = isPast === true && key === undefined

@@ -1,4 +1,4 @@
-// The view of changes as they happen: a watch on a prefix, which can be paused.
+// The Live view: a pausable watch on a prefix.
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { html } from '../parts/html.ts'
 import { IconButton } from '../parts/icons.ts'
@@ -12,7 +12,7 @@ import { count } from '../pure/words.ts'
 import { watch } from '../server/watch.ts'
 import type { Change } from '../server/watch.ts'
 
-/** Changes that are kept. */
+/** Maximum number of changes kept in the list. */
 const KEPT = 5_000
 
 export function Live() {
@@ -56,7 +56,7 @@ const ChangeRow = ({ change: { kind, key, revision, value, at } }: { change: Cha
   <span class="value">${value}</span>
 `
 
-/** While it is paused, changes are counted and kept, but the list stays. */
+/** While the view is paused, changes are still collected, but the displayed list is not updated. */
 function useChanges(prefix: KeyName, isPaused: boolean) {
   const [shown, setShown] = useState<{ changes: readonly Change[]; seen: number }>({ changes: [], seen: 0 })
   const [state, setState] = useState({ isLive: false, failure: '' })
@@ -81,7 +81,7 @@ function useChanges(prefix: KeyName, isPaused: boolean) {
   }, [prefix])
   useEffect(() => {
     if (isPaused) return undefined
-    // Under load there are thousands of changes a second. People read ten lists a second at most.
+    // There can be thousands of changes per second, so render at most ten times per second.
     const timer = setInterval(
       () => setShown((last) => (last.seen === seen.current ? last : { changes: newest.current, seen: seen.current })),
       100,

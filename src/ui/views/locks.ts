@@ -1,4 +1,4 @@
-// The view of locks, elections and leases: who holds them, who waits, and how long they last.
+// The Locks view: locks, elections and leases, with their holders, waiters and remaining TTLs.
 import type { ComponentChild } from 'preact'
 import { useState } from 'preact/hooks'
 import { arrival } from '../parts/arrival.ts'
@@ -42,7 +42,7 @@ interface Found {
   readonly isMore: boolean
 }
 
-/** Of each kind. More would not be read by people. */
+/** Maximum number of rows in each table. */
 const SHOWN = 500
 
 export function Locks() {
@@ -65,11 +65,11 @@ export function Locks() {
     [],
   )
   const { prefix } = useStore(place)
-  // Otherwise the page says so above all views.
+  // If the node is unreachable, the banner already reports it.
   const isAnswering = useHealth().failure === undefined
   if (found === undefined) return html`<${Page} label="Locks"><p class="empty">${failure || 'Loading …'}</p><//>`
   const { locks, leases, isMore } = found
-  // Each holder and each client in a queue has a lease without keys.
+  // Hide leases without keys, because every lock holder and waiter has one.
   const ofKeys = leases.filter(({ keyCount }) => keyCount > 0)
   return html`
     <${Page} label="Locks">

@@ -1,10 +1,10 @@
-// Login with a token, where the cluster wants one, and the account that it belongs to.
+// The login form, for clusters that require a token, and the account button in the header.
 import { useEffect, useState } from 'preact/hooks'
 import { html } from '../parts/html.ts'
 import { useStore } from '../parts/store.ts'
 import { isLoginNeeded, json, messageOf, token } from '../server/request.ts'
 
-/** The account of the token. Empty if the token is not valid. */
+/** Returns the account that the token belongs to, or an empty string if the token is invalid. */
 const readAccount = async (): Promise<string> => (await json<{ account: string }>('/v1/auth/self')).account
 
 export function Login() {
@@ -46,7 +46,7 @@ function logOut(): void {
   location.reload()
 }
 
-/** Nothing without a token. */
+/** The logout button. Renders nothing if there is no token. */
 export function Account() {
   const current = useStore(token)
   const [name, setName] = useState('')

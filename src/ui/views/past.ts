@@ -1,4 +1,4 @@
-// What the histories of a key and of a folder have in common: their changes, page by page, the line of each, and why there may be no times.
+// Shared by the key and folder histories: paginated loading, timeline rows, and the restore form.
 import type { ComponentChildren } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { html } from '../parts/html.ts'
@@ -20,7 +20,7 @@ interface Past {
 
 const LOADING: Past = { changes: [], isLoading: true, failure: '', loadMore: undefined }
 
-/** Another `version` reads the changes again. Until they are there, the last ones stay. */
+/** Loads the history, and reloads it when `version` changes. The previous changes stay visible during a reload. */
 export function usePast({ name, isKey }: PastRange, version: number): Past {
   const [past, setPast] = useState(LOADING)
   useEffect(() => {
@@ -54,7 +54,7 @@ export function usePast({ name, isKey }: PastRange, version: number): Past {
   return past
 }
 
-/** When, by whom and why. */
+/** Shows the time, author and note of a change. */
 export function OriginLine({ origin: { atMs, by, note } }: { origin: Origin }) {
   const when = atMs === undefined ? 'time unknown' : dateOf(atMs, nodeNow())
   return html`<span class="origin">
@@ -65,12 +65,12 @@ export function OriginLine({ origin: { atMs, by, note } }: { origin: Origin }) {
 
 interface LineProps {
   readonly origin: Origin
-  /** Whether the chosen way back leads past it. */
+  /** Whether the selected revert would undo this change. */
   readonly isUndone?: boolean
   readonly children?: ComponentChildren
 }
 
-/** A line of a timeline. */
+/** One row of a timeline. */
 export const PastLine = ({ origin, isUndone = false, children }: LineProps) => html`
   <span class=${isUndone ? 'step undone' : 'step'}>
     <span class="what">${children}</span>
@@ -78,7 +78,7 @@ export const PastLine = ({ origin, isUndone = false, children }: LineProps) => h
   </span>
 `
 
-/** Until the upgrade is finished, changes have neither times nor authors. */
+/** Explains that changes have no times or authors until the cluster upgrade is finished. */
 export function Untimed() {
   const { cluster } = useHealth()
   if (hasOrigins(cluster?.clusterVersion)) return null
@@ -93,7 +93,7 @@ interface NoteProps {
   readonly onNote: (note: string) => void
 }
 
-/** A field for the reason of a write, where the store can keep it. */
+/** An input for the note of a write. It is hidden if the cluster cannot record notes. */
 export function NoteInput({ note, onNote }: NoteProps) {
   if (!hasOrigins(useHealth().cluster?.clusterVersion)) return null
   return html`<input
@@ -111,11 +111,11 @@ export function NoteInput({ note, onNote }: NoteProps) {
 interface RestoreProps {
   readonly text: string
   readonly isDisabled?: boolean
-  /** Resolves when the order is over. */
+  /** Resolves when the restore has succeeded or failed. */
   readonly onRestore: (note: string) => Promise<void>
 }
 
-/** A button, and a field for the reason. */
+/** The restore button, with an input for the note. */
 export function Restore({ text, isDisabled = false, onRestore }: RestoreProps) {
   const [note, setNote] = useState('')
   const [isBusy, setBusy] = useState(false)

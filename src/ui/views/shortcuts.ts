@@ -1,4 +1,4 @@
-// The keys of the keyboard that work everywhere, and the list of all of them.
+// Global keyboard shortcuts, and the dialog that lists all shortcuts.
 import { useEffect } from 'preact/hooks'
 import { Dialog } from '../parts/dialog.ts'
 import { html } from '../parts/html.ts'
@@ -18,7 +18,7 @@ const KEYS = [
   ['?', 'This list'],
 ] as const
 
-/** For a name or a value: there these keys are letters. */
+/** True for text inputs, in which single-key shortcuts are disabled. */
 const isField = (element: HTMLElement): boolean =>
   element.isContentEditable || element.matches('input:not([type=file]), textarea, select')
 
@@ -31,7 +31,7 @@ export function useShortcuts({ onHelp, onJump }: Orders): void {
   useEffect(() => {
     const onKeyDown = (event: KeyboardEvent): void => {
       const { key, ctrlKey, metaKey, altKey } = event
-      // A dialog is answered first.
+      // Shortcuts are disabled while a dialog is open.
       const isAsked = document.querySelector('dialog[open]') !== null
       if (isCommand(event) && key.toLowerCase() === 'k') {
         event.preventDefault()

@@ -1,4 +1,4 @@
-// What must be said wherever one is: how the cluster is, and whether what the page shows is still true.
+// Status shown on every view: the cluster's health, and warnings when the displayed data is out of date.
 import type { ComponentChildren } from 'preact'
 import { clock } from '../parts/clock.ts'
 import { html } from '../parts/html.ts'
@@ -8,15 +8,15 @@ import { duration, summarize } from '../pure/words.ts'
 import type { Health } from '../pure/words.ts'
 import { staleness, useHealth } from '../server/health.ts'
 
-/** Around the open view. What is old looks old. */
+/** Wraps the active view, and dims it while the node is unreachable. */
 export const Main = ({ children }: { children?: ComponentChildren }) =>
   html`<main class=${useHealth().failure === undefined ? '' : 'old'}>${children}</main>`
 
-/** How the cluster is, in a few words that lead to its view. */
+/** A short summary of the cluster's health that links to the Cluster view. */
 export function State() {
   const { isCurrent, failure, ageMs, status, cluster } = useHealth()
   if (failure !== undefined) return html`<${StateLink} health="bad" text=${`No answer for ${duration(ageMs)}`} />`
-  // The page has just been opened, or the browser has slept.
+  // There is no current data yet, because the page has just loaded or the tab was suspended.
   if (!isCurrent || status === undefined) return html`<span class="state"></span>`
   if (cluster === undefined)
     return html`<${StateLink}
@@ -31,7 +31,10 @@ const StateLink = ({ health, text, title = text }: { health: Health; text: strin
   <a class="state" href="#/cluster/" title=${title}><i class=${`dot ${health}`}></i><span>${text}</span></a>
 `
 
-/** Screen readers are told the first sentence, and not each new age. */
+/**
+ * Warns that the node is unreachable or has no quorum. Only the first sentence is an alert, so that screen readers do
+ * not announce every update of the age.
+ */
 export function Banner() {
   const { failure, ageMs, status, cluster } = useHealth()
   const stale = useStore(staleness)

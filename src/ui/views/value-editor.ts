@@ -1,4 +1,5 @@
-// A value as text, JSON or hexadecimal. A large one is shown in part until it is asked for.
+// Displays and edits a value as text, JSON or hexadecimal. A large value is truncated until the user asks for all of
+// it.
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import type { CodeEditor } from '../parts/code-editor.ts'
 import { Editor } from '../parts/editor.ts'
@@ -10,37 +11,37 @@ import { size } from '../pure/words.ts'
 
 type Mode = 'Text' | 'JSON' | 'Hex'
 
-/** Bytes that are shown of a larger value. */
+/** Number of bytes displayed of a truncated value. */
 const PART = 65_536
-/** Values above this size are shown in part. Bytes. */
+/** Values larger than this many bytes are truncated. */
 const WHOLE_MAX = 131_072
 
-/** What the panel around it needs to save the value. */
+/** The interface through which the enclosing panel saves the value. */
 export interface ValueHandle {
-  /** What the store has to keep: exactly the given bytes unless a person changed the text. */
+  /** Returns the bytes to store. They are exactly the original bytes unless the user changed the text. */
   readonly bytes: () => Uint8Array<ArrayBuffer>
   readonly fault: () => Fault | undefined
   readonly markSaved: () => void
 }
 
 interface Props {
-  /** Another id shows another value. */
+  /** The editor is recreated when the id changes. */
   readonly id: string
   readonly value: Uint8Array<ArrayBuffer>
   readonly contentType: string
-  /** In the store, if `value` is not saved yet. */
+  /** The stored value, if `value` is an unsaved draft. */
   readonly saved?: Uint8Array | undefined
-  /** The value of somebody else, to compare with. */
+  /** The conflicting value from another client, to diff against. */
   readonly theirs?: Uint8Array | undefined
   readonly onEdited: (isEdited: boolean) => void
   readonly onHandle: (handle: ValueHandle) => void
   readonly onDownload: () => void
 }
 
-/** What is shown and typed, and how the panel gets at it. */
+/** Holds the text and display mode, and exposes them to the panel through `onHandle`. */
 function useValue({ value, contentType, onEdited, onHandle }: Props) {
   const given = useMemo(() => decodeText(value), [value])
-  /** With the edits that were made before the mode changed. */
+  /** The text, including edits made before the last mode switch. */
   const [text, setText] = useState(given)
   const [isWhole, setWhole] = useState(value.length <= WHOLE_MAX)
   const [mode, setMode] = useState<Mode>(() => modeOf(text, contentType, isWhole))
@@ -48,12 +49,12 @@ function useValue({ value, contentType, onEdited, onHandle }: Props) {
   const editor = useRef<CodeEditor | undefined>(undefined)
   const timer = useRef<ReturnType<typeof setTimeout> | undefined>(undefined)
   const isTyped = mode !== 'Hex' && isWhole
-  /** JSON opens with its members on lines. */
+  /** JSON without its own indentation is pretty-printed for display. */
   const layOutFor = (one: string | undefined): string | undefined =>
     one === undefined || mode !== 'JSON' || !isTyped || hasLayout(one) ? one : layOut(one)
   const laidOut = useMemo(() => layOutFor(text), [text, mode, isTyped])
 
-  /** What nobody changed is as it came, whatever its layout on the page. */
+  /** Returns the current text. If it is unedited, returns the original rather than the pretty-printed form. */
   const current = (): string | undefined => {
     const now = isTyped ? editor.current?.text : undefined
     return now === undefined || now === laidOut ? text : now
@@ -154,7 +155,7 @@ interface JsonStateProps {
   readonly editor: () => CodeEditor | undefined
 }
 
-/** Says where the text stops being JSON, or offers to change its layout. */
+/** Shows the location of a JSON syntax error or, if there is none, the Format and Compact buttons. */
 function JsonState({ fault, text, editor }: JsonStateProps) {
   if (fault === undefined)
     return html`

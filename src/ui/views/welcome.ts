@@ -1,4 +1,4 @@
-// What an empty store shows: the first thing to do.
+// The welcome screen of an empty store, which shows how to create the first key.
 import { Command } from '../parts/command.ts'
 import { html } from '../parts/html.ts'
 import { NODE } from '../server/request.ts'
