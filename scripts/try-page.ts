@@ -1,5 +1,5 @@
-// Tries the web page in a real browser, behind a gateway that serves it below a path: all views, on a cluster under load that loses its leader,
-// its quorum, and all nodes.
+// Tests the web UI in a real browser, behind a reverse proxy that serves it under a path prefix. It exercises every
+// view on a loaded cluster that loses its leader, then its quorum, and finally all nodes.
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { chromium } from 'playwright-core'
@@ -67,13 +67,13 @@ async function take(steps: Steps, visit: Visit, faults: readonly string[]): Prom
 const executablePath = findBrowser()
 const cluster = await RealCluster.start()
 const client = new Client({ endpoints: cluster.urls, timeoutMs: 60_000 })
-// Without these flags Chromium looks for updates of its own.
+// These flags stop Chromium from checking for updates.
 const args = ['--disable-background-networking', '--disable-component-update', '--disable-sync', '--no-first-run']
 const browser = await chromium.launch({ executablePath, args })
 await using gateway = await openGateway(cluster.node('n1').url)
 const url = `${gateway.url}/store/`
 try {
-  // The page must not lose its own node, except where a step wants it.
+  // The node that serves the UI must stay up unless a step stops it deliberately.
   const leader = await cluster.leader()
   if (leader.name === 'n1') await leader.http('POST', '/v1/leader/transfer')
   const page = await browser.newPage()

@@ -1,18 +1,18 @@
-// What the store of the trial has, and who writes to it meanwhile.
+// The test data and the background write load.
 import type { Client } from '../../src/client/index.ts'
 
 export const HOSTILE = '<img src=x onerror=alert(1)>'
-/** Line ends of three kinds, and spaces that a careless editor would remove. */
+/** Three kinds of line endings, and trailing spaces that a careless editor would remove. */
 export const MIXED = 'a \nb\r\n\tc\rd  \n\n'
 const LARGE = 'x'.repeat(99).concat('\n').repeat(10_486).slice(0, 1_048_576)
 export const ODD_JSON = '{"n":12345678901234567890.10,"n":-0}'
 
-/** Writes all the time until the function that it returns is called. */
+/** Writes continuously until the returned function is called. */
 export function load(client: Client): () => Promise<void> {
   const ending = new AbortController()
   const run = async (): Promise<void> => {
     for (let number = 0; !ending.signal.aborted; number++)
-      // Some fail while there is no quorum.
+      // Some writes fail while there is no quorum.
       await Promise.allSettled([client.put(`load/${number % 100}`, String(number)), client.get('load/1')])
   }
   const running = Promise.all([run(), run(), run(), run()])

@@ -1,4 +1,4 @@
-// Steps that change values, and bring earlier ones back.
+// Steps that edit values and restore earlier ones.
 import assert from 'node:assert/strict'
 import { until } from '../../test/support/real-cluster.ts'
 import { MIXED, ODD_JSON } from './content.ts'
@@ -15,7 +15,7 @@ export const EDITING: Steps = {
   async 'opens JSON formatted, and saves it as it is left, with its numbers and its lease'(visit) {
     await visit.open('#/keys/values/?key=values/json')
     await visit.page.locator('.cm-line', { hasText: /^ {2}"n": 12345678901234567890\.10,$/ }).waitFor()
-    // Nothing was changed yet.
+    // Nothing has been edited yet.
     await visit.page.locator('button[aria-disabled=true]', { hasText: 'Save' }).waitFor()
     await visit.type(' ')
     await visit.button('Save').click()
@@ -50,7 +50,7 @@ export const EDITING: Steps = {
       [await visit.value('folder/size'), await visit.value('folder/count'), await visit.value('folder/new')],
       ['good', 'bad', undefined],
     )
-    // The latest change is now the restoration itself.
+    // The latest change is now the restore itself.
     await changes.getByRole('option', { name: '3 keys: ' }).waitFor()
   },
 

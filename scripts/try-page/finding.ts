@@ -1,4 +1,4 @@
-// Steps that find keys, by pointer, keyboard and name.
+// Steps that find keys with the mouse, the keyboard and the search.
 import assert from 'node:assert/strict'
 import { HOSTILE } from './content.ts'
 import type { Steps } from './visit.ts'
@@ -10,7 +10,7 @@ export const FINDING: Steps = {
     await visit.sees('version 1')
     await visit.open('#/keys/many/')
     await visit.sees(/^1,000 here/)
-    // The longest time between two frames, while the page searches.
+    // Measures the longest gap between two frames during a search.
     await visit.page.evaluate(`{
       let last = performance.now()
       globalThis.longest = 0
@@ -18,7 +18,7 @@ export const FINDING: Steps = {
       requestAnimationFrame(frame)
     }`)
     await visit.page.getByPlaceholder('Find').fill('007777')
-    // It is there long before the search has seen all keys.
+    // The result appears long before the search has scanned all keys.
     await visit.page.getByRole('option', { name: '0007777' }).waitFor()
     const longest = Number(await visit.page.evaluate('longest'))
     assert(longest < 1_000, `the page stood still for ${Math.round(longest)} ms`)
@@ -33,7 +33,7 @@ export const FINDING: Steps = {
     await page.keyboard.press('Escape')
     await page.keyboard.press('1')
     await page.getByRole('option', { name: 'values/' }).waitFor()
-    // Into the last folder, to its last key, into the editor, back to the list, and up.
+    // Enter the last folder, open its last key, focus the editor, return to the list, and go up.
     for (const key of ['End', 'Enter']) await page.keyboard.press(key)
     await page.getByRole('option', { name: 'mixed' }).waitFor()
     for (const key of ['End', 'Enter']) await page.keyboard.press(key)
@@ -68,7 +68,7 @@ export const FINDING: Steps = {
     const jump = async (text: string): Promise<void> => {
       await page.keyboard.press('Control+k')
       await page.keyboard.type(text)
-      // Before anything is found.
+      // Press Enter before any result has arrived.
       await page.keyboard.press('Enter')
     }
     await jump('MIXED val')

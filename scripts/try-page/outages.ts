@@ -1,4 +1,4 @@
-// Steps that look at the cluster while members fail.
+// Steps that inspect the cluster while members fail.
 import assert from 'node:assert/strict'
 import { until } from '../../test/support/real-cluster.ts'
 import type { Steps } from './visit.ts'

@@ -1,4 +1,4 @@
-// A visit to the web page in Chromium: what steps do and see, and what must never happen.
+// A Chromium session with the web UI: helpers for the steps, and checks for errors that must never occur.
 import { accessSync, constants } from 'node:fs'
 import { delimiter, join } from 'node:path'
 import { env } from 'node:process'
@@ -15,18 +15,21 @@ export function findBrowser(): string {
         accessSync(path, constants.X_OK)
         return path
       } catch {
-        // Not in this folder.
+        // The browser is not in this directory; try the next one.
       }
     }
   throw new Error('there is no Chromium on PATH; on Debian: apt-get install chromium')
 }
 
-/** Everything that must never happen on this page, which is at `address`. */
+/**
+ * Collects everything that must never happen on the page at `address`, such as script errors and requests to other
+ * hosts.
+ */
 export function watchFor(page: Page, address: string): string[] {
   const faults: string[] = []
   page.on('pageerror', (error) => faults.push(`an error: ${error.stack ?? error.message}`))
   page.on('dialog', (dialog) => {
-    // Other dialogs would come from the hostile key.
+    // Any other dialog would be caused by the key that contains HTML.
     if (dialog.type() !== 'beforeunload') faults.push(`a dialog: ${dialog.message()}`)
     void dialog.accept()
   })
@@ -51,11 +54,11 @@ export class Visit {
     this.client = client
   }
 
-  /** The part of an address behind #. */
+  /** Navigates to a URL fragment. */
   async open(place: string): Promise<void> {
     await this.page.evaluate(`location.hash = ${JSON.stringify(place)}`)
     const key = /[?&]key=([^&]*)/.exec(place)?.[1]
-    // Until then the editor is that of the last key.
+    // Until then, the editor still shows the previous key.
     if (key !== undefined) await this.page.getByRole('heading', { name: key, exact: true }).waitFor()
   }
 
@@ -63,7 +66,7 @@ export class Visit {
     await this.page.getByText(text).first().waitFor({ timeout: 60_000 })
   }
 
-  /** The label of what has the focus of the keyboard. */
+  /** Returns the label of the focused element. */
   async focus(): Promise<string | null> {
     return this.page.locator(':focus').getAttribute('aria-label')
   }
@@ -72,7 +75,7 @@ export class Visit {
     return this.page.getByRole('button', { name, exact: true })
   }
 
-  /** Types at the beginning of the open value. */
+  /** Types at the start of the open value. */
   async type(text: string): Promise<void> {
     await this.page.locator('.cm-content').click()
     await this.page.keyboard.press('Control+Home')

@@ -1,4 +1,4 @@
-// A server over a node in memory, which is asked with and without tokens.
+// A server on an in-memory node, with helpers for requests with and without tokens.
 import pino from 'pino'
 import { buildApp } from '../../src/http/app.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
@@ -18,10 +18,10 @@ export async function openAccounts(options = {}) {
   await server.ready()
 
   const bench = {
-    /** The token of the administrator, once there is one. */
+    /** The administrator's token, once it has been created. */
     admin: '',
 
-    /** With the administrator's token by default; '' sends none. */
+    /** Sends the administrator's token by default. An empty string sends no token. */
     async ask(method, url, { token = bench.admin, body, headers = {} } = {}) {
       const authorization = token === '' ? {} : { authorization: `Bearer ${token}` }
       const isPlain = body === undefined || typeof body === 'string' || Buffer.isBuffer(body)

@@ -1,4 +1,4 @@
-// Second requests: no request, refusal or stream may disturb the next one on its connection or use up a limit.
+// Connection reuse: no request, error or stream may affect the next request on its connection or leak a slot.
 import { expect, it } from 'vitest'
 import { HTTP_LIMITS } from '../../src/http/limits.ts'
 import { eventually, expectProblem, listenBench } from './harness.ts'
@@ -6,7 +6,7 @@ import { eventually, expectProblem, listenBench } from './harness.ts'
 const HOST = 'Host: localhost\r\n'
 const LINES = `GET /v1/kv HTTP/1.1\r\n${HOST}Accept: application/x-ndjson\r\n\r\n`
 
-it('a connection carries one stream after the other', async () => {
+it('a connection can carry several streams in sequence', async () => {
   const { connect, app } = await listenBench()
   await app.server.inject({ method: 'PUT', url: '/v1/kv/a', payload: 'x' })
   const connection = await connect()
@@ -17,7 +17,7 @@ it('a connection carries one stream after the other', async () => {
   }
 })
 
-it('a body is asked for with 100 Continue each time, and a refusal instead of it ends the connection', async () => {
+it('sends 100 Continue for each body, and closes the connection if it sends an error instead', async () => {
   const { connect, node } = await listenBench()
   const connection = await connect()
   const put = (target: string): void =>
@@ -28,14 +28,14 @@ it('a body is asked for with 100 Continue each time, and a refusal instead of it
     connection.send(value)
     expect((await connection.answer()).status).toBeLessThan(300)
   }
-  // Whether the client sends the body all the same cannot be told: it must not be taken for the next request.
+  // The client may send the body anyway, and it must not be parsed as the next request.
   put('/v1/kv/a?nonsense')
   expectProblem(await connection.answer(), 400, 'BAD_PARAMETER')
   await connection.closed()
   expect(node.writes).toHaveLength(2)
 })
 
-it('JSON that is refused leaves its connection as it was', async () => {
+it('a rejected JSON body leaves the connection usable', async () => {
   const { connect } = await listenBench()
   const connection = await connect()
   const grant = (body: string, headers = ''): void =>
@@ -48,7 +48,7 @@ it('JSON that is refused leaves its connection as it was', async () => {
   }
 })
 
-it('a place among the connections is free again when its client has gone', async () => {
+it('a connection slot is released when the client disconnects', async () => {
   const { app, connect } = await listenBench()
   app.server.server.maxConnections = 1
   const ask = `GET /v1/kv/a HTTP/1.1\r\n${HOST}\r\n`
@@ -63,5 +63,5 @@ it('a place among the connections is free again when its client has gone', async
   }
 })
 
-/** Node counts them itself, those on the fast lane too. */
+/** Node counts all connections, including those on the fast path. */
 const connections = (server: object): number => (server as { readonly _connections: number })._connections

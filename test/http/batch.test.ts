@@ -1,4 +1,4 @@
-// Batches over HTTP, compaction and the digest; and that every refusal of the state machine has a row in the error table.
+// Batches, compaction and the digest over HTTP. Also checks that every state machine rejection is in the error table.
 import { describe, expect, it } from 'vitest'
 import { decodeBatchResponse, encodeBatchRequest } from '../../src/api/batch-codec.ts'
 import type { BatchItem } from '../../src/api/batch-codec.ts'
@@ -36,7 +36,7 @@ const many = (command: ClientCommand, count: number): Buffer =>
   encodeBatchRequest(Array.from({ length: count }, () => command))
 
 describe('a batch', () => {
-  it('has an answer for each command, in order, errors among them', async () => {
+  it('returns a result or an error for each command, in order', async () => {
     const bench = openBench()
     bench.node.script = (command) =>
       command.op === 'put' && command.key === 'b'
@@ -61,7 +61,7 @@ describe('a batch', () => {
     expect(bench.node.writes.map(({ timeoutMs }) => timeoutMs)).toEqual([1_000, 1_000, 1_000])
   })
 
-  it('may ask for so many values, which wait in memory for the last answer, and for no more', async () => {
+  it('is limited in the number of values that it can return', async () => {
     const bench = openBench()
     const get = { op: 'get', limit: 1_000, range: { from: '', to: undefined }, reverse: false } as const
     const read = { ...get, keysOnly: false, countOnly: false }
@@ -76,7 +76,7 @@ describe('a batch', () => {
     expect((await send(bench, many({ ...taking, once }, 65))).statusCode).toBe(200)
   })
 
-  it('reads keys in place, each as fresh as it asks, beside writes', async () => {
+  it('mixes reads with writes, each read at its requested consistency', async () => {
     const bench = openBench()
     bench.node.leaseInfos.push({ lease: LEASE, ttlMs: 30_000, remainingMs: 20_000, keys: ['a'] })
     const leased = { ...(put('a') as ClientCommand & { op: 'put' }), lease: LEASE }
@@ -103,7 +103,7 @@ describe('a batch', () => {
     expect(bench.node.writes.map(({ command }) => command.op)).toEqual(['put', 'put'])
   })
 
-  it('answers reads that fail with errors that changed nothing', async () => {
+  it('reports failed reads as not applied', async () => {
     const bench = openBench()
     bench.node.failure = new QuorateError('LEADERSHIP_LOST', 'Gone.')
     const answer = await send(bench, encodeBatchRequest([read('a')]))
@@ -111,7 +111,7 @@ describe('a batch', () => {
     expect(error).toMatchObject({ kind: 'error', code: 'LEADERSHIP_LOST', outcome: 'not-applied', detail: 'Gone.' })
   })
 
-  it('leaves out the reads that there is no room for, but never all', async () => {
+  it('omits reads that do not fit, but never all of them', async () => {
     const bench = openBench()
     const large = {
       ...(put('large') as ClientCommand & { op: 'put' }),
@@ -124,7 +124,7 @@ describe('a batch', () => {
     expect(kinds).toEqual(['read', 'read', 'read', 'left-out', 'read', 'left-out'])
   })
 
-  it('is refused whole when it is not one', async () => {
+  it('is rejected as a whole if it is malformed', async () => {
     const bench = openBench()
     const good = encodeBatchRequest([put('a')])
     for (const body of [
@@ -152,7 +152,7 @@ describe('a batch', () => {
 const post = (bench: Bench, payload: string) => bench.app.server.inject({ method: 'POST', url: '/v1/compact', payload })
 
 describe('compaction', () => {
-  it('forgets the history below a revision', async () => {
+  it('removes the history below a revision', async () => {
     const bench = openBench()
     const answer = await post(bench, '{"revision":1}')
     expect([answer.statusCode, answer.json()]).toEqual([200, { compactRevision: 1 }])
@@ -168,7 +168,7 @@ describe('compaction', () => {
 })
 
 describe('the digest', () => {
-  it('comes with the applied index that it belongs to', async () => {
+  it('includes the applied index at which it was computed', async () => {
     const { app } = openBench()
     const answer = { digest: '00000000000000cd', appliedIndex: 7, revision: 1, version: 1 }
     expect((await app.server.inject('/v1/digest')).json()).toEqual(answer)
@@ -176,8 +176,8 @@ describe('the digest', () => {
   })
 })
 
-describe('a refusal by the state machine', () => {
-  it.each(Object.entries(REFUSALS))('%s is a problem with a row of the table', async (reason, { code, detail }) => {
+describe('a rejection by the state machine', () => {
+  it.each(Object.entries(REFUSALS))('%s maps to a code in the error table', async (reason, { code, detail }) => {
     const bench = openBench()
     bench.node.script = () => ({ kind: 'refused', revision: 5, reason: reason as keyof typeof REFUSALS })
     const answer = await bench.app.server.inject({ method: 'PUT', url: '/v1/kv/a', payload: 'x' })

@@ -1,4 +1,5 @@
-// Settings beside a busy counter: their last values can be read, compared and put back, however far the counter has pushed the history.
+// The retained versions of a setting can be read, compared and restored even after a busy counter has caused the
+// history to be compacted.
 import { describe, expect, it, onTestFinished } from 'vitest'
 import pino from 'pino'
 import { Value } from 'typebox/value'
@@ -32,7 +33,7 @@ async function openStore() {
   }
   const post = async (url, document) => (await ask('POST', url, JSON.stringify(document))).json()
   const meta = () => cluster.states.get('n1').current.meta
-  /** Counts until the history begins behind `revision`, and waits for the removal of what is before. */
+  /** Increments the counter until the history starts after `revision`, and waits until older entries are removed. */
   const countPast = async (revision) => {
     while (meta().compactRevision <= revision) {
       for (let count = 0; count < 60; count++) await ask('POST', '/v1/kv/hits?add=1')
@@ -43,7 +44,7 @@ async function openStore() {
   return { cluster, ask, get, post, meta, countPast }
 }
 
-/** The revisions of a color that was changed five times at once. */
+/** The revisions of a key that was changed five times in quick succession. */
 async function paintedStore() {
   const store = await openStore()
   const revisions = {}
@@ -56,8 +57,8 @@ async function paintedStore() {
   return { ...store, revisions }
 }
 
-describe('a setting beside a counter', () => {
-  it('shows all of its changes', async () => {
+describe('a setting next to a busy counter', () => {
+  it('lists all of its changes', async () => {
     const { get, revisions } = await paintedStore()
     const { changes } = await get('/v1/history?key=config/color&values', HistoryAnswer)
     expect(changes.map(({ value }) => value)).toEqual(['gold', 'pink', 'blue', 'green', 'red'])
@@ -71,7 +72,7 @@ describe('a setting beside a counter', () => {
     } while (cursor !== undefined)
     expect(paged).toEqual(['10', 'gold', 'pink', 'blue', 'green', 'red'])
   })
-  it('can be read as it was at each revision and time', async () => {
+  it('can be read at every revision and time', async () => {
     const { ask, get, revisions } = await paintedStore()
     for (const color of Object.keys(revisions))
       expect((await ask('GET', `/v1/kv/config/color?at=r${revisions[color]}`)).payload).toBe(color)
@@ -82,7 +83,7 @@ describe('a setting beside a counter', () => {
     expect((await ask('GET', `/v1/kv/config/color?at=${changes[0].modifiedAt}`)).payload).toBe('gold')
   })
 
-  it('can be compared and put back, alone and with its folder', async () => {
+  it('can be diffed and reverted, individually and by prefix', async () => {
     const { ask, get, post, revisions } = await paintedStore()
     const { keys } = await get(`/v1/diff?key=config/color&since=r${revisions.blue}`, DiffAnswer)
     expect(keys).toMatchObject([{ before: { value: 'blue' }, after: { value: 'gold' } }])
@@ -100,7 +101,7 @@ describe('a setting beside a counter', () => {
     expect((await ask('GET', '/v1/kv/config/color')).payload).toBe('red')
   })
 
-  it('is forgotten by order', async () => {
+  it('loses its history on an explicit compaction', async () => {
     const { ask, get, meta, post, revisions, cluster } = await paintedStore()
     const { revision } = meta()
     expect(await post('/v1/compact', { revision })).toEqual({ compactRevision: revision })

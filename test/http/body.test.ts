@@ -1,4 +1,4 @@
-// Bodies that arrive in pieces are read within the memory budget.
+// Request bodies that arrive in several chunks are read within the memory budget.
 import { PassThrough } from 'node:stream'
 import { describe, expect, it } from 'vitest'
 import { QuorateError } from '../../src/api/errors.ts'
@@ -9,7 +9,7 @@ import { eventually } from './harness.ts'
 
 type RawRequest = Parameters<BodyReader['read']>[0]
 
-/** What the reader needs of a request: its stream and its headers. */
+/** The parts of a request that the reader uses: its stream and its headers. */
 const request = (headers: Record<string, string> = {}): PassThrough & RawRequest =>
   Object.assign(new PassThrough(), { headers }) as unknown as PassThrough & RawRequest
 
@@ -29,7 +29,7 @@ function upload(budget: MemoryBudget, headers: Record<string, string> = {}) {
 }
 
 describe('a body', () => {
-  it('in pieces is reserved twice, and put together', async () => {
+  it('in several chunks reserves twice its size and is reassembled', async () => {
     const budget = new MemoryBudget()
     const { raw, outcomes } = upload(budget, { 'content-length': '6' })
     raw.write('abc')
@@ -38,7 +38,7 @@ describe('a body', () => {
     await eventually(() => outcomes.map(String)).toEqual(['abcdef'])
   })
 
-  it('that breaks off releases its bytes and calls nobody', async () => {
+  it('that is truncated releases its memory and does not call back', async () => {
     const budget = new MemoryBudget()
     const { raw, outcomes } = upload(budget)
     raw.write('abc')
@@ -48,7 +48,7 @@ describe('a body', () => {
     expect(outcomes).toEqual([])
   })
 
-  it('past its limit is VALUE_TOO_LARGE, and the rest of it is thrown away', async () => {
+  it('over the limit fails with VALUE_TOO_LARGE, and the rest is discarded', async () => {
     const { raw, outcomes } = upload(new MemoryBudget())
     raw.write(Buffer.alloc(MiB))
     raw.write('x')
@@ -58,7 +58,7 @@ describe('a body', () => {
     await new Promise((resolve) => raw.once('close', resolve))
   })
 
-  it('waits for the budget, and is OVERLOADED if too many wait', async () => {
+  it('waits for the budget, and fails with OVERLOADED if too many are waiting', async () => {
     const budget = new MemoryBudget(undefined, { ...BUDGET_LIMITS, bytesMax: 2 * MiB, waitingUploadsMax: 1 })
     const [first, second, third] = [0, 1, 2].map(() => upload(budget, { 'content-length': String(MiB) }))
     for (const { raw } of [first, second, third]) raw.write('x')

@@ -1,4 +1,4 @@
-// The end of an upgrade over HTTP, and the operation that waits for it.
+// Finishing an upgrade over HTTP, and append, an operation that requires the new cluster version.
 import { describe, expect, it } from 'vitest'
 import { QuorateError } from '../../src/api/errors.ts'
 import { expectInjectedProblem, openBench } from './harness.ts'
@@ -6,7 +6,7 @@ import { expectInjectedProblem, openBench } from './harness.ts'
 describe('POST /v1/cluster/version', () => {
   const url = '/v1/cluster/version'
 
-  it('takes the version and the members that are gone, or nothing', async () => {
+  it('accepts an optional version and a list of lost members', async () => {
     const { app, node } = openBench()
     for (const payload of ['', '{}', '{"to":2,"without":["n2","n3"]}', '{"without":[]}']) {
       const answer = await app.server.inject({ method: 'POST', url, payload })
@@ -16,7 +16,7 @@ describe('POST /v1/cluster/version', () => {
     expect(node.raises).toEqual([plain, plain, { to: 2, without: ['n2', 'n3'] }, plain])
   })
 
-  it('refuses every other body, parameter and method', async () => {
+  it('rejects any other body, parameter or method', async () => {
     const { app, node } = openBench()
     const bad = ['[]', '2', '{"to":0}', '{"to":"2"}', '{"to":1.5}', '{"without":"n3"}', '{"without":[3]}']
     for (const payload of [...bad, '{"without":["a b"]}', '{"without":null}', '{"version":2}'])
@@ -26,7 +26,7 @@ describe('POST /v1/cluster/version', () => {
     expect(node.raises).toEqual([])
   })
 
-  it('answers with what the leader has against it', async () => {
+  it("returns the leader's error", async () => {
     const { app, node } = openBench()
     node.failure = new QuorateError('CONFLICT', 'n3 runs release 0.1.0: upgrade it.')
     const answer = await app.server.inject({ method: 'POST', url })
@@ -36,7 +36,7 @@ describe('POST /v1/cluster/version', () => {
 })
 
 describe('POST ?append', () => {
-  it('appends the body, under the conditions of a write', async () => {
+  it('appends the body and honors write preconditions', async () => {
     const { app, node } = openBench()
     node.script = () => ({ kind: 'put', revision: 7, isCreated: node.writes.length === 1, previous: undefined })
     const post = (parameters: string) =>
@@ -54,7 +54,7 @@ describe('POST ?append', () => {
     expect(node.writes).toHaveLength(2)
   })
 
-  it('is 409 while an upgrade is not finished', async () => {
+  it('returns 409 until the upgrade is finished', async () => {
     const { app, node } = openBench()
     node.script = () => ({ kind: 'refused', revision: 7, reason: 'upgrade-pending' })
     const answer = await app.server.inject({ method: 'POST', url: '/v1/kv/log?append', payload: 'line' })

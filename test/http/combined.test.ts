@@ -1,4 +1,5 @@
-// Features that meet in one request: each option of a write or a read reaches the node, whatever stands beside it.
+// Combinations of options in one request: every option of a write or read reaches the node, whatever other options are
+// set.
 import { describe, expect, it } from 'vitest'
 import { openBench } from './harness.ts'
 
@@ -7,11 +8,11 @@ const LEASE = '00000000000000ff'
 interface Option {
   readonly query?: string
   readonly headers?: Readonly<Record<string, string>>
-  /** What it makes of the command, or of the read. */
+  /** The fields that the option sets on the command or the read. */
   readonly means: object
 }
 
-/** One option of each group, or none: every combination. */
+/** Yields every combination of at most one option from each group. */
 function combinations(groups: readonly (readonly Option[])[]): Option[][] {
   let found: Option[][] = [[]]
   for (const group of groups)
@@ -40,12 +41,12 @@ const ONCE: readonly Option[] = [
   { headers: { 'idempotency-key': '"a b"' }, means: { once: expect.objectContaining({ key: '"a b"' }) as object } },
 ]
 
-describe('each option of a write is in its command', () => {
+describe('every write option reaches the command', () => {
   it.each([
     ['PUT', '', { op: 'put', key: 'a' }, [CONDITIONS, ENDS, PREVIOUS, FENCE, ONCE]],
     ['DELETE', '', { op: 'delete', key: 'a' }, [CONDITIONS, PREVIOUS, FENCE, ONCE]],
     ['POST', 'add=-2', { op: 'add', key: 'a', by: -2n }, [CONDITIONS, FENCE, ONCE]],
-  ] as const)('of a %s', async (method, first, command, groups) => {
+  ] as const)('for a %s', async (method, first, command, groups) => {
     const { app, node } = openBench()
     const absent = ['ttlMs', 'lease', 'fence', 'once']
     for (const options of combinations(groups)) {
@@ -53,14 +54,14 @@ describe('each option of a write is in its command', () => {
       const found = node.writes.at(-1)!.command
       const expected = Object.assign({}, command, ...options.map(({ means }) => means)) as object
       expect(found).toMatchObject(expected)
-      // No more than was asked for.
+      // No other fields are set.
       for (const member of absent) expect(member in found).toBe(member in expected)
     }
     expect(node.writes).toHaveLength(combinations(groups).length)
   })
 })
 
-it('each option of a read reaches the node', async () => {
+it('every read option reaches the node', async () => {
   const { app, node } = openBench()
   const groups: Option[][] = [
     [

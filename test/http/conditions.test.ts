@@ -1,4 +1,4 @@
-// Conditions of writes and reads: one on a write, lists on a read, and malformed tags refused on both.
+// Preconditions: a write accepts one, a read accepts lists, and both reject malformed entity tags.
 import { describe, expect, it } from 'vitest'
 import { checkReadConditions, readVerdict, writeCondition } from '../../src/http/parsing/conditions.ts'
 
@@ -19,13 +19,13 @@ const MALFORMED = [
   '**',
 ]
 
-/** `"17"`, as nginx, Apache, Jetty and others send it on. */
+/** The tag `"17"` as rewritten by nginx, Apache, Jetty and other proxies. */
 const CHANGED = ['W/"17"', '"17-gzip"', '"17-br"', '"17--gzip"', '"17;zstd"', 'W/"17-gzip"']
 
 const condition = (tags: string) => writeCondition({ 'if-match': tags }, undefined)
 
-describe('the condition of a write', () => {
-  it('is none without a header or parameter', () => {
+describe('the precondition of a write', () => {
+  it('is absent without a header or parameter', () => {
     expect(writeCondition({}, undefined)).toEqual({ kind: 'none' })
   })
 
@@ -34,13 +34,13 @@ describe('the condition of a write', () => {
     expect(writeCondition({}, 17)).toEqual({ kind: 'revision', revision: 17 })
   })
 
-  it('is that the key exists, or that it does not', () => {
+  it('can require that the key exists, or that it does not', () => {
     expect(writeCondition({ 'if-match': '*' }, undefined)).toEqual({ kind: 'exists' })
     expect(writeCondition({ 'if-none-match': '*' }, undefined)).toEqual({ kind: 'revision', revision: 0 })
     expect(writeCondition({}, 0)).toEqual({ kind: 'revision', revision: 0 })
   })
 
-  it('never holds for a well-formed tag that no revision has', () => {
+  it('never holds for a well-formed tag that is not a revision', () => {
     for (const tag of [
       '"a"',
       '""',
@@ -58,24 +58,24 @@ describe('the condition of a write', () => {
       expect(writeCondition({ 'if-match': tag }, undefined)).toEqual({ kind: 'never' })
   })
 
-  it('is that one of the listed revisions is current; other tags and empty members say nothing', () => {
+  it('accepts any listed revision, ignoring other tags and empty elements', () => {
     for (const tags of ['"17",', ' , "17"', '"17" ,\t, "17"', 'W/"a", "17", "17-gzip"'])
       expect(condition(tags)).toEqual({ kind: 'revision', revision: 17 })
     expect(condition('"1", "17","a,b"')).toEqual({ kind: 'any-revision', revisions: [1, 17] })
     expect(condition('"a", W/"b"')).toEqual({ kind: 'never' })
   })
 
-  it('is the revision in a tag that a compressing proxy has changed', () => {
+  it('accepts a tag that a compressing proxy has rewritten', () => {
     for (const tag of CHANGED) expect(condition(tag)).toEqual({ kind: 'revision', revision: 17 })
     expect(condition('W/"1", "17-gzip"')).toEqual({ kind: 'any-revision', revisions: [1, 17] })
   })
 
-  it('may stand between spaces', () => {
+  it('may be surrounded by spaces', () => {
     expect(writeCondition({ 'if-match': ' *\t' }, undefined)).toEqual({ kind: 'exists' })
     expect(writeCondition({ 'if-none-match': ' * ' }, undefined)).toEqual({ kind: 'revision', revision: 0 })
   })
 
-  it('is refused when malformed, empty, or one of two', () => {
+  it('is rejected if it is malformed, empty, or not the only one', () => {
     for (const tag of [...MALFORMED, '', ' , ', '"17", *'])
       expect(() => writeCondition({ 'if-match': tag }, undefined)).toThrow(badRequest)
     for (const tag of ['"17"', '', '17', '*, *', '"a", *'])
@@ -86,14 +86,14 @@ describe('the condition of a write', () => {
   })
 })
 
-describe('the verdict on a read', () => {
-  it('follows If-None-Match', () => {
+describe('the preconditions of a read', () => {
+  it('honor If-None-Match', () => {
     for (const tags of ['"17"', ...CHANGED, '"1", "17"', '"a,b" ,\t"17"', '*'])
       expect(readVerdict({ 'if-none-match': tags }, 17)).toBe('not-modified')
     for (const tags of ['"16"', '"1", "2"', '"\'17\'"']) expect(readVerdict({ 'if-none-match': tags }, 17)).toBe('send')
   })
 
-  it('passes over empty members, as RFC 9110 has it, and is no other for an empty list', () => {
+  it('ignore empty elements and empty lists, as RFC 9110 requires', () => {
     for (const tags of ['"17",', ',"1",,"17"', ', W/"17" ,', ' * '])
       expect(readVerdict({ 'if-none-match': tags }, 17)).toBe('not-modified')
     for (const tags of ['', ',', ' , ,']) {
@@ -103,14 +103,14 @@ describe('the verdict on a read', () => {
     }
   })
 
-  it('follows If-Match, and first', () => {
+  it('evaluate If-Match first', () => {
     for (const tags of ['"17"', ...CHANGED, '"1","17"', '*']) expect(readVerdict({ 'if-match': tags }, 17)).toBe('send')
     for (const tags of ['"16"', 'W/"16"']) expect(readVerdict({ 'if-match': tags }, 17)).toBe('precondition-failed')
     expect(readVerdict({ 'if-match': '"1"', 'if-none-match': '"17"' }, 17)).toBe('precondition-failed')
     expect(readVerdict({ 'if-match': '"17"', 'if-none-match': '"17"' }, 17)).toBe('not-modified')
   })
 
-  it('is refused for malformed tags, whether or not the key exists', () => {
+  it('reject malformed tags, whether or not the key exists', () => {
     for (const tags of MALFORMED) {
       expect(() => checkReadConditions({ 'if-match': tags })).toThrow(badRequest)
       expect(() => checkReadConditions({ 'if-none-match': tags })).toThrow(badRequest)

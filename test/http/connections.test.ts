@@ -1,4 +1,4 @@
-// Connections of clients: how many there may be, and how they end with the server. Each claim holds on the fast lane and on Node's server.
+// Client connections: the connection limit and shutdown. Each test runs on both the fast path and Node's server.
 import type { Socket } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import { describe, expect, it } from 'vitest'
@@ -22,10 +22,10 @@ async function ask(connection: RawConnection, headers: string): Promise<void> {
 
 const watch = 'GET /v1/watch HTTP/1.1\r\nHost: localhost\r\n\r\n'
 
-/** Each answer is more than the buffers of both sides hold. */
+/** Each response is larger than the socket buffers on both sides. */
 const LARGE = Buffer.alloc(16 * 1_048_576, 'v')
 
-/** A client that has asked for much and reads none of it. */
+/** Opens a client that requests a lot of data and reads none of it. */
 async function stalledClient({ node, connect }: SocketBench, headers: string): Promise<RawConnection> {
   node.entries.set('large', { ...node.entries.get('a')!, key: 'large', value: LARGE })
   const connection = await connect()
@@ -37,7 +37,7 @@ async function stalledClient({ node, connect }: SocketBench, headers: string): P
 const hasClosed = (socket: Socket): Promise<unknown> => new Promise((resolve) => socket.once('close', resolve))
 
 describe.each(WAYS)('too many connections on %s', (_way, headers) => {
-  it('end those that have been idle for longest', async () => {
+  it('cause the longest-idle connections to be closed', async () => {
     const { connect } = await listenBench({ connectionsMax: () => 3 })
     const clients = [await connect(), await connect(), await connect()] as const
     for (const client of clients) await ask(client, headers)
@@ -49,7 +49,7 @@ describe.each(WAYS)('too many connections on %s', (_way, headers) => {
     await ask(clients[0], headers)
   })
 
-  it('are refused where none is idle, until one ends, again and again', async () => {
+  it('are rejected if none is idle, and accepted again each time one closes', async () => {
     const { connect, node } = await listenBench({ connectionsMax: () => 2 })
     const watching = await connect()
     watching.send(watch)
@@ -70,8 +70,8 @@ describe.each(WAYS)('too many connections on %s', (_way, headers) => {
   })
 })
 
-describe('a limit of connections', () => {
-  it('that is lowered ends idle ones and then the oldest streams, and may be raised again', async () => {
+describe('the connection limit', () => {
+  it('when lowered, closes idle connections and then the oldest streams, and can be raised again', async () => {
     let connectionsMax = 8
     const { app, connect, logged } = await listenBench({ connectionsMax: () => connectionsMax })
     const idle = [await connect(), await connect(), await connect()]
@@ -104,11 +104,11 @@ describe('a limit of connections', () => {
       .toBe(200)
   })
 
-  it('holds for refusals as well: past theirs, connections end without a word, and later ones are told again', async () => {
+  it('also bounds pending rejections: excess connections are closed without a response', async () => {
     const { port } = await listenBench({ connectionsMax: () => 0 })
     const open = (): Promise<RawConnection> => RawConnection.open(port)
     const count = HTTP_LIMITS.refusalsMax + 8
-    // Over TLS they end before the handshake.
+    // With TLS, they are closed before the handshake.
     const opened = await Promise.allSettled(Array.from({ length: count }, open))
     const clients = opened.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []))
     const told = (await Promise.all(clients.map((client) => client.closed()))).filter((bytes) => bytes.length > 0)
@@ -119,7 +119,7 @@ describe('a limit of connections', () => {
 })
 
 describe.each(WAYS)('a client on %s', (_way, headers) => {
-  it('that reads nothing is cut off after a while', async () => {
+  it('that does not read is disconnected after a timeout', async () => {
     const bench = await listenBench()
     bench.app.server.server.keepAliveTimeout = 200
     bench.app.server.server.timeout = 200
@@ -134,7 +134,7 @@ describe.each(WAYS)('a client on %s', (_way, headers) => {
     expect(stalled.socket.bytesRead).toBeLessThan(LARGE.length)
   })
 
-  it('that reads nothing does not keep the server from closing, and requests under way are answered', async () => {
+  it('that does not read cannot block shutdown, and requests in progress complete', async () => {
     const bench = await listenBench()
     const { app, node, connect } = bench
     const writer = await connect()
@@ -155,7 +155,7 @@ describe.each(WAYS)('a client on %s', (_way, headers) => {
     stalled.close()
   })
 
-  it('that sends its next request while the server closes is told so', async () => {
+  it('that sends a request during shutdown receives an error', async () => {
     const { app, connect } = await listenBench()
     const connection = await connect()
     connection.send(get('a', headers))
@@ -176,7 +176,7 @@ describe('the address localhost', () => {
     addresses?.some(({ address }) => address === '::1'),
   )
 
-  it.runIf(hasIpv6)('is 127.0.0.1 and ::1, with the same limits, and both close with the server', async () => {
+  it.runIf(hasIpv6)('binds 127.0.0.1 and ::1, which share the limits and both close with the server', async () => {
     const { app, port } = await listenBench({}, 'localhost')
     const surplus = Array.from({ length: 101 }, (_, at) => `X-${at}: 1\r\n`).join('')
     const clients: RawConnection[] = []

@@ -1,4 +1,4 @@
-// Entries as text: the fast way writes exactly what JSON.stringify writes of the document.
+// The fast entry encoder produces exactly the same text as JSON.stringify.
 import { describe, expect, it } from 'vitest'
 import type { KeyEntry } from '../../src/api/command-results.ts'
 import { entryDocument, entryText } from '../../src/http/answers/entry-json.ts'
@@ -18,7 +18,7 @@ const entry = (fields: Partial<KeyEntry> = {}): KeyEntry => ({
   ...fields,
 })
 
-/** Bytes that mean something to JSON or to UTF-8, among some that do not. */
+/** A mix of ordinary bytes and bytes that are special in JSON or UTF-8. */
 const PARTS = [
   'a',
   ' ',
@@ -45,13 +45,13 @@ const originAt = (prng: Prng): Origin => ({
   note: '',
 })
 
-describe('an entry as text', () => {
-  it.each(PARTS)('is the document as JSON with %j in its key and its value', (part) => {
+describe('the fast entry encoder', () => {
+  it.each(PARTS)('matches JSON.stringify with %j in the key and the value', (part) => {
     const of = entry({ key: `a${part}`, value: Buffer.from(`b${part}c`, 'latin1') })
     expect(entryText(of)).toBe(JSON.stringify(entryDocument(of)))
   })
 
-  it('is the document as JSON whatever the entry is', () => {
+  it('matches JSON.stringify for arbitrary entries', () => {
     const prng = new Prng(SEED)
     for (let round = 0; round < 2_000; round++) {
       const of = entry({

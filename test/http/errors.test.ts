@@ -1,4 +1,4 @@
-// The error table over HTTP: each code arrives as a problem document that tells the truth about what happened.
+// The error table over HTTP: each code produces a problem document with the correct status and outcome.
 import { describe, expect, it } from 'vitest'
 import { ERRORS, QuorateError } from '../../src/api/errors.ts'
 import type { ErrorCode } from '../../src/api/errors.ts'
@@ -7,8 +7,8 @@ import { expectInjectedProblem, openBench } from './harness.ts'
 
 const codes = Object.keys(ERRORS) as ErrorCode[]
 
-describe('an error of the node', () => {
-  it('has the status, the outcome and the members of its code, on writes', async () => {
+describe('an error from the node', () => {
+  it('has the status, outcome and fields of its code on a write', async () => {
     const { app, node } = openBench()
     for (const code of codes) {
       node.failure = new QuorateError(code, 'For a test.', { details: { compactRevision: 7 } })
@@ -24,7 +24,7 @@ describe('an error of the node', () => {
     }
   })
 
-  it('is not-applied on reads, whatever the code', async () => {
+  it('is always not-applied on a read', async () => {
     const { app, node } = openBench()
     for (const code of codes) {
       node.failure = new QuorateError(code, 'For a test.', { outcome: 'unknown' })
@@ -33,14 +33,14 @@ describe('an error of the node', () => {
     }
   })
 
-  it('keeps the outcome that the node knows better than the table', async () => {
+  it('keeps an outcome that the node has set explicitly', async () => {
     const { app, node } = openBench()
     node.failure = new QuorateError('SHUTTING_DOWN', 'Already proposed.', { outcome: 'unknown' })
     const answer = await app.server.inject({ method: 'DELETE', url: '/v1/kv/a' })
     expect(expectInjectedProblem(answer, 503, 'SHUTTING_DOWN').outcome).toBe('unknown')
   })
 
-  it('may say itself when to try again', async () => {
+  it('can specify its own retry delay', async () => {
     const { app, node } = openBench()
     node.failure = new QuorateError('OVERLOADED', 'Wait.', { details: { retryAfterMs: 2_500 } })
     const answer = await app.server.inject({ method: 'PUT', url: '/v1/kv/a' })
@@ -48,7 +48,7 @@ describe('an error of the node', () => {
     expect(answer.headers['retry-after']).toBe('3')
   })
 
-  it('that nobody foresaw is INTERNAL, logged, and tells the caller nothing', async () => {
+  it('that is unexpected is logged and returned as INTERNAL without details', async () => {
     const { app, node, logged } = openBench()
     node.read = () => {
       throw new Error('secret at /src/somewhere.ts')
@@ -62,7 +62,7 @@ describe('an error of the node', () => {
     expect(logged.filter((line) => line['msg'] === 'a request failed')).toHaveLength(2)
   })
 
-  it('that is a broken claim of the node about itself is not kept within the request', async () => {
+  it('that is a failed assertion is escalated beyond the request', async () => {
     const broken: Error[] = []
     const { app, node } = openBench({ onBrokenClaim: (error) => broken.push(error) })
     node.read = () => assert(false, 'one is two')
@@ -73,7 +73,7 @@ describe('an error of the node', () => {
     expect(broken.map((error) => error.message)).toEqual(['one is two', 'two is three'])
   })
 
-  it('is answered without a leader named when there is none', async () => {
+  it('omits the leader header if there is no leader', async () => {
     const { app, node } = openBench()
     node.leaderName = undefined
     node.failure = new QuorateError('NO_LEADER', 'There is no leader.')
@@ -84,7 +84,7 @@ describe('an error of the node', () => {
 })
 
 describe('the router', () => {
-  it('answers unknown paths as problems, whatever the method and the body', async () => {
+  it('returns a problem document for an unknown path, for any method and body', async () => {
     const { app } = openBench()
     for (const url of ['/x', '/v1', '/v1/kv2', '/v1/status/', '/v1/txn/', '/_', '/%zz', '/%ff'])
       for (const method of ['GET', 'PUT', 'POST', 'DELETE', 'PATCH', 'OPTIONS'] as const) {
@@ -94,7 +94,7 @@ describe('the router', () => {
       }
   })
 
-  it('answers wrong methods with 405 and Allow, and OPTIONS with 204', async () => {
+  it('returns 405 with Allow for an unsupported method, and 204 for OPTIONS', async () => {
     const { app, node } = openBench()
     const cases = [
       ['/v1/kv/a', 'GET, HEAD, PUT, POST, DELETE, OPTIONS', ['PATCH']],
@@ -123,7 +123,7 @@ describe('the router', () => {
 })
 
 describe('the log', () => {
-  it('has a line for each request at debug, its target still encoded, and none at info', async () => {
+  it('records each request with its encoded target at debug level, but not at info level', async () => {
     for (const level of ['info', 'debug']) {
       const { app, logged } = openBench({ level })
       await app.server.inject({ method: 'PUT', url: '/v1/kv/a%0d%0ab', payload: 'secret' })

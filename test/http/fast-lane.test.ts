@@ -1,4 +1,5 @@
-// The fast lane answers exactly as Node's server does, and a connection changes from one to the other without losing a byte.
+// The fast path sends exactly the same responses as Node's server, and no bytes are lost when a connection is handed
+// over.
 import { describe, expect, it } from 'vitest'
 import { BATCH_MEDIA_TYPE, encodeBatchRequest } from '../../src/api/batch-codec.ts'
 import type { BatchItem } from '../../src/api/batch-codec.ts'
@@ -8,14 +9,14 @@ import { eventually, expectProblem, listenBench } from './harness.ts'
 import type { SocketBench } from './harness.ts'
 
 const HOST = 'Host: localhost\r\n'
-/** A header that means nothing, and that the lane does not know. */
+/** A harmless header that the fast path does not recognize. */
 const STRANGE = 'X-Strange: 1\r\n'
 
 const get = (key: string, headers = HOST): string => `GET /v1/kv/${key} HTTP/1.1\r\n${headers}\r\n`
 const put = (key: string, value: string, headers = HOST): string =>
   `PUT /v1/kv/${key} HTTP/1.1\r\n${headers}Content-Length: ${value.length}\r\n\r\n${value}`
 
-/** Bytes as a string, one each. */
+/** A string with one character per byte. */
 const batchOf = (...items: BatchItem[]): string => Buffer.from(encodeBatchRequest(items)).toString('latin1')
 const batchPut: BatchItem = {
   op: 'put',
@@ -37,7 +38,7 @@ const batch = (body: string, query = '', headers = HOST, type: string = BATCH_ME
   `POST /v1/batch${query} HTTP/1.1\r\n${headers}Content-Type: ${type}\r\nContent-Length: ${body.length}\r\n\r\n${body}`
 
 interface LaneBench extends SocketBench {
-  /** Requests that went through Node's server. */
+  /** Requests that were handled by Node's server. */
   readonly byNode: () => number
 }
 
@@ -48,7 +49,7 @@ async function laneBench(options: Parameters<typeof listenBench>[0] = {}): Promi
   return { ...bench, byNode: () => count }
 }
 
-describe('an answer on the fast lane', () => {
+describe('a fast-path response', () => {
   it.each([
     ['of a PUT that creates', [put('a', 'x')]],
     ['of a PUT that replaces', [put('a', 'x'), put('a', 'y')]],
@@ -70,7 +71,7 @@ describe('an answer on the fast lane', () => {
     ['of a batch that has no time', [batch(BATCH, '?timeout=0ms')]],
     ['of a batch that has too much time', [batch(BATCH, '?timeout=9999999ms')]],
     ['of a batch that asks for too many values', [batch(batchOf(...Array.from({ length: 1_000 }, () => batchPut)))]],
-  ])('%s is the same as on Node’s way', async (_what, requests) => {
+  ])('%s is identical to that of Node’s server', async (_what, requests) => {
     const lane = await laneBench()
     const node = await laneBench()
     const onLane = await lane.connect()
@@ -87,7 +88,7 @@ describe('an answer on the fast lane', () => {
     expect([lane.byNode(), node.byNode()]).toEqual([0, requests.length])
   })
 
-  it('is the problem document of whatever the node says', async () => {
+  it('is a problem document for any error from the node', async () => {
     const { connect, node, byNode } = await laneBench()
     const connection = await connect()
     node.failure = new QuorateError('NO_LEADER', 'Nobody leads.')
@@ -101,7 +102,7 @@ describe('an answer on the fast lane', () => {
   })
 })
 
-describe('what goes to Node’s server', () => {
+describe('Node’s server takes over', () => {
   it.each([
     ['a query', 'GET /v1/kv/a?prev HTTP/1.1\r\nHost: localhost\r\n\r\n', 400],
     ['an escape', 'GET /v1/kv/%61 HTTP/1.1\r\nHost: localhost\r\n\r\n', 404],
@@ -126,10 +127,10 @@ describe('what goes to Node’s server', () => {
     ['a batch without a length', `POST /v1/batch HTTP/1.1\r\n${HOST}Content-Type: ${BATCH_MEDIA_TYPE}\r\n\r\n`, 400],
     ['a batch that is asked for', `GET /v1/batch HTTP/1.1\r\n${HOST}\r\n`, 405],
     ['another path', `GET /v1/status HTTP/1.1\r\n${HOST}\r\n`, 200],
-  ])('is %s', async (_what, request, status) => {
+  ])('for %s', async (_what, request, status) => {
     const { connect, byNode } = await laneBench()
     const connection = await connect()
-    // After a request on the lane, so that its connection changes ways.
+    // Send a fast-path request first, so that the connection is handed over.
     connection.send(get('nothing'))
     expect((await connection.answer()).status).toBe(404)
     expect(byNode()).toBe(0)
@@ -137,7 +138,7 @@ describe('what goes to Node’s server', () => {
     expect((await connection.answer()).status).toBe(status)
   })
 
-  it('is a body that comes later than its head, and everything after it on that connection', async () => {
+  it('for a body that arrives after its headers, and for all later requests on the connection', async () => {
     const { connect, node, byNode } = await laneBench()
     const connection = await connect()
     const request = put('a', 'value')
@@ -151,7 +152,7 @@ describe('what goes to Node’s server', () => {
     expect(node.entries.size).toBe(1)
   })
 
-  it('is a head that comes in pieces, wherever it is cut', async () => {
+  it('for headers that arrive in pieces, wherever they are split', async () => {
     const { connect } = await laneBench()
     const request = get('nothing')
     for (let at = 1; at < request.length; at += 7) {
@@ -165,8 +166,8 @@ describe('what goes to Node’s server', () => {
   })
 })
 
-describe('a connection on the fast lane', () => {
-  it('answers in order what was sent while a request was under way', async () => {
+describe('a fast-path connection', () => {
+  it('responds to pipelined requests in order', async () => {
     const { connect, node } = await laneBench()
     const connection = await connect()
     node.isHolding = true
@@ -180,7 +181,7 @@ describe('a connection on the fast lane', () => {
     expect(Buffer.from(node.entries.get('a')!.value).toString()).toBe('y')
   })
 
-  it('gives the answer that a client waits for who has said that it will say nothing more', async () => {
+  it('sends the pending response after the client half-closes', async () => {
     const { connect, node } = await laneBench()
     const connection = await connect()
     node.isHolding = true
@@ -192,7 +193,7 @@ describe('a connection on the fast lane', () => {
     await connection.closed()
   })
 
-  it('whose client went away leaves the server as it was', async () => {
+  it('is cleaned up when its client disconnects', async () => {
     const { connect, node } = await laneBench()
     const gone = await connect()
     node.isHolding = true
@@ -206,7 +207,7 @@ describe('a connection on the fast lane', () => {
     expect((await connection.answer()).body.toString()).toBe('x')
   })
 
-  it('does not answer a second request before its client has read the first answer', async () => {
+  it('does not respond to a second request until the client has read the first response', async () => {
     const { connect, byNode } = await laneBench()
     const connection = await connect()
     const value = 'v'.repeat(1_000_000)
@@ -219,7 +220,7 @@ describe('a connection on the fast lane', () => {
     expect(byNode()).toBeGreaterThan(0)
   })
 
-  it('is refused what is new while the server shuts down, and closes', async () => {
+  it('rejects new requests during shutdown, and closes', async () => {
     const { connect, app } = await laneBench()
     const connection = await connect()
     connection.send(get('a'))
@@ -231,7 +232,7 @@ describe('a connection on the fast lane', () => {
     await connection.closed()
   })
 
-  it('does not keep the server from closing: idle ones end soon, others with their answer', async () => {
+  it('does not block shutdown: it closes soon if idle, and otherwise after its response', async () => {
     const { connect, app, node } = await laneBench()
     const idle = await connect()
     idle.send(get('a'))
@@ -248,7 +249,7 @@ describe('a connection on the fast lane', () => {
     await closing
   })
 
-  it('on which nothing is sent is told so in the time that Node’s server allows, and ends', async () => {
+  it('that sends nothing gets the same timeout error as on Node’s server, and closes', async () => {
     const { app, connect } = await laneBench()
     app.server.server.headersTimeout = 100
     const silent = await connect()
@@ -256,7 +257,7 @@ describe('a connection on the fast lane', () => {
     await silent.closed()
   })
 
-  it('takes no request that comes after the last answer', async () => {
+  it('ignores requests that arrive after the final response', async () => {
     const { app, connect, node } = await laneBench()
     const connection = await connect()
     node.isHolding = true
@@ -273,7 +274,7 @@ describe('a connection on the fast lane', () => {
     expect([...node.entries.keys()]).toEqual(['a'])
   })
 
-  it('is not used where the log has a line for each request', async () => {
+  it('is not used when requests are logged', async () => {
     const { connect, logged } = await laneBench({ level: 'debug' } as object)
     const connection = await connect()
     connection.send(get('a'))

@@ -1,11 +1,12 @@
-// Who may call: a web page must not reach a store on its visitor's machine. And what happens while a node shuts down.
+// Host and Origin checks, which keep a web page from reaching a node on its visitor's machine, and behavior during
+// shutdown.
 import { describe, expect, it } from 'vitest'
 import { eventually, expectInjectedProblem, expectProblem, listenBench, openBench } from './harness.ts'
 
 const get = (host: string, headers: Record<string, string> = {}) => ({ url: '/version', headers: { host, ...headers } })
 
 describe('on a loopback listener, Host', () => {
-  it('is localhost, an IP literal or a name of the node', async () => {
+  it('must be localhost, an IP literal or one of the node’s names', async () => {
     const { app } = openBench({ allowedHosts: ['Store.example'] })
     const good = [
       'localhost',
@@ -27,7 +28,7 @@ describe('on a loopback listener, Host', () => {
       expectInjectedProblem(await app.server.inject(get(host)), 403, 'FORBIDDEN')
   })
 
-  it('is refused when malformed', async () => {
+  it('is rejected if malformed', async () => {
     const { app } = openBench()
     for (const host of [
       'a b',
@@ -41,7 +42,7 @@ describe('on a loopback listener, Host', () => {
       expectInjectedProblem(await app.server.inject(get(host)), 400, 'MALFORMED_HTTP')
   })
 
-  it('is checked for each route, also for those that do not exist', async () => {
+  it('is checked on every path, including unknown paths', async () => {
     const { app, node } = openBench()
     const headers = { host: 'evil.example' }
     for (const url of ['/', '/v1/kv/a', '/v1/status', '/livez', '/nothing'])
@@ -51,7 +52,7 @@ describe('on a loopback listener, Host', () => {
   })
 })
 
-describe('elsewhere, Host', () => {
+describe('on other listeners, Host', () => {
   it('may be any name', async () => {
     const { app } = openBench({ isLoopback: false })
     expect((await app.server.inject(get('kv.internal:7700'))).statusCode).toBe(200)
@@ -59,7 +60,7 @@ describe('elsewhere, Host', () => {
 })
 
 describe('Origin', () => {
-  it('is the node’s own, or the request is refused', async () => {
+  it('must be the node’s own', async () => {
     const { app, node } = openBench({ allowedHosts: ['store.example'] })
     for (const host of ['localhost:7700', '127.0.0.1:7700', '[::1]:7700', 'store.example'])
       expect((await app.server.inject(get(host, { origin: `http://${host}` }))).statusCode).toBe(200)
@@ -79,7 +80,7 @@ describe('Origin', () => {
     expect(node.writes).toEqual([])
   })
 
-  it('that merely equals a foreign Host is refused, on any listener', async () => {
+  it('that only matches a foreign Host is rejected on any listener', async () => {
     const { app } = openBench({ isLoopback: false })
     for (const scheme of ['http', 'https']) {
       const answer = await app.server.inject(get('evil.example', { origin: `${scheme}://evil.example` }))
@@ -87,7 +88,7 @@ describe('Origin', () => {
     }
   })
 
-  it('is the node’s own behind a proxy that ends TLS, by its advertised name alone', async () => {
+  it('is accepted behind a TLS-terminating proxy, but only for the advertised name', async () => {
     const { app } = openBench({ isLoopback: false, allowedHosts: ['kv.example', 'localhost', '10.0.0.1', '[::1]'] })
     const status = async (host: string, origin: string): Promise<number> =>
       (await app.server.inject(get(host, { origin }))).statusCode
@@ -102,11 +103,11 @@ describe('Origin', () => {
   })
 })
 
-describe('a page of a listed origin', () => {
+describe('a page from an allowed origin', () => {
   const ORIGIN = 'https://app.example'
   const page = { host: 'localhost:7700', origin: ORIGIN }
 
-  it('may read every answer, refusals too', async () => {
+  it('can read every response, including errors', async () => {
     const { app } = openBench({ allowedOrigins: [ORIGIN] })
     for (const [method, url, status] of [
       ['PUT', '/v1/kv/a', 201],
@@ -123,7 +124,7 @@ describe('a page of a listed origin', () => {
     }
   })
 
-  it('is told before it writes that it may', async () => {
+  it('passes the preflight for a write', async () => {
     const { app, node } = openBench({ allowedOrigins: [ORIGIN] })
     const headers = { ...page, 'access-control-request-method': 'PUT', 'access-control-request-headers': 'if-match' }
     const asked = await app.server.inject({ method: 'OPTIONS', url: '/v1/kv/a', headers })
@@ -136,7 +137,7 @@ describe('a page of a listed origin', () => {
     expect(node.writes).toEqual([])
   })
 
-  it('has a browser that sends headers and streams as they come', async () => {
+  it('can use custom headers and streams', async () => {
     const { connect } = await listenBench({ allowedOrigins: [ORIGIN] })
     const connection = await connect()
     const ask = (target: string): void =>
@@ -148,7 +149,7 @@ describe('a page of a listed origin', () => {
     }
   })
 
-  it('opens the node to no other page, and to no foreign Host', async () => {
+  it('does not open the node to other origins or a foreign Host', async () => {
     const { app, node } = openBench({ allowedOrigins: [ORIGIN] })
     for (const origin of [
       'http://app.example',
@@ -171,8 +172,8 @@ describe('a page of a listed origin', () => {
   })
 })
 
-describe('a server that drains', () => {
-  it('refuses new requests, finishes those under way and closes their connections', async () => {
+describe('a draining server', () => {
+  it('rejects new requests, completes those in progress and closes their connections', async () => {
     const { app, node, connect, port } = await listenBench()
     node.isHolding = true
     const underway = await connect()
@@ -203,7 +204,7 @@ describe('a server that drains', () => {
     }
   })
 
-  it('still answers the health checks, and is not ready', async () => {
+  it('still serves health checks, and reports that it is not ready', async () => {
     const { app } = openBench()
     await app.drain()
     expect((await app.server.inject('/livez')).statusCode).toBe(200)
@@ -213,7 +214,7 @@ describe('a server that drains', () => {
     expectInjectedProblem(await app.server.inject('/nothing'), 503, 'SHUTTING_DOWN')
   })
 
-  it('answers what is under way while it closes, and then is gone', async () => {
+  it('completes requests in progress before it closes', async () => {
     const { app, node, connect, port } = await listenBench()
     node.isHolding = true
     const underway = await connect()

@@ -1,5 +1,5 @@
-// What the tests of the HTTP edge share: the application over a node in memory, with or without a socket, and checks that
-// hold for every answer.
+// Shared helpers for the HTTP tests: the server on an in-memory node, with or without a socket, and assertions that
+// apply to every response.
 import type { AddressInfo } from 'node:net'
 import pino from 'pino'
 import { expect, onTestFinished } from 'vitest'
@@ -12,13 +12,13 @@ import type { RawAnswer } from '../support/raw-http.ts'
 export interface Bench {
   readonly node: MemoryNode
   readonly app: App
-  /** What was logged, one object a line. */
+  /** The parsed log records. */
   readonly logged: Record<string, unknown>[]
 }
 
 const metrics = () => Promise.resolve({ contentType: 'text/plain', text: 'up 1\n' })
 
-/** For all benches of a test file that gives no others. */
+/** Default options for every server that a test file opens. */
 export const common: { options: Partial<AppOptions> } = { options: {} }
 
 export function openBench(options: Partial<AppOptions> & { level?: string } = {}): Bench {
@@ -38,11 +38,11 @@ export function openBench(options: Partial<AppOptions> & { level?: string } = {}
 export interface SocketBench extends Bench {
   readonly port: number
   readonly connect: () => Promise<RawConnection>
-  /** One request on a connection of its own; `Host` and `Connection: close` are added. */
+  /** Sends one request on a new connection, adding `Host` and `Connection: close`. */
   readonly ask: (requestLine: string, headers?: readonly string[], body?: string) => Promise<RawAnswer>
 }
 
-/** The same on a port of 127.0.0.1. Connections are closed when the test ends. */
+/** Opens a server that listens on 127.0.0.1. Connections are closed when the test ends. */
 export async function listenBench(options: Partial<AppOptions> = {}, host = '127.0.0.1'): Promise<SocketBench> {
   const bench = openBench(options)
   await bench.app.listen({ port: 0, host })
@@ -68,10 +68,10 @@ export async function listenBench(options: Partial<AppOptions> = {}, host = '127
   }
 }
 
-/** Waits for a state, with patience for busy machines. */
+/** Polls for a condition, with a timeout that is generous enough for a loaded machine. */
 export const eventually = <T>(look: () => T) => expect.poll(look, { timeout: 20_000, interval: 5 })
 
-/** How many connections the server has, with the same patience. */
+/** Polls the server's connection count, with the same timeout. */
 export const connectionsOf = ({ app }: Bench) =>
   expect.poll(() => new Promise((resolve) => app.server.server.getConnections((_, count) => resolve(count))), {
     timeout: 20_000,
@@ -110,7 +110,7 @@ function checkProblem(answer: AnyAnswer, status: number, code: string): ProblemD
   return document
 }
 
-/** Checks status, media type and the members that every problem has. */
+/** Checks the status, the media type and the fields that every problem document has. */
 export function expectProblem(answer: RawAnswer, status: number, code: string): ProblemDocument {
   expect(answer.headers.get('quorate-node')).toBe('n1')
   expect(answer.headers.get('cache-control')).toBe('no-store')

@@ -1,4 +1,4 @@
-// The past over HTTP, over a whole node in memory: who changed what and when, what differs, and going back.
+// History, diff and revert over HTTP, on a real in-memory node.
 import { describe, expect, it, onTestFinished } from 'vitest'
 import pino from 'pino'
 import { Value } from 'typebox/value'
@@ -30,7 +30,7 @@ async function openStore(options = { isNew: true }) {
   return { cluster, ask, get, revert }
 }
 
-/** Settings on Monday, a wrong change on Friday. */
+/** Writes settings on Monday and a bad change on Friday. */
 async function changedStore() {
   const store = await openStore()
   const { ask, cluster } = store
@@ -45,7 +45,7 @@ async function changedStore() {
 }
 
 describe('GET /v1/history', () => {
-  it('names time, client and note of each change, in pages', async () => {
+  it('returns the time, client and note of each change, in pages', async () => {
     const { get } = await changedStore()
     const { changes } = await get('/v1/history?key=config/color&values', HistoryAnswer)
     expect(changes).toEqual([
@@ -68,7 +68,7 @@ describe('GET /v1/history', () => {
     expect((await get('/v1/history?since=90d')).changes).toHaveLength(6)
   })
 
-  it('shows who wrote it with each entry', async () => {
+  it('includes the author in each entry', async () => {
     const { ask, get } = await changedStore()
     const { headers } = await ask('GET', '/v1/kv/config/color')
     expect(headers['quorate-modified-by']).toBe('ben')
@@ -78,7 +78,7 @@ describe('GET /v1/history', () => {
   })
 })
 
-it('GET of a key with ?at= answers what it was', async () => {
+it('GET of a key with ?at= returns its value at that time', async () => {
   const { ask, get } = await changedStore()
   expect((await ask('GET', '/v1/kv/config/color?at=30s')).payload).toBe('red')
   expect((await ask('GET', '/v1/kv/config/color?at=r4')).payload).toBe('red')
@@ -102,7 +102,7 @@ it('GET of a key with ?at= answers what it was', async () => {
   })
 })
 
-it('GET /v1/diff names the keys that differ, and no others', async () => {
+it('GET /v1/diff lists exactly the keys that differ', async () => {
   const { ask, get } = await changedStore()
   await ask('PUT', '/v1/kv/config/size', '11')
   await ask('PUT', '/v1/kv/config/size', '10')
@@ -118,7 +118,7 @@ it('GET /v1/diff names the keys that differ, and no others', async () => {
   expect(await get('/v1/diff?prefix=config/')).toMatchObject({ code: 'BAD_PARAMETER' })
 })
 
-it('a difference of more than 1,000 keys needs pages', async () => {
+it('a diff of more than 1,000 keys requires pagination', async () => {
   const { ask, get } = await openStore()
   for (let part = 0; part < 11; part++) {
     const puts = Array.from({ length: 91 }, (_, nth) => ({ put: { key: `k${part}-${nth}`, value: 'x' } }))
@@ -131,7 +131,7 @@ it('a difference of more than 1,000 keys needs pages', async () => {
 })
 
 it.each(['/v1/kv/config/color?at', '/v1/history?since', '/v1/history?until', '/v1/diff?since=r4&until'])(
-  '%s without a moment is refused',
+  '%s without a point in time is rejected',
   async (url) => {
     const { get } = await openStore()
     expect(await get(url)).toMatchObject({ code: 'BAD_PARAMETER', detail: expect.stringContaining('must be a time') })
@@ -139,7 +139,7 @@ it.each(['/v1/kv/config/color?at', '/v1/history?since', '/v1/history?until', '/v
 )
 
 describe('POST /v1/revert', () => {
-  it('puts a folder back in one revision, and changes nothing when it is repeated', async () => {
+  it('restores a prefix in one revision, and is idempotent', async () => {
     const { ask, get, revert } = await changedStore()
     const order = { prefix: 'config/', to: '30s', except: ['config/new'], note: 'back to Monday' }
     const preview = await revert({ ...order, dryRun: true })
@@ -154,7 +154,7 @@ describe('POST /v1/revert', () => {
     expect(await revert({ ...order, to: 'r4' })).toMatchObject({ revision: 8, keys: [] })
   })
 
-  it('writes nothing if somebody changed a key since the difference was shown, also if it was deleted', async () => {
+  it('writes nothing if a key was changed or deleted after the diff was reviewed', async () => {
     const { ask, revert } = await changedStore()
     await ask('DELETE', '/v1/kv/config/size')
     const order = { prefix: 'config/', to: 'r4', ifRevision: 7 }
@@ -162,7 +162,7 @@ describe('POST /v1/revert', () => {
     expect((await ask('GET', '/v1/kv/config/color')).payload).toBe('blue')
   })
 
-  it('leaves out keys with a lease, and says so', async () => {
+  it('skips keys with a lease, and reports them', async () => {
     const { ask, revert } = await changedStore()
     await ask('PUT', '/v1/kv/config/color?ttl=1h', 'green')
     expect(await revert({ prefix: 'config/', to: 'r4' })).toMatchObject({
@@ -171,7 +171,7 @@ describe('POST /v1/revert', () => {
     })
   })
 
-  it('takes a key or a prefix, and a moment', async () => {
+  it('requires a key or a prefix, and a point in time', async () => {
     const { revert } = await changedStore()
     expect(await revert({ to: 'r4' })).toMatchObject({ code: 'BAD_REQUEST' })
     expect(await revert({ key: 'a', prefix: 'b', to: 'r4' })).toMatchObject({ code: 'BAD_REQUEST' })
@@ -183,7 +183,7 @@ describe('POST /v1/revert', () => {
   })
 })
 
-it('notes are bounded, and refused before the upgrade is finished', async () => {
+it('notes are limited in length, and rejected until the upgrade is finished', async () => {
   const { ask } = await openStore({})
   expect((await ask('PUT', `/v1/kv/a?note=${'x'.repeat(201)}`, '1')).json()).toMatchObject({ code: 'BAD_PARAMETER' })
   expect((await ask('PUT', '/v1/kv/a?note=a%0Ab', '1')).json()).toMatchObject({

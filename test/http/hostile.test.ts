@@ -1,5 +1,5 @@
-// Over real sockets: every byte in keys and values, sizes at the limits, what the HTTP parser refuses, and clients that mean
-// harm or are merely slow. Whatever it is, the answer is a problem document, and the node never saw the request.
+// Edge cases over real sockets: every byte in keys and values, sizes at the limits, malformed HTTP, and misbehaving or
+// slow clients. Every invalid request gets a problem document and never reaches the node.
 import { randomBytes } from 'node:crypto'
 import { describe, expect, it } from 'vitest'
 import { eventually, expectProblem, listenBench } from './harness.ts'
@@ -7,7 +7,7 @@ import { eventually, expectProblem, listenBench } from './harness.ts'
 const MiB = 1_048_576
 
 describe('over a socket, a key', () => {
-  it('of any byte is stored and read back as that byte', async () => {
+  it('containing any byte round-trips', async () => {
     const { node, connect, port } = await listenBench()
     const connection = await connect()
     for (let byte = 0; byte < 256; byte++) {
@@ -21,7 +21,7 @@ describe('over a socket, a key', () => {
     expect([...node.entries.keys()]).toEqual(Array.from({ length: 256 }, (_, byte) => `k${String.fromCharCode(byte)}`))
   })
 
-  it('arrives as sent: dots, slashes, characters that URLs do not have', async () => {
+  it('arrives unchanged, including dots, slashes and characters that URLs forbid', async () => {
     const { node, ask } = await listenBench()
     for (const key of ['.', '..', '../..', 'a//b', 'a/', '/', 'a+b', 'x/../y', '"<>\\^`{|}', "!$&'()*,;=:@[]"]) {
       expect((await ask(`PUT /v1/kv/${key}`)).status).toBe(201)
@@ -29,30 +29,30 @@ describe('over a socket, a key', () => {
     }
     expect((await ask('PUT /v1/kv/%2e%2e/%2F')).status).toBe(201)
     expect(node.entries.has('..//')).toBe(true)
-    // Node's parser takes no raw byte above 0x7f in a target.
+    // Node's parser rejects raw bytes above 0x7f in a target.
     expectProblem(await ask('PUT /v1/kv/\xff'), 400, 'MALFORMED_HTTP')
   })
 
-  it('with a raw # is refused, in the path and behind it', async () => {
+  it('with a raw # is rejected, in the path or after it', async () => {
     const { ask, node } = await listenBench()
     for (const target of ['/v1/kv/a#b', '/v1/kv/a?cas=1#b', '/v1/kv/#'])
       expectProblem(await ask(`PUT ${target}`), 400, 'BAD_REQUEST')
     expect(node.writes).toEqual([])
   })
 
-  it('of 4,096 encoded bytes fits, and one more is too long', async () => {
+  it('of 4,096 encoded bytes is accepted, and a longer one is rejected', async () => {
     const { ask } = await listenBench()
     expect((await ask(`PUT /v1/kv/${'%ff'.repeat(4_096)}`)).status).toBe(201)
     expectProblem(await ask(`PUT /v1/kv/${'%ff'.repeat(4_097)}`), 400, 'KEY_TOO_LONG')
   })
 
-  it('with a malformed escape is refused for each method', async () => {
+  it('with a malformed escape is rejected for every method', async () => {
     const { ask } = await listenBench()
     for (const method of ['GET', 'PUT', 'DELETE', 'POST', 'OPTIONS'])
       for (const key of ['%zz', '%', '%f']) expectProblem(await ask(`${method} /v1/kv/${key}`), 400, 'BAD_REQUEST')
   })
 
-  it('is found in a target of absolute form, whose authority counts as Host', async () => {
+  it('is found in an absolute-form target, whose authority is used as Host', async () => {
     const { ask, node } = await listenBench()
     expect((await ask('PUT http://localhost:1/v1/kv/a%00')).status).toBe(201)
     expect(node.entries.has('a\0')).toBe(true)
@@ -61,7 +61,7 @@ describe('over a socket, a key', () => {
 })
 
 describe('over a socket, a value', () => {
-  it('of 0, 1 MiB − 1 and 1 MiB of any bytes comes back the same', async () => {
+  it('of 0, 1 MiB − 1 or 1 MiB arbitrary bytes round-trips', async () => {
     const { connect, port } = await listenBench()
     const connection = await connect()
     for (const size of [0, 1, 16_384, 16_385, 65_536, MiB - 1, MiB]) {
@@ -77,19 +77,19 @@ describe('over a socket, a value', () => {
     }
   })
 
-  it('of 1.5 MiB + 1 is refused before any of it is sent', async () => {
+  it('of 1.5 MiB + 1 is rejected before it is uploaded', async () => {
     const { connect, port, node } = await listenBench()
     const connection = await connect()
     connection.send(`PUT /v1/kv/a HTTP/1.1\r\nHost: localhost:${port}\r\nContent-Length: ${1.5 * MiB + 1}\r\n\r\n`)
     expectProblem(await connection.answer(), 413, 'VALUE_TOO_LARGE')
-    // The connection survives: the body is thrown away as it comes.
+    // The connection stays usable, because the body is discarded as it arrives.
     connection.sendBytes(Buffer.alloc(1.5 * MiB + 1))
     connection.send(`GET /livez HTTP/1.1\r\nHost: localhost:${port}\r\n\r\n`)
     expect((await connection.answer()).status).toBe(200)
     expect(node.writes).toEqual([])
   })
 
-  it('in chunks is bounded and whole', async () => {
+  it('with chunked encoding is stored intact and limited in size', async () => {
     const { connect, port, node } = await listenBench()
     const connection = await connect()
     const start = `PUT /v1/kv/a HTTP/1.1\r\nHost: localhost:${port}\r\nTransfer-Encoding: chunked\r\n\r\n`
@@ -109,7 +109,7 @@ describe('over a socket, a value', () => {
     expect(node.writes).toHaveLength(2)
   })
 
-  it('is asked for with 100 Continue, and refused instead of it', async () => {
+  it('gets either 100 Continue or an error', async () => {
     const { connect, port, node } = await listenBench()
     const expectant = (target: string, length: number): string =>
       `PUT ${target} HTTP/1.1\r\nHost: localhost:${port}\r\nExpect: 100-continue\r\nContent-Length: ${length}\r\n\r\n`
@@ -138,7 +138,7 @@ describe('over a socket, a value', () => {
     expect((await transfer.answer()).status).toBe(204)
   })
 
-  it('that breaks off is not written, of a DELETE neither', async () => {
+  it('that is truncated has no effect, for PUT and DELETE', async () => {
     const { connect, port, node, ask } = await listenBench()
     for (const method of ['PUT', 'DELETE'])
       for (const framing of ['Content-Length: 9', 'Transfer-Encoding: chunked']) {
@@ -153,8 +153,8 @@ describe('over a socket, a value', () => {
   })
 })
 
-describe('what is not HTTP as we take it', () => {
-  it('is refused by a problem, with the headers of every answer, and the connection closed', async () => {
+describe('an invalid HTTP request', () => {
+  it('gets a problem document with the common headers, and the connection is closed', async () => {
     const { connect, node } = await listenBench()
     const host = 'Host: localhost'
     const malformed = [
@@ -186,7 +186,7 @@ describe('what is not HTTP as we take it', () => {
     expect(node.reads).toEqual([])
   })
 
-  it('includes a missing and a doubled Host', async () => {
+  it('includes a missing or duplicate Host', async () => {
     const { connect } = await listenBench()
     for (const headers of ['', 'Host: localhost\r\nHost: localhost\r\n']) {
       const connection = await connect()
@@ -195,7 +195,7 @@ describe('what is not HTTP as we take it', () => {
     }
   })
 
-  it('includes letters that are not ASCII in a query, and the refusal says how to send them', async () => {
+  it('includes non-ASCII characters in a query, and the error explains how to encode them', async () => {
     const { connect } = await listenBench()
     for (const target of ['/v1/kv?prefix=größe/', '/v1/watch?key=日本']) {
       const connection = await connect()
@@ -205,14 +205,14 @@ describe('what is not HTTP as we take it', () => {
     }
   })
 
-  it('includes conditions given twice: they are a list, never silently the first', async () => {
+  it('includes duplicate preconditions, which form a list rather than being dropped', async () => {
     const { ask, node } = await listenBench()
     expectProblem(await ask('PUT /v1/kv/a', ['If-Match: "1"', 'If-Match: "2"']), 400, 'BAD_REQUEST')
     expectProblem(await ask('PUT /v1/kv/a', ['If-None-Match: *', 'If-None-Match: *']), 400, 'BAD_REQUEST')
     expect(node.writes).toEqual([])
   })
 
-  it('includes headers that are too large or too many', async () => {
+  it('includes oversized headers and too many headers', async () => {
     const { ask, node } = await listenBench()
     expectProblem(await ask('PUT /v1/kv/a', [`X: ${'x'.repeat(17_000)}`]), 431, 'HEADERS_TOO_LARGE')
     expectProblem(await ask(`PUT /v1/kv/${'x'.repeat(17_000)}`), 431, 'HEADERS_TOO_LARGE')
@@ -223,7 +223,7 @@ describe('what is not HTTP as we take it', () => {
     expectProblem(await ask('PUT /v1/kv/a', [...allowed, 'If-Match: "9"']), 412, 'PRECONDITION_FAILED')
   })
 
-  it('includes methods nobody offers here, with Allow', async () => {
+  it('includes unsupported methods, which get an Allow header', async () => {
     const { ask, connect } = await listenBench()
     for (const method of ['TRACE', 'PATCH', 'LOCK', 'PROPFIND']) {
       const answer = await ask(`${method} /v1/kv/a`)
@@ -244,7 +244,7 @@ describe('what is not HTTP as we take it', () => {
     expectProblem(await ask('PUT /v1/kv/a', ['Expect: miracles'], 'x'), 417, 'EXPECTATION_FAILED')
   })
 
-  it('does not answer for a request that still waits: its outcome is not known', async () => {
+  it('gets no response while an earlier request is pending, whose outcome is unknown', async () => {
     const { connect, node } = await listenBench()
     node.isHolding = true
     const connection = await connect()
@@ -257,8 +257,8 @@ describe('what is not HTTP as we take it', () => {
   })
 })
 
-describe('what is HTTP, if unusual', () => {
-  it('is served: version 1.0 with and without Host', async () => {
+describe('unusual but valid HTTP', () => {
+  it('is served: HTTP/1.0 with and without Host', async () => {
     const { connect } = await listenBench()
     for (const headers of ['', 'Host: localhost\r\n']) {
       const connection = await connect()
@@ -268,7 +268,7 @@ describe('what is HTTP, if unusual', () => {
     }
   })
 
-  it('is served in order: requests in one write', async () => {
+  it('is served in order: pipelined requests', async () => {
     const { connect } = await listenBench()
     const connection = await connect()
     const put = 'PUT /v1/kv/a HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\n'
@@ -278,7 +278,7 @@ describe('what is HTTP, if unusual', () => {
     expect((await connection.answer()).status).toBeLessThan(500)
   })
 
-  it('is served: a malformed and an empty content type, a body of a GET', async () => {
+  it('is served: a malformed or empty content type, and a GET with a body', async () => {
     const { ask } = await listenBench()
     expect((await ask('PUT /v1/kv/a', ['Content-Type: foo'], 'x')).status).toBe(201)
     expect((await ask('GET /v1/kv/a')).headers.get('content-type')).toBe('foo')
@@ -289,9 +289,9 @@ describe('what is HTTP, if unusual', () => {
 })
 
 describe('a slow client', () => {
-  it('that does not finish its headers or its body in time is told so and cut off', async () => {
+  it('that does not send its headers or body in time gets an error and is disconnected', async () => {
     const { app, connect, node, port } = await listenBench()
-    // The timeouts of production, only shorter; Node looks at them every two seconds.
+    // Shorter versions of the production timeouts. Node checks them every two seconds.
     app.server.server.headersTimeout = 200
     app.server.server.requestTimeout = 300
     const headers = await connect()
@@ -306,7 +306,7 @@ describe('a slow client', () => {
     expect(node.writes).toEqual([])
   })
 
-  it('has limits on time and headers that are set', async () => {
+  it('is subject to the configured time and header limits', async () => {
     const { app } = await listenBench()
     const { server } = app.server
     expect(server.headersTimeout).toBe(10_000)
@@ -316,7 +316,7 @@ describe('a slow client', () => {
     expect(server.maxHeadersCount).toBe(101)
   })
 
-  it('that goes away while its request waits leaves the server as it was', async () => {
+  it('that disconnects while its request is pending is cleaned up', async () => {
     const { connect, node, ask, logged } = await listenBench()
     node.isHolding = true
     const connection = await connect()

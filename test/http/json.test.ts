@@ -1,4 +1,4 @@
-// JSON requests: ambiguous and malicious documents are refused before a schema sees them.
+// JSON request bodies: ambiguous and malicious documents are rejected before their fields are validated.
 import { describe, expect, it } from 'vitest'
 import { checkJsonType, parseJson } from '../../src/http/parsing/json.ts'
 
@@ -6,36 +6,36 @@ const parse = (text: string): unknown => parseJson(Buffer.from(text))
 const badRequest = expect.objectContaining({ code: 'BAD_REQUEST' }) as Error
 
 describe('a JSON body', () => {
-  it('is parsed, and is an empty object when empty', () => {
+  it('is parsed, and an empty body becomes an empty object', () => {
     expect(parse('')).toEqual({})
     expect(parse('{"a":[1,{"b":":"}],"c":"\\":{"}')).toEqual({ a: [1, { b: ':' }], c: '":{' })
     expect(parse('{"a":{"x":1},"b":{"x":1}}')).toEqual({ a: { x: 1 }, b: { x: 1 } })
   })
 
-  it('is refused with a member twice, __proto__ included', () => {
+  it('is rejected if it has a duplicate field, including __proto__', () => {
     for (const text of ['{"a":1,"a":2}', '{"a":1,"\\u0061":1}', '[{"__proto__":1,"__proto__":{}}]'])
       expect(() => parse(text)).toThrow(badRequest)
   })
 
-  it('keeps __proto__ an ordinary member, for the schema to refuse', () => {
+  it('keeps __proto__ as an ordinary field, which validation then rejects', () => {
     const document = parse('{"__proto__":{"to":"n2"}}') as object
     expect(Object.keys(document)).toEqual(['__proto__'])
     expect('to' in document).toBe(false)
   })
 
-  it('may begin with one byte-order mark, as Windows saves it, and end its lines in any way', () => {
+  it('may start with one byte-order mark and use any line endings', () => {
     expect(parse('\ufeff{"a":\r\n1}\r')).toEqual({ a: 1 })
     expect(parse('{"a":"\ufeff"}')).toEqual({ a: '\ufeff' })
   })
 
-  it('that cannot be read is refused with the reason, on one line', () => {
+  it('that cannot be parsed is rejected with a one-line reason', () => {
     expect(() => parse('{"a": 1,\n\n}')).toThrow(/^The body is not valid JSON: [^\n]*JSON[^\n]*\.$/)
     for (const bytes of [Buffer.from('{"a":"é"}', 'utf16le'), Buffer.from('\ufeff{}', 'utf16le')])
       for (const body of [bytes, Buffer.from(bytes).swap16()])
         expect(() => parseJson(body)).toThrow('The body is UTF-16: save the file as UTF-8.')
   })
 
-  it('is refused with two byte-order marks, invalid UTF-8, invalid JSON or too much depth', () => {
+  it('is rejected for two byte-order marks, invalid UTF-8, invalid JSON or excessive depth', () => {
     for (const text of ['\ufeff\ufeff{}', '{', 'NaN', "{'a':1}", '{"a":1}x', '[1,]'])
       expect(() => parse(text)).toThrow(badRequest)
     expect(() => parseJson(Buffer.from([0x22, 0xff, 0x22]))).toThrow(badRequest)
@@ -48,10 +48,10 @@ describe('a JSON body', () => {
 const check = (type?: string, encoding?: string): void =>
   checkJsonType({ 'content-type': type, 'content-encoding': encoding })
 
-describe('the type of a JSON body', () => {
+describe('the content type of a JSON body', () => {
   const unsupported = expect.objectContaining({ code: 'UNSUPPORTED_MEDIA_TYPE' }) as Error
 
-  it('is JSON with any parameter, or what clients say without being told', () => {
+  it('may be JSON with any parameter, or a common client default', () => {
     for (const type of ['application/json', 'Application/JSON ; Charset="utf-8"', 'application/json;', undefined, ''])
       expect(() => check(type)).not.toThrow()
     const fetched = new Request('http://localhost/', { method: 'POST', body: '{}' }).headers.get('content-type')!
@@ -59,13 +59,13 @@ describe('the type of a JSON body', () => {
       expect(() => check(type)).not.toThrow()
   })
 
-  it('is no other: text/plain without a charset comes from HTML forms', () => {
+  it('may not be anything else, including the text/plain of HTML forms', () => {
     const forms = ['text/plain', 'multipart/form-data; boundary=x']
     for (const type of [...forms, 'text/plain;charset=latin1', 'application/jsonx'])
       expect(() => check(type)).toThrow(unsupported)
   })
 
-  it('comes with no encoding, whether it says so or not', () => {
+  it('may not be combined with a content encoding other than identity', () => {
     for (const encoding of ['', 'identity', 'Identity, identity', undefined])
       expect(() => check('application/json', encoding)).not.toThrow()
     for (const encoding of ['gzip', 'identity, gzip'])

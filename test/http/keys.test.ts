@@ -1,4 +1,4 @@
-// Reading and writing one key over HTTP, line by line as the API promises it.
+// Reading and writing a single key over HTTP.
 import { describe, expect, it } from 'vitest'
 import type { InjectOptions, LightMyRequestResponse } from 'fastify'
 import { expectInjectedProblem, openBench } from './harness.ts'
@@ -21,7 +21,7 @@ const put = (bench: Bench, url: string, value: string | Buffer = 'x', headers: H
   send(bench, 'PUT', url, headers, value)
 
 describe('PUT of a key', () => {
-  it('creates with 201 and replaces with 200, an empty body and the entity tag', async () => {
+  it('returns 201 on create and 200 on replace, with an empty body and an ETag', async () => {
     const bench = openBench()
     const created = await put(bench, '/v1/kv/a', 'one')
     expect(created.statusCode).toBe(201)
@@ -46,7 +46,7 @@ describe('PUT of a key', () => {
     expect([read.statusCode, read.headers['content-length'], read.payload]).toEqual([200, '0', ''])
   })
 
-  it('takes one condition and refuses with the current revision', async () => {
+  it('accepts one precondition, and returns the current revision if it fails', async () => {
     const bench = openBench()
     const refused = async (url: string, headers: Headers, currentRevision: number): Promise<void> => {
       const answer = await put(bench, url, 'no', headers)
@@ -68,7 +68,7 @@ describe('PUT of a key', () => {
     expect((await put(bench, '/v1/kv/new?cas=0', '5')).statusCode).toBe(201)
   })
 
-  it('refuses malformed, listed and doubled conditions with 400, and writes nothing', async () => {
+  it('rejects malformed, listed and duplicate preconditions with 400, and writes nothing', async () => {
     const bench = openBench()
     const cases: [string, Headers][] = [
       ['/v1/kv/a', { 'if-match': '17' }],
@@ -83,7 +83,7 @@ describe('PUT of a key', () => {
     expect(bench.node.writes).toEqual([])
   })
 
-  it('with ?prev answers the entry that was replaced', async () => {
+  it('with ?prev returns the replaced entry', async () => {
     const bench = openBench()
     const created = await put(bench, '/v1/kv/a?prev', 'one', { 'content-type': 'text/plain' })
     expect([created.statusCode, created.json()]).toEqual([201, { prev: null }])
@@ -101,7 +101,7 @@ describe('PUT of a key', () => {
     expect((await put(bench, '/v1/kv/a?prev=false', 'four')).payload).toBe('')
   })
 
-  it('refuses what the API does not know here, rather than ignore it', async () => {
+  it('rejects unsupported options instead of ignoring them', async () => {
     const bench = openBench()
     for (const query of [
       'ttl=0',
@@ -124,7 +124,7 @@ describe('PUT of a key', () => {
     expect(bench.node.writes).toEqual([])
   })
 
-  it('passes its timeout on', async () => {
+  it('passes its timeout to the node', async () => {
     const bench = openBench()
     await put(bench, '/v1/kv/a?timeout=250ms')
     await put(bench, '/v1/kv/a')
@@ -155,7 +155,7 @@ describe('the content type of a value', () => {
     expect([read.headers['content-type'], read.payload]).toEqual([expected, '{'])
   })
 
-  it('has at most 255 bytes', async () => {
+  it('is limited to 255 bytes', async () => {
     const answer = await put(openBench(), '/v1/kv/a', 'x', { 'content-type': 'a'.repeat(256) })
     expectInjectedProblem(answer, 400, 'BAD_REQUEST')
   })
@@ -167,7 +167,7 @@ describe('the content type of a value', () => {
     expect((await send(bench, 'GET', '/v1/kv/a')).headers['content-type']).toBe('application/octet-stream')
   })
 
-  it('does not cover an encoding or a range: those are refused, nothing is decompressed', async () => {
+  it('cannot be combined with Content-Encoding or Content-Range', async () => {
     const bench = openBench()
     const encoded = await put(bench, '/v1/kv/a', 'x', { 'content-encoding': 'gzip' })
     expectInjectedProblem(encoded, 415, 'UNSUPPORTED_MEDIA_TYPE')
@@ -178,7 +178,7 @@ describe('the content type of a value', () => {
 })
 
 describe('GET of a key', () => {
-  it('answers the bytes with all metadata', async () => {
+  it('returns the value with all metadata', async () => {
     const bench = openBench()
     await put(bench, '/v1/kv/a', 'one')
     await put(bench, '/v1/kv/b', 'other')
@@ -201,7 +201,7 @@ describe('GET of a key', () => {
       expect(read.headers).not.toHaveProperty(absent)
   })
 
-  it('names the lease of an entry that has one', async () => {
+  it('returns the lease of a leased key', async () => {
     const bench = openBench()
     await put(bench, '/v1/kv/a', 'one')
     bench.node.entries.set('a', { ...bench.node.entries.get('a')!, lease: '00000000000000ff' })
@@ -209,7 +209,7 @@ describe('GET of a key', () => {
     expect((await send(bench, 'DELETE', '/v1/kv/a?prev')).json()).toMatchObject({ prev: { lease: '00000000000000ff' } })
   })
 
-  it('is 404 for what is not there, and HEAD the same without the body', async () => {
+  it('returns 404 for a missing key, as does HEAD without a body', async () => {
     const bench = openBench()
     const document = expectInjectedProblem(await send(bench, 'GET', '/v1/kv/a'), 404, 'KEY_NOT_FOUND')
     expect(document).toMatchObject({ outcome: 'not-applied', retryable: false })
@@ -222,7 +222,7 @@ describe('GET of a key', () => {
     expect(found.headers).toMatchObject(headers)
   })
 
-  it('answers 304 with tag, caching and metadata, and 412 with the current revision', async () => {
+  it('returns 304 with the ETag and metadata, and 412 with the current revision', async () => {
     const bench = openBench()
     await put(bench, '/v1/kv/a', 'one')
     for (const tags of ['"2"', 'W/"2"', '"1", "2"', '*']) {
@@ -243,7 +243,7 @@ describe('GET of a key', () => {
     expectInjectedProblem(await send(bench, 'GET', '/v1/kv/none', { 'if-none-match': '2' }), 400, 'BAD_REQUEST')
   })
 
-  it('passes its consistency, bounds and timeout on', async () => {
+  it('passes its consistency, bounds and timeout to the node', async () => {
     const bench = openBench()
     const cases = [
       ['', 'linearizable', undefined, undefined, 5_000],
@@ -274,7 +274,7 @@ describe('GET of a key', () => {
     for (const query of bad) expectInjectedProblem(await send(bench, 'GET', `/v1/kv/a?${query}`), 400, 'BAD_PARAMETER')
   })
 
-  it('says how stale a stale answer may be, found or not, and nothing where that is unknown', async () => {
+  it('reports the staleness of a stale read if it is known, even for a missing key', async () => {
     const bench = openBench()
     bench.node.stalenessMs = 40
     await put(bench, '/v1/kv/a', 'one')
@@ -287,7 +287,7 @@ describe('GET of a key', () => {
 })
 
 describe('DELETE of a key', () => {
-  it('says how many keys went, also when there was none', async () => {
+  it('returns the number of deleted keys, including zero', async () => {
     const bench = openBench()
     await put(bench, '/v1/kv/a', 'one')
     const deleted = await send(bench, 'DELETE', '/v1/kv/a')
@@ -300,7 +300,7 @@ describe('DELETE of a key', () => {
     expect((await send(bench, 'DELETE', '/v1/kv/a')).json()).toEqual({ deleted: 0, revision: 3 })
   })
 
-  it('takes conditions and ?prev', async () => {
+  it('accepts preconditions and ?prev', async () => {
     const bench = openBench()
     await put(bench, '/v1/kv/%ff', '')
     const failed = await send(bench, 'DELETE', '/v1/kv/%ff', { 'if-match': '"9"' })
@@ -321,7 +321,7 @@ describe('DELETE of a key', () => {
 })
 
 describe('a key', () => {
-  it('may be named like what every object has', async () => {
+  it('may have the name of an Object.prototype property', async () => {
     const bench = openBench()
     for (const key of ['__proto__', 'constructor', 'toString', 'hasOwnProperty']) {
       expect((await send(bench, 'GET', `/v1/kv/${key}`)).statusCode).toBe(404)
@@ -339,7 +339,7 @@ describe('a key', () => {
     expect((await send(bench, 'DELETE', `/v1/kv64/${key64}`)).json()).toMatchObject({ deleted: 1 })
   })
 
-  it('is required, and bounded, for every method', async () => {
+  it('is required and limited in length for every method', async () => {
     const bench = openBench()
     for (const method of ['GET', 'HEAD', 'PUT', 'DELETE', 'POST', 'PATCH', 'OPTIONS'] as const)
       for (const url of ['/v1/kv/', '/v1/kv64/', '/v1/kv/?prev']) {

@@ -1,4 +1,4 @@
-// Leases over HTTP, keys that die with one, counters, and fences.
+// Leases, leased keys, counters and fencing over HTTP.
 import { describe, expect, it } from 'vitest'
 import type { CommandResult } from '../../src/api/command-results.ts'
 import { QuorateError } from '../../src/api/errors.ts'
@@ -21,7 +21,7 @@ const scripted = (result: CommandResult): Bench => {
 }
 
 describe('a lease', () => {
-  it('is granted for a time, with an id of its own or the caller’s', async () => {
+  it('is granted with a TTL and a generated or caller-supplied id', async () => {
     const bench = openBench()
     bench.node.script = (command) =>
       command.op === 'lease-grant'
@@ -42,7 +42,7 @@ describe('a lease', () => {
     expect(answer).toMatchObject({ outcome: 'not-applied', retryAfterMs: 100 })
   })
 
-  it('is kept alive, or gone', async () => {
+  it('can be kept alive unless it has expired', async () => {
     const bench = scripted({ kind: 'lease', revision: 1, lease: LEASE, ttlMs: 30_000 })
     const alive = await post(bench, `/v1/leases/${LEASE}/keepalive`)
     expect([alive.statusCode, alive.json()]).toEqual([200, { ttlMs: 30_000 }])
@@ -57,7 +57,7 @@ describe('a lease', () => {
     expect([answer.statusCode, answer.json()]).toEqual([200, { deleted: 3, revision: 8 }])
   })
 
-  it('can be looked at, alone or with all others', async () => {
+  it('can be read individually or listed', async () => {
     const bench = openBench()
     bench.node.leaseInfos.push({ lease: LEASE, ttlMs: 30_000, remainingMs: 900, keys: ['a', '\xff'] })
     const seen = { id: LEASE, ttlMs: 30_000, remainingMs: 900, keyCount: 2 }
@@ -73,7 +73,7 @@ describe('a lease', () => {
 })
 
 describe('the list of leases', () => {
-  it('has all of them', async () => {
+  it('contains all leases', async () => {
     const bench = openBench()
     for (let at = 1; at <= 1_500; at++) {
       const lease = at.toString(16).padStart(16, '0')
@@ -83,7 +83,7 @@ describe('the list of leases', () => {
     expect([leases.length, more]).toEqual([1_500, false])
   })
 
-  it('comes in pages where a limit is given, by id', async () => {
+  it('is paginated by id if a limit is given', async () => {
     const bench = openBench()
     const ids = [1, 2, 3].map((at) => at.toString(16).padStart(16, '0'))
     for (const lease of ids) bench.node.leaseInfos.push({ lease, ttlMs: 1_000, remainingMs: 900, keys: [] })
@@ -107,7 +107,7 @@ describe('the list of leases', () => {
 const put = (bench: Bench, query: string) =>
   bench.app.server.inject({ method: 'PUT', url: `/v1/kv/a?${query}`, payload: 'x' })
 
-describe('a key with an end', () => {
+describe('an expiring key', () => {
   it.each([
     ['ttl=30s', { ttlMs: 30_000 }],
     ['ttl=500ms', { ttlMs: 500 }],
@@ -119,7 +119,7 @@ describe('a key with an end', () => {
     ['fence=jobs/42:7', { fence: { lock: 'jobs/42', token: 7 } }],
     ['fence=a:b:7&ttl=1s', { fence: { lock: 'a:b', token: 7 }, ttlMs: 1_000 }],
     ['fence=%C3%BC:7', { fence: { lock: '\xc3\xbc', token: 7 } }],
-  ])('is put with ?%s', async (query, expected) => {
+  ])('is written with ?%s', async (query, expected) => {
     const bench = openBench()
     expect((await put(bench, query)).statusCode).toBe(201)
     const {
@@ -150,7 +150,7 @@ describe('a key with an end', () => {
     expect(failed.outcome).toBe('not-applied')
   })
 
-  it('names its lease and what is left, in headers and in JSON', async () => {
+  it('reports its lease and remaining TTL in headers and JSON', async () => {
     const bench = openBench()
     await put(bench, `lease=${LEASE}`)
     bench.node.leaseInfos.push({ lease: LEASE, ttlMs: 30_000, remainingMs: 900, keys: ['a'] })
@@ -167,14 +167,14 @@ describe('a key with an end', () => {
     ['fenced', 412, 'PRECONDITION_FAILED'],
     ['lease-not-found', 404, 'LEASE_NOT_FOUND'],
     ['lease-full', 409, 'LEASE_FULL'],
-  ] as const)('is refused as %s', async (reason, status, code) => {
+  ] as const)('is rejected as %s', async (reason, status, code) => {
     const bench = scripted({ kind: 'refused', revision: 1, reason })
     expectInjectedProblem(await put(bench, 'fence=a:7'), status, code)
   })
 })
 
 describe('a counter', () => {
-  it('is added to, from 0 when absent', async () => {
+  it('is incremented, starting from 0 if absent', async () => {
     const bench = openBench()
     const first = await post(bench, '/v1/kv/n?add=42')
     expect([first.statusCode, first.json(), first.headers['quorate-revision']]).toEqual([
@@ -190,7 +190,7 @@ describe('a counter', () => {
     expectInjectedProblem(await post(bench, '/v1/kv/n?add=1&cas=3'), 412, 'PRECONDITION_FAILED')
   })
 
-  it('takes an int64 and nothing else', async () => {
+  it('accepts only an int64', async () => {
     const bench = openBench()
     const bad = [
       '',
@@ -211,8 +211,8 @@ describe('a counter', () => {
   })
 })
 
-describe('a key in the past', () => {
-  it('is as it was then, until that is compacted', async () => {
+describe('a key at an earlier revision', () => {
+  it('can be read until that revision is compacted', async () => {
     const bench = openBench()
     for (const payload of ['one', 'two']) await bench.app.server.inject({ method: 'PUT', url: '/v1/kv/a', payload })
     const then = await bench.app.server.inject('/v1/kv/a?revision=2')

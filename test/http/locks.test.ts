@@ -1,4 +1,4 @@
-// Locks and elections over HTTP: queueing, giving up, looking, releasing, proclaiming and observing.
+// Locks and elections over HTTP: acquiring, abandoning, reading, releasing, proclaiming and observing.
 import { describe, expect, it } from 'vitest'
 import type { CommandResult } from '../../src/api/command-results.ts'
 import { QuorateError } from '../../src/api/errors.ts'
@@ -20,7 +20,7 @@ const post = (bench: Bench, url: string, document: object) =>
   bench.app.server.inject({ method: 'POST', url, payload: JSON.stringify(document) })
 
 describe('a lock', () => {
-  it('is queued for, and answered with its fencing token', async () => {
+  it('is acquired through its queue, and returns a fencing token', async () => {
     const bench = openBench({ newLeaseId: () => LEASE })
     bench.node.script = () => held
     const answer = await post(bench, '/v1/locks/jobs/42%ff?timeout=1s', { ttl: '15s', wait: '10s', owner: 'me' })
@@ -43,7 +43,7 @@ describe('a lock', () => {
     expect(bench.node.acquisitions[1]!.command).toMatchObject({ waitMs: 0, owner: '' })
   })
 
-  it('is 423 when others hold it all the while', async () => {
+  it('returns 423 if it is held for the entire wait', async () => {
     const bench = openBench()
     const refused = { kind: 'refused', revision: 3, reason: 'locked' } as const
     for (const result of [refused, { ...held, isHeld: false }]) {
@@ -57,7 +57,7 @@ describe('a lock', () => {
     expect(expectInjectedProblem(await post(bench, '/v1/locks/a', { ttl: 1 }), 504, 'TIMEOUT').outcome).toBe('unknown')
   })
 
-  it('is given up when the client goes away', async () => {
+  it('is abandoned when the client disconnects', async () => {
     const bench = await listenBench()
     const connection = await bench.connect()
     const body = '{"ttl":"15s","wait":"10s"}'
@@ -80,7 +80,7 @@ describe('a lock', () => {
     })
   })
 
-  it('is released with its token, or not at all', async () => {
+  it('can be released only with its token', async () => {
     const bench = openBench()
     bench.node.script = () => ({ kind: 'unlocked', revision: 9, wasHeld: true })
     const answer = await bench.app.server.inject({ method: 'DELETE', url: '/v1/locks/a?token=1234' })
@@ -97,7 +97,7 @@ describe('a lock', () => {
     expectInjectedProblem(gone, 404, 'NOT_FOUND')
   })
 
-  it('refuses what makes no sense', async () => {
+  it('rejects invalid requests', async () => {
     const bench = openBench()
     for (const document of [
       {},
@@ -123,7 +123,7 @@ const listed = (token: number, kind: string) => ({
 })
 
 describe('the list of locks', () => {
-  it('has what is held, all at once or in pages', async () => {
+  it('contains the held locks, with optional pagination', async () => {
     const { app, node } = openBench()
     for (const [token, kind] of [[3, 'lock'] as const, [5, 'election'] as const])
       node.heldLocks.push({ kind, name: `a/${token}`, holder: place(token, 'me'), waiting: 2, remainingMs: 9 })
@@ -138,7 +138,7 @@ describe('the list of locks', () => {
 })
 
 describe('an election', () => {
-  it('is campaigned in with a value, and proclaimed anew', async () => {
+  it('accepts a campaign with a value, and a new proclamation', async () => {
     const bench = openBench()
     bench.node.script = (command) => (command.op === 'proclaim' ? { kind: 'proclaimed', revision: 4 } : held)
     const won = await post(bench, '/v1/elections/a', { ttl: '15s', value: 'http://me', wait: '1m' })
@@ -158,7 +158,7 @@ describe('an election', () => {
     )
   })
 
-  it('names its leader, and is resigned from', async () => {
+  it('reports its leader, who can resign', async () => {
     const bench = openBench()
     const url = '/v1/elections/a'
     expect((await bench.app.server.inject(url)).json()).toEqual({ name: 'a', leader: null, candidates: 0 })
@@ -171,7 +171,7 @@ describe('an election', () => {
     expect(bench.node.writes[0]!.command).toMatchObject({ op: 'unlock', kind: 'election', token: 5 })
   })
 
-  it('is observed: each leader as it comes, in both formats, until the end of either side', async () => {
+  it('streams each new leader in both formats until either side closes', async () => {
     const bench = await listenBench()
     const observe = async (accept: string) => {
       const connection = await bench.connect()
@@ -193,7 +193,7 @@ describe('an election', () => {
     await bench.app.drain()
     await lines.streamEnd()
     expect(bench.node.observations[1]!.isCancelled).toBe(true)
-    // Behind a read index: another node may have told of a later leader already.
+    // A read barrier comes first, because another node may already have reported a later leader.
     expect(bench.node.inspections).toMatchObject([{ consistency: 'linearizable' }, { consistency: 'linearizable' }])
     const lonely = openBench()
     lonely.node.failure = new QuorateError('NO_LEADER', 'For a test.')

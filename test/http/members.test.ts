@@ -1,9 +1,9 @@
-// Orders about members over HTTP: what reaches the node, and what is refused before it does.
+// Membership changes over HTTP: what reaches the node, and what is rejected first.
 import { describe, expect, it } from 'vitest'
 import { QuorateError } from '../../src/api/errors.ts'
 import { expectInjectedProblem, openBench } from './harness.ts'
 
-describe('an order about members', () => {
+describe('a membership request', () => {
   it.each([
     ['DELETE', '/v1/members/n4,n5', '', { action: 'remove', names: ['n4', 'n5'] }],
     ['DELETE', '/v1/members?names=n4,n5', '', { action: 'remove', names: ['n4', 'n5'] }],
@@ -40,13 +40,13 @@ describe('an order about members', () => {
     ['POST', '/v1/members/n3/replace', '{"by":"n 6"}', 'BAD_REQUEST'],
     ['POST', '/v1/members/n3/replace', '{"by":6}', 'BAD_REQUEST'],
     ['POST', '/v1/members/n3/replace', '{"with":"n6"}', 'BAD_REQUEST'],
-  ] as const)('%s %s %s is refused', async (method, url, payload, code) => {
+  ] as const)('%s %s %s is rejected', async (method, url, payload, code) => {
     const { app, node } = openBench()
     expectInjectedProblem(await app.server.inject({ method, url, payload }), 400, code)
     expect(node.orders).toEqual([])
   })
 
-  it('has no other paths and methods', async () => {
+  it('has no other paths or methods', async () => {
     const { app } = openBench()
     expectInjectedProblem(await app.server.inject({ method: 'POST', url: '/v1/members/n4/exile' }), 404, 'NOT_FOUND')
     for (const url of ['/v1/members/n4', '/v1/members/'])
@@ -63,7 +63,7 @@ describe('an order about members', () => {
     ['CONFLICT', 409, false],
     ['CHANGE_IN_PROGRESS', 409, true],
     ['MEMBER_NOT_FOUND', 404, false],
-  ] as const)('is answered with the %s of the leader', async (code, status, retryable) => {
+  ] as const)('returns the leader’s %s', async (code, status, retryable) => {
     const { app, node } = openBench()
     node.failure = new QuorateError(code, 'n3 has been silent for 12 min: replace it first.')
     const answer = await app.server.inject({ method: 'POST', url: '/v1/members/n2/demote' })

@@ -1,4 +1,4 @@
-// Idempotency-Key over HTTP: what the node is told of a repeat, and how a repeat is answered.
+// The Idempotency-Key header: what is passed to the node, and the response to a retry.
 import { describe, expect, it } from 'vitest'
 import type { InjectOptions } from 'fastify'
 import type { Once } from '../../src/api/commands.ts'
@@ -30,19 +30,19 @@ describe('Idempotency-Key', () => {
     { method: 'DELETE', url: '/v1/locks/a?token=1' },
     { method: 'POST', url: '/v1/elections/a?token=1', payload: '{"value":"x"}' },
     { method: 'POST', url: '/v1/compact', payload: '{"revision":1}' },
-  ] as InjectOptions[])('goes with %o', async (request) => {
+  ] as InjectOptions[])('is passed on with %o', async (request) => {
     const once = await onceOf(openBench(), request)
     expect(once).toEqual({ kind: 'key', key: 'k-1', fingerprint: expect.stringMatching(/^[0-9a-f]{16}$/) as string })
   })
 
-  it('goes with a lock, too', async () => {
+  it('is passed on with a lock request', async () => {
     const bench = openBench()
     bench.node.script = () => ({ kind: 'lock', revision: 1, token: 1, lease: LEASE, isHeld: true })
     const once = await onceOf(bench, { method: 'POST', url: '/v1/locks/a', payload: '{"ttl":1}' })
     expect(once).toMatchObject({ key: 'k-1' })
   })
 
-  it('stands for one request: its fingerprint tells method, target, condition, type and body apart', async () => {
+  it('has a fingerprint that covers the method, target, precondition, content type and body', async () => {
     const others: InjectOptions[] = [
       { method: 'DELETE', url: '/v1/kv/a' },
       { ...put, url: '/v1/kv/b' },
@@ -70,7 +70,7 @@ describe('Idempotency-Key', () => {
     [{ kind: 'put', revision: 5, isCreated: false, previous: undefined }, 200, ''],
     [{ kind: 'precondition-failed', revision: 7, currentRevision: 5 }, 412, 'PRECONDITION_FAILED'],
     [{ kind: 'refused', revision: 7, reason: 'lease-not-found' }, 404, 'LEASE_NOT_FOUND'],
-  ] as [CommandResult, number, string][])('repeated gets the first answer %j', async (result, status, code) => {
+  ] as [CommandResult, number, string][])('on a retry returns the original result %j', async (result, status, code) => {
     const bench = openBench()
     bench.node.script = () => ({ kind: 'replayed', revision: 9, result })
     const answer = await bench.app.server.inject({ ...put, headers: { 'idempotency-key': 'k' } })
@@ -84,14 +84,14 @@ describe('Idempotency-Key', () => {
   it.each([
     ['idempotency-mismatch', 422, 'IDEMPOTENCY_MISMATCH'],
     ['too-many-idempotency-keys', 429, 'OVERLOADED'],
-  ] as const)('that the node refuses as %s', async (reason, status, code) => {
+  ] as const)('is rejected by the node as %s', async (reason, status, code) => {
     const bench = openBench()
     bench.node.script = () => ({ kind: 'refused', revision: 3, reason })
     const answer = await bench.app.server.inject({ ...put, headers: { 'idempotency-key': 'k' } })
     expectInjectedProblem(answer, status, code)
   })
 
-  it('is 1 to 128 visible characters, given once', async () => {
+  it('must be 1 to 128 visible characters, sent once', async () => {
     const bench = openBench()
     for (const key of ['', 'a b', 'a, b', 'ü', 'a'.repeat(129)])
       for (const request of [put, { method: 'POST', url: '/v1/txn', payload: '{}' } as const]) {
@@ -102,7 +102,7 @@ describe('Idempotency-Key', () => {
     expect(await onceOf(bench, put, 'a'.repeat(128))).toMatchObject({ key: 'a'.repeat(128) })
   })
 
-  it('may be a quoted string with spaces, whose quotes belong to it', async () => {
+  it('may be a quoted string with spaces, and the quotes are part of the key', async () => {
     const bench = openBench()
     for (const key of ['"order 17, again"', '"a \\"b\\" \\\\"', '"17"', `"${' '.repeat(126)}"`])
       expect(await onceOf(bench, put, key)).toMatchObject({ key })
@@ -114,7 +114,7 @@ describe('Idempotency-Key', () => {
     expect(bench.node.writes).toHaveLength(length)
   })
 
-  it('is refused where it would mean nothing, and no matter on reads', async () => {
+  it('is rejected on writes that do not support it, and ignored on reads', async () => {
     const bench = openBench()
     const headers = { 'idempotency-key': 'k' }
     const type = { 'content-type': 'application/vnd.quorate.batch' }

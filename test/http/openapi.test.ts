@@ -1,4 +1,4 @@
-// The description of the API: it names every route that exists and nothing else, and what the server answers fits its schemas.
+// The OpenAPI description lists exactly the routes that exist, and responses conform to its schemas.
 import { Value } from 'typebox/value'
 import { describe, expect, it } from 'vitest'
 import type { TSchema } from 'typebox'
@@ -33,7 +33,7 @@ const describeApi = async (): Promise<{ document: Document; text: string }> => {
   return { document: answer.json(), text: answer.payload }
 }
 
-/** How routes with something of the caller's in their path are described. */
+/** The public paths of routes that have path parameters. */
 const OUTSIDE: Readonly<Record<string, readonly string[]>> = {
   [KEY_ROUTE]: ['/v1/kv/{key}', '/v1/kv64/{key64}'],
   [LEASE_ROUTE]: ['/v1/leases/{id}'],
@@ -53,8 +53,8 @@ const METHODS = ['get', 'head', 'put', 'post', 'delete']
 const methodsOf = (item: object | undefined): string[] =>
   METHODS.filter((method) => item !== undefined && method in item)
 
-describe('the description', () => {
-  it('has each route with each of its methods, and no others', async () => {
+describe('the OpenAPI description', () => {
+  it('lists exactly the existing routes and methods', async () => {
     const { document } = await describeApi()
     expect(document.openapi).toBe('3.1.0')
     expect(document.info.version).toBe('0.1.0')
@@ -72,12 +72,12 @@ describe('the description', () => {
     expect([...described.keys()]).toEqual([])
   })
 
-  it('describes only what the server routes', async () => {
+  it('describes only operations that the server routes', async () => {
     const { document } = await describeApi()
     const { app, node } = openBench()
     const lease = '00000000000000ff'
     node.leaseInfos.push({ lease, ttlMs: 9, remainingMs: 1, keys: [] })
-    // So that a watch has an end.
+    // Makes a watch terminate.
     node.compactRevision = 1
     for (const [path, item] of Object.entries(document.paths))
       for (const method of methodsOf(item)) {
@@ -95,7 +95,7 @@ describe('the description', () => {
       }
   })
 
-  it('says how clients send their token', async () => {
+  it('describes bearer authentication', async () => {
     const { document } = await describeApi()
     expect(document).toMatchObject({
       components: { securitySchemes: { token: { type: 'http', scheme: 'bearer' } } },
@@ -103,7 +103,7 @@ describe('the description', () => {
     })
   })
 
-  it('refers only to schemas that it holds', async () => {
+  it('references only schemas that it defines', async () => {
     const { document, text } = await describeApi()
     const names = [...text.matchAll(/"\$ref":"#\/components\/schemas\/(\w+)"/g)].map((match) => match[1]!)
     expect(names.length).toBeGreaterThan(10)
@@ -114,7 +114,7 @@ describe('the description', () => {
 const fits = (schema: TSchema, document: unknown): void => expect([...Value.Errors(schema, document)]).toEqual([])
 
 describe('a schema', () => {
-  it('fits what the server answers', async () => {
+  it('matches the server’s responses', async () => {
     const { app } = openBench()
     const ask = async (method: 'GET' | 'PUT' | 'DELETE', url: string, payload?: string): Promise<unknown> =>
       (await app.server.inject({ method, url, ...(payload === undefined ? {} : { payload }) })).json()
@@ -132,7 +132,7 @@ describe('a schema', () => {
     fits(schemas.RootAnswer, await ask('GET', '/'))
   })
 
-  it('fits the answers of ranges, leases, locks and elections', async () => {
+  it('matches the responses for ranges, leases, locks and elections', async () => {
     const { app, node } = openBench()
     const lease = '00000000000000ff'
     const ask = async (method: 'GET' | 'POST' | 'DELETE', url: string, payload?: string): Promise<unknown> =>

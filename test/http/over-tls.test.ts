@@ -1,4 +1,4 @@
-// What holds for connections and for the fast lane holds over https as well: their tests, run again with a certificate.
+// Runs the connection and fast-path tests again over HTTPS.
 import { connect } from 'node:tls'
 import { Authority } from '../../src/tls/issue.ts'
 import { dialling } from '../support/raw-http.ts'

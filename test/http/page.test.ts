@@ -1,4 +1,4 @@
-// The web page over HTTP: who gets it, which headers protect it, and that nothing else in the file system can be read.
+// Serving the web UI: content negotiation, security headers, caching, and confinement to its own files.
 import { mkdtemp, mkdir, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -10,7 +10,7 @@ import { expectInjectedProblem, openBench } from './harness.ts'
 const HTML = '<script>{}</script><link href="ui/look.css" /><script type="module" src="ui/app.js"></script>'
 const BROWSER = 'text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0.8'
 
-/** Serves a folder with these files. */
+/** Serves a directory that contains these files. */
 async function openPage(files: Record<string, string> = { 'index.html': HTML, 'app.js': 'export {}' }) {
   const parent = await mkdtemp(join(tmpdir(), 'quorate-page-'))
   onTestFinished(() => rm(parent, { recursive: true }))
@@ -23,7 +23,7 @@ async function openPage(files: Record<string, string> = { 'index.html': HTML, 'a
     app.server.inject({ url, headers, method })
 }
 
-it('is at / for browsers, and everybody else gets links', async () => {
+it('is served at / to browsers, while other clients get links', async () => {
   const ask = await openPage()
   const page = await ask('/', { accept: BROWSER })
   expect(page.statusCode).toBe(200)
@@ -35,7 +35,7 @@ it('is at / for browsers, and everybody else gets links', async () => {
   expect((await app.server.inject({ url: '/', headers: { accept: BROWSER } })).json()).toHaveProperty('links')
 })
 
-it('has an icon for programs that take addresses as they stand, also behind a gateway', async () => {
+it('has an icon URL that works without scripts, including behind a proxy', async () => {
   const icon = '<link rel="icon" href="ui/icon.svg" /><a href="v1/openapi.json">API</a>'
   const ask = await openPage({ 'index.html': `${HTML}${icon}`, 'icon.svg': '<svg/>' })
   const addressesIn = async (headers = {}) =>
@@ -50,10 +50,10 @@ it('has an icon for programs that take addresses as they stand, also behind a ga
   expect(await addressesIn({ 'x-forwarded-prefix': '"><script>' })).toEqual([address])
 })
 
-it('may load and run only what this node serves', async () => {
+it('may load and run only files from this node', async () => {
   const ask = await openPage()
   const { headers } = await ask('/', { accept: BROWSER })
-  // The digest of the inline script, {}.
+  // The digest of the inline script `{}`.
   const hash = 'sha256-RBNvo1WzZ4oRRq0W9+hknpT7T8If536DEMBg9hyq/4o='
   expect(headers['content-security-policy']).toContain(
     `default-src 'none'; script-src 'self' '${hash}'; style-src 'self'`,
@@ -63,7 +63,7 @@ it('may load and run only what this node serves', async () => {
   expect(headers).toMatchObject({ 'x-frame-options': 'DENY' })
 })
 
-it('has files with entity tags, compressed for those who take it', async () => {
+it('serves files with ETags, compressed if the client accepts it', async () => {
   const ask = await openPage()
   const file = await ask('/ui/app.js')
   expect([file.payload, file.headers['content-type']]).toEqual(['export {}', 'text/javascript; charset=utf-8'])
@@ -77,16 +77,16 @@ it('has files with entity tags, compressed for those who take it', async () => {
   expect((await ask('/ui/app.js', {}, 'HEAD')).payload).toBe('')
 })
 
-it('lets browsers keep a file for as long as it has the version that the page names', async () => {
+it('lets browsers cache a file indefinitely if the URL has its current version', async () => {
   const ask = await openPage()
   const page = await ask('/', { accept: BROWSER })
   expect(page.headers['cache-control']).toBe('no-cache')
-  // A file that is not there keeps its name.
+  // The URL of a missing file is left unchanged.
   const [, address = ''] = /^<script>{}<\/script><link href='ui\/look.css' \/>.*src='([^']+)'/.exec(page.payload) ?? []
   expect(address).toMatch(/^ui\/app\.js\?v=[\w-]{22}$/)
   const file = await ask(`/${address}`)
   expect([file.payload, file.headers['cache-control']]).toEqual(['export {}', 'public, max-age=31536000, immutable'])
-  // Named by a page of another release, which another node behind the same address has sent.
+  // This version comes from a page that a node of another release served behind the same address.
   const other = await ask('/ui/app.js?v=other')
   expect([other.payload, other.headers['cache-control']]).toEqual(['export {}', 'no-cache'])
   const changed = await (await openPage({ 'index.html': HTML, 'app.js': 'export { }' }))('/', { accept: BROWSER })
@@ -94,7 +94,7 @@ it('lets browsers keep a file for as long as it has the version that the page na
   expect(changed.headers['etag']).not.toBe(page.headers['etag'])
 })
 
-it('is built of a few files, which are found below any path, and has the licences of the packages in them', async () => {
+it('is built as a few files that work under any path, with the licenses of bundled packages', async () => {
   const { app } = openBench({ findPageFile: pageFiles() })
   const page = await app.server.inject({ url: '/', headers: { accept: BROWSER } })
   const addresses = Array.from(page.payload.matchAll(/<(?:link|script)[^>]* (?:href|src)='([^']+)'/g), ([, at]) => at)
@@ -108,7 +108,7 @@ it('is built of a few files, which are found below any path, and has the licence
     expect(licences).toMatch(new RegExp(`^${name} \\d[^]*?Permission is hereby granted`, 'm'))
 })
 
-it('leads to no other file', async () => {
+it('gives no access to other files', async () => {
   const ask = await openPage()
   for (const name of [
     '',

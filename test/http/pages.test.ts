@@ -1,12 +1,12 @@
-// The pages about the node and its cluster, and the hand-over of leadership.
+// The status routes of the node and the cluster, and leadership transfer.
 import { describe, expect, it } from 'vitest'
 import { QuorateError } from '../../src/api/errors.ts'
 import { expectInjectedProblem, openBench } from './harness.ts'
 
 const PAGES = ['/', '/version', '/v1/status', '/v1/cluster', '/v1/openapi.json', '/livez', '/readyz']
 
-describe('a page', () => {
-  it('is JSON with the headers of every answer, by GET and HEAD, and takes no unknown parameter', async () => {
+describe('a status route', () => {
+  it('returns JSON with the common headers for GET and HEAD, and rejects unknown parameters', async () => {
     const { app } = openBench()
     for (const url of PAGES) {
       for (const method of ['GET', 'HEAD'] as const) {
@@ -27,20 +27,20 @@ describe('a page', () => {
     }
   })
 
-  it('of the root names links that work', async () => {
+  it('at / returns working links', async () => {
     const { app } = openBench()
     const root: { name: string; version: string; links: Record<string, string> } = (await app.server.inject('/')).json()
     expect(root).toMatchObject({ name: 'quorate', version: '0.1.0' })
     for (const link of Object.values(root.links)) expect((await app.server.inject(link)).statusCode).toBe(200)
   })
 
-  it('of the version names release, Node.js, API, the node and its cluster', async () => {
+  it('at /version returns the release, the Node.js and API versions, the node and its cluster', async () => {
     const { app, node } = openBench()
     const versions = { version: '0.1.0', node: 'v20.0.0', api: 1 }
     expect((await app.server.inject('/version')).json()).toEqual({ ...versions, ...node.identity() })
   })
 
-  it('of the status and the cluster is what the node says', async () => {
+  it('returns the node and cluster status that the node reports', async () => {
     const { app, node } = openBench()
     expect((await app.server.inject('/v1/status')).json()).toEqual(node.status())
     expect((await app.server.inject('/v1/cluster')).json()).toEqual(await node.cluster())
@@ -50,7 +50,7 @@ describe('a page', () => {
 })
 
 describe('the health checks', () => {
-  it('are 503 with what fails when the node is not ready, and live all the same', async () => {
+  it('return 503 with the failed checks if the node is not ready, while liveness still passes', async () => {
     const { app, node } = openBench()
     node.isReady = false
     const ready = await app.server.inject('/readyz')
@@ -59,7 +59,7 @@ describe('the health checks', () => {
     expect((await app.server.inject('/livez')).statusCode).toBe(200)
   })
 
-  it('name all checks when asked to', async () => {
+  it('list all checks on request', async () => {
     const { app } = openBench()
     expect((await app.server.inject('/readyz')).json()).toEqual({ ok: true, checks: {} })
     const verbose = await app.server.inject('/readyz?verbose')
@@ -71,7 +71,7 @@ describe('the health checks', () => {
 describe('a leadership transfer', () => {
   const url = '/v1/leader/transfer'
 
-  it('takes a name, or nothing in any form', async () => {
+  it('accepts a member name or any form of empty body', async () => {
     const { app, node } = openBench()
     const types = ['application/json', 'application/json; charset=utf-8', 'application/x-www-form-urlencoded']
     for (const type of types) {
@@ -91,7 +91,7 @@ describe('a leadership transfer', () => {
     expect(node.transfers).toEqual(['n2', 'n2', 'n2', undefined, undefined, undefined])
   })
 
-  it('refuses every other body', async () => {
+  it('rejects any other body', async () => {
     const { app, node } = openBench()
     const post = (payload: string, type = 'application/json') =>
       app.server.inject({ method: 'POST', url, headers: { 'content-type': type }, payload })
@@ -115,7 +115,7 @@ describe('a leadership transfer', () => {
     expect(node.transfers).toEqual([])
   })
 
-  it('to a member that is not there is MEMBER_NOT_FOUND', async () => {
+  it('to an unknown member fails with MEMBER_NOT_FOUND', async () => {
     const { app } = openBench()
     const answer = await app.server.inject({ method: 'POST', url, payload: '{"to":"n9"}' })
     expectInjectedProblem(answer, 404, 'MEMBER_NOT_FOUND')

@@ -1,5 +1,6 @@
-// Who may do what: each operation with each kind of grant, through each way in.
-// `then` is a member of the API's transactions.
+// Authorization of every operation, with every kind of grant, through every entry point.
+//
+// The lint rule is disabled because transactions have a field named `then`.
 /* oxlint-disable unicorn/no-thenable */
 import { beforeAll, describe, expect, it } from 'vitest'
 import { BATCH_MEDIA_TYPE, encodeBatchRequest } from '../../src/api/batch-codec.ts'
@@ -8,7 +9,7 @@ import { openAccounts } from './accounts-bench.ts'
 let bench
 const ask = (...request) => bench.ask(...request)
 
-/** Makes an account with one role of these grants, and returns a token. */
+/** Creates an account with one role that has these grants, and returns its token. */
 async function accountWith(name, role) {
   const made = await ask('POST', '/v1/auth', {
     body: { roles: { [name]: role }, accounts: { [name]: { roles: [name] } } },
@@ -22,7 +23,7 @@ beforeAll(async () => {
   return bench.close
 })
 
-/** What a request needs: a right, and the names on which. `{}`: the role admin. */
+/** The permission that a request requires, and on which names. `{}` means the admin role. */
 const onKey = (allow, key) => ({ allow, from: key, to: `${key}\0` })
 const onPrefix = (allow, prefix) => ({ allow, from: prefix, to: `${prefix.slice(0, -1)}0` })
 const ADMIN = {}
@@ -121,7 +122,7 @@ const ROLES = {
 
 const PROBES = ['db/a', 'web/', 'web/a', 'web/a/b', 'web/b', 'web/n', 'web/x/', 'web/x/y', 'web/\xff', 'web0', 'x']
 
-/** The rule in other words than those of the product: one grant allows it on each name in the range. */
+/** An independent implementation of the rule: a single grant must cover every name in the range. */
 function isAllowed(role, need) {
   if (role === undefined) return true
   if (need === ADMIN) return false
@@ -133,7 +134,7 @@ function isAllowed(role, need) {
   })
 }
 
-/** The path in the description of the API. */
+/** The path in the OpenAPI description. */
 const describedAs = (url) =>
   url
     .replace(/\?.*/, '')
@@ -141,16 +142,16 @@ const describedAs = (url) =>
     .replace('/n9/', '/{names}/')
 
 describe('permissions', () => {
-  it('are switched on in two steps, and the first administrator is made once', async () => {
+  it('are enabled in two steps, and the first administrator can be created only once', async () => {
     expect(await ask('PUT', '/v1/kv/web/a', { body: '1', token: '' })).toMatchObject({ status: 201 })
     const made = await ask('POST', '/v1/auth/init', { body: {}, token: '' })
     expect(made.status).toBe(200)
     bench.admin = JSON.parse(made.text).token
     expect(await ask('POST', '/v1/auth/init', { body: {} })).toMatchObject({ status: 409, code: 'CONFLICT' })
-    // The answer may have been lost: then there is no token to ask with.
+    // If the response was lost, the caller has no token to retry with.
     const again = await ask('POST', '/v1/auth/init', { body: {}, token: '' })
     expect(again).toMatchObject({ status: 409, text: expect.stringContaining('run quorate auth rescue') })
-    // Nobody loses anything yet, but who may do what cannot be changed.
+    // All requests are still allowed, except changes to permissions.
     expect(await ask('GET', '/v1/kv/web/a', { token: '' })).toMatchObject({ status: 200, text: '1' })
     expect(await ask('GET', '/v1/backup', { token: '' })).toMatchObject({ status: 200 })
     expect(await ask('POST', '/v1/cluster/version', { token: '', body: {} })).toMatchObject({ status: 200 })
@@ -167,7 +168,7 @@ describe('permissions', () => {
     expect(await ask('GET', '/v1/kv/web/a')).toMatchObject({ status: 200, text: '1' })
   })
 
-  it('hold for each operation with each kind of grant, through each way in', async () => {
+  it('are enforced for every operation, kind of grant and entry point', async () => {
     for (const [name, role] of Object.entries(ROLES)) {
       const token = role === undefined ? bench.admin : await accountWith(name, role)
       for (const { what, method, url, more, needs } of REQUESTS) {
@@ -191,7 +192,7 @@ describe('permissions', () => {
     expect(wrong.headers).toMatchObject({ 'www-authenticate': 'Bearer realm="quorate", error="invalid_token"' })
   })
 
-  it('tell nobody the revision of a key that he may not read, also when he repeats a request', async () => {
+  it('do not reveal the revision of an unreadable key, even on a retry', async () => {
     const token = await accountWith('blind', { grants: [{ prefix: 'web/', allow: ['write'] }] })
     const headers = { 'if-match': '"99999"', 'idempotency-key': 'twice' }
     for (const _ of ['first', 'repeated']) {

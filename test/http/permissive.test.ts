@@ -1,5 +1,5 @@
-// Permissions that are about to be enforced: what passes meanwhile, what an administrator is told about it, and what the audit trail says of
-// requests that were refused.
+// Permissive mode, which precedes enforcement: what is allowed, what is reported to administrators, and how the audit
+// log records rejected requests.
 import { beforeEach, describe, expect, it } from 'vitest'
 import { openAccounts } from './accounts-bench.ts'
 
@@ -18,8 +18,8 @@ beforeEach(async () => {
   return bench.close
 })
 
-describe('while permissions are not enforced yet', () => {
-  it('each request counts once, by the prefix that its role lacks', async () => {
+describe('in permissive mode', () => {
+  it('each request is counted once, under the prefix that its role lacks', async () => {
     const token = await bench.tokenOf('shop')
     for (const key of ['a', 'b', 'c']) await ask('PUT', `/v1/kv/services/web/${key}`, { token, body: 'x' })
     await ask('GET', '/v1/kv?prefix=config/', { token })
@@ -37,7 +37,7 @@ describe('while permissions are not enforced yet', () => {
     ])
   })
 
-  it('a right that was granted since is not missing any more, and what else is missing stays', async () => {
+  it('a permission that has since been granted is no longer reported as missing', async () => {
     const token = await bench.tokenOf('shop')
     await ask('PUT', '/v1/kv/a/1', { token, body: 'x' })
     await ask('PUT', '/v1/kv/b/1', { token, body: 'x' })
@@ -47,7 +47,7 @@ describe('while permissions are not enforced yet', () => {
     expect(await missing()).toEqual([])
   })
 
-  it('all that worked before goes on without a token, except to change permissions', async () => {
+  it('requests without a token still work, except for changing permissions', async () => {
     const requests = [
       ['GET', '/v1/backup', undefined, 200],
       ['POST', '/v1/compact', { revision: 1 }, 200],
@@ -61,7 +61,7 @@ describe('while permissions are not enforced yet', () => {
   })
 })
 
-it('changes of one request are judged by their result', async () => {
+it('the changes in one request are validated by their combined result', async () => {
   await change({ roles: { web: null, app: allowing('read', '') }, accounts: { shop: { roles: ['app'] } } })
   const first = JSON.parse((await ask('GET', '/v1/auth')).text).tokens[0]
   const { token, id } = JSON.parse((await ask('POST', '/v1/auth/tokens', { body: { account: 'shop' } })).text)
@@ -70,8 +70,8 @@ it('changes of one request are judged by their result', async () => {
   expect(JSON.parse((await ask('GET', '/v1/auth/self', { token })).text)).toMatchObject({ account: '' })
 })
 
-describe('the audit trail', () => {
-  it('has each refusal with the address and the id of the token, whatever was asked', async () => {
+describe('the audit log', () => {
+  it('records every rejection with the client address and token id', async () => {
     const { token, id } = JSON.parse((await ask('POST', '/v1/auth/tokens', { body: { account: 'shop' } })).text)
     await change({ mode: 'enforce' })
     const refused = [
@@ -104,13 +104,13 @@ describe('the audit trail', () => {
     ])
   })
 
-  it('has what the edge refuses before it asks for a right', async () => {
+  it('records requests that the HTTP server rejects before checking permissions', async () => {
     const headers = { origin: 'https://other.example' }
     expect(await ask('GET', '/v1/kv/a', { headers })).toMatchObject({ code: 'FORBIDDEN' })
     expect(lines.at(-1)).toMatchObject({ account: 'admin', address: '127.0.0.1', op: 'request', outcome: 'FORBIDDEN' })
   })
 
-  it('has an attempt to become the first administrator after the first', async () => {
+  it('records a second attempt to create the first administrator', async () => {
     await ask('POST', '/v1/auth/init', { token: '', body: {} })
     expect(lines.at(-1)).toMatchObject({ account: '', address: '127.0.0.1', op: 'request', outcome: 'auth-exists' })
   })

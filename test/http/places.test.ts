@@ -1,11 +1,11 @@
-// What requests and connections take of the server: no more than one place each, and not longer than they last.
+// Each stream and connection occupies exactly one slot, and releases it when it ends.
 import { expect, it } from 'vitest'
 import { QuorateError } from '../../src/api/errors.ts'
 import { Authority } from '../../src/tls/issue.ts'
 import { openTls } from '../support/tls-connection.ts'
 import { expectProblem, listenBench } from './harness.ts'
 
-it('a backup that is refused leaves its connection to the next stream', async () => {
+it('a rejected backup releases its connection for the next stream', async () => {
   const { node, connect } = await listenBench()
   node.copyState = () => Promise.reject(new QuorateError('OVERLOADED', 'There are too many backups.'))
   const connection = await connect()
@@ -17,7 +17,7 @@ it('a backup that is refused leaves its connection to the next stream', async ()
   expect((await connection.head()).status).toBe(200)
 })
 
-it('an encrypted connection takes one place, like a plain one', async () => {
+it('a TLS connection occupies one slot, like a plain connection', async () => {
   const authority = new Authority('Servers')
   const credentials = authority.issue({ name: 'n1', hosts: ['127.0.0.1'] })
   const tls = { mode: 'accept', needsClientCertificate: false, credentials } as const
@@ -27,6 +27,6 @@ it('an encrypted connection takes one place, like a plain one', async () => {
     connection.send('GET /version HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n')
     expect((await connection.answer()).status).toBe(200)
   }
-  // Otherwise there is a warning that clients have too many.
+  // Otherwise the server would warn about too many connections.
   expect(logged).toEqual([])
 })

@@ -1,4 +1,4 @@
-// Query parameters: only what is known, once, in its exact form.
+// Query parameters must be known, unique and well-formed.
 import { describe, expect, it } from 'vitest'
 import { QuorateError } from '../../src/api/errors.ts'
 import { choice, duration, flag, integer, parseQuery, timeoutMs } from '../../src/http/parsing/query.ts'
@@ -17,14 +17,14 @@ describe('a query', () => {
     expect(parse('&').size).toBe(0)
   })
 
-  it('is decoded, with a plus for a space', () => {
+  it('is decoded, with + as a space', () => {
     expect(parse('a=x+y%2B%C3%A9').get('a')).toBe('x y+é')
     expect(parse('%61=1').get('a')).toBe('1')
     expect(parse('a=b=c').get('a')).toBe('b=c')
     expect(parse('a').get('a')).toBeNull()
   })
 
-  it('refuses unknown, repeated and malformed parameters', () => {
+  it('rejects unknown, repeated and malformed parameters', () => {
     for (const bad of ['c', 'c=1', 'A=1', 'a=1&a=1', 'a&b&a', 'a=%', 'a=%zz', 'a=%ff', '=1', '__proto__=1', 'a[]=1'])
       refused(() => parse(bad))
   })
@@ -51,7 +51,7 @@ describe('a parameter', () => {
       refused(() => integer(parse(`a${text}`), 'a'))
   })
 
-  it('that is a duration has a unit or is of seconds', () => {
+  it('that is a duration has a unit or is in seconds', () => {
     for (const [text, ms] of [
       ['500ms', 500],
       ['2s', 2_000],
@@ -66,14 +66,14 @@ describe('a parameter', () => {
       refused(() => duration(parse(`a${bad}`), 'a'))
   })
 
-  it('that is a timeout is from 1ms to 60s, and 5s unless given', () => {
+  it('that is a timeout ranges from 1ms to 60s and defaults to 5s', () => {
     expect(timeoutMs(parse(''))).toBe(5_000)
     expect(timeoutMs(parse('timeout=60s'))).toBe(60_000)
     expect(timeoutMs(parse('timeout=1ms'))).toBe(1)
     for (const bad of ['0', '0ms', '61s', '60001ms']) refused(() => timeoutMs(parse(`timeout=${bad}`)))
   })
 
-  it('that is a choice is one of the words', () => {
+  it('that is a choice must be one of its values', () => {
     expect(choice(parse('a=x'), 'a', ['x', 'y'])).toBe('x')
     for (const bad of ['a', 'a=', 'a=X', 'a=z']) refused(() => choice(parse(bad), 'a', ['x', 'y']))
   })

@@ -1,4 +1,4 @@
-// Ranges over HTTP: pages that belong together, streams of lines that wait for their reader, and deletions in one revision.
+// Ranges over HTTP: consistent pagination, streaming with backpressure, and atomic deletion.
 import { describe, expect, it } from 'vitest'
 import { curl, hasCurl } from '../support/curl.ts'
 import { expectInjectedProblem, eventually, listenBench, openBench } from './harness.ts'
@@ -32,7 +32,7 @@ const ask = (port: number, query = ''): string =>
   `GET /v1/kv${query} HTTP/1.1\r\nHost: localhost:${port}\r\nAccept: application/x-ndjson\r\n\r\n`
 
 describe('a listing', () => {
-  it('has the entries of a range with all that is known of them', async () => {
+  it('returns the entries of a range with all their metadata', async () => {
     const bench = openBench()
     await fill(bench, 'a/1', 'b', 'a/2')
     const answer = await bench.app.server.inject('/v1/kv?prefix=a/')
@@ -52,7 +52,7 @@ describe('a listing', () => {
     })
   })
 
-  it('takes a prefix, or from and to, in text or base64url, or nothing for everything', async () => {
+  it('accepts a prefix or from and to, as text or base64url, and defaults to all keys', async () => {
     const bench = openBench()
     await fill(bench, 'a', 'a%ff', 'a+b', 'b', '%ff%ff')
     const a = [0x61]
@@ -72,7 +72,7 @@ describe('a listing', () => {
     for (const [query, expected] of cases) expect([query, keysOf(await list(bench, query))]).toEqual([query, expected])
   })
 
-  it('comes in pages of one revision, whatever is written meanwhile', async () => {
+  it('returns all pages at one revision despite concurrent writes', async () => {
     const bench = openBench()
     await fill(bench, 'a/1', 'a/2', 'a/3', 'a/4', 'a/5')
     const first = await list(bench, '?prefix=a/&limit=2')
@@ -90,7 +90,7 @@ describe('a listing', () => {
     expect(expectInjectedProblem(late, 410, 'COMPACTED')).toMatchObject({ compactRevision: 7, outcome: 'not-applied' })
   })
 
-  it('goes backwards, page by page', async () => {
+  it('can be paginated in reverse', async () => {
     const bench = openBench()
     await fill(bench, 'a', 'b', 'c')
     const first = await list(bench, '?reverse&limit=2')
@@ -98,7 +98,7 @@ describe('a listing', () => {
     expect(keysOf(await list(bench, `?reverse&limit=2&cursor=${first.cursor}`))).toEqual(['a'])
   })
 
-  it('refuses a cursor of other parameters, and one that it did not give out', async () => {
+  it('rejects a forged cursor, or one from a listing with different parameters', async () => {
     const bench = openBench()
     await fill(bench, 'a/1', 'a/2', 'a/3')
     const { cursor } = await list(bench, '?prefix=a/&limit=1')
@@ -118,7 +118,7 @@ describe('a listing', () => {
       expectInjectedProblem(await bench.app.server.inject(`/v1/kv?prefix=a/&cursor=${token}`), 400, 'BAD_PARAMETER')
   })
 
-  it('leaves out values, or counts the whole range', async () => {
+  it('can omit values, or count the whole range', async () => {
     const bench = openBench()
     await fill(bench, 'a', 'b', 'c')
     const { entries } = await list(bench, '?keysOnly&limit=1')
@@ -127,7 +127,7 @@ describe('a listing', () => {
     expect(keysOf(await list(bench, '?keysOnly=false&countOnly=false'))).toHaveLength(3)
   })
 
-  it('rolls keys up below the separator behind the prefix', async () => {
+  it('groups keys by the first separator after the prefix', async () => {
     const bench = openBench()
     await fill(bench, 'a/b/1', 'a/b/2', 'a/c', 'a/%ff/1', 'a/d/1')
     const page = await list(bench, '?prefix=a/&separator=/')
@@ -138,7 +138,7 @@ describe('a listing', () => {
     expect(keysOf(await list(bench, `?prefix=a/&separator=/&limit=1&cursor=${first.cursor}`))).toEqual(['a/c'])
   })
 
-  it('shows the past until it is compacted, and not the future', async () => {
+  it('can read an earlier revision until it is compacted, but not a future one', async () => {
     const bench = openBench()
     await fill(bench, 'a', 'b', 'a')
     expect(await list(bench, '?revision=3')).toMatchObject({
@@ -152,7 +152,7 @@ describe('a listing', () => {
     expect(expectInjectedProblem(answer, 410, 'COMPACTED')).toMatchObject({ compactRevision: 4 })
   })
 
-  it('takes the parameters of all reads, and says how stale it is', async () => {
+  it('accepts the common read parameters, and reports its staleness', async () => {
     const bench = openBench()
     bench.node.stalenessMs = 40
     const answer = await bench.app.server.inject('/v1/kv?maxStale=2s&minRevision=1&timeout=1s')
@@ -161,7 +161,7 @@ describe('a listing', () => {
     expect(bench.node.lists.at(-1)).toMatchObject({ options, request: { limit: 100 } })
   })
 
-  it('says how long entries with a lease last', async () => {
+  it('reports the remaining TTL of leased entries', async () => {
     const bench = openBench()
     const lease = '00000000000000ff'
     await bench.app.server.inject({ method: 'PUT', url: `/v1/kv/a?lease=${lease}`, payload: 'x' })
@@ -170,7 +170,7 @@ describe('a listing', () => {
     expect((await list(bench, '?revision=2')).entries![0]).not.toHaveProperty('ttlMs')
   })
 
-  it('refuses what contradicts itself or is out of bounds', async () => {
+  it('rejects conflicting and out-of-range parameters', async () => {
     const bench = openBench()
     const bad = [
       'limit=0',
@@ -197,8 +197,8 @@ describe('a listing', () => {
   })
 })
 
-describe('a listing as lines', () => {
-  it('is the whole range at one revision, an entry a line', async () => {
+describe('a streamed listing', () => {
+  it('returns the whole range at one revision, one entry per line', async () => {
     const bench = await listenBench()
     await fill(bench, ...Array.from({ length: 7 }, (_, at) => `a/${at}`), 'b')
     const connection = await bench.connect()
@@ -224,13 +224,13 @@ describe('a listing as lines', () => {
     expect(bench.node.openStreams).toBe(0)
   })
 
-  it('has only the beginnings of values if asked for, with their sizes', async () => {
+  it('truncates values on request, and reports their sizes', async () => {
     const bench = await listenBench()
     await bench.app.server.inject({ method: 'PUT', url: '/v1/kv/a', payload: 'größer' })
     const connection = await bench.connect()
     connection.send(ask(bench.port, '?valueBytes=3'))
     await connection.head()
-    // The third byte is half a character.
+    // The third byte is in the middle of a character.
     const expected = { key: 'a', value: 'gr', bytes: 8 }
     expect(JSON.parse(await connection.streamEnd())).toMatchObject(expected)
     const page = await bench.app.server.inject('/v1/kv?valueBytes=3')
@@ -238,7 +238,7 @@ describe('a listing as lines', () => {
     expect((await bench.app.server.inject('/v1/kv?valueBytes=3&keysOnly')).statusCode).toBe(400)
   })
 
-  it('rolls up, is empty for an empty range, and takes no limit, cursor or count', async () => {
+  it('supports separators and empty ranges, and rejects limit, cursor and countOnly', async () => {
     const bench = await listenBench()
     await fill(bench, 'a/1', 'a/2', 'b')
     for (const [query, expected] of [
@@ -263,7 +263,7 @@ describe('a listing as lines', () => {
     expectInjectedProblem(past, 410, 'COMPACTED')
   })
 
-  it('waits for a client that does not read, and closes when it goes', async () => {
+  it('pauses while the client is not reading, and closes when it disconnects', async () => {
     const bench = await listenBench()
     const value = Buffer.alloc(500_000, 'v')
     for (let at = 0; at < 100; at++)
@@ -272,7 +272,7 @@ describe('a listing as lines', () => {
     const connection = await bench.connect()
     connection.socket.pause()
     connection.send(ask(bench.port))
-    // Until the kernel's buffers and ours are full.
+    // Wait until the kernel's buffers and the server's are full.
     let taken = -1
     await expect
       .poll(
@@ -291,7 +291,7 @@ describe('a listing as lines', () => {
     expect(bench.node.pagesTaken).toBeLessThan(62)
   })
 
-  it('that cannot go on breaks off, so that nobody takes it for the whole', async () => {
+  it('that fails aborts the connection, so that it cannot be mistaken for a complete listing', async () => {
     const bench = await listenBench()
     await fill(bench, 'a', 'b', 'c', 'd')
     bench.node.failAtPage = 1
@@ -308,10 +308,10 @@ describe('a listing as lines', () => {
 
 const bodyOf = (received: Buffer): string => received.toString().split('\r\n\r\n')[1]!
 
-describe('a listing as lines over HTTP/1.0, where it ends with its connection', () => {
+describe('a streamed listing over HTTP/1.0, which ends when the connection closes', () => {
   const listing = 'GET /v1/kv HTTP/1.0\r\nAccept: application/x-ndjson\r\n\r\n'
 
-  it.each([1, 2, 3])('ends within a line when it is cut after %i pages', async (pages) => {
+  it.each([1, 2, 3])('ends in the middle of a line if it fails after %i pages', async (pages) => {
     const bench = await listenBench()
     await fill(bench, ...Array.from({ length: 8 }, (_, at) => `a/${at}`))
     bench.node.failAtPage = pages
@@ -323,7 +323,7 @@ describe('a listing as lines over HTTP/1.0, where it ends with its connection', 
     expect(() => JSON.parse(lines.at(-1)!) as unknown).toThrow(SyntaxError)
   })
 
-  it.skipIf(!hasCurl())('is an error of curl when it is cut', async () => {
+  it.skipIf(!hasCurl())('makes curl report an error if it fails', async () => {
     const bench = await listenBench()
     await fill(bench, 'a', 'b', 'c', 'd')
     const ask = ['--http1.0', '--header', 'Accept: application/x-ndjson', `http://127.0.0.1:${bench.port}/v1/kv`]
@@ -333,7 +333,7 @@ describe('a listing as lines over HTTP/1.0, where it ends with its connection', 
     expect((await curl(ask)).text).toContain('"key":"d"')
   })
 
-  it('is whole when it is not', async () => {
+  it('is complete otherwise', async () => {
     const bench = await listenBench()
     await fill(bench, 'a', 'b', 'c')
     const connection = await bench.connect()
@@ -345,7 +345,7 @@ describe('a listing as lines over HTTP/1.0, where it ends with its connection', 
 })
 
 describe('DELETE of a range', () => {
-  it('deletes all of it in one revision', async () => {
+  it('deletes all keys in one revision', async () => {
     const bench = openBench()
     await fill(bench, 'a/1', 'a/2', 'b')
     const answer = await bench.app.server.inject({ method: 'DELETE', url: '/v1/kv?prefix=a/' })
@@ -365,7 +365,7 @@ describe('DELETE of a range', () => {
     })
   })
 
-  it('of everything must be asked for, and takes no condition', async () => {
+  it('requires an explicit range to delete everything, and rejects preconditions', async () => {
     const bench = openBench()
     const refuse = async (url: string, code: string, headers: Record<string, string> = {}): Promise<void> =>
       void expectInjectedProblem(await bench.app.server.inject({ method: 'DELETE', url, headers }), 400, code)

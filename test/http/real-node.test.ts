@@ -1,5 +1,6 @@
-// The HTTP edge over a whole node in memory: what only the two together can show, from request to state machine and back.
-// `then` is a member of the API's transactions.
+// End-to-end tests of the HTTP server on a real in-memory node, from the request to the state machine and back.
+//
+// The lint rule is disabled because transactions have a field named `then`.
 /* oxlint-disable unicorn/no-thenable */
 import { expect, it, onTestFinished } from 'vitest'
 import type { InjectOptions, LightMyRequestResponse } from 'fastify'
@@ -31,7 +32,7 @@ async function openStore(): Promise<{ ask: Ask; cluster: MemoryCluster }> {
   return { ask, cluster }
 }
 
-it('lists, counts, pages and deletes ranges, and shows the past', async () => {
+it('lists, counts, paginates and deletes ranges, and reads earlier revisions', async () => {
   const { ask } = await openStore()
   for (const key of ['a/1', 'a/2', 'a/3', 'b']) await ask('PUT', `/v1/kv/${key}`, { payload: key })
   const first = (await ask('GET', '/v1/kv?prefix=a/&limit=2')).json<{ cursor: string }>()
@@ -49,7 +50,7 @@ it('lists, counts, pages and deletes ranges, and shows the past', async () => {
   expect((await ask('GET', '/v1/digest')).json()).toMatchObject({ revision: 6 })
 })
 
-it('finds keys by words, in pages and as lines', async () => {
+it('searches key names, paginated and streamed', async () => {
   const { ask } = await openStore()
   for (const key of ['a/web', 'b', 'c/Web', 'd/web/e']) await ask('PUT', `/v1/kv/${key}`, { payload: key })
   const first = (await ask('GET', '/v1/kv?contains=web&limit=2')).json<{ cursor: string }>()
@@ -67,7 +68,7 @@ it('finds keys by words, in pages and as lines', async () => {
   expect(await lines('nowhere')).toBe('')
 })
 
-it('runs the transaction of the API page', async () => {
+it('runs the documented transaction', async () => {
   const { ask } = await openStore()
   await ask('PUT', '/v1/kv/b', { payload: 'x' })
   const document = {
@@ -100,7 +101,7 @@ it('runs the transaction of the API page', async () => {
   expect((await post()).json()).toMatchObject({ succeeded: false, results: [{ get: { entries: [{ key: 'a' }] } }] })
 })
 
-it('applies a repeat with the same Idempotency-Key once, and refuses another request with it', async () => {
+it('applies a retry with the same Idempotency-Key once, and rejects a different request with that key', async () => {
   const { ask } = await openStore()
   const headers = { 'idempotency-key': 'k' }
   const first = await ask('POST', '/v1/kv/n?add=5', { headers })
@@ -111,7 +112,7 @@ it('applies a repeat with the same Idempotency-Key once, and refuses another req
   expect((await ask('GET', '/v1/kv/n')).payload).toBe('5')
 })
 
-it('applies a repeat once whose If-Match lists revisions, though its own write has changed the current one', async () => {
+it('applies a retry with an If-Match list once, although the first attempt changed the revision', async () => {
   const { ask } = await openStore()
   for (const payload of ['1', '2']) await ask('PUT', '/v1/kv/a', { payload })
   const put = (key: string) =>
@@ -131,7 +132,7 @@ it('applies a repeat once whose If-Match lists revisions, though its own write h
   }
 })
 
-it('keeps leases, locks and fences', async () => {
+it('supports leases, locks and fencing', async () => {
   const { ask } = await openStore()
   const { id } = (await ask('POST', '/v1/leases', { payload: '{"ttl":"30s"}' })).json<{ id: string }>()
   await ask('PUT', `/v1/kv/a?lease=${id}`, { payload: 'x' })

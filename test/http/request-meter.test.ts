@@ -1,10 +1,10 @@
-// What is counted and measured of requests, on the fast lane and on Node's server, and what is reported of slow ones.
+// Request counters and latency on the fast path and on Node's server, and the reporting of slow requests.
 import { describe, expect, it } from 'vitest'
 import { BATCH_MEDIA_TYPE, encodeBatchRequest } from '../../src/api/batch-codec.ts'
 import { QuorateError } from '../../src/api/errors.ts'
 import { eventually, expectInjectedProblem, listenBench, openBench } from './harness.ts'
 
-/** Counts by route, method and code, without those that are 0. */
+/** Returns the nonzero counts by route, method and code. */
 const countsIn = (meter) =>
   Object.fromEntries(
     meter.counts
@@ -28,7 +28,7 @@ async function measuredBench(observer) {
 }
 
 describe('the meter', () => {
-  it('counts answers by route and code, and names no key', async () => {
+  it('counts responses by route and code, without key names', async () => {
     const { ask, node, meter } = await measuredBench()
     await ask('PUT /v1/kv/secret', [], 'x')
     await ask('GET /v1/kv/secret')
@@ -52,7 +52,7 @@ describe('the meter', () => {
     })
   })
 
-  it('counts a batch with an error under the code of that error', async () => {
+  it('counts a batch that contains an error under that error’s code', async () => {
     const { app, node, meter } = await measuredBench()
     const item = { op: 'read', key: 'a', consistency: 'linearizable', maxStaleMs: undefined, minRevision: undefined }
     const send = () =>
@@ -68,7 +68,7 @@ describe('the meter', () => {
     expect(countsIn(meter)).toMatchObject({ 'POST /v1/batch OK': 1, 'POST /v1/batch NO_LEADER': 1 })
   })
 
-  it('takes a watch that its client ends for a success, and its duration for none', async () => {
+  it('counts a watch that its client closes as a success, without a duration', async () => {
     const { connect, node, meter } = await measuredBench({ slowMs: 0, isTracing: true, report: () => {} })
     const connection = await connect()
     connection.send('GET /v1/watch HTTP/1.1\r\nHost: localhost\r\n\r\n')
@@ -80,7 +80,7 @@ describe('the meter', () => {
     expect(durations.counts.every((count) => count === 0)).toBe(true)
   })
 
-  it('reports slow requests with the length and the first part of their key, and their trace', async () => {
+  it('reports slow requests with their key length, key prefix and trace', async () => {
     const reports = []
     const { ask, node } = await measuredBench({ slowMs: 30, isTracing: false, report: (one) => void reports.push(one) })
     const traceparent = '00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01'
@@ -101,7 +101,7 @@ describe('the meter', () => {
   })
 })
 
-it('a server without metrics says so', async () => {
+it('a server without metrics returns an error for /metrics', async () => {
   const { app } = openBench({ metrics: undefined })
   expectInjectedProblem(await app.server.inject('/metrics'), 404, 'NOT_FOUND')
 })

@@ -1,8 +1,8 @@
-// The search for keys by words in their names.
+// Searching key names with the `contains` parameter.
 import { expect, it } from 'vitest'
 import { expectInjectedProblem, openBench } from './harness.ts'
 
-it('finds keys by words in their names, whatever their order and case', async () => {
+it('finds keys that contain all words, in any order and case', async () => {
   const { app } = openBench()
   for (const key of ['config/web/Timeout', 'config/web/port', 'times/web', 'grÖße/web', 'weB'])
     await app.server.inject({ method: 'PUT', url: `/v1/kv/${encodeURIComponent(key)}`, payload: 'x' })

@@ -1,4 +1,4 @@
-// A node started from its settings, as `quorate serve` starts it: what they say about callers holds on its port.
+// A node started from its configuration, as by `quorate serve`, enforces the configured origins on its port.
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -36,7 +36,7 @@ async function start(flags: Record<string, string>, programs = (config) => confi
   }
 }
 
-it('takes the pages of its advertised name and of --allowed-origins, and no others', async () => {
+it('accepts only the origins of its advertised name and --allowed-origins', async () => {
   const status = await start({ advertise: 'http://kv.example', 'allowed-origins': 'https://app.example' })
   expect(await status('kv.example', 'https://kv.example')).toBe(200)
   expect(await status('localhost', 'https://app.example')).toBe(200)
@@ -44,13 +44,13 @@ it('takes the pages of its advertised name and of --allowed-origins, and no othe
   expect(await status('app.example', 'https://app.example')).toBe(403)
 })
 
-it('takes the pages of its advertised address behind a proxy that ends TLS, also where that is no name', async () => {
+it('accepts the origin of its advertised address behind a TLS-terminating proxy, even an IP address', async () => {
   const status = await start({ advertise: 'https://127.0.0.1:8443' })
   expect(await status('127.0.0.1:8443', 'https://127.0.0.1:8443')).toBe(200)
   expect(await status('127.0.0.1:8444', 'https://127.0.0.1:8444')).toBe(403)
 })
 
-it('starts with the configuration of a program that was written for release 0.1.0', async () => {
+it('starts with a configuration written for release 0.1.0', async () => {
   const status = await start({}, firstConfig)
   expect(await status('localhost', 'http://localhost')).toBe(200)
 })

@@ -1,4 +1,4 @@
-// What people set reaches the parts of a node that use it, from the start and when files change.
+// Settings reach the components that use them, at startup and when files change.
 import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -66,7 +66,7 @@ it('limits, intervals and modes reach the node', async () => {
   expect(ports.entryObserver).toMatchObject({ slowMs: 321 })
 })
 
-it('new certificates are shown to clients that come later', async () => {
+it('new certificates are presented to later connections', async () => {
   const open = Certificates.open.bind(Certificates)
   const opening = vi.spyOn(Certificates, 'open')
   opening.mockImplementation((files, options) => open(files, { ...options, everyMs: 20, confirmMs: 5 }))
@@ -90,7 +90,7 @@ it('new certificates are shown to clients that come later', async () => {
   await eventually(shown).not.toBe(first)
 })
 
-it('what guards the port reaches it, and what guards the disk', async () => {
+it('port and disk protection settings take effect', async () => {
   const [servers, clients] = [new Authority('Servers'), new Authority('Clients')]
   const folder = newFolder()
   const file = (name: string, content = '') => {

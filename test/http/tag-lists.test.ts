@@ -1,10 +1,10 @@
-// Writes whose If-Match lists several entity tags, in one line or in several.
+// Writes whose If-Match header lists several entity tags, on one line or several.
 import { describe, expect, it } from 'vitest'
 import { QuorateError } from '../../src/api/errors.ts'
 import { expectInjectedProblem, listenBench, openBench } from './harness.ts'
 import type { Bench } from './harness.ts'
 
-/** A key that was put twice: its revision is 3. */
+/** Creates a key that was written twice and has revision 3. */
 async function benchWithKey(): Promise<Bench> {
   const bench = openBench()
   for (const payload of ['1', '2']) await bench.app.server.inject({ method: 'PUT', url: '/v1/kv/a', payload })
@@ -19,7 +19,7 @@ const put = (...headers: string[]): string =>
   ['PUT /v1/kv/a HTTP/1.1', 'Host: localhost', 'Content-Length: 1', ...headers, '', 'x'].join('\r\n')
 
 describe('a write with a list in If-Match', () => {
-  it('is applied when one of the tags is current, and depends on that one alone', async () => {
+  it('is applied if one tag is current, and is conditional on that tag only', async () => {
     for (const [method, url] of [['PUT'], ['DELETE'], ['POST', '/v1/kv/a?add=1']] as const) {
       const { app, node } = await benchWithKey()
       const answer = await app.server.inject(write(method, '"2", "3", "x"', {}, url))
@@ -30,7 +30,7 @@ describe('a write with a list in If-Match', () => {
     }
   })
 
-  it('is refused when none is, with the revision that is', async () => {
+  it('is rejected with the current revision if no tag is current', async () => {
     const { app, node } = await benchWithKey()
     const refused = expectInjectedProblem(await app.server.inject(write('PUT', '"1", "2"')), 400, 'BAD_REQUEST')
     expect(refused).toMatchObject({ currentRevision: 3, outcome: 'not-applied' })
@@ -39,14 +39,14 @@ describe('a write with a list in If-Match', () => {
     expect(node.writes).toEqual([])
   })
 
-  it('is refused when the key changes between the look and the write', async () => {
+  it('is rejected if the key changes between the read and the write', async () => {
     const { app, node } = await benchWithKey()
     node.script = () => ({ kind: 'precondition-failed', revision: 9, currentRevision: 9 })
     const answer = await app.server.inject(write('PUT', '"2", "3"'))
     expect(expectInjectedProblem(answer, 400, 'BAD_REQUEST')).toMatchObject({ currentRevision: 9 })
   })
 
-  it('asks for its first answer when repeated under an Idempotency-Key, though the revision has moved on', async () => {
+  it('returns the original result when retried with an Idempotency-Key, although the revision has changed', async () => {
     const { app, node } = await benchWithKey()
     const once = { 'idempotency-key': 'k' }
     node.script = () => ({
@@ -70,7 +70,7 @@ describe('a write with a list in If-Match', () => {
     expect(refused.headers['quorate-replayed']).toBe('true')
   })
 
-  it('that could not look at the key was not applied', async () => {
+  it('is not-applied if the key could not be read', async () => {
     const { app, node } = await benchWithKey()
     node.failure = new QuorateError('TIMEOUT', 'Not done in time.')
     const answer = await app.server.inject(write('PUT', '"2", "3"'))
@@ -78,7 +78,7 @@ describe('a write with a list in If-Match', () => {
     expect(node.writes).toEqual([])
   })
 
-  it('may have its tags in several lines, beside requests on the fast lane', async () => {
+  it('may spread its tags over several header lines, between fast-path requests', async () => {
     const { connect } = await listenBench()
     const connection = await connect()
     const status = async (request: string): Promise<number> => {

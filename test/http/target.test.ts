@@ -1,4 +1,4 @@
-// Request targets: every byte of a key survives, nothing is folded, and what is not well-formed is refused.
+// Request targets: every byte of a key is preserved, nothing is normalized, and malformed targets are rejected.
 import { describe, expect, it } from 'vitest'
 import { QuorateError } from '../../src/api/errors.ts'
 import { ELECTION_ROUTE, KEEP_ALIVE_ROUTE, KEY_ROUTE, LEASE_ROUTE, LOCK_ROUTE } from '../../src/api/routes.ts'
@@ -17,7 +17,7 @@ const codeOf = (target: string): string => {
 const everyByte = Array.from({ length: 256 }, (_, byte) => byte)
 
 describe('the key of a target', () => {
-  it('has every byte that can be percent-encoded, in either case of the digits', () => {
+  it('can contain any percent-encoded byte, with upper- or lower-case digits', () => {
     for (const byte of everyByte) {
       const hex = byte.toString(16).padStart(2, '0')
       expect(keyOf(`/v1/kv/%${hex}`)).toBe(String.fromCharCode(byte))
@@ -25,7 +25,7 @@ describe('the key of a target', () => {
     }
   })
 
-  it('keeps dots, slashes and pluses as they are', () => {
+  it('preserves dots, slashes and plus signs', () => {
     for (const key of ['.', '..', 'a//b', 'a/', '/', 'x/../y', 'a+b', '__proto__', 'constructor', '*', '~'])
       expect(keyOf(`/v1/kv/${key}`)).toBe(key)
     expect(keyOf('/v1/kv/%2e%2E')).toBe('..')
@@ -33,7 +33,7 @@ describe('the key of a target', () => {
     expect(keyOf('/v1/kv/%252F')).toBe('%2F')
   })
 
-  it('does not mistake bytes for UTF-8: two invalid sequences stay two keys', () => {
+  it('is not decoded as UTF-8, so two invalid sequences remain distinct keys', () => {
     expect(keyOf('/v1/kv/%ff')).not.toBe(keyOf('/v1/kv/%fe'))
     expect(keyOf('/v1/kv/%ff%fe')).toBe('\xff\xfe')
     expect(keyOf('/v1/kv/\xc3\xa9')).toBe(keyOf('/v1/kv/%c3%a9'))
@@ -46,14 +46,14 @@ describe('the key of a target', () => {
     expect(queryOf('/v1/kv/a')).toBeUndefined()
   })
 
-  it('is refused when an escape is cut short or not hexadecimal', () => {
+  it('is rejected if an escape is truncated or not hexadecimal', () => {
     for (const bad of ['%', '%2', '%zz', '%2g', 'a%', '%%41', '%-1', '% 1', '%0x'])
       expect(codeOf(`/v1/kv/${bad}`)).toBe('BAD_REQUEST')
     expect(codeOf('/v1/kv/\u20ac')).toBe('BAD_REQUEST')
     expect(codeOf('/v1/kv/%41\u20ac')).toBe('BAD_REQUEST')
   })
 
-  it('is required, and has at most 4,096 bytes once decoded', () => {
+  it('is required, and limited to 4,096 decoded bytes', () => {
     expect(codeOf('/v1/kv/')).toBe('KEY_REQUIRED')
     expect(codeOf('/v1/kv/?a')).toBe('KEY_REQUIRED')
     expect(codeOf('/v1/kv64/')).toBe('KEY_REQUIRED')
@@ -63,14 +63,14 @@ describe('the key of a target', () => {
     expect(codeOf(`/v1/kv64/${Buffer.alloc(4_097).toString('base64url')}`)).toBe('KEY_TOO_LONG')
   })
 
-  it('is the same in base64url, which must be canonical', () => {
+  it('can be given in canonical base64url', () => {
     const bytes = Buffer.from(everyByte)
     expect(keyOf(`/v1/kv64/${bytes.toString('base64url')}`)).toBe(bytes.toString('latin1'))
     for (const bad of ['YQ==', 'YR', 'Y', 'a+b_', 'a/b_', '%59%51', 'YQ\n', 'Y Q'])
       expect(codeOf(`/v1/kv64/${bad}`)).toBe('BAD_REQUEST')
   })
 
-  it('is found behind the authority of an absolute target', () => {
+  it('is found after the authority of an absolute target', () => {
     expect(keyOf('http://h:1/v1/kv/a%00')).toBe('a\0')
     expect(keyOf('HTTP://h/v1/kv64/YQ?cas=1')).toBe('a')
     expect(authorityOf('http://h:1/v1/kv/a')).toBe('h:1')
@@ -79,12 +79,12 @@ describe('the key of a target', () => {
 })
 
 describe('the route of a target', () => {
-  it('is one for all keys, whatever they look like', () => {
+  it('is the same for all keys', () => {
     for (const key of ['', 'a', '%', '..', '%zz', '_', '?x'])
       for (const prefix of ['/v1/kv/', '/v1/kv64/', 'http://h/v1/kv/']) expect(routeOf(prefix + key)).toBe(KEY_ROUTE)
   })
 
-  it('is the path itself for paths that exist, and nowhere for all others', () => {
+  it('is the path itself for known paths, and a placeholder for all others', () => {
     expect(routeOf('/v1/status?x')).toBe('/v1/status')
     expect(routeOf('http://h')).toBe('/')
     expect(routeOf('/')).toBe('/')

@@ -1,4 +1,4 @@
-// https on the port of plain HTTP: which connections and requests are served, and what the others are told.
+// HTTPS and plain HTTP on one port: which connections and requests are served, and which errors the others receive.
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -27,7 +27,7 @@ async function ask(connection: RawConnection, path: string, headers = '') {
 }
 
 describe('a port that accepts both', () => {
-  it('serves https and plain HTTP side by side, and a store that is one', async () => {
+  it('serves the same store over HTTPS and plain HTTP', async () => {
     const { port, connect } = await benchWith({})
     const { connection, socket } = await openTls(port, trust)
     expect([socket.authorized, socket.getProtocol(), socket.alpnProtocol]).toEqual([true, 'TLSv1.3', false])
@@ -37,7 +37,7 @@ describe('a port that accepts both', () => {
     expect((await ask(connection, '/v1/kv')).body.toString()).toContain('"key":"a"')
   })
 
-  it('drops a handshake that fails, and serves on', async () => {
+  it('drops a failed handshake and continues to serve', async () => {
     const bench = await benchWith({})
     const { port, logged, connect } = bench
     const broken = await connect()
@@ -47,13 +47,13 @@ describe('a port that accepts both', () => {
     const startMs = performance.now()
     await expect(openTls(port, {})).rejects.toThrow('unable to verify the first certificate')
     await connectionsOf(bench).toBe(0)
-    // At once, and not when the time for a handshake is over.
+    // The connection closes immediately, not after the handshake timeout.
     expect(performance.now() - startMs).toBeLessThan(HTTP_LIMITS.headersTimeoutMs)
     const { connection } = await openTls(port, trust)
     expect((await ask(connection, '/livez')).status).toBe(200)
   })
 
-  it('takes the pages of its own address over https, and none that came over plain HTTP', async () => {
+  it('accepts its own https origin over HTTPS, but no http origin', async () => {
     const { port, connect } = await benchWith({})
     const { connection } = await openTls(port, trust)
     expect((await ask(connection, '/version', 'Origin: https://127.0.0.1\r\n')).status).toBe(200)
@@ -62,7 +62,7 @@ describe('a port that accepts both', () => {
   })
 
   it.skipIf(!hasCurl())(
-    'breaks a listing over HTTP/1.0 off as an error, because its end is that of the connection',
+    'resets the connection when an HTTP/1.0 listing fails, because a normal close would look complete',
     async () => {
       const { port, node, app } = await benchWith({})
       for (const key of ['a', 'b', 'c', 'd'])
@@ -80,8 +80,8 @@ describe('a port that accepts both', () => {
   )
 })
 
-describe('a port that requires https', () => {
-  it('tells plain requests to use it, and answers health checks', async () => {
+describe('a port that requires HTTPS', () => {
+  it('tells plain HTTP clients to use HTTPS, but serves health checks', async () => {
     const { connect, node } = await benchWith({ mode: 'require' })
     for (const path of ['/v1/kv/a', '/version', '/v1/watch', '/'])
       expect(expectProblem(await ask(await connect(), path), 503, 'NOT_READY')).toMatchObject({
@@ -98,7 +98,7 @@ describe('a port that requires https', () => {
   })
 })
 
-/** A connection that has been used, and the session that it leaves: with TLS 1.3 it comes after the handshake. */
+/** Uses a connection and returns its TLS session. With TLS 1.3, the session ticket arrives after the handshake. */
 async function openedWith(port: number, options: ConnectionOptions) {
   const opened = await openTls(port, options)
   const session = new Promise<Buffer>((resolve) => {
@@ -112,7 +112,7 @@ async function openedWith(port: number, options: ConnectionOptions) {
 describe('with a client CA', () => {
   const tls = { needsClientCertificate: true, credentials: { ...credentials, ca: clients.cert } }
 
-  it('requests over https need a certificate of it, except health checks and the version', async () => {
+  it('HTTPS requests require a certificate from that CA, except for health checks and /version', async () => {
     const { port, connect, node } = await benchWith(tls)
     const strangers = [
       [{}, 'has sent none'],
@@ -131,12 +131,12 @@ describe('with a client CA', () => {
     expect(node.reads).toEqual([])
     const { connection } = await openTls(port, { ...trust, ...clients.issue({ name: 'app' }) })
     expect((await ask(connection, '/v1/kv/a')).status).toBe(404)
-    // Clients that have not changed to https go on until it is required.
+    // Plain HTTP clients continue to work until HTTPS is required.
     expect((await ask(await connect(), '/v1/kv/a')).status).toBe(404)
   })
 
   describe.each(['TLSv1.2', 'TLSv1.3'] as const)('over %s', (maxVersion) => {
-    it('a resumed session needs the certificate as well', async () => {
+    it('a resumed session also requires the certificate', async () => {
       const { port, node } = await benchWith(tls)
       const nobody = { ...trust, maxVersion }
       const { status, session } = await openedWith(port, nobody)
@@ -147,7 +147,7 @@ describe('with a client CA', () => {
       expect(node.reads).toEqual([])
     })
 
-    it('a certificate that has expired since does not count in a resumed session', async () => {
+    it('a resumed session is rejected if its certificate has since expired', async () => {
       const { port } = await benchWith(tls)
       const to = new Date(Date.now() + 3_000)
       const client = { ...trust, ...clients.issue({ name: 'app', to }), maxVersion }
@@ -160,7 +160,7 @@ describe('with a client CA', () => {
       expect(expectProblem(await ask(again.connection, '/v1/kv/a'), 403, 'FORBIDDEN').detail).toContain('has expired')
     })
 
-    it('new certificates and another client CA hold for new connections, resumed ones included', async () => {
+    it('new certificates and a new client CA apply to new connections, including resumed sessions', async () => {
       const { port, app } = await benchWith(tls)
       const client = { ...trust, ...clients.issue({ name: 'app' }), maxVersion }
       const before = await openedWith(port, client)

@@ -1,5 +1,7 @@
-// Transactions over HTTP: every form of the page becomes the right command, results come back, and what is wrong is named.
-// `then` is a member of the API's transactions.
+// Transactions over HTTP: every documented form produces the right command, results are returned, and errors name the
+// invalid field.
+//
+// The lint rule is disabled because transactions have a field named `then`.
 /* oxlint-disable unicorn/no-thenable */
 import { describe, expect, it } from 'vitest'
 import type { TxnCommand } from '../../src/api/commands.ts'
@@ -30,7 +32,7 @@ const one = (key: string) => ({ from: key, to: `${key}\0` })
 const plainPut = { op: 'put', contentType: '', condition: NO_CONDITION, wantsPrevious: false }
 
 describe('a transaction', () => {
-  it('takes the forms that the API shows', async () => {
+  it('accepts the documented forms', async () => {
     const command = await commandOf({
       if: [
         { key: 'a', version: 0 },
@@ -67,7 +69,7 @@ describe('a transaction', () => {
     })
   })
 
-  it('takes base64url, leases, content types, ranges, flags and large numbers', async () => {
+  it('accepts base64url, leases, content types, ranges, flags and large numbers', async () => {
     const lease = '00000000000000ff'
     const command = await commandOf({
       if: [
@@ -99,7 +101,7 @@ describe('a transaction', () => {
     ])
   })
 
-  it('takes a fence, a timeout and a key for repetition', async () => {
+  it('accepts a fence, a timeout and an idempotency key', async () => {
     expect(await commandOf({}, '?fence=jobs/42:7&timeout=1s')).toEqual({
       op: 'txn',
       compares: [],
@@ -109,7 +111,7 @@ describe('a transaction', () => {
     })
   })
 
-  it('answers what each operation of the branch came to', async () => {
+  it('returns the result of each operation in the executed branch', async () => {
     const bench = openBench()
     const entry: KeyEntry = {
       key: 'b',
@@ -215,14 +217,14 @@ describe('a transaction', () => {
     [{ then: [{ put: { key: 'a', value: '1' } }, { put: { key: 'a', value: '2' } }] }, 'write the key "a" twice'],
     [{ then: [{ add: { key: 'a', by: 1 } }, { delete: { prefix: '' } }] }, 'write the key "a" twice'],
     [{ then: Array.from({ length: 129 }, (_, at) => ({ get: { key: `${at}` } })) }, 'at most 128 operations'],
-  ])('names what is wrong with %j', async (document, detail) => {
+  ])('explains what is wrong with %j', async (document, detail) => {
     const bench = openBench()
     const answer = await post(bench, document)
     expect(expectInjectedProblem(answer, 400, 'BAD_REQUEST').detail).toContain(detail)
     expect(bench.node.writes).toEqual([])
   })
 
-  it('refuses bodies that are not what they seem', async () => {
+  it('rejects malformed and ambiguous bodies', async () => {
     const bench = openBench()
     const bad = [
       '[]',
@@ -240,7 +242,7 @@ describe('a transaction', () => {
     expect(bench.node.writes).toEqual([])
   })
 
-  it('holds a value of the largest size', async () => {
+  it('can contain a maximum-size value', async () => {
     const value64 = Buffer.alloc(1_572_864, 0xff).toString('base64url')
     const command = await commandOf({ then: [{ put: { key: 'a', value64 } }] })
     expect(command.success[0]).toMatchObject({ value: { length: 1_572_864 } })
@@ -251,7 +253,7 @@ describe('a transaction', () => {
     ['not-a-number', 409, 'NOT_A_NUMBER'],
     ['fenced', 412, 'PRECONDITION_FAILED'],
     ['result-too-large', 400, 'BAD_REQUEST'],
-  ] as const)('that is refused as %s says so', async (reason, status, code) => {
+  ] as const)('reports a rejection as %s', async (reason, status, code) => {
     const bench = openBench()
     bench.node.script = () => ({ kind: 'refused', revision: 5, reason })
     const answer = await post(bench, {})

@@ -1,11 +1,11 @@
-// The types of the schemas. The type checker proves this file; at run time it does nothing.
+// Type-level tests of the schemas. The type checker verifies this file; at run time it does nothing.
 import type { Static } from 'typebox'
 import { expectTypeOf, test } from 'vitest'
 import type * as schemas from '../../src/api/documents/schemas.ts'
 import type { MembersAnswer } from '../../src/api/documents/members.ts'
 import type { ClusterStatus, HealthReport, NodeStatus } from '../../src/api/documents/status.ts'
 
-test('the schemas of the pages have the types of the node', () => {
+test('the status schemas match the node’s types', () => {
   expectTypeOf<NodeStatus>().toExtend<Static<typeof schemas.StatusAnswer>>()
   expectTypeOf<Static<typeof schemas.StatusAnswer>>().toExtend<NodeStatus>()
   expectTypeOf<Static<typeof schemas.ClusterAnswer>>().toExtend<ClusterStatus>()

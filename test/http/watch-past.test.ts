@@ -1,10 +1,11 @@
-// Plain HTTP watchers that come back after a compaction, over whole nodes: any node tells them whether they have missed something.
+// HTTP watchers that reconnect after a compaction, on real nodes: every node can tell them whether they missed an
+// event.
 import { expect, it, onTestFinished } from 'vitest'
 import pino from 'pino'
 import { buildApp } from '../../src/http/app.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
 
-it('a long poll and a stream go on behind a compaction that took nothing of theirs, on every node', async () => {
+it('a long poll and a stream resume on any node after a compaction that did not affect their keys', async () => {
   const cluster = await MemoryCluster.started(3)
   const versions = { release: '0.1.0', node: 'v20' }
   const log = pino({ level: 'silent' })

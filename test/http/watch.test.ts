@@ -1,4 +1,4 @@
-// Watches over HTTP: both formats, where they begin, where they can be resumed, and how they end.
+// Watches over HTTP: both formats, start positions, resuming, and termination.
 import { describe, expect, it } from 'vitest'
 import type { KeyEntry } from '../../src/api/command-results.ts'
 import { QuorateError } from '../../src/api/errors.ts'
@@ -31,7 +31,7 @@ async function watch(bench: SocketBench, query = '', headers: readonly string[] 
   return connection
 }
 
-/** A watch whose events come from the test. */
+/** Opens a watch whose events the test supplies. */
 async function scripted(query = '', headers: readonly string[] = []) {
   const bench = await listenBench()
   bench.node.isWatchScripted = true
@@ -43,7 +43,7 @@ async function scripted(query = '', headers: readonly string[] = []) {
 const NDJSON = ['Accept: application/x-ndjson']
 
 describe('a watch', () => {
-  it('tells of puts and deletions as they happen, as server-sent events', async () => {
+  it('streams puts and deletes as server-sent events', async () => {
     const bench = await listenBench()
     const connection = await watch(bench, '?prefix=a/&prev')
     const { status, headers } = await connection.head()
@@ -66,7 +66,7 @@ describe('a watch', () => {
     await eventually(() => bench.node.watches[0]!.isCancelled).toBe(true)
   })
 
-  it('says the same as lines of JSON', async () => {
+  it('streams the same events as NDJSON', async () => {
     const { connection, sink } = await scripted('', NDJSON)
     sink.onEvents(7, [put('a', 7), put('b', 7)])
     sink.onProgress(9)
@@ -81,7 +81,7 @@ describe('a watch', () => {
     expect(lines[0]).not.toContain('"id"')
   })
 
-  it('carries an id on the last event of a revision only, so that a revision that is cut comes again whole', async () => {
+  it('has an id only on the last event of a revision, so that an interrupted revision is sent again in full', async () => {
     const { connection, sink } = await scripted()
     sink.onEvents(7, [put('a', 7), put('b', 7), { ...put('c', 7), kind: 'delete' }])
     sink.onEvents(8, [put('a', 8)])
@@ -90,7 +90,7 @@ describe('a watch', () => {
     expect(events.map((event) => /^id: (\d+)$/m.exec(event)?.[1])).toEqual([undefined, undefined, '7', '8'])
   })
 
-  it('names keys and values that are not text in base64url, and leases and content types', async () => {
+  it('encodes binary keys and values as base64url, and includes leases and content types', async () => {
     const { connection, sink } = await scripted()
     const odd = {
       ...entry('\xff', 3),
@@ -124,7 +124,7 @@ describe('a watch', () => {
     )
   })
 
-  it('gives no place to resume from before the entries are all there', async () => {
+  it('offers no resume position until all initial entries are sent', async () => {
     const { connection, sink } = await scripted('?initial')
     sink.onProgress(5)
     sink.onInitial([entry('a', 2)])
@@ -148,15 +148,15 @@ describe('a watch', () => {
     ['?initial', { 'last-event-id': '41' }, { wantsInitial: false, fromRevision: 42 }],
     ['?revision=7', { 'last-event-id': '41' }, { fromRevision: 42 }],
     ['?revision=70', { 'last-event-id': '41' }, { fromRevision: 70 }],
-  ])('%s %o begins where it should', async (query, headers, expected) => {
+  ])('%s %o starts at the right revision', async (query, headers, expected) => {
     const { app, node } = openBench()
-    // So that it ends.
+    // Makes the watch terminate.
     node.failure = new QuorateError('OVERLOADED', 'For a test.')
     expectInjectedProblem(await app.server.inject({ url: `/v1/watch${query}`, headers }), 429, 'OVERLOADED')
     expect(node.watches[0]!.request).toMatchObject(expected)
   })
 
-  it('refuses what makes no sense', async () => {
+  it('rejects invalid parameters', async () => {
     const { app, node } = openBench()
     const bad = [
       'revision=x',
@@ -176,7 +176,7 @@ describe('a watch', () => {
     expect(node.watches).toEqual([])
   })
 
-  it('from a compacted revision is 410 at once', async () => {
+  it('from a compacted revision fails immediately with 410', async () => {
     const { app, node } = openBench()
     node.compactRevision = 9
     const answer = await app.server.inject('/v1/watch?revision=3')
@@ -193,7 +193,7 @@ describe('a watch', () => {
     ['compacted', 'event: compacted\ndata: {"compactRevision":9}\n\n'],
     ['lagging', 'event: lagging\ndata: {"revision":9}\n\n'],
     ['shutting down', 'event: progress\nid: 5\ndata: {"revision":5}\n\n'],
-  ] as const)('ends with a word when it is %s', async (how, last) => {
+  ] as const)('ends with a final event when it is %s', async (how, last) => {
     const { connection, sink } = await scripted()
     sink.onEvents(5, [put('a', 5)])
     if (how === 'compacted') sink.onCompacted(9)
@@ -203,7 +203,7 @@ describe('a watch', () => {
     expect((await connection.streamEnd()).endsWith(`}\n\n${last}`)).toBe(true)
   })
 
-  it('ends with a problem when the node fails in the middle', async () => {
+  it('ends with a problem event if the node fails', async () => {
     const { connection, sink } = await scripted('', NDJSON)
     sink.onProgress(1)
     sink.onFailure(new QuorateError('NOT_READY', 'For a test.'))
@@ -217,7 +217,7 @@ describe('a watch', () => {
     })
   })
 
-  it('ends with where to go on when the server drains, and its connection is given back', async () => {
+  it('ends with its resume position when the server drains, and releases its connection', async () => {
     const { bench, connection, sink, state } = await scripted()
     sink.onEvents(5, [put('a', 5)])
     await bench.app.drain()
@@ -227,7 +227,7 @@ describe('a watch', () => {
     await bench.app.server.close()
   })
 
-  it('tells the node when its client does not read, and when it does again', async () => {
+  it('pauses while the client is not reading, and resumes afterwards', async () => {
     const { connection, sink, state } = await scripted()
     connection.socket.pause()
     const large: WatchEvent = { kind: 'put', entry: entry('a', 2, 'v'.repeat(1_000_000)), previous: undefined }
@@ -245,7 +245,7 @@ describe('a watch', () => {
     expect(await connection.streamEnd()).toContain('event: lagging')
   })
 
-  it('is encoded once for all who watch', async () => {
+  it('is encoded once for all watchers', async () => {
     const bench = await listenBench()
     bench.node.isWatchScripted = true
     for (let at = 0; at < 5; at++) await watch(bench)
@@ -263,11 +263,11 @@ describe('a watch', () => {
     expect(encodings).toBe(1)
   })
 
-  it('is one on its connection', async () => {
+  it('is limited to one per connection', async () => {
     const { bench, connection, sink } = await scripted()
     connection.send(`GET /v1/watch HTTP/1.1\r\nHost: localhost:${bench.port}\r\n\r\n`)
     connection.send(`GET /v1/kv HTTP/1.1\r\nHost: localhost:${bench.port}\r\nAccept: application/x-ndjson\r\n\r\n`)
-    // The node sees this request only after the earlier ones were processed.
+    // The node sees this request only after it has processed the earlier ones.
     connection.send(`DELETE /v1/kv/a HTTP/1.1\r\nHost: localhost:${bench.port}\r\n\r\n`)
     await eventually(() => bench.node.writes.length).toBe(1)
     sink.onLagging(1)
@@ -286,7 +286,7 @@ const write = (bench: SocketBench, payload: string, key = 'a') =>
   bench.app.server.inject({ method: 'PUT', url: `/v1/kv/${key}`, payload })
 
 describe('the long poll', () => {
-  it('answers at once what changed after the revision already', async () => {
+  it('responds immediately if the key has already changed after the revision', async () => {
     const bench = await listenBench()
     await write(bench, 'one')
     await write(bench, 'two')
@@ -295,7 +295,7 @@ describe('the long poll', () => {
     expect(bench.node.watches).toEqual([])
   })
 
-  it('waits for the next change, of this key alone', async () => {
+  it('waits for the next change to this key only', async () => {
     const bench = await listenBench()
     await write(bench, 'one')
     for (const query of ['wait=30s&after=2', 'wait=30s']) {
@@ -311,7 +311,7 @@ describe('the long poll', () => {
     }
   })
 
-  it('answers a deletion with 404, also one that came before it asked', async () => {
+  it('returns 404 for a deletion, even one that preceded the request', async () => {
     const bench = await listenBench()
     await write(bench, 'one')
     const connection = await poll(bench, 'wait=30s&after=2')
@@ -321,7 +321,7 @@ describe('the long poll', () => {
     expectProblem(await (await poll(bench, 'wait=30s&after=2')).answer(), 404, 'KEY_NOT_FOUND')
   })
 
-  it('does not wait for a client that has gone while the key was read', async () => {
+  it('does not wait if the client disconnected during the initial read', async () => {
     const bench = await listenBench()
     const read = bench.node.read.bind(bench.node)
     const reads: (() => void)[] = []
@@ -336,9 +336,9 @@ describe('the long poll', () => {
     await eventually(() => bench.node.watches.map(({ isCancelled }) => isCancelled)).toEqual([true])
   })
 
-  it('hears that its client has gone, and cuts a connection on which answers pile up', async () => {
+  it('detects a disconnect, and closes a connection on which pipelined responses accumulate', async () => {
     const bench = await listenBench()
-    await write(bench, 'x'.repeat(80_000), 'large') // Node.js stops reading when 16 KiB wait, since release 22 when 64 do.
+    await write(bench, 'x'.repeat(80_000), 'large') // Node.js stops reading when 16 KiB are buffered, or 64 KiB since version 22.
     for (const piled of [1, 2]) {
       const connection = await poll(bench, 'wait=24h')
       await eventually(() => bench.node.watches.length).toBe(piled)
@@ -348,14 +348,14 @@ describe('the long poll', () => {
     }
   })
 
-  it('leaves no timer behind when it is refused', async () => {
+  it('does not leak a timer when it is rejected', async () => {
     const bench = await listenBench()
     const timersBefore = process.getActiveResourcesInfo().filter((kind) => kind === 'Timeout').length
     const connection = await poll(bench, 'wait=24h')
     await eventually(() => bench.node.watches.length).toBe(1)
     const request = `GET /v1/kv/a?wait=24h HTTP/1.1\r\nHost: localhost:${bench.port}\r\n\r\n`
     connection.send(request.repeat(20))
-    // The node sees this request only after the earlier ones were processed.
+    // The node sees this request only after it has processed the earlier ones.
     connection.send(`DELETE /v1/kv/a HTTP/1.1\r\nHost: localhost:${bench.port}\r\n\r\n`)
     await eventually(() => bench.node.writes.length).toBe(1)
     const timers = process.getActiveResourcesInfo().filter((kind) => kind === 'Timeout').length
@@ -364,7 +364,7 @@ describe('the long poll', () => {
     await eventually(() => bench.node.watches[0]!.isCancelled).toBe(true)
   })
 
-  it('is 204 with the revision it has seen when nothing came in that time', async () => {
+  it('returns 204 with the last revision seen if nothing changes in time', async () => {
     const bench = await listenBench()
     await write(bench, 'one')
     await write(bench, 'x', 'b')
@@ -373,7 +373,7 @@ describe('the long poll', () => {
     expect(bench.node.watches[0]!.isCancelled).toBe(true)
   })
 
-  it('ends with its client, and with the server', async () => {
+  it('ends when the client disconnects or the server shuts down', async () => {
     const bench = await listenBench()
     const gone = await poll(bench, 'wait=30s')
     await eventually(() => bench.node.watches.length).toBe(1)
@@ -385,7 +385,7 @@ describe('the long poll', () => {
     expect((await drained.answer()).status).toBe(204)
   })
 
-  it('says when the history that would tell is gone, and when the node fails', async () => {
+  it('reports compacted history and node failures', async () => {
     const bench = await listenBench()
     bench.node.revision = 10
     bench.node.compactRevision = 9

@@ -1,4 +1,4 @@
-// Figures in the web page: rates and quantiles of two readings, and charts where a node tells less.
+// Charts in the web UI: rates and quantiles from two readings, and missing data.
 import { describe, expect, it } from 'vitest'
 import { FIGURES, seriesOf } from '../../src/ui/pure/figures.ts'
 import { parseMetrics, quantile, rate, total } from '../../src/ui/pure/metrics.ts'
@@ -16,21 +16,21 @@ up 1 1700000000
 const span = { before: parseMetrics(text(100, 0)), now: parseMetrics(text(300, 20)), seconds: 2 }
 
 describe('metrics', () => {
-  it('are read with their labels', () => {
+  it('are parsed with their labels', () => {
     expect(total(span.now, 'requests_total')).toBe(307)
     expect(total(span.now, 'requests_total', ({ route }) => route === 'a \\"b\\"')).toBe(7)
     expect(total(span.now, 'up')).toBe(1)
     expect(total(span.now, 'none')).toBeUndefined()
   })
 
-  it('give rates, but not over a restart', () => {
+  it('yield rates, except across a restart', () => {
     expect(rate(span, 'requests_total', ({ method }) => method === 'GET')).toBe(100)
     expect(rate({ ...span, before: span.now, now: span.before }, 'requests_total')).toBeNull()
     expect(rate(span, 'none')).toBeNull()
   })
 
-  it('give quantiles of what happened in between', () => {
-    // 180 of 200 took up to 0.1 s, the others up to 0.5 s.
+  it('yield quantiles for the interval between two readings', () => {
+    // 180 of 200 requests took up to 0.1 s, and the others up to 0.5 s.
     expect(quantile(span, 'took', 0.5)).toBeCloseTo(0.0556, 3)
     expect(quantile(span, 'took', 0.95)).toBeCloseTo(0.3, 5)
     expect(quantile({ ...span, now: span.before }, 'took', 0.5)).toBeNull()
@@ -50,7 +50,7 @@ const reading = (at, revision, metrics) => ({
 })
 
 describe('a chart', () => {
-  it('has a line for each name, with gaps where nothing is known', () => {
+  it('has one line per name, with gaps for missing data', () => {
     const shown = Object.fromEntries(
       FIGURES.map((figure) => [figure.title, seriesOf(figure, [reading(10, 5), reading(12, 25), reading(14, 25)])]),
     )
@@ -72,7 +72,7 @@ describe('a chart', () => {
     expect(shown['Requests to this node']).toBeUndefined()
   })
 
-  it('of metrics begins when there are any', () => {
+  it('of metrics starts with the first available data', () => {
     const requests = parseMetrics('quorate_http_requests_total{method="GET",route="/v1/kv"} 4')
     const more = parseMetrics(
       'quorate_http_requests_total{method="GET",route="/v1/kv"} 8\nquorate_http_requests_total{method="PUT"} 1',

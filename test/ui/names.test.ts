@@ -1,4 +1,4 @@
-// Keys in the web page: any bytes, shown so that they can be told apart, and the addresses that lead to them.
+// Key names in the web UI: unambiguous display of arbitrary bytes, and URLs.
 import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { addressOf, parseAddress } from '../../src/ui/pure/address.ts'
@@ -19,7 +19,7 @@ import {
 const anyKey = fc.uint8Array({ minLength: 1, maxLength: 20 }).map(fromBytes)
 
 describe('a key', () => {
-  it('survives base64url and the address of the page, whatever its bytes', () => {
+  it('round-trips through base64url and the URL, whatever its bytes', () => {
     fc.assert(
       fc.property(anyKey, anyKey, (key, prefix) => {
         expect(toBase64url(key)).toBe(Buffer.from(key, 'latin1').toString('base64url'))
@@ -32,7 +32,7 @@ describe('a key', () => {
     )
   })
 
-  it('is text where its bytes are UTF-8', () => {
+  it('is text if it is valid UTF-8', () => {
     expect(textOfKey(keyOfText('größe/\u{1F600}'))).toBe('größe/\u{1F600}')
     expect(textOfKey('a\xff')).toBeUndefined()
   })
@@ -51,7 +51,7 @@ describe('a key', () => {
     ['a/b/', 'a/'],
     ['a', ''],
     ['', ''],
-  ])('%j lies in the folder %j', (key, folder) => {
+  ])('%j is in the folder %j', (key, folder) => {
     expect(parentOf(key)).toBe(folder)
   })
 })
@@ -61,7 +61,7 @@ describe('a list of names', () => {
     ['config/we', 'config/'],
     ['config/', 'config/'],
     ['con', ''],
-  ])('that begin with %j is in the folder %j', (prefix, folder) => {
+  ])('that start with %j is in the folder %j', (prefix, folder) => {
     expect(folderOf(prefix)).toBe(folder)
   })
 
@@ -70,19 +70,19 @@ describe('a list of names', () => {
     ['a/b/', '', 'a/'],
     ['a/', 'a/', undefined],
     ['b/c/', 'a/', undefined],
-  ])('after %j, the keyboard is in %j at %j', (left, folder, step) => {
+  ])('after leaving %j for %j, the selection is %j', (left, folder, step) => {
     expect(stepTo(left, folder)).toBe(step)
   })
 })
 
-it('finds a name as it was typed first, then without what was pasted with it', () => {
+it('tries a name as typed first, then without pasted whitespace and slashes', () => {
   expect(spellingsOf('a/b')).toEqual(['a/b'])
   expect(spellingsOf(' /a/b\t')).toEqual([' /a/b\t', '/a/b', 'a/b'])
   expect(spellingsOf(keyOfText('à'))).toEqual([keyOfText('à')])
   expect(spellingsOf('')).toEqual([])
 })
 
-it('knows an age although one of the two clocks stands still or is set back', () => {
+it('computes an age even if one clock pauses or is set back', () => {
   const then = { wall: 100_000, steady: 5_000 }
   expect(ageOf(then, { wall: 103_000, steady: 8_000 })).toBe(3_000)
   expect(ageOf(then, { wall: 90_000, steady: 8_000 })).toBe(3_000)
@@ -90,8 +90,8 @@ it('knows an age although one of the two clocks stands still or is set back', ()
   expect(ageOf(then, { wall: 90_000, steady: 5_000 })).toBe(0)
 })
 
-describe('an address', () => {
-  it('opens a view, a folder and a key; an unknown one opens all keys', () => {
+describe('a URL fragment', () => {
+  it('opens a view, folder and key, and defaults to all keys', () => {
     expect(parseAddress('#/live/web/')).toEqual({ view: 'live', prefix: 'web/', key: undefined })
     expect(parseAddress('#/keys/web/?key=web/a%3Fb')).toEqual({ view: 'keys', prefix: 'web/', key: 'web/a?b' })
     for (const hash of ['', '#', '#/nonsense/'])

@@ -1,9 +1,9 @@
-// The past in the web page: which changes are one line of a timeline, and how their time and value are written.
+// History in the web UI: grouping changes into timeline rows, and formatting their times and values.
 import { describe, expect, it } from 'vitest'
 import { comparable } from '../../src/ui/pure/json-text.ts'
 import { changeOf, dateOf, lineOf, stepsOf } from '../../src/ui/pure/past.ts'
 
-/** `minute`: after some hour. */
+/** `minute` is an offset from an arbitrary hour. */
 const change = (revision, key, minute, more = {}) =>
   changeOf({
     key,
@@ -17,8 +17,8 @@ const change = (revision, key, minute, more = {}) =>
 const shown = (changes) =>
   stepsOf(changes).map(({ newest, first, keys, count }) => [newest.revision, first, [...keys].join(), count])
 
-describe('a line of a timeline', () => {
-  it('has all keys of one revision', () => {
+describe('a timeline row', () => {
+  it('contains all keys of one revision', () => {
     const changes = [change(9, 'b', 5), change(9, 'a', 5), change(8, 'a', 5), change(7, 'c', 4)]
     expect(shown(changes)).toEqual([
       [9, 9, 'b,a', 2],
@@ -27,7 +27,7 @@ describe('a line of a timeline', () => {
     ])
   })
 
-  it('never folds revisions, so that every version can be selected', () => {
+  it('never merges revisions, so that every version can be selected', () => {
     const changes = [
       change(9, 'n', 59),
       change(8, 'n', 52),
@@ -46,7 +46,7 @@ describe('a line of a timeline', () => {
     ])
   })
 
-  it('names an account before what a client calls itself, and says what ended a key', () => {
+  it('prefers the account to the client name, and says why a key was deleted', () => {
     expect(change(3, 'a', 0, { account: 'deploy' }).by).toBe('deploy')
     expect(changeOf({ key: 'a', type: 'delete', revision: 3 })).toMatchObject({
       line: 'deleted',
@@ -62,7 +62,7 @@ it.each([
   [{ value: ' {\n  "a": 1\n}\n' }, '{ "a": 1 }'],
   [{ value64: '_w' }, 'binary'],
   [{ value: '' }, 'empty'],
-])('the value %j is the line %j', (document, line) => {
+])('the value %j has the preview %j', (document, line) => {
   expect(lineOf(document)).toBe(line)
 })
 
@@ -71,13 +71,13 @@ it.each([
   [new Date(2026, 11, 17, 23, 59), 'yesterday 23:59'],
   [new Date(2026, 11, 11, 9, 30), 'Fri 11 Dec 09:30'],
   [new Date(2025, 11, 18, 9, 30), 'Thu 18 Dec 2025 09:30'],
-  // A wrong clock of the store, or of this machine.
+  // The clock of the node or of the browser is wrong.
   [new Date(2026, 11, 19, 9, 30), 'Sat 19 Dec 09:30'],
 ])('%s is %j on that Friday', (at, text) => {
   expect(dateOf(at.getTime(), new Date(2026, 11, 18, 12).getTime())).toBe(text)
 })
 
-it('JSON is compared without its layout, unless only the layout differs', () => {
+it('JSON diffs ignore formatting, unless only the formatting differs', () => {
   expect(comparable('{"a":1}', '{ "a": 2 }')).toEqual(['{\n  "a": 1\n}', '{\n  "a": 2\n}'])
   expect(comparable('{"a":1}', '{ "a": 1 }')).toEqual(['{"a":1}', '{ "a": 1 }'])
   expect(comparable('a  b', '{"a":1}')).toEqual(['a  b', '{\n  "a": 1\n}'])

@@ -1,4 +1,4 @@
-// Values in the web page: JSON that is checked and formatted as text, line ends, and bytes that are no text.
+// Values in the web UI: validating and formatting JSON as text, line endings, and binary data.
 import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { decodeText, head, hexDump, lineSeparatorOf } from '../../src/ui/pure/bytes.ts'
@@ -14,7 +14,7 @@ const isJson = (text) => {
 }
 
 describe('JSON', () => {
-  it('is valid exactly where JSON.parse takes it', () => {
+  it('is valid exactly when JSON.parse accepts it', () => {
     const pieces = [
       '{',
       '}',
@@ -60,15 +60,15 @@ describe('JSON', () => {
     ['{"a":"x', 5, 'this string is not closed, or has a character that must be escaped'],
     ['[1', 2, 'the text ends too early'],
     ['', 0, 'the text ends too early'],
-  ])('%j is wrong at %i', (text, at, reason) => {
+  ])('%j has a syntax error at %i', (text, at, reason) => {
     expect(findFault(text)).toEqual({ at, line: 1, reason })
   })
 
-  it('has its fault in a line', () => {
+  it('reports the line of a syntax error', () => {
     expect(findFault('{\n\n  x')).toMatchObject({ at: 5, line: 3 })
   })
 
-  it('keeps each number, name and escape when it is formatted', () => {
+  it('preserves every number, name and escape when formatted', () => {
     const text = '{"n":12345678901234567890.10,"e":1E400,"n":-0,"u":"\\u00e9\\/","empty":{},"list":[[],[1,2]]}'
     expect(format(text)).toBe(`{
   "n": 12345678901234567890.10,
@@ -93,12 +93,12 @@ describe('JSON', () => {
 })
 
 describe('bytes', () => {
-  it('are text only if they are UTF-8, with the mark at their beginning', () => {
+  it('are text only if they are valid UTF-8, and keep a byte-order mark', () => {
     expect(decodeText(Buffer.from('\uFEFFa'))).toBe('\uFEFFa')
     expect(decodeText(Buffer.from([0xff]))).toBeUndefined()
   })
 
-  it('are cut between characters', () => {
+  it('are truncated at a character boundary', () => {
     const bytes = Buffer.from('aé€😀')
     expect(Array.from({ length: 11 }, (_, length) => decodeText(head(bytes, length)))).toEqual([
       '',
@@ -121,14 +121,14 @@ describe('bytes', () => {
     )
   })
 
-  it('keep their line ends', () => {
+  it('keep their line endings', () => {
     expect(lineSeparatorOf('a\r\nb\r\n')).toBe('\r\n')
     for (const text of ['', 'a\nb', 'a\r\nb\n', '\na\r\n', 'a\rb\r\n', '\r']) expect(lineSeparatorOf(text)).toBe('\n')
   })
 })
 
-describe('the layout of JSON', () => {
-  it('keeps line ends, also the last one, and every token', () => {
+describe('JSON formatting', () => {
+  it('preserves every token and line ending, including the final one', () => {
     expect(layOut('{"n":1.0}\r\n')).toBe('{\r\n  "n": 1.0\r\n}\r\n')
     expect(compact('{\n  "n": 1.0,\n  "a b": [ ]\n}\n')).toBe('{"n":1.0,"a b":[]}\n')
     expect(layOut('{"n":')).toBe('{"n":')

@@ -1,4 +1,4 @@
-// What the web page says about the cluster, and which orders it offers.
+// How the web UI describes the cluster, and which operator actions it offers.
 import { describe, expect, it } from 'vitest'
 import { finishUpgrade, ordersFor, takeChangeBack } from '../../src/ui/pure/orders.ts'
 import { changeText, duration, holderOf, size, stateOf, summarize } from '../../src/ui/pure/words.ts'
@@ -22,7 +22,7 @@ const cluster = (tolerance, members = ['n1', 'n2', 'n3'].map((name) => member(na
   ...more,
 })
 
-describe('the cluster in a sentence', () => {
+describe('the cluster summary', () => {
   it.each([
     [3, 0, 'good', 'All 3 members are up', 'If one of them fails, the others go on.'],
     [5, 0, 'good', 'All 5 members are up', 'If up to 2 of them fail, the others go on.'],
@@ -44,12 +44,12 @@ describe('the cluster in a sentence', () => {
       '2 of 5 members do not answer',
       'If one more voter fails, nothing can be written until it is back.',
     ],
-  ])('%i members, %i of them away', (all, away, health, text, meaning) => {
+  ])('%i members, %i of them unreachable', (all, away, health, text, meaning) => {
     const members = Array.from({ length: all }, (_, at) => member(`n${at + 1}`, { reachable: at < all - away }))
     expect(summarize(cluster(Math.floor((all - 1) / 2) - away, members))).toEqual({ health, text, meaning })
   })
 
-  it('counts a standby as a member that nobody depends on', () => {
+  it('counts a standby as a member that does not affect the quorum', () => {
     const standby = member('n4', { kind: 'learner', reachable: false })
     const members = [...cluster(1).members, standby]
     expect(summarize(cluster(1, members))).toEqual({
@@ -62,7 +62,7 @@ describe('the cluster in a sentence', () => {
     )
   })
 
-  it('says that the voters change, unless something is worse', () => {
+  it('reports a membership change unless there is a worse problem', () => {
     const change =
       'the voters are changing from n1 to n1, n2; writes wait, and n2 has not. To take it back: quorate member cancel'
     expect(summarize(cluster(1, undefined, { change }))).toMatchObject({
@@ -74,7 +74,7 @@ describe('the cluster in a sentence', () => {
     expect(changeText('the voters are changing')).toBe('The voters are changing.')
   })
 
-  it('names what is wrong', () => {
+  it('names the problem', () => {
     expect(summarize(cluster(null))).toMatchObject({ health: 'bad', text: 'No leader' })
     expect(summarize(cluster(1, undefined, { difference: 'n3 differs' }))).toEqual({
       health: 'bad',
@@ -106,8 +106,8 @@ it.each([
 
 const names = (facts, status = cluster(1)) => ordersFor(member('n2', facts), status).map(({ name }) => name)
 
-describe('orders', () => {
-  it('are those that make sense for a member', () => {
+describe('operator actions', () => {
+  it('are those that apply to the member', () => {
     expect(names({})).toEqual(['Make it the leader', 'Demote to standby', 'Remove it'])
     expect(names({ role: 'leader' })).toEqual(['Demote to standby', 'Remove it'])
     expect(names({ kind: 'learner', role: 'learner' })).toEqual(['Promote to voter', 'Remove it'])
@@ -115,7 +115,7 @@ describe('orders', () => {
     expect(names({ role: 'leader' }, cluster(0, [member('n2')]))).toEqual([])
   })
 
-  it('take a change of voters back while a leader is there', () => {
+  it('can cancel a membership change while there is a leader', () => {
     expect(takeChangeBack(cluster(1))).toBeUndefined()
     expect(takeChangeBack(cluster(null, undefined, { change: 'x' }))).toBeUndefined()
     expect(takeChangeBack(cluster(1, undefined, { change: 'x' }))).toMatchObject({
@@ -124,7 +124,7 @@ describe('orders', () => {
     })
   })
 
-  it('finish an upgrade once all members support it', () => {
+  it('can finish an upgrade once all members support it', () => {
     expect(finishUpgrade(cluster(1))).toBeUndefined()
     expect(finishUpgrade(cluster(1, undefined, { clusterVersion: 3 }))?.path).toBe('/v1/cluster/version')
     expect(
