@@ -1,4 +1,4 @@
-// The schedule of backups in the proportions of real times: days pass, clocks are wrong, drives come and go.
+// Tests the backup schedule over simulated days, with wrong clocks and with drives that are unmounted and remounted.
 import { mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
@@ -22,13 +22,13 @@ async function begun(archive, schedule) {
 
 const folderArchive = (folder = temporaryFolder(), key) => new Archive(new FolderPlace(folder), key)
 const basesOf = async (archive) => (await archive.bases(CLUSTER)).map(({ preamble }) => preamble.index)
-/** The last entry that a restore reaches. */
+/** Index of the last entry that a restore can reach. */
 async function reached(archive, goal = {}) {
   const { base, logs } = await planRestore(archive, CLUSTER, goal, () => {})
   return logs.at(-1)?.last ?? base.preamble.index
 }
 
-it('a whole copy between two pieces of the log leaves no gap between them', async () => {
+it('a base backup between two log segments leaves no gap in the log', async () => {
   const archive = folderArchive()
   const { source, timed } = await begun(archive, { everyMs: HOUR_MS })
   for (let hour = 0; hour < 3; hour++) {
@@ -43,7 +43,7 @@ it('a whole copy between two pieces of the log leaves no gap between them', asyn
   ])
 })
 
-it('a folder that was emptied gets a whole copy at once, and nothing is called saved before', async () => {
+it('an emptied directory gets a new base backup immediately, and reports no backup until then', async () => {
   const folder = join(temporaryFolder(), 'place')
   mkdirSync(folder)
   const archive = folderArchive(folder)
@@ -63,7 +63,7 @@ it('a folder that was emptied gets a whole copy at once, and nothing is called s
   await timed.pass(MINUTE_MS)
   expect(await reached(archive)).toBe(3)
 
-  // The drive is back: its backups go on where they ended.
+  // The drive is mounted again, and its backups continue where they stopped.
   rmSync(folder, { recursive: true })
   renameSync(`${folder}.away`, folder)
   await timed.pass(MINUTE_MS)
@@ -76,7 +76,7 @@ it.each([
   ['the description of the copy', /done$/, 3],
   ['the copy', /0000$/, 3],
   ['the last piece of the log', /log-/, 3],
-])('%s is missed within one interval', async (_, pattern, expected) => {
+])('detects damage to %s within one interval', async (_, pattern, expected) => {
   const folder = temporaryFolder()
   const archive = folderArchive(folder)
   const { source, timed } = await begun(archive)
@@ -92,7 +92,7 @@ it.each([
   expect(await reached(archive)).toBe(3)
 })
 
-it('a new key gets a whole copy of its own', async () => {
+it('a new encryption key causes a new base backup', async () => {
   const folder = temporaryFolder()
   const key = Buffer.from('a key of at least 16 bytes')
   const { source, timed } = await begun(folderArchive(folder, key))
@@ -103,7 +103,7 @@ it('a new key gets a whole copy of its own', async () => {
   expect(await reached(archive)).toBe(2)
 })
 
-it('intervals pass whatever happens to the clock of the machine', async () => {
+it('intervals are unaffected by changes to the wall clock', async () => {
   const archive = folderArchive()
   const { source, timed } = await begun(archive)
   for (const aheadMs of [30 * DAY_MS, -30 * DAY_MS, 0]) {
@@ -118,7 +118,7 @@ it('intervals pass whatever happens to the clock of the machine', async () => {
   }
 })
 
-it('a copy from the future does not keep the next one from being made', async () => {
+it('a base backup dated in the future does not delay the next one', async () => {
   const folder = temporaryFolder()
   const source = await WrittenState.open()
   await source.write({ a: 'first' })
@@ -132,7 +132,7 @@ it('a copy from the future does not keep the next one from being made', async ()
   expect(await basesOf(archive)).toEqual([1, 2])
 })
 
-it('of three weeks two are kept: a clock that is ahead removes nothing, and neither does a bucket that forbids it', async () => {
+it('retention keeps two weeks, ignores a fast wall clock, and tolerates a bucket that forbids deletion', async () => {
   const mock = await MockS3.start()
   mock.page = 1_000
   const place = new S3Place({ url: 's3://backups', region: REGION, endpoint: mock.endpoint, keys: KEYS, pauseMs: 1 })
@@ -158,7 +158,7 @@ it('of three weeks two are kept: a clock that is ahead removes nothing, and neit
   expect(await reached(archive, { atMs: timed.nowMs - 12 * DAY_MS })).toBe(source.log.length - 12)
 })
 
-it('a copy that fails leaves nothing, and one whose writer is gone is removed', async () => {
+it('a failed base backup leaves no files, and an abandoned one is removed', async () => {
   const folder = temporaryFolder()
   const archive = folderArchive(folder)
   const abandoned = `${CLUSTER}/base-0000000000000001-20260228T000000Z-0badcafe/0000`
@@ -174,7 +174,7 @@ it('a copy that fails leaves nothing, and one whose writer is gone is removed', 
   expect(timed.warnings[0]).toContain('no space left')
   expect(timed.archivist.status).toBeUndefined()
   expect(files()).toEqual([abandoned])
-  // As long as the drive is full, there is an attempt each minute.
+  // While the disk is full, the backup is retried every minute.
   for (let minute = 0; minute < 65; minute++) await timed.pass(MINUTE_MS)
   expect(files()).toEqual([])
   archive.place.put = put

@@ -1,4 +1,4 @@
-// The drive of a folder for backups, by what the system says of its mounts.
+// Tests the detection of unmounted backup drives, using fake mount tables.
 import { existsSync, mkdirSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
@@ -24,7 +24,7 @@ function machine() {
 
 const unmounted = { code: 'NO_FOLDER', message: expect.stringContaining('is not mounted at') }
 
-it('is missed where the table of the system has it', async () => {
+it('detects an unmounted drive that is listed in fstab', async () => {
   const { folder, system, mount, table } = machine()
   const below = new Drive(join(folder, 'quorate'), system)
   await below.confirm()
@@ -38,7 +38,7 @@ it('is missed where the table of the system has it', async () => {
   await new Drive(folder, system).confirm()
 })
 
-it('is missed once it was there, also by the next process', async () => {
+it('detects an unmounted drive that was mounted earlier, even after a restart', async () => {
   const { folder, system, mount } = machine()
   const link = `${folder}.link`
   symlinkSync(folder, link)
@@ -53,7 +53,7 @@ it('is missed once it was there, also by the next process', async () => {
   await new Drive(folder, system).confirm()
 })
 
-it('is believed to be there where the system does not tell', async () => {
+it('assumes that the drive is mounted if the system has no mount table', async () => {
   const { folder, system, table } = machine()
   rmSync(system.mounts)
   table('defaults')

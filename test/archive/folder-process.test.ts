@@ -1,4 +1,4 @@
-// A folder whose drive hangs.
+// Tests the subprocess backend on a drive that hangs.
 import { execFileSync } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
@@ -7,20 +7,20 @@ import { FolderProcess } from '../../src/archive/folder-process.ts'
 import { temporaryFolder } from './written-state.ts'
 
 const flags = process.execArgv
-// The process runs the sources.
+// The child process runs the TypeScript sources.
 beforeEach(() => (process.execArgv = ['--import', 'tsx']))
 afterEach(() => (process.execArgv = flags))
 
 function hanging(timeoutMs) {
   const path = temporaryFolder()
   mkdirSync(join(path, 'a'))
-  // Whoever opens it waits for a writer.
+  // Opening a FIFO blocks until it has a writer.
   execFileSync('mkfifo', [join(path, 'a/pipe')])
   const closing = new AbortController()
   return { place: new FolderProcess(path, { writer: 'n1', signal: closing.signal, timeoutMs }), closing }
 }
 
-it('is used by a process that is given up, and another one goes on', async () => {
+it('kills a hung child process and continues with a new one', async () => {
   const { place, closing } = hanging(5_000)
   const names = Array.from({ length: 40 }, (_, number) => `b/${100 + number}`)
   for (const name of names) await place.put(name, Buffer.from(name))
@@ -38,7 +38,7 @@ it('is used by a process that is given up, and another one goes on', async () =>
   closing.abort()
 })
 
-it('does not hold up the end of the node', async () => {
+it("does not delay the node's shutdown", async () => {
   const { place, closing } = hanging(60_000)
   await place.folders()
   const asked = expect(place.get('a/pipe')).rejects.toThrow('the node ends')

@@ -1,4 +1,5 @@
-// An S3 service on loopback that knows only the oldest headers, checks signatures by itself, and misbehaves as told.
+// A mock S3 service on loopback. It accepts only the most basic headers, verifies signatures independently, and injects
+// faults.
 import { createHash, createHmac } from 'node:crypto'
 import { createServer } from 'node:http'
 import type { IncomingMessage, ServerResponse } from 'node:http'
@@ -12,7 +13,7 @@ const KNOWN_HEADERS =
   /^(host|connection|content-length|authorization|content-md5|x-amz-(date|content-sha256|security-token))$/
 const SKEW_MS_MAX = 900_000
 
-/** Undefined: the request is served as usual. */
+/** Returns undefined to let the request be served normally. */
 export type Fault = (request: IncomingMessage, response: ServerResponse) => 'served' | undefined
 
 export interface Listing {
@@ -26,18 +27,18 @@ const hmac = (key: string | Buffer, text: string): Buffer => createHmac('sha256'
 
 export class MockS3 {
   readonly objects = new Map<string, Buffer>()
-  /** The next requests meet these, one each. */
+  /** Faults to inject, one for each upcoming request. */
   readonly faults: Fault[] = []
   requests = 0
-  /** Of its clock. */
+  /** How far the mock's clock is ahead. */
   aheadMs = 0
   refusesRemoval = false
   sessionToken = KEYS.sessionToken
-  /** The value of x-amz-server-side-encryption that its rules want. */
+  /** The value of x-amz-server-side-encryption that its policy requires. */
   encryption: string | undefined
-  /** Where its listings differ from those of AWS. */
+  /** How its listings deviate from AWS. */
   listing: Listing = {}
-  /** Names on a page of a listing. */
+  /** Page size of listings. */
   page = 3
   endpoint = ''
 

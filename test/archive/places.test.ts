@@ -1,4 +1,4 @@
-// A folder and a bucket behave alike, also while the service does not.
+// Tests that the directory and S3 backends behave identically, even when the S3 service fails.
 import { mkdirSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
@@ -36,7 +36,7 @@ const reset = (request) => {
   request.socket.destroy()
   return 'served'
 }
-/** The request is carried out, but its answer is lost. */
+/** The request is executed, but its response is lost. */
 const unheard = (request, response) => {
   response.end = () => request.socket.destroy()
 }
@@ -45,7 +45,7 @@ describe.each([
   ['a folder', () => new FolderPlace(temporaryFolder())],
   ['a bucket', async () => bucket(await MockS3.start())],
 ])('%s', (_name, open) => {
-  it('keeps objects, and lists them in the order of their names', async () => {
+  it('stores objects and lists them in name order', async () => {
     const place = await open()
     const names = ['a-b/0000', 'a/x-1', 'a/x-2', 'a/x-3/0000', 'a/x-3/done', 'b/x']
     for (const name of names.toReversed()) await place.put(name, bytes(name))
@@ -62,7 +62,7 @@ describe.each([
   })
 })
 
-it('files and folders of other programs beside the backups are no clusters', async () => {
+it('does not mistake unrelated files and directories for clusters', async () => {
   const place = new FolderPlace(temporaryFolder())
   const archive = new Archive(place, undefined)
   const cluster = '00000000000000aa-a1'
@@ -74,7 +74,7 @@ it('files and folders of other programs beside the backups are no clusters', asy
   expect(await archive.clusters()).toEqual([cluster])
 })
 
-it('a folder that is missing is a disk that is not mounted, not a place without backups', async () => {
+it('a missing directory is an error, not an empty archive', async () => {
   const path = join(temporaryFolder(), 'mount')
   mkdirSync(path)
   const place = new FolderPlace(path)
@@ -87,7 +87,7 @@ it('a folder that is missing is a disk that is not mounted, not a place without 
     })
 })
 
-it('a folder keeps nothing of an object that could not be written', async () => {
+it('a failed write leaves nothing in the directory', async () => {
   const path = temporaryFolder()
   const place = new FolderPlace(path)
   mkdirSync(join(path, 'a/b/c'), { recursive: true })
@@ -95,15 +95,15 @@ it('a folder keeps nothing of an object that could not be written', async () => 
   expect(readdirSync(join(path, 'a'))).toEqual(['b'])
 })
 
-describe('a bucket', () => {
-  it('is asked again after failures that may pass, also if the request was carried out', async () => {
+describe('the S3 backend', () => {
+  it('retries transient failures, even if the request was executed', async () => {
     const mock = await MockS3.start()
     mock.faults.push(status(503), reset, status(429), unheard)
     await bucket(mock).put('a', bytes('b'))
     expect([mock.requests, mock.objects.get('of & us/a+b/a')?.toString()]).toEqual([5, 'b'])
   })
 
-  it('that goes on failing is given up, with the reason', async () => {
+  it('gives up after repeated failures and reports the reason', async () => {
     const mock = await MockS3.start()
     mock.faults.push(...Array.from({ length: 6 }, () => status(503)))
     await expect(bucket(mock).get('a')).rejects.toMatchObject({
@@ -112,7 +112,7 @@ describe('a bucket', () => {
     })
   })
 
-  it('tells the time to a machine whose clock is wrong', async () => {
+  it("uses the server's time if the local clock is wrong", async () => {
     const mock = await MockS3.start()
     mock.aheadMs = 86_400_000
     const place = bucket(mock)
@@ -121,7 +121,7 @@ describe('a bucket', () => {
     expect(mock.requests).toBe(3)
   })
 
-  it('that refuses is not asked again, and the message says what to check', async () => {
+  it('does not retry a rejected request, and says what to check', async () => {
     const mock = await MockS3.start()
     const wrong = bucket(mock, { keys: { ...KEYS, secretAccessKey: 'wrong' } })
     await expect(wrong.get('a')).rejects.toThrow(/SignatureDoesNotMatch.*check the keys/)
@@ -129,7 +129,7 @@ describe('a bucket', () => {
     expect(mock.requests).toBe(2)
   })
 
-  it('may refuse to remove objects', async () => {
+  it('tolerates a bucket that forbids deletion', async () => {
     const mock = await MockS3.start()
     mock.refusesRemoval = true
     const place = bucket(mock)
@@ -137,7 +137,7 @@ describe('a bucket', () => {
     expect(await place.remove('a')).toBe(false)
   })
 
-  it('is left at once when the node closes', async () => {
+  it('aborts immediately when the node shuts down', async () => {
     const mock = await MockS3.start()
     const closing = new AbortController()
     mock.faults.push(() => {
@@ -148,7 +148,7 @@ describe('a bucket', () => {
     expect(mock.requests).toBe(1)
   })
 
-  it.each(['s3://', 's3://a b/x', 's3:/bucket'])('has a name, unlike %s', (url) => {
+  it.each(['s3://', 's3://a b/x', 's3:/bucket'])('rejects the invalid bucket URL %s', (url) => {
     expect(() => bucket({ endpoint: 'http://127.0.0.1:1' }, { url })).toThrow('must be s3://BUCKET')
   })
 })

@@ -1,11 +1,11 @@
-// A store that nobody writes to is backed up all the same, and its backups are found in order each time.
+// Tests that an idle store is still backed up and that its backups keep passing verification.
 import { expect, it } from 'vitest'
 import { Archive } from '../../src/archive/archive.ts'
 import { FolderPlace } from '../../src/archive/folder-place.ts'
 import { DAY_MS, HOUR_MS, TimedArchivist } from './timed-archivist.ts'
 import { temporaryFolder, WrittenState } from './written-state.ts'
 
-it('the backups go on from what is kept when the log before it has been removed', async () => {
+it('backups continue from the retained base backup after older log segments are removed', async () => {
   const source = await WrittenState.open()
   await source.write({ a: 'first' })
   const archive = new Archive(new FolderPlace(temporaryFolder()), undefined)

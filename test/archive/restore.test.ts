@@ -1,4 +1,4 @@
-// Scheduled backups lead back to each moment that they cover.
+// Tests point-in-time recovery from scheduled backups.
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
@@ -31,7 +31,7 @@ function archivistOf(source, archive, schedule = {}) {
   return archivist
 }
 
-/** Waits until all that was written is in the archive. */
+/** Waits until all writes are archived. */
 const covers = (archive, source) =>
   expect
     .poll(async () => {
@@ -58,7 +58,7 @@ async function writeRandomly(source, prng, count) {
   }
 }
 
-it('each revision can be restored, or the last one before it that was stored together with others', async () => {
+it('restores any revision, or the last one before the log entry that contains it', async () => {
   const prng = new Prng('revisions')
   const source = await WrittenState.open()
   const archive = new Archive(new FolderPlace(temporaryFolder()), KEY)
@@ -83,14 +83,14 @@ it('each revision can be restored, or the last one before it that was stored tog
   expect((await restored(archive)).content).toEqual(source.model.at(-1).content)
 }, 120_000)
 
-it('each moment can be restored, over gaps between the entries', async () => {
+it('restores any point in time, including times between entries', async () => {
   const source = await WrittenState.open()
   const archive = new Archive(new FolderPlace(temporaryFolder()), undefined)
   await source.write({ a: 'before' })
   archivistOf(source, archive)
   await covers(archive, source)
   for (const value of ['1', '2', '3', '4']) {
-    // Longer than the clock may be off between the stamp and the model.
+    // Longer than the possible difference between an entry's timestamp and the model's.
     await new Promise((resolve) => setTimeout(resolve, 60))
     await source.write({ a: value })
   }
@@ -106,7 +106,7 @@ it('each moment can be restored, over gaps between the entries', async () => {
   })
 }, 60_000)
 
-it('two writers at once do no harm, and neither does a service that fails now and then', async () => {
+it('tolerates two concurrent writers and intermittent service failures', async () => {
   const prng = new Prng('two')
   const mock = await MockS3.start()
   const unreliable = (_request, response) => {
@@ -125,12 +125,12 @@ it('two writers at once do no harm, and neither does a service that fails now an
     await new Promise((resolve) => setTimeout(resolve, 10))
   }
   await covers(archive, source)
-  // The second writer needs no copy of its own if it finds that of the first one.
+  // The second writer needs no base backup if it finds the first writer's.
   expect([1, 2]).toContain((await archive.bases(CLUSTER)).length)
   expect((await restored(archive)).content).toEqual(source.model.at(-1).content)
 }, 60_000)
 
-it('a log that was shortened too early leads to a new whole copy', async () => {
+it('takes a new base backup if the log was compacted before it was archived', async () => {
   const source = await WrittenState.open()
   const archive = new Archive(new FolderPlace(temporaryFolder()), undefined)
   await source.write({ a: '1' })
@@ -144,7 +144,7 @@ it('a log that was shortened too early leads to a new whole copy', async () => {
   expect((await restored(archive)).content).toEqual({ a: '1', b: '4' })
 }, 60_000)
 
-it('a damaged copy is passed over for the one before, with the log after it', async () => {
+it('skips a damaged base backup and replays the log from the previous one', async () => {
   const source = await WrittenState.open()
   const folder = temporaryFolder()
   const archive = new Archive(new FolderPlace(folder), undefined)
@@ -161,7 +161,7 @@ it('a damaged copy is passed over for the one before, with the log after it', as
   expect(onDamage).toHaveBeenCalledWith(expect.objectContaining({ code: 'DAMAGED' }))
 }, 60_000)
 
-it('a copy of a damaged state is passed over, too, although its bytes are as they were written', async () => {
+it('skips a base backup with valid checksums but an invalid state', async () => {
   const source = await WrittenState.open()
   const archive = new Archive(new FolderPlace(temporaryFolder()), undefined)
   await source.write({ a: '1' })
@@ -181,7 +181,7 @@ it('a copy of a damaged state is passed over, too, although its bytes are as the
   )
 }, 60_000)
 
-it('a damaged piece of the log leaves what was written before it', async () => {
+it('restores the writes that precede a damaged log segment', async () => {
   const source = await WrittenState.open()
   const folder = temporaryFolder()
   const archive = new Archive(new FolderPlace(folder), KEY)
@@ -207,7 +207,7 @@ it('a damaged piece of the log leaves what was written before it', async () => {
   await expect(restored(withoutKey)).rejects.toMatchObject({ code: 'KEY_NEEDED' })
 }, 60_000)
 
-it('a flipped bit in any byte is found before anything is written', async () => {
+it('detects a flipped bit in any byte before writing anything', async () => {
   const source = await WrittenState.open()
   const folder = temporaryFolder()
   const archive = new Archive(new FolderPlace(folder), KEY)
@@ -238,7 +238,7 @@ it('a flipped bit in any byte is found before anything is written', async () => 
   expect((await planRestore(archive, CLUSTER, {}, () => {})).logs.length).toBe(1)
 }, 120_000)
 
-it('a revision is found beyond pieces that could not say which one they reach', async () => {
+it('finds a revision beyond log segments that do not record their own', async () => {
   const source = await WrittenState.open()
   const archive = new Archive(new FolderPlace(temporaryFolder()), undefined)
   await source.write({ a: '1' })
@@ -246,7 +246,7 @@ it('a revision is found beyond pieces that could not say which one they reach', 
   await covers(archive, source)
   await archivist.close()
   for (const value of ['2', '3', '4', '5']) await source.write({ a: value })
-  // As after a large write: both pieces know only the state after all of their entries.
+  // As after a large write, both segments describe only the state after the second one.
   const { entries, state, clusterTimeMs } = await source.copyLog(1)
   const { clusterId, life } = source.identity()
   for (const part of [entries.slice(0, 2), entries.slice(2)]) {
@@ -259,7 +259,7 @@ it('a revision is found beyond pieces that could not say which one they reach', 
   expect([reached.revision, content]).toEqual([source.model[3].revision, { a: '4' }])
 }, 60_000)
 
-it('old copies go with the log before them, but each moment to be kept can be restored', async () => {
+it('removes old base backups and their log, but keeps the retention window restorable', async () => {
   const archive = new Archive(new FolderPlace(temporaryFolder()), undefined)
   const { place } = archive
   const identity = { clusterId: '00000000000000aa', life: 'a1', takenAtMs: 0 }
@@ -279,7 +279,7 @@ it('old copies go with the log before them, but each moment to be kept can be re
   await base(50, 0)
   for (const last of [15, 20, 25, 45]) await place.put(newLogName(CLUSTER, last - 4, last), Buffer.from('x'))
 
-  // Six days ago is between 20 and 30.
+  // Six days ago falls between the base backups at 20 and 30.
   await removeOutdated(archive, CLUSTER, 6 * DAY_MS, quiet)
   expect(await left()).toEqual({ bases: [20, 30, 40, 50], logs: [25, 45] })
   await removeOutdated(archive, CLUSTER, 0, quiet)
@@ -291,13 +291,13 @@ it('old copies go with the log before them, but each moment to be kept can be re
   expect(refused).toHaveBeenCalledOnce()
 })
 
-it('a state of any size is kept in small pieces', async () => {
+it('stores a large state in small chunks', async () => {
   const source = await WrittenState.open()
   const mock = await MockS3.start()
   const prng = new Prng('size')
   const place = new S3Place({ url: 's3://backups', region: REGION, endpoint: mock.endpoint, keys: KEYS })
   const archive = new Archive(place, undefined)
-  // Random, because the pieces are compressed.
+  // Random data, because chunks are compressed.
   const text = () => Array.from({ length: 100_000 }, () => String.fromCodePoint(33 + prng.below(90))).join('')
   for (let entry = 0; entry < 130; entry++) await source.write({ [`k${entry}`]: text() })
   const archivist = archivistOf(source, archive)
@@ -306,7 +306,7 @@ it('a state of any size is kept in small pieces', async () => {
   const [{ pieces }] = await archive.bases(CLUSTER)
   expect(pieces.length).toBeGreaterThan(1)
   expect(Math.max(...[...mock.objects.values()].map(({ length }) => length))).toBeLessThan(10 * 2 ** 20)
-  // Without the content in the message.
+  // Keeps the content out of the failure message.
   const { content } = await restored(archive)
   expect(isDeepStrictEqual(content, source.model.at(-1).content)).toBe(true)
 }, 60_000)

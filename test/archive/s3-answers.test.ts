@@ -1,4 +1,4 @@
-// Answers of bucket services, and of others in their place: what is followed, what is repeated, and what people are told.
+// Tests the handling of responses from S3 services and proxies: corrections, retries and error messages.
 import { once } from 'node:events'
 import { createServer } from 'node:https'
 import { expect, onTestFinished, test } from 'vitest'
@@ -30,7 +30,7 @@ test.each([
   ['a web page', '\uFEFF<!DOCTYPE html><title>Sign in</title>', /the web page "Sign in".*check --backup-endpoint/],
   ['a text', 'ok', /status 200, ok.*check --backup-endpoint/],
   ['nothing', '', /status 200.*check --backup-endpoint/],
-])('%s with status 200 is no listing, and no success', async (name, body, message) => {
+])('%s with status 200 is neither a listing nor a success', async (name, body, message) => {
   const mock = await MockS3.start()
   const place = bucket(mock.endpoint)
   mock.faults.push(answer(200, body), answer(200, body))
@@ -42,11 +42,11 @@ test.each([
   await expect(place.put('a', CONTENT)).rejects.toThrow(message)
   await expect(place.get('a')).rejects.toThrow(message)
   await expect(place.remove('a')).rejects.toThrow(message)
-  // An object that is missing counts as damage. This is none.
+  // A missing object would count as damage, but a 404 web page does not.
   await expect(place.get('a')).rejects.toMatchObject({ code: 'PLACE_FAILED' })
 })
 
-test('errors that may pass are repeated, whatever their status is, and not before the service wants it', async () => {
+test('retries transient errors regardless of status, and honors Retry-After', async () => {
   const mock = await MockS3.start()
   const place = bucket(mock.endpoint)
   mock.faults.push(
@@ -62,7 +62,7 @@ test('errors that may pass are repeated, whatever their status is, and not befor
   expect(mock.requests).toBe(6)
 })
 
-test('a bucket in another region is found, and asked there from then on', async () => {
+test('finds a bucket in another region and remembers the region', async () => {
   const mock = await MockS3.start()
   const place = bucket(mock.endpoint, { region: 'venus-1' })
   await place.put('a', CONTENT)
@@ -74,7 +74,7 @@ test('a bucket in another region is found, and asked there from then on', async 
 const redirectTo = (to) => (request, response) =>
   answer(301, '', { Location: `${to.endpoint}${request.url}` })(request, response)
 
-test('redirections are followed with requests of their own, but not in circles', async () => {
+test('follows redirects with newly signed requests, and stops at a loop', async () => {
   const [mock, other] = [await MockS3.start(), await MockS3.start()]
   const place = bucket(mock.endpoint)
   mock.faults.push(redirectTo(other))
@@ -95,14 +95,14 @@ test.each([
   ['https://s3.one.test/backups', 'http://s3.one.test/backups/q/a', undefined],
   ['http://s3.one.test/backups', 'http://s3.two.test/backups/q/a', undefined],
   ['http://10.0.0.1/backups', 'http://10.9.0.1/backups/q/a', undefined],
-])('a redirection from %s to %s is followed only within the service', (url, location, expected) => {
+])('follows a redirect from %s to %s only if it stays within the service', (url, location, expected) => {
   const redirection = { status: 307, headers: { location }, body: Buffer.of() }
   const sent = { bucket: 'backups', endpoint: url, url: `${url}/q/a`, at: { url, region: REGION } }
   expect(addressAfter(redirection, sent)?.url).toBe(expected)
 })
 
 test.each(['AES256', 'aws:kms'])(
-  'a bucket whose rules want objects encrypted with %s gets them so',
+  'requests server-side encryption with %s if the bucket policy requires it',
   async (encryption) => {
     const mock = await MockS3.start()
     mock.encryption = encryption
@@ -116,7 +116,7 @@ test.each(['AES256', 'aws:kms'])(
   },
 )
 
-test('a clock that is off is named, with the time of the service', async () => {
+test("reports clock skew, including the server's time", async () => {
   const mock = await MockS3.start()
   mock.aheadMs = -86_400_000
   const notices = []
@@ -131,14 +131,14 @@ test('a clock that is off is named, with the time of the service', async () => {
   await expect(place.get('a')).rejects.toThrow('that of the bucket 2031-05-06T07:08:09Z')
 })
 
-test('temporary keys are read again when they have expired', async () => {
+test('rereads temporary credentials after they expire', async () => {
   const mock = await MockS3.start()
   let sessionToken = KEYS.sessionToken
   const place = bucket(mock.endpoint, { keys: async () => ({ ...KEYS, sessionToken }) })
   await place.put('a', CONTENT)
   mock.sessionToken = 'second'
   await expect(place.get('a')).rejects.toThrow(/ExpiredToken.*the temporary keys have expired/)
-  // They are renewed while a request with the old ones is on its way.
+  // The credentials are renewed while a request with the old ones is in flight.
   mock.faults.push(() => void (sessionToken = 'second'))
   expect(await place.get('a')).toEqual(CONTENT)
 })
@@ -148,7 +148,7 @@ const lookup = (_host, _options, done) => done(null, [{ address: '127.0.0.1', fa
 test.each([
   ['a host of its own', (url) => url.replace('127.0.0.1', 'backups.s3.test')],
   ['the path of its endpoint', (url) => `${url}/backups/`],
-])('a bucket is reached at %s', async (_, endpointOf) => {
+])('reaches a bucket at %s', async (_, endpointOf) => {
   const mock = await MockS3.start()
   const usual = getGlobalDispatcher()
   setGlobalDispatcher(new Agent({ connect: { lookup } }))
@@ -159,7 +159,7 @@ test.each([
   expect(await listed(place)).toEqual(['a'])
 })
 
-test('a CA that is not known is named at once, with what to do', async () => {
+test('reports an unknown CA immediately, with the remedy', async () => {
   const { cert, key } = new Authority('Our own').issue({ name: 's3', hosts: ['127.0.0.1'] })
   const server = createServer({ cert, key }).listen(0, '127.0.0.1')
   await once(server, 'listening')

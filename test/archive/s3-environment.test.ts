@@ -1,4 +1,5 @@
-// Buckets as the variables and the credentials file of the tools of AWS describe them. All files are of the test.
+// Tests S3 configuration from the AWS environment variables and credentials file. Only files created by the test are
+// read.
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
@@ -24,7 +25,7 @@ async function environment(more = {}) {
 const section = (name, token) =>
   `[${name}]\r\naws_access_key_id=${accessKeyId}\r\nAWS_SECRET_ACCESS_KEY = ${secretAccessKey}\r\naws_session_token = ${token}\r\n`
 
-test('a file with keys may change while a node runs', async () => {
+test('picks up changes to the credentials file at run time', async () => {
   const { mock, file, open } = await environment({ AWS_PROFILE: 'backup' })
   writeFileSync(file, `# made by a tool\n${section('default', 'other')}\n${section('backup', 'first')}`)
   mock.sessionToken = 'first'
@@ -35,7 +36,7 @@ test('a file with keys may change while a node runs', async () => {
   expect(await place.get('a')).toEqual(CONTENT)
 })
 
-test('a node starts while another program has yet to write the file', async () => {
+test('a node starts before the credentials file exists', async () => {
   const { file, open } = await environment()
   const notices = []
   const place = await open({ onNotice: (text) => notices.push(text) })
@@ -44,7 +45,7 @@ test('a node starts while another program has yet to write the file', async () =
   await place.put('a', CONTENT)
 })
 
-test('variables come first, the one for S3 before the general one, and flags before both', async () => {
+test('flags override S3-specific variables, which override general variables and the file', async () => {
   const keys = {
     AWS_ACCESS_KEY_ID: `${accessKeyId}\n`,
     AWS_SECRET_ACCESS_KEY: secretAccessKey,
@@ -59,7 +60,7 @@ test('variables come first, the one for S3 before the general one, and flags bef
   expect([mock.requests, other.requests]).toEqual([1, 1])
 })
 
-test('without keys, the message says where they are looked for', async () => {
+test('without credentials, the error says where they are expected', async () => {
   const { mock, file, open } = await environment()
   await expect(open()).rejects.toMatchObject({
     code: 'NO_KEYS',

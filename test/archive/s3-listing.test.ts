@@ -1,4 +1,4 @@
-// Listings of services that do not page as AWS does: all names are found, or an error says that they cannot be told.
+// Tests listings from services that paginate differently from AWS. Either all names are returned, or the listing fails.
 import { expect, test } from 'vitest'
 import { allNames } from '../../src/archive/s3-listing.ts'
 import { S3Place } from '../../src/archive/s3-place.ts'
@@ -28,7 +28,7 @@ test.each([
   ['without a delimiter', { ignores: ['delimiter'] }],
   ['without a token', { hasNoToken: true }],
   ['without a token and a delimiter', { hasNoToken: true, ignores: ['delimiter'] }],
-])('a service that lists %s', async (_, listing) => {
+])('returns all names from a service that lists %s', async (_, listing) => {
   const { place } = await filled(listing)
   expect(await all(place.list(''))).toEqual(NAMES)
   expect(await all(place.list('a/'))).toEqual(NAMES.slice(0, 5))
@@ -41,7 +41,7 @@ test.each([
   ['the same page for each token', { ignores: ['continuation-token'] }, /same page again and again/],
   ['names of others', { ignores: ['prefix'] }, /lists of others, which is outside/],
   ['the same page after each name', { hasNoToken: true, ignores: ['start-after'] }, /same page again and again/],
-])('%s: nobody can tell the names', async (_, listing, message) => {
+])('rejects an unreliable listing: %s', async (_, listing, message) => {
   const { mock, place } = await filled(listing)
   await expect(all(place.list(''))).rejects.toMatchObject({
     code: 'PLACE_FAILED',
@@ -56,7 +56,7 @@ const page = (number, name = '') =>
     `<ListBucketResult>${name}<IsTruncated>true</IsTruncated><NextContinuationToken>${number}</NextContinuationToken></ListBucketResult>`,
   )
 
-test('pages without names may come in between, but not without end', async () => {
+test('accepts empty pages, but not indefinitely', async () => {
   const last = Buffer.from('<ListBucketResult><Contents><Key>b</Key></Contents></ListBucketResult>')
   const pages = [page(1), page(2, '<Contents><Key>a</Key></Contents>'), page(3), last]
   expect([...(await allNames('s3://x', async () => pages.shift()))]).toEqual(['a', 'b'])
@@ -64,7 +64,7 @@ test('pages without names may come in between, but not without end', async () =>
   await expect(allNames('s3://x', async () => page(number++))).rejects.toThrow('has no end')
 })
 
-test('names that a service encodes without being asked', async () => {
+test('decodes names that a service URL-encodes unasked', async () => {
   const { mock, place } = await filled()
   mock.faults.push((_request, response) => {
     response.end(

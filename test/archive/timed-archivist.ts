@@ -1,4 +1,4 @@
-// An archivist on a clock that the test advances, so that days take no time. Places and states are real.
+// Runs a backup scheduler on a manual clock, so that days pass instantly. The backends and states are real.
 import type { Archive } from '../../src/archive/archive.ts'
 import { Archivist } from '../../src/archive/archivist.ts'
 import type { Schedule } from '../../src/archive/archivist.ts'
@@ -17,7 +17,7 @@ export class TimedArchivist {
   readonly clock = new VirtualClock()
   readonly archivist: Archivist
   readonly warnings: string[] = []
-  /** What the clock of the machine is wrong by. */
+  /** Error of the simulated wall clock. */
   aheadMs = 0
   #working = 0
 
@@ -55,7 +55,7 @@ export class TimedArchivist {
     onTestFinished(() => this.archivist.close())
   }
 
-  /** The right time of day. */
+  /** The true wall-clock time. */
   get nowMs(): number {
     return START_MS + this.clock.now()
   }
@@ -64,7 +64,7 @@ export class TimedArchivist {
     return this.nowMs + this.aheadMs
   }
 
-  /** Lets time pass, and waits until the archivist has done what was due at its end. */
+  /** Advances the clock and waits until the scheduler has finished the work that became due. */
   async pass(ms: number): Promise<void> {
     await this.settled()
     this.clock.stall(Math.max(0, ms - 10_000))
@@ -77,7 +77,7 @@ export class TimedArchivist {
       await new Promise((resolve) => setImmediate(resolve))
   }
 
-  /** Counts what the place is doing. */
+  /** Counts the backend operations in progress. */
   #watched(archive: Archive): Archive {
     const { place } = archive
     for (const operation of ['put', 'get', 'remove'] as const) {

@@ -1,4 +1,5 @@
-// A state with its log, as the archivist sees them in a node. The test writes entries and keeps a model of each revision.
+// A state and log that stand in for a node as the scheduler's source. It keeps a model of the contents at each
+// revision.
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -49,13 +50,13 @@ type Content = Readonly<Record<string, string>>
 
 export class WrittenState implements Source {
   readonly log: Entry[] = []
-  /** The content after each entry. */
+  /** The contents after each entry. */
   readonly model: { readonly revision: number; readonly atMs: number; readonly content: Content }[] = []
   hasDuty = true
-  /** Entries up to here are not in the log any more. */
+  /** Entries up to this index have been compacted. */
   compactedIndex = 0
   life = 'a1'
-  /** Stamps entries. */
+  /** The source of entry timestamps. */
   clusterTimeMs = (): number => Date.now()
   readonly #states: StateStorage
   readonly #replay: Replay
@@ -80,7 +81,7 @@ export class WrittenState implements Source {
     return this.#states.current.meta.revision
   }
 
-  /** One entry. An undefined value deletes the key. */
+  /** Writes one entry. An undefined value deletes the key. */
   async write(changes: Readonly<Record<string, string | undefined>>): Promise<void> {
     const atMs = this.clusterTimeMs()
     const groups = Object.entries(changes).map(([key, value], number) => {
@@ -138,7 +139,7 @@ export class WrittenState implements Source {
   }
 }
 
-/** The keys in the data directory of a node. */
+/** Reads all keys from a node's data directory. */
 export async function contentOf(dataDir: string): Promise<Content> {
   const { current } = await openStates(`${dataDir}/groups/0`)
   const view = current.openView()

@@ -1,4 +1,4 @@
-// The bytes of a backup: any damage is found, and an encrypted one tells nothing without its key.
+// Tests the backup file format: all corruption is detected, and an encrypted backup reveals nothing without its key.
 import { describe, expect, it } from 'vitest'
 import { compressed, decompressed } from '../../src/backup/compression.ts'
 import { readBackup, writeBackup } from '../../src/backup/frames.ts'
@@ -49,14 +49,14 @@ describe.each([
   ['plain', undefined],
   ['encrypted', KEY],
 ])('a %s backup', (_, key) => {
-  it('gives back what was written, however it arrives', async () => {
+  it('round-trips, however the stream is chunked', async () => {
     const bytes = await written(key)
     for (const chunkBytes of [1, 7, 1_000]) {
       expect(await read(bytes, key, chunkBytes)).toEqual({ preamble: PREAMBLE, pieces: PIECES })
     }
   })
 
-  it('is refused if any byte of it has changed', async () => {
+  it('is rejected if any byte has changed', async () => {
     const bytes = await written(key)
     for (let at = 0; at < bytes.length; at++) {
       const damaged = Buffer.from(bytes)
@@ -65,7 +65,7 @@ describe.each([
     }
   })
 
-  it('is refused if it was cut short, or continued', async () => {
+  it('is rejected if it is truncated or has trailing data', async () => {
     const bytes = await written(key)
     for (let length = 0; length < bytes.length; length++)
       expect(await failure(read(bytes.subarray(0, length), key)), `${length} bytes`).toMatch(
@@ -75,7 +75,7 @@ describe.each([
   })
 })
 
-it('tells a missing key and a wrong one before anything is unpacked', async () => {
+it('detects a missing or wrong key before decompressing anything', async () => {
   const bytes = await written(KEY)
   await expect(read(bytes, undefined)).rejects.toThrow('--key-file')
   await expect(read(bytes, Buffer.from('another key of thirty-two bytes!'))).rejects.toMatchObject({
@@ -83,7 +83,7 @@ it('tells a missing key and a wrong one before anything is unpacked', async () =
   })
 })
 
-it('hides what an encrypted backup holds', async () => {
+it('hides the contents of an encrypted backup', async () => {
   expect((await written(KEY)).includes('piece')).toBe(false)
 })
 
@@ -91,12 +91,12 @@ it.each([
   ['an empty file', '', 'NOT_A_BACKUP'],
   ['a text', 'Dear reader, this is no backup.', 'NOT_A_BACKUP'],
   ['a JSON document', '{"kvs": []}', 'NOT_A_BACKUP'],
-])('refuses %s', async (_, text, code) => {
+])('rejects %s', async (_, text, code) => {
   expect(await failure(read(Buffer.from(text), undefined, 4))).toBe(code)
 })
 
-it('tells a foreign file from an incomplete backup', async () => {
-  // Its first bytes could be a length.
+it('distinguishes a foreign file from an incomplete backup', async () => {
+  // Its first bytes form a plausible frame length.
   const foreign = Buffer.concat([Buffer.from([0, 1, 0, 0]), Buffer.from('a short text')])
   expect(await failure(read(foreign))).toBe('NOT_A_BACKUP')
 })

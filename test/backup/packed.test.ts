@@ -1,4 +1,4 @@
-// Backups that another program has packed.
+// Tests backups that were compressed or archived with another tool.
 import { gzipSync } from 'node:zlib'
 import { expect, it } from 'vitest'
 import { unpacked } from '../../src/backup/packed.ts'
@@ -14,13 +14,13 @@ async function read(bytes, chunkBytes = bytes.length) {
   return Buffer.concat(chunks)
 }
 
-it.each([1, 5, 1_000, 100_000])('are unpacked if gzip made them, in pieces of %i bytes', async (chunkBytes) => {
+it.each([1, 5, 1_000, 100_000])('decompresses gzip in chunks of %i bytes', async (chunkBytes) => {
   expect(await read(gzipSync(PLAIN), chunkBytes)).toEqual(PLAIN)
   expect(await read(gzipSync(gzipSync(PLAIN)), chunkBytes)).toEqual(PLAIN)
   expect(await read(PLAIN, chunkBytes)).toEqual(PLAIN)
 })
 
-it('are damaged or incomplete as others are', async () => {
+it('reports corrupt and truncated gzip files', async () => {
   const packed = gzipSync(PLAIN)
   await expect(read(packed.subarray(0, -20))).rejects.toMatchObject({ code: 'INCOMPLETE' })
   packed[packed.length - 6] ^= 1
@@ -34,14 +34,14 @@ it.each([
   ['lz4 -d', '04224d1864'],
   ['unzip', '504b030414'],
   ['7z x', '377abcaf271c00'],
-])('are named with the command that unpacks them: %s', async (command, head) => {
+])('names the command that extracts the file: %s', async (command, head) => {
   const bytes = Buffer.concat([Buffer.from(head, 'hex'), PLAIN])
   const failure = { code: 'NOT_A_BACKUP', message: expect.stringContaining(`: ${command} monday.backup.x`) }
   await expect(read(bytes)).rejects.toMatchObject(failure)
   await expect(read(bytes, 1)).rejects.toMatchObject(failure)
 })
 
-it('are told from an archive of tar', async () => {
+it('recognizes a tar archive', async () => {
   const tar = Buffer.alloc(10_240)
   tar.write('today.backup')
   tar.write('ustar', 257)

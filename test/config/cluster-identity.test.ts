@@ -1,4 +1,4 @@
-// Ids are part of what is on disk and of the handshake: the derivation must never drift.
+// Ids are stored on disk and exchanged in the handshake, so their derivation must never change.
 import { createHash } from 'node:crypto'
 import { expect, it } from 'vitest'
 import { clusterId, memberId } from '../../src/config/index.ts'
@@ -14,12 +14,12 @@ it('the ids of the development cluster are pinned', () => {
   expect(memberId('510c62ec6ff1bc22', 'n1')).toBe('b13592f00fc7825b')
 })
 
-it('the derivation is the documented text', () => {
+it('the derivation matches its documentation', () => {
   const text = 'quorate-identity-1\ncluster\n"t"\nn1=127.0.0.1:7701\nn2=127.0.0.1:7711\nn3=127.0.0.1:7721'
   expect(clusterId('t', MEMBERS)).toBe(createHash('sha256').update(text).digest('hex').slice(0, 16))
 })
 
-it('the order of the list does not matter; a name, an address, a member or the token does', () => {
+it('the id depends on names, addresses, members and the token, but not on their order', () => {
   const id = clusterId('', MEMBERS)
   expect(clusterId('', MEMBERS.toReversed())).toBe(id)
   const others = [
@@ -32,7 +32,7 @@ it('the order of the list does not matter; a name, an address, a member or the t
   expect(new Set([id, ...others]).size).toBe(6)
 })
 
-it('members of one cluster differ, and so do equal names in two clusters', () => {
+it('member ids differ within a cluster, and between clusters for the same name', () => {
   const ids = ['a', 'b'].flatMap((cluster) => ['n1', 'n2'].map((name) => memberId(cluster, name)))
   expect(new Set(ids).size).toBe(4)
   expect(ids.every((id) => /^[0-9a-f]{16}$/.test(id))).toBe(true)

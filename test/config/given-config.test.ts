@@ -1,4 +1,4 @@
-// The configuration that a program writes itself, for `startNode`.
+// Tests hand-written configurations for `startNode`.
 import { expect, it } from 'vitest'
 import { completeConfig, ConfigError, loadConfig } from '../../src/config/index.ts'
 import { firstConfig } from '../support/first-config.ts'
@@ -8,13 +8,13 @@ const { config } = loadConfig({ flags, env: {} })
 
 const first = firstConfig(config)
 
-it('fills what came after release 0.1.0 with the defaults of the settings', () => {
+it('uses the defaults for fields added after release 0.1.0', () => {
   expect(first).not.toHaveProperty('whenLost')
   expect(completeConfig(first)).toEqual(config)
   expect(completeConfig({ ...first, join: undefined, slowMs: undefined })).toEqual(config)
 })
 
-it('keeps what is given', () => {
+it('keeps the given values', () => {
   const given = {
     ...config,
     join: ['127.0.0.1:1'],
@@ -26,7 +26,7 @@ it('keeps what is given', () => {
   expect(completeConfig(given)).toEqual(given)
 })
 
-it('names what has no default', () => {
+it('names missing fields that have no default', () => {
   expect(() => completeConfig({ dataDir: 'data', listen: config.listen })).toThrow(ConfigError)
   expect(() => completeConfig({ ...first, name: undefined, peerListen: undefined })).toThrow(
     'the configuration of the node lacks name, peerListen; loadConfig makes a complete one',

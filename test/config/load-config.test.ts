@@ -1,4 +1,4 @@
-// The configuration's sources, their order, and every way in which input can be wrong.
+// Tests configuration sources, their precedence, and invalid input.
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -47,13 +47,13 @@ const secretFile = (text: string): string => {
   return path
 }
 
-it('the schema of the settings is valid', () => {
+it('the settings schema is valid', () => {
   const ajv = new Ajv({ strict: false })
   expect([ajv.validateSchema(SETTINGS_SCHEMA), ajv.errors]).toEqual([true, null])
 })
 
 describe('precedence', () => {
-  it('a flag beats a variable, a variable beats the file, the file beats the default', () => {
+  it('flags override variables, which override the file, which overrides defaults', () => {
     const config = file({ 'heartbeat-ms': 40, 'cache-size': '32MiB', 'cluster-token': 'file', advertise: 'http://f:1' })
     const env = { QUORATE_CACHE_SIZE: '16MiB', QUORATE_CLUSTER_TOKEN: 'variable' }
     const loaded = load({ config, 'cluster-token': 'flag' }, env).config
@@ -66,7 +66,7 @@ describe('precedence', () => {
     })
   })
 
-  it('the file may be named by a variable, and a flag names another one', () => {
+  it('a variable can name the config file, and a flag overrides it', () => {
     const config = file({ 'cluster-token': 'file' })
     expect(load({}, { QUORATE_CONFIG: config }).config.clusterToken).toBe('file')
     expect(problems(() => load({ config: join(folder, 'absent.json') }, { QUORATE_CONFIG: config }))[0]).toMatch(
@@ -74,7 +74,7 @@ describe('precedence', () => {
     )
   })
 
-  it('every setting is a variable, and an empty variable is not set', () => {
+  it('every setting has a variable, and an empty variable is unset', () => {
     for (const name of SETTING_NAMES) {
       expect(problems(() => loadConfig({ flags: {}, env: { [variableOf(name)]: '' } }))).toHaveLength(3)
     }
@@ -128,7 +128,7 @@ describe('precedence', () => {
   })
 })
 
-describe('an error names its culprit and what to do', () => {
+describe('an error names its source and the remedy', () => {
   const cases: readonly (readonly [string, Texts, Texts, RegExp])[] = [
     ['a flag', { listen: 'nonsense' }, {}, /^--listen must be host:port, such as .*, not "nonsense"$/],
     ['a variable', {}, { QUORATE_LISTEN: ':7700' }, /^QUORATE_LISTEN names no host; write 0\.0\.0\.0:7700/],
@@ -192,7 +192,7 @@ describe('an error names its culprit and what to do', () => {
     expect(problems(() => load(flags, env))).toEqual([expect.stringMatching(expected)])
   })
 
-  it('required settings are asked for with an example, all at once', () => {
+  it('reports all missing required settings at once, with examples', () => {
     expect(problems(() => loadConfig({ flags: {}, env: {} }))).toEqual([
       '--name is required, as in: --name n1',
       '--data-dir is required, as in: --data-dir ./data/n1',
@@ -200,7 +200,7 @@ describe('an error names its culprit and what to do', () => {
     ])
   })
 
-  it('an unknown key of the file is refused, with the likely one', () => {
+  it('rejects an unknown key in the file and suggests a correction', () => {
     const config = file({ dataDir: 'x', bogus: 1 })
     expect(problems(() => load({ config }))).toEqual([
       expect.stringMatching(/^"dataDir" in .*quorate\.json is not a setting; did you mean "data-dir"\?$/),
@@ -208,7 +208,7 @@ describe('an error names its culprit and what to do', () => {
     ])
   })
 
-  it('a value of a wrong type in the file is refused', () => {
+  it('rejects a value of the wrong type in the file', () => {
     const config = file({ 'cluster-token': 7, 'cache-size': true, 'heartbeat-ms': 1.5 })
     expect(problems(() => load({ config }))).toEqual([
       expect.stringMatching(/^"cluster-token" in .* must be a string, not 7$/),
@@ -217,7 +217,7 @@ describe('an error names its culprit and what to do', () => {
     ])
   })
 
-  it('a file that is not a JSON object is refused', () => {
+  it('rejects a file that is not a JSON object', () => {
     expect(problems(() => load({ config: file('{"name":') }))[0]).toMatch(/^--config: .* cannot be read as JSON/)
     expect(problems(() => load({ config: file([]) }))[0]).toMatch(/must be a JSON object, such as/)
     expect(problems(() => load({ config: file('{"__proto__": {"name": "x"}}') }))[0]).toMatch(
@@ -225,7 +225,7 @@ describe('an error names its culprit and what to do', () => {
     )
   })
 
-  it('a time without a unit in the file warns, unless its name has one', () => {
+  it("warns about a duration without a unit in the file, unless the setting's name has one", () => {
     const { config, warnings } = load({
       config: file({ 'history-age': 3600, 'scrub-interval': 0, 'heartbeat-ms': 40 }),
     })
@@ -235,7 +235,7 @@ describe('an error names its culprit and what to do', () => {
     ])
   })
 
-  it("an unknown QUORATE_ variable warns and never fails; others are nobody's business", () => {
+  it('warns about unknown QUORATE_ variables and ignores all others', () => {
     const env = {
       QUORATE_LISTENN: 'x',
       QUORATE_SERVICE_HOST: '10.0.0.9',
@@ -252,7 +252,7 @@ describe('an error names its culprit and what to do', () => {
 
 describe('the peer secret', () => {
   const SECRET = 'correct horse battery staple'
-  it('is required as soon as one peer address is not loopback, and the message names the flag', () => {
+  it('is required if any peer address is not loopback, and the error names the flag', () => {
     for (const flags of [EXPOSED, { 'peer-listen': '0.0.0.0:7701' }]) {
       expect(problems(() => load(flags))).toEqual([
         expect.stringMatching(
@@ -263,14 +263,14 @@ describe('the peer secret', () => {
     expect(load({ 'initial-cluster': 'n1=localhost:1,n2=127.9.9.9:1,n3=[::1]:1' }).config.peerSecret).toBeUndefined()
   })
 
-  it('is read from the variable or from the file, without white space around it', () => {
+  it('is read from the variable or the file, without surrounding whitespace', () => {
     expect(load(EXPOSED, { QUORATE_PEER_SECRET: ` ${SECRET}\n` }).config.peerSecret).toBe(SECRET)
     const path = secretFile(`${SECRET}\r\n`)
     expect(load({ ...EXPOSED, 'peer-secret-file': path }).config.peerSecret).toBe(SECRET)
     expect(load(EXPOSED, { QUORATE_PEER_SECRET_FILE: path }).config.peerSecret).toBe(SECRET)
   })
 
-  it('a flag beats the variable, the variable beats the config file, two variables contradict each other', () => {
+  it('comes from the flag, then the variable, then the config file; two variables conflict', () => {
     const path = secretFile(SECRET)
     const env = { QUORATE_PEER_SECRET: 'another secret, long enough' }
     expect(load({ 'peer-secret-file': path }, env).config.peerSecret).toBe(SECRET)
@@ -280,7 +280,7 @@ describe('the peer secret', () => {
     ])
   })
 
-  it('is refused when empty or unreadable, and a short one warns; no message contains it', () => {
+  it('is rejected if empty or unreadable, causes a warning if short, and appears in no message', () => {
     expect(problems(() => load(EXPOSED, { QUORATE_PEER_SECRET: ' ' }))).toEqual([
       expect.stringMatching(/^QUORATE_PEER_SECRET: the secret is empty/),
     ])
@@ -292,24 +292,24 @@ describe('the peer secret', () => {
     expect(warnings.join()).not.toContain('hunter2')
   })
 
-  it('is not given by an empty variable, which Compose makes of a missing one', () => {
+  it('is not set by an empty variable, which Compose substitutes for a missing one', () => {
     const env = { QUORATE_PEER_SECRET: '' }
     expect(load({}, env).config.peerSecret).toBeUndefined()
     expect(load(EXPOSED, { ...env, QUORATE_PEER_SECRET_FILE: secretFile(SECRET) }).config.peerSecret).toBe(SECRET)
     expect(problems(() => load(EXPOSED, env))).toEqual([expect.stringMatching(/^--peer-secret-file is required/)])
   })
 
-  it('may have a second one beside it, which is read from a file', () => {
+  it('can be accompanied by a second secret from a file', () => {
     const path = secretFile(`${SECRET}\n`)
     const env = { QUORATE_PEER_SECRET: 'the new secret of all nodes' }
     const { config } = load({ ...EXPOSED, 'other-peer-secret-file': path }, env)
-    // The name in earlier releases.
+    // The former name of the setting.
     expect(load({ ...EXPOSED, 'peer-secret-also': path }, env).config).toEqual(config)
     expect(config).toMatchObject({ peerSecret: env.QUORATE_PEER_SECRET, peerSecretAlso: SECRET })
     expect(problems(() => load({ 'peer-secret-also': path }))).toEqual([
       '--peer-secret-also names a second secret: the first one is missing (--peer-secret-file or QUORATE_PEER_SECRET)',
     ])
-    // The secret itself, by mistake.
+    // The variable mistakenly contains the secret itself.
     expect(problems(() => load({}, { ...env, QUORATE_PEER_SECRET_ALSO: SECRET }))).toEqual([
       'QUORATE_PEER_SECRET_ALSO must be the path of a file that can be read (ENOENT)',
     ])
@@ -323,14 +323,14 @@ describe('the peer secret', () => {
 })
 
 describe('the advertised URL', () => {
-  it('is --listen where that is an address that others can use', () => {
+  it('defaults to --listen if clients can connect to that address', () => {
     expect(load({ listen: '[::1]:80' }).config.advertise).toBe('http://[::1]:80')
     expect(load({ listen: '0.0.0.0:7700' }).config.advertise).toBeUndefined()
     expect(load({ listen: '[::]:7700' }).config.advertise).toBeUndefined()
     expect(load({ listen: '127.0.0.1:0' }).config.advertise).toBeUndefined()
   })
 
-  it('is https where only that is served, and may be so anywhere', () => {
+  it('defaults to https with --tls require, and can always be set to https', () => {
     const tls = { 'tls-cert': 'c', 'tls-key': 'k' }
     expect(load(tls).config).toMatchObject({ advertise: 'http://127.0.0.1:7700', tls: { mode: 'accept' } })
     expect(load({ ...tls, tls: 'require' }).config.advertise).toBe('https://127.0.0.1:7700')
@@ -341,19 +341,19 @@ describe('the advertised URL', () => {
   })
 
   it.each(['ftp://h:1', 'http://h:1/path', 'http://h:1?q', 'http://u:p@h:1', 'http://0.0.0.0:1', 'http://[::]:1', 'h'])(
-    'is refused as %s',
+    'rejects %s',
     (advertise) => {
       expect(problems(() => load({ advertise }))).toEqual([expect.stringMatching(/^--advertise must/)])
     },
   )
 
-  it('loses a slash at its end', () => {
+  it('has its trailing slash removed', () => {
     expect(load({ advertise: 'http://Quorate.example:7700/' }).config.advertise).toBe('http://quorate.example:7700')
   })
 })
 
 it.each([{ 'tls-cert': 'c' }, { 'tls-key': 'k' }, { 'tls-client-ca': 'a' }, { tls: 'require' }])(
-  'https needs a certificate and its key: %j',
+  'HTTPS requires a certificate and its key: %j',
   (flags: Texts) => {
     expect(problems(() => load(flags))).toEqual([
       `--${Object.keys(flags)[0]} needs --tls-cert and --tls-key: a certificate and its key`,
@@ -361,7 +361,7 @@ it.each([{ 'tls-cert': 'c' }, { 'tls-key': 'k' }, { 'tls-client-ca': 'a' }, { tl
   },
 )
 
-it('an HTTP port that others reach starts with one warning', () => {
+it('a non-loopback HTTP port causes one warning', () => {
   expect(load({ listen: '0.0.0.0:7700' }).warnings).toEqual([
     expect.stringMatching(/^--listen 0\.0\.0\.0:7700 is not a loopback address: unless accounts are enforced/),
   ])

@@ -1,10 +1,10 @@
-// docs/configuration.md has every setting, with its default.
+// Checks docs/configuration.md against the settings schema.
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { SETTING_NAMES, settingOf } from '../../src/config/settings.ts'
 import { showQuantity } from '../../src/config/units.ts'
 
-test('the page on configuration has every setting, with the default of each that has a number', () => {
+test('the configuration page lists every setting and every numeric default', () => {
   const page = readFileSync(new URL('../../docs/configuration.md', import.meta.url), 'utf8')
   const rows = page.split('\n').filter((line) => line.startsWith('| `--'))
   for (const name of SETTING_NAMES) {

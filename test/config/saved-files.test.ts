@@ -1,4 +1,4 @@
-// Files and variables as people, Windows and editors leave them; and that one start names everything that is wrong.
+// Tests files and variables as produced by Windows and various editors, and that all problems are reported at once.
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -46,7 +46,7 @@ const config = (bytes: string | Uint8Array): LoadedConfig => load({ config: save
 const refusal = (text: string): string => problems({ config: saved('bad.json', text) })[0]!
 
 describe('a config file', () => {
-  it('means the same however an editor saves it', () => {
+  it('has the same meaning however an editor saves it', () => {
     const clean = config(SETTINGS)
     expect(clean.config).toMatchObject({ dataDir: '/größe', cacheBytes: 64 * 2 ** 20 })
     const windows = SETTINGS.replaceAll('\n', '\r\n')
@@ -55,44 +55,44 @@ describe('a config file', () => {
     for (const variant of [...variants, Buffer.from(utf16).swap16()]) expect(config(variant)).toEqual(clean)
   })
 
-  it('means the same with units and levels in other letter case, or with spaces around values', () => {
+  it('accepts units and levels in any case, and spaces around values', () => {
     const typed = SETTINGS.replace('64MiB', ' 64mib ')
       .replace('2h', '2H')
       .replace('"n1",', '"n1 ", "log-level": "WARN",')
     expect(config(typed).config).toEqual({ ...config(SETTINGS).config, logLevel: 'warn' })
   })
 
-  it('in an older encoding is refused with the line and the way out', () => {
+  it('in a legacy encoding is rejected with the line number and the remedy', () => {
     const path = saved('latin1.json', Buffer.from(SETTINGS, 'latin1'))
     expect(problems({ config: path })).toEqual([
       expect.stringMatching(/^--config: \S+latin1\.json is not UTF-8 \(line 3 holds the byte 0xf6.*save it as UTF-8$/),
     ])
   })
 
-  it('that is not JSON is refused on one line, with the place', () => {
+  it('with invalid JSON is rejected with a one-line message that gives the position', () => {
     expect(refusal(SETTINGS.replace('"2h"', '"2h",'))).toMatch(/cannot be read as JSON: .* \(line 7\b[^\n]*\)$/)
     for (const text of ['', '```json\n{\n}\n```\n', '// comment\n{}', 'name: n1\n'])
       expect(refusal(text)).toMatch(/^--config: \S+bad\.json cannot be read as JSON: [^\n]+$/)
   })
 
-  it('that gives a setting twice warns, and the last one counts', () => {
+  it('with a duplicate setting causes a warning, and the last value wins', () => {
     const twice = config(SETTINGS.replace('{', '{ "data-dir" : "/old",'))
     expect(twice.config.dataDir).toBe('/größe')
     expect(twice.warnings).toEqual([expect.stringMatching(/quorate\.json gives "data-dir" more than once; the last/)])
   })
 })
 
-describe('variables from a file with Windows line ends', () => {
+describe('variables from a file with Windows line endings', () => {
   const env = { QUORATE_NAME: 'n1\r', QUORATE_LISTEN: '127.0.0.1:7710\r', QUORATE_LOG_FORMAT: 'json\r' }
   const flags = { 'initial-cluster': 'n1=127.0.0.1:7701\r' }
 
-  it('mean the same where white space cannot be meant', () => {
+  it('have their whitespace removed where it cannot be intended', () => {
     const { config, warnings } = load({ ...flags, 'data-dir': 'd' }, { ...env, QUORATE_HEARTBEAT_MS: '40\r' })
     expect(config).toMatchObject({ name: 'n1', listen: { port: 7710 }, logFormat: 'json', heartbeatMs: 40 })
     expect(warnings).toEqual([])
   })
 
-  it('keep it in cluster tokens, which existing clusters may have, with a warning', () => {
+  it('keep whitespace in the cluster token, with a warning, because existing clusters may depend on it', () => {
     const { config, warnings } = load(flags, { ...env, QUORATE_DATA_DIR: 'd\r', QUORATE_CLUSTER_TOKEN: 't\r' })
     expect(config).toMatchObject({ dataDir: 'd', clusterToken: 't\r' })
     expect(warnings).toEqual([
@@ -112,7 +112,7 @@ describe('a secret file', () => {
     ['of two lines from Windows', Buffer.from(`${SECRET}\r\n${SECRET}\r\n`), /several lines with Windows line ends/],
     ['in UTF-16', Buffer.from(`\ufeff${SECRET}\r\n`, 'utf16le'), /the file is UTF-16, which is not decoded/],
     ['in an older encoding', Buffer.from(`größe ${SECRET}`, 'latin1'), /the file is not UTF-8, which weakens/],
-  ])('%s gives the secret that release 0.1.0 takes from the same bytes', (_what, bytes, hazard) => {
+  ])('%s yields the same secret as in release 0.1.0', (_what, bytes, hazard) => {
     const path = saved('secret', bytes)
     const { config, warnings } = load({ ...flags, 'peer-secret-file': path })
     expect(config.peerSecret).toBe(readFileSync(path, 'utf8').trim())
@@ -120,14 +120,14 @@ describe('a secret file', () => {
     expect(warnings.join()).not.toContain('horse')
   })
 
-  it('gives the same secret with and without a byte-order mark, and whatever ends its line', () => {
+  it('yields the same secret with or without a byte-order mark, and with any line ending', () => {
     for (const text of [SECRET, `\ufeff${SECRET}\r\n`, ` ${SECRET}\n\n`])
       expect(load({ ...flags, 'peer-secret-file': saved('secret', text) }).config.peerSecret).toBe(SECRET)
   })
 })
 
-describe('one start names everything that is wrong', () => {
-  it('missing settings beside wrong ones, and each once', () => {
+describe('a single start reports all problems', () => {
+  it('reports missing and invalid settings together, each once', () => {
     const found = problems({ 'cache-size': '64MB', listen: 'x', 'heartbeat-ms': '1' }, { QUORATE_NAME: 'n 1' })
     expect(found.map((problem) => problem.split(' ')[0])).toEqual([
       '--cache-size',
@@ -139,7 +139,7 @@ describe('one start names everything that is wrong', () => {
     ])
   })
 
-  it('a secret that is needed, before the other nodes are known', () => {
+  it('reports a required secret even if the peers are not known yet', () => {
     const found = problems({ name: 'n1', 'peer-listen': '0.0.0.0:7701', 'election-timeout-ms': '100' })
     expect(found.map((problem) => problem.split(' ')[0])).toEqual([
       '--data-dir',
@@ -149,7 +149,7 @@ describe('one start names everything that is wrong', () => {
     ])
   })
 
-  it('but not as missing what may be in a file that cannot be read', () => {
+  it('does not report settings as missing if the config file is unreadable', () => {
     const config = join(folder, 'absent.json')
     expect(problems({ config, 'cache-size': 'x', 'peer-listen': '0.0.0.0:7701' })).toEqual([
       expect.stringMatching(/^--config: .*absent\.json cannot be read/),

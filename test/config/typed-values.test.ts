@@ -1,4 +1,4 @@
-// Settings as people type and save them: quotes that files of variables keep, and ~ where no shell replaces it.
+// Tests values that no shell has processed: quotes from env files, and an unexpanded ~.
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -31,7 +31,7 @@ describe('a path', () => {
     [' ./x ', () => './x'],
     ['a~/b"c', () => 'a~/b"c'],
     ['s3://bucket/~/x', () => 's3://bucket/~/x'],
-  ])('typed as %j is what was meant, from each source and for each setting', (typed, expected) => {
+  ])('written as %j is normalized, from every source and for every setting', (typed, expected) => {
     const file = join(home, 'quorate.json')
     writeFileSync(file, JSON.stringify(Object.fromEntries(PATHS.map((name) => [name, typed]))))
     const wanted = Object.fromEntries(PATHS.map((name) => [name, expected(home)]))
@@ -47,7 +47,7 @@ describe('a path', () => {
     }
   })
 
-  it('is used as it stands where an earlier release has made it, with a warning', () => {
+  it('is used literally, with a warning, if an older release created it that way', () => {
     const made = `${home}/data `
     mkdirSync(made)
     const { values, warnings } = readSettings({ flags: { 'data-dir': made }, env: {} })
@@ -55,7 +55,7 @@ describe('a path', () => {
     expect(warnings).toEqual([expect.stringMatching(/^--data-dir is taken literally, because .* exists\. Rename/)])
   })
 
-  it('with other words for a shell warns, unless it may be a secret', () => {
+  it('with other shell syntax causes a warning, unless it may be a secret', () => {
     for (const typed of ['~anna/x', '$HOME/x', '${HOME}/x', '$(pwd)/x']) {
       const flags = { 'data-dir': typed, 'other-peer-secret-file': typed }
       const { warnings } = readSettings({ flags, env: {} })
@@ -65,7 +65,7 @@ describe('a path', () => {
     }
   })
 
-  it('is read in this way by each option of each command that names a file or folder', () => {
+  it('is normalized in every CLI option that names a file or directory', () => {
     const options = (command) => [...command.options, ...command.commands.flatMap(options)]
     const found = options(buildProgram()).filter(({ flags }) => /<(FILE|FOLDER|DIR|PATH|PLACE)>/.test(flags))
     expect(found.length).toBeGreaterThan(20)
@@ -73,7 +73,7 @@ describe('a path', () => {
   })
 })
 
-it('other settings lose quotes around them, except for the cluster token', () => {
+it('surrounding quotes are removed from all other settings except the cluster token', () => {
   const { config, warnings } = loadConfig({
     flags: {},
     env: {

@@ -1,8 +1,8 @@
-// Configurations that programs write by hand. The type checker proves this file; at run time it does nothing.
+// Type-level tests for hand-written configurations. The type checker verifies this file; it does nothing at run time.
 import { expectTypeOf, test } from 'vitest'
 import type { LoadedConfig, NodeConfig, startNode } from '../../src/index.ts'
 
-/** All that release 0.1.0 had. */
+/** All fields of release 0.1.0. */
 const first = {
   name: 'n1',
   dataDir: 'data',
@@ -28,7 +28,7 @@ const first = {
   historyBytes: 1,
 }
 
-/** All that release 0.2.0 required in addition. */
+/** The additional required fields of release 0.2.0. */
 const second = {
   join: [],
   whenLost: 'stop' as const,
@@ -53,12 +53,12 @@ const tls = { certFile: 'cert', keyFile: 'key', clientCaFile: undefined, mode: '
 type First = typeof first
 type Second = typeof second
 
-/** Other than types of literals, interfaces never match a pattern of names. */
+/** Unlike object literal types, interfaces never match a template index signature. */
 interface OwnConfig extends First {
   readonly own: string
 }
 
-test('a configuration needs what release 0.1.0 had, and may have any of what came later', () => {
+test('a configuration requires the fields of release 0.1.0 and accepts any newer ones', () => {
   expectTypeOf<First>().toExtend<NodeConfig>()
   expectTypeOf<First & Pick<Second, 'slowMs'>>().toExtend<NodeConfig>()
   expectTypeOf<First & Second>().toExtend<NodeConfig>()
@@ -68,7 +68,7 @@ test('a configuration needs what release 0.1.0 had, and may have any of what cam
   expectTypeOf<First & { slowMs: string }>().not.toExtend<NodeConfig>()
 })
 
-test('startNode takes each of them', () => {
+test('startNode accepts all of these configurations', () => {
   type Taken = Parameters<typeof startNode>[0]
   expectTypeOf<NodeConfig>().toExtend<Taken>()
   expectTypeOf<LoadedConfig['config']>().toExtend<Taken>()
@@ -76,7 +76,7 @@ test('startNode takes each of them', () => {
   expectTypeOf<Omit<First, 'name'>>().not.toExtend<Taken>()
 })
 
-test('a configuration is read as release 0.2.0 typed it', () => {
+test('reading a configuration gives the types of release 0.2.0', () => {
   expectTypeOf<NodeConfig['join']>().toEqualTypeOf<readonly string[]>()
   expectTypeOf<NodeConfig['slowMs']>().toEqualTypeOf<number>()
   expectTypeOf<NodeConfig['whenLost']>().toEqualTypeOf<'stop' | 'rejoin'>()

@@ -1,4 +1,5 @@
-// The attempts of a worker share threads, one after the other. The compiled files are used: a thread loads its own.
+// Tests thread reuse between a worker's attempts. It uses the compiled files, because a thread loads its own entry
+// point.
 /* oxlint-disable unicorn/no-thenable -- transactions of the client say `then` */
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -8,7 +9,7 @@ import { folderWith } from './folder.ts'
 const COMPILED = new URL('../../dist/mapreduce/attempts.js', import.meta.url).href
 const never = new AbortController().signal
 
-/** The second task says that it has begun, and ends when it may. */
+/** The second task signals that it has started, then waits for permission to finish. */
 const moduleIn = (folder: string) => `
 import { existsSync, writeFileSync } from 'node:fs'
 export function* map(_, text) {
@@ -21,13 +22,13 @@ export function* map(_, text) {
 export const reduce = (_, values) => [...values].length
 `
 
-/** The attempts of a worker with the job `j`. */
+/** Sets up an attempt runner for the job `j`. */
 async function working() {
   const { Attempts } = await import(COMPILED)
   const folder = folderWith({ one: 'one', two: 'two' })
   writeFileSync(join(folder, 'job.mjs'), moduleIn(folder))
   mkdirSync(join(folder, 'work'))
-  /** What the store is told of each attempt: a key in its room. */
+  /** Records which kind of key each attempt writes to the store. */
   const told: string[] = []
   const txn = {
     if: () => txn,
@@ -49,7 +50,7 @@ async function working() {
   return { attempts, folder, run, told }
 }
 
-test('an attempt that has ended does not end the next one in its thread', async () => {
+test('aborting a finished attempt does not affect the next one in the same thread', async () => {
   const { attempts, folder, run, told } = await working()
   const first = new AbortController()
   await run('one', first.signal)
@@ -62,7 +63,7 @@ test('an attempt that has ended does not end the next one in its thread', async 
   expect(told).toEqual(['done', 'done'])
 })
 
-test('the thread of a job waits for more tasks, and ends with the job', async () => {
+test("a job's thread is reused for further tasks and terminated when the job ends", async () => {
   const { attempts, run } = await working()
   const threads = []
   const note = (thread) => void threads.push(thread)

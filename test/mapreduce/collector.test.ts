@@ -1,4 +1,4 @@
-// The pairs of a map task are combined before they are written: a function of the module may keep and return what it gets.
+// Tests that `combine` may keep or return its argument, although the collector reuses arrays.
 import { expect, test } from 'vitest'
 import { Collector } from '../../src/mapreduce/collector.ts'
 
@@ -7,7 +7,7 @@ const combine = (_key: string, values: Iterable<unknown>) => values
 test.each([
   ['numbers', [1, 2, 3, 4, 5, 6]],
   ['texts', ['a', 'b', 'c', 'd', 'e', 'f']],
-])('combine may return the list of %s that it got', (_what, [a, b, c, d, e, f]) => {
+])('combine may return the array of %s that it received', (_what, [a, b, c, d, e, f]) => {
   const lines: string[] = []
   const file = { add: (_reducer: number, own: Iterable<string>) => void lines.push(...own), finish() {}, close() {} }
   const collector = new Collector({ module: { combine }, reducers: 1, open: () => file })

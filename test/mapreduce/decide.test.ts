@@ -1,4 +1,4 @@
-// What the master decides, from the keys of a pool.
+// Tests the master's scheduling decisions for given pool states.
 import { beforeEach, expect, test } from 'vitest'
 import { decide } from '../../src/mapreduce/decide.ts'
 import { namesOf } from '../../src/mapreduce/pool.ts'
@@ -25,7 +25,7 @@ const done = (task, ms = 10, url) => put(names.done('j', task), { attempt: '1-1'
 const failed = (task, attempt, id, isFinal = false) =>
   put(names.failed('j', task, attempt), { worker: id, message: 'map threw', isFinal })
 
-/** In short: `give map-00000 to a`. */
+/** Formats decisions as text, such as `give map-00000 to a`. */
 const decisions = (runningMs = () => 0) =>
   decide(state, runningMs).map(({ kind, job, task, worker: id, instead = [], error }) =>
     [kind, task?.name ?? job.id, id && `to ${id}`, instead.length > 0 && `instead of ${instead.join()}`, error]
@@ -33,7 +33,7 @@ const decisions = (runningMs = () => 0) =>
       .join(' '),
   )
 
-test('tasks go to workers with room, reduce tasks when all map tasks are done, and then the job is finished', () => {
+test('assigns map tasks to free workers, then reduce tasks, then finishes the job', () => {
   put(names.job('j'), JOB)
   expect(decisions()).toEqual([])
   worker('a')
@@ -50,7 +50,7 @@ test('tasks go to workers with room, reduce tasks when all map tasks are done, a
   expect(decisions()).toEqual(['finish j'])
 })
 
-test('a job whose reduce tasks are done is finished, also if the output of a map task was lost since', () => {
+test('finishes a job whose reduce tasks are done, even if a map output was lost since', () => {
   put(names.job('j'), JOB)
   worker('a')
   done('map-00000')
@@ -58,7 +58,7 @@ test('a job whose reduce tasks are done is finished, also if the output of a map
   expect(decisions()).toEqual(['finish j'])
 })
 
-test('the task of a worker that is gone is given to another one, and taken from the first', () => {
+test('reassigns the task of a dead worker and revokes its assignment', () => {
   put(names.job('j'), JOB)
   worker('a')
   worker('b')
@@ -70,7 +70,7 @@ test('the task of a worker that is gone is given to another one, and taken from 
   expect(decisions()).toEqual(['give map-00000 to c instead of a'])
 })
 
-test('outputs that were on a worker are forgotten with it, as long as a reduce task may need them', () => {
+test("forgets a dead worker's map outputs while a reduce task may still need them", () => {
   put(names.job('j'), JOB)
   worker('a', 1, 'http://a')
   worker('b', 1, 'http://b')
@@ -79,7 +79,7 @@ test('outputs that were on a worker are forgotten with it, as long as a reduce t
   expect(decisions()).toEqual(['give reduce-00000 to a'])
   state.apply(names.worker('a'), undefined, true)
   expect(decisions()).toEqual(['forget map-00000'])
-  // After a pause, its worker has another lease and the same address.
+  // After a pause, the worker has a new lease but the same address.
   worker('c', 1, 'http://a')
   expect(decisions()).toEqual(['give reduce-00000 to b'])
   state.apply(names.worker('c'), undefined, true)
@@ -87,7 +87,7 @@ test('outputs that were on a worker are forgotten with it, as long as a reduce t
   expect(decisions()).toEqual(['finish j'])
 })
 
-test('a slow task is given to a second worker, once, when nothing else waits', () => {
+test('assigns a straggler to one more worker when no other task is waiting', () => {
   put(names.job('j'), { ...JOB, maps: 3 })
   worker('a')
   worker('b')
@@ -103,7 +103,7 @@ test('a slow task is given to a second worker, once, when nothing else waits', (
   expect(decisions(runningMs)).toEqual([])
 })
 
-test('a task that has lost two workers is given to two others at once, when nothing else waits', () => {
+test('runs a task that has lost two workers on two at once when no other task is waiting', () => {
   put(names.job('j'), { ...JOB, maps: 1 })
   for (const id of ['c', 'b', 'a']) worker(id)
   give('map-00000', 'b')
@@ -115,7 +115,7 @@ test('a task that has lost two workers is given to two others at once, when noth
   expect(decisions()).toEqual([])
 })
 
-test('a task that failed goes to another worker, and fails the job after its attempts', () => {
+test('retries a failed task on another worker, and fails the job after the last attempt', () => {
   put(names.job('j'), { ...JOB, maps: 1 })
   worker('a', 5)
   worker('b')
@@ -125,19 +125,19 @@ test('a task that failed goes to another worker, and fails the job after its att
   expect(decisions()).toEqual(['fail j map threw; it was tried 2 times'])
 })
 
-test('what would fail again is not tried again', () => {
+test('does not retry a permanent failure', () => {
   put(names.job('j'), JOB)
   failed('map-00001', '1', 'a', true)
   expect(decisions()).toEqual(['fail j map threw'])
 })
 
-test('a task that ends its workers fails the job', () => {
+test('fails the job if a task keeps crashing its workers', () => {
   put(names.job('j'), JOB)
   put(names.tries('j', 'map-00000'), 30)
   expect(decisions()[0]).toMatch(/^fail j the task map-00000 was given out 30 times, and its workers ended/)
 })
 
-test('jobs that are prepared wait, cancelled ones end, and the tasks of one whose command has died are deleted', () => {
+test('leaves preparing jobs alone, ends cancelled jobs, and deletes the tasks of a dead submitter', () => {
   worker('a')
   put(names.job('j'), { ...JOB, phase: 'preparing' })
   put(names.pieces('j', 'map-00000'), [['file', 0, 1]])

@@ -1,4 +1,4 @@
-// Map outputs that stay on the machine of a worker: who may read them, what of them is sent, and what a reducer makes of failures.
+// Tests worker-local map outputs: authorization, what is transferred, and how a reducer handles failures.
 import { mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { createServer } from 'node:http'
 import { join } from 'node:path'
@@ -33,7 +33,7 @@ async function offer() {
   return { folder, jobs, outputs, path, url: outputs.url }
 }
 
-/** Another server in the place of a worker. */
+/** A fake server that stands in for a worker. */
 async function serve(listener) {
   const server = createServer(listener)
   await new Promise((resolve) => server.listen(LOOPBACK, resolve))
@@ -50,7 +50,7 @@ const outputAt = (url, folder, map = 0) => ({
 })
 const how = () => ({ reducer: 1, token: TOKEN, isThere: () => true, signal: new AbortController().signal })
 
-test('a reducer gets its own part, as a file of the same format', async () => {
+test('a reducer receives only its partition, as a valid run file', async () => {
   const { url } = await offer()
   const folder = folderWith()
   const output = outputAt(url, folder)
@@ -64,7 +64,7 @@ test('a reducer gets its own part, as a file of the same format', async () => {
   expect(readFileSync(output.path, 'utf8')).not.toContain('r0')
 })
 
-test('a worker without a local folder fetches into the folder of the job, and leaves nothing there', async () => {
+test("a worker without a local directory fetches into the job's directory and cleans up afterwards", async () => {
   const { url } = await offer()
   const folder = folderWith({ 'work/map-00001.1-1': '' })
   const state = new PoolState({ id: 'pool' })
@@ -85,7 +85,7 @@ test('a worker without a local folder fetches into the folder of the job, and le
   expect(readdirSync(join(folder, 'work'))).toEqual(['map-00001.1-1'])
 })
 
-test('only the token of a running job opens its outputs, and no path of a request reaches a file', async () => {
+test('outputs require the token of a running job, and request paths cannot reach other files', async () => {
   const { url, jobs, path } = await offer()
   const ask = async (target, token = TOKEN) => {
     const { statusCode, body } = await request(`${url}${target}`, { headers: { authorization: `Bearer ${token}` } })
@@ -107,7 +107,7 @@ test('only the token of a running job opens its outputs, and no path of a reques
   expect(await ask(good, 'undefined')).toBe(403)
 })
 
-test('outputs are lost where the worker has none, has lost its files, or has ended', async () => {
+test('outputs are reported lost if the worker never had them, lost them, or has exited', async () => {
   const { url, path } = await offer()
   const folder = folderWith()
   const outputs = [outputAt(url, folder, 0), outputAt(url, folder, 1)]
@@ -121,7 +121,7 @@ test('outputs are lost where the worker has none, has lost its files, or has end
   expect(asked).toHaveLength(1)
 })
 
-test('an answer that breaks off is asked for again', async () => {
+test('a truncated response is retried', async () => {
   const { path } = await offer()
   const whole = readFileSync(path)
   let answers = 0
@@ -137,7 +137,7 @@ test('an answer that breaks off is asked for again', async () => {
   expect(answers).toBe(2)
 })
 
-test('a part that cannot be written is a failure of this machine, not of the worker that has it', async () => {
+test('a local write failure is not blamed on the remote worker', async () => {
   const { url } = await offer()
   const path = folderWith()
   await expect(fetchOutputs([{ ...outputAt(url, ''), path }], how())).rejects.toThrow(
@@ -145,13 +145,13 @@ test('a part that cannot be written is a failure of this machine, not of the wor
   )
 })
 
-/** A store in which the id of a job is its phase. */
+/** A fake store in which a job's id is its phase. */
 const get = async (key) => {
   const phase = key.split('/').at(-1)
   return phase === 'gone' ? undefined : { json: () => ({ phase }) }
 }
 
-test('outputs are removed with their job, and the leftovers of killed workers by the next one', async () => {
+test('outputs are removed when their job ends, and a new worker removes those of killed workers', async () => {
   const { folder, outputs } = await offer()
   await outputs.place('second', 'map-00000.1-1')
   await outputs.keep(new Set(['second']))
@@ -171,7 +171,7 @@ test('outputs are removed with their job, and the leftovers of killed workers by
 
 const address = (text, family = 'IPv4', internal = false) => ({ address: text, family, internal })
 
-test('a worker names the first address that others can reach', () => {
+test('a worker advertises its first externally reachable address', () => {
   const lo = [address('127.0.0.1', 'IPv4', true)]
   const wired = [address('fe80::1', 'IPv6'), address('2001:db8::5', 'IPv6')]
   expect(ownAddress({ lo, wired, wireless: [address('169.254.1.1'), address('10.0.0.5')] })).toBe('10.0.0.5')

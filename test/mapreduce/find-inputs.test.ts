@@ -1,4 +1,4 @@
-// Which files a job reads: all that its arguments mean, each once, whatever their names are and wherever they are.
+// Tests input discovery: every matching file is read once, regardless of its name and location.
 import { execFileSync } from 'node:child_process'
 import { linkSync, renameSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -7,7 +7,7 @@ import { findInputs } from '../../src/cli/mapreduce/inputs.ts'
 import { runMap } from '../../src/mapreduce/map-task.ts'
 import { folderWith } from './folder.ts'
 
-/** Files outside of the shared folder `files/jobs` have their path from the top. */
+/** Paths outside the shared directory `files/jobs` are shown relative to `top`. */
 async function found(top, ...inputs) {
   const files = await findInputs(join(top, 'files/jobs'), inputs)
   return files.map(({ path }) => path.replace(`${top}/`, '/'))
@@ -28,11 +28,11 @@ test.each([
     ['in \\[1\\]/*', 'c.txt', './c.txt'],
     ['c.txt', 'in [1]/d.txt'],
   ],
-])('%j means all files there, also above the shared folder', async (inputs, expected) => {
+])('%j matches all files there, even outside the shared directory', async (inputs, expected) => {
   expect(await found(filled(), ...inputs)).toEqual(expected)
 })
 
-test('a file counts once, however many links lead to it', async () => {
+test('a file is read once, however many links point to it', async () => {
   const top = filled()
   const jobs = join(top, 'files/jobs')
   symlinkSync('in [1]', join(jobs, 'a link'))
@@ -45,14 +45,14 @@ test('a file counts once, however many links lead to it', async () => {
   expect(await found(top, 'another', 'same', 'a link/d.txt')).toEqual(['a link/d.txt', 'same'])
 })
 
-test('files whose names are not in UTF-8 are read, and functions can tell them apart', async () => {
+test('files with non-UTF-8 names are read and get distinct names', async () => {
   const folder = folderWith({ 'in/a': 'a\n', 'in/b': 'b\n', 'in/Größe 😀': 'c\n', 'linked/d': 'd\n' })
   const named = (name, byte) => Buffer.concat([Buffer.from(`${folder}/in/${name}`), Buffer.of(byte), Buffer.from('n')])
   renameSync(join(folder, 'in/a'), named('gr', 0xfc))
   renameSync(join(folder, 'in/b'), named('gr', 0xf6))
   symlinkSync('../linked', named('', 0xe4))
   const files = await findInputs(folder, ['in'])
-  // As the store keeps them.
+  // Round-trip through JSON, as the store does.
   const pieces = JSON.parse(JSON.stringify(files.map(({ path, size }) => [path, 0, size])))
   const seen = []
   const map = (name, text) => {
@@ -69,10 +69,10 @@ test('files whose names are not in UTF-8 are read, and functions can tell them a
   await expect(findInputs(folder, ['in/gr\uFFFDn'])).rejects.toThrow('put a pattern in quotes')
 })
 
-test('a folder that cannot be read is not an empty one', async () => {
+test('an unreadable directory is an error, not an empty input', async () => {
   const folder = folderWith({ 'in/a.txt': 'a\n' })
   onTestFinished(() => void execFileSync('rm', ['-rf', join(folder, 'in')]))
-  // Its path is longer than any that a program may ask for.
+  // Its path exceeds the system's length limit.
   const descend = `for (let depth = 0; depth < 25; depth++) {
     fs.mkdirSync('x'.repeat(200))
     process.chdir('x'.repeat(200))

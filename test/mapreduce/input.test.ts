@@ -1,4 +1,4 @@
-// The input of a job: each line belongs to one task, wherever the files are cut, and is read as people have written it.
+// Tests input splitting and reading: each line belongs to exactly one task, and common text file variants are handled.
 import { truncateSync } from 'node:fs'
 import { join } from 'node:path'
 import * as fc from 'fast-check'
@@ -14,7 +14,7 @@ const textsOf = (folder, size, splitBytes) =>
     pieces.map((piece) => readPiece(join(folder, 'file'), piece).text),
   )
 
-test('each line is in one piece, wherever a file is cut', () => {
+test('each line is in exactly one piece, wherever a file is split', () => {
   const lines = fc.array(fc.constantFrom('', 'a', 'bc', 'längere Zeile', '\r'), { maxLength: 20 })
   fc.assert(
     fc.property(lines, fc.boolean(), fc.integer({ min: 1, max: 40 }), (rows, isEnded, splitBytes) => {
@@ -29,7 +29,7 @@ test('each line is in one piece, wherever a file is cut', () => {
   )
 })
 
-test('tasks have equal shares of large files, and many small files', () => {
+test('large files are split evenly, and small files share tasks', () => {
   const small = Array.from({ length: 5 }, (_, at) => ({ path: `small-${at}`, size: 30 }))
   const tasks = splitInputs([{ path: 'large', size: 250 }, { path: 'empty', size: 0 }, ...small], 100)
   expect(tasks).toEqual([
@@ -51,7 +51,7 @@ test('tasks have equal shares of large files, and many small files', () => {
   expect(() => splitInputs([{ path: 'file', size: 1e16 }])).toThrow('too large for one job')
 })
 
-test('Windows line ends and a byte-order mark are not part of the text', () => {
+test('Windows line endings and a byte-order mark are removed', () => {
   const folder = folderWith({ file: Buffer.from('\uFEFFone\r\ntwo\r\n') })
   expect(readPiece(join(folder, 'file'), ['file', 0, 13])).toEqual({ text: 'one\ntwo\n', offset: 0 })
   expect(readPiece(join(folder, 'file'), ['file', 4, 13])).toEqual({ text: 'two\n', offset: 8 })
@@ -61,12 +61,12 @@ test.each([
   ['a text in UTF-16', Buffer.from('\uFEFFone\n', 'utf16le'), 'notes.txt is in UTF-16, not UTF-8: convert it'],
   ['a text in UTF-16 without a mark', Buffer.from('one\n', 'utf16le'), 'notes.txt is in UTF-16, not UTF-8: convert it'],
   ['a compressed file', Buffer.from([0x1f, 0x8b, 8, 0]), 'notes.txt is compressed: unpack it'],
-])('%s is refused, with what to do', (_, content, message) => {
+])('%s is rejected with the remedy', (_, content, message) => {
   const folder = folderWith({ file: content })
   expect(() => readPiece(join(folder, 'file'), ['notes.txt', 0, content.length])).toThrow(message)
 })
 
-test('a text in another encoding is refused with its line, and read when the encoding is named', () => {
+test('text in another encoding is rejected with its line number, unless the encoding is specified', () => {
   const lines = Buffer.from('one\ntwo\r\nHäser Höser\nend', 'latin1')
   const path = join(folderWith({ file: lines }), 'file')
   const read = (from, encoding) => readPiece(path, ['names.txt', from, lines.length], encoding)
@@ -76,15 +76,15 @@ test('a text in another encoding is refused with its line, and read when the enc
   expect(() => read(0, 'euc-jp')).toThrow('line 3: the text is not in euc-jp')
 })
 
-test('a file that has become shorter is refused', () => {
+test('a file that has shrunk is rejected', () => {
   const folder = folderWith({ file: 'a\n' })
   expect(() => readPiece(join(folder, 'file'), ['file', 0, 3])).toThrow('file is shorter than when the job began')
 })
 
-test('a line of 100 MB is refused with its number, by the task where it begins', () => {
+test('a 100 MB line is rejected with its line number by the task in which it starts', () => {
   const size = 100_000_000
   const folder = folderWith({ file: 'a\nb\nc' })
-  // Filled with zeros, which take no space on the disk.
+  // A sparse file, which takes no disk space.
   truncateSync(join(folder, 'file'), size)
   const [[first], [second]] = splitInputs([{ path: 'file', size }])
   const path = join(folder, 'file')

@@ -1,4 +1,4 @@
-// The result appears at once, also if masters die on the way.
+// Tests that the result is published atomically, even if masters die in the process.
 import { mkdirSync, readdirSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
@@ -19,18 +19,18 @@ test.each([
         renameSync(join(work, name), join(work, 'result', `part-0000${at + 1}`))
     },
   ],
-])('a master goes on where another one died %s', async (_, die) => {
+])('a new master completes the result after another died %s', async (_, die) => {
   const folder = folderWith(workFiles([...OUTPUTS, 'reduce-00000.1-7']))
   mkdirSync(join(folder, JOB.work, 'result'))
   die(join(folder, JOB.work))
   await placeResult(folder, JOB, OUTPUTS)
   expect(readdirSync(join(folder, 'result'))).toEqual(['part-00001', 'part-00002'])
-  // The last one was done, and the master died before it could say so.
+  // The previous master published the result but died before recording it.
   await placeResult(folder, JOB, OUTPUTS)
   expect(readdirSync(join(folder, 'result'))).toHaveLength(2)
 })
 
-test('two masters at the same time, of which one is replaced and does not know it yet, make one result', async () => {
+test('a replaced master and its successor running concurrently publish one result', async () => {
   for (let round = 0; round < 50; round++) {
     const names = Array.from({ length: 20 }, (_, at) => `reduce-${at}.1-1`)
     const folder = folderWith(workFiles(names))
@@ -39,13 +39,13 @@ test('two masters at the same time, of which one is replaced and does not know i
   }
 })
 
-test('a result whose files were deleted is not reported as complete', async () => {
+test('a result with deleted files is not reported as complete', async () => {
   const folder = folderWith(workFiles(OUTPUTS.slice(1)))
   await expect(placeResult(folder, JOB, OUTPUTS)).rejects.toThrow('somebody has removed files from .result.1')
   expect(readdirSync(folder)).toEqual([JOB.work])
 })
 
-test('a folder that cannot be removed is reported', async () => {
+test('a work directory that cannot be removed is reported', async () => {
   const folder = folderWith({ file: '' })
   expect(await removeWork(folder, { work: '.result.1' })).toEqual({})
   expect(await removeWork(folder, { work: 'file/below' }, 0)).toEqual({
@@ -53,7 +53,7 @@ test('a folder that cannot be removed is reported', async () => {
   })
 })
 
-test('a folder that was made meanwhile is not replaced', async () => {
+test('an output directory created in the meantime is not replaced', async () => {
   const folder = folderWith({ ...workFiles(OUTPUTS), 'result/mine': 'mine' })
   await expect(placeResult(folder, JOB, OUTPUTS)).rejects.toThrow('The result is in .result.1/result')
   expect(readdirSync(join(folder, 'result'))).toEqual(['mine'])

@@ -1,4 +1,4 @@
-// Whole jobs without a store: map tasks, sorted runs on disk, merging, reduce tasks. Compared with a plain pass over the text.
+// Runs entire jobs without a store (map, spill, merge and reduce) and compares them with a sequential implementation.
 import { readdirSync, readFileSync, statSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import * as fc from 'fast-check'
@@ -19,7 +19,7 @@ const words = {
   reduce: (_, counts) => [...counts].reduce((sum, count) => sum + count, 0),
 }
 
-/** The lines of each reducer. */
+/** Returns the output lines of each reducer. */
 async function runJob(module, files, { reducers = 1, splitBytes = 10 } = {}) {
   const folder = folderWith(files)
   const inputs = Object.keys(files).map((path) => ({ path, size: statSync(join(folder, path)).size }))
@@ -38,7 +38,7 @@ async function runJob(module, files, { reducers = 1, splitBytes = 10 } = {}) {
   return parts
 }
 
-test('a word count equals that of a plain pass, however it is divided, with and without combine', async () => {
+test('a word count matches the sequential result for any split, with and without combine', async () => {
   const text = fc.stringMatching(/^[ab\n é☃]{0,200}$/)
   await fc.assert(
     fc.asyncProperty(text, fc.integer({ min: 1, max: 3 }), fc.boolean(), async (content, reducers, isCombined) => {
@@ -59,7 +59,7 @@ test('a word count equals that of a plain pass, however it is divided, with and 
   )
 })
 
-test('functions may be async, make several lines or none, and choose the reducer', async () => {
+test('functions may be async, emit several lines or none, and choose the reducer', async () => {
   const module = {
     async *map(name, text) {
       for (const line of text.trim().split('\n')) yield [line.length, { name, line }]
@@ -79,7 +79,7 @@ test('functions may be async, make several lines or none, and choose the reducer
   expect(await runJob(promised, { x: 'a\n', y: 'b\n' }, { splitBytes: 2 })).toEqual(['a\tA\n'])
 })
 
-test('a function that does not read all values gets the next key all the same', async () => {
+test('reduce receives the next key even if it does not consume all values', async () => {
   const files = { x: 'a b a c a\n', y: 'a b b c\n' }
   expect(await runJob({ ...words, reduce: (_, [first]) => first }, files)).toEqual(['a\t1\nb\t1\nc\t1\n'])
 })
@@ -91,7 +91,7 @@ test.each([
   ['combine is async', { ...words, map: () => [['a', 1], ['a', 1]], combine: async () => 1 }, /^combine must return one/], // prettier-ignore
   ['partition is wrong', { ...words, partition: () => 7 }, /^partition must return a whole number from 0 to 0; .* 7$/],
   ['a line would be two', { ...words, reduce: () => 'a\nb' }, /line end in it, for the key "1"/],
-])('%s: the message says where', async (_, module, message) => {
+])('%s: the error gives the location', async (_, module, message) => {
   await expect(runJob(module, { 'a file': '1\n2\n3\nno json\n5\n' }, { splitBytes: 100 })).rejects.toThrow(message)
 })
 
@@ -105,7 +105,7 @@ const LOST: readonly (readonly [string, (line: string) => unknown])[] = [
   ['a list with undefined in it', () => [1, undefined]],
 ]
 
-test.each(LOST)('%s is no value that JSON can hold: the message says where it comes from', async (what, valueOf) => {
+test.each(LOST)('%s cannot be represented in JSON: the error gives its source', async (what, valueOf) => {
   const map = (_, text) => text.trim().split('\n').map((line) => ['a', line === 'x' ? valueOf(line) : 1]) // prettier-ignore
   const at = `the value for the key "a" is ${what}, which JSON cannot hold: at a file, line 3`
   await expect(runJob({ ...words, map }, { 'a file': '1\n2\nx\n4\n' }, { splitBytes: 100 })).rejects.toThrow(at)
@@ -117,7 +117,7 @@ test.each(LOST)('%s is no value that JSON can hold: the message says where it co
 
 const first = (_, [value]) => value
 
-test('values keep all that JSON holds, and numbers that are combined are checked before', async () => {
+test('JSON values round-trip, and numbers are validated before they are combined', async () => {
   const value = { none: null, empty: {}, text: 'null {}', gone: undefined, at: new Date(0), list: [[], {}, null] }
   const map = () => [['a', value]]
   expect(await runJob({ map, reduce: first }, { x: '1\n' })).toEqual([`a\t${JSON.stringify(value)}\n`])
@@ -129,7 +129,7 @@ test('values keep all that JSON holds, and numbers that are combined are checked
   )
 })
 
-test('a function that throws: the message has the line of the input, or the key, and the line of the module', async () => {
+test('an exception is reported with the input line or key, and the line in the module', async () => {
   const folder = folderWith({
     'job 1.mjs': `export const map = (_, text) =>
       text.trim().split('\\n').map((line) => [JSON.parse(line), 1])
@@ -144,7 +144,7 @@ test('a function that throws: the message has the line of the input, or the key,
   await expect(run('1\n')).rejects.toThrow(/^reduce threw for the key "1": TypeError: .* \(job 1\.mjs:4\)$/)
 })
 
-test('pairs that exceed the memory are written in parts, and many parts are joined in steps', () => {
+test('pairs that exceed the memory limit are spilled, and many runs are merged in several passes', () => {
   const folder = folderWith()
   const paths = []
   const open = () => new RunFileWriter(join(folder, 'pairs'), 2)
@@ -172,7 +172,7 @@ test('pairs that exceed the memory are written in parts, and many parts are join
   expect(new Set(paths)).toEqual(new Set(['pairs']))
 })
 
-test('a key with more values than a line holds is one key', () => {
+test('a key whose values span several lines is reduced once', () => {
   const folder = folderWith()
   const path = join(folder, 'pairs')
   const collector = new Collector({ module: {}, reducers: 1, open: () => new RunFileWriter(path, 1) })
@@ -184,7 +184,7 @@ test('a key with more values than a line holds is one key', () => {
   expect(counts).toEqual([['key', 50_000]])
 })
 
-test('intermediate files that are missing, or lack their end, name the map tasks that must run again', async () => {
+test('missing or truncated intermediate files identify the map tasks to rerun', async () => {
   const folder = folderWith({ half: '["a",1]\n' })
   new RunFileWriter(join(folder, 'whole'), 1).finish()
   const inputs = ['whole', 'half', 'missing', 'whole'].map((name) => join(folder, name))
@@ -192,7 +192,7 @@ test('intermediate files that are missing, or lack their end, name the map tasks
   await expect(runReduce(words, task)).rejects.toMatchObject({ maps: [1, 2], isFinal: false })
 })
 
-test('a changed byte, or a file cut while it is read, is a lost output, also where the function hides the failure', async () => {
+test('a corrupt or truncated run is a lost output, even if reduce swallows the error', async () => {
   const folder = folderWith()
   const path = join(folder, 'pairs')
   const file = new RunFileWriter(path, 1)
@@ -228,7 +228,7 @@ test('a changed byte, or a file cut while it is read, is a lost output, also whe
   expect(() => [...mergeRuns(runs)]).toThrow('lost')
 })
 
-test('a reduce task that ends early removes what it has joined', () => {
+test('a failed reduce task removes its temporary files', () => {
   const folder = folderWith()
   const file = new RunFileWriter(join(folder, 'pairs'), 1)
   for (let run = 0; run < 5; run++) file.add(0, [`["key",${run}]\n`])
@@ -239,7 +239,7 @@ test('a reduce task that ends early removes what it has joined', () => {
   expect(readdirSync(folder)).toEqual(['pairs'])
 })
 
-test('a module is checked before the job begins', async () => {
+test('the module is validated before the job starts', async () => {
   const folder = folderWith({
     'no-reduce.mjs': 'export const map = () => []',
     'text.mjs': 'export const map = () => []\nexport const reduce = () => 1\nexport const combine = 1',

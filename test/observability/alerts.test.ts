@@ -1,4 +1,4 @@
-// The alerts, the dashboard and the manual name metrics that a running node has.
+// Checks that the alerts, the dashboard and the manual refer only to metrics that a running node exports.
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -28,7 +28,7 @@ afterAll(async () => {
   rmSync(folder, { recursive: true, force: true })
 })
 
-/** All names that a query can use. */
+/** All series names available to queries. */
 function namesOn(text) {
   const series = { histogram: ['_bucket', '_sum', '_count'], summary: ['', '_sum', '_count'] }
   return new Set(
@@ -38,14 +38,14 @@ function namesOn(text) {
   )
 }
 
-it.each([ALERTS, 'scripts/observability/dashboard.json'])('%s uses metrics that there are', (path) => {
+it.each([ALERTS, 'scripts/observability/dashboard.json'])('%s uses only existing metrics', (path) => {
   const names = namesOn(page)
   const used = new Set(read(path).match(/\b(?:quorate|process|nodejs)_\w+/g))
   expect(used.size).toBeGreaterThan(10)
   expect([...used].filter((name) => !names.has(name))).toEqual([])
 })
 
-it('the manual names metrics and alerts that there are', () => {
+it('the manual mentions only existing metrics and alerts', () => {
   const manual = read('docs/monitoring.md')
   const metrics = new Set([...page.matchAll(/^# TYPE (\w+) /gm)].map(([, name]) => name))
   expect(manual.match(/\b(?:quorate|process)_\w+[a-z](?=`)/g).filter((name) => !metrics.has(name))).toEqual([])
@@ -53,16 +53,16 @@ it('the manual names metrics and alerts that there are', () => {
   expect(new Set(manual.match(/\bQuorate[A-Z]\w+/g))).toEqual(new Set(alerts))
 })
 
-it('the alert for failed writes knows all errors that are failures', () => {
+it('the alert for failed writes covers all server failure codes', () => {
   const [, codes] = /code=~"([A-Z_|]+)"/.exec(read(ALERTS))
-  // A node that stops refuses requests, and clients go on elsewhere. Only reads that ask for it can be too stale.
+  // Excluded: clients fail over from a node that is shutting down, and only stale reads can be too stale.
   const expected = Object.keys(ERRORS).filter(
     (code) => ERRORS[code].status >= 500 && code !== 'SHUTTING_DOWN' && code !== 'TOO_STALE',
   )
   expect(codes.split('|').sort()).toEqual(expected.sort())
 })
 
-it('the page names no key, and leaves out what only a leader with other members knows', () => {
+it('metrics contain no keys, and a single node omits peer metrics', () => {
   expect(page).not.toContain('secret')
   expect(page).toContain('\nquorate_failure_tolerance 0\n')
   expect(page).toContain('\nquorate_http_requests_total{route="/v1/kv/{key}",method="PUT",code="OK"} 1\n')

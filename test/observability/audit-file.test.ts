@@ -1,4 +1,4 @@
-// The file of the audit trail: it must never stop the node.
+// Tests the audit log file, which must never block the node.
 import { execFile, execFileSync } from 'node:child_process'
 import {
   constants,
@@ -38,19 +38,19 @@ const linesOf = (file: string): number[] =>
     .split('\n')
     .flatMap((line) => (line === '' ? [] : [(JSON.parse(line) as { index: number }).index]))
 
-describe('the audit trail', () => {
-  it('goes on in a new file when this one is full', async () => {
+describe('the audit log', () => {
+  it('is rotated when the file is full', async () => {
     const file = new AuditFile(path, logger, 50)
     file.write({ index: 1, op: 'put' })
     await expect.poll(() => linesOf(`${path}.1`), { timeout: 10_000 }).toEqual([1])
     file.write({ index: 2 })
     await file.close()
     expect(linesOf(path)).toEqual([2])
-    // Only the administrators of the machine may read either.
+    // Both files are readable only by their owner.
     expect([path, `${path}.1`].map((name) => statSync(name).mode & 0o777)).toEqual([0o600, 0o600])
   })
 
-  it('leaves a device in its place, such as the standard output of a container', async () => {
+  it("never rotates a device, such as a container's stdout", async () => {
     const device = join(folder, 'device')
     symlinkSync('/dev/null', device)
     const files = [new AuditFile(device, logger, 50), new AuditFile(path, logger, 50)]
@@ -62,7 +62,7 @@ describe('the audit trail', () => {
   })
 
   it.each(['file.close()', 'process.exit()'])(
-    'on a full disk does not keep the process from ending by %s',
+    'on a full disk does not prevent the process from exiting through %s',
     async (end) => {
       const program = `
       import { AuditFile } from ${JSON.stringify(new URL('../../src/observability/audit-file.ts', import.meta.url).href)}
@@ -76,8 +76,8 @@ describe('the audit trail', () => {
     30_000,
   )
 
-  it('goes on after the disk was full, and says how many lines are missing', async () => {
-    // A reader that stops is like a disk without room, which a test cannot give back.
+  it('resumes after the disk was full and reports the number of dropped lines', async () => {
+    // A stalled FIFO reader stands in for a full disk, because the test can resume it.
     execFileSync('mkfifo', [path])
     const reader = new Socket({ fd: openSync(path, constants.O_RDONLY | constants.O_NONBLOCK) })
     onTestFinished(() => void reader.destroy())
@@ -98,7 +98,7 @@ describe('the audit trail', () => {
     expect(records[gap + 1]!.index).toBe(30)
   })
 
-  it('begins a new line after one that the last process could not finish', async () => {
+  it('starts a new line after a partial line from the previous process', async () => {
     writeFileSync(path, '{"index":1}\n{"ind')
     const file = new AuditFile(path, logger)
     file.write({ index: 2 })
@@ -107,7 +107,7 @@ describe('the audit trail', () => {
     expect(lines).toEqual(['{"index":1}', '{"ind', expect.stringMatching(/^{"time".*"index":2}$/), ''])
   })
 
-  it('grows on while it cannot be renamed, and says so', async () => {
+  it('keeps growing and logs an error if it cannot be rotated', async () => {
     mkdirSync(`${path}.1`)
     const file = new AuditFile(path, logger, 50)
     file.write({ index: 1, op: 'put' })

@@ -1,4 +1,4 @@
-// Lines for a disk that is full for a while, or a reader that stops: nothing waits for them, and none is lost unsaid.
+// Tests log buffering with a full disk or a stalled reader: callers never block, and dropped lines are always reported.
 import { execFileSync, spawn } from 'node:child_process'
 import { constants, mkdtempSync, openSync, rmSync } from 'node:fs'
 import { Socket } from 'node:net'
@@ -10,7 +10,7 @@ import { LineQueue } from '../../src/observability/line-queue.ts'
 
 const failure = (code) => Object.assign(new Error(code), { code })
 
-/** Takes `room` bytes. */
+/** A fake sink that accepts `room` bytes. */
 class Disk {
   text = ''
   room = Infinity
@@ -40,7 +40,7 @@ class Disk {
   }
 }
 
-describe('a queue of lines', () => {
+describe('the line queue', () => {
   let disk
   let failures
   let queue
@@ -54,7 +54,7 @@ describe('a queue of lines', () => {
     })
   })
 
-  it('closes each outlet that is replaced, so that the space of a removed file is free', async () => {
+  it('closes a replaced sink, which frees the space of a deleted file', async () => {
     const disks = [disk, new Disk(), new Disk()]
     for (const next of disks.slice(1)) queue.replaceOutlet(next)
     expect(disks.map(({ isClosed }) => isClosed)).toEqual([true, true, false])
@@ -62,7 +62,7 @@ describe('a queue of lines', () => {
     expect(disks[2].isClosed).toBe(true)
   })
 
-  it('goes on in the middle of a line when the disk has room again, and counts the lost lines in their place', async () => {
+  it('resumes mid-line when the disk has space again, and reports dropped lines in their place', async () => {
     disk.room = 5
     for (let at = 10; at < 60; at++) queue.write(`line ${at}\n`)
     await expect.poll(() => failures).toEqual(['ENOSPC'])
@@ -78,7 +78,7 @@ describe('a queue of lines', () => {
     expect(queue.missing).toBe(0)
   })
 
-  it('says each time that the disk is full again', async () => {
+  it('reports each time that the disk fills up', async () => {
     for (const times of [1, 2]) {
       disk.room = 0
       queue.write('x\n')
@@ -89,7 +89,7 @@ describe('a queue of lines', () => {
     expect(disk.text).toBe('x\nx\n')
   })
 
-  it('is closed at once when the disk is full, and waits for a slow reader', async () => {
+  it('closes immediately on a full disk, but waits for a slow reader', async () => {
     disk.room = 0
     disk.error = 'EAGAIN'
     queue.write('last\n')
@@ -100,13 +100,13 @@ describe('a queue of lines', () => {
     expect([disk.text, disk.isClosed, failures]).toEqual(['last\n', true, []])
   })
 
-  it('writes what is left when the process ends, with the number of lost lines', () => {
+  it('flushes at process exit, including the number of dropped lines', () => {
     for (let at = 10; at < 60; at++) queue.write(`line ${at}\n`)
     queue.flushSync()
     expect(disk.text).toMatch(/^line 10\n.*\n38 lost\n$/s)
   })
 
-  it('does not wait for a disk that does not answer', async () => {
+  it('does not wait for a hung disk', async () => {
     disk.write = vi.fn()
     disk.writeNow = vi.fn()
     queue.write('x\n')
@@ -117,7 +117,7 @@ describe('a queue of lines', () => {
   })
 })
 
-describe.runIf(process.platform === 'linux')('the log of a process', () => {
+describe.runIf(process.platform === 'linux')('the process log', () => {
   const LINES = 40_000
   const program = `
     import { createLogger } from ${JSON.stringify(new URL('../../src/observability/logger.ts', import.meta.url).href)}
@@ -134,7 +134,7 @@ describe.runIf(process.platform === 'linux')('the log of a process', () => {
   const ended = () => new Promise((resolve) => child.once('exit', resolve))
   afterEach(() => child.kill('SIGKILL'))
 
-  it.each(['json', 'pretty'])('holds nothing up on a full disk (%s)', async (format) => {
+  it.each(['json', 'pretty'])('does not block on a full disk (%s)', async (format) => {
     await start('2>/dev/full', format)
     const end = ended()
     child.stdin.end('end')
@@ -142,7 +142,7 @@ describe.runIf(process.platform === 'linux')('the log of a process', () => {
   })
 
   it.each(['socket', 'pipe'])(
-    'holds nothing up while nobody reads its %s, and then tells how much is lost',
+    'does not block while its %s is not read, and then reports the dropped lines',
     async (kind) => {
       const folder = mkdtempSync(join(tmpdir(), 'quorate-log-'))
       onTestFinished(() => rmSync(folder, { recursive: true }))

@@ -1,4 +1,4 @@
-// The log: machines can parse it, callers cannot forge it, secrets are not in it.
+// Tests that log lines are machine-readable, cannot be forged, and contain no secrets.
 import { describe, expect, it } from 'vitest'
 import { createLogger } from '../../src/observability/logger.ts'
 import type { NodeLog } from '../../src/observability/logger.ts'
@@ -17,7 +17,7 @@ function capture(pretty: boolean): { readonly log: NodeLog['log']; readonly line
 const FORGED = 'key\r\n{"level":"fatal","msg":"forged"}\u001b[2J\u2028'
 
 describe('JSON', () => {
-  it('has level, time, pid and node in each line', () => {
+  it('includes level, time, pid and node in each line', () => {
     const { log, lines } = capture(false)
     log.info({ term: 3 }, 'became leader')
     log.debug('not at this level')
@@ -32,14 +32,14 @@ describe('JSON', () => {
     })
   })
 
-  it('text that callers control stays in its line', () => {
+  it('keeps untrusted text on one line', () => {
     const { log, lines } = capture(false)
     log.warn({ key: FORGED }, FORGED)
     expect(lines()).toHaveLength(1)
     expect(JSON.parse(lines()[0]!)).toMatchObject({ key: FORGED, msg: FORGED, level: 'warn' })
   })
 
-  it('secrets are blanked', () => {
+  it('redacts secrets', () => {
     const { log, lines } = capture(false)
     log.error(
       { peerSecret: 'hunter2', config: { peerSecret: 'hunter2' }, req: { headers: { authorization: 'hunter2' } } },
@@ -50,14 +50,14 @@ describe('JSON', () => {
   })
 })
 
-describe('readable', () => {
-  it('is one line with time, level and fields', () => {
+describe('pretty format', () => {
+  it('writes one line with time, level and fields', () => {
     const { log, lines } = capture(true)
     log.info({ term: 3 }, 'became leader')
     expect(lines()).toEqual([expect.stringMatching(/^\[\d\d:\d\d:\d\d\.\d{3}\] INFO: became leader \{"term":3\}$/)])
   })
 
-  it('text that callers control stays in its line, and cannot command the terminal', () => {
+  it('keeps untrusted text on one line and escapes terminal sequences', () => {
     const { log, lines } = capture(true)
     log.warn({ key: FORGED }, FORGED)
     expect(lines()).toHaveLength(1)

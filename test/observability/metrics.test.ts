@@ -1,11 +1,11 @@
-// The page of metrics, where a program starts several nodes or one node several times.
+// Tests the metrics exporter in a process that starts several nodes or restarts one.
 import perfHooks from 'node:perf_hooks'
 import { expect, it, vi } from 'vitest'
 import { MetricsPage } from '../../src/observability/metrics.ts'
 
 const unasked = () => Promise.reject(new Error('nobody asks for the page'))
 
-it('measures the process once for all nodes in it', () => {
+it('shares the process metrics between all nodes', () => {
   const monitor = vi.spyOn(perfHooks, 'monitorEventLoopDelay')
   const pages = [1, 2, 3].map(() => new MetricsPage(unasked))
   expect(pages).toHaveLength(3)

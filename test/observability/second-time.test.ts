@@ -1,4 +1,4 @@
-// Logs and audit trails on their second day: a file that was there before, another busy second.
+// Tests logging over time: an audit file from a previous run, and repeated bursts of slow requests.
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -9,7 +9,7 @@ import { RequestReports } from '../../src/observability/slow-requests.ts'
 
 const indexesIn = (name: string) => [...readFileSync(name, 'utf8').matchAll(/"index":(\d)/g)].map(([, index]) => index)
 
-it('what earlier runs have written counts towards the size of the audit file', async () => {
+it("existing content counts towards the audit file's size limit", async () => {
   const folder = mkdtempSync(join(tmpdir(), 'quorate-audit-'))
   onTestFinished(() => rmSync(folder, { recursive: true }))
   const path = join(folder, 'audit')
@@ -22,7 +22,7 @@ it('what earlier runs have written counts towards the size of the audit file', a
   expect([indexesIn(`${path}.1`), indexesIn(path)]).toEqual([['1', '2', '3'], ['4']])
 })
 
-it('each busy second has its own summary of slow requests', () => {
+it('each second with too many slow requests gets its own summary', () => {
   vi.useFakeTimers()
   onTestFinished(() => void vi.useRealTimers())
   const counts: unknown[] = []

@@ -1,4 +1,4 @@
-// Lines about slow requests: what they say of the cause, that they stay few, and who hears of all requests.
+// Tests the slow request log (causes and rate limiting) and the diagnostics channel.
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import pino from 'pino'
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
@@ -13,7 +13,7 @@ function openReports(slowMs = 200) {
   return { lines, reports: new RequestReports(slowMs, logger) }
 }
 
-/** A request that began at 0. */
+/** Builds a request that started at time 0. */
 const request = (stages, rest = {}) => ({
   route: '/v1/kv/{key}',
   method: 'PUT',
@@ -30,7 +30,7 @@ const request = (stages, rest = {}) => ({
 })
 
 describe('a slow request', () => {
-  it('has one line with its stages and the cause in words', () => {
+  it('is logged once, with its phases and cause', () => {
     const { lines, reports } = openReports()
     const traceparent = '00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01'
     reports.report(request({ wait: 20, log: 830, quorum: 838, apply: 840 }, { traceparent }))
@@ -59,13 +59,13 @@ describe('a slow request', () => {
     [{ confirm: 800 }, { isLeading: false, method: 'GET' }, /for the leader to confirm that it leads/],
     [{ confirm: 5, apply: 800 }, { isLeading: false }, /for this node to catch up with the leader/],
     [{}, { isLeading: false, route: '/v1/kv' }, /841 ms for this node \(the process was busy, or read from its disk\)/],
-  ])('that spent its time until %j names the cause', (stages, rest, message) => {
+  ])('with the phase end times %j is attributed to the right cause', (stages, rest, message) => {
     const { lines, reports } = openReports()
     reports.report(request(stages, rest))
     expect(lines[0].msg).toMatch(message)
   })
 
-  it('is counted with its cause when there are too many', () => {
+  it('is only counted by cause above the rate limit', () => {
     const { lines, reports } = openReports()
     for (let at = 0; at < 14; at++) reports.report(request({ log: 800 }))
     reports.report(request({ wait: 800 }))
@@ -80,7 +80,7 @@ describe('a slow request', () => {
     expect(lines).toHaveLength(12)
   })
 
-  it('of another member is named by the leader with the same entry', () => {
+  it('from another member is logged by the leader with the same entry index', () => {
     const { lines, reports } = openReports()
     const stages = [{ name: 'log', untilMs: 500 }]
     reports.reportEntry({ index: 12, members: ['n2', 'n3'], startedAtMs: 0, endedAtMs: 501, stages })
@@ -90,14 +90,14 @@ describe('a slow request', () => {
     )
   })
 
-  it('has no line when that is switched off', () => {
+  it('is not logged when the threshold is 0', () => {
     const { lines, reports } = openReports(0)
     reports.report(request({ log: 800 }))
     expect([reports.slowMs, lines]).toEqual([Infinity, []])
   })
 })
 
-it('subscribers of the channel hear of all requests, and only then they are described', () => {
+it('the diagnostics channel receives all requests, and tracing is on only while it has subscribers', () => {
   const { lines, reports } = openReports()
   const heard = []
   const listen = (message) => void heard.push(message)

@@ -1,5 +1,5 @@
-// Commands that look at files: recover, restore until it has a source and a place, backup list and verify. They write, create and delete nothing,
-// whatever they are given.
+// Tests that read-only commands never create, modify or delete files, whatever their input: recover, backup list,
+// backup verify, and restore before it has a valid source and destination.
 import { execFileSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import {
@@ -26,7 +26,7 @@ const root = mkdtempSync(join(tmpdir(), 'quorate-looking-'))
 const logger = pino({ level: 'silent' })
 afterAll(() => rmSync(root, { recursive: true }))
 
-/** All below the folder: names, times, contents. */
+/** Captures the names, times and contents of everything in a directory. */
 function everythingIn(folder) {
   return readdirSync(folder, { recursive: true })
     .map(String)
@@ -73,7 +73,7 @@ beforeAll(async () => {
   await level.close()
 })
 
-describe('a command that looks changes nothing', () => {
+describe('a read-only command changes nothing', () => {
   const sources = () => [
     used,
     damagedState,
@@ -95,7 +95,7 @@ describe('a command that looks changes nothing', () => {
     expect(everythingIn(root)).toEqual(before)
   })
 
-  it('recover names what is wrong with each folder, and goes on with the others', async () => {
+  it('recover reports the problem with each directory and continues with the others', async () => {
     const missing = join(root, 'typing/error')
     expect(await run(['recover', missing, damagedState])).toMatchObject({
       exitCode: 1,
@@ -105,7 +105,7 @@ describe('a command that looks changes nothing', () => {
     expect(String(stdout)).toMatch(/typing\/error cannot be used: [^]*quorate restore \S+\/used /)
   })
 
-  it('recover refuses the directory of a running node, which keeps its lock', async () => {
+  it('recover rejects the directory of a running node, which keeps its lock', async () => {
     const node = await start('used')
     const lock = `new (require('level').Level)(${JSON.stringify(used)}).open().then(() => console.log('free'), (e) => console.log(e.cause.code))`
     const isLocked = () => execFileSync(process.execPath, ['-e', lock], { encoding: 'utf8' }).trim() === 'LEVEL_LOCKED'
@@ -138,7 +138,7 @@ it.each([
       throw new Error(stderr)
     },
   ],
-])('%s takes no database of another program for its lock', async (_, begin) => {
+])("%s does not lock another application's database", async (_, begin) => {
   const before = everythingIn(database)
   await expect(begin()).rejects.toThrow(/is not empty \(it holds \d+\.log\)/)
   expect(everythingIn(database)).toEqual(before)

@@ -1,4 +1,5 @@
-// What begins anew with a restore. A revision or fencing token that was given out is never given out again, whatever was restored when.
+// Tests the bootstrap of a restored cluster. No revision or fencing token is ever issued twice, whatever is restored
+// and when.
 import { expect, it } from 'vitest'
 import { Prng } from '../../src/lib/prng.ts'
 import { firstNumber, newAdministrator, newLife } from '../../src/restore/new-life.ts'
@@ -8,7 +9,7 @@ import { openStates, temporaryFolder } from '../archive/written-state.ts'
 
 const NOW_MS = Date.UTC(2027)
 const DAY_MS = 86_400_000
-/** Quicker than any disk. */
+/** Faster than any disk. */
 const WRITES_PER_MS = 90
 
 const begin = (highest, nowMs) => firstNumber({ revision: highest, lastToken: 0 }, nowMs)
@@ -16,16 +17,16 @@ const begin = (highest, nowMs) => firstNumber({ revision: highest, lastToken: 0 
 it.each([
   ['revisions', { revision: 7e14, lastToken: 5 }],
   ['tokens', { revision: 5, lastToken: 7e14 }],
-])('the new life begins above all %s', (_, before) => {
+])('a restored cluster starts above all previous %s', (_, before) => {
   expect(firstNumber(before, NOW_MS)).toBeGreaterThan(7e14)
 })
 
-it.each([1970, 2020, 2026])('a clock that is set back to %i leaves room above the backup all the same', (year) => {
+it.each([1970, 2020, 2026])('leaves a margin above the backup even if the clock is set back to %i', (year) => {
   const highest = begin(5, NOW_MS)
   expect(begin(highest, Date.UTC(year)) - highest).toBeGreaterThan(7 * DAY_MS * WRITES_PER_MS)
 })
 
-it('restores of restores begin above all clusters that there were', () => {
+it('successive restores start above all previous clusters', () => {
   const prng = new Prng('lives')
   for (let round = 0; round < 100; round++) {
     let nowMs = NOW_MS
@@ -42,7 +43,7 @@ it('restores of restores begin above all clusters that there were', () => {
   }
 })
 
-it('the same backup can be restored again and again, also that of a restored cluster or of one whose clock was wrong', () => {
+it('a backup can be restored repeatedly, even one from a restored cluster or from a cluster with a wrong clock', () => {
   for (const highest of [5, begin(5, NOW_MS) + 1_000, begin(5, NOW_MS + 900 * DAY_MS)]) {
     const firsts = [1, 2, 3, 4].map((days) => begin(highest, NOW_MS + days * DAY_MS))
     expect(firsts[0]).toBeGreaterThan(highest)
@@ -51,7 +52,7 @@ it('the same backup can be restored again and again, also that of a restored clu
   }
 })
 
-it('only the token of the operator is valid, if one is given', async () => {
+it('an admin token given to the restore replaces all other tokens', async () => {
   const { current } = await openStates(temporaryFolder())
   const replay = new Replay(current, systemClock)
   const member = { id: '0000000000000001', name: 'n1', peer: '127.0.0.1:1' }

@@ -1,4 +1,5 @@
-// Machines of a lost cluster that are switched on again, after another cluster has gone on with its data. Clients must not write to two clusters.
+// Tests members of a lost cluster that come back after it was restored elsewhere. Clients must not be able to write to
+// both clusters.
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
@@ -62,7 +63,7 @@ const put = (node, value) =>
   )
 const works = { timeout: 40_000, interval: 100 }
 
-/** Three nodes that have stored something, and run no more. */
+/** Creates a three-node cluster with some data, then stops it. */
 async function lostCluster(more = {}) {
   const ports = await freePorts(4)
   const initial = { 'initial-cluster': [1, 2, 3].map((at) => `n${at}=127.0.0.1:${ports[at]}`).join(','), ...more }
@@ -81,7 +82,7 @@ async function restore(from, to, peer, dead) {
 
 const identityOf = (folder) => JSON.parse(readFileSync(join(root, folder, 'identity'), 'utf8').split('\n')[0])
 
-it('stop for good when the new cluster is at one of their addresses', async () => {
+it('old members stop permanently when the new cluster uses one of their addresses', async () => {
   const { ports, startOld } = await lostCluster()
   await restore('n1', 'saved', ports[1], 'n1,n2,n3')
   const next = await start('n1', 'saved', ports[1], { 'initial-cluster': `n1=127.0.0.1:${ports[1]}` })
@@ -92,7 +93,7 @@ it('stop for good when the new cluster is at one of their addresses', async () =
   )
   expect(await put(next, 'after')).toBe(true)
   await closeAll()
-  // Also while the new cluster is away, and whatever the node may do with a lost directory.
+  // This holds while the new cluster is down, and for both values of --when-lost.
   for (const whenLost of ['stop', 'rejoin'])
     await expect(start('n2', 'n2', ports[2], { join: '127.0.0.1:1', 'when-lost': whenLost })).rejects.toMatchObject({
       code: 'REMOVED',
@@ -100,7 +101,7 @@ it('stop for good when the new cluster is at one of their addresses', async () =
     })
 })
 
-it('stop when the new cluster comes later, and at another address', async () => {
+it('old members stop when the new cluster starts later at another address', async () => {
   const { ports, startOld } = await lostCluster({ secret: 'correct horse battery staple' })
   await restore('n1', 'saved', ports[0], 'n1,n2,n3')
   const old = [await startOld(2), await startOld(3)]
@@ -114,18 +115,18 @@ it('stop when the new cluster comes later, and at another address', async () => 
   expect(lines.join('\n')).toMatch(/runs again, although its cluster was declared lost/)
 })
 
-it('may begin anew with an empty directory, and then join the new cluster', async () => {
+it('an old member with an empty directory can join the new cluster', async () => {
   const { ports } = await lostCluster()
   await restore('n1', 'saved', ports[1], 'n1,n2,n3')
   const founders = [1, 2, 3].map((at) => `n${at}=127.0.0.1:${ports[at]}`).join(',')
-  // It waits for the others, to found the lost cluster again.
+  // It waits for the other initial members, intending to bootstrap the old cluster again.
   const empty = await start('n2', 'empty', ports[2], { 'initial-cluster': founders })
   await start('n1', 'saved', ports[1], { 'initial-cluster': founders })
   await expect.poll(() => empty.error?.code, works).toBe('START_AGAIN')
   expect(identityOf('empty').removedAtMs).toBeUndefined()
 })
 
-it('are known to members that join later, and to a cluster that continues this one in turn', async () => {
+it('lost clusters are passed on to members that join later and to further restores', async () => {
   const { ports } = await lostCluster()
   const { clusterId: first } = identityOf('n1')
   await restore('n1', 'saved', ports[1], 'n1,n2,n3')
@@ -152,7 +153,7 @@ it('are known to members that join later, and to a cluster that continues this o
     )
     expect(identityOf(to).lostClusters.map(({ clusterId }) => clusterId)).toEqual([first, second])
   }
-  // A copy for another purpose stops nobody.
+  // A restore with --copy stops no nodes.
   await run(['restore', file, '--data-dir', join(root, 'copy'), '--name', 'copy', '--copy'])
   expect(identityOf('copy').lostClusters).toEqual([])
 })

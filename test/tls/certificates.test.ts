@@ -1,4 +1,4 @@
-// Certificate files of a running node: exchanged in any order, half written, expired, wrong.
+// Tests certificate reloading with files that are replaced in any order, partly written, expired or mismatched.
 import { once } from 'node:events'
 import { mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import type { AddressInfo } from 'node:net'
@@ -42,7 +42,7 @@ async function watched(files: Parameters<typeof Certificates.open>[0]) {
 const eventually = <T>(look: () => T) => expect.poll(look, { timeout: 20_000, interval: 5 })
 
 describe('changed files', () => {
-  it('are used once they fit together, in whatever order they are written', async () => {
+  it('are loaded once they match, in whatever order they are written', async () => {
     const { files, write } = folder()
     const [first, second, third] = [issue('first'), issue('second'), issue('third')]
     write({ ...first, ca: authority.cert })
@@ -60,7 +60,7 @@ describe('changed files', () => {
     await eventually(() => certificates.credentials.ca).toBe(ca)
   })
 
-  it('are not used half written, and a fault is reported once', async () => {
+  it('are not loaded while incomplete, and the problem is logged once', async () => {
     const { files, write } = folder()
     const first = issue('first')
     write({ ...first, ca: authority.cert })
@@ -88,7 +88,7 @@ describe('changed files', () => {
     expect(lines).toHaveLength(count + 1)
   })
 
-  it('are found behind links that are exchanged, as Kubernetes does it', async () => {
+  it('are detected behind swapped symbolic links, as in Kubernetes', async () => {
     const { path } = folder()
     for (const name of ['first', 'second']) {
       const { cert, key } = issue(name)
@@ -107,7 +107,7 @@ describe('changed files', () => {
 
 const saved = (text: string): string => `\ufeff${text.replaceAll('\n', '\r\n')}`
 
-it('files with byte-order marks and Windows line ends give what others give', async () => {
+it('byte-order marks and Windows line endings make no difference', async () => {
   const { files, write } = folder()
   const { cert, key } = issue('first')
   write({ cert: saved(cert), key: saved(key), ca: saved(clients.cert) + saved(authority.cert) })
@@ -130,7 +130,7 @@ it('files with byte-order marks and Windows line ends give what others give', as
 describe('an expired certificate', () => {
   const past = { from: new Date(Date.now() - 3 * DAY_MS), to: new Date(Date.now() - DAY_MS) }
 
-  it('does not replace one that is valid', async () => {
+  it('does not replace a valid one', async () => {
     const { files, write } = folder()
     write({ ...issue('first'), ca: authority.cert })
     const { lines, used } = await watched(files)
@@ -141,7 +141,7 @@ describe('an expired certificate', () => {
     expect(used).toEqual([])
   })
 
-  it('does not keep a member from starting, and is reported; one that expires soon, too', async () => {
+  it('does not prevent startup and is logged, as is one that expires soon', async () => {
     const { files, write } = folder()
     write({ ...issue('first', past), ca: authority.cert })
     const { lines, certificates } = await watched(files)
@@ -155,7 +155,7 @@ describe('an expired certificate', () => {
   })
 })
 
-it('a node does not start with files that do not fit together', async () => {
+it('a node does not start with mismatched files', async () => {
   const { files, write } = folder()
   await expect(watched(files)).rejects.toThrow(CertificateError)
   write({ cert: issue('first').cert, key: issue('second').key, ca: authority.cert })
