@@ -45,3 +45,34 @@ describe('a cluster with an unfinished upgrade', () => {
     expect(old.node.executed).toEqual([])
   })
 })
+
+/** Reports `bootstrapping` for this many probes, and version 6 afterwards. */
+async function bootstrapping(probes: number) {
+  const cluster = await ModelCluster.start()
+  const status = await cluster.node.cluster()
+  let left = probes
+  cluster.node.cluster = async () =>
+    left-- > 0 ? { ...status, bootstrapping: true } : { ...status, clusterVersion: 6 }
+  return cluster
+}
+
+describe('a new cluster that is still bootstrapping', () => {
+  test('receives the name and the note of its first write', async () => {
+    await using cluster = await bootstrapping(4)
+    await using client = cluster.client({ name: 'ada', timeoutMs: 60_000 })
+    await Promise.all([client.put('a', '1'), client.put('b', '1', { note: 'why' })])
+    const sent = Buffer.concat(remarks(cluster).map(({ body }) => body)).toString('latin1')
+    expect(sent.match(/ada/g)).toHaveLength(2)
+    expect(sent).toContain('why')
+  })
+
+  test('receives no write without its name if the call times out first', async () => {
+    await using cluster = await bootstrapping(Infinity)
+    await using client = cluster.client({ name: 'ada' })
+    await expect(client.put('a', '1', { timeoutMs: 300 })).rejects.toMatchObject({
+      outcome: 'not-applied',
+      retryable: true,
+    })
+    expect(cluster.batches).toBe(0)
+  })
+})

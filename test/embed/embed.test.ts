@@ -15,6 +15,13 @@ const logger = { debug() {}, info() {}, warn() {}, error() {} }
 const servers = () => process.getActiveResourcesInfo().filter((name) => name === 'TCPServerWrap').length
 const listeners = () => process.eventNames().map((name) => [name, process.listenerCount(name)])
 
+test('the first write to a new store keeps its author and note', async () => {
+  await using node = await startNode({ dataDir: join(folder, 'first-write'), logger })
+  const client = node.client({ name: 'deploy', timeoutMs: 60_000 })
+  await client.put('greeting', 'hello', { note: 'initial settings' })
+  expect(await client.get('greeting')).toMatchObject({ modifiedBy: 'deploy', note: 'initial settings' })
+})
+
 test('one option starts a node, without ports and signal handlers, that keeps its data', async () => {
   const dataDir = join(folder, 'one')
   const before = [servers(), listeners()]

@@ -70,6 +70,7 @@ export const ClusterAnswer = Type.Object(
     comparedIndex: orNull(count('The last entry after which a majority held the same state')),
     difference: orNull(Type.String({ description: 'What is wrong if members hold different states' })),
     change,
+    bootstrapping: Type.Optional(Type.Boolean({ description: 'Present only while a new cluster raises its version' })),
     members: Type.Array(MemberAnswer),
   },
   closed,

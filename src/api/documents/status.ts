@@ -65,6 +65,8 @@ export interface ClusterStatus {
   readonly difference: string | null
   /** Only while the voters change: from whom to whom, and who holds that up, in words. */
   readonly change?: string
+  /** Present, and true, only while a new cluster has yet to raise its `clusterVersion`. Writes wait until it has. */
+  readonly bootstrapping?: boolean
   readonly members: readonly MemberStatus[]
 }
 

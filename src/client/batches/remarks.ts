@@ -6,6 +6,9 @@ import { isKeyCommand } from '../../api/operations.ts'
 import { checkRemark } from '../../api/origin.ts'
 import type { Remark } from '../../api/origin.ts'
 import { DecodeError } from '../../lib/bytes.ts'
+import { parseCluster } from '../network/admin-answers.ts'
+import { FailedAnswer } from '../network/answers.ts'
+import type { TransportResponse } from '../network/transport.ts'
 import { Call } from '../network/call.ts'
 import type { CallHost, WriteOptions } from '../network/call-host.ts'
 import { clusterRequest } from '../network/requests.ts'
@@ -75,8 +78,8 @@ export class Remarks {
       if (isOwn || clock.now() >= untilMs) break
     }
     const leftMs = Math.floor(untilMs - clock.now())
-    // If no endpoint was reachable, do not make the write try them all again.
-    if (failure?.code === 'UNAVAILABLE') throw failure
+    // The probe has already retried until the deadline. Sending the write now could apply it without its author.
+    if (failure?.retryable === true) throw failure
     // The write itself reports the abort.
     if (isAborted(signal)) return { remark: undefined, timeoutMs: Math.max(1, leftMs) }
     if (leftMs < 1) throw failure ?? tooLate(name, timeoutMs)
@@ -87,9 +90,13 @@ export class Remarks {
 
   async #ask(name: string, timeoutMs: number): Promise<ClientError | undefined> {
     const { context } = this.#host
-    const call = new Call(context, { ...clusterRequest(), name }, { timeoutMs, signal: undefined })
+    const call = new Call(
+      context,
+      { ...clusterRequest(), name, parse: parseSettledVersion },
+      { timeoutMs, signal: undefined },
+    )
     try {
-      const { clusterVersion } = await this.#host.track(call)
+      const clusterVersion = await this.#host.track(call)
       this.#isKept = clusterVersion >= HISTORY_VERSION
       this.#askAgainAtMs = context.clock.now() + this.#pauseMs
       this.#pauseMs = Math.min(ASK_AGAIN.msMax, 2 * this.#pauseMs)
@@ -120,6 +127,14 @@ export class Remarks {
       question.then(end, reject)
     })
   }
+}
+
+/** A new cluster is about to raise its version, so the probe is retried until it has. */
+function parseSettledVersion(response: TransportResponse): number {
+  const { clusterVersion, bootstrapping } = parseCluster(response)
+  if (bootstrapping !== true) return clusterVersion
+  const message = 'the new cluster is still starting; check that all of its initial members are running'
+  throw new FailedAnswer({ kind: 'NO_LEADER', code: 'NO_LEADER', outcome: 'not-applied', retryable: true, message })
 }
 
 const isAborted = (signal: AbortSignal | undefined): boolean => signal?.aborted === true

@@ -49,6 +49,7 @@ export function parseCluster(response: TransportResponse): ClusterStatus {
     comparedIndex: read.maybeCount('comparedIndex'),
     difference: read.maybeText('difference'),
     ...read.change,
+    ...(read.maybeFlag('bootstrapping') === true ? { bootstrapping: true } : {}),
     members: clusterVersion === null ? members.map(withSupport) : members,
   }
 }

@@ -192,7 +192,7 @@ export class ControlPlane {
   }
 
   #describe(): ClusterStatus {
-    return describeCluster({
+    const status = describeCluster({
       ...this.#options,
       members: this.#roster.members,
       membership: this.#membership,
@@ -203,6 +203,7 @@ export class ControlPlane {
       nameOf: (id) => this.#roster.nameOf(id),
       urlOf: (id) => this.#roster.urlOf(id),
     })
+    return this.#upgrade.isBootstrapping ? { ...status, bootstrapping: true } : status
   }
 
   /** A leader of an older release tells nothing of versions: then this node says what it knows. */
