@@ -6,7 +6,7 @@ FROM ${NODE_IMAGE} AS build
 ARG NPM_CONFIG_REGISTRY
 WORKDIR /build
 COPY package.json package-lock.json .npmrc ./
-COPY scripts/prepare.mjs scripts/build-page.mjs scripts/build-program.mjs scripts/build-library.mjs scripts/licences.mjs scripts/
+COPY scripts/prepare.mjs scripts/build-common.mjs scripts/build-page.mjs scripts/build-program.mjs scripts/build-library.mjs scripts/licences.mjs scripts/
 RUN npm ci --no-audit --no-fund --loglevel=error
 COPY tsconfig.json tsconfig.build.json ./
 COPY src src

@@ -1,32 +1,22 @@
-// Bundles the web page to dist/ui: the document, its style sheet, its script, the editor for values, which is large and not needed at
-// first, the icon, and the licences of the packages in them.
+// Bundles the web UI and its libraries into dist/ui. The value editor is a separate file, because it is large and is
+// loaded on demand.
 import { copyFileSync, writeFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
 import { licencesOf } from './licences.mjs'
 
-const root = dirname(dirname(fileURLToPath(import.meta.url)))
-const source = join(root, 'src', 'ui')
-const target = join(root, 'dist', 'ui')
-
 const { metafile } = await build({
-  absWorkingDir: root,
-  entryPoints: {
-    app: join(source, 'app.ts'),
-    editor: join(source, 'parts', 'code-editor.ts'),
-    style: join(source, 'style.css'),
-  },
-  outdir: target,
+  entryPoints: { app: 'src/ui/app.ts', editor: 'src/ui/parts/code-editor.ts', style: 'src/ui/style.css' },
+  outdir: 'dist/ui',
   bundle: true,
   minify: true,
   metafile: true,
   format: 'esm',
   target: 'es2022',
-  // They are in a file of their own.
+  // Licences are collected in licences.txt.
   legalComments: 'none',
   loader: { '.svg': 'dataurl' },
   logLevel: 'warning',
 })
-for (const name of ['index.html', 'icon.svg']) copyFileSync(join(source, name), join(target, name))
-writeFileSync(join(target, 'licences.txt'), licencesOf(root, Object.keys(metafile.inputs)))
+copyFileSync('src/ui/index.html', 'dist/ui/index.html')
+copyFileSync('src/ui/icon.svg', 'dist/ui/icon.svg')
+writeFileSync('dist/ui/licences.txt', licencesOf(Object.keys(metafile.inputs)))

@@ -1,69 +1,73 @@
-// Installs what package-lock.json names and builds dist/, each only when something it depends on has changed.
-// Plain JavaScript and Node's own modules: it runs before anything is installed.
-//   --force      builds regardless
-//   --installed  never installs: npm runs it so after its own install, also where it prepares a package from a git URL
+// Installs the packages in package-lock.json and builds dist/. Each step is skipped if its inputs have not changed.
+// This file uses only JavaScript and built-in modules, because it runs before anything is installed.
+//   --force      builds even if dist/ is up to date
+//   --installed  never installs; for npm's `prepare` hook, which runs after `npm install` and for git dependencies
 import { spawnSync } from 'node:child_process'
 import { chmodSync, existsSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
-const root = dirname(dirname(fileURLToPath(import.meta.url)))
-const at = (...parts) => join(root, ...parts)
-const modified = (path) => (existsSync(path) ? statSync(path).mtimeMs : 0)
-const isAfterInstall = process.argv.includes('--installed')
-const compiler = at('node_modules', 'typescript', 'bin', 'tsc')
+const COMPILER = 'node_modules/typescript/bin/tsc'
+const INSTALL_STAMP = 'node_modules/.package-lock.json'
+const BUILD_STAMP = 'dist/.built'
+const BUILD_INPUTS = [
+  'scripts/build-common.mjs',
+  'scripts/build-library.mjs',
+  'scripts/build-page.mjs',
+  'scripts/build-program.mjs',
+  'scripts/licences.mjs',
+  'package.json',
+  'tsconfig.build.json',
+  'tsconfig.json',
+  INSTALL_STAMP,
+]
 
 const [major, minor] = process.versions.node.split('.').map(Number)
 if (major < 20 || major === 21 || (major === 20 && minor < 19) || (major === 22 && minor < 12))
   fail(`Quorate needs Node.js 20.19 or later, or 22.12 or later; this is ${process.version}.`)
 
-// An image may install the packages in a layer of its own, before it copies the sources.
-if (isAfterInstall && !existsSync(at('src'))) process.exit(0)
-if (isAfterInstall && !existsSync(compiler)) {
+process.chdir(packageRoot(dirname(fileURLToPath(import.meta.url))))
+const isAfterInstall = process.argv.includes('--installed')
+
+// The Dockerfile installs the packages in a separate layer, before it copies the sources.
+if (isAfterInstall && !existsSync('src')) process.exit(0)
+if (isAfterInstall && !existsSync(COMPILER)) {
   process.stderr.write('dist/ is not built: TypeScript is missing, because npm omits the development packages.\n')
   process.exit(0)
 }
 
-const installed = at('node_modules', '.package-lock.json')
-const wanted = Math.max(modified(at('package-lock.json')), modified(at('package.json')))
-if (!isAfterInstall && modified(installed) < wanted) {
+if (!isAfterInstall && modified(INSTALL_STAMP) < newest(['package-lock.json', 'package.json']))
   run('Installing packages', 'npm', ['ci', '--no-audit', '--no-fund', '--loglevel=error'])
+
+const sources = readdirSync('src', { recursive: true }).map((path) => join('src', path))
+if (process.argv.includes('--force') || modified(BUILD_STAMP) < newest([...sources, ...BUILD_INPUTS])) {
+  rmSync('dist', { recursive: true, force: true })
+  run('Building the web UI', process.execPath, ['scripts/build-page.mjs'])
+  run('Building', process.execPath, [COMPILER, '-p', 'tsconfig.build.json'])
+  run('Building the CLI', process.execPath, ['scripts/build-program.mjs'])
+  run('Building the library', process.execPath, ['scripts/build-library.mjs'])
+  chmodSync('dist/cli/quorate.cjs', 0o755)
+  writeFileSync(BUILD_STAMP, '')
 }
 
-const stamp = at('dist', '.built')
-const newest = Math.max(
-  newestFile(at('src')),
-  ...['build-page.mjs', 'build-program.mjs', 'build-library.mjs', 'licences.mjs'].map((name) =>
-    modified(at('scripts', name)),
-  ),
-  modified(at('tsconfig.build.json')),
-  modified(at('tsconfig.json')),
-  modified(installed),
-)
-if (process.argv.includes('--force') || modified(stamp) < newest) {
-  rmSync(at('dist'), { recursive: true, force: true })
-  run('Building the web page', process.execPath, [at('scripts', 'build-page.mjs')])
-  run('Building', process.execPath, [compiler, '-p', at('tsconfig.build.json')])
-  run('Building the program', process.execPath, [at('scripts', 'build-program.mjs')])
-  run('Building the library', process.execPath, [at('scripts', 'build-library.mjs')])
-  const bin = at('dist', 'cli', 'quorate.cjs')
-  if (existsSync(bin)) chmodSync(bin, 0o755)
-  writeFileSync(stamp, '')
+function packageRoot(directory) {
+  const parent = dirname(directory)
+  return existsSync(join(directory, 'package.json')) || parent === directory ? directory : packageRoot(parent)
 }
 
-function newestFile(folder) {
-  return Math.max(
-    ...readdirSync(folder, { recursive: true, withFileTypes: true }).map((entry) =>
-      modified(join(entry.parentPath, entry.name)),
-    ),
-  )
+function modified(path) {
+  return existsSync(path) ? statSync(path).mtimeMs : 0
 }
 
-function run(what, command, args) {
-  process.stderr.write(`${what} ...\n`)
-  const { status, error } = spawnSync(command, args, { cwd: root, stdio: ['ignore', 'inherit', 'inherit'] })
-  if (error) fail(`${what} failed: ${error.message}`)
-  if (status !== 0) fail(`${what} failed (exit code ${status}); see above.`)
+function newest(paths) {
+  return Math.max(...paths.map(modified))
+}
+
+function run(step, command, args) {
+  process.stderr.write(`${step} ...\n`)
+  const { status, error } = spawnSync(command, args, { stdio: ['ignore', 'inherit', 'inherit'] })
+  if (error) fail(`${step} failed: ${error.message}`)
+  if (status !== 0) fail(`${step} failed (exit code ${status}); see above.`)
 }
 
 function fail(message) {

@@ -5,9 +5,7 @@ import { extname, join } from 'node:path'
 import { promisify } from 'node:util'
 import { gzip } from 'node:zlib'
 import type { FindPageFile, PageFile } from './http/operators/web-page.ts'
-import { PACKAGE_FOLDER } from './package-folder.ts'
-
-const FOLDER = join(PACKAGE_FOLDER, 'dist', 'ui')
+import { packageFile } from './package-folder.ts'
 
 const TYPES: Readonly<Record<string, string>> = {
   '.html': 'text/html; charset=utf-8',
@@ -21,7 +19,7 @@ const compress = promisify(gzip)
 const sha256 = (content: string | Uint8Array): Buffer => createHash('sha256').update(content).digest()
 
 /** If the web UI has not been built, no file is found. */
-export function pageFiles(folder: string = FOLDER): FindPageFile {
+export function pageFiles(folder: string = packageFile('dist/ui')): FindPageFile {
   let opening: Promise<ReadonlySet<string>> | undefined
   const files = new Map<string, Promise<PageFile>>()
   const find = async (name: string): Promise<PageFile | undefined> => {

@@ -22,6 +22,7 @@ import type { Boot } from './raft/index.ts'
 import { RequestReports } from './observability/slow-requests.ts'
 import { adviceOn, fileShares, openFilesLimit } from './open-files.ts'
 import { foundingConfiguration, openDirectory } from './open-directory.ts'
+import { loadModule } from './package-folder.ts'
 import { AuditFile } from './observability/audit-file.ts'
 import { openAmnesiaNote } from './storage/amnesia-note.ts'
 import type { DataDirectory } from './storage/data-directory.ts'
@@ -131,7 +132,7 @@ async function start(
   closers.push(() => node.close())
 
   const archivist = await archivistOf(config, node, logger)
-  const http = hasHttp ? await import('./http-port.ts') : undefined
+  const http = hasHttp ? await loadModule(import('./http-port.ts')) : undefined
   const app = http?.appOf(config, node, logger, { archivist, certificates, reports, clock: systemClock })
   closers.push(async () => app?.server.close())
   await node.start()

@@ -1,8 +1,11 @@
 // The version from package.json, as shown in responses, handshakes and `--version`.
 import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
-import { PACKAGE_FOLDER } from './package-folder.ts'
+import { packageFile } from './package-folder.ts'
 
-const { version } = JSON.parse(readFileSync(join(PACKAGE_FOLDER, 'package.json'), 'utf8')) as { version: string }
+/** Defined by the build, so that the number is also correct inside an application's bundle. */
+declare const QUORATE_BUILD_VERSION: string | undefined
 
-export const VERSION: string = version
+export const VERSION: string =
+  typeof QUORATE_BUILD_VERSION === 'string'
+    ? QUORATE_BUILD_VERSION
+    : (JSON.parse(readFileSync(packageFile('package.json'), 'utf8')) as { version: string }).version

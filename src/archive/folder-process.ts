@@ -2,19 +2,15 @@
 // exit while they are blocked. The node can kill the child instead.
 import { fork } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
-import { join } from 'node:path'
 import { deferred } from '../lib/deferred.ts'
 import type { Deferred } from '../lib/deferred.ts'
-import { PACKAGE_FOLDER } from '../package-folder.ts'
+import { IS_SOURCE, packageFile } from '../package-folder.ts'
 import type { Answer, Call } from './folder-program.ts'
 import { ArchiveError } from './place.ts'
 import type { ArchivePlace } from './place.ts'
 
-/** The child's entry point. The build emits it as a separate file, outside the CLI bundle. */
-const PROGRAM = join(
-  PACKAGE_FOLDER,
-  import.meta.url.endsWith('.ts') ? 'src/archive/folder-program.ts' : 'dist/archive/folder-program.js',
-)
+/** The script of the child process, relative to the package. */
+const PROGRAM = IS_SOURCE ? 'src/archive/folder-program.ts' : 'dist/bundle/backup-process.js'
 const TIMEOUT_MS = 60_000
 /** The child exits after this much idle time, because a node without the backup duty does not need it. */
 const IDLE_MS = 60_000
@@ -36,6 +32,7 @@ export interface ProcessOptions {
 
 export class FolderProcess implements ArchivePlace {
   readonly name: string
+  readonly #program = packageFile(PROGRAM)
   readonly #options: ProcessOptions
   readonly #waiting = new Map<number, Waiting>()
   #child: ChildProcess | undefined
@@ -90,7 +87,9 @@ export class FolderProcess implements ArchivePlace {
   }
 
   #start(): ChildProcess {
-    const child = fork(PROGRAM, [this.name, this.#options.writer], {
+    const child = fork(this.#program, [this.name, this.#options.writer], {
+      // Flags of an application that embeds the node, such as --input-type, can prevent the child from starting.
+      execArgv: IS_SOURCE ? process.execArgv : [],
       serialization: 'advanced',
       stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
     })

@@ -6,13 +6,13 @@ import type { Logger as PinoLogger } from 'pino'
 import { ConfigError } from '../config/index.ts'
 import type { GivenConfig, LoadedConfig, NodeConfig } from '../config/index.ts'
 import type { Logger } from '../node/ports.ts'
-import { startNode as startFrom } from '../start-node.ts'
+import { createLogger } from '../observability/logger.ts'
+import { loadModule } from '../package-folder.ts'
 import type { RunningNode } from '../running-node.ts'
 import { embeddedConfig } from './embed-options.ts'
 import type { EmbedOptions } from './embed-options.ts'
 import { EmbeddedNode } from './embedded-node.ts'
 import type { NodeKeeper } from './embedded-node.ts'
-import { Keeper } from './keeper.ts'
 import { ThreadKeeper } from './thread-keeper.ts'
 
 /** Starts a node in this process, without ports that are not named: `await startNode({ dataDir: 'data' })`. */
@@ -23,7 +23,8 @@ export async function startNode(
   given: EmbedOptions | GivenConfig,
   logger?: PinoLogger,
 ): Promise<EmbeddedNode | RunningNode> {
-  if (logger !== undefined) return startFrom(given as GivenConfig, logger)
+  if (logger !== undefined)
+    return (await loadModule(import('../start-node.ts'))).startNode(given as GivenConfig, logger)
   if (given !== null && typeof given === 'object' && 'peerListen' in given)
     throw new ConfigError(['startNode needs a logger beside a configuration; createLogger makes one'])
   return hold(given)
@@ -79,18 +80,18 @@ async function hold(options: EmbedOptions): Promise<EmbeddedNode> {
 }
 
 async function open(options: EmbedOptions, { config, warnings }: LoadedConfig): Promise<NodeKeeper> {
-  const logger = (options.logger ?? (await defaultLogger(config))) as PinoLogger
+  const logger = (options.logger ?? defaultLogger(config)) as PinoLogger
   for (const warning of warnings) logger.warn({}, warning)
   if (options.thread === 'worker') return ThreadKeeper.start(options, logger)
   const hasPeers = options.cluster !== undefined || options.join !== undefined
   const hasHttp = typeof options.listen === 'string' || options.settings?.['listen'] !== undefined
+  const { Keeper } = await loadModule(import('./keeper.ts'))
   const keeper = new Keeper(config, logger, { hasHttp, hasPeers })
   await keeper.start()
   return keeper
 }
 
-async function defaultLogger({ name, logLevel, logFormat }: NodeConfig): Promise<Logger> {
-  const { createLogger } = await import('../observability/logger.ts')
+function defaultLogger({ name, logLevel, logFormat }: NodeConfig): Logger {
   const pretty = logFormat === 'pretty' || (logFormat === 'auto' && stderr.isTTY)
   return createLogger({ level: logLevel, pretty, color: stderr.isTTY, node: name }).log
 }

@@ -1,17 +1,17 @@
 // Keeps a node running in a thread of its own: a program that is busy for seconds does not delay it. Clients reach it through a loopback port.
-import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
 import { Worker } from 'node:worker_threads'
 import { formatAddress, isWildcard } from '../config/addresses.ts'
 import { ConfigError } from '../config/index.ts'
 import { present } from '../lib/assert.ts'
 import { deferred } from '../lib/deferred.ts'
 import type { Logger } from '../node/ports.ts'
-import { PACKAGE_FOLDER } from '../package-folder.ts'
+import { packageFile } from '../package-folder.ts'
 import type { ListeningAddress } from '../running-node.ts'
 import type { EmbedOptions } from './embed-options.ts'
 
 /** What the thread runs: node-thread.ts, as scripts/build-library.mjs bundles it. */
-const PROGRAM = join(PACKAGE_FOLDER, 'dist', 'bundle', 'node-thread.js')
+const PROGRAM = 'dist/bundle/worker.js'
 const ANY_PORT = '127.0.0.1:0'
 
 /** An error in a form that can leave a thread. */
@@ -43,7 +43,13 @@ export class ThreadKeeper {
   private constructor(options: EmbedOptions) {
     const { logger: _logger, reuse: _reuse, thread: _thread, ...rest } = options
     this.#isListening = typeof options.listen === 'string' || options.settings?.['listen'] !== undefined
-    this.#worker = new Worker(PROGRAM, { workerData: { ...rest, listen: options.listen || ANY_PORT } })
+    // The application's flags must not affect the worker. `execArgv` drops those of the command line. Of those in
+    // NODE_OPTIONS, --input-type would reject a file as the entry point, so the file is imported from a string.
+    this.#worker = new Worker(`import(${JSON.stringify(pathToFileURL(packageFile(PROGRAM)).href)})`, {
+      eval: true,
+      execArgv: [],
+      workerData: { ...rest, listen: options.listen || ANY_PORT },
+    })
     this.#ended = new Promise((resolve) => this.#worker.once('exit', () => resolve()))
   }
 

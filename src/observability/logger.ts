@@ -1,8 +1,7 @@
 // Creates the logger, which writes JSON or human-readable lines to stderr; stdout is reserved for data. Secrets are
 // redacted, and control characters are escaped so that keys and names cannot forge log lines.
-import { pino } from 'pino'
 import type { DestinationStream, Logger, LoggerOptions } from 'pino'
-import { prettyFactory } from 'pino-pretty'
+import { requireDependency } from '../package-folder.ts'
 import { LineQueue } from './line-queue.ts'
 import { standardError } from './outlet.ts'
 
@@ -43,6 +42,8 @@ const REDACTED = [
 ]
 
 export function createLogger(settings: LoggerSettings): NodeLog {
+  // A static import would crash at load time in an application's ES module bundle, without naming the remedy.
+  const { pino } = requireDependency('pino') as typeof import('pino')
   const options: LoggerOptions = {
     level: settings.level,
     base: settings.node === undefined ? { pid: process.pid } : { pid: process.pid, node: settings.node },
@@ -72,6 +73,7 @@ function sharedQueue(): LineQueue {
 }
 
 function readable(destination: DestinationStream, colorize = false): DestinationStream {
+  const { prettyFactory } = requireDependency('pino-pretty') as typeof import('pino-pretty')
   const format = prettyFactory({
     colorize,
     translateTime: 'SYS:HH:MM:ss.l',

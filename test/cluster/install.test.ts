@@ -68,7 +68,7 @@ test('the installed program names the lines of its sources in stack traces, and 
   )
   expect(stderr).toMatch(/TypeError: .*\n    at .*\n    at main \(src\/cli\/main\.ts:\d+:\d+\)/)
   const licences = await readFile(installed('dist', 'cli', 'licences.txt'), 'utf8')
-  for (const name of ['fastify', 'commander', 'undici']) expect(licences).toMatch(new RegExp(`^${name} \\d`, 'm'))
+  expect(licences).toMatch(/^undici \d/m)
 })
 
 test('the example of a node in a program runs', async () => {

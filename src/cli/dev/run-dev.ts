@@ -1,7 +1,6 @@
 // Runs `quorate dev`: a local cluster with one process per node, as in production.
-import { join } from 'node:path'
 import pc from 'picocolors'
-import { PACKAGE_FOLDER } from '../../package-folder.ts'
+import { IS_SOURCE, packageFile } from '../../package-folder.ts'
 import { watchReader } from '../shared/reader-watch.ts'
 import { SAME_SIGNAL_MS } from '../shared/signals.ts'
 import { prepareCertificates } from './dev-certificates.ts'
@@ -119,7 +118,7 @@ async function announce(cluster: DevCluster, caFile: string | undefined): Promis
 
 /** The path of the executable, either compiled or as source. */
 function ownScript(): string {
-  return join(PACKAGE_FOLDER, import.meta.filename.endsWith('.ts') ? 'src/cli/quorate.cts' : 'dist/cli/quorate.cjs')
+  return packageFile(IS_SOURCE ? 'src/cli/quorate.cts' : 'dist/cli/quorate.cjs')
 }
 
 /**

@@ -124,7 +124,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
     ],
   },
   observability: {
-    inside: ['lib', 'node/ports.ts'],
+    inside: ['lib', 'node/ports.ts', 'package-folder.ts'],
     types: ['node/figures.ts', 'http/answers/request-meter.ts'],
     outside: ['pino', 'pino-pretty', 'prom-client', 'node:diagnostics_channel', 'node:fs', 'node:stream'],
   },
