@@ -1,27 +1,30 @@
-// What a program says to run a node in its own process, and the configuration that follows.
+// The options of an embedded node, and their translation into a node configuration.
 import { ConfigError, loadConfig } from '../config/index.ts'
 import type { LoadedConfig } from '../config/index.ts'
 import { SETTING_NAMES } from '../config/settings.ts'
 import type { Logger } from '../node/ports.ts'
 
 export interface EmbedOptions {
-  /** The folder with the data of this node. It is created if it is missing. */
+  /** The data directory. It is created if it does not exist. */
   readonly dataDir: string
   /** The name of this node in its cluster. Default: n1. Required with `cluster` or `join`. */
   readonly name?: string
-  /** The founding members, this one included: their names, and the host:port where they reach each other. Without it the node is alone. */
+  /**
+   * The initial members, including this node: each name with its peer address (host:port). Without `cluster` and
+   * `join`, the node forms a single-node cluster.
+   */
   readonly cluster?: Readonly<Record<string, string>>
-  /** host:port of members of a running cluster that this node joins. */
+  /** Peer addresses (host:port) of members of a running cluster that this node joins. */
   readonly join?: readonly string[]
-  /** host:port for clients in other processes, and for the web page. Default: no port. */
+  /** The address (host:port) for clients in other processes and for the web UI. By default, no HTTP port is opened. */
   readonly listen?: string | false
-  /** Gets the log lines, all of them. Default: warnings and errors go to stderr. */
+  /** Receives the log records of all levels. By default, warnings and errors go to stderr. */
   readonly logger?: Logger
-  /** If this process already runs a node on `dataDir`, use that one. For hosts that load a module again. */
+  /** Shares the node that this process already runs on `dataDir`, if any. For frameworks that reload modules. */
   readonly reuse?: boolean
-  /** `worker`: in a thread of its own, which a busy program does not delay. Default: main. */
+  /** `worker` runs the node in a worker thread, so that a blocked event loop does not delay it. Default: main. */
   readonly thread?: 'main' | 'worker'
-  /** Any other setting of `quorate serve`, by the name of its flag. */
+  /** Any other setting of `quorate serve`, keyed by its flag name. */
   readonly settings?: Readonly<Record<string, string>>
 }
 
@@ -37,10 +40,10 @@ const OPTIONS: ReadonlySet<string> = new Set([
   'settings',
 ] satisfies (keyof EmbedOptions)[])
 
-/** The address of a node that nobody else calls. It is noted in its directory, and no port is opened. */
+/** The peer address of a standalone node. It is recorded in the data directory, but no port is opened. */
 const ALONE = '127.0.0.1:7701'
 
-/** Throws a {@link ConfigError} with all problems. */
+/** Throws a {@link ConfigError} that lists all problems. */
 export function embeddedConfig(options: EmbedOptions): LoadedConfig {
   const { dataDir, name = 'n1', cluster, join, listen, settings = {} } = options
   const problems = problemsOf(options)

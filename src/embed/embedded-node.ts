@@ -1,18 +1,18 @@
-// A node in the process of a program, as one part of the program holds it.
+// The handle that `startNode` returns for an embedded node. With the option `reuse`, several handles share one node.
 import { Client } from '../client/client.ts'
 import type { ClientPorts } from '../client/open-core.ts'
 import type { ClientOptions } from '../client/values/options.ts'
 import type { Transport } from '../client/network/transport.ts'
 import type { ListeningAddress } from '../running-node.ts'
 
-/** The node behind it. */
+/** Owns the running node, in this thread or in a worker thread. */
 export interface NodeKeeper extends Pick<EmbeddedNode, 'httpAddress' | 'failed'> {
-  /** A way to the node for one client. Without a transport, it is a socket. */
+  /** Returns the endpoint and transport for a new client. Without a transport, the client uses TCP. */
   way(): { readonly endpoint: string; readonly transport?: Transport }
   close(): Promise<void>
 }
 
-/** Calls `first`, and then closes the node if nobody else holds it. */
+/** Runs `cleanup`, then closes the node if this was its last handle. */
 export type Leave = (first: () => Promise<void>) => Promise<void>
 
 export class EmbeddedNode implements AsyncDisposable {
@@ -27,17 +27,17 @@ export class EmbeddedNode implements AsyncDisposable {
     this.#leave = leave
   }
 
-  /** Where clients in other processes find the node. Undefined without the option `listen`. */
+  /** The address for clients in other processes. Undefined without the option `listen`. */
   get httpAddress(): ListeningAddress | undefined {
     return this.#keeper.httpAddress
   }
 
-  /** Resolves with the reason when the node has stopped for good, for example because its disk has failed. */
+  /** Resolves with the cause when the node has stopped permanently, for example after a disk failure. */
   get failed(): Promise<Error> {
     return this.#keeper.failed
   }
 
-  /** A client that calls this node, without sockets unless it has a thread of its own. */
+  /** Creates a client of this node. It uses no sockets, unless the node runs in a worker thread. */
   client(options: Omit<ClientOptions, 'endpoints'> = {}): Client {
     const { endpoint: endpoints, ...parts } = this.#keeper.way()
     const client = new OwnClient({ followAdvertised: false, ...options, endpoints }, parts, this.#clients)
@@ -45,7 +45,7 @@ export class EmbeddedNode implements AsyncDisposable {
     return client
   }
 
-  /** Closes the clients that were made here. Then the node hands leadership over, makes its state durable, and ends. */
+  /** Closes the clients created by `client()`. The node then transfers leadership, flushes its state and stops. */
   close(): Promise<void> {
     return (this.#closing ??= this.#close())
   }
@@ -61,7 +61,7 @@ export class EmbeddedNode implements AsyncDisposable {
   }
 }
 
-/** A client that its node forgets once it is closed. */
+/** A client that removes itself from the set of open clients when it is closed. */
 class OwnClient extends Client {
   readonly #open: Set<Client>
 

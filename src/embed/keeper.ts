@@ -1,4 +1,5 @@
-// Keeps a node running in the process of a program: starts it again where `quorate serve` would, and lets clients call it without sockets.
+// Runs an embedded node in the current thread. Restarts it whenever `quorate serve` would, and connects clients to it
+// without sockets.
 import type { NodeConfig } from '../config/index.ts'
 import { deferred } from '../lib/deferred.ts'
 import type { Deferred } from '../lib/deferred.ts'
@@ -38,12 +39,12 @@ export class Keeper {
     return this.#started?.httpAddress
   }
 
-  /** Resolves with the reason when the node has stopped for good. */
+  /** Resolves with the cause when the node has stopped permanently. */
   get failed(): Promise<Error> {
     return this.#failed.promise
   }
 
-  /** A way to the node for one client, without sockets. */
+  /** Returns an in-memory connection for a new client. */
   way(): { readonly endpoint: string; readonly transport: MemoryHttp } {
     const transport = new MemoryHttp({ edgeAt: () => this.#edge, carry: (_, arrive) => systemClock.soon(arrive) })
     return { endpoint: `http://${this.#config.name}.in-this-process`, transport }
@@ -61,7 +62,7 @@ export class Keeper {
     this.#edge = undefined
   }
 
-  /** Its place in the cluster, or its state, can have changed so much that it has to begin anew. */
+  /** Restarts the node if it stopped with START_AGAIN, because it must rejoin the cluster or replace its state. */
   #stopped(started: StartedNode, error: Error): void {
     this.#edge?.kill()
     this.#edge = undefined

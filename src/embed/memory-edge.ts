@@ -1,5 +1,5 @@
-// The HTTP interface of a node for requests of its own process: the same routes, without a server. Requests and answers are objects in memory
-// with the parts of Node's objects that the routes use.
+// Serves the HTTP API to clients in the same process, using the regular route handlers without a socket. Requests and
+// responses are in-memory objects that implement only the parts of Node's objects that the handlers use.
 import { EventEmitter } from 'node:events'
 import { QuorateError } from '../api/errors.ts'
 import type { RoutePath } from '../api/routes.ts'
@@ -21,19 +21,19 @@ import type { QuorateNode } from '../node/quorate-node.ts'
 type Request = Parameters<Handler>[0]
 type Reply = Parameters<Handler>[1]
 
-/** Where an answer goes. */
+/** Receives a response. */
 export interface AnswerSink {
   onHead(status: number, headers: Readonly<Record<string, string>>): void
-  /** Says whether there is room for more. If not, `resume` is called once there is. */
+  /** Returns false to apply backpressure. The receiver then calls `resume` when it can accept more. */
   onChunk(bytes: Uint8Array): boolean
   onEnd(): void
-  /** The connection has ended before the answer. */
+  /** The connection closed before the response was complete. */
   onBreak(): void
 }
 
 export interface ServedRequest {
   resume(): void
-  /** The client is gone. */
+  /** Reports that the client has disconnected. */
   hangUp(): void
 }
 
@@ -41,11 +41,11 @@ export interface MemoryEdgeOptions extends Pick<AppOptions, 'versions' | 'backup
   readonly node: QuorateNode
   readonly logger: Logger
   readonly after?: HttpContext['after']
-  /** The time of day. Milliseconds since 1970. */
+  /** Wall-clock time, in milliseconds since the Unix epoch. */
   readonly wallMs?: () => number
 }
 
-/** One for each life of a node. */
+/** Each start of a node creates a new instance. */
 export class MemoryEdge {
   readonly #edge: Edge
   readonly #handlers: Handlers
@@ -54,7 +54,7 @@ export class MemoryEdge {
 
   constructor(options: MemoryEdgeOptions) {
     const { node, logger, after = systemAfter, wallMs = Date.now } = options
-    // The edge calls the methods that this logger has.
+    // The responder calls only the methods that `Logger` has.
     const log = logger as AppOptions['log']
     this.#edge = new Edge({
       node,
@@ -67,13 +67,13 @@ export class MemoryEdge {
     this.#handlers = handlersOf(context, options, new RequestMeter())
   }
 
-  /** Refuses new requests, and ends streams with their position. */
+  /** Rejects new requests and closes streams, telling each client where to resume. */
   drain(): void {
     this.#edge.drain()
     this.#streams.drain()
   }
 
-  /** Breaks all connections, as when the process is killed. */
+  /** Drops all connections, as if the process had been killed. */
   kill(): void {
     for (const connection of this.#open) connection.breakOff()
   }
@@ -107,11 +107,11 @@ export class MemoryEdge {
   }
 }
 
-/** A response on a connection of its own. It is written at once, as far as its sink has room. */
+/** A response with a dedicated connection. Writes go directly to the sink. */
 class MemoryConnection extends EventEmitter {
   headersSent = false
   destroyed = false
-  /** Closes when the client is gone. */
+  /** Emits `close` when the client disconnects. */
   readonly socket = Object.assign(new EventEmitter(), { destroyed: false })
   readonly #sink: AnswerSink
   readonly #leave: () => void
@@ -143,7 +143,7 @@ class MemoryConnection extends EventEmitter {
     this.#leave()
   }
 
-  /** The node breaks the answer off. */
+  /** Aborts the response from the server side. */
   destroy(): void {
     this.breakOff()
   }

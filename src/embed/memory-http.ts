@@ -1,4 +1,4 @@
-// The transport of clients in the process of their node: requests go to its routes without sockets.
+// The client transport for a node in the same process. It passes requests to a `MemoryServer` without sockets.
 import { TransportError } from '../client/network/transport.ts'
 import type {
   Transport,
@@ -9,17 +9,17 @@ import type {
 } from '../client/network/transport.ts'
 import type { AnswerSink, MemoryEdge, ServedRequest } from './memory-edge.ts'
 
-/** What is between clients and nodes. */
+/** The in-memory network between clients and nodes. */
 export interface Wire {
-  /** Undefined: nobody listens there. */
+  /** Returns undefined if no server is listening at the endpoint. */
   edgeAt(endpoint: string): MemoryEdge | undefined
-  /** Carries a request or a part of an answer: calls back later. */
+  /** Schedules the delivery of a request or of part of a response. Calls `arrive` asynchronously. */
   carry(endpoint: string, arrive: () => void): void
-  /** Whether the answer to this request, which succeeded, is lost. */
+  /** Returns true to drop the response to this successful request. */
   losesAnswer?(request: TransportRequest): boolean
 }
 
-/** Bytes of a stream that wait for their reader before its node pauses. */
+/** The node pauses a stream when this many bytes are unread. */
 const WAITING_BYTES_MAX = 1024 * 1024
 
 export class MemoryHttp implements Transport {
@@ -73,12 +73,12 @@ export class MemoryHttp implements Transport {
     })
   }
 
-  /** All connections break. */
+  /** Aborts all requests in progress. */
   breakAll(): void {
     for (const exchange of this.#exchanges) exchange.abort()
   }
 
-  /** What is under way never ends, as in a process that has died. */
+  /** Leaves all requests in progress pending forever, as if the client's process had died. */
   forgetAll(): void {
     for (const exchange of this.#exchanges) exchange.end()
   }
@@ -102,12 +102,12 @@ interface ExchangeEnd {
   leave(): void
 }
 
-/** A request and its answer. */
+/** One request and its response. */
 class Exchange {
   readonly #wire: Wire
   readonly #request: TransportRequest
   readonly #end: ExchangeEnd
-  /** What is on its way, in order: a slow line that becomes fast must not let later parts overtake. */
+  /** Pending deliveries in FIFO order, so that later parts cannot overtake earlier ones when the delay decreases. */
   readonly #carried: (() => void)[] = []
   #served: ServedRequest | undefined
   #isOver = false
@@ -129,7 +129,7 @@ class Exchange {
     })
   }
 
-  /** Lets something arrive at the other side, unless the exchange is over by then. */
+  /** Schedules a delivery, which is discarded if the exchange finishes first. */
   carry(arrive: () => void): void {
     this.#carried.push(arrive)
     this.#wire.carry(this.#request.endpoint, () => {
@@ -142,7 +142,7 @@ class Exchange {
     this.#served?.resume()
   }
 
-  /** Says whether this was the end. */
+  /** Marks the exchange as finished. Returns false if it already was. */
   end(): boolean {
     if (this.#isOver) return false
     this.#isOver = true
@@ -159,7 +159,7 @@ class Exchange {
     this.carry(() => this.fail('broken', 'the connection broke before the answer was complete'))
   }
 
-  /** The client gives up. */
+  /** Aborts the exchange from the client side. */
   abort(): void {
     if (this.#isOver) return
     this.fail(this.#served === undefined ? 'not-sent' : 'broken', 'the request was cancelled')
@@ -167,11 +167,11 @@ class Exchange {
   }
 }
 
-/** The body of a stream, at the pace of its reader. */
+/** The body of a streaming response, with backpressure. */
 class StreamBody implements AsyncIterable<Uint8Array> {
   readonly #onRoom: () => void
   readonly #chunks: Uint8Array[] = []
-  /** Sent by the node and not yet read. */
+  /** Bytes that the node has sent and the client has not read. */
   #waitingBytes = 0
   #isPaused = false
   #outcome: { readonly error: TransportError | undefined } | undefined
@@ -181,7 +181,7 @@ class StreamBody implements AsyncIterable<Uint8Array> {
     this.#onRoom = onRoom
   }
 
-  /** Says whether there is room for more. */
+  /** Counts bytes that the node has sent. Returns false if the node must pause. */
   sent({ length }: Uint8Array): boolean {
     this.#waitingBytes += length
     this.#isPaused = this.#waitingBytes >= WAITING_BYTES_MAX

@@ -1,4 +1,5 @@
-// The program of a thread that runs a node. It tells the thread that started it what happens; any message from there ends it.
+// The entry point of a worker thread that runs a node. It posts events to the parent thread, and closes the node on any
+// message from the parent.
 import { parentPort, workerData } from 'node:worker_threads'
 import { ConfigError } from '../config/index.ts'
 import { present } from '../lib/assert.ts'
@@ -16,7 +17,7 @@ const toldError = (error: unknown): ToldError => ({
   problems: error instanceof ConfigError ? error.problems : undefined,
 })
 
-/** Errors and functions cannot leave the thread as they are. */
+/** Converts log fields to plain data for `postMessage`: errors become strings, and functions are dropped. */
 const plain = (fields: object): Record<string, unknown> =>
   JSON.parse(
     JSON.stringify(fields, (_, value: unknown) => (value instanceof Error ? (value.stack ?? String(value)) : value)),

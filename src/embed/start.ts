@@ -1,4 +1,4 @@
-// `startNode` of the package: a node in the process of a program, by a few options or by a whole configuration.
+// The public `startNode`: runs a node in the application's process, from either a few options or a full configuration.
 import { existsSync, realpathSync } from 'node:fs'
 import { basename, dirname, join, resolve } from 'node:path'
 import { stderr } from 'node:process'
@@ -15,9 +15,9 @@ import { EmbeddedNode } from './embedded-node.ts'
 import type { NodeKeeper } from './embedded-node.ts'
 import { ThreadKeeper } from './thread-keeper.ts'
 
-/** Starts a node in this process, without ports that are not named: `await startNode({ dataDir: 'data' })`. */
+/** Starts a node in this process: `await startNode({ dataDir: 'data' })`. Opens only the ports named in the options. */
 export function startNode(options: EmbedOptions): Promise<EmbeddedNode>
-/** Starts a node with the configuration of `loadConfig`. */
+/** Starts a node with a configuration from `loadConfig`. */
 export function startNode(config: GivenConfig, logger: PinoLogger): Promise<RunningNode>
 export async function startNode(
   given: EmbedOptions | GivenConfig,
@@ -30,14 +30,14 @@ export async function startNode(
   return hold(given)
 }
 
-/** A node of this process, and how many parts of the program use it. */
+/** A node in this process, with its reference count. */
 interface Shared {
   readonly keeper: Promise<NodeKeeper>
   holders: number
   closing: Promise<void> | undefined
 }
 
-/** By the real path of the directory. Outlives the modules of hosts that load them again. */
+/** Nodes by the real path of their data directory. The map is global, so that it survives module reloads. */
 const KEY = Symbol.for('quorate.nodes')
 const known = globalThis as { [KEY]?: Map<string, Shared> }
 
@@ -47,7 +47,7 @@ async function hold(options: EmbedOptions): Promise<EmbeddedNode> {
   const path = realPath(loaded.config.dataDir)
   const running = nodes.get(path)
   if (running?.closing !== undefined) {
-    // Who closes it gets the error.
+    // A failure to close is reported to the caller of `close`.
     await running.closing.catch(() => {})
     return hold(options)
   }
@@ -73,7 +73,7 @@ async function hold(options: EmbedOptions): Promise<EmbeddedNode> {
   try {
     return new EmbeddedNode(await shared.keeper, leave)
   } catch (error) {
-    // Nothing runs that could be closed: that fails with the same error.
+    // The node never started, so closing it rejects with the error that is thrown below.
     await leave(async () => {}).catch(() => {})
     throw error
   }
@@ -96,7 +96,7 @@ function defaultLogger({ name, logLevel, logFormat }: NodeConfig): Logger {
   return createLogger({ level: logLevel, pretty, color: stderr.isTTY, node: name }).log
 }
 
-/** Also of a folder that does not exist yet: two names for it must not give two nodes. */
+/** Resolves symbolic links even if the directory does not exist yet, so that two paths to it cannot start two nodes. */
 function realPath(path: string): string {
   const whole = resolve(path)
   if (existsSync(whole)) return realpathSync(whole)

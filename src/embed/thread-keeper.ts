@@ -1,4 +1,5 @@
-// Keeps a node running in a thread of its own: a program that is busy for seconds does not delay it. Clients reach it through a loopback port.
+// Runs an embedded node in a worker thread, so that a blocked main thread does not delay it. Clients connect through a
+// loopback port.
 import { pathToFileURL } from 'node:url'
 import { Worker } from 'node:worker_threads'
 import { formatAddress, isWildcard } from '../config/addresses.ts'
@@ -10,15 +11,15 @@ import { packageFile } from '../package-folder.ts'
 import type { ListeningAddress } from '../running-node.ts'
 import type { EmbedOptions } from './embed-options.ts'
 
-/** What the thread runs: node-thread.ts, as scripts/build-library.mjs bundles it. */
+/** The worker's bundled entry point, relative to the package. */
 const PROGRAM = 'dist/bundle/worker.js'
 const ANY_PORT = '127.0.0.1:0'
 
-/** An error in a form that can leave a thread. */
+/** An error as plain data, for `postMessage`. */
 export interface ToldError {
   readonly message: string
   readonly code: string | undefined
-  /** Of a ConfigError. */
+  /** Set for a ConfigError. */
   readonly problems: readonly string[] | undefined
 }
 

@@ -1,4 +1,4 @@
-// The clients of a test cluster: what is between them and the nodes.
+// The simulated network between the clients and the nodes of a test cluster.
 import { decodeBatchRequest } from '../api/batch-codec.ts'
 import { memoryClusters } from '../client/network/memory-endpoints.ts'
 import type { MemoryPorts } from '../client/network/memory-endpoints.ts'
@@ -7,11 +7,11 @@ import type { MemoryEdge } from '../embed/memory-edge.ts'
 import { MemoryHttp } from '../embed/memory-http.ts'
 import type { KitClock } from './kit-clock.ts'
 
-/** A node as its clients reach it. */
+/** The link from clients to one node. */
 export interface Line {
-  /** Undefined while it does not run or is cut off. */
+  /** Undefined while the node is down or isolated. */
   readonly edge: MemoryEdge | undefined
-  /** Milliseconds in each direction. */
+  /** One-way delay in milliseconds. */
   readonly delayMs: number
 }
 
@@ -21,14 +21,14 @@ interface Access {
 }
 
 export class ClientLines {
-  /** The host name that all nodes share, behind the name of each. */
+  /** The domain of this cluster. A node's host name is its name followed by this domain. */
   readonly #host: string
   readonly #clock: KitClock
   readonly #lineOf: (node: string) => Line | undefined
   readonly #transports = new Set<MemoryHttp>()
   readonly #accesses = new WeakMap<object, Access>()
   #cut: Access[] = []
-  /** Answers that are going to be lost. */
+  /** Number of upcoming write responses to drop. */
   #losses = 0
 
   constructor(host: string, clock: KitClock, lineOf: (node: string) => Line | undefined) {
@@ -58,7 +58,7 @@ export class ClientLines {
     return { transport, clock: clientClock(this.#clock) }
   }
 
-  /** The client reaches no node any more. */
+  /** Partitions a client from all nodes. */
   isolate(client: object): void {
     const access = this.#accesses.get(client)
     if (access === undefined) throw new TypeError('this client belongs to another cluster')
@@ -76,7 +76,7 @@ export class ClientLines {
     this.#losses++
   }
 
-  /** What clients wait for never comes, as when their process has died. New clients are refused. */
+  /** Leaves calls in progress pending forever, as if the clients' process had died. New clients are rejected. */
   close(): void {
     memoryClusters().delete(this.#host)
     for (const transport of this.#transports) transport.forgetAll()
@@ -85,7 +85,7 @@ export class ClientLines {
 
 const nodeAt = (endpoint: string): string => new URL(endpoint).hostname.split('.', 1)[0]!
 
-/** Only calls that somebody waits for keep the process alive. */
+/** Only the timers of calls in progress keep the process alive. */
 const clientClock = (clock: KitClock): ClientClock => ({
   now: clock.now,
   after: (delayMs, callback) => clock.after(delayMs, callback, { isAwaited: true }),
@@ -95,7 +95,7 @@ const clientClock = (clock: KitClock): ClientClock => ({
 
 const KEY_WRITES: ReadonlySet<string> = new Set(['put', 'delete', 'delete-range', 'add', 'append', 'txn'])
 
-/** Not the opening of a session, nor a keep-alive: no test means these by "the next write". */
+/** True for writes to keys. Session and keep-alive requests do not count as the "next write" of a test. */
 function writesKeys({ path, method, body }: TransportRequest): boolean {
   if (!path.startsWith('/v1/batch')) return method !== 'GET' && /^\/v1\/(?:kv|txn)/.test(path)
   return decodeBatchRequest(Buffer.from(body ?? [])).some(({ op }) => KEY_WRITES.has(op))

@@ -1,21 +1,21 @@
-// What tests may ask of a test cluster, with the checks of what they give.
+// The options and argument types of a test cluster, and their validation.
 import type { Logger } from '../node/ports.ts'
 
 export interface TestClusterOptions {
   /** Number of nodes, 1 to 7. Default: 3. */
   readonly nodes?: number
-  /** The same seed elects the same leaders. Random by default. */
+  /** Makes elections reproducible: the same seed elects the same leaders. Random by default. */
   readonly seed?: string | number
-  /** Moves the fake timers of a test runner whose timers `advance` does not find. For node:test: `(ms) => t.mock.timers.tick(ms)`. */
+  /** Advances fake timers that `advance` cannot detect. For node:test, use `(ms) => t.mock.timers.tick(ms)`. */
   readonly tick?: (ms: number) => unknown
-  /** Gets the log lines of all nodes. Default: nobody. */
+  /** Receives the log records of all nodes. By default, they are discarded. */
   readonly logger?: Logger
 }
 
-/** Milliseconds, or a number with its unit. */
+/** Milliseconds, or a number with a unit, such as '30s'. */
 export type Duration = number | `${number}${'ms' | 's' | 'm' | 'h' | 'd'}`
 
-/** A node: by its name, or any that leads or follows now. */
+/** Selects a node by name or by its current role. */
 export type Who = 'leader' | 'follower' | `n${number}`
 
 const NODES_MAX = 7

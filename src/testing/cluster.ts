@@ -1,5 +1,5 @@
-// A cluster for the tests of programs that use Quorate: nodes of the product's own code in memory, without ports and files, whose time can be
-// advanced. docs/testing.md is its manual.
+// An in-memory cluster for testing applications that use Quorate. It runs the real node code without ports or files, on
+// a clock that tests can advance. See docs/testing.md.
 import { CLUSTER_VERSION_MAX } from '../api/cluster-version.ts'
 import { Client } from '../client/client.ts'
 import { memoryClusters } from '../client/network/memory-endpoints.ts'
@@ -17,15 +17,15 @@ import type { Delivery } from './memory-network.ts'
 import { openMember } from './open-member.ts'
 import type { MemberProcess } from './open-member.ts'
 
-/** A majority finds a leader within this time, unless the kit is broken. Milliseconds. */
+/** A connected majority elects a leader within this many milliseconds, unless there is a bug. */
 const LEADER_MS_MAX = 60_000
-/** From this number of open clusters on, tests seem to forget to close them. */
+/** This many open clusters trigger a warning, because the tests probably do not close them. */
 const FORGOTTEN = 10
 const QUIET: Logger = { debug() {}, info() {}, warn() {}, error() {} }
 
 let clusters = 0
 
-/** A member, whether it runs or not. */
+/** A cluster member, running or not. */
 interface Member {
   readonly info: MemberInfo
   readonly disk: MemberDisk
@@ -61,7 +61,7 @@ export class TestCluster implements AsyncDisposable {
     const delayOf = (id: string): number => [...this.#members.values()].find(({ info }) => info.id === id)?.delayMs ?? 0
     const lanes = new Map<string, Delivery[]>()
     return new MemoryNetwork({
-      // Deliveries between two nodes keep their order, also when a slow line becomes fast.
+      // Deliveries between two nodes stay in order, even when the delay decreases.
       schedule: (delivery) => {
         const lane = lanes.get(`${delivery.from}/${delivery.to}`) ?? []
         lanes.set(`${delivery.from}/${delivery.to}`, lane)
@@ -81,12 +81,15 @@ export class TestCluster implements AsyncDisposable {
     await this.#findLeader()
   }
 
-  /** For clients that your program makes itself: `new Client({ endpoints: cluster.endpoints })`. No port is open. */
+  /**
+   * Endpoints for clients that your application creates: `new Client({ endpoints: cluster.endpoints })`. They work only
+   * in this process.
+   */
   get endpoints(): string[] {
     return [...this.#members.keys()].map((name) => this.#lines.urlOf(name))
   }
 
-  /** The name of the node that leads a majority. */
+  /** The name of the leader, or undefined if no leader is followed by a majority. */
   get leader(): string | undefined {
     const running = [...this.#members.values()].filter((member) => member.process !== undefined && !member.isCut)
     const leader = running.find(
@@ -101,32 +104,35 @@ export class TestCluster implements AsyncDisposable {
     return running.filter(isFollowing).length * 2 > this.#members.size ? leader.info.name : undefined
   }
 
-  /** A new client of this cluster. */
+  /** Creates a client of this cluster. */
   client(options: Omit<ClientOptions, 'endpoints'> = {}): Client {
     this.#refuseClosed()
     return new Client({ ...options, endpoints: this.endpoints })
   }
 
   /**
-   * Lets time pass, without waiting: for the nodes, for clients, and for fake timers of the test. What it sets off has happened when the
-   * promise resolves.
+   * Advances the time of the nodes, the clients and the test's fake timers, without waiting in real time. Resolves
+   * after everything that became due has run.
    */
   async advance(duration: Duration): Promise<void> {
     this.#refuseClosed()
     const ms = millisecondsOf(duration)
     const beside = fakeTimers(this.#tick)
-    // Ticks of nodes that are a little late change nothing but the time that a test takes.
+    // Node timers may fire late during a long advance. This saves CPU time and does not change the outcome.
     const stepMs = ms > 2_000 ? Math.max(20, ms / 100) : 0
     await this.#clock.advance(ms, { beside, stepMs })
   }
 
-  /** Resolves when all that was under way has arrived: answers, events of watches, and what they set off at once. No time passes. */
+  /**
+   * Resolves when all pending responses and watch events, and their immediate consequences, have been delivered. Does
+   * not advance time.
+   */
   async settled(): Promise<void> {
     this.#refuseClosed()
     await this.#clock.settled(4)
   }
 
-  /** Ends a node without a word, as `kill -9` does. Resolves with its name when the others have a leader again. */
+  /** Crashes a node, like `kill -9`. Resolves with its name once the remaining majority has a leader. */
   async kill(who: Who): Promise<string> {
     const member = this.#find(who)
     if (member.process === undefined) throw new Error(`${member.info.name} does not run`)
@@ -136,7 +142,7 @@ export class TestCluster implements AsyncDisposable {
     return member.info.name
   }
 
-  /** Starts a node again, with all that was on its disk. One that runs is killed before. */
+  /** Restarts a node with the data on its disk. A running node is killed first. */
   async restart(name: string): Promise<void> {
     const member = this.#find(name as Who)
     member.process?.kill()
@@ -145,7 +151,9 @@ export class TestCluster implements AsyncDisposable {
     await this.#findLeader()
   }
 
-  /** Cuts a node off from the other nodes and from clients, or a client from all nodes. Resolves with the name of the node. */
+  /**
+   * Partitions a node from all other nodes and clients, or a client from all nodes. For a node, resolves with its name.
+   */
   async isolate<W extends Who | Client>(who: W): Promise<W extends Client ? undefined : string>
   async isolate(who: Who | Client): Promise<string | undefined> {
     if (typeof who !== 'string') {
@@ -163,12 +171,12 @@ export class TestCluster implements AsyncDisposable {
     return member.info.name
   }
 
-  /** Delays all that a node sends and receives, by this time in each direction. */
+  /** Adds this delay to everything that a node sends or receives. */
   slow(who: Who, duration: Duration): void {
     this.#find(who).delayMs = millisecondsOf(duration)
   }
 
-  /** Ends `isolate` and `slow`. Resolves when there is a leader. */
+  /** Reverts `isolate` and `slow`. Resolves when there is a leader. */
   async heal(): Promise<void> {
     this.#refuseClosed()
     const members = [...this.#members.values()]
@@ -181,13 +189,13 @@ export class TestCluster implements AsyncDisposable {
     await this.#findLeader()
   }
 
-  /** The next write of keys, of any client, is applied, and the connection breaks before its answer. */
+  /** Applies the next write to keys, from any client, but drops the connection before the response is sent. */
   loseNextAnswer(): void {
     this.#refuseClosed()
     this.#lines.loseNextAnswer()
   }
 
-  /** Ends all nodes. Calls that clients wait for stay unanswered, as when a process dies; later ones fail at once. */
+  /** Stops all nodes. Calls in progress stay pending, as if the process had died; later calls fail immediately. */
   async close(): Promise<void> {
     if (this.#isClosed) return
     this.#isClosed = true
@@ -245,7 +253,7 @@ export class TestCluster implements AsyncDisposable {
     )
   }
 
-  /** Lets time pass until all nodes that reach a majority are ready. Without a majority there is nothing to wait for. */
+  /** Advances time until all connected nodes are ready. Does not advance it if they are not a majority. */
   async #findLeader(): Promise<void> {
     const connected = [...this.#members.values()].filter((member) => member.process !== undefined && !member.isCut)
     if (connected.length * 2 <= this.#members.size) return this.#clock.settled()
@@ -255,7 +263,7 @@ export class TestCluster implements AsyncDisposable {
   }
 }
 
-/** Also for what only the newest cluster version has. */
+/** Also requires the latest cluster version, so that all features are available. */
 const isReady = ({ process }: Member): boolean =>
   process!.node.readiness().ok && process!.states.current.meta.clusterVersion === CLUSTER_VERSION_MAX
 
@@ -267,7 +275,7 @@ const memberOf = (name: string, number: number): Member => ({
   delayMs: 0,
 })
 
-/** Starts a cluster of three nodes in this process. Close it with `await using` or `close()`. */
+/** Starts an in-memory cluster, with three nodes by default. Close it with `await using` or `close()`. */
 export async function testCluster(options: TestClusterOptions = {}): Promise<TestCluster> {
   checkOptions(options)
   const cluster = new TestCluster(options)

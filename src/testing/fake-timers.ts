@@ -1,17 +1,18 @@
-// The fake timers of a test, which move along with its cluster. Those of vitest, jest and sinon are found: all three are the same library.
+// Detects a test's fake timers, so that they advance with the cluster. vitest, jest and sinon all use
+// @sinonjs/fake-timers.
 import type { FakeTimers } from './kit-clock.ts'
 
-/** The clock of that library, which it hangs on each function that it replaces. */
+/** The clock of @sinonjs/fake-timers, which that library attaches to each function it replaces. */
 interface FoundClock {
   readonly now: number
   readonly timers?: Readonly<Record<string, { readonly callAt: number }>>
   tickAsync(ms: number): Promise<unknown>
 }
 
-/** Timers that cannot be asked when they are due get time in steps of this size. Milliseconds. */
+/** Step size in milliseconds for fake timers whose due times are unknown. */
 const STEP_MS = 1_000
 
-/** Undefined while the timers are real. `tick`: moves fake timers that are not found. */
+/** Returns undefined if the timers are real. `tick` advances fake timers that cannot be detected. */
 export function fakeTimers(tick: ((ms: number) => unknown) | undefined): FakeTimers | undefined {
   if (tick !== undefined) return { nextMs: () => STEP_MS, tick }
   const { clock } = globalThis.setTimeout as { clock?: FoundClock }

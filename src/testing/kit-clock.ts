@@ -1,28 +1,31 @@
-// The time of a test cluster. It follows real time, and can be advanced: then it goes from timer to timer without waiting. Fake timers of test
-// runners do not stop it, because it takes the real ones when this module is loaded.
+// The clock of a test cluster. It follows real time until `advance` is called, which jumps from timer to timer without
+// waiting. Fake timers do not affect it, because it captures the real timer functions when this module loads.
 import { hrtime } from 'node:process'
 import * as nodeTimers from 'node:timers'
 import type { Timer } from '../node/ports.ts'
 
-/** Some runners fake the global timers before they load any module. */
+/** Some test runners install fake timers before they load any module. */
 const isFaked = 'clock' in globalThis.setTimeout
 const { setTimeout, clearTimeout, setImmediate } = isFaked ? nodeTimers : globalThis
 const { performance } = globalThis
 const perfNow = performance.now.bind(performance)
 const realNow = isFaked ? (): number => Number(hrtime.bigint()) / 1e6 : perfNow
 
-/** Following real time, the clock looks at it this often. Milliseconds. */
+/** Interval at which the clock polls real time, in milliseconds. */
 const LOOK_MS = 20
-/** The most that passes between two looks: neither breakpoints nor busy machines end a lease or a term. Milliseconds. */
+/**
+ * The clock moves by at most this many milliseconds per poll, so that a breakpoint or a busy machine does not expire a
+ * lease or cause an election.
+ */
 const LOOK_MS_MAX = 50
 
-/** A turn of the event loop. All promise chains run dry before it ends. */
+/** Waits for one turn of the event loop, by which time all pending microtasks have run. */
 export const turn = (): Promise<void> => new Promise((resolve) => void setImmediate(resolve))
 
 export interface TimerOptions {
-  /** Fires late when time is advanced by much, as the ticks of nodes may. */
+  /** The timer may fire late during a long advance. Used for the timers of nodes. */
   readonly isCoarse?: boolean
-  /** Somebody waits for it: it keeps the process alive, and may still be planned after `close`. */
+  /** A caller is waiting for the timer. It keeps the process alive, and can be set even after `close`. */
   readonly isAwaited?: boolean
 }
 
@@ -33,30 +36,29 @@ interface Planned extends TimerOptions {
 }
 
 export interface AdvanceOptions {
-  /** Ends the advance early. */
+  /** Stops the advance as soon as it returns true. */
   readonly until?: () => boolean
-  /** How far coarse timers may be late. Milliseconds. */
+  /** How late coarse timers may fire, in milliseconds. */
   readonly stepMs?: number
-  /** The fake timers of the test, which move along. */
+  /** The test's fake timers, which advance together with this clock. */
   readonly beside?: FakeTimers | undefined
 }
 
 /** Fake timers of a test runner. */
 export interface FakeTimers {
-  /** Time until the next one is due. Milliseconds. */
+  /** Milliseconds until the next timer is due. */
   nextMs(): number
-  /** Moves them by whole milliseconds. */
+  /** Advances the timers by a whole number of milliseconds. */
   tick(ms: number): unknown
 }
 
 export class KitClock {
-  /** Grows by itself, or while `advance` runs. */
   #nowMs = 1_000
   readonly #beganMs = Date.now() - this.#nowMs
   #lookedAtMs = realNow()
   #isAdvancing = false
   #isClosed = false
-  /** In the order in which they are due. */
+  /** Sorted by due time, then by creation order. */
   #timers: Planned[] = []
   #order = 0
   #awaited = 0
@@ -65,10 +67,10 @@ export class KitClock {
 
   readonly now = (): number => this.#nowMs
 
-  /** The time of day: that of the machine when the cluster began, and what has passed since. Milliseconds since 1970. */
+  /** Wall-clock time in milliseconds since the Unix epoch: the real time at creation plus the simulated time since. */
   readonly wallMs = (): number => this.#beganMs + this.#nowMs
 
-  /** Deliveries that were planned with `soon` and have not happened. */
+  /** Number of `soon` callbacks that have not run yet. */
   get underWay(): number {
     return this.#underWay
   }
@@ -96,7 +98,7 @@ export class KitClock {
     }
   }
 
-  /** Where a timer is, or belongs. */
+  /** Returns the index of a timer, or the index at which to insert it. */
   #placeOf({ atMs, order }: Planned): number {
     let [low, high] = [0, this.#timers.length]
     while (low < high) {
@@ -114,7 +116,7 @@ export class KitClock {
     return removed!
   }
 
-  /** Plans the next look at real time. */
+  /** Schedules the next poll of real time. */
   #plan(): void {
     const [next] = this.#timers
     if (this.#isAdvancing || next === undefined || (this.#look !== undefined && this.#look.atMs <= next.atMs)) return
@@ -135,7 +137,7 @@ export class KitClock {
     this.#plan()
   }
 
-  /** Calls the timers that are due. Those that they plan come next time. */
+  /** Runs the timers that are due. Timers that they create wait for the next call. */
   #fire(): void {
     const end = this.#order
     for (let at = 0; (this.#timers[at]?.atMs ?? Infinity) <= this.#nowMs;) {
@@ -144,13 +146,13 @@ export class KitClock {
     }
   }
 
-  /** Lets time pass as fast as possible. Says whether `until` was reached. */
+  /** Advances time as fast as possible. Returns true if `until` stopped it. */
   async advance(ms: number, { until = () => false, stepMs = 0, beside }: AdvanceOptions = {}): Promise<boolean> {
     while (this.#isAdvancing) await turn()
     this.#isAdvancing = true
     const startMs = this.#nowMs
     const endMs = startMs + ms
-    // Fake timers count whole milliseconds.
+    // Fake timers accept only whole milliseconds.
     let toldMs = 0
     try {
       await this.settled()
@@ -171,7 +173,7 @@ export class KitClock {
     }
   }
 
-  /** When the next timer is due, if coarse ones may be late. */
+  /** Returns the time of the next step, allowing coarse timers to be up to `stepMs` late. */
   #nextMs(stepMs: number): number {
     const first = this.#timers[0]?.atMs ?? Infinity
     if (stepMs === 0) return Math.max(first, this.#nowMs)
@@ -179,12 +181,12 @@ export class KitClock {
     return Math.max(Math.min(Math.max(first, this.#nowMs + stepMs), exact), this.#nowMs)
   }
 
-  /** Resolves when nothing is under way any more: no delivery, and nothing that one sets off at once. */
+  /** Resolves when no `soon` callbacks have been pending for `idleTurns` turns of the event loop. */
   async settled(calmTurns = 1): Promise<void> {
     for (let calm = 0; calm < calmTurns; calm = this.#underWay === 0 ? calm + 1 : 0) await turn()
   }
 
-  /** Calls that begin after the end must end, too: their time passes at once. */
+  /** Fires timers without waiting, so that calls made after `close` time out immediately. */
   async #hurry(): Promise<void> {
     if (this.#isAdvancing) return
     this.#isAdvancing = true
@@ -197,7 +199,7 @@ export class KitClock {
     this.#isAdvancing = false
   }
 
-  /** Timers never fire any more, and what waits for one waits for ever. */
+  /** Discards all pending timers. Callers that wait for one of them are never resumed. */
   close(): void {
     this.#isClosed = true
     clearTimeout(this.#look?.timer)

@@ -1,5 +1,5 @@
-// The engine in memory: a sorted map. A batch becomes visible and durable when the injected scheduler completes its write, so a
-// simulated crash loses only the write in progress.
+// An in-memory storage engine, backed by a sorted map. A batch becomes visible and durable when the injected scheduler
+// completes its write, so a simulated crash loses only the write in progress.
 import { assert, present } from '../lib/assert.ts'
 import type {
   Engine,
@@ -14,7 +14,7 @@ import { StateDirectoryError } from '../storage/state-db/format/errors.ts'
 import { PartitionedEngine } from '../storage/state-db/disk/partitioned-engine.ts'
 import type { PartitionStore } from '../storage/state-db/disk/partitioned-engine.ts'
 
-/** Runs one disk operation, now or later as the simulator decides. It may reject, as for a failed disk. */
+/** Runs one disk operation at a time that the simulator chooses. It may reject to simulate a disk failure. */
 export type ScheduleWork = <T>(kind: 'read' | 'write', work: () => T) => Promise<T>
 
 export const soonest: ScheduleWork = async (_kind, work) => {
@@ -26,7 +26,7 @@ export const soonest: ScheduleWork = async (_kind, work) => {
 class Contents {
   #values: Map<string, Buffer>
   #sorted: string[]
-  /** The map and the list are shared with a copy: clone them before the next change. */
+  /** True while the map and the list are shared with a copy. They must be cloned before the next change. */
   #isShared = false
 
   constructor(values = new Map<string, Buffer>(), sorted: string[] = []) {
@@ -42,7 +42,7 @@ class Contents {
     return this.#sorted
   }
 
-  /** A copy-on-write copy. */
+  /** Returns a copy-on-write copy. */
   copy(): Contents {
     this.#isShared = true
     const copy = new Contents(this.#values, this.#sorted)
@@ -83,7 +83,7 @@ class Contents {
 
 const text = (key: Uint8Array): string => Buffer.from(key).toString('latin1')
 
-/** Each reader gets its own buffer, as from a disk. */
+/** Each reader gets a new buffer, as it would from a disk. */
 const own = (value: Buffer): Buffer => Buffer.from(value)
 
 type Write = { readonly key: string; readonly value: Buffer | undefined }
@@ -93,7 +93,7 @@ export class MemoryEngine implements Engine {
   readonly #schedule: ScheduleWork
   #isWriting = false
   #isClosed = false
-  /** Reads in progress that started before the end of the last write, and those that started later. */
+  /** Counts the reads in progress that started before the last write finished. `#reads` counts later ones. */
   #readsBefore = { count: 0 }
   #reads = { count: 0 }
 
@@ -236,7 +236,10 @@ class MemoryPartitions implements PartitionStore {
   }
 }
 
-/** Numbered states in memory. To simulate a restart, create a store `from` the old one: it gets the durable content. */
+/**
+ * In-memory state directories, by number. To simulate a restart, create a store `from` the old one, which copies the
+ * durable content.
+ */
 export class MemoryStore implements EngineStore {
   readonly #states = new Map<number, StoredContents>()
   readonly #schedule: ScheduleWork
@@ -280,19 +283,19 @@ export class MemoryStore implements EngineStore {
     await this.remove(number)
   }
 
-  /** `setAside` keeps nothing. */
+  /** Does nothing, because `setAside` deletes the state. */
   async removeSetAside(): Promise<void> {}
 
   async remove(number: number): Promise<void> {
     this.#states.delete(number)
   }
 
-  /** Copies, because the crashed process may still use the originals. */
+  /** Yields copies, because the crashed process may still use the originals. */
   *states(): Generator<readonly [number, StoredContents]> {
     for (const [number, stored] of this.#states) yield [number, stored.copy()]
   }
 
-  /** Changes stored bytes as a failing disk does. Returns the number of stored values. */
+  /** Corrupts stored values to simulate a failing disk. Returns the number of values that remain. */
   damage(number: number, change: (key: Buffer, value: Buffer) => Buffer | undefined): number {
     const { all } = present(this.#states.get(number), 'the state')
     for (const contents of all) {

@@ -1,15 +1,15 @@
-// A member of a cluster in memory: its disk, which outlives its processes, and the clock of each process.
+// The simulated disk of a cluster member, which survives restarts, and the clock of each of its processes.
 import { type Deferred, deferred } from '../lib/deferred.ts'
 import type { AmnesiaNote, Clock, IncarnationRegistry, MemberBook, MemberInfo, Timer } from '../node/ports.ts'
 import { SimulatedFileSystem } from './simulated-file-system.ts'
 import { MemoryStore, type ScheduleWork } from './memory-engine.ts'
 import { MemoryLogDisk } from './memory-raft-log.ts'
 
-/** Delays operations while it is closed, or fails them. */
+/** Blocks disk operations while it is shut, and fails them if `failure` is set. */
 export class Gate {
   #shut: Deferred<void> | undefined
   failure: Error | undefined
-  /** Number of delayed operations. */
+  /** Number of blocked operations. */
   waiting = 0
 
   shut(): void {
@@ -87,20 +87,20 @@ class MemoryBook implements MemberBook {
 /** 2026-12-01. */
 export const WALL_MS = 1_796_083_200_000
 
-/** The disk of a node. It outlives the process. */
+/** The disk of a node. It survives a crash of the process. */
 export class MemberDisk {
   log = new MemoryLogDisk()
   store: MemoryStore
-  /** Small files. */
+  /** Holds the small metadata files. */
   fileSystem = new SimulatedFileSystem()
   registry: MemoryRegistry
   readonly amnesia = new MemoryAmnesiaNote()
   readonly book = new MemoryBook()
   freeBytes = 1e12
-  /** How far the time of day of the machine is ahead. */
+  /** Offset of this machine's wall clock. */
   wallAheadMs = 0
   hasDirectory = false
-  /** Duration of an append or a read of the log. */
+  /** Latency of a log append or read. */
   latencyMs: () => number = () => 0
   appends = new Gate()
   stateWork = new Gate()
@@ -110,7 +110,7 @@ export class MemberDisk {
     this.store = this.#storeFrom(undefined)
   }
 
-  /** Pending operations never complete; completed ones remain for the next process. */
+  /** Simulates a crash: pending operations never complete, and completed ones remain visible to the next process. */
   crash(): void {
     this.appends = new Gate()
     this.stateWork = new Gate()
@@ -127,10 +127,10 @@ export class MemberDisk {
   }
 }
 
-/** The clock of one process. It stops with the process; while the process is suspended, due timers wait. */
+/** The clock of one process. Its timers never fire after the process dies, and are deferred while it is suspended. */
 export class ProcessClock implements Clock {
   isDead = false
-  /** That are set and have not fired. */
+  /** Pending timers. */
   readonly timers = new Set<object>()
   readonly #clock: Clock
   #suspended: (() => void)[] | undefined
@@ -161,7 +161,7 @@ export class ProcessClock implements Clock {
     this.#clock.soon(() => this.#run(callback))
   }
 
-  /** Resolves after `delayMs`, or never if the process ends first. */
+  /** Resolves after `delayMs`, or never if the process dies first. */
   wait(delayMs: number): Promise<void> {
     return new Promise((resolve) => void this.after(delayMs, resolve))
   }

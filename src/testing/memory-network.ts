@@ -1,5 +1,5 @@
-// `PeerTransport` within one process, without sockets, for tests and simulations. The creator of the network decides when each delivery
-// happens, so it can delay, reorder and lose them. The network has no randomness or clock of its own.
+// An in-memory `PeerTransport` for tests and simulations. The owner of the network schedules each delivery, and so can
+// delay, reorder or drop it. The network itself has no clock and no randomness.
 import { assert } from '../lib/assert.ts'
 import { microtask } from '../lib/microtask.ts'
 import type {
@@ -13,7 +13,7 @@ import type {
 } from '../node/ports.ts'
 import type { Message, NodeId, Term } from '../raft/index.ts'
 
-/** A scheduled delivery. A message may be lost by never delivering it; other kinds are lost by cutting the link. */
+/** A pending delivery. To drop a `message`, never deliver it. To drop the other kinds, cut the link. */
 export interface Delivery {
   readonly from: NodeId
   readonly to: NodeId
@@ -32,14 +32,14 @@ export interface Delivery {
 export interface MemoryNetworkOptions {
   /** Must call `delivery.deliver()` later, never synchronously. */
   schedule(delivery: Delivery): void
-  /** For the timeouts of control requests. */
+  /** Sets a timer. Used for the timeouts of control requests. */
   after(delayMs: number, callback: () => void): { cancel(): void }
 }
 
-/** The connection of two nodes. */
+/** The connection between two nodes. */
 interface Connection {
   isUp: boolean
-  /** Fails the pending requests when the connection breaks. */
+  /** Callbacks that fail pending requests when the connection is cut. */
   readonly onCut: Set<() => void>
 }
 
@@ -55,12 +55,12 @@ export class MemoryNetwork {
     this.#options = options
   }
 
-  /** The transport of one node. Each start of a node needs a new one. */
+  /** Creates the transport of one node. Each start of a node needs a new one. */
   transport(self: PeerHello): PeerTransport {
     return new MemoryTransport(this, this.#options, self)
   }
 
-  /** Cuts or restores the link between two nodes. A cut loses pending requests and scheduled deliveries. */
+  /** Cuts or restores the link between two nodes. A cut drops pending requests and scheduled deliveries. */
   setLink(a: NodeId, b: NodeId, isUp: boolean): void {
     const pair = pairOf(a, b)
     if (isUp) {
@@ -90,7 +90,7 @@ export class MemoryNetwork {
     }
   }
 
-  /** Reports that the process of a node has ended. */
+  /** Notifies a peer that a node's process has exited. */
   #reportGone(gone: NodeId, to: NodeId): void {
     const peer = this.#nodes.get(to)
     const deliver = (): void => {
@@ -104,7 +104,7 @@ export class MemoryNetwork {
     return [...this.#nodes.values()].find(({ self }) => self.peer === address)
   }
 
-  /** @internal Disconnects the peers that a node does not admit any more. */
+  /** @internal Disconnects the peers that a node no longer admits. */
   review(node: MemoryTransport): void {
     for (const peer of this.#nodes.values()) {
       const isConnected = this.#connections.has(pairOf(node.self.id, peer.self.id))
@@ -122,7 +122,7 @@ export class MemoryNetwork {
     return this.#nodes.get(id)
   }
 
-  /** Connects two nodes if both admit each other. A refused node is told. */
+  /** Connects two nodes if each admits the other. A rejected node is notified. */
   #connect(a: NodeId, b: NodeId): void {
     const deliver = (): void => {
       const [one, other] = [this.#nodes.get(a), this.#nodes.get(b)]
@@ -143,7 +143,7 @@ export class MemoryNetwork {
     this.#join(one, other, await Promise.all(admissions.map(async (admission) => await admission)))
   }
 
-  /** Checks nodes and link again: they may have changed while the admissions were pending. */
+  /** Checks the nodes and the link again, because they may have changed while admission was pending. */
   #join(one: MemoryTransport, other: MemoryTransport, admissions: readonly unknown[]): void {
     const [a, b] = [one.self.id, other.self.id]
     const pair = pairOf(a, b)
@@ -187,7 +187,7 @@ class MemoryTransport implements PeerTransport {
     return this.#handlers
   }
 
-  /** Whether this node admits a peer. Tells a refused peer. */
+  /** Decides whether this node admits a peer, and notifies the peer of a rejection. */
   admissionOf(peer: MemoryTransport): Admission | Promise<Admission> {
     const tell = (refusal: Admission): Admission => {
       const detail = `${this.self.name} does not admit ${peer.self.name}: ${refusal}`
@@ -204,7 +204,7 @@ class MemoryTransport implements PeerTransport {
     return Promise.resolve()
   }
 
-  /** All nodes of a network reach each other. */
+  /** Does nothing, because all nodes on the network can reach each other. */
   setMembers(): void {}
 
   review(): void {
@@ -217,7 +217,7 @@ class MemoryTransport implements PeerTransport {
     return copyJson(await peer.handlers.onControl(this.self, 'introduce', copyJson(body)))
   }
 
-  /** There is no other cluster. */
+  /** Does nothing, because the network has no other cluster to fence. */
   summon(): void {}
 
   send(messages: readonly Message[]): void {
@@ -310,7 +310,7 @@ class MemoryTransport implements PeerTransport {
     return this.#network.node(this.self.id) === this ? this.#network.connection(this.self.id, to) : undefined
   }
 
-  /** The delivery has no effect if the link was cut or a node has stopped meanwhile. */
+  /** The delivery has no effect if the link is cut or a node stops before it runs. */
   #schedule(connection: Connection, to: NodeId, kind: Delivery['kind'], arrive: (peer: MemoryTransport) => void): void {
     const deliver = (): void => {
       const peer = this.#network.node(to)
@@ -327,5 +327,5 @@ class MemoryTransport implements PeerTransport {
   }
 }
 
-/** A copy, as after sending. */
+/** Copies a value as serialization would. */
 const copyJson = (value: unknown): unknown => JSON.parse(JSON.stringify(value ?? null)) as unknown

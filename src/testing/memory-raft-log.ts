@@ -1,5 +1,5 @@
-// The Raft log in memory, for tests and simulations that do not concern disks. It shares the write planning with the log on disk.
-// A MemoryLogDisk outlives the logs opened on it, as a disk outlives processes.
+// An in-memory Raft log, for tests and simulations that do not exercise the disk. It plans writes with the same code as
+// the on-disk log. A MemoryLogDisk survives the logs opened on it, as a disk survives processes.
 import { assert } from '../lib/assert.ts'
 import type { LogWrite, RaftStorage, RecoveredLog } from '../node/ports.ts'
 import type { Entry, EntryId, HardState, LogIndex, LogSlice, SnapshotMeta, Term } from '../raft/index.ts'
@@ -52,9 +52,9 @@ export class MemoryLogDisk {
 }
 
 export interface MemoryRaftLogOptions {
-  /** Opens the log of an earlier instance. */
+  /** The disk of an earlier instance, to reopen its log. */
   readonly disk?: MemoryLogDisk
-  /** Awaited before an append is durable and before a read returns. If it rejects, the log fails. */
+  /** Awaited before an append becomes durable and before a read returns. If it rejects, the log fails. */
   readonly delay?: (operation: 'append' | 'read') => Promise<void>
 }
 
@@ -122,7 +122,7 @@ class MemoryRaftLog implements RaftStorage {
     return this.#disk.last.index
   }
 
-  /** The simulated disk keeps no remains of compacted entries. */
+  /** The simulated disk retains no data of compacted entries, so only the pending compaction must be applied. */
   async finishErasure(): Promise<boolean> {
     const marker = this.#compaction
     await this.#outstanding

@@ -1,4 +1,4 @@
-// Starts a node of a test cluster: the product's own code on a disk in memory.
+// Starts one node of a test cluster: the real node code on an in-memory disk.
 import { CLUSTER_VERSION_MAX } from '../api/cluster-version.ts'
 import { MemoryEdge } from '../embed/memory-edge.ts'
 import { recordShare, rowShare } from '../kv/digest.ts'
@@ -26,7 +26,7 @@ import { openMemoryRaftLog } from './memory-raft-log.ts'
 
 const MiB = 1024 * 1024
 const CLUSTER_ID = '00000000000000aa'
-/** Small, because each start allocates a part of the cache, and reads of the log search all of its entries. */
+/** The limits are small, because each start allocates part of the cache, and each log read scans all entries. */
 const LIMITS = {
   cacheBytesMax: MiB / 4,
   tableBytesMax: 32 * MiB,
@@ -37,22 +37,22 @@ const LIMITS = {
 const LOG_RETENTION = { retainBytes: 8 * MiB, retainEntries: 1_000 }
 const HISTORY_RETENTION = { ageMs: 3_600_000, revisions: 1_000_000, bytes: 256 * MiB }
 
-/** One life of a node. */
+/** One run of a node, from start to crash. */
 export interface MemberProcess {
   readonly node: QuorateNode
   readonly edge: MemoryEdge
   readonly states: StateStorage
-  /** Ends it without a word, as `kill -9` does. */
+  /** Crashes the node, like `kill -9`. */
   kill(): void
 }
 
 export interface OpenMemberOptions {
   readonly self: MemberInfo
-  /** The founding members. */
+  /** The initial members. */
   readonly members: readonly MemberInfo[]
-  /** Its address for clients. */
+  /** The node's client URL. */
   readonly url: string
-  /** Different for each start of any member. */
+  /** Unique for each start of any member. */
   readonly boot: number
   readonly seed: string
   readonly disk: MemberDisk
@@ -85,7 +85,7 @@ export async function openMember(options: OpenMemberOptions): Promise<MemberProc
       pid: process.pid,
       heartbeatMs: 50,
       electionTimeoutMs: 300,
-      // When time is advanced by hours, all of it counts.
+      // Cluster time must follow the clock even when a test advances it by hours.
       timeStepMsMax: Infinity,
       logRetention: LOG_RETENTION,
       historyRetention: HISTORY_RETENTION,

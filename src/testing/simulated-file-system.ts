@@ -1,8 +1,9 @@
-// A deterministic disk in memory that behaves as badly as a real one may: unsynced data can be lost in a crash, sector by sector
-// and name by name; operations can fail; bits can flip. Tests and the simulator run the real log on it.
+// A deterministic in-memory disk with the failure modes of a real one: a crash can lose any unsynced sector or
+// directory entry, operations can fail, and bits can flip. Tests and the simulator run the real log on it.
 //
-// Each operation is counted. Processes see its effect at once; it is durable when the operation completes. After a simulated
-// power failure, the current operation takes effect but never completes, and all later ones reject.
+// Operations are numbered. The effect of each is visible immediately, and durable when the operation completes. After a
+// simulated power failure, the current operation takes effect but is not made durable, and it and all later operations
+// reject.
 import type { Prng } from '../lib/prng.ts'
 import { FileSystemError } from '../storage/errors.ts'
 import { directoryOf } from '../storage/file-system.ts'
@@ -24,14 +25,14 @@ export type FileOperationKind =
 export interface FileOperation {
   readonly kind: FileOperationKind
   readonly path: string
-  /** Counts all operations of this disk from 1. */
+  /** The sequence number of the operation on this disk, starting at 1. */
   readonly number: number
 }
 
 export type Fault =
   /**
-   * The operation fails without effect. After a failed `sync` or durable write, the data stays unsynced: its durability is
-   * unknown.
+   * The operation fails without effect. After a failed `sync` or durable write, the data remains unsynced, so it may or
+   * may not survive a crash.
    */
   | { readonly kind: 'error'; readonly code: string }
   /** Only the first bytes are written. */
@@ -78,9 +79,9 @@ export class SimulatedFileSystem implements FileSystem {
     this.#durableNames = new Map(names)
   }
 
-  // ----------------------------------------------------------------------------------------------------- control by tests
+  // Test controls
 
-  /** The number of operations of that kind, or of all kinds. */
+  /** Returns the number of operations of one kind, or of all kinds. */
   count(kind?: FileOperationKind): number {
     return kind === undefined ? this.#operations : (this.#counts.get(kind) ?? 0)
   }
@@ -95,7 +96,7 @@ export class SimulatedFileSystem implements FileSystem {
     this.#isOff = true
   }
 
-  /** The disk as the next process finds it. Do not use this one afterwards. */
+  /** Returns the disk as the next process finds it. This instance must not be used afterwards. */
   crash(survival: Survival, options: SimulatedDiskOptions = {}): SimulatedFileSystem {
     this.#isOff = true
     const names = new Map(this.#durableNames)
@@ -131,7 +132,7 @@ export class SimulatedFileSystem implements FileSystem {
     return Buffer.from(this.#file(path, 'look at').content)
   }
 
-  /** Creates or replaces a file, durable at once. */
+  /** Creates or replaces a file and makes it durable immediately. */
   plant(path: string, content: Uint8Array): void {
     const file = new SimulatedFile(Buffer.from(content))
     this.#names.set(path, file)
@@ -142,7 +143,7 @@ export class SimulatedFileSystem implements FileSystem {
     return [...this.#names.keys()].sort()
   }
 
-  // ------------------------------------------------------------------------------------------------------------- the port
+  // FileSystem implementation
 
   async open(path: string, options: OpenOptions): Promise<FileHandle> {
     await this.#operate('open', path, () => {
@@ -225,7 +226,7 @@ export class SimulatedFileSystem implements FileSystem {
     return this.#freeBytes()
   }
 
-  // ------------------------------------------------------------------------------------------------------------ internals
+  // Internals
 
   /** Runs one operation: injected faults, the visible effect, the delay, then durability. */
   async #operate(
@@ -277,7 +278,7 @@ export class SimulatedFileSystem implements FileSystem {
 type Effect = (limits: { readonly bytesMax: number; readonly freeBytes: number }) => void
 type Operate = (kind: FileOperationKind, effect: Effect, complete?: () => void) => Promise<void>
 
-/** Refers to the file itself, not to its name: as in POSIX, a renamed or removed file stays open. */
+/** Refers to the file rather than its name: as in POSIX, a renamed or removed file stays open. */
 class SimulatedFileHandle implements FileHandle {
   readonly path: string
   readonly #file: SimulatedFile

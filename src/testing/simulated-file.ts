@@ -1,5 +1,5 @@
-// One file of the simulated disk: the visible content, the durable content, and the writes in between, which a crash may keep in
-// part. Sectors of 512 bytes are written whole or not at all; nothing else is guaranteed.
+// One file on the simulated disk: its visible content, its durable content, and the unsynced writes, any part of which
+// may survive a crash. The only guarantee is that a 512-byte sector is written atomically.
 import type { Survival } from './simulated-file-system.ts'
 
 const SECTOR_BYTES = 512
@@ -38,7 +38,7 @@ export class SimulatedFile {
     return this.#content.copy(target, 0, position, Math.min(this.#content.length, position + target.length))
   }
 
-  /** Visible at once, durable after a sync. Returns the number of the change. */
+  /** The write is visible immediately and durable after a sync. Returns its change number. */
   write(bytes: Uint8Array, position: number): number {
     const change = { number: ++this.#changes, position, bytes: Uint8Array.from(bytes) }
     this.#unsynced.push(change)
@@ -56,7 +56,7 @@ export class SimulatedFile {
     for (const copy of new Set([this.#content, this.#durable])) if (byte < copy.length) copy[byte]! ^= 1 << bit
   }
 
-  /** One durable write has completed; others may be in progress. */
+  /** Makes one write durable. Others may still be in progress. */
   syncWrite(number: number): void {
     const change = this.#unsynced.find((candidate) => candidate.number === number)
     if (change === undefined) return
@@ -72,7 +72,10 @@ export class SimulatedFile {
     this.#unsynced = this.#unsynced.filter((change) => change.number > number)
   }
 
-  /** The file after a crash. `hadLastWrite`: this file got the disk's latest write, which `torn` tears. */
+  /**
+   * Returns the file as it is after a crash. `hadLastWrite` is true if this file received the disk's last write, which
+   * the mode `torn` truncates.
+   */
   survivor(survival: Survival, hadLastWrite: boolean): SimulatedFile {
     let content: Buffer = Buffer.from(this.#durable)
     const last = this.#unsynced.at(-1)
@@ -98,7 +101,7 @@ export class SimulatedFile {
   }
 }
 
-/** The content after the change; the same buffer if the length does not change. */
+/** Applies a change. Reuses the buffer unless the file is truncated or grows. */
 function applied(content: Buffer, change: UnsyncedChange): Buffer {
   if (change.bytes === undefined) return resized(content, change.position)
   const end = change.position + change.bytes.length

@@ -1,4 +1,4 @@
-// `startNode` with a few options: a node in the process of a program that says no more than it must.
+// `startNode` with options: an embedded node in the application's own thread.
 import { mkdtemp, rm, symlink } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -22,7 +22,7 @@ test('the first write to a new store keeps its author and note', async () => {
   expect(await client.get('greeting')).toMatchObject({ modifiedBy: 'deploy', note: 'initial settings' })
 })
 
-test('one option starts a node, without ports and signal handlers, that keeps its data', async () => {
+test('dataDir alone starts a durable node without ports or signal handlers', async () => {
   const dataDir = join(folder, 'one')
   const before = [servers(), listeners()]
   {
@@ -48,7 +48,7 @@ test('one option starts a node, without ports and signal handlers, that keeps it
   expect(sizes).toEqual(Array(8).fill(500_000))
 })
 
-test('a second start on the same folder is refused, or shares the node', async () => {
+test('a second start on the same directory is rejected, unless it asks to reuse the node', async () => {
   const dataDir = join(folder, 'shared')
   await symlink(folder, join(folder, 'link'))
   const first = await startNode({ dataDir, logger })
@@ -59,7 +59,7 @@ test('a second start on the same folder is refused, or shares the node', async (
   await first.close()
   const client = second.client()
   expect((await client.get('a')).text()).toBe('1')
-  // As hosts do that load a module again: the end of the old one and the start of the new one overlap.
+  // When a framework reloads a module, the old node may still be closing while the new one starts.
   const closing = second.close()
   const third = await startNode({ dataDir, logger })
   await closing
@@ -67,7 +67,7 @@ test('a second start on the same folder is refused, or shares the node', async (
   await third.close()
 })
 
-test('clients that were closed are not kept', async () => {
+test('closed clients are garbage-collected', async () => {
   await using node = await startNode({ dataDir: join(folder, 'forgetful'), logger })
   const use = async () => {
     const client = node.client()
@@ -80,7 +80,7 @@ test('clients that were closed are not kept', async () => {
   expect(await countHeld(closed)).toBe(0)
 })
 
-test('three starts make a cluster, and only the named ports are open', async () => {
+test('three embedded nodes form a cluster and open only their peer ports', async () => {
   const port = await claimBlock()
   const cluster = Object.fromEntries(['n1', 'n2', 'n3'].map((name, at) => [name, `127.0.0.1:${port + at + 1}`]))
   const before = servers()
@@ -97,7 +97,7 @@ test('three starts make a cluster, and only the named ports are open', async () 
 test.each([
   ['an option', { listen: '127.0.0.1:0' }],
   ['a setting', { settings: { listen: '127.0.0.1:0' } }],
-])('listens for other processes where %s tells it', async (name, address) => {
+])('listens for HTTP on the address given by %s', async (name, address) => {
   await using node = await startNode({ dataDir: join(folder, name), ...address, logger })
   const { host, port } = node.httpAddress
   await node.client().put('a', 'x')
@@ -111,7 +111,7 @@ async function refusal(options) {
   return error.message
 }
 
-test('names all that is wrong, and leaves nothing behind', async () => {
+test('reports all invalid options, and releases the directory after a failed start', async () => {
   expect(await refusal({ datadir: 'x' })).toMatch(/no option datadir.*dataDir is missing/s)
   expect(await refusal({ dataDir: folder, cluster: { a: 'h:1' } })).toContain('name is missing')
   expect(await refusal({ dataDir: folder, name: 'b', cluster: { a: 'h:1' } })).toContain('not this node, b')
@@ -125,7 +125,7 @@ test('names all that is wrong, and leaves nothing behind', async () => {
   await node.client().put('a', '1')
 })
 
-test('a configuration with its logger goes on working', async () => {
+test('accepts a full configuration with a logger', async () => {
   const flags = {
     name: 'n1',
     'data-dir': join(folder, 'old'),

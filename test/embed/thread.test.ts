@@ -1,4 +1,4 @@
-// A node in a thread of its own: the program may stand still without harm to the node, and both end together.
+// An embedded node in a worker thread.
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -11,7 +11,7 @@ afterAll(() => rm(folder, { recursive: true, force: true }))
 
 const logger = { debug() {}, info() {}, warn() {}, error() {} }
 
-test('it works while the program stands still, and keeps its data', async () => {
+test('keeps running while the main thread is blocked, and persists its data', async () => {
   const dataDir = join(folder, 'data')
   const options = {
     dataDir,
@@ -37,7 +37,7 @@ test('it works while the program stands still, and keeps its data', async () => 
   expect((await again.client().get('b')).text()).toBe('2')
 })
 
-test.each(['127.0.0.2:0', '0.0.0.0:0'])('its clients find it where it listens: %s', async (listen) => {
+test.each(['127.0.0.2:0', '0.0.0.0:0'])('its clients connect when it listens on %s', async (listen) => {
   await using node = await startNode({
     dataDir: join(folder, 'places', listen),
     logger,
@@ -48,7 +48,7 @@ test.each(['127.0.0.2:0', '0.0.0.0:0'])('its clients find it where it listens: %
   await node.client().put('a', '1')
 })
 
-test('what is wrong is said as in the main thread', async () => {
+test('reports the same configuration errors as in the main thread', async () => {
   const settings = { 'heartbeat-ms': 'often' }
   const start = (options) => startNode({ dataDir: join(folder, 'wrong'), logger, settings, ...options })
   const here = await start({}).catch((error) => error)

@@ -1,4 +1,4 @@
-// `testCluster`, used as teams use it: their own services, tried against crashes, lost answers and time.
+// `testCluster` as applications use it: crashes, partitions, delays and lost responses.
 import { expect, test } from 'vitest'
 import { Client, ClientError } from '../../src/client/index.ts'
 import { testCluster } from '../../src/testing/index.ts'
@@ -9,7 +9,7 @@ async function nightly(client, job) {
 }
 const never = () => new Promise(() => {})
 
-test('keeps keys through the death of a leader and of the whole cluster', async () => {
+test('keeps keys when the leader or the whole cluster crashes', async () => {
   await using cluster = await testCluster()
   const client = cluster.client()
   await client.put('greeting', 'hello')
@@ -46,7 +46,7 @@ test('another machine takes over the nightly job', async () => {
   expect(ran).toEqual(['ben'])
 })
 
-test('loses the answer of a write, which is applied once', async () => {
+test('drops the response to a write, which is applied once', async () => {
   await using cluster = await testCluster()
   const client = cluster.client()
   cluster.loseNextAnswer()
@@ -60,7 +60,7 @@ test('loses the answer of a write, which is applied once', async () => {
   expect(new ClientError('CLOSED', '', { outcome: 'unknown', retryable: false })).toBeInstanceOf(ClientError)
 })
 
-test('lets the others lead while one is cut off, and takes it back', async () => {
+test('elects a new leader while the old one is isolated, and heals the partition', async () => {
   await using cluster = await testCluster()
   const client = cluster.client()
   await client.put('a', '1')
@@ -90,7 +90,7 @@ test('delays what a slow node sends', async () => {
   expect(value).toBe('1')
 })
 
-test('after its end, waiting calls stay unanswered and later ones fail', async () => {
+test('after close, calls in progress stay pending and later calls fail', async () => {
   const cluster = await testCluster()
   const client = cluster.client()
   const lock = await client.lock('a')
@@ -113,7 +113,7 @@ test('after its end, waiting calls stay unanswered and later ones fail', async (
   await expect(cluster.kill('leader')).rejects.toThrow('this test cluster is closed')
 })
 
-test('says what is wrong with a request for a cluster or a node', async () => {
+test('rejects invalid options and unknown nodes', async () => {
   await expect(testCluster({ nodes: 0 })).rejects.toThrow('from 1 to 7')
   await expect(testCluster({ size: 3 })).rejects.toThrow('no option size')
   await using cluster = await testCluster({ nodes: 1 })

@@ -1,4 +1,4 @@
-// What closed clusters leave behind: nothing.
+// Closed test clusters must not leak timers or memory.
 import { expect, test } from 'vitest'
 import { testCluster } from '../../src/testing/index.ts'
 import { countHeld } from '../support/memory.ts'
@@ -17,7 +17,7 @@ async function useCluster() {
   return new WeakRef(cluster)
 }
 
-test('clusters with a watch and a held lock leave no timer and no memory', async () => {
+test('clusters with a watch and a held lock leak no timers or memory', async () => {
   const before = timers()
   const clusters = []
   for (let nth = 0; nth < 20; nth++) clusters.push(await useCluster())

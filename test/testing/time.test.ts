@@ -1,10 +1,10 @@
-// The time of a test cluster: real, advanced, and beside the fake timers of a test.
+// The time of a test cluster: real time, `advance`, and the test's fake timers.
 import { afterEach, expect, test, vi } from 'vitest'
 import { testCluster } from '../../src/testing/index.ts'
 
 afterEach(() => vi.useRealTimers())
 
-test('keys with a time to live end when it is over, and not before', async () => {
+test('keys expire after their TTL, and not before', async () => {
   await using cluster = await testCluster()
   const client = cluster.client()
   await client.put('code', '1234', { ttlMs: 600_000 })
@@ -14,7 +14,7 @@ test('keys with a time to live end when it is over, and not before', async () =>
   expect(await client.get('code')).toBeUndefined()
 })
 
-test('leases that are kept alive outlive hours, and end with their client', async () => {
+test('a lease stays alive for an hour, and expires when its client is isolated', async () => {
   await using cluster = await testCluster()
   const [service, reader] = [cluster.client(), cluster.client()]
   const lease = await service.lease({ ttlMs: 10_000 })
@@ -28,7 +28,7 @@ test('leases that are kept alive outlive hours, and end with their client', asyn
   expect(await reader.get('services/a')).toBeUndefined()
 })
 
-test('moves the fake timers of the test along, and none is passed', async () => {
+test('advances the fake timers of the test without skipping any', async () => {
   vi.useFakeTimers()
   await using cluster = await testCluster()
   const client = cluster.client()
@@ -63,7 +63,7 @@ test('works while timers and microtasks are faked', async () => {
   expect((await client.get('a')).text()).toBe('2')
 })
 
-test('follows real time, but not while the process stands still', async () => {
+test('follows real time, except while the process is blocked', async () => {
   await using cluster = await testCluster({ nodes: 1 })
   const client = cluster.client()
   await client.put('short', 'x', { ttlMs: 300 })
@@ -74,7 +74,7 @@ test('follows real time, but not while the process stands still', async () => {
   await vi.waitFor(async () => expect(await client.get('short')).toBeUndefined(), 5_000)
 })
 
-test('refuses what is no time', async () => {
+test('rejects invalid durations', async () => {
   await using cluster = await testCluster({ nodes: 1 })
   for (const wrong of ['soon', '5 parsecs', '', -1, NaN, undefined])
     await expect(cluster.advance(wrong), String(wrong)).rejects.toThrow(TypeError)
