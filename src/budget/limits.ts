@@ -4,11 +4,11 @@ const KiB = 1_024
 const MiB = 1_024 * KiB
 
 export interface BudgetLimits {
-  /** Bytes of requests and responses that a node holds for all clients together. */
+  /** Bytes of requests and responses that a node holds in memory, summed over all clients. */
   readonly bytesMax: number
   /** Additional bytes that only small requests may use, so that large ones cannot block them. */
   readonly smallHeadroomBytes: number
-  /** Uploads that may wait. Each has up to 128 KiB in the buffers of its connection. */
+  /** Maximum number of uploads that wait for memory. Each holds up to 128 KiB in the buffers of its connection. */
   readonly waitingUploadsMax: number
   /** Interval of the checks for stalled clients and deadlocks, which run only while a request waits. */
   readonly sweepMs: number
@@ -21,13 +21,13 @@ export const BUDGET_LIMITS: BudgetLimits = {
   sweepMs: 250,
 }
 
-/** A request of at most this size never waits: its connection or stream costs about as much. */
+/** A request of at most this size never waits, because its connection or stream already uses about as much memory. */
 export const TINY_BYTES = 4 * KiB
 /** A request of at most this size may use the headroom. */
 export const SMALL_BYTES = 64 * KiB
 /** Large responses are written in slices of this size. Transferring one slice counts as progress. */
 export const SLICE_BYTES = 64 * KiB
-/** The memory of a decoded entry besides its key and value. */
+/** Memory overhead of a decoded entry, excluding its key and value. */
 export const ENTRY_BYTES = 256
 
 /** Time is counted in sweeps, so that a pause of this process does not make its clients look stalled. */
@@ -36,6 +36,8 @@ export const SWEEPS = {
   waiting: 2,
   /** A client is stalled when it has made no progress for this long. */
   stalled: 8,
-  /** The same for a stream whose connection makes progress: it may be sharing a slow link with other streams. */
+  /**
+   * The stall limit for a stream whose connection makes progress. The stream may be sharing a slow link with others.
+   */
   starved: 40,
 } as const

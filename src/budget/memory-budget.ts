@@ -7,13 +7,13 @@ interface Timer {
   cancel(): void
 }
 
-/** Calls back once, after the delay. */
+/** Schedules a callback to run once after the delay. */
 export type SetTimer = (delayMs: number, callback: () => void) => Timer
 
-/** Receives no error if the bytes were reserved. */
+/** Called without an error if the bytes were reserved. */
 export type Granted = (error?: QuorateError) => void
 
-/** The other end of a request. */
+/** The client that sent a request. */
 export interface Client {
   /** Identifies the connection, if several requests can share it. */
   readonly connection?: object
@@ -40,7 +40,7 @@ export const budgetExhausted = (): QuorateError =>
     'The memory of this node is in use by other large requests; retry later or on another node.',
   )
 
-/** One for each server. Requests use it through a `Reservation`. */
+/** Tracks the reserved bytes of one server. Requests access it through a `Reservation`. */
 export class MemoryBudget {
   readonly setTimer: SetTimer
   readonly #limits: BudgetLimits
@@ -48,11 +48,13 @@ export class MemoryBudget {
   #usedBytes = 0
   /** The one reservation that may exceed the budget, to resolve a deadlock. */
   #exempt: Reservation | undefined
-  /** In order of arrival. */
+  /** Waiters in FIFO order. */
   readonly #smallWaiters = new Set<Waiter>()
   readonly #largeWaiters = new Set<Waiter>()
   #waitingUploads = 0
-  /** Reservations that wait for their client, with the sweep of its last progress. */
+  /**
+   * Reservations that are waiting for their client to send or read, each with the sweep of the client's last progress.
+   */
   readonly #transfers = new Map<Reservation, number>()
   readonly #connectionProgress = new WeakMap<object, number>()
   readonly #shareCounts = new WeakMap<object, number>()
@@ -73,14 +75,17 @@ export class MemoryBudget {
     return this.#smallWaiters.size + this.#largeWaiters.size
   }
 
-  /** Whether a response of this size may be written without a reservation. It is charged if the socket does not take it. */
+  /**
+   * Whether a response of this size may be written without a reservation. Bytes that the socket does not accept
+   * immediately are charged afterwards.
+   */
   admitsUnreserved(bytes: number): boolean {
     return bytes <= TINY_BYTES || (bytes <= SMALL_BYTES && this.#usedBytes + bytes <= this.#ceiling(true))
   }
 
-  // The remaining methods are for Reservation.
+  // The remaining public methods are called only by Reservation.
 
-  /** `isInTurn`: the reservation has already waited, so it need not yield to the queue. */
+  /** `isInTurn` means that the reservation has already waited, so it may bypass the queue. */
   hasRoom(reservation: Reservation, bytes: number, isInTurn: boolean): boolean {
     const total = reservation.bytes + bytes
     if (total <= TINY_BYTES || reservation === this.#exempt) return true
@@ -89,7 +94,7 @@ export class MemoryBudget {
     return this.#usedBytes + bytes <= this.#ceiling(isSmall)
   }
 
-  /** Call it after the size of the reservation has changed by `bytes`, which may be negative. */
+  /** Updates the total after the size of the reservation has changed by `bytes`, which may be negative. */
   account(reservation: Reservation, bytes: number): void {
     if (reservation !== this.#exempt) this.#usedBytes += bytes
     else if (reservation.bytes === 0) this.#exempt = undefined
@@ -100,7 +105,7 @@ export class MemoryBudget {
     return this.#shareCounts.has(data)
   }
 
-  /** Data that several responses refer to counts once, until the last of them is sent. */
+  /** Data that several responses share is counted once, until the last of them is sent. */
   share(data: object, bytes: number, change: 1 | -1): void {
     const count = (this.#shareCounts.get(data) ?? 0) + change
     if (count === 0) this.#shareCounts.delete(data)
@@ -109,7 +114,7 @@ export class MemoryBudget {
     if (count === 0) this.#requestGrants()
   }
 
-  /** Returns a function that ends the wait with an error. */
+  /** Queues a waiter. Returns a function that aborts the wait with an error. */
   enqueue(reservation: Reservation, bytes: number, timeoutMs: number, done: Granted): () => void {
     const queue = reservation.bytes + bytes <= SMALL_BYTES ? this.#smallWaiters : this.#largeWaiters
     const abort = (): void => {
@@ -149,7 +154,7 @@ export class MemoryBudget {
     return this.#limits.bytesMax + (isSmall ? this.#limits.smallHeadroomBytes : 0)
   }
 
-  /** Waiters continue in a microtask, never within the call that released the memory, which may be part of apply. */
+  /** Waiters are resumed in a microtask, because the call that released the memory may be part of apply. */
   #requestGrants(): void {
     if (this.#isGrantDue || this.waitingCount === 0) return
     this.#isGrantDue = true
@@ -206,8 +211,8 @@ export class MemoryBudget {
   }
 
   /**
-   * If the first waiter would not fit even after all running requests have finished, the waiters block each other. The
-   * one that holds the most is then exempt from the budget until it has released everything.
+   * If the first waiter would not fit even after all running requests have finished, the waiters are deadlocked. The
+   * largest reservation is then exempt from the budget until it has released everything.
    */
   #resolveDeadlock(): void {
     const [first] = this.#largeWaiters
@@ -229,7 +234,9 @@ export class MemoryBudget {
   }
 }
 
-/** The share of the budget that one request holds. Close it when the response is sent or the client has disconnected. */
+/**
+ * The memory that one request holds in the budget. Close it when the response is sent or the client has disconnected.
+ */
 export class Reservation {
   readonly budget: MemoryBudget
   readonly client: Client
@@ -250,14 +257,14 @@ export class Reservation {
     return this.#isClosed
   }
 
-  /** Reserves the bytes if that is possible immediately. */
+  /** Reserves the bytes if they are available immediately. */
   tryReserve(bytes: number): boolean {
     if (this.#isClosed || !this.budget.hasRoom(this, bytes, false)) return false
     this.charge(bytes)
     return true
   }
 
-  /** Replaces `granted` bytes by the size that turned out to be needed. If that does not fit, it only releases them. */
+  /** Replaces `granted` bytes with the size actually needed. If that does not fit, releases them and returns false. */
   tryAdjust(granted: number, needed: number): boolean {
     this.release(granted)
     if (this.#isClosed || !this.budget.hasRoom(this, needed, true)) return false
@@ -265,7 +272,10 @@ export class Reservation {
     return true
   }
 
-  /** Calls back once, possibly before it returns. The error is OVERLOADED: after the timeout, or when this is closed. */
+  /**
+   * Calls `done` once, possibly synchronously. It fails with OVERLOADED after the timeout or when the reservation is
+   * closed.
+   */
   reserve(bytes: number, timeoutMs: number, done: Granted): void {
     if (this.tryReserve(bytes)) return done()
     if (this.#isClosed || timeoutMs <= 0) return done(budgetExhausted())
@@ -276,7 +286,10 @@ export class Reservation {
     const forget = this.onClose(abort)
   }
 
-  /** Like `reserve`, for a request whose body is not read meanwhile. Fails immediately if too many of them wait. */
+  /**
+   * Like `reserve`, for a request body that is paused while it waits. Fails immediately if too many uploads are
+   * waiting.
+   */
   reserveUpload(bytes: number, timeoutMs: number, done: Granted): void {
     if (this.tryReserve(bytes)) return done()
     if (!this.budget.countWaitingUpload(1)) return done(budgetExhausted())
@@ -286,7 +299,7 @@ export class Reservation {
     })
   }
 
-  /** Counts bytes that already exist, even beyond the budget. Never waits and never fails. */
+  /** Counts bytes that are already allocated, even if they exceed the budget. Never waits and never fails. */
   charge(bytes: number): void {
     if (this.#isClosed) return
     this.#bytes += bytes
@@ -316,18 +329,24 @@ export class Reservation {
     return release
   }
 
-  /** The request now waits for its client to send or to read. If it stalls while others wait, it is disconnected. */
+  /**
+   * Marks the request as waiting for its client to send or read. A client that stalls while other requests wait is
+   * disconnected.
+   */
   awaitClient(): void {
     if (!this.#isClosed) this.budget.beginTransfer(this)
   }
 
-  /** The client has done what `awaitClient` waited for. */
+  /** Ends the wait that `awaitClient` started. */
   clientProgressed(): void {
     this.budget.endTransfer(this)
     this.budget.noteProgress(this.client)
   }
 
-  /** Calls the listener when this is closed, or immediately if it already is. Returns a function that removes it. */
+  /**
+   * Calls the listener when the reservation is closed, or immediately if it already is. Returns a function that removes
+   * the listener.
+   */
   onClose(listener: () => void): () => void {
     if (this.#isClosed) listener()
     else (this.#onClose ??= new Set()).add(listener)

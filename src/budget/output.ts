@@ -1,21 +1,21 @@
-// Writes a large response in slices, no faster than its client reads. Only the current slice waits in the socket, and
-// each slice that the client takes shows that it has not stalled.
+// Writes a large response in slices, no faster than the client reads. Only the current slice is buffered in the socket,
+// and each slice that drains counts as progress for stall detection.
 import { SLICE_BYTES } from './limits.ts'
 import type { Reservation } from './memory-budget.ts'
 
 export type Piece = string | Uint8Array
 export type Pieces = Iterable<Piece> | AsyncIterable<Piece>
 
-/** The part of a writable stream that is needed here. */
+/** The subset of a writable stream that this module uses. */
 export interface Output {
   write(chunk: Uint8Array): boolean
   once(event: 'drain', listener: () => void): unknown
 }
 
-/** A client that reads faster than the node encodes must not keep the event loop from running timers. */
+/** Yield to the event loop after this many bytes, so that a fast client cannot starve timers. */
 const BYTES_PER_TURN = 4 * 1_048_576
 
-/** Returns false if the reservation was closed before the end. Rejects if producing the pieces fails. */
+/** Returns false if the reservation was closed before everything was written. Rejects if the iterator throws. */
 export async function writePieces(memory: Reservation, output: Output, pieces: Pieces): Promise<boolean> {
   let bytesThisTurn = 0
   for await (const piece of pieces) {
@@ -32,7 +32,7 @@ export async function writePieces(memory: Reservation, output: Output, pieces: P
   return !memory.isClosed
 }
 
-/** Resolves when the output has room again, or the reservation is closed. */
+/** Resolves when the output has drained or the reservation is closed. */
 export const drained = (memory: Reservation, output: Pick<Output, 'once'>): Promise<void> =>
   new Promise((resolve) => {
     const forget = memory.onClose(resolve)

@@ -1,6 +1,6 @@
-// Reads within the budget. The size of a value is unknown until it has been read, so the node reads it in one of a
-// fixed number of slots (node/reads). A result that does not fit is dropped immediately, and read again when its
-// size has been reserved.
+// Performs reads within the memory budget. The size of a value is unknown until it has been read, so the node limits
+// the number of concurrent reads instead (node/reads). A result that does not fit is dropped immediately and read again
+// once its size has been reserved.
 import { QuorateError } from '../api/errors.ts'
 import type { Course, EntryStream, ListedItem } from '../node/facade.ts'
 import type { Reservation } from './memory-budget.ts'
@@ -8,7 +8,7 @@ import type { Reservation } from './memory-budget.ts'
 type Done<T> = (outcome: T | QuorateError, course?: Course) => void
 
 export interface BudgetedRead<T> {
-  /** The longest wait for memory. */
+  /** Maximum time to wait for memory. */
   readonly timeoutMs: number
   /** Starts the read. It is called again if the result was dropped. */
   readonly start: (done: Done<T>) => void
@@ -25,7 +25,7 @@ export function readWithin<T>(memory: Reservation, read: BudgetedRead<T>, done: 
   })
 }
 
-/** Waits for `bytes` and repeats a read whose result did not fit. No closure here may refer to that result. */
+/** Reserves `bytes` and retries a read whose result did not fit. No closure here may capture the dropped result. */
 export function readAgain<T>(memory: Reservation, read: BudgetedRead<T>, bytes: number, done: Done<T>): void {
   const deadlineMs = performance.now() + read.timeoutMs
   const attempt = (granted: number): void => {
@@ -48,8 +48,8 @@ export const readWithinAsync = <T>(memory: Reservation, read: BudgetedRead<T>): 
   })
 
 /**
- * Reads and converts the next page of a stream; undefined at its end. The caller releases the size of the page when it
- * has sent it.
+ * Reads and converts the next page of a stream, or returns undefined at the end. The caller releases the size of the
+ * page after sending it.
  */
 export async function nextPageWithin<T>(
   memory: Reservation,

@@ -26,7 +26,7 @@ function forEachEntry(result: Result, visit: (entry: KeyEntry) => void): void {
   else if ('previous' in result && result.previous !== undefined) visit(result.previous)
 }
 
-/** A value that a transaction returns several times is in memory once. */
+/** A value that a transaction returns several times is counted once, because the results share its buffer. */
 export function resultBytes(result: Result): number {
   let seen: Set<Uint8Array> | undefined
   let bytes = 0
@@ -38,7 +38,7 @@ export function resultBytes(result: Result): number {
   return bytes
 }
 
-/** The size of a result once it is encoded, when each occurrence of a value counts. */
+/** The size of a result after encoding, where every occurrence of a value counts. */
 export function expandedResultBytes(result: Result): number {
   let bytes = 0
   forEachEntry(result, (entry) => (bytes += entryBytes(entry)))

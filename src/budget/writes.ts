@@ -1,5 +1,5 @@
-// Reserves memory for the results of writes that return entries. A write cannot be repeated and apply never waits, so
-// the memory is reserved before the write is proposed. Afterwards its result is always delivered.
+// Reserves memory for the results of writes that return entries. A write cannot be executed twice and apply never
+// waits, so the memory is reserved before the write is proposed. After that, the result is always delivered.
 import type { ClientCommand, KeyRange } from '../api/commands.ts'
 import type { CommandResult } from '../api/command-results.ts'
 import { QuorateError } from '../api/errors.ts'
@@ -11,22 +11,22 @@ import { ENTRY_BYTES } from './limits.ts'
 import type { Reservation } from './memory-budget.ts'
 import { pageBytes, readBytes, resultBytes } from './sizes.ts'
 
-/** The state machine rejects a command that reads more. */
+/** The state machine rejects a command that reads more value bytes than this. */
 const VALUE_BYTES_MAX = 4 * 1_048_576
 
-/** The node without permission checks: the sizes that it reports never reach the client. */
+/** The node without permission checks. The sizes that it reports never reach the client. */
 export type SizeSource = Pick<NodeFacade, 'read' | 'list'>
 
 export interface ResultsToReserve {
   readonly node: SizeSource
   readonly commands: readonly ClientCommand[]
-  /** The longest wait for memory. */
+  /** Maximum time to wait for memory. */
   readonly timeoutMs: number
 }
 
 /**
- * Calls back, possibly before it returns, with the number of reserved bytes. That is the largest possible size if the
- * budget has room for it. Otherwise it is the current size of the entries, so that small writes need not wait.
+ * Calls `done`, possibly synchronously, with the number of reserved bytes. It reserves the worst-case result size if
+ * the budget has room for it, and otherwise the current size of the entries, so that small writes need not wait.
  */
 export function reserveResults(
   memory: Reservation,
@@ -44,7 +44,7 @@ export function reserveResults(
   void reserveCurrentSize()
 }
 
-/** Replaces the estimate by the size of the result. */
+/** Replaces the reserved estimate with the actual size of the result. */
 export function settleResult(memory: Reservation, reserved: number, outcome: CommandResult | QuorateError): void {
   memory.release(reserved)
   if (!(outcome instanceof QuorateError)) memory.charge(resultBytes(outcome))
@@ -67,7 +67,7 @@ function largestResult(ranges: readonly KeyRange[]): number {
   return Math.min(valueBytes, VALUE_BYTES_MAX) + entries * ENTRY_BYTES
 }
 
-/** A range that cannot be read, for example because the node is overloaded, counts with its largest size. */
+/** A range that cannot be read, for example because the node is overloaded, counts with its worst-case size. */
 async function currentSize(node: SizeSource, commands: readonly KeyRange[][], options: ReadOptions): Promise<number> {
   let total = 0
   for (const ranges of commands) {

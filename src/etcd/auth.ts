@@ -1,5 +1,6 @@
-// The Auth service: a user is an account, and its password is one of its tokens. Users and roles are shown, and changed by Quorate's own commands:
-// a token is found by its hash alone, so a password that somebody chose would be a weak key for everybody who guesses it.
+// The Auth service. An etcd user is an account, and its password is one of the account's tokens. Users and roles are
+// read-only here and are changed with `quorate auth`: tokens are looked up by their hash alone, so a user-chosen
+// password would be a guessable token.
 import type { Grant } from '../api/auth.ts'
 import { rangeOfKey, rangeOfPrefix } from '../api/ranges.ts'
 import { EMPTY_BYTES, keyToBytes } from '../lib/bytes.ts'
@@ -10,13 +11,13 @@ import type { AuthenticateRequest, RoleGetRequest, UserGetRequest } from './mess
 import type { Of } from './schema.ts'
 import { ETCD } from './status.ts'
 
-/** The token of the client is the password itself. So it is valid on all nodes, and nothing has to be renewed. */
+/** Returns the password as the auth token, which is therefore valid on all nodes and never needs to be renewed. */
 export async function authenticate(context: Context, { name, password }: Of<typeof AuthenticateRequest>) {
   const { store } = context
   let { account, mode } = await store.nodeFor(password).self()
   if (account === '') {
-    // Go's client logs in whenever it reopens a watch stream, and closes all watches if that is rejected. A node that
-    // has restarted may not know the token yet, so only a current state may reject it.
+    // The Go client authenticates whenever it reopens a watch stream, and closes all watches if that fails. A restarted
+    // node may not know the token yet, so it catches up before rejecting it.
     await ask((done) => store.node.inspect(recent(context), () => undefined, done))
     ;({ account, mode } = await store.nodeFor(password).self())
   }
@@ -60,7 +61,7 @@ export async function role(context: Context, { role: name }: Of<typeof RoleGetRe
 const [READ, WRITE, BOTH] = [0, 1, 2]
 const NO_END = Buffer.alloc(1)
 
-/** etcd knows no rights on locks. */
+/** etcd has no lock permissions, so they are omitted. */
 function permissionOf({ key, prefix, allow }: Grant) {
   const [reads, writes] = [allow.includes('read'), allow.includes('write')]
   if (!reads && !writes) return []

@@ -1,4 +1,4 @@
-// One call over HTTP/2: reads its messages, and writes its answers and how it ended.
+// One gRPC call: reads the request messages, and writes the responses and the final status.
 import { constants } from 'node:http2'
 import type { IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2'
 import { SLICE_BYTES } from '../budget/limits.ts'
@@ -21,16 +21,16 @@ import type { Work } from './work.ts'
 
 const OK = { 'grpc-status': '0' }
 const GRPC = 'application/grpc'
-/** A call whose client neither sends its request nor reads its answer ends after this time. Longer than any deadline. */
+/** A unary call is closed when its client has neither sent nor read for this long. It exceeds the maximum deadline. */
 const STALLED_MS = 90_000
 const LINGER_MS = 5_000
-/** A request exists twice while it is processed: as it arrived, and encoded for the log. */
+/** A request is in memory twice while it is processed: as received, and encoded for the log. */
 const REQUEST_COPIES = 2
 /** The largest message that protobuf allows. */
 const RESPONSE_BYTES_MAX = 2 ** 31 - 1
 
 export function serveCall(connection: Connection, stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
-  // Without a listener, the reset of a stream by its client would end the process. `close` follows.
+  // Without a listener, a stream reset by the client would raise an unhandled error. A `close` event follows.
   stream.on('error', () => {})
   const path = headers[':path'] ?? ''
   if (headers[':method'] !== 'POST' || headers['content-type']?.startsWith(GRPC) !== true) return refuseForeign(stream)
@@ -49,7 +49,7 @@ const isGone = (stream: ServerHttp2Stream): boolean => stream.closed || stream.d
 /** Not REFUSED_STREAM, which tells clients that a write was not applied. Watches resume on a new stream. */
 const reset = (stream: ServerHttp2Stream): void => stream.close(constants.NGHTTP2_INTERNAL_ERROR)
 
-/** Everything else than gRPC is served over HTTP/1.1. */
+/** HTTP/2 is supported only for gRPC; the native API uses HTTP/1.1. */
 function refuseForeign(stream: ServerHttp2Stream): void {
   if (isGone(stream)) return
   stream.respond({ ':status': 415, 'content-type': 'text/plain' })
@@ -68,7 +68,7 @@ class Call implements Outlet<object> {
   #inlet: Inlet<object> | undefined
   #hasBegun = false
   #isOver = false
-  /** Reserved for the message that is arriving. */
+  /** Bytes reserved for the message that is being received. */
   #uploadBytes = 0
   #isWaitingForMemory = false
   #bytesSinceProgress = 0
@@ -87,7 +87,7 @@ class Call implements Outlet<object> {
     else this.#serveMany(method)
   }
 
-  /** One request, one answer. */
+  /** Serves a unary call. */
   #serveOne(method: UnaryMethod, timeoutMs: number): void {
     const stream = this.#stream
     let request: Buffer | undefined
@@ -139,7 +139,10 @@ class Call implements Outlet<object> {
     if (!isGone(this.#stream)) this.#stream.end(bytes)
   }
 
-  /** The rest of an incomplete message is not read until its memory is reserved. `take` gets what was reserved for it. */
+  /**
+   * Pauses the stream until the memory for an incomplete message is reserved. `take` receives each complete message and
+   * the bytes reserved for it.
+   */
   #receive(chunk: Buffer, take: (message: Buffer, reservedBytes: number) => void): void {
     const memory = this.#memory
     this.#frames.push(chunk, (message) => {
@@ -184,7 +187,7 @@ class Call implements Outlet<object> {
     }
     stream.on('data', (chunk: Buffer) => {
       this.#guard(() => this.#receive(chunk, take))
-      // Who does not read answers gets no more of them.
+      // Backpressure: stop reading requests while the client is not reading responses.
       if (!this.#isOver && this.#mustPause) stream.pause()
     })
     stream.on('end', () => {
@@ -251,11 +254,11 @@ class Call implements Outlet<object> {
     if (this.#queue !== undefined) this.#queue.finish(() => stream.end())
     else if (this.#hasBegun) stream.end()
     else {
-      // The whole answer is one block of headers.
+      // A Trailers-Only response: the status is sent in the only header block.
       const identity = { 'grpc-accept-encoding': 'identity' }
       stream.respond({ ':status': 200, 'content-type': GRPC, ...identity, ...this.#result }, { endStream: true })
     }
-    // What the client still sends is thrown away, for a while.
+    // Discard further input until the client closes the stream or the linger timeout expires.
     stream.resume()
     stream.setTimeout(LINGER_MS, () => (this.#queue?.isBusy === true ? reset(stream) : stream.close()))
   }
@@ -270,7 +273,7 @@ class Call implements Outlet<object> {
     stream.respond({ ':status': 200, 'content-type': GRPC }, { waitForTrailers: true })
   }
 
-  /** Ends the call with the error of `act`. */
+  /** Runs `act`, and ends the call if it throws. */
   #guard(act: () => void): void {
     if (this.#isOver) return
     try {
@@ -288,7 +291,7 @@ class Call implements Outlet<object> {
   }
 }
 
-/** A message with its head. */
+/** Encodes a message with its gRPC frame header. */
 function frame({ response }: Method, message: Given<object>): Buffer {
   const bytes = encode(response, message, HEAD_BYTES)
   bytes.writeUInt32BE(bytes.length - HEAD_BYTES, 1)

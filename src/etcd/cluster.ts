@@ -1,4 +1,5 @@
-// The Cluster and Maintenance services. Members and their addresses are shown to everybody: clients look them up before they say who they are.
+// The Cluster and Maintenance services. The member list needs no token, because clients fetch it before they
+// authenticate.
 import type { MemberChange } from '../api/documents/members.ts'
 import type { MemberStatus } from '../api/documents/status.ts'
 import { timeLeft } from './context.ts'
@@ -14,11 +15,11 @@ const GET = 0
 
 export async function members(context: Context) {
   const { members: all } = await context.store.node.cluster()
-  // etcd's answer has no revision either.
+  // etcd's response has no revision either.
   return { header: { ...context.store.header(), revision: 0 }, members: all.map((member) => describe(context, member)) }
 }
 
-/** A node without an advertised address is where its clients reach it. */
+/** If this node has no advertised URL, the URL at which the caller reached it is reported. */
 function describe({ store, localUrl }: Context, { id, name, peer, url, kind }: MemberStatus): Given<Of<typeof Member>> {
   const known = url ?? (id === store.header().member_id ? localUrl : undefined)
   return {
@@ -69,10 +70,10 @@ export function alarm({ store }: Context, { action }: Of<typeof AlarmRequest>) {
   return { header, alarms: isFull ? [{ memberID: header.member_id, alarm: NO_SPACE }] : [] }
 }
 
-/** There is nothing to do: removed history frees its space by itself. */
+/** A no-op: the space of compacted history is reclaimed automatically. */
 export const defragment = ({ store }: Context) => ({ header: store.header() })
 
-/** 32 bits, of which not all are zero. */
+/** Truncates a digest to a non-zero 32-bit hash. */
 const hashOf = (digest: string): number => parseInt(digest.slice(0, 8), 16) || 1
 
 export async function hash({ store, node }: Context) {

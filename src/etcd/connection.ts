@@ -1,4 +1,4 @@
-// A connection over HTTP/2: its limits, its calls, and its end.
+// A gRPC connection: an HTTP/2 session with its limits, keep-alive pings and graceful shutdown.
 import { performServerHandshake } from 'node:http2'
 import type { IncomingHttpHeaders, ServerHttp2Session } from 'node:http2'
 import type { Socket } from 'node:net'
@@ -16,16 +16,16 @@ import type { Store } from './store.ts'
 import { Work } from './work.ts'
 
 const PING_MS = 20_000
-/** The first ping finds connections that begin with nonsense, or send nothing more. */
+/** The first ping is sent early, to detect clients that send garbage or nothing after the connection preface. */
 const FIRST_PING_MS = 1_000
-/** Longer than a busy client pauses. */
+/** Time to wait for a ping acknowledgement. It must exceed the pauses of a busy client. */
 const PONG_MS = 10_000
 /** A call that waits for the memory budget buffers this much of its request. */
 const STREAM_WINDOW_BYTES = 65_535
 const CONNECTION_WINDOW_BYTES = 4 * 1_048_576
 const SETTINGS = {
   ...RESET_LIMITS,
-  // Beyond this, Node rejects new calls. The memory budget is reached first. Megabytes.
+  // In megabytes. Node.js rejects new streams above this limit, but the memory budget is exhausted first.
   maxSessionMemory: 256,
   maxHeaderListPairs: 64,
   settings: { initialWindowSize: STREAM_WINDOW_BYTES, maxConcurrentStreams: 1_000, maxHeaderListSize: 16_384 },
@@ -35,7 +35,7 @@ export class Connection {
   readonly store: Store
   readonly budget: MemoryBudget
   readonly #watches = new Allowance(WATCHES_MAX)
-  /** Why this connection may ask nothing. */
+  /** If set, every call on this connection is rejected with this error. */
   readonly refusal: QuorateError | undefined
   /** Logs an unexpected exception and closes the connection. */
   readonly abort: FaultHandler
@@ -55,7 +55,7 @@ export class Connection {
     this.#visit = visit
     this.refusal = visit.refusal
     this.abort = visit.abort
-    // Otherwise the session would stay when its client leaves.
+    // Otherwise the session would stay open after the client has closed its side.
     socket.allowHalfOpen = false
     this.#session = performServerHandshake(socket, SETTINGS)
     containEvents(this.#session, this.abort)
@@ -77,7 +77,7 @@ export class Connection {
     return this.#calls === 0
   }
 
-  /** A call begins. */
+  /** Creates the state of a new call. */
   begin(name: string, headers: IncomingHttpHeaders, memory: Reservation): Work {
     const token = headers['token'] ?? headers['authorization']?.replace(/^bearer +/i, '')
     const measured = this.#host.measure(name, headers['traceparent'] as string | undefined)
@@ -94,19 +94,19 @@ export class Connection {
     })
   }
 
-  /** Streams end when the node shuts down. Returns how to leave. */
+  /** Registers a stream to be ended at shutdown. Returns a function that unregisters it. */
   register(stream: Outlet<object>): () => void {
     this.#streams.add(stream)
     return () => this.#streams.delete(stream)
   }
 
-  /** Takes no new calls, and ends when the last one is answered. Clients go on elsewhere. */
+  /** Stops accepting calls, and closes the connection after the last response. Clients reconnect to another node. */
   drain(): void {
     this.#session.close()
     for (const stream of this.#streams) stream.end(ETCD.stopped())
   }
 
-  /** Finds clients that are gone without a word. */
+  /** Detects clients that have disappeared without closing the connection. */
   #ping(): void {
     const session = this.#session
     if (session.destroyed) return

@@ -1,4 +1,4 @@
-// What the services get to answer a call, and the ways to ask the node.
+// The context that service handlers receive, and helpers for calling the node.
 import { checkClientCommand } from '../api/client-command.ts'
 import type { ClientCommand } from '../api/commands.ts'
 import type { CommandResult, KeyEntry } from '../api/command-results.ts'
@@ -17,23 +17,23 @@ import { refusal } from './status.ts'
 import type { Allowance, Store } from './store.ts'
 
 export interface Context {
-  /** The node as this caller may use it. */
+  /** The node, restricted to the permissions of the caller. */
   readonly node: NodeFacade
   readonly hasToken: boolean
   readonly store: Store
-  /** The share of the memory budget that the call holds until its response is sent. */
+  /** The memory reservation of the call, held until its response is sent. */
   readonly memory: Reservation
-  /** The watches of its connection. */
+  /** Limits the number of watches on the call's connection. */
   readonly watches: Allowance
-  /** When the caller gives up, on the clock of the store. */
+  /** The deadline of the call, on the server's clock. */
   readonly deadlineMs: number
-  /** The address and port by which the caller has reached this node, with its scheme. */
+  /** The URL (scheme, address and port) at which the caller reached this node. */
   readonly localUrl: string
-  /** Gets where the time of a write went. */
+  /** Receives the timing of a write, for metrics and logs. */
   readonly measured: Measured
 }
 
-/** Time that is left for this call. At least 1. */
+/** Milliseconds until the deadline, at least 1. */
 export const timeLeft = ({ deadlineMs, store }: Context): number =>
   Math.max(1, Math.ceil(deadlineMs - store.clock.now()))
 
@@ -45,13 +45,15 @@ export const recent = (context: Context): ReadOptions => ({
   timeoutMs: timeLeft(context),
 })
 
-/** Turns a method of the node that calls back into a promise. */
+/** Wraps a callback-style method of the node in a promise. */
 export const ask = <T extends object>(start: (done: (outcome: T | QuorateError) => void) => void): Promise<T> =>
   new Promise((resolve, reject) => {
     start((outcome) => (outcome instanceof QuorateError ? reject(outcome) : resolve(outcome)))
   })
 
-/** The longest wait for the memory budget. A client that gives up sooner cancels its call, which ends the wait. */
+/**
+ * Maximum time to wait for the memory budget. A client with a shorter deadline cancels its call, which ends the wait.
+ */
 export const MEMORY_WAIT_MS = WIRE_LIMITS.timeoutMsMax
 
 /** Reserves memory for the entries that the result of a command may contain. */
@@ -62,19 +64,19 @@ const reserveFor = ({ memory, store }: Context, command: ClientCommand): Promise
     )
   })
 
-/** etcd allows 128 in each branch, and some of them become two here. */
+/** etcd allows 128 operations in each of the two branches, and some of them translate to two operations. */
 const OPERATIONS_MAX = 512
 
 type Result<K> = Extract<CommandResult, { readonly kind: K }>
 
-/** Writes, and returns a result of one of these kinds. Anything else is thrown. */
+/** Executes a write and returns its result, which must be of one of these kinds. Throws otherwise. */
 export async function write<K extends CommandResult['kind']>(
   context: Context,
   command: ClientCommand,
   ...kinds: readonly K[]
 ): Promise<Result<K>> {
   checkClientCommand(command, OPERATIONS_MAX)
-  // Waiting for memory must not shorten the time of the write: after a timeout its outcome would be unknown.
+  // Time spent waiting for memory does not count against the write, because a timeout would leave its outcome unknown.
   const timeoutMs = timeLeft(context)
   const reserved = answersWithEntries(command) ? await reserveFor(context, command) : undefined
   const result = await ask<CommandResult>((done) =>
@@ -98,34 +100,37 @@ export const keyValue = (entry: KeyEntry, isKeyOnly = false): Given<KeyValue> =>
   lease: entry.lease === '' ? ZERO_ID : entry.lease,
 })
 
-/** One key, or the keys up to `rangeEnd`. A single zero byte as the end stands for no end. */
+/** Converts etcd's key and range end. An empty end selects one key, and a single zero byte means no upper bound. */
 export function rangeOf(key: Uint8Array, rangeEnd: Uint8Array): { from: string; to: string | undefined } {
   const from = keyFromBytes(key)
   if (rangeEnd.length === 0) return { from, to: `${from}\0` }
   return { from, to: rangeEnd.length === 1 && rangeEnd[0] === 0 ? undefined : keyFromBytes(rangeEnd) }
 }
 
-/** The answers of a stream. */
+/** The sending side of a streaming call. */
 export interface Outlet<T> {
-  /** For one piece of work. The stream itself has no deadline. */
+  /** Creates a context for one operation. The stream itself has no deadline. */
   context(): Context
-  /** Returns false when the client reads too slowly: `drained` tells when there is room again. */
+  /** Returns false if the client is reading too slowly. `StreamHandler.drained` is called when it has caught up. */
   send(message: Given<T>): boolean
-  /** Without an error the stream ends well. */
+  /** Ends the stream, with status OK if there is no error. */
   end(error?: unknown): void
-  /** The inlet is no longer full. Absent where all requests arrive at once. */
+  /**
+   * Resumes reading requests once the handler is no longer full. Absent in the gateway, where all requests arrive
+   * together.
+   */
   resume?(): void
 }
 
-/** Gets what happens to a stream. */
+/** Handles the requests and lifecycle events of a streaming call. */
 export interface Inlet<T> {
-  /** While this is true, no more requests are read. The inlet calls `Outlet.resume` when it has room again. */
+  /** No requests are read while this is true. The handler calls `StreamWriter.resume` when it has capacity again. */
   readonly isFull?: boolean
-  /** Errors that it throws end the stream. */
+  /** Handles one request. An exception ends the stream. */
   take(message: T): void
-  /** The client sends nothing more. */
+  /** The client has half-closed the stream. */
   ended(): void
   drained(): void
-  /** Nothing can be sent any more. */
+  /** The stream is closed, and no more responses can be sent. */
   closed(): void
 }

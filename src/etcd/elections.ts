@@ -1,5 +1,5 @@
-// The services Lock and Election, for client libraries that leave the steps to the server. Others take the same steps with the same keys, so
-// that all wait in one line.
+// The Lock and Election services. They use the same keys as the client-side recipes of etcd's libraries, so both kinds
+// of client wait in the same queue.
 import { NO_CONDITION } from '../api/commands.ts'
 import type { TxnOperation } from '../api/commands.ts'
 import type { KeyEntry } from '../api/command-results.ts'
@@ -30,7 +30,7 @@ import { ZERO_ID } from './schema.ts'
 import { CODE, ETCD, Status } from './status.ts'
 import { putCommand } from './writes.ts'
 
-/** Of the lease for a client that names none. Seconds. */
+/** TTL in seconds of the lease that is granted if the request has none. */
 const TTL = 60
 
 const prefixOf = (name: Uint8Array): KeyString => `${keyFromBytes(name)}/`
@@ -87,7 +87,7 @@ class Waiting<A> implements Inlet<Request> {
       createRevision: place.createRevision,
       minRevision,
       onAcquired: (revision) => {
-        // First, because sending may close the call, which would delete the key.
+        // End first: sending may close the call, which would otherwise delete the key.
         this.#end()
         this.#outlet.send({ header: store.header(revision), ...this.#responseFor(place, name) })
         this.#outlet.end()
@@ -106,7 +106,7 @@ class Waiting<A> implements Inlet<Request> {
     this.#outlet.end(error)
   }
 
-  /** If that fails, the place ends with its lease. */
+  /** Deletes the caller's key. If that fails, the key is deleted when its lease expires. */
   #giveUp(): void {
     if (this.#place === undefined) return
     const { key } = this.#place
@@ -140,7 +140,7 @@ export const campaign = (outlet: Outlet<CampaignResponse>): Inlet<CampaignReques
     leader: { name, key: keyToBytes(key), rev, lease },
   }))
 
-/** Writes if this is still the same candidacy. */
+/** Executes the operation only if the leader's key still has the same create revision. */
 async function asLeader(context: Context, { key, rev }: LeaderKey, operation: TxnOperation) {
   const same = { range: rangeOfKey(keyFromBytes(key)), operator: '=', target: 'createRevision', operand: rev } as const
   const { succeeded, revision } = await write(
@@ -159,7 +159,7 @@ export async function proclaim(context: Context, { leader, value }: ProclaimRequ
   return { header }
 }
 
-/** Who does not lead any more has nothing to give up. */
+/** Succeeds without a change if the caller is no longer the leader. */
 export async function resign(context: Context, { leader }: ResignRequest) {
   if (leader === undefined) throw ETCD.leaderMissing()
   const key = keyFromBytes(leader.key)
@@ -186,7 +186,7 @@ export async function leader(context: Context, { name }: LeaderRequest): Promise
   return { header, kv: kvs[0] }
 }
 
-/** Sends each leader, and each value that it proclaims. A client that reads too slowly gets only the latest one. */
+/** Streams each new leader and each proclaimed value. A slow client receives only the latest one. */
 export function observe(outlet: Outlet<LeaderResponse>): Inlet<LeaderRequest> {
   let subscription: Subscription | undefined
   const onFailure = (error: unknown): void => {

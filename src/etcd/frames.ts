@@ -1,22 +1,22 @@
-// Cuts the bytes of a call into messages: each has a head of five bytes, with a flag and its length.
+// Splits the data of a gRPC call into messages. Each has a five-byte header: a compression flag and the length.
 import { CODE, Status, unsupported } from './status.ts'
 
 export const HEAD_BYTES = 5
-/** A value of maximum size fits, with its key and others of a transaction. */
+/** Large enough for a value of the maximum size, with its key and the other operations of a transaction. */
 const MESSAGE_BYTES_MAX = 2 * 1_048_576
 
 export class Frames {
   readonly #bytesMax: number
   #chunks: Buffer[] = []
   #length = 0
-  /** Of the message at the front, with its head. Undefined until the head is there. */
+  /** Length of the current message, including its header. Undefined until the header is complete. */
   #needed: number | undefined
 
   constructor(bytesMax = MESSAGE_BYTES_MAX) {
     this.#bytesMax = bytesMax
   }
 
-  /** Calls `take` with each message that is complete. Throws a Status. */
+  /** Calls `take` with each complete message. Throws a GrpcError if a message is compressed or too large. */
   push(chunk: Buffer, take: (message: Buffer) => void): void {
     let rest = chunk
     if (this.#length > 0) {
@@ -36,14 +36,14 @@ export class Frames {
     if (rest.length > 0) this.#keep(rest)
   }
 
-  /** Call it when nothing more comes. */
+  /** Discards buffered data. */
   clear(): void {
     this.#chunks = []
     this.#length = 0
     this.#needed = undefined
   }
 
-  /** The length of the message that has only partly arrived; 0 if there is none, or its head is incomplete. */
+  /** The length of the partially received message, or 0 if there is none or its header is incomplete. */
   get incompleteLength(): number {
     return this.#needed ?? 0
   }

@@ -1,4 +1,4 @@
-// The calls of etcd's API as JSON over HTTP/1.1, below /v3/. Streams answer one line for each message.
+// The JSON gateway: etcd's API over HTTP/1.1 under /v3/. A streaming call responds with one line per message.
 import type { Exchange, Host } from '../http/guest.ts'
 import type { Context, Inlet, Outlet } from './context.ts'
 import { fromJson, sequenceFromJson, toJson } from './json.ts'
@@ -68,7 +68,7 @@ class GatewayCall implements Outlet<object> {
     answer().catch((error: unknown) => this.end(error))
   }
 
-  /** The body holds all messages of the client. None takes effect if one is invalid. */
+  /** The request body contains all messages of the client. If one is invalid, none is executed. */
   serveMany(method: StreamMethod): void {
     this.#method = method
     try {

@@ -1,11 +1,12 @@
-// Serves programs that were written for etcd, on the port of the HTTP server. A node that has no such clients loads nothing but this file.
+// Serves etcd's v3 API on the HTTP port. The implementation is loaded on the first etcd request, so a node without etcd
+// clients loads only this file.
 import type { Socket } from 'node:net'
 import type { Served } from '../http/connections/connections.ts'
 import type { Exchange, Guest, Host, Visit } from '../http/guest.ts'
 import type { Clock } from '../node/ports.ts'
 import type { Connection } from './connection.ts'
 
-/** A connection whose code is still being loaded, or what serves it since. */
+/** Stands in for a gRPC connection while the implementation is loading, and delegates to it afterwards. */
 class Arrival implements Served {
   lastUse = 0
   readonly isAwaited = false

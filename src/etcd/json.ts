@@ -1,14 +1,16 @@
-// Encodes and decodes messages as JSON, as etcd's gateway does: bytes in base64, 64-bit integers as text, and fields with their default left out.
+// Encodes and decodes messages as JSON, as etcd's gateway does: bytes are base64, 64-bit integers are strings, and
+// fields with their default value are omitted.
 import { DecodeError } from '../lib/bytes.ts'
 import type { Given, Message, NamedField } from './schema.ts'
 import { ZERO_ID } from './schema.ts'
 
 const DEPTH_MAX = 32
-/** Bounds the work that one request starts at once. */
+/** Maximum number of messages in the body of a stream. It bounds the work that one request can start. */
 const SEQUENCE_MAX = 10_000
 const NOT_SPACE = /[^ \t\r\n]/g
 
-// ------------------------------------------------------------------------------------------------------------- encoding
+// -------------------------------------------------------------------------------------------------------------
+// encoding
 
 export const toJson = <T extends object>(message: Message<T>, value: Given<T>): string =>
   JSON.stringify(documentOf(message, value))
@@ -41,15 +43,22 @@ function jsonOf({ kind, names, message }: NamedField, value: unknown): unknown {
   return kind === 'choice' ? (names[value as number] ?? value) : value
 }
 
-// ------------------------------------------------------------------------------------------------------------- decoding
+// -------------------------------------------------------------------------------------------------------------
+// decoding
 
-/** The member that holds the digits of a long integer. A plain string would also pass as text or base64. */
+/**
+ * A long integer is wrapped in an object with this key before parsing. A plain string would also be accepted for text
+ * and base64 fields.
+ */
 const DIGITS = '#digits'
 
-/** Text, which stays as it is, or an integer that JSON.parse may round. */
+/** Matches a string, which is left unchanged, or an integer that JSON.parse might round. */
 const LONG_NUMBERS = /"[^"\\]*(?:\\.[^"\\]*)*"|(?<=:\s{0,64})-?\d{16,}(?![\d.eE])/gs
 
-/** Accepts what etcd's gateway does: numbers or text, names of fields in both spellings, and fields that do not exist. Throws a DecodeError. */
+/**
+ * Accepts what etcd's gateway accepts: integers as numbers or strings, field names in snake_case or camelCase, and
+ * unknown fields. Throws a DecodeError otherwise.
+ */
 export function fromJson<T extends object>(message: Message<T>, text: string): T {
   if (text.trim() === '') return message.empty
   const exact = text.replaceAll(LONG_NUMBERS, (found) => (found.startsWith('"') ? found : `{"${DIGITS}":"${found}"}`))
@@ -62,7 +71,7 @@ export function fromJson<T extends object>(message: Message<T>, text: string): T
   return read(message, document, 'the body', 0) as T
 }
 
-/** The messages of a stream: JSON objects, one after another. Throws a DecodeError. */
+/** Decodes the body of a stream, which is a sequence of JSON objects. Throws a DecodeError if it is invalid. */
 export function sequenceFromJson<T extends object>(message: Message<T>, text: string): T[] {
   const messages: T[] = []
   let start = 0
@@ -116,8 +125,9 @@ function read({ fields, empty }: Message<object>, document: unknown, place: stri
 const BASE64 = /^(?:[A-Za-z0-9+/]*|[A-Za-z0-9_-]*)(={0,2})$/
 
 /**
- * Follows Go's protojson: either alphabet but no mixture, and line breaks are skipped. The text must be padded if its
- * length is a multiple of four, and must not be padded otherwise. Undefined if it is invalid.
+ * Decodes base64 as Go's protojson does: the standard or the URL alphabet but no mixture, and line breaks are skipped.
+ * Padding is required if the length is a multiple of four, and forbidden otherwise. Returns undefined for invalid
+ * input.
  */
 function fromBase64(text: string): Buffer | undefined {
   const digits = text.replaceAll(/[\r\n]/g, '')
@@ -129,7 +139,10 @@ function fromBase64(text: string): Buffer | undefined {
 
 const JSON_NUMBER = /^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?$/
 
-/** Undefined unless the value is an integer that fits the field. Ids are signed in some messages, unsigned in others. */
+/**
+ * Returns undefined unless the value is an integer that fits the field. Ids are signed in some messages and unsigned in
+ * others.
+ */
 function integerOf(kind: NamedField['kind'], value: unknown): bigint | undefined {
   if ((typeof value !== 'string' && typeof value !== 'number') || !JSON_NUMBER.test(String(value))) return undefined
   const isExact = /^-?\d{1,20}$/.test(String(value)) || Number.isSafeInteger(Number(value))

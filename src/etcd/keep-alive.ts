@@ -25,7 +25,7 @@ export class KeepAliveCall implements Inlet<LeaseRequest>, RenewalSource {
   readonly #outlet: Outlet<LeaseKeepAliveResponse>
   /** One element for each request without a response, in request order. Merged requests share a Renewal. */
   readonly #requests: Renewal[] = []
-  /** Renewals that later requests may join. A proposed one may be older than the request, so it cannot be joined. */
+  /** Renewals that later requests may be merged into. A proposed renewal predates the request, so it cannot be used. */
   readonly #unproposed = new Map<LeaseId, Renewal>()
   /** Renewals that an overloaded node has rejected. They go first in the next batch. */
   readonly #rejected: Renewal[] = []
@@ -83,7 +83,7 @@ export class KeepAliveCall implements Inlet<LeaseRequest>, RenewalSource {
 
   async #propose(batch: readonly Renewal[]): Promise<void> {
     const context = this.#outlet.context()
-    // As in etcd, the header is from before the renewal: a lease that is gone had expired by then.
+    // As in etcd, the header is taken before the renewal, so a lease reported as missing had expired by that revision.
     const header = context.store.header()
     const outcomes = await Promise.allSettled(
       batch.map(async (renewal) => {

@@ -1,5 +1,5 @@
-// Encodes large responses piece by piece, as protobuf or as JSON. Values are not copied into one buffer, and the entries
-// of a large range are read while the response is being sent.
+// Encodes large responses incrementally, as protobuf or JSON. Values are not copied into one buffer, and the entries of
+// a large range are read while the response is being sent.
 import { SLICE_BYTES } from '../budget/limits.ts'
 import type { Piece } from '../budget/output.ts'
 import { asBuffer } from '../lib/bytes.ts'
@@ -53,7 +53,7 @@ const only = (field: NamedField, elements: readonly unknown[]): Fields => ({
   [field.name]: field.isRepeated ? elements : elements[0],
 })
 
-/** The bytes of `encode(message, value)`. */
+/** Yields the same bytes as `encode(message, value)`. */
 export async function* protobufPieces(message: Message<object>, value: object): AsyncGenerator<Piece> {
   for (const field of message.fields) {
     const given = (value as Fields)[field.name]
@@ -71,7 +71,7 @@ export async function* protobufPieces(message: Message<object>, value: object): 
   }
 }
 
-/** The text of `toJson(message, value)`. */
+/** Yields the same text as `toJson(message, value)`. */
 export async function* jsonPieces(message: Message<object>, value: object): AsyncGenerator<Piece> {
   let beforeField = '{'
   for (const field of message.fields) {
@@ -81,7 +81,7 @@ export async function* jsonPieces(message: Message<object>, value: object): Asyn
     let isOpen = false
     for await (const run of runsOf(field, given)) {
       const text = 'small' in run ? toJson(message, only(field, run.small)) : undefined
-      // A field with its default value is left out.
+      // Fields with their default value are omitted.
       if (text === '{}') continue
       yield (isOpen ? ',' : beforeField + name) + (text?.slice(1 + name.length, field.isRepeated ? -2 : -1) ?? '')
       isOpen = true

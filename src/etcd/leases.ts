@@ -1,4 +1,4 @@
-// The Lease service. Leases count in seconds here, and in milliseconds in the node.
+// The Lease service. TTLs are in seconds in etcd's API, and in milliseconds in the node.
 import { randomBytes } from 'node:crypto'
 import type { LeaseId } from '../api/commands.ts'
 import { WIRE_LIMITS } from '../api/limits.ts'
@@ -11,18 +11,18 @@ import type { Of } from './schema.ts'
 import { ZERO_ID } from './schema.ts'
 import { CODE, ETCD, Status } from './status.ts'
 
-/** Shorter ones are made this long, as etcd does. Seconds. */
+/** Shorter TTLs are raised to this many seconds, as in etcd. */
 const TTL_MIN = 2
 const TTL_MAX = 9_000_000_000
-/** Read at a time. */
+/** Number of leases read at a time. */
 const LEASES_PAGE = 1_000
 
-/** etcd knows negative ids, too. Nobody can have got one here. */
+/** etcd also allows negative ids, but Quorate never grants one. */
 export const canExist = (id: string): boolean => id !== ZERO_ID && id < '8'
 
 export const seconds = (ms: number): number => Math.ceil(ms / 1_000)
 
-/** Below 2^53: some clients read ids as JSON numbers. */
+/** Generates an id below 2^53, because some clients parse ids as JSON numbers. */
 function newLeaseId(): LeaseId {
   const bytes = randomBytes(8)
   bytes[0] = 0
@@ -55,7 +55,7 @@ export async function revoke(context: Context, { ID: lease }: LeaseRequest) {
 const inspect = <T>(context: Context, look: (facts: CoordinationFacts) => T): Promise<Freshness & { found: T }> =>
   ask((done) => context.node.inspect(recent(context), look, done))
 
-/** A lease that does not exist has -1 seconds left, which is no error. */
+/** For a lease that does not exist, the response has a TTL of -1 and is not an error. */
 export async function timeToLive(context: Context, { ID: id, keys }: Of<typeof LeaseTimeToLiveRequest>) {
   const { found, revision } = await inspect(context, (facts) => facts.lease(id))
   const header = context.store.header(revision)
@@ -69,7 +69,7 @@ export async function timeToLive(context: Context, { ID: id, keys }: Of<typeof L
   }
 }
 
-/** The next to expire comes first. */
+/** Lists the leases in order of expiry. */
 export async function leases(context: Context) {
   const { found, revision } = await inspect(context, allLeases)
   const ordered = found.sort((a, b) => a.remainingMs - b.remainingMs)

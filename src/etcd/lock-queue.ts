@@ -9,7 +9,7 @@ import type { KeyString } from '../lib/bytes.ts'
 import type { NodeFacade, WatchEvent, WatchHandle, WatchSink } from '../node/facade.ts'
 import { ETCD } from './status.ts'
 
-/** Larger values are not mirrored. They are read when an observer needs them. Bytes. */
+/** Larger values are not mirrored; they are read when an observer needs them. */
 const MIRRORED_BYTES_MAX = 1_024
 const timeoutMs = WIRE_LIMITS.timeoutMsDefault
 
@@ -34,7 +34,7 @@ export interface Observer extends Listener {
 
 interface Mirrored {
   readonly entry: KeyEntry
-  /** False if the value of `entry` was left out. */
+  /** False if the value of `entry` was omitted. */
   readonly hasValue: boolean
   isLoading: boolean
 }
@@ -195,7 +195,10 @@ export class LockQueue implements WatchSink {
     else if (own === this.#first) notify(waiter, () => waiter.onAcquired(this.#revision))
   }
 
-  /** Sends the leader to the observers that lack it. `complete` is the leader's entry with its value, if available. */
+  /**
+   * Sends the leader to the observers that have not received it. `complete` is the leader's entry with its value, if
+   * available.
+   */
   #announce(observers: Iterable<readonly [Observer, Delivery]>, complete?: KeyEntry): void {
     const first = this.#first
     if (first === undefined || this.#revision === 0) return

@@ -7,19 +7,22 @@ import { LockQueue } from './lock-queue.ts'
 import type { Observer, Waiter } from './lock-queue.ts'
 import { ETCD } from './status.ts'
 
-/** Waiters of one node, and as many observers. */
+/** Maximum number of waiters on one node. The same limit applies separately to observers. */
 export const LISTENERS_MAX = 10_000
-/** Additional waiters, for locks that have no queue on this node. Contention for some locks does not block others. */
+/**
+ * Additional waiters for locks that have no queue on this node, so that contention for some locks does not block
+ * others.
+ */
 const RESERVED_WAITERS = 1_000
 
-/** One call's use of a queue. */
+/** The subscription of one call to a queue. */
 export interface Subscription {
   /**
    * Call it at most once, and only when this node's state is current: it checks that `caller` may read the queue, and
    * throws if not. The listener fails if the caller loses that permission.
    */
   start(caller: NodeFacade, listener: Waiter | Observer): void
-  /** A paused observer can receive again. */
+  /** Resumes a paused observer. */
   resume(): void
   /** May be called at any time, and more than once. */
   close(): void

@@ -1,4 +1,4 @@
-// The messages of etcd's v3 API (rpc.proto, kv.proto and auth.proto of etcd), as far as they are served here.
+// The messages of etcd's v3 API that Quorate serves, from etcd's rpc.proto, kv.proto and auth.proto.
 import { bool, bytes, choice, id, int, list, maybe, message, part, parts, small, text } from './schema.ts'
 import type { Message, Of } from './schema.ts'
 
@@ -6,10 +6,11 @@ export const Header = message({ cluster_id: id(1), member_id: id(2), revision: i
 export type Header = Of<typeof Header>
 const header = part(1, () => Header)
 
-/** Answers that say only that it is done. */
+/** A response that has only a header. */
 export const Done = message({ header })
 
-// ------------------------------------------------------------------------------------------------------------------- KV
+// -------------------------------------------------------------------------------------------------------------------
+// KV
 
 export const KeyValue = message({
   key: bytes(1),
@@ -81,7 +82,7 @@ export interface TxnRequest {
   readonly success: readonly RequestOp[]
   readonly failure: readonly RequestOp[]
 }
-/** One of them. */
+/** Exactly one field is set (a protobuf `oneof`). */
 export interface RequestOp {
   readonly request_range: RangeRequest | undefined
   readonly request_put: PutRequest | undefined
@@ -125,7 +126,8 @@ export const ResponseOp: Message<ResponseOp> = message({
 
 export const CompactionRequest = message({ revision: int(1), physical: bool(2) })
 
-// ---------------------------------------------------------------------------------------------------------------- watch
+// ----------------------------------------------------------------------------------------------------------------
+// watch
 
 export const EVENT_TYPE = { put: 0, delete: 1 } as const
 export const FILTER = { noPut: 0, noDelete: 1 } as const
@@ -168,7 +170,8 @@ export const WatchResponse = message({
 })
 export type WatchResponse = Of<typeof WatchResponse>
 
-// --------------------------------------------------------------------------------------------------------------- leases
+// ---------------------------------------------------------------------------------------------------------------
+// leases
 
 export const LeaseGrantRequest = message({ TTL: int(1), ID: id(2) })
 export const LeaseGrantResponse = message({ header, ID: id(2), TTL: int(3), error: text(4) })
@@ -187,7 +190,8 @@ export const LeaseTimeToLiveResponse = message({
 export const LeaseLeasesRequest = message({})
 export const LeaseLeasesResponse = message({ header, leases: parts(2, () => LeaseRequest) })
 
-// -------------------------------------------------------------------------------------------------- locks and elections
+// -------------------------------------------------------------------------------------------------- locks and
+// elections
 
 export const LockRequest = message({ name: bytes(1), lease: id(2) })
 export const LockResponse = message({ header, key: bytes(2) })
@@ -248,7 +252,8 @@ export const HashKVResponse = message({ header, hash: small(2), compact_revision
 export const HashResponse = message({ header, hash: small(2) })
 export const MoveLeaderRequest = message({ targetID: id(1) })
 
-// ---------------------------------------------------------------------------------------------------------------- users
+// ----------------------------------------------------------------------------------------------------------------
+// users
 
 export const AuthenticateRequest = message({ name: text(1), password: text(2) })
 export const AuthenticateResponse = message({ header, token: text(2) })
@@ -261,5 +266,5 @@ export const RoleGetRequest = message({ role: text(1) })
 const Permission = message({ permType: choice(1, ['READ', 'WRITE', 'READWRITE']), key: bytes(2), range_end: bytes(3) })
 export const RoleGetResponse = message({ header, perm: parts(2, () => Permission) })
 
-/** A request whose fields do not matter, because it is refused or has none. */
+/** The request type of methods that have no fields or are not implemented. */
 export const Anything = message({})

@@ -1,4 +1,4 @@
-// The methods of etcd's services: their names, messages and handlers. The JSON gateway has the same ones under its own paths.
+// The table of etcd's RPC methods, with their message types, handlers and gateway paths.
 import * as auth from './auth.ts'
 import * as cluster from './cluster.ts'
 import type { Context, Inlet, Outlet } from './context.ts'
@@ -18,7 +18,7 @@ import { compact, put } from './writes.ts'
 interface Messages {
   readonly request: Message<object>
   readonly response: Message<object>
-  /** Of the gateway, behind `/v3/`. */
+  /** The gateway paths of the method, relative to `/v3/`. */
   readonly paths: readonly string[]
 }
 
@@ -30,7 +30,7 @@ export interface UnaryMethod extends Messages {
 
 export interface StreamMethod extends Messages {
   readonly open: (outlet: Outlet<object>) => Inlet<object>
-  /** One request that may wait for long, and one answer. */
+  /** The method has one request and one response, but may block for a long time. */
   readonly isSingle: boolean
 }
 
@@ -59,7 +59,7 @@ const stream = <Q extends object, A extends object>(
 
 const waiting: typeof stream = (...parts) => ({ ...stream(...parts), isSingle: true })
 
-/** What Quorate does in another way, which the sentence names. */
+/** A method that always fails with UNIMPLEMENTED and names the alternative in Quorate. */
 const refused = (path: string, sentence: string): UnaryMethod =>
   unary(path, m.Anything, m.Anything, () => {
     throw unsupported(sentence)
@@ -118,8 +118,9 @@ const MAINTENANCE: Readonly<Record<string, Method>> = {
 }
 
 const AUTH: Readonly<Record<string, Method>> = {
-  // Go's client logs in with the metadata of the watch stream that it reopens, and "no leader" closes all its watches.
-  // Unlike etcd, a restarted node accepts connections before it knows the leader. The stream itself waits for one.
+  // The Go client authenticates with the metadata of the watch stream that it reopens, and "no leader" closes all of
+  // its watches. Unlike etcd, a restarted node accepts connections before it knows the leader. The stream itself waits
+  // for one.
   Authenticate: {
     ...unary('auth/authenticate', m.AuthenticateRequest, m.AuthenticateResponse, auth.authenticate),
     ignoresHasLeader: true,
@@ -142,7 +143,7 @@ const AUTH: Readonly<Record<string, Method>> = {
   RoleRevokePermission: refused('auth/role/revoke', ACCOUNTS),
 }
 
-/** By service. */
+/** Methods by service name. */
 const SERVICES: Readonly<Record<string, Readonly<Record<string, Method>>>> = {
   'etcdserverpb.KV': KV,
   'etcdserverpb.Watch': { Watch: stream('watch', m.WatchRequest, m.WatchResponse, (outlet) => new WatchCall(outlet)) },
@@ -167,7 +168,7 @@ const SERVICES: Readonly<Record<string, Readonly<Record<string, Method>>>> = {
   },
 }
 
-/** By the path of a call, such as `/etcdserverpb.KV/Range`. */
+/** Methods by gRPC path, such as `/etcdserverpb.KV/Range`. */
 export const METHODS: ReadonlyMap<string, Method> = new Map(
   Object.entries(SERVICES).flatMap(([service, methods]) =>
     Object.entries(methods).map(([name, method]): [string, Method] => [`/${service}/${name}`, method]),

@@ -1,5 +1,5 @@
-// Encodes and decodes messages as protobuf. Decoding is bounded: nonsense ends in a DecodeError, and never takes much more memory than it has
-// bytes.
+// Encodes and decodes protobuf messages. Decoding is bounded: malformed input throws a DecodeError, and memory use
+// stays proportional to the input size.
 import { asBuffer, ByteWriter, DecodeError } from '../lib/bytes.ts'
 import type { Given, Message, NamedField } from './schema.ts'
 import { Deferred, ZERO_ID } from './schema.ts'
@@ -10,15 +10,16 @@ const FIXED64 = 1
 const DELIMITED = 2
 const FIXED32 = 5
 
-/** A transaction of eight levels has sixteen. */
+/** Each level of a nested transaction takes two levels of messages, and transactions nest up to eight deep. */
 const DEPTH_MAX = 32
-/** Messages and numbers within one message. A page of 10,000 keys fits. */
+/** Maximum number of nested messages and repeated elements in one message. It admits a page of 10,000 keys. */
 const ELEMENTS_MAX = 20_000
 const TWO_32 = 2 ** 32
 
 const isDelimited = ({ kind }: NamedField): boolean => kind === 'bytes' || kind === 'text' || kind === 'message'
 
-// ------------------------------------------------------------------------------------------------------------- decoding
+// -------------------------------------------------------------------------------------------------------------
+// decoding
 
 class Decoder {
   readonly #bytes: Buffer
@@ -84,7 +85,7 @@ class Decoder {
     return kind === 'bool' ? value !== 0 : value
   }
 
-  /** The end of the bytes whose length comes next. */
+  /** Reads a length prefix, and returns the offset at which the content ends. */
   #length(end: number): number {
     const length = this.#number(end)
     if (length < 0 || length > end - this.#at) throw new DecodeError('the message is cut off')
@@ -101,7 +102,7 @@ class Decoder {
     return (this.#high | 0) * TWO_32 + this.#low
   }
 
-  /** Reads 64 bits into two halves. */
+  /** Reads a 64-bit varint into `#high` and `#low`. */
   #pair(end: number): void {
     let low = 0
     let high = 0
@@ -134,24 +135,25 @@ class Decoder {
 
 const hex = (word: number): string => word.toString(16).padStart(8, '0')
 
-/** Throws a DecodeError. Bytes of the message are views of `bytes`. */
+/** Throws a DecodeError if the input is malformed. Decoded byte fields are views of `bytes`, not copies. */
 export const decode = <T extends object>(message: Message<T>, bytes: Uint8Array, elementsMax = ELEMENTS_MAX): T =>
   new Decoder(bytes, elementsMax).message(message, bytes.length, 0)
 
-// ------------------------------------------------------------------------------------------------------------- encoding
+// -------------------------------------------------------------------------------------------------------------
+// encoding
 
 const START_BYTES = 16_384
 const KEPT_BYTES_MAX = 1_048_576
-/** A tag and a length, or a number. */
+/** Maximum size of a tag followed by a length or a varint. */
 const HEAD_BYTES_MAX = 16
 
-/** Writes from the end to the beginning: the length of a part is known when its head is written. */
+/** Writes the message backwards, so that the length of a nested message is known when its prefix is written. */
 class Encoder {
   #bytes = Buffer.allocUnsafeSlow(START_BYTES)
-  /** Everything behind it is written. */
+  /** Offset of the first byte written so far. */
   #at = START_BYTES
 
-  /** The message behind `headBytes` zero bytes. */
+  /** Returns the encoded message, preceded by `headBytes` zero bytes. */
   whole(message: Message<object>, value: Readonly<Record<string, unknown>>, headBytes: number): Buffer {
     this.#at = this.#bytes.length
     this.#message(message, value)
@@ -178,7 +180,7 @@ class Encoder {
   #field(field: NamedField, value: unknown, isNeeded: boolean): void {
     if (isDelimited(field)) {
       if (!isNeeded && (value as string | Uint8Array).length === 0) return
-      // Counted from the back, because the buffer may grow.
+      // Measured from the end, because offsets change when the buffer grows.
       const behind = this.#bytes.length - this.#at
       this.#content(field, value)
       this.#number(this.#bytes.length - this.#at - behind)
@@ -235,14 +237,15 @@ class Encoder {
   }
 }
 
-/** One for all: encoding never waits. */
+/** One instance is enough, because encoding is synchronous. */
 const encoder = new Encoder()
 
-/** `headBytes` zero bytes come first. */
+/** Encodes a message, preceded by `headBytes` zero bytes for a frame header. */
 export const encode = <T extends object>(message: Message<T>, value: Given<T>, headBytes = 0): Buffer =>
   encoder.whole(message, value, headBytes)
 
-// ------------------------------------------------------------------------------------------------------------ measuring
+// ------------------------------------------------------------------------------------------------------------
+// measuring
 
 /** The length of `encode(message, value)`, without encoding it. */
 export function encodedLength({ fields }: Message<object>, value: object): number {
@@ -257,7 +260,7 @@ export function encodedLength({ fields }: Message<object>, value: object): numbe
   return length
 }
 
-/** The length of one value with its tag. A default value takes no bytes unless `isNeeded`. */
+/** The encoded length of one value, including its tag. A default value takes no bytes unless `isNeeded` is set. */
 export function fieldLength(field: NamedField, value: unknown, isNeeded: boolean): number {
   const tagLength = varintLength(field.number * 8)
   if (isDelimited(field)) {
@@ -283,7 +286,7 @@ function varintLength(value: number): number {
   return length
 }
 
-/** The tag of a field with bytes or a message, and the length of its content. */
+/** Encodes the tag and length that precede the content of a length-delimited field. */
 export const delimitedHead = ({ number }: NamedField, length: number): Buffer =>
   new ByteWriter(HEAD_BYTES_MAX)
     .varint(number * 8 + DELIMITED)

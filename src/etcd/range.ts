@@ -1,5 +1,6 @@
-// KV.Range: one key, or a range with etcd's filters and orders, now or at a past revision. A large range is read twice
-// at one revision: once for the length of the response, which gRPC sends first, and again while it is sent.
+// KV.Range: reads one key or a range, with etcd's filters and sort orders, at the latest or a past revision. A large
+// range is read twice at the same revision: once to compute the response length, which gRPC sends first, and again
+// while it is sent.
 import { QuorateError } from '../api/errors.ts'
 import { WIRE_LIMITS } from '../api/limits.ts'
 import { isEmptyRange } from '../api/ranges.ts'
@@ -21,12 +22,12 @@ type Answer = Given<RangeResponse>
 type Found = readonly Given<KeyValue>[]
 
 const MiB = 1_048_576
-/** A call keeps this many bytes of entries in memory. Further ones are read again while they are sent. */
+/** A call keeps at most this many bytes of entries in memory. A larger result is read again while it is sent. */
 const KEPT_BYTES_MAX = 8 * MiB
-/** Entries that are not sorted by key must all be in memory. */
+/** Limit on a result that is not sorted by key, because it must be held in memory to be sorted. */
 const SORTED_BYTES_MAX = 128 * MiB
 
-/** The `kvs` of the result may be `Deferred`, unless the request sorts by something other than the key. */
+/** The `kvs` of the result may be a `DeferredField`, unless the request sorts by something other than the key. */
 export async function range(context: Context, request: RangeRequest): Promise<Answer> {
   const reservedBytes = context.memory.bytes
   do {
@@ -34,7 +35,8 @@ export async function range(context: Context, request: RangeRequest): Promise<An
       return await catchingUp(request, (current) => read(context, current))
     } catch (error) {
       context.memory.release(Math.max(0, context.memory.bytes - reservedBytes))
-      // A read takes several steps at one revision. If the caller did not name it, its compaction is not their error.
+      // A read takes several steps at one revision. If that revision is compacted meanwhile and the caller did not
+      // request it, retry.
       const isOvertaken = request.revision <= 0 && error instanceof QuorateError && error.code === 'COMPACTED'
       if (!isOvertaken) throw error
     }
@@ -47,7 +49,7 @@ async function catchingUp<T>(request: RangeRequest, attempt: (request: RangeRequ
   try {
     return await attempt(request)
   } catch (error) {
-    // Another node has answered with a revision that this one has not reached: it catches up first.
+    // The caller may have seen this revision on another node. A linearizable read makes this node catch up first.
     const isBehind = request.serializable && error instanceof QuorateError && error.code === 'BAD_PARAMETER'
     if (!isBehind) throw error
     return attempt({ ...request, serializable: false })
@@ -109,7 +111,7 @@ async function oneKey(
 const count = ({ node }: Context, all: ListRequest, options: ReadOptions): Promise<ListAnswer> =>
   ask((done) => node.list({ ...all, countOnly: true }, options, done))
 
-/** Reads no more entries than the limit. Undefined if they do not fit into one page. */
+/** Reads at most `limit` entries. Returns undefined if they do not fit into one page. */
 async function onePage(
   context: Context,
   request: RangeRequest,
@@ -137,14 +139,14 @@ const keyValues = (items: readonly ListedItem[], isKeyOnly: boolean): Given<KeyV
 const sizeOf = (kvs: Found): number =>
   kvs.reduce((bytes, { key, value }) => bytes + ENTRY_BYTES + key!.length + (value?.length ?? 0), 0)
 
-/** The entries of a range in the order of their keys, at one revision, with the filters and the limit of a request. */
+/** Reads the entries of a range in key order at one revision, applying the filters and the limit of a request. */
 class Scan {
   readonly #context: Context
   readonly #request: RangeRequest
   readonly #stream: EntryStream
   readonly #rewind: () => void
   readonly close: () => void
-  /** Entries of the range that were read, and those of them that passed the filters. */
+  /** The number of entries read, and the number that passed the filters. */
   #seen = 0
   #matched = 0
 
@@ -167,7 +169,10 @@ class Scan {
     }
   }
 
-  /** Reads the next page without reserving memory: reserve or drop it immediately. Undefined at the end. */
+  /**
+   * Reads the next page, or returns undefined at the end. The caller must reserve memory for the page or drop it
+   * immediately.
+   */
   async next(): Promise<Found | undefined> {
     const items = await this.#stream.next()
     return items && this.#accept(keyValues(items, this.#request.keys_only))
@@ -183,7 +188,7 @@ class Scan {
       const bytes = sizeOf(page)
       const accepted = this.#accept(page)
       yield accepted
-      // The suspended generator still refers to the arrays while it waits for the next page.
+      // Empty the arrays, because the suspended generator still references them while it waits for the next page.
       page.length = accepted.length = 0
       memory.release(bytes)
     }
@@ -198,7 +203,7 @@ class Scan {
     this.#seen = this.#matched = 0
   }
 
-  /** The fields of the response besides the entries. Call it after the last page. */
+  /** Returns the fields of the response other than the entries. Call it after the last page. */
   async summary(): Promise<Answer> {
     const { revision, listedRevision } = this.#stream
     const more = this.isPastLimit
@@ -218,7 +223,10 @@ class Scan {
   }
 }
 
-/** Keeps the entries while they are few and the budget has room. Otherwise it only measures them. */
+/**
+ * Keeps the entries in memory if they are small and the budget has room. Otherwise it only computes their encoded
+ * length.
+ */
 async function scannedRange(context: Context, request: RangeRequest): Promise<Answer> {
   const { memory } = context
   const scan = await Scan.open(context, request)
@@ -252,7 +260,7 @@ async function scannedRange(context: Context, request: RangeRequest): Promise<An
   }
 }
 
-/** With a limit, only the best entries so far stay in memory. */
+/** With a limit, only the entries that currently sort first are kept in memory. */
 async function sortedRange(context: Context, request: RangeRequest): Promise<Answer> {
   const { memory } = context
   const keys_only = request.keys_only && request.sort_target !== SORT_TARGET.value
@@ -277,7 +285,7 @@ async function sortedRange(context: Context, request: RangeRequest): Promise<Ans
     return { ...(await scan.summary()), kvs, more: more || hasDropped }
   } finally {
     scan.close()
-    // The caller encodes the entries without waiting if they are few. A stream must not accumulate reservations.
+    // The caller encodes a small result immediately, and a stream must not accumulate reservations.
     if (keptBytes <= SMALL_BYTES) memory.release(keptBytes)
   }
 }
@@ -288,7 +296,7 @@ const tooLargeToSort = (): Status =>
     `A range that is not sorted by key can return at most ${SORTED_BYTES_MAX / MiB} MiB; set a limit, or sort by key.`,
   )
 
-/** The response in parts, for a request in key order. The last part has all fields besides the entries. */
+/** Yields the response in parts, for a request in key order. The last part has all fields other than the entries. */
 export async function* rangeInPages(context: Context, request: RangeRequest): AsyncGenerator<Answer> {
   if (request.count_only) {
     yield await range(context, request)
@@ -303,7 +311,8 @@ export async function* rangeInPages(context: Context, request: RangeRequest): As
   }
 }
 
-// ------------------------------------------------------------------------------------------------- order, filters, limit
+// ------------------------------------------------------------------------------------------------- order, filters,
+// limit
 
 export const hasFilter = (request: RangeRequest): boolean =>
   request.min_mod_revision > 0 ||
@@ -311,7 +320,7 @@ export const hasFilter = (request: RangeRequest): boolean =>
   request.min_create_revision > 0 ||
   request.max_create_revision > 0
 
-/** The store lists in this order, so that a limit needs no other entries. */
+/** Whether the store returns the entries in the requested order, so that a limit can be applied while reading. */
 export const isInOrderOfKeys = (request: RangeRequest): boolean =>
   request.sort_target === SORT_TARGET.key && !hasFilter(request)
 
@@ -328,7 +337,7 @@ function filtered(request: RangeRequest, all: Found): Found {
   )
 }
 
-/** Filters, sorts and cuts the entries of a range, in this order. */
+/** Filters and sorts the entries of a range, then applies the limit. */
 export function select(request: RangeRequest, all: Found): { readonly kvs: Found; readonly more: boolean } {
   const sorted = inOrder(request, filtered(request, all))
   const more = request.limit > 0 && sorted.length > request.limit
@@ -341,7 +350,7 @@ function inOrder({ sort_target: target, sort_order: order }: RangeRequest, found
   if (target === SORT_TARGET.key) return order === SORT_ORDER.descend ? [...found].reverse() : found
   const compare = ORDERS[target]
   if (compare === undefined) throw ETCD.badSort()
-  // Ties stay in the order of their keys.
+  // The sort is stable, so ties stay in key order.
   return [...found].sort(order === SORT_ORDER.descend ? (a, b) => compare(b, a) : compare)
 }
 

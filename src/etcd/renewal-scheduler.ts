@@ -1,8 +1,8 @@
-// RenewalScheduler lets the keep-alive streams of a node take turns, and limits their renewals in flight, so that they
-// neither exceed the node's limit on pending writes nor crowd out other writes.
+// RenewalScheduler serves the keep-alive streams of a node round-robin and limits their renewals in flight, so that
+// they neither exceed the node's limit on pending writes nor starve other writes.
 import type { Clock } from '../node/ports.ts'
 
-/** Renewals of one stream that are proposed together. */
+/** Maximum number of renewals that one stream proposes together. */
 const BATCH_MAX = 1_000
 export const RENEWALS_IN_FLIGHT_MAX = 4_000
 
@@ -13,7 +13,7 @@ export interface RenewalSource {
 
 export class RenewalScheduler {
   readonly #clock: Pick<Clock, 'soon'>
-  /** In order of arrival. */
+  /** In FIFO order. */
   readonly #waiting = new Set<RenewalSource>()
   #inFlight = 0
   #isScheduled = false
@@ -22,7 +22,10 @@ export class RenewalScheduler {
     this.#clock = clock
   }
 
-  /** Asks the source for one batch, after the requests that have already arrived are read. */
+  /**
+   * Schedules one batch of the source. The batch is deferred so that it includes the requests that have already
+   * arrived.
+   */
   schedule(source: RenewalSource): void {
     this.#waiting.add(source)
     if (this.#isScheduled) return

@@ -1,19 +1,22 @@
-// How messages are described: each field has the number of etcd's protobuf files. Both encodings and the types of the messages follow from it.
-// Fields keep etcd's names, because the JSON gateway shows them.
+// A small schema language for protobuf messages. The protobuf codec, the JSON codec and the TypeScript types are all
+// derived from it. Fields keep the numbers and names of etcd's .proto files; the names appear in the JSON gateway.
 
-/** `id`: 64 bits as 16 hexadecimal digits. `int`: 64 bits as a number. `small`: 32 bits. */
+/**
+ * `id` is a 64-bit integer as 16 hexadecimal digits, `int` a 64-bit integer as a number, `small` a 32-bit integer, and
+ * `choice` an enum.
+ */
 export type Kind = 'bytes' | 'text' | 'int' | 'small' | 'id' | 'bool' | 'choice' | 'message'
 
 export interface Field<T> {
   readonly number: number
   readonly kind: Kind
   readonly isRepeated: boolean
-  /** Absent differs from zero. */
+  /** The field has explicit presence: an absent value differs from zero. */
   readonly isOptional: boolean
-  /** The names of a `choice`, by number. */
+  /** The names of an enum's values, indexed by number. */
   readonly names: readonly string[]
   readonly message?: () => Message<object>
-  /** Never set: it carries the type. */
+  /** A phantom field that carries the type. It is never set. */
   readonly type?: T
 }
 
@@ -24,17 +27,17 @@ export interface NamedField extends Field<unknown> {
 export interface Message<T extends object> {
   readonly fields: readonly NamedField[]
   readonly byNumber: readonly (NamedField | undefined)[]
-  /** A message without any field. */
+  /** The message with every field at its default. */
   readonly empty: T
 }
 
 type Shape = Readonly<Record<string, Field<unknown>>>
 type Fields<S extends Shape> = { readonly [K in keyof S]: S[K] extends Field<infer T> ? T : never }
 
-/** The type of a message as it arrives: fields that were not sent have their default. */
+/** The type of a decoded message, in which absent fields have their default. */
 export type Of<M> = M extends Message<infer T> ? T : never
 
-/** The type of a message to send: fields may be left out. */
+/** The type of a message to encode, in which every field is optional. */
 export type Given<T> = { readonly [K in keyof T]?: GivenValue<T[K]> | undefined }
 type GivenValue<V> = V extends Uint8Array
   ? V
@@ -44,11 +47,11 @@ type GivenValue<V> = V extends Uint8Array
       ? Given<V>
       : V
 
-/** Stands in for the array of a repeated field that is too large to hold. Only large-messages.ts can encode it. */
+/** Replaces the array of a repeated field that is too large to hold in memory. Only large-messages.ts can encode it. */
 export class Deferred<T> {
-  /** The length of the whole field as protobuf. */
+  /** The protobuf length of the whole field. */
   readonly encodedLength: number
-  /** Reads the elements. Call it once. */
+  /** Reads the elements page by page. It may be called only once. */
   readonly pages: () => AsyncIterable<readonly T[]>
 
   constructor(encodedLength: number, pages: () => AsyncIterable<readonly T[]>) {

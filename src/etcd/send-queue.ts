@@ -1,5 +1,5 @@
-// The outgoing messages of a streaming call, over gRPC or the gateway. Sending never waits or fails, because events are
-// sent during apply. What the client has not read yet is charged to the memory budget.
+// Queues the outgoing messages of a streaming call, over gRPC or the gateway. Sending never waits or fails, because
+// events are sent during apply. Unsent messages are charged to the memory budget.
 import { ENTRY_BYTES, TINY_BYTES } from '../budget/limits.ts'
 import type { Reservation } from '../budget/memory-budget.ts'
 import { drained, writePieces } from '../budget/output.ts'
@@ -13,7 +13,7 @@ export interface SendQueueOptions {
   readonly type: Message<object>
   readonly encodeWhole: (message: object) => Uint8Array
   readonly encodePieces: (message: object) => Pieces
-  /** The queue is empty and the client has room again. */
+  /** Called when the queue is empty and the output has drained. */
   readonly onDrained: () => void
   readonly onError: (error: unknown) => void
 }
@@ -28,7 +28,7 @@ export class SendQueue {
     this.#options = options
   }
 
-  /** The client has not taken everything yet. */
+  /** Whether messages are waiting for the client to read. */
   get isBusy(): boolean {
     return this.#isBusy
   }
@@ -47,7 +47,7 @@ export class SendQueue {
     return false
   }
 
-  /** Calls back, possibly before it returns, when all messages have been written. `onDrained` is not called again. */
+  /** Calls `onEmpty`, possibly synchronously, when all messages have been written. `onDrained` is not called again. */
   finish(onEmpty: () => void): void {
     if (this.#isBusy) this.#onEmpty = onEmpty
     else onEmpty()

@@ -1,4 +1,5 @@
-// Errors as etcd's clients know them: a code of gRPC, and a text that clients compare. Every other text is a sentence of Quorate.
+// Maps errors to gRPC status codes and messages. etcd clients match the messages in `ETCD` literally; all others are
+// Quorate's own.
 import { WrittenTwice } from '../api/client-command.ts'
 import { QuorateError } from '../api/errors.ts'
 import type { ErrorCode } from '../api/errors.ts'
@@ -22,7 +23,7 @@ export const CODE = {
   unauthenticated: 16,
 } as const
 
-/** An answer that is no success. */
+/** An error with a gRPC status code. */
 export class Status extends Error {
   override readonly name = 'Status'
   readonly code: number
@@ -35,7 +36,7 @@ export class Status extends Error {
 
 const status = (code: number, text: string) => (): Status => new Status(code, `etcdserver: ${text}`)
 
-/** The errors that etcd's clients recognise by their text. */
+/** Errors that etcd clients recognise by their message, which must not change. */
 export const ETCD = {
   keyMissing: status(CODE.invalidArgument, 'key is not provided'),
   keyNotFound: status(CODE.invalidArgument, 'key not found'),
@@ -81,10 +82,10 @@ const ERROR_CODES: Readonly<Record<number, ErrorCode>> = {
   [CODE.unauthenticated]: 'UNAUTHENTICATED',
 }
 
-/** For the metrics, which count answers by the codes of Quorate. */
+/** Maps a gRPC status to the Quorate error code under which the metrics count it. */
 export const errorCodeOf = ({ code }: Status): ErrorCode => ERROR_CODES[code] ?? 'BAD_REQUEST'
 
-/** For what Quorate does in another way, which the sentence names. */
+/** An UNIMPLEMENTED error. The message should name the alternative in Quorate. */
 export const unsupported = (sentence: string): Status => new Status(CODE.unimplemented, sentence)
 
 const BY_CODE: Partial<Record<ErrorCode, () => Status>> = {
@@ -95,7 +96,7 @@ const BY_CODE: Partial<Record<ErrorCode, () => Status>> = {
   LEASE_NOT_FOUND: ETCD.leaseNotFound,
   MEMBER_NOT_FOUND: ETCD.memberNotFound,
   COMPACTED: ETCD.compacted,
-  // The only parameter of the node's reads that can be wrong.
+  // The revision is the only parameter of these reads that can be invalid.
   BAD_PARAMETER: ETCD.futureRevision,
   NO_LEADER: ETCD.noLeader,
   NOT_READY: ETCD.noLeader,
@@ -107,7 +108,7 @@ const BY_CODE: Partial<Record<ErrorCode, () => Status>> = {
   NO_SPACE: ETCD.noSpace,
 }
 
-/** Codes for errors that keep their own sentence. Others are invalid arguments. */
+/** Status codes of errors that keep their own message. Unlisted errors become INVALID_ARGUMENT. */
 const OWN_SENTENCE: Partial<Record<ErrorCode, number>> = {
   // Not RESOURCE_EXHAUSTED, which clients retry: the same request would fail again.
   LEASE_FULL: CODE.failedPrecondition,
@@ -128,13 +129,13 @@ const BY_REASON: Partial<Record<RefusalReason, () => Status>> = {
   'key-missing': ETCD.keyNotFound,
 }
 
-/** A refusal by the state machine. */
+/** Converts a rejection by the state machine. */
 export const refusal = (reason: RefusalReason): Status => {
   const { code, detail } = REFUSALS[reason]
   return BY_REASON[reason]?.() ?? statusOf(new QuorateError(code, detail))
 }
 
-/** Undefined for an error that is a bug. */
+/** Returns undefined for an unexpected error. */
 export function knownStatus(error: unknown): Status | undefined {
   if (error instanceof Status) return error
   if (error instanceof WrittenTwice) return ETCD.duplicateKey()

@@ -1,4 +1,4 @@
-// What all calls share: the node without the limits of a caller, and the ids of cluster and member.
+// State shared by all calls: the node without permission checks, the lock queues, and the cluster and member ids.
 import { CredentialReader } from '../http/parsing/credentials.ts'
 import type { Caller, NodeFacade } from '../node/facade.ts'
 import type { Clock } from '../node/ports.ts'
@@ -7,7 +7,7 @@ import { LockQueues } from './lock-queues.ts'
 import type { Header } from './messages.ts'
 import { RenewalScheduler } from './renewal-scheduler.ts'
 
-/** Of one connection, which can have many streams with many watches each. A node has twice as many. */
+/** Maximum number of watches on one connection, across all of its streams. This is half of the node's limit. */
 export const WATCHES_MAX = 5_000
 
 /** Counts the watches of a connection. */
@@ -32,7 +32,7 @@ export class Allowance {
 }
 
 export class Store {
-  /** For facts that everybody may know. */
+  /** The node without permission checks. Use it only for information that every caller may see. */
   readonly node: NodeFacade
   /** The source of time and timers for all services, so that they run in the simulation. */
   readonly clock: Clock
@@ -50,7 +50,7 @@ export class Store {
     this.#host = host
   }
 
-  /** The node as the owner of this token may use it. */
+  /** Returns the node, restricted to the permissions of this token. */
   nodeFor(token: string | undefined, caller?: Caller): NodeFacade {
     const authorization = token === undefined ? undefined : `Bearer ${token}`
     return this.#host.nodeFor(this.#credentials.of({ authorization }), caller)
@@ -61,12 +61,12 @@ export class Store {
     return this.node.vitals().leaderName !== undefined
   }
 
-  /** Logs an error that is a bug. */
+  /** Logs an unexpected error. */
   report(error: unknown): void {
     this.#host.report(error)
   }
 
-  /** `revision`: that of the state from which the answer comes. */
+  /** Builds a response header. `revision` is the revision of the returned data, and defaults to the latest. */
   header(revision?: number): Header {
     const { revision: latest, term } = this.node.vitals()
     this.#ids ??= this.#identify()

@@ -1,4 +1,5 @@
-// KV.Txn and KV.DeleteRange. An operation of etcd becomes one or two of Quorate's in one transaction, and their results become its answer.
+// KV.Txn and KV.DeleteRange. Each etcd operation is translated into one or two operations of a native transaction, and
+// their results are combined into its response.
 import { NO_CONDITION } from '../api/commands.ts'
 import type {
   Compare as Comparison,
@@ -37,24 +38,24 @@ import { ZERO_ID } from './schema.ts'
 import { CODE, ETCD, Status, unsupported } from './status.ts'
 import { keepingPut, putCommand } from './writes.ts'
 
-/** etcd's limit of comparisons, and of the operations of one branch. */
+/** etcd's limit on the number of comparisons, and on the number of operations in each branch. */
 const BRANCH_MAX = 128
 const KEYS_MAX = WIRE_LIMITS.pageEntriesMax
 
 type Answer = Given<ResponseOp>
 
-/** What an operation of etcd becomes. */
+/** The translation of one etcd operation. */
 interface Step {
   readonly operations: readonly TxnOperation[]
-  /** Gets one result for each operation, and the revisions of the store after and before this step. */
+  /** Builds the response from the results of `operations` and the store's revisions after and before this step. */
   readonly answer: (results: readonly TxnOperationResult[], revision: number, before: number) => Answer
 }
 
-/** What is known before anything is written. */
+/** Information collected while a request is translated, before anything is written. */
 interface Plan {
-  /** Ranges whose entries must all fit into the answer. */
+  /** Ranges whose entries must all fit into the response. */
   readonly wholes: KeyRange[]
-  /** The store knows `find` and `revise`. */
+  /** Whether the cluster version supports the `find` and `revise` operations. */
   readonly isUpgraded: boolean
 }
 
@@ -106,7 +107,7 @@ async function readOnly(context: Context, reads: readonly RangeRequest[]): Promi
   throw ETCD.timedOut()
 }
 
-/** The first read determines the revision, and the others read at that revision. Undefined if they cannot. */
+/** The first read determines the revision, and the others read at that revision. Returns undefined if they cannot. */
 async function readSnapshot(
   context: Context,
   [first, ...others]: readonly RangeRequest[],
@@ -130,7 +131,10 @@ async function readSnapshot(
   return { header: context.store.header(revision), succeeded: true, responses }
 }
 
-/** An answer has at most 1,000 keys of a range. Refuses the transaction before it writes anything. */
+/**
+ * A response can hold at most 1,000 keys of a range. Rejects a transaction that would exceed this, before it writes
+ * anything.
+ */
 async function checkWholes(context: Context, { wholes }: Plan): Promise<void> {
   for (const range of wholes) {
     const all = { range, limit: 0, reverse: false, countOnly: true, separator: undefined, revision: undefined }
@@ -142,7 +146,8 @@ async function checkWholes(context: Context, { wholes }: Plan): Promise<void> {
   }
 }
 
-// ----------------------------------------------------------------------------------------------------------- operations
+// -----------------------------------------------------------------------------------------------------------
+// operations
 
 interface Compiled {
   readonly command: TxnCommand
@@ -210,7 +215,7 @@ function putStep(request: PutRequest, { isUpgraded }: Plan): Step {
   }
 }
 
-/** Answers only the entries that are wanted, whatever the order. */
+/** Translates a range into a `find`, which sorts and filters during apply and returns only the requested entries. */
 function findStep(request: RangeRequest, { wholes }: Plan): Step {
   const { limit } = request
   const range = rangeOf(request.key, request.range_end)
@@ -296,12 +301,12 @@ const found = (
   return { response_range: { header: { revision }, kvs, more, count: counted.count } }
 }
 
-/** Entries of a range that was checked. Somebody may have added keys since. */
+/** Returns the entries of a range that `checkRangeSizes` accepted. Throws if it has grown beyond the limit since. */
 function wholeOf(result: TxnOperationResult | undefined) {
   assert(result?.kind === 'range', 'a read has the result of one')
   if (result.isMore)
     throw new Status(
-      // Some clients retry on UNKNOWN; none does on this code.
+      // Some clients retry on UNKNOWN, but none retries on this code.
       CODE.failedPrecondition,
       `The transaction was applied, but its answer has more than ${KEYS_MAX} keys: read them.`,
     )
@@ -334,7 +339,8 @@ function deleteStep({ key, range_end: end, prev_kv: wantsPrevious }: DeleteRange
   }
 }
 
-// ---------------------------------------------------------------------------------------------------------- comparisons
+// ----------------------------------------------------------------------------------------------------------
+// comparisons
 
 const OPERATORS = ['=', '>', '<', '!='] as const
 const TARGETS = ['version', 'createRevision', 'modRevision', 'value', 'lease'] as const
@@ -344,7 +350,7 @@ const NUMBER_MAX = Number.MAX_SAFE_INTEGER
 
 const clamped = (value: number): number => Math.min(Math.max(0, value), NUMBER_MAX)
 
-/** An operand that was not sent is zero or empty. */
+/** An absent operand is zero or empty. */
 function comparison(compare: Compare): Comparison {
   if (compare.key.length === 0) throw ETCD.keyMissing()
   const operator = OPERATORS[compare.result]
@@ -361,7 +367,10 @@ function comparison(compare: Compare): Comparison {
   return operand < 0 ? withNegative(range, operator) : { range, operator, target, operand: clamped(operand) }
 }
 
-/** Commands have no negative operands. Every key is greater than one, so the result depends on the operator alone. */
+/**
+ * Native commands have no negative operands. Every revision, version and lease is greater than a negative number, so
+ * the result depends only on the operator.
+ */
 function withNegative(range: KeyRange, operator: Comparison['operator']): Comparison {
   const holds = operator === '>' || operator === '!='
   return { range, operator: '<', target: 'version', operand: holds ? NUMBER_MAX : 0 }

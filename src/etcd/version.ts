@@ -1,2 +1,2 @@
-// The release of etcd whose API this is. Programs read from it what they may use.
+// The etcd version that Quorate reports. Clients use it to decide which features are available.
 export const ETCD_VERSION = '3.5.21'

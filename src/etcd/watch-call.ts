@@ -10,9 +10,9 @@ import type { Store } from './store.ts'
 import { Watch } from './watch.ts'
 import type { WatchStream } from './watch.ts'
 
-/** The id in rejections, and in progress responses that apply to all watches. */
+/** The watch id of rejections, and of progress responses that apply to all watches. */
 const NO_WATCH = -1
-/** Maximum number of create requests without a response. Rejected ones count too, while they wait for their turn. */
+/** Maximum number of create requests without a response, including rejected ones that are still queued. */
 const UNCONFIRMED_MAX = 2 * WATCHES_MAX
 /** Events are postponed while this many bytes wait for the client. A single revision may be larger. */
 const UNREAD_BYTES_MAX = 32 * 1_048_576
@@ -25,10 +25,10 @@ export class WatchCall implements Inlet<WatchRequest>, WatchStream {
   #unconfirmed: Pick<Watch, 'isReady' | 'confirm'>[] = []
   #isConfirming = false
   #nextId = 0
-  /** The revision of the node at the latest progress request, until that has its response. */
+  /** The node's revision at the latest progress request. Undefined once the response is sent. */
   #awaited: number | undefined
   #isCheckScheduled = false
-  /** Size of the events sent since the client last kept up. */
+  /** Bytes of events sent since the output last drained. */
   #unreadBytes = 0
   readonly #memory: Reservation
   #isWaitingForMemory = false
@@ -93,7 +93,8 @@ export class WatchCall implements Inlet<WatchRequest>, WatchStream {
     this.send({ watch_id: NO_WATCH }, revision)
   }
 
-  // ---------------------------------------------------------------------------------------------------- for the watches
+  // ----------------------------------------------------------------------------------------------------------
+  // WatchOwner
 
   send(response: Given<WatchResponse>, revision?: number): boolean {
     const hasRoom = this.#outlet.send({ header: this.#store.header(revision), ...response })
@@ -108,10 +109,14 @@ export class WatchCall implements Inlet<WatchRequest>, WatchStream {
     return true
   }
 
-  /** Only asks: the events are charged when they are sent. If they do not fit, the watches resume when they do. */
+  /**
+   * Checks the budget without reserving; events are charged when they are sent. If they do not fit, the watches are
+   * resumed when they do.
+   */
   #fitsBudget(bytes: number): boolean {
     const granted = this.#grantedBytes
-    // These are the events that were waited for. They are not checked again: one revision may exceed the whole budget.
+    // The memory was granted for these events. They are not checked again, because one revision may exceed the whole
+    // budget.
     if (bytes === granted) {
       this.#releaseGrant()
       return true
@@ -153,7 +158,7 @@ export class WatchCall implements Inlet<WatchRequest>, WatchStream {
     this.moved()
   }
 
-  /** The check is deferred, because the node may be in the middle of offering a revision to its watches. */
+  /** The check is deferred, because the node may be in the middle of delivering a revision to its watches. */
   moved(): void {
     if (this.#awaited === undefined || this.#isCheckScheduled) return
     this.#isCheckScheduled = true
@@ -173,9 +178,10 @@ export class WatchCall implements Inlet<WatchRequest>, WatchStream {
     this.#outlet.end(error)
   }
 
-  // ------------------------------------------------------------------------------------------------------ of the stream
+  // -------------------------------------------------------------------------------------------------------
+  // StreamHandler
 
-  /** The watches continue, as in etcd. */
+  /** Watches continue after a half-close, as in etcd. */
   ended(): void {}
 
   drained(): void {

@@ -1,5 +1,5 @@
-// One watch of a stream. It turns the events of the node into responses, and restarts the node's watch when that ends
-// for a temporary reason. Its errors never end the stream, unless the node stops or the token is revoked.
+// One watch of a stream. It converts the node's events into responses, and restarts the underlying watch after a
+// temporary error. Its errors do not end the stream, unless the node stops or the token is revoked.
 import type { ErrorCode, QuorateError } from '../api/errors.ts'
 import { isEmptyRange } from '../api/ranges.ts'
 import { keyToBytes } from '../lib/bytes.ts'
@@ -25,22 +25,25 @@ const TIMEOUT_MS = 5_000
 const RETRY_MS = 250
 const FROM_FIRST_KEY = Buffer.alloc(1)
 
-/** Errors of a node that stops. They end the stream, and the client resumes its watches on another node. */
+/** Errors that mean the node is stopping. They end the stream, and the client resumes its watches on another node. */
 const FATAL: ReadonlySet<ErrorCode> = new Set(['SHUTTING_DOWN', 'INTERNAL'])
 
 /** The stream that the watch belongs to. */
 export interface WatchStream {
-  /** Adds a header with this revision, by default the latest. Returns false when the client reads too slowly. */
+  /**
+   * Sends a response whose header has this revision, by default the latest. Returns false if the client is reading too
+   * slowly.
+   */
   send(response: Given<WatchResponse>, revision?: number): boolean
-  /** Reserves room for events of this size. If there is none, `resume` follows when there is. */
+  /** Checks that events of this size fit in memory. If they do not, the watch's `resume` is called when they do. */
   reserve(bytes: number): boolean
   /** Sends the response that rejects a create request. */
   reject(reason: string): void
-  /** A watch has become ready to be confirmed. */
+  /** Signals that a watch is ready to be confirmed. */
   ready(): void
-  /** A watch has advanced. */
+  /** Signals that a watch has advanced. */
   moved(): void
-  /** The watch has sent its last response. */
+  /** Signals that the watch has sent its last response. */
   left(watch: Watch): void
   /** Ends the stream with all of its watches. */
   fail(error: unknown): void
@@ -50,7 +53,7 @@ export class Watch implements WatchSink {
   readonly id: number
   /** All events up to this revision were sent. -1 until the node has started the watch. */
   through = -1
-  /** A client would resume the watch after this revision, so no progress response may name an earlier one. */
+  /** A client would resume the watch after this revision, so no progress response may report an earlier one. */
   position: number
   readonly #request: WatchCreateRequest
   readonly #context: Pick<Context, 'node' | 'store' | 'hasToken'>
@@ -58,13 +61,13 @@ export class Watch implements WatchSink {
   readonly #range: ReturnType<typeof rangeOf>
   readonly #only: 'put' | 'delete' | undefined
   readonly #isMute: boolean
-  /** Undefined while the node has no watch for this one. */
+  /** The underlying watch of the node, if one is running. */
   #handle: WatchHandle | undefined
   #retry: Timer | undefined
   #isConfirmed = false
-  /** The next progress of the node was requested by this class, and is not a periodic notification. */
+  /** The node's next progress report was requested by this class, and is not a periodic notification. */
   #expectsProgress = false
-  /** How the watch has ended. Sent once it is confirmed. */
+  /** The final response of the watch. It is sent after the confirmation. */
   #outcome: Given<WatchResponse> | undefined
   #rejection: string | undefined
 
@@ -89,7 +92,10 @@ export class Watch implements WatchSink {
     return this.through >= 0 || this.#outcome !== undefined || this.#rejection !== undefined
   }
 
-  /** Starts the node's watch after what was sent so far. `fromRevision` applies to a watch that has no position yet. */
+  /**
+   * Starts the underlying watch after the last revision sent. `fromRevision` applies only if the watch has no position
+   * yet.
+   */
   start(fromRevision?: number): void {
     const reached = Math.max(this.through, this.position)
     this.#retry = undefined
@@ -111,7 +117,10 @@ export class Watch implements WatchSink {
     if (!this.#isWaiting) this.#handle = handle
   }
 
-  /** Responds to the create request. A watch without a start revision names the revision after which it starts. */
+  /**
+   * Responds to the create request. For a watch without a start revision, the header has the revision after which it
+   * starts.
+   */
   confirm(): void {
     this.#isConfirmed = true
     if (this.#rejection !== undefined) {
@@ -124,7 +133,7 @@ export class Watch implements WatchSink {
     else this.#end(this.#outcome)
   }
 
-  /** The stream has room for responses. */
+  /** Continues the watch when the stream can take responses again. */
   resume(): void {
     if (!this.#isConfirmed || this.#isWaiting) return
     if (this.#handle === undefined) this.start()
@@ -142,7 +151,7 @@ export class Watch implements WatchSink {
     this.#end({})
   }
 
-  /** Stops the node's watch without a response. */
+  /** Stops the underlying watch without sending a response. */
   stop(): void {
     this.#retry?.cancel()
     this.#handle?.cancel()
@@ -150,7 +159,7 @@ export class Watch implements WatchSink {
     this.#handle = undefined
   }
 
-  /** Whether the watch waits for a retry, or has ended. */
+  /** Whether the watch is waiting for a retry or has ended. */
   get #isWaiting(): boolean {
     return this.#retry !== undefined || this.#outcome !== undefined || this.#rejection !== undefined
   }
@@ -163,7 +172,8 @@ export class Watch implements WatchSink {
     this.#stream.left(this)
   }
 
-  // ------------------------------------------------------------------------------------------------------ from the node
+  // -----------------------------------------------------------------------------------------------------------
+  // WatchSink
 
   onInitial(): boolean {
     return true
@@ -176,7 +186,8 @@ export class Watch implements WatchSink {
   onEvents(revision: number, events: readonly WatchEvent[]): boolean {
     if (this.#isMute) return this.#advance(revision, true)
     if (events.some(({ isPreviousOmitted }) => isPreviousOmitted === true)) {
-      // A compact revision is the only reason that Go's client reports, and clients recover from it by reading again.
+      // The Go client reports a cancellation only if it has a compact revision, and applications recover from that by
+      // listing again.
       this.#end({ compact_revision: revision + 1, cancel_reason: previousTooLarge(revision) })
       return false
     }
@@ -226,7 +237,7 @@ export class Watch implements WatchSink {
     this.#end({ compact_revision: compactRevision, cancel_reason: ETCD.compacted().message })
   }
 
-  /** Only paused watches lag, so `resume` follows. */
+  /** Only a paused watch can lag, so `resume` will be called and restart it. */
   onLagging(revision: number): void {
     this.through = revision - 1
     this.#handle = undefined
@@ -239,12 +250,12 @@ export class Watch implements WatchSink {
     if (isRevoked || FATAL.has(error.code)) return this.#stream.fail(error)
     const reason = this.#reasonFor(error)
     if (reason === undefined) return this.#retryAfter(error)
-    // After a plain "created", Go's client would drop the reason.
+    // Reject instead of confirming first: after a plain "created", the Go client would discard the reason.
     if (!this.#isConfirmed) this.#rejection = reason
     this.#end({ cancel_reason: reason })
   }
 
-  /** The reason to cancel the watch with, in etcd's words where it has any. Undefined if the error is temporary. */
+  /** The cancel reason for an error, using etcd's message where one exists. Undefined if the error is temporary. */
   #reasonFor({ code, message }: QuorateError): string | undefined {
     if (code === 'PERMISSION_DENIED') return rpcError('PermissionDenied', ETCD.denied())
     if (code === 'OVERLOADED') return this.#isConfirmed ? undefined : message
@@ -253,7 +264,9 @@ export class Watch implements WatchSink {
     return rpcError('InvalidArgument', ETCD.userMissing())
   }
 
-  /** Without a leader, a watch from now on starts at the revision of this node, as every watch does in etcd. */
+  /**
+   * Without a leader, a watch with no start revision starts at this node's revision, as every such watch does in etcd.
+   */
   #retryAfter({ code }: QuorateError): void {
     const isLeaderless = code === 'NO_LEADER' || code === 'TIMEOUT'
     const restart = (): void => this.start(isLeaderless ? this.#latest + 1 : undefined)
@@ -266,7 +279,7 @@ const rpcError = (code: string, { message }: Error): string => `rpc error: code 
 const previousTooLarge = (revision: number): string =>
   `The previous values of revision ${revision} exceed ${PREVIOUS_BYTES_MAX / 1_048_576} MiB. Watch without prev_kv, or from the next revision.`
 
-/** A deletion has only the key and its revision. */
+/** A delete event has only the key and the revision. */
 function eventOf({ kind, entry, previous }: WatchEvent): Given<Event> {
   const prev_kv = previous && keyValue(previous)
   if (kind === 'put') return { type: EVENT_TYPE.put, kv: keyValue(entry), prev_kv }

@@ -1,4 +1,4 @@
-// What calls over both encodings share: contexts, deadlines, measuring, and errors that are bugs.
+// Per-call logic that gRPC and the gateway share: contexts, deadlines, metrics and the mapping of errors.
 import { WIRE_LIMITS } from '../api/limits.ts'
 import type { Reservation } from '../budget/memory-budget.ts'
 import type { Host, Measured } from '../http/guest.ts'
@@ -16,11 +16,11 @@ export interface WorkOptions {
   readonly caller: Caller
   readonly localUrl: string
   readonly measured: Measured
-  /** The caller set the metadata `hasleader`. */
+  /** Whether the caller set the `hasleader` metadata. */
   readonly requiresLeader: boolean
 }
 
-/** A call, from its arrival to its answer. */
+/** The state of a call from its arrival to its response. */
 export class Work {
   readonly host: Host
   readonly hasToken: boolean
@@ -37,7 +37,7 @@ export class Work {
   }
 
   context(timeoutMs: number = WIRE_LIMITS.timeoutMsDefault): Context {
-    // Each call has one, and a spread takes several times as long.
+    // This runs for every call, and an object spread is several times slower.
     const { store, memory, watches, localUrl, measured, node } = this.#base
     const deadlineMs = store.clock.now() + timeoutMs
     return { store, memory, watches, localUrl, measured, node, hasToken: this.hasToken, deadlineMs }
@@ -48,12 +48,12 @@ export class Work {
     if (this.requiresLeader && !this.#base.store.hasLeader) throw ETCD.noLeader()
   }
 
-  /** It waits on purpose. */
+  /** Marks the call as long-lived, which excludes it from the latency metrics. */
   waits(): void {
     this.measured.isWaiting = true
   }
 
-  /** Counts the first time only. */
+  /** Records the response in the metrics. Only the first call has an effect. */
   done(): void {
     this.measured.answered()
   }
@@ -61,21 +61,25 @@ export class Work {
 
 const NO_LEADER = ETCD.noLeader().message
 
-/** How a call ends that fails. An error that is a bug is logged, and the client learns no details. */
+/**
+ * Converts an error to the status of the call. An unexpected error is logged, and its details are hidden from the
+ * client.
+ */
 export function asStatus({ host, hasToken, requiresLeader, measured }: Work, error: unknown): Status {
   const known = knownStatus(error)
   if (known === undefined) host.report(error)
   const status = known ?? new Status(CODE.internal, 'Internal error; the log of this node has the details.')
   measured.code = errorCodeOf(status)
-  // Go's client treats "no leader" as permanent, so only callers that asked for it get it. In etcd the others time out.
+  // The Go client treats "no leader" as permanent, so only callers that set `hasleader` receive it. In etcd, other
+  // callers time out.
   if (!requiresLeader && status.message === NO_LEADER) return ETCD.timedOut()
-  // Go's client would repeat the call a hundred times with the token that it does not have.
+  // On UNAUTHENTICATED, the Go client would retry 100 times although it has no credentials.
   return status.code === CODE.unauthenticated && !hasToken ? ETCD.userMissing() : status
 }
 
 const UNITS: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1_000, m: 1, u: 1e-3, n: 1e-6 }
 
-/** The time that a client gives to its call. */
+/** Parses the `grpc-timeout` header into milliseconds. */
 export function timeoutOf(header: string | string[] | undefined): number {
   const [, digits, unit = ''] = /^(\d{1,8})([HMSmun])$/.exec(String(header)) ?? []
   if (digits === undefined) return WIRE_LIMITS.timeoutMsDefault
@@ -83,11 +87,17 @@ export function timeoutOf(header: string | string[] | undefined): number {
 }
 
 const LEADERLESS_MS = 3_000
-/** The streams of a dead leader come to the others while they elect the next one. Refused, their programs would read all keys anew. */
+/**
+ * Grace period for a stream that opens without a leader. Clients of a failed leader reconnect during the election, and
+ * rejecting their watches would make them list all keys again.
+ */
 const ELECTION_MS = 1_000
 const CHECK_MS = 500
 
-/** Calls `onLost` once when there has been no leader for a while; sooner, if there was none from the beginning. Returns how to stop. */
+/**
+ * Calls `onLost` once after LEADERLESS_MS without a leader, or after ELECTION_MS if there is none from the start.
+ * Returns a function that stops the check.
+ */
 export function needLeader(store: Store, onLost: () => void): () => void {
   const { clock } = store
   let endMs = clock.now() + (store.hasLeader ? LEADERLESS_MS : ELECTION_MS)

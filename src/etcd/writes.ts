@@ -14,7 +14,7 @@ import type { Given } from './schema.ts'
 import { ZERO_ID } from './schema.ts'
 import { ETCD, unsupported } from './status.ts'
 
-/** A put that takes value and lease from the request. */
+/** Translates a put that takes both its value and its lease from the request. */
 export function putCommand({ key, value, lease, prev_kv: wantsPrevious }: PutRequest): PutCommand {
   if (key.length === 0) throw ETCD.keyMissing()
   if (value.length > WIRE_LIMITS.valueBytesMax) throw ETCD.tooLarge()
@@ -22,7 +22,7 @@ export function putCommand({ key, value, lease, prev_kv: wantsPrevious }: PutReq
   return lease === ZERO_ID ? { op: 'put', ...plain } : { op: 'put', ...plain, lease }
 }
 
-/** A put that keeps the value or the lease, inside a transaction. */
+/** Translates a put with `ignore_value` or `ignore_lease` inside a transaction. */
 export function keepingPut(request: PutRequest): ReviseOperation {
   checkKept(request)
   const { key, value, lease = '', wantsPrevious } = putCommand(request)
@@ -35,7 +35,7 @@ export function keepingPut(request: PutRequest): ReviseOperation {
   }
 }
 
-/** What is kept must not be given as well. */
+/** A request must not set a field that it asks to ignore. */
 function checkKept({ ignore_value: keepsValue, ignore_lease: keepsLease, value, lease }: PutRequest): void {
   if (keepsValue && value.length > 0) throw ETCD.valueGiven()
   if (keepsLease && lease !== ZERO_ID) throw ETCD.leaseGiven()
@@ -47,7 +47,10 @@ export async function put(context: Context, request: PutRequest): Promise<Given<
   return { header: context.store.header(revision), prev_kv: previous && keyValue(previous) }
 }
 
-/** Keeps the value or the lease of the key: writes on the revision that was read, and reads again if somebody was faster. */
+/**
+ * Executes a put with `ignore_value` or `ignore_lease` as a read followed by a compare-and-swap, and retries on a
+ * conflict.
+ */
 async function revise(context: Context, request: PutRequest): Promise<Given<PutResponse>> {
   const { ignore_value: keepsValue, ignore_lease: keepsLease } = request
   const command = putCommand(request)

@@ -1,4 +1,4 @@
-// The rules of the memory budget, with timers that the test fires itself.
+// The rules of the memory budget, tested with manual timers.
 import { expect, it } from 'vitest'
 import { BUDGET_LIMITS, SWEEPS } from '../../src/budget/limits.ts'
 import { MemoryBudget, Reservation } from '../../src/budget/memory-budget.ts'
@@ -40,7 +40,7 @@ it('grants large requests in order, and small ones meanwhile', async () => {
   expect(log).toEqual(['small granted', 'a granted', 'b granted'])
 })
 
-it('disconnects a stalled client only while another request waits, and spares one that makes progress', async () => {
+it('disconnects a stalled client only while another request waits, and keeps one that makes progress', async () => {
   const { log, open, wait, sweep } = setUp()
   const [stalled, slow] = [open('stalled'), open('slow')]
   for (const memory of [stalled, slow]) {

@@ -1,4 +1,4 @@
-// Logging in with a client certificate, over HTTP, the gateway and gRPC.
+// Authentication with a client certificate, over HTTP, the gateway and gRPC.
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -54,7 +54,7 @@ async function start(mode) {
 const PUT = { method: 'PUT', body: 'x' }
 const POST = { method: 'POST', body: '{"key":"YQ=="}' }
 
-it('gives a request without a token the account that its certificate names', async () => {
+it('maps the common name to an account if the request has no token', async () => {
   const connectAs = await start('common-name')
   const { etcd, send } = connectAs('admin')
   expect((await send('/v1/kv/a', PUT)).status).toBe(201)

@@ -10,7 +10,7 @@ beforeAll(async () => {
   await etcd.call('KV/Put', { key: bytes('first') })
 })
 
-it('lists the members with the address by which a client reached this node, if none is advertised', async () => {
+it('lists a member without an advertised URL under the address that the client used', async () => {
   const { members, header } = await etcd.call('Cluster/MemberList')
   expect(header.revision).toBe(0)
   expect(members).toMatchObject([{ name: 'n1', ID: header.member_id, isLearner: false }])
@@ -18,7 +18,7 @@ it('lists the members with the address by which a client reached this node, if n
   expect(members[0].clientURLs[0]).toMatch(/^http:\/\/[\w.]+:\d+$/)
 })
 
-it('answers status, alarms and hashes', async () => {
+it('returns the status, alarms and hashes', async () => {
   const status = await etcd.call('Maintenance/Status')
   expect(status).toMatchObject({ version: '3.5.21', leader: status.header.member_id, errors: [], isLearner: false })
   expect((await etcd.call('Maintenance/Alarm')).alarms).toEqual([])
@@ -26,7 +26,7 @@ it('answers status, alarms and hashes', async () => {
   await etcd.call('Maintenance/Defragment')
 })
 
-it('refuses what is done in another way here, and says how', async () => {
+it('rejects unsupported methods and names the alternative', async () => {
   const refusal = (name, request) => expect(etcd.call(name, request)).rejects
   await refusal('Cluster/MemberAdd').toMatchObject({ code: 12, message: expect.stringContaining('--join') })
   await refusal('Maintenance/Snapshot').toMatchObject({ code: 12, message: expect.stringContaining('quorate backup') })
@@ -41,7 +41,7 @@ it('refuses what is done in another way here, and says how', async () => {
   await expect(unknown).rejects.toMatchObject({ code: 12 })
 })
 
-it('takes an account for a user and one of its tokens for the password', async () => {
+it('authenticates with an account name as the user and a token as the password', async () => {
   const login = (name, password) => etcd.call('Auth/Authenticate', { name, password })
   await expect(login('shop', 'x')).rejects.toMatchObject({
     code: 9,

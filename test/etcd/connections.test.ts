@@ -1,4 +1,5 @@
-// Connections that send nonsense, too much or nothing: they end, take little memory, and others notice nothing.
+// Connections that send garbage, too much or nothing: they are closed, use little memory and do not affect other
+// clients.
 import { constants } from 'node:http2'
 import { connect } from 'node:net'
 import { beforeAll, expect, it, onTestFinished } from 'vitest'
@@ -6,7 +7,7 @@ import { METHODS } from '../../src/etcd/methods.ts'
 import { bytes, frame, openNode } from './harness.ts'
 
 const PREFACE = 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n'
-/** An empty frame of settings. */
+/** An empty SETTINGS frame. */
 const SETTINGS = Buffer.from('000000040000000000', 'hex')
 
 let node
@@ -16,7 +17,7 @@ beforeAll(async () => {
   etcd = node.open()
 })
 
-/** Resolves with what was received until the connection ended. */
+/** Resolves with the received data when the connection closes. */
 function converse(...pieces) {
   const socket = connect(node.port, '127.0.0.1')
   onTestFinished(() => socket.destroy())
@@ -39,7 +40,7 @@ const works = () => etcd.call('KV/Put', { key: bytes('works') })
 const PUT = '/etcdserverpb.KV/Put'
 const request = (value) => frame(METHODS.get(PUT).request, { key: bytes('a'), value: Buffer.from(value) })
 
-it('recognises HTTP/2 in any pieces, and still answers requests that begin with the same letter', async () => {
+it('detects a fragmented HTTP/2 preface, and still serves HTTP/1.1 requests with the same first letter', async () => {
   const client = converse(...PREFACE.split(''), SETTINGS)
   await client.sent
   await expect.poll(() => client.socket.bytesRead, { timeout: 20_000 }).toBeGreaterThan(8)
@@ -52,7 +53,7 @@ it('recognises HTTP/2 in any pieces, and still answers requests that begin with 
   expect(String(await put.ended)).toMatch(/^HTTP\/1.1 201 /)
 })
 
-it('ends a connection that sends nonsense, or nothing more', async () => {
+it('closes a connection that sends garbage or goes silent', async () => {
   const tooLong = Buffer.from('ffffff000000000001', 'hex')
   const connections = [
     converse(PREFACE, Buffer.alloc(2_000, 0xff)),
@@ -64,7 +65,7 @@ it('ends a connection that sends nonsense, or nothing more', async () => {
   await works()
 })
 
-it('answers a call that is no message, too long, compressed or cut off', async () => {
+it('rejects malformed, oversized, compressed and truncated messages', async () => {
   const tooLong = Buffer.from('00ffffffff', 'hex')
   await expect(etcd.raw(PUT, tooLong)).rejects.toMatchObject({
     code: 8,
@@ -77,7 +78,7 @@ it('answers a call that is no message, too long, compressed or cut off', async (
   await works()
 })
 
-it('says what this port serves over HTTP/2 to others than clients of etcd', async () => {
+it('tells other HTTP/2 clients that only gRPC is served', async () => {
   const stream = etcd.session.request({ ':path': '/v1/kv/a' })
   const [headers, body] = await Promise.all([
     new Promise((resolve) => stream.on('response', resolve)),
@@ -87,7 +88,7 @@ it('says what this port serves over HTTP/2 to others than clients of etcd', asyn
   expect(String(body)).toContain('HTTP/1.1')
 })
 
-it('takes only so much from one connection, and serves the others meanwhile', async () => {
+it('limits the uploads of one connection, and serves other connections meanwhile', async () => {
   const greedy = node.open()
   const unfinished = request(Buffer.alloc(1_048_000)).subarray(0, -1)
   const calls = Array.from({ length: 140 }, () => {
@@ -102,10 +103,10 @@ it('takes only so much from one connection, and serves the others meanwhile', as
   greedy.close()
 })
 
-it('does not read on from a client that does not read its answers', async () => {
+it('stops reading from a client that does not read its responses', async () => {
   const { stream, next } = node.open().stream('Lease/LeaseKeepAlive')
   stream.pause()
-  // Most of a request is a field that nobody knows.
+  // Most of each request is an unknown field.
   const padded = Buffer.concat([Buffer.from('0000000404a2068008', 'hex'), Buffer.alloc(1_024)])
   let sent = 0
   const sending = (async () => {
@@ -124,7 +125,7 @@ it('does not read on from a client that does not read its answers', async () => 
   await sending
 })
 
-it('keeps a stream that is not read while nobody waits for memory, and delivers its events later', async () => {
+it('keeps an unread stream open while no request waits for memory, and delivers its events later', async () => {
   const call = node.open().stream('Watch/Watch')
   for (let count = 0; count < 150; count++) call.send({ create_request: { key: bytes('huge') } })
   for (let count = 0; count < 150; count++) await call.next()
@@ -137,7 +138,7 @@ it('keeps a stream that is not read while nobody waits for memory, and delivers 
   expect(ids.size).toBe(150)
 })
 
-it('leaves watches for the other connections, and gives back those of a stream that closes', async () => {
+it('limits the watches of a connection, and releases those of a closed stream', async () => {
   const greedy = node.open()
   let call = greedy.stream('Watch/Watch')
   const last = async (count) => {
@@ -157,7 +158,7 @@ it('leaves watches for the other connections, and gives back those of a stream t
   greedy.close()
 })
 
-it('forgets calls that their clients reset, and bounds them for one connection', async () => {
+it('releases calls that the client resets, and limits the calls of a connection', async () => {
   const client = node.open()
   const streams = Array.from({ length: 900 }, () => client.stream('Watch/Watch'))
   for (const { stream } of streams) stream.close()
@@ -165,7 +166,7 @@ it('forgets calls that their clients reset, and bounds them for one connection',
   await works()
 })
 
-it('takes no calls when it shuts down, ends watches so that clients go on elsewhere, and answers what it has', async () => {
+it('rejects new calls at shutdown, ends watches so that clients reconnect, and completes pending calls', async () => {
   const other = await openNode()
   const client = other.open()
   const watch = client.stream('Watch/Watch')

@@ -1,4 +1,5 @@
-// The services Lock and Election: who waits, who gets it next, and what libraries that take these steps themselves see of it.
+// The Lock and Election services: queue order, handover, and interoperation with the client-side recipes of etcd's
+// libraries.
 import { beforeAll, expect, it } from 'vitest'
 import { bytes, openNode, under } from './harness.ts'
 
@@ -12,7 +13,7 @@ beforeAll(async () => {
 const grant = async (ttl = 60) => (await etcd.call('Lease/LeaseGrant', { TTL: ttl })).ID
 const keys = async (prefix) => (await etcd.call('KV/Range', under(prefix))).kvs.map(({ key }) => String(key))
 
-/** A call that may wait. */
+/** Starts a call that may block. */
 function begin(name, request) {
   const call = etcd.stream(name)
   call.send(request)
@@ -26,7 +27,7 @@ const lock = (name, lease) => begin('v3lockpb.Lock/Lock', { name: bytes(name), l
 const unlock = (key) => etcd.call('v3lockpb.Lock/Unlock', { key })
 const queued = (prefix, count) => expect.poll(async () => (await keys(prefix)).length, { timeout: 20_000 }).toBe(count)
 
-it('gives a lock to one after the other, by the age of their keys', async () => {
+it('grants a lock in the order in which the keys were created', async () => {
   const leases = [await grant(), await grant()]
   const { key } = await lock('job', leases[0]).answer
   expect(String(key)).toBe(`job/${BigInt(`0x${leases[0]}`).toString(16)}`)
@@ -43,7 +44,7 @@ it('gives a lock to one after the other, by the age of their keys', async () => 
   expect(await keys('job/')).toEqual([])
 })
 
-it('gives up the place of a client that goes, and refuses one whose lease has ended', async () => {
+it('removes a waiter that disconnects, and rejects one whose lease has expired', async () => {
   const { key } = await lock('gone').answer
   const leaving = lock('gone')
   await queued('gone/', 2)
@@ -58,7 +59,7 @@ it('gives up the place of a client that goes, and refuses one whose lease has en
   await unlock(key)
 })
 
-it('waits for libraries that put their key themselves', async () => {
+it('waits behind clients that write their own lock key', async () => {
   await etcd.call('KV/Put', { key: bytes('shared/1234') })
   const waiting = lock('shared')
   await queued('shared/', 2)
@@ -73,7 +74,7 @@ async function ask(path, body) {
   return [answer.status, await answer.json()]
 }
 
-it('answers a lock over the gateway as one document', async () => {
+it('responds to a lock request over the gateway with a single document', async () => {
   const [status, { key }] = await ask('lock/lock', { name: 'Z2F0ZQ==' })
   expect([status, String(Buffer.from(key, 'base64'))]).toEqual([200, expect.stringMatching(/^gate\/[0-9a-f]+$/)])
   await etcd.call('KV/Put', { key: bytes('after-gate') })
@@ -82,7 +83,7 @@ it('answers a lock over the gateway as one document', async () => {
   expect(await keys('gate/')).toEqual([])
 })
 
-it('elects the oldest candidate, and tells observers of each leader and each value', async () => {
+it('elects the oldest candidate, and notifies observers of each leader and each value', async () => {
   const name = bytes('boss')
   const call = (method, request) => etcd.call(`v3electionpb.Election/${method}`, request)
   const campaign = (value) => begin('v3electionpb.Election/Campaign', { name, value: bytes(value) })

@@ -1,4 +1,4 @@
-// The JSON gateway: the forms that programs send, and the exact documents that they parse.
+// The JSON gateway: the request forms that clients send, and the exact documents that they parse.
 import { beforeAll, expect, it } from 'vitest'
 import { fromJson, toJson } from '../../src/etcd/json.ts'
 import * as m from '../../src/etcd/messages.ts'
@@ -15,7 +15,7 @@ const post = (path, body, headers = {}) =>
 const get = async (path) => (await fetch(base + path)).json()
 const ask = async (path, body) => (await post(path, body)).json()
 
-it('writes and reads in base64, with 64-bit integers as text and without fields that are zero', async () => {
+it('encodes bytes as base64 and 64-bit integers as strings, and omits default values', async () => {
   const { header } = await ask('kv/put', { key: base64('a'), value: base64('1') })
   expect(header).toEqual({
     cluster_id: expect.stringMatching(/^\d+$/),
@@ -32,7 +32,7 @@ it('writes and reads in base64, with 64-bit integers as text and without fields 
   expect(await ask('kv/range', { key: base64('none') })).toEqual({ header })
 })
 
-it('takes transactions in both spellings, and enums by name or number', async () => {
+it('accepts snake_case and camelCase fields, and enums by name or number', async () => {
   const compare = [{ target: 'CREATE', result: 'EQUAL', key: base64('t'), createRevision: '0' }]
   const success = [{ requestPut: { key: base64('t'), value: base64('1') } }]
   expect((await ask('kv/txn', { compare, success })).succeeded).toBe(true)
@@ -56,7 +56,7 @@ it('keeps all digits of ids that arrive as JSON numbers', async () => {
   expect((await ask('kv/range', { key: base64('l') })).kvs).toBeUndefined()
 })
 
-it('answers errors with their code and the status that clients expect', async () => {
+it('reports errors with the gRPC code and HTTP status that clients expect', async () => {
   const missing = await post('kv/range', {})
   const text = 'etcdserver: key is not provided'
   expect([missing.status, await missing.json()]).toEqual([400, { error: text, message: text, code: 3 }])
@@ -69,7 +69,7 @@ it('answers errors with their code and the status that clients expect', async ()
   expect(await statusOf('kv/put', { key: base64('a'), value: 'x'.repeat(4 * 1_048_576) })).toBe(413)
 })
 
-it('sends a watch as lines, each in a chunk of its own', async () => {
+it('sends each watch response as one line in its own chunk', async () => {
   const response = await post('watch', { create_request: { key: base64('w'), start_revision: '1' } })
   const reader = response.body.getReader()
   const next = async () => JSON.parse(Buffer.from((await reader.read()).value).toString()).result
@@ -107,7 +107,7 @@ it('serves /v3beta/ too, and ignores a query', async () => {
   expect((await ask('kv/range?pretty', { key: base64('beta') })).count).toBe('1')
 })
 
-// The verdicts are those of etcd 3.5.30.
+// The expected results are those of etcd 3.5.30.
 it.each([
   ...['YQ', 'YQ==', 'YR==', 'YWI', '-_-_', '-w==', '-w', 'YW\nJj', 'YW\r\nJj\r\n', ''].map((value) => [value, 200]),
   ...['5', 'YQ=', 'hello', '+/-_', 'YQ==YQ==', 'YQ==\n', 'YQ\n\n', '====', 'YWJj=', 'YW Jj'].map((value) => [
@@ -131,19 +131,19 @@ it("accepts the parameters of etcd's health probes", async () => {
     expect(await get(`/health?${query}`)).toEqual({ health: 'true' })
 })
 
-it('tells the version and the health as etcd does, beside those of Quorate', async () => {
+it("serves etcd's version and health documents alongside Quorate's", async () => {
   expect(await get('/version')).toMatchObject({ api: 1, etcdserver: '3.5.21', etcdcluster: '3.5.21' })
   expect(await get('/health')).toEqual({ health: 'true' })
   expect(await ask('maintenance/status', {})).toMatchObject({ version: '3.5.21', raftTerm: '1' })
 })
 
-it('is closed to pages of other sites, as everything on this port', async () => {
+it('rejects cross-origin requests, like every route on this port', async () => {
   const { status } = await post('kv/put', { key: base64('page') }, { Origin: 'http://evil.example' })
   expect(status).toBe(403)
   expect((await ask('kv/range', { key: base64('page') })).kvs).toBeUndefined()
 })
 
-it('reads what it writes, for each message', () => {
+it('round-trips every message type', () => {
   const value = { header: { cluster_id: 'ffffffffffffffff', revision: 2 ** 40 }, kvs: [{ key: Buffer.from([255, 0]) }] }
   expect(fromJson(m.RangeResponse, toJson(m.RangeResponse, value))).toMatchObject(value)
   expect(fromJson(m.PutRequest, '')).toEqual(m.PutRequest.empty)

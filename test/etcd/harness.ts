@@ -1,4 +1,4 @@
-// What the tests of etcd's API share: a node started from its settings, and a client that speaks gRPC with the tables of the server.
+// Shared by the tests of the etcd API: a real node, and a gRPC client that uses the server's message definitions.
 import { mkdtempSync, rmSync } from 'node:fs'
 import { connect } from 'node:http2'
 import { tmpdir } from 'node:os'
@@ -13,7 +13,7 @@ import { decode, encode } from '../../src/etcd/protobuf.ts'
 import { startNode } from '../../src/start-node.ts'
 import { until } from '../support/real-cluster.ts'
 
-/** Closed after the tests of the file. */
+/** Starts a node that is closed after the tests of the file. */
 export async function openNode(flags = {}) {
   const folder = mkdtempSync(join(tmpdir(), 'quorate-etcd-'))
   const { config } = loadConfig({
@@ -38,7 +38,7 @@ export async function openNode(flags = {}) {
     rmSync(folder, { recursive: true, force: true })
   })
   const { port } = node.httpAddress
-  // The leader of a new cluster raises its version in a moment.
+  // The leader of a new cluster raises the cluster version shortly after it starts.
   await until('the cluster works as today', async () => {
     const { clusterVersion } = await (await fetch(`http://127.0.0.1:${port}/v1/cluster`)).json()
     return clusterVersion === CLUSTER_VERSION_MAX
@@ -51,7 +51,7 @@ export async function openNode(flags = {}) {
   return { port, open, stop: () => node.close(), logged }
 }
 
-/** The code and text of a call that failed. */
+/** The status code and message of a failed call. */
 export class Refusal extends Error {
   constructor(code, message) {
     super(message)
@@ -59,7 +59,7 @@ export class Refusal extends Error {
   }
 }
 
-/** Names of other services begin with their package. */
+/** Services outside `etcdserverpb` are named with their package. */
 const pathOf = (name) => (name.includes('.') ? `/${name}` : `/etcdserverpb.${name}`)
 
 export class Client {
@@ -78,7 +78,7 @@ export class Client {
     return this.session.request({ ...headers, ...this.metadata, ...more }, { endStream: false })
   }
 
-  /** Answers one request, or throws a Refusal. */
+  /** Makes a unary call. Rejects with an RpcFailure if its status is not OK. */
   call(name, request = {}, metadata = {}) {
     const method = METHODS.get(pathOf(name))
     return this.raw(pathOf(name), frame(method.request, request), metadata).then((bytes) =>
@@ -95,7 +95,7 @@ export class Client {
     })
   }
 
-  /** `next()` waits for the next answer. `result` resolves with the end. */
+  /** Opens a streaming call. `next()` waits for the next response, and `result` resolves with the final status. */
   stream(name, metadata = {}) {
     const method = METHODS.get(pathOf(name))
     const stream = this.#open(pathOf(name), metadata)
@@ -147,7 +147,7 @@ function listen(stream, onMessage) {
 }
 
 export const bytes = (text) => Buffer.from(text)
-/** The end of the range of all keys with this prefix, which ends in a character below `~`. */
+/** The range end for a prefix whose last character is below `~`. */
 export const after = (prefix) =>
   Buffer.from(prefix.slice(0, -1) + String.fromCharCode(prefix.charCodeAt(prefix.length - 1) + 1))
 export const under = (prefix) => ({ key: bytes(prefix), range_end: after(prefix) })

@@ -14,7 +14,7 @@ const put = async (key, value) => (await etcd.call('KV/Put', { key: bytes(key), 
 
 afterEach(() => vi.restoreAllMocks())
 
-/** Writes the key and compacts the history just before the node counts a range for the next time. */
+/** Writes the key and compacts the history just before the node next counts a range. */
 function compactBeforeCount(key) {
   const compact = async () => etcd.call('KV/Compact', { revision: await put(key, 'new') })
   const spy = vi.spyOn(Listings.prototype, 'list')

@@ -11,7 +11,7 @@ const keyOf = (nth) => `big/${String(nth).padStart(2, '0')}`
 const url = (path) => `http://127.0.0.1:${node.port}${path}`
 const post = (path, body) => fetch(url(path), { method: 'POST', body: JSON.stringify(body) })
 const all = Array.from({ length: COUNT }, (_, nth) => nth)
-/** For each entry the number of its value, or -1. */
+/** Maps each entry to the index of its value, or to -1. */
 const numbersOf = (values) => values.map((value) => all.findIndex((nth) => valueOf(nth).equals(value)))
 const numbersIn = (kvs) => numbersOf(kvs.map(({ value }) => value))
 
@@ -84,7 +84,7 @@ it('disconnects stalled readers for a large read, and serves small requests mean
     call.end()
     return call
   })
-  // Its response follows those of the stalled reads that had room.
+  // This response arrives after those of the stalled reads that fitted into the budget.
   await greedy.call('KV/Range', { key: bytes('small') })
   await greedy.call('KV/Put', { key: bytes('small'), value: bytes('1'), prev_kv: true })
   const large = await fetch(url(`/v1/kv/${keyOf(3)}?timeout=60s`))

@@ -1,4 +1,4 @@
-// Streams that ask for a leader, as those of Go's client do, on a node that has none.
+// Streams that require a leader, as those of the Go client do, on a node that has none.
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest'
 import { Store } from '../../src/etcd/store.ts'
 import { needLeader } from '../../src/etcd/work.ts'
@@ -29,7 +29,7 @@ describe('a node whose peers stop', () => {
     return stream
   }
 
-  it('ends the streams that ask for a leader, but not one that sees the next leader in time', async () => {
+  it('ends streams that require a leader, unless the next leader is elected in time', async () => {
     const [asking, patient] = [watch({ hasleader: 'true' }), watch()]
     await Promise.all([asking.next(), patient.next()])
     const [node, ...peers] = cluster.nodes
@@ -77,7 +77,7 @@ describe('a node whose peers stop', () => {
   })
 })
 
-/** Milliseconds until the stream ends, where there is a leader while `leads` says so. */
+/** Returns the milliseconds until the stream ends. The node has a leader while `leads` returns true. */
 function endOf(leads: (ms: number) => boolean): number | undefined {
   vi.useFakeTimers()
   let endedMs
@@ -87,8 +87,8 @@ function endOf(leads: (ms: number) => boolean): number | undefined {
   return endedMs
 }
 
-describe('the time without a leader', () => {
-  it('is a second for a new stream', () => expect(endOf(() => false)).toBe(1_000))
+describe('the grace period without a leader', () => {
+  it('is one second for a new stream', () => expect(endOf(() => false)).toBe(1_000))
   it('is three seconds after the last leader', () => expect(endOf((ms) => ms > 300 && ms <= 10_000)).toBe(13_000))
-  it('begins anew with each leader', () => expect(endOf((ms) => ms % 2_500 === 0)).toBeUndefined())
+  it('restarts with each leader', () => expect(endOf((ms) => ms % 2_500 === 0)).toBeUndefined())
 })

@@ -12,7 +12,7 @@ beforeAll(async () => {
   etcd = (await openNode()).open()
 })
 
-it('grants a lease under an id that JSON numbers can hold, or under the id of the client', async () => {
+it("grants a lease with an id that fits a JSON number, or with the client's id", async () => {
   const { ID: id, TTL } = await lease('Grant', { TTL: 30 })
   expect(TTL).toBe(30)
   expect(BigInt(`0x${id}`)).toBeLessThan(2n ** 53n)
@@ -24,7 +24,7 @@ it('grants a lease under an id that JSON numbers can hold, or under the id of th
   await expect(lease('Grant', { TTL: 30, ID: 'ffffffffffffffff' })).rejects.toMatchObject({ code: 3 })
 })
 
-it('shows how long a lease lasts and its keys, and deletes them with it', async () => {
+it('reports the TTL and keys of a lease, and deletes the keys when it is revoked', async () => {
   const { ID } = await lease('Grant', { TTL: 60 })
   await etcd.call('KV/Put', { key: bytes('leased'), lease: ID })
   const shown = await lease('TimeToLive', { ID, keys: true })
@@ -46,7 +46,7 @@ it('lists the next lease to expire first', async () => {
   expect(ids).toContain(long.ID)
 })
 
-it('renews leases of one stream in order, and answers zero seconds for one that is gone', async () => {
+it('renews the leases of a stream in order, and returns a TTL of zero for a missing lease', async () => {
   const { ID } = await lease('Grant', { TTL: 40 })
   const stream = etcd.stream('Lease/LeaseKeepAlive')
   for (const one of [ID, '0000000000000123', 'ffffffffffffffff', ID]) stream.send({ ID: one })

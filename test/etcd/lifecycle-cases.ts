@@ -4,7 +4,7 @@ import type { Prng } from '../../src/lib/prng.ts'
 import { encodeFrame, FRAME, MAGIC } from '../../src/transport/frame.ts'
 import { bytes, frame } from './harness.ts'
 
-/** What one connection sends. The server gets a turn between the chunks. */
+/** The data that one connection sends. The server runs between the chunks. */
 export interface Script {
   readonly protocol: 'grpc' | 'http' | 'gateway' | 'peer'
   readonly chunks: readonly Buffer[]
@@ -15,7 +15,7 @@ export interface Script {
 const pick = <T>(prng: Prng, choices: readonly T[]): T => choices[prng.below(choices.length)]!
 const noise = (prng: Prng, length: number): Buffer => Buffer.from(Array.from({ length }, () => prng.below(256)))
 
-/** Cuts the data into up to three chunks. Half of the time the end is missing, and sometimes a byte is damaged. */
+/** Splits the data into up to three chunks. Half of the time it is truncated, and sometimes a byte is corrupted. */
 function interrupt(prng: Prng, data: Buffer): Buffer[] {
   const sent = Buffer.from(data.subarray(0, prng.chance(1, 2) ? data.length : prng.below(data.length)))
   if (sent.length > 0 && prng.chance(1, 10)) sent[prng.below(sent.length)] = prng.below(256)

@@ -1,5 +1,6 @@
 // The lifecycle fuzzer: connections of every protocol are interrupted at random stages, and the node must neither throw
-// nor log an error. A campaign: FUZZ_CASES=1000000 SEED=2 npx vitest run test/etcd/lifecycle.test.ts
+// nor log an error. To run a campaign:
+//   FUZZ_CASES=1000000 SEED=2 npx vitest run test/etcd/lifecycle.test.ts
 import { once } from 'node:events'
 import { connect, createServer } from 'node:net'
 import { env } from 'node:process'

@@ -1,4 +1,4 @@
-// The encoding of messages: the bytes of Google's own library, random messages there and back, and nonsense.
+// The protobuf codec: comparison with Google's library, round trips of random messages, and malformed input.
 import { isDeepStrictEqual } from 'node:util'
 import { expect, it } from 'vitest'
 import { DecodeError } from '../../src/lib/bytes.ts'
@@ -64,25 +64,25 @@ const SAMPLES = [
   ],
 ]
 
-it('has the bytes of the protobuf library, both ways', () => {
+it('encodes and decodes the same bytes as the protobuf library', () => {
   for (const [message, hex, value] of SAMPLES) {
     expect(encode(message, value).toString('hex')).toBe(hex)
     expect(decode(message, Buffer.from(hex, 'hex'))).toMatchObject(value)
   }
 })
 
-it('reads numbers that are packed into one field, as clients send their filters', () => {
+it('decodes packed repeated fields, as clients use for watch filters', () => {
   const { create_request: request } = decode(m.WatchRequest, Buffer.from('0a0b0a016b18052a0200013001', 'hex'))
   expect(request).toMatchObject({ start_revision: 5, filters: [0, 1], prev_kv: true })
 })
 
-it('gives fields that were not sent their default, and tells an absent operand from zero', () => {
+it('fills absent fields with their default, and distinguishes an absent operand from zero', () => {
   expect(decode(m.PutRequest, Buffer.alloc(0))).toMatchObject({ lease: ZERO_ID, prev_kv: false })
   expect(decode(m.Compare, Buffer.alloc(0)).version).toBeUndefined()
   expect(decode(m.Compare, encode(m.Compare, { version: 0 })).version).toBe(0)
 })
 
-it('skips fields that are newer than this table', () => {
+it('skips unknown fields', () => {
   const newer = Buffer.concat([
     Buffer.from('c03e05c23e02abcdc53e01020304c13e0102030405060708', 'hex'),
     encode(m.PutRequest, { prev_kv: true }),
@@ -120,7 +120,7 @@ function randomMessage(prng, { fields, empty }, depth = 0) {
 
 const ALL = Object.values(m).filter((value) => value.fields !== undefined)
 
-it('brings random messages there and back', () => {
+it('round-trips random messages', () => {
   const prng = new Prng(SEED)
   for (let round = 0; round < 20; round++) {
     for (const message of ALL) {
@@ -130,7 +130,7 @@ it('brings random messages there and back', () => {
   }
 })
 
-it('ends each cut or changed message in a value or a refusal', () => {
+it('either decodes or rejects every truncated or corrupted message', () => {
   const prng = new Prng(SEED)
   let refusals = 0
   for (let round = 0; round < 3_000; round++) {
@@ -149,7 +149,7 @@ it('ends each cut or changed message in a value or a refusal', () => {
   expect(refusals).toBeGreaterThan(100)
 })
 
-it('refuses small messages that would fill the memory or the stack', () => {
+it('rejects small messages that would exhaust the memory or the stack', () => {
   const manyParts = Buffer.alloc(200_000, Buffer.from('0a00', 'hex'))
   expect(() => decode(m.TxnRequest, manyParts)).toThrow('too many parts')
   const deep = Array.from({ length: 40 }).reduce((inner) => ({ success: [{ request_txn: inner }] }), {})

@@ -1,4 +1,4 @@
-// KV.Range, Put, DeleteRange and Compact over gRPC, against what etcd's documentation and its server say.
+// KV.Range, Put, DeleteRange and Compact over gRPC, checked against the documented and observed behaviour of etcd.
 import { beforeAll, expect, it } from 'vitest'
 import { bytes, openNode, texts, under } from './harness.ts'
 
@@ -13,7 +13,7 @@ beforeAll(async () => {
   await etcd.call('KV/Put', { key: bytes('first'), value: bytes('') })
 })
 
-it('puts and gets a key with its revisions, and names cluster, member, revision and term in each answer', async () => {
+it('puts and gets a key, with the cluster, member, revision and term in each header', async () => {
   const { header } = await put('one/a', '1')
   expect(await put('one/a', '2', { prev_kv: true })).toMatchObject({
     header: { revision: header.revision + 1 },
@@ -28,7 +28,7 @@ it('puts and gets a key with its revisions, and names cluster, member, revision 
   expect(await get('one/none')).toMatchObject({ count: 0, kvs: [] })
 })
 
-it('lists a range: limits it, counts all of it, and goes on past a page of the store', async () => {
+it('limits a range, counts all of it, and reads across storage pages', async () => {
   for (let from = 0; from < 1_100; from += 100) {
     const success = Array.from({ length: 100 }, (_, at) => ({
       request_put: { key: bytes(`many/${1_000 + from + at}`), value: bytes('x') },
@@ -45,7 +45,7 @@ it('lists a range: limits it, counts all of it, and goes on past a page of the s
   expect(last.kvs).toMatchObject([{ key: bytes('many/2099'), value: bytes('') }])
 })
 
-it('takes a zero byte as the end for no end, and answers nothing for an end that is not above the key', async () => {
+it('treats a zero byte as an open end, and returns nothing for an end that is not above the key', async () => {
   await put('zz/1', '1')
   await put('zz/2', '2')
   expect(texts((await get('zz/1', { range_end: bytes('\0') })).kvs)).toEqual(['zz/1=1', 'zz/2=2'])
@@ -54,7 +54,7 @@ it('takes a zero byte as the end for no end, and answers nothing for an end that
   expect(everything.count).toBeGreaterThan(2)
 })
 
-it('sorts by each field, filters by revisions, and cuts last', async () => {
+it('sorts by each field, filters by revision, and applies the limit last', async () => {
   const revisions = []
   for (const [key, value] of [
     ['sort/b', '2'],
@@ -78,7 +78,7 @@ it('sorts by each field, filters by revisions, and cuts last', async () => {
   expect([cut.kvs.length, cut.more, cut.count]).toEqual([1, true, 3])
 })
 
-it('reads the past until it is compacted, and refuses the future', async () => {
+it('reads past revisions until they are compacted, and rejects future ones', async () => {
   const { revision } = (await put('past/a', '1')).header
   await put('past/a', '2')
   expect((await get('past/a', { revision })).kvs[0].value).toEqual(bytes('1'))
@@ -94,7 +94,7 @@ it('reads the past until it is compacted, and refuses the future', async () => {
   await expect(etcd.call('KV/Compact', { revision })).rejects.toMatchObject(compacted)
 })
 
-it('keeps the value or the lease where the put says so', async () => {
+it('honours ignore_value and ignore_lease', async () => {
   const { ID: lease } = await etcd.call('Lease/LeaseGrant', { TTL: 100 })
   await put('keep/a', '1')
   await etcd.call('KV/Put', { key: bytes('keep/a'), ignore_value: true, lease })
@@ -109,14 +109,14 @@ it('keeps the value or the lease where the put says so', async () => {
   await expect(put('keep/none', '', { ignore_value: true })).rejects.toThrow('etcdserver: key not found')
 })
 
-it('loses no put that keeps the lease beside others', async () => {
+it('loses no concurrent put with ignore_lease', async () => {
   await put('race', '0')
   const before = (await get('race')).kvs[0].version
   await Promise.all(Array.from({ length: 20 }, (_, at) => put('race', String(at), { ignore_lease: true })))
   expect((await get('race')).kvs[0].version).toBe(before + 20)
 })
 
-it('deletes a key or a range, and answers what was there', async () => {
+it('deletes a key or a range, and returns the previous entries', async () => {
   for (const key of ['del/a', 'del/b', 'del/c']) await put(key, key.at(-1))
   expect(await remove({ key: bytes('del/a'), prev_kv: true })).toMatchObject({
     deleted: 1,
@@ -128,14 +128,14 @@ it('deletes a key or a range, and answers what was there', async () => {
   expect(none).toMatchObject({ deleted: 0, header: { revision: all.header.revision }, prev_kvs: [] })
 })
 
-it('answers all of a large range that is deleted, or deletes nothing', async () => {
+it('returns all previous entries of a large deleted range, or deletes nothing', async () => {
   const request = { ...under('many/'), prev_kv: true }
   await expect(etcd.call('KV/DeleteRange', request)).rejects.toMatchObject({ code: 3 })
   expect((await find('many/', { count_only: true })).count).toBe(1_100)
   expect((await etcd.call('KV/DeleteRange', under('many/'))).deleted).toBe(1_100)
 })
 
-it('refuses a missing key, an unknown lease and a value above its limit', async () => {
+it('rejects a missing key, an unknown lease and an oversized value', async () => {
   await expect(get('')).rejects.toMatchObject({ code: 3, message: 'etcdserver: key is not provided' })
   await expect(put('', 'x')).rejects.toThrow('etcdserver: key is not provided')
   const unknown = put('a', 'x', { lease: '0000000000000123' })

@@ -1,4 +1,5 @@
-// KV.Txn over gRPC: comparisons, what each operation answers, and what is refused before anything is written.
+// KV.Txn over gRPC: comparisons, the response of each operation, and requests that are rejected before anything is
+// written.
 import { beforeAll, expect, it } from 'vitest'
 import { bytes, openNode, texts, under } from './harness.ts'
 
@@ -34,7 +35,7 @@ it('compares each field of a key, with operands that default to zero', async () 
   expect(await holds({ ...under('cmp/'), target: 0, result: GREATER })).toBe(true)
 })
 
-it('runs one branch at one revision, and names the revision in each inner answer', async () => {
+it('runs one branch at one revision, and reports the revision in each nested response', async () => {
   const request = {
     compare: [{ key: bytes('t/a'), target: 1 }],
     success: [put('t/a', '1'), get('t/a'), { request_delete_range: { key: bytes('t/none') } }],
@@ -59,7 +60,7 @@ it('runs one branch at one revision, and names the revision in each inner answer
   })
 })
 
-it('sees its own writes in reads with any order, as the locks of client libraries need', async () => {
+it('sees its own writes in sorted reads, as the lock recipes of client libraries require', async () => {
   for (const key of ['lock/b', 'lock/a']) await txn({ success: [put(key)] })
   const { responses } = await txn({
     success: [
@@ -96,14 +97,14 @@ it('keeps the value or the lease of a key', async () => {
   await expect(missing).rejects.toMatchObject({ code: 3, message: 'etcdserver: key not found' })
 })
 
-it('reads alone at one revision, past ones too, without a change', async () => {
+it('serves a read-only transaction at one revision without changing the store', async () => {
   const { header } = await txn({ success: [put('read/a', '1')] })
   await txn({ success: [put('read/a', '2')] })
   const { responses } = await txn({ success: [get('read/a', { revision: header.revision }), get('read/a')] })
   expect(responses.map(({ response_range: found }) => String(found.kvs[0].value))).toEqual(['1', '2'])
 })
 
-it('deletes a range and answers its entries', async () => {
+it('deletes a range and returns its entries', async () => {
   await txn({ success: [put('gone/a', '1'), put('gone/b', '2')] })
   const remove = { request_delete_range: { ...under('gone/'), prev_kv: true } }
   const { responses } = await txn({ success: [put('other'), remove] })
@@ -111,7 +112,7 @@ it('deletes a range and answers its entries', async () => {
   expect([deleted, texts(prev_kvs)]).toEqual([2, ['gone/a=1', 'gone/b=2']])
 })
 
-it('refuses a key that is written twice, and too many operations', async () => {
+it('rejects duplicate keys and too many operations', async () => {
   const twice = 'etcdserver: duplicate key given in txn request'
   await expect(txn({ success: [put('a'), put('a')] })).rejects.toMatchObject({ code: 3, message: twice })
   const remove = { request_delete_range: under('a') }
@@ -125,7 +126,7 @@ it('refuses a key that is written twice, and too many operations', async () => {
   await expect(txn({ success: [{ request_txn: { failure: many(129) } }] })).rejects.toThrow(tooMany)
 })
 
-it('writes nothing when it cannot do all of it', async () => {
+it('writes nothing if any operation cannot be executed', async () => {
   await txn({ success: [put('whole', 'before')] })
   const refused = [
     put('x', '', { ignore_value: true }),

@@ -1,4 +1,4 @@
-// Watch.Watch over gRPC: many watches on one stream, from now on or from the past, for slow readers too.
+// Watch.Watch over gRPC: many watches on one stream, current and past start revisions, and slow readers.
 import { beforeAll, expect, it } from 'vitest'
 import { WatchResponse } from '../../src/etcd/messages.ts'
 import { encode } from '../../src/etcd/protobuf.ts'
@@ -23,7 +23,7 @@ const watch = (request) => {
 }
 const described = ({ events }) => events.map(({ type, kv }) => `${type === 0 ? 'put' : 'delete'} ${kv.key}`)
 
-it('tells first that it exists, then each revision in one answer', async () => {
+it('confirms the watch, then sends each revision in one response', async () => {
   const stream = watch({ ...under('w/'), prev_kv: true })
   const created = await stream.next()
   expect(created).toMatchObject({ created: true, watch_id: 0, events: [] })
@@ -44,7 +44,7 @@ it('tells first that it exists, then each revision in one answer', async () => {
   stream.stream.close()
 })
 
-it('begins in the past, and exists at once when it begins in the future', async () => {
+it('starts at a past revision, and confirms a future start revision immediately', async () => {
   const revision = await put('p/a')
   await remove('p/a')
   const past = watch({ key: bytes('p/a'), start_revision: revision })
@@ -59,7 +59,7 @@ it('begins in the past, and exists at once when it begins in the future', async 
   future.stream.close()
 })
 
-it('says from where on history is kept when the events are gone', async () => {
+it('reports the compact revision if the events are no longer available', async () => {
   const revision = await put('c/a')
   await put('c/a')
   await put('c/a')
@@ -71,7 +71,7 @@ it('says from where on history is kept when the events are gone', async () => {
   stream.stream.close()
 })
 
-it('has many watches on a stream, with ids of their own, filters and an end for each', async () => {
+it('multiplexes watches with their own ids, filters and cancellation', async () => {
   const stream = watch({ ...under('m/'), filters: [0] })
   stream.send({ create_request: { ...under('m/'), filters: [1], watch_id: 7 } })
   stream.send({ create_request: { ...under('m/'), watch_id: 7 } })
@@ -91,7 +91,7 @@ it('has many watches on a stream, with ids of their own, filters and an end for 
   stream.stream.close()
 })
 
-it('reports its progress when asked, once all watches have that revision', async () => {
+it('responds to a progress request once all watches have reached that revision', async () => {
   const stream = watch(under('r/'))
   stream.send({ create_request: { range_end: bytes('\0') } })
   await stream.next()
@@ -105,7 +105,7 @@ it('reports its progress when asked, once all watches have that revision', async
   stream.stream.close()
 })
 
-it('brings every event in order to a reader that sleeps, without keeping them in memory', async () => {
+it('delivers every event in order to a paused reader, without buffering them', async () => {
   const stream = watch(under('slow/'))
   await stream.next()
   stream.stream.pause()
@@ -121,7 +121,7 @@ it('brings every event in order to a reader that sleeps, without keeping them in
   stream.stream.close()
 })
 
-it('cuts large revisions for clients that can join them', async () => {
+it('fragments large revisions for clients that request it', async () => {
   const stream = watch({ ...under('f/'), prev_kv: true, fragment: true })
   await stream.next()
   const success = ['f/a', 'f/b'].map((key) => ({ request_put: { key: bytes(key), value: Buffer.alloc(900_000) } }))
@@ -160,7 +160,7 @@ it('sends all previous values of a large revision, in fragments below 4 MiB', as
   stream.stream.close()
 })
 
-it('cancels only the watch whose previous values exceed 64 MiB, and says why', async () => {
+it('cancels only the watch whose previous values exceed 64 MiB, with a reason', async () => {
   for (let at = 0; at < 68; at++) await put(`huge/${at}`, 'x'.repeat(1_000_000))
   const stream = watch({ ...under('huge/'), prev_kv: true })
   stream.send({ create_request: under('huge/') })
