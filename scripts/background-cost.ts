@@ -1,4 +1,4 @@
-// What clients notice of long listings and backups: the latency of a steady load beside them. Several builds can take turns.
+// Measures the latency of a steady load while long listings and backups run. Several builds can be compared.
 import { execFile } from 'node:child_process'
 import { setTimeout } from 'node:timers/promises'
 import { promisify } from 'node:util'
@@ -37,9 +37,9 @@ const {
   },
 })
 const DATA = { keys: 100_000, valueBytes: BENCH_VALUE_BYTES }
-/** A busy node accepts one connection in each turn of its loop. So the load has the node to itself for this time. */
+/** A busy node accepts only one connection per event loop iteration, so the load gets this long to connect first. */
 const HEAD_START_MS = 300
-/** The exit code of curl when its time is over. */
+/** curl's exit code for a timeout. */
 const CURL_TIMEOUT = 28
 
 /** Resolves with the median and p99, in milliseconds. */
@@ -50,7 +50,7 @@ async function steady(url: string, kind: 'put' | 'get', rate: number): Promise<r
   return [p50 / 1_000, p99 / 1_000]
 }
 
-/** Reads an address again and again, for the time of a round. Resolves with megabytes a second. */
+/** Downloads a URL repeatedly for one round. Returns megabytes per second. */
 async function endless(address: string): Promise<number> {
   const endMs = performance.now() + 1_000 * Number(seconds)
   await setTimeout(HEAD_START_MS)
@@ -93,7 +93,7 @@ const builds = []
 for (const bin of [BIN, ...against]) {
   const system = await quorate.start(temporaryFolder('background'), { nodes: alone ? 1 : 3, bin })
   await fillKeys({ etcdLoad: undefined }, system, 'quorate', DATA)
-  // V8 has not compiled its code yet.
+  // JIT warm-up.
   await measure(system)
   builds.push({ bin, system, samples: [] as Record<string, number>[] })
 }

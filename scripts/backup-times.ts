@@ -1,4 +1,5 @@
-// Times of import, export, backup and restore, beside the snapshots of etcd: one node each, on the same keys.
+// Times import, export, backup and restore, and compares them with etcd's snapshots. Both stores run one node with the
+// same keys.
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createWriteStream } from 'node:fs'

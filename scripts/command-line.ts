@@ -1,9 +1,9 @@
-// The options of the commands in this folder.
+// Option parsing shared by the scripts.
 import { exit, stderr, stdout } from 'node:process'
 import { parseArgs } from 'node:util'
 import type { ParseArgsConfig } from 'node:util'
 
-/** Parses the command line. Ends the process after `--help`, and with exit code 2 after an unknown option. */
+/** Parses the command line. Exits after `--help`, or with code 2 on an unknown option. */
 export function parseCommandLine<const T extends ParseArgsConfig>(
   help: string,
   config: T,

@@ -1,4 +1,4 @@
-// What encryption between nodes costs: two clusters of three nodes, with and without a peer secret, take turns.
+// Measures the cost of peer encryption by alternating between two three-node clusters, with and without a peer secret.
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { cleanUpAtExit, temporaryFolder } from './bench/cleanup.ts'
@@ -19,7 +19,7 @@ const { rounds } = parseCommandLine(HELP, {
 })
 const WARM_UP_SECONDS = 8
 const SECONDS = 2
-/** Puts a second that hardly ever share a log entry: the most that encryption can cost. */
+/** A rate so low that puts rarely share a log entry, which is the worst case for encryption. */
 const STEADY_RATE = 300
 
 interface Sample {

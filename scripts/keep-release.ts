@@ -1,4 +1,5 @@
-// Keeps a release for the tests of upgrades: its package, data directories that it writes, and what it finds in them.
+// Saves a release as a fixture for upgrade tests: its package, data directories that it wrote, and their contents as it
+// reads them.
 import { mkdir, mkdtemp, readFile, readdir, rm, stat, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
@@ -32,13 +33,13 @@ async function pack(name: string, folder: string, ...members: string[]): Promise
 async function keepPackage(): Promise<void> {
   const options = ['--ignore-scripts', '--pack-destination', scratch]
   await run('npm', ['pack', ...options], { cwd: release })
-  // A server needs neither pages nor declarations.
+  // The server needs neither documentation, the web UI nor type declarations.
   const unneeded = ['--exclude=*.d.ts', '--exclude=*.md', '--exclude=docs', '--exclude=dist/ui', '--exclude=*.map']
   await run('tar', ['-xzf', join(scratch, `quorate-${version}.tgz`), '-C', scratch, ...unneeded])
   await pack('package', scratch, 'package')
 }
 
-/** Keys with a history, a deleted one, leases, a held lock and a place in its queue, an election, and the client's session. */
+/** Writes keys with history, a deleted key, leases, a lock, an election and a client session. */
 async function fill(endpoints: string[]): Promise<void> {
   await using client = new Client({ endpoints, timeoutMs: 60_000 })
   for (let at = 0; at < 60; at++) await client.put(`key/${at % 20}`, `value ${at}`)
@@ -63,7 +64,7 @@ async function fill(endpoints: string[]): Promise<void> {
   await post('/v1/elections/boss', { ttl: '365d', value: '10.0.0.7:80', owner: 'first' })
 }
 
-/** Killed: while clients write. Stopped: when all members have the same. */
+/** `one-killed` is killed under write load. `three-stopped` is stopped cleanly after all members have converged. */
 async function keepData(name: 'one-killed' | 'three-stopped', nodes: number): Promise<void> {
   const folder = join(scratch, name)
   const dataDir = (node: string): string => join(folder, node)

@@ -1,6 +1,6 @@
-// Counts the words of a generated text in four ways: by a plain loop, by sort and uniq, by `quorate mapreduce`, and again while its workers and
-// its master are killed. All results must be equal, to the byte. With --outputs workers, each worker has a folder of its own for what it maps,
-// and loses it when it is killed.
+// Counts the words in a generated text in four ways: with a plain loop, with sort and uniq, with `quorate mapreduce`,
+// and again while its workers and master are killed. Both MapReduce results must equal that of the plain loop. With
+// --outputs workers, each worker keeps its map outputs in its own directory, which is deleted when it is killed.
 import { execFileSync, spawn } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
 import { closeSync, existsSync, openSync, readdirSync, readFileSync, readSync, rmSync, writeSync } from 'node:fs'
@@ -49,7 +49,7 @@ const text = join(folder, 'text.txt')
 
 const word = (): string => `w${Math.floor(Math.exp((prng.uint32() / 2 ** 32) * 12)).toString(36)}`
 
-/** Ten words a line; the most frequent ones are as frequent as in a language. The lines are drawn from 100,000 different ones. */
+/** Generates lines of ten words with a natural-language frequency distribution, drawn from 100,000 distinct lines. */
 function generate(bytes: number): void {
   const lines = Array.from({ length: 100_000 }, () => `${Array.from({ length: 10 }, word).join(' ')}\n`)
   const file = openSync(text, 'w')
@@ -60,7 +60,7 @@ function generate(bytes: number): void {
   closeSync(file)
 }
 
-/** Lines of a word, a tab and its count, sorted. */
+/** Returns sorted lines, each with a word, a tab and its count. */
 function countPlainly(): string {
   const counts = new Map<string, number>()
   const file = openSync(text, 'r')
@@ -110,7 +110,9 @@ const ended = (child: ChildProcess): Promise<unknown> => new Promise((resolve) =
 
 let machines = 0
 
-/** Starts a process that runs tasks, as on a machine of its own. With its outputs, if they are not shared, the machine's disk is lost. */
+/**
+ * Starts a process that simulates a separate machine. If outputs are worker-local, its disk is deleted when it exits.
+ */
 function startWorking(...args: readonly string[]): ChildProcess {
   if (values.outputs !== 'workers') return start(...args)
   const disk = join(folder, `machine-${++machines}`)
@@ -122,8 +124,9 @@ function startWorking(...args: readonly string[]): ChildProcess {
 const newWorker = (): ChildProcess => startWorking('worker', '--tasks', '1')
 
 /**
- * Kills the master and any worker in turns, and starts another worker. Each third one is suspended instead, for longer than its lease lasts,
- * and then goes on with what others do by now. The first blow also kills the command that began the job.
+ * Alternately kills the master and a random worker, and starts a replacement. Every third victim is instead suspended
+ * for longer than its lease, and then resumes tasks that have been reassigned. The first fault also kills the command
+ * that submitted the job.
  */
 async function runUnderKills(out: string): Promise<void> {
   const client = new Client({ endpoints: cluster.urls })

@@ -1,5 +1,6 @@
-// What the last values of many keys cost: the state machine over LevelDB, without log and network. Each round replaces the value of every key, and a
-// minute of cluster time passes. At the end the history is compacted and removed, so that only the last values of each key are left.
+// Measures the cost of retained versions, using the state machine on LevelDB without log or network. Each round
+// overwrites every key, advances cluster time by a minute, and compacts the history, so that only the retained versions
+// remain.
 import { stat } from 'node:fs/promises'
 import { CLUSTER_VERSION_MAX } from '../src/api/cluster-version.ts'
 import { NO_CONDITION } from '../src/api/commands.ts'
@@ -75,7 +76,7 @@ for (let round = 1; round <= VALUES; round++) {
   await removeHistory(round * MINUTE_MS)
 }
 const { rss } = process.memoryUsage()
-// The removal of history rests often. It is over when the number of records stays the same.
+// History removal is paced. It has finished when the number of records stops changing.
 for (let before = -1, now = 0; before !== now; before = now) {
   await new Promise((resolve) => setTimeout(resolve, 5_000))
   now = (await countRows(store)).records

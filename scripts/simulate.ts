@@ -44,7 +44,7 @@ const values = parseCommandLine(HELP, {
 /** Without --check-determinism, a campaign runs every 20th seed twice. */
 const CHECK_EVERY = 20
 const SEEDS_DEFAULT = 200
-/** Seeds between two lines of progress where the output is no terminal. */
+/** Number of seeds between progress lines when the output is not a terminal. */
 const LINE_EVERY = 100
 
 function number(name: 'seed' | 'seeds' | 'minutes' | 'from' | 'nodes' | 'workers'): number | undefined {
@@ -79,7 +79,7 @@ function showFailure(result: SeedResult): void {
   stdout.write(`\nSeed ${result.seed} FAILED: ${result.failure}\n`)
 }
 
-/** The last line of every run with several seeds, and of a single seed that failed. */
+/** Prints the summary line of a multi-seed run or of a failed seed. */
 function showVerdict(passed: number, failed: readonly SeedResult[]): void {
   const [first] = failed
   const which = first === undefined ? '' : `: ${failed.map((result) => result.seed).join(', ')}`

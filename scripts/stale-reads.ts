@@ -1,6 +1,6 @@
-// Looks for reads of the state database that return an old value. It writes to one store as fast as it can, with the production settings of
-// LevelDB and a small cache, while the keys are listed and the state is streamed without a pause. After each round it reads every key and
-// compares it with the last write.
+// Stress test for stale reads from the state database. It writes at full speed, with production LevelDB settings and a
+// small cache, while listings and snapshots run continuously. After each round it compares every key with its last
+// write.
 import type { KeyRange } from '../src/api/commands.ts'
 import { Prng } from '../src/lib/prng.ts'
 import type { StateStore } from '../src/node/ports.ts'
@@ -107,7 +107,7 @@ while (counts.writes < WRITES && counts.stale === 0) {
 run.isOver = true
 await beside
 await store.close()
-// After a start, the store compares all keys with the digest.
+// Reopening the store verifies all keys against the digest.
 const { current: again } = await home.open()
 await again.close()
 await home.dispose()

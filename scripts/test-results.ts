@@ -1,8 +1,8 @@
-// A reporter of vitest: appends to a file what became of each test file, a line each. count-tests.mjs sums them up.
+// A vitest reporter that appends one line of results per test file to a file. count-tests.mjs sums them up.
 import { appendFileSync } from 'node:fs'
 import type { Reporter, SerializedError, TestModule } from 'vitest/node'
 
-/** Characters of an error that the end of the run repeats. */
+/** Maximum length of an error message in the final summary. */
 const REASON_MAX = 600
 
 export class Results implements Reporter {
@@ -30,7 +30,7 @@ function lineOf(module: TestModule) {
     [...module.children.allTests(state)].map(({ fullName }) => fullName)
   const { collectDuration, duration } = module.diagnostic()
   const failed = namesOf('failed')
-  // A hook that fails, or an import, belongs to no test.
+  // A failed hook or import is not attributed to any test.
   if (failed.length === 0 && module.state() === 'failed') failed.push('the file')
   const errors = [
     ...module.errors(),

@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Tries the alerts in scripts/observability/alerts.yaml with Prometheus and real nodes. Needs root, the ports 18700 to 18799, and prometheus,
-# strace and openssl (PROMETHEUS names another executable).
+# Tests the alerts in scripts/observability/alerts.yaml with Prometheus and real nodes. Needs root, ports 18700 to 18799,
+# prometheus (or $PROMETHEUS), strace and openssl.
 #
-#   scripts/try-alerts.sh           plants the cause of each alert, and expects that it is raised. Times in the rules are a tenth of what
-#                                   they are, so this takes eight minutes
-#   scripts/try-alerts.sh rules     compares the rules with alerts-test.yaml in a second. Needs promtool alone (PROMTOOL names another one)
-#   scripts/try-alerts.sh life 60   an hour under load, in which the nodes are restarted one after the other every ten minutes: no alert
+#   scripts/try-alerts.sh           injects the cause of each alert and expects it to fire. Durations in the rules are
+#                                   divided by ten, so this takes eight minutes
+#   scripts/try-alerts.sh rules     runs the unit tests in alerts-test.yaml. Needs only promtool (or $PROMTOOL)
+#   scripts/try-alerts.sh life 60   runs under load for an hour with a rolling restart every ten minutes; no alert may fire
 set -euo pipefail
 cd "$(dirname "$0")/.."
 if [[ ${1:-} == rules ]]; then exec "${PROMTOOL:-promtool}" test rules scripts/observability/alerts-test.yaml; fi
@@ -20,12 +20,12 @@ cleanup() {
 }
 trap cleanup EXIT
 cd "$work"
-# Ends a node at once, without a word from bash.
+# Kills a node and suppresses bash's job message.
 end() { kill -KILL "$1" && wait "$1" 2>/dev/null || true; }
 say() { echo "$(date +%T) $*"; }
 fail() { echo "FAILED: $*" >&2; exit 1; }
 
-# serve DIRECTORY PORT MEMBERS OPTIONS...: starts the node that the last part of the directory names, and sets `pid`.
+# serve DIRECTORY PORT MEMBERS OPTIONS...: starts a node named after its directory, and sets `pid`.
 serve() {
   local directory=$1 port=$2 members=$3
   shift 3
@@ -51,14 +51,14 @@ watch() {
   "${PROMETHEUS:-prometheus}" --config.file=prometheus.yaml --storage.tsdb.path=series --web.listen-address=127.0.0.1:18799 \
     >prometheus.log 2>&1 &
 }
-# The alerts that were raised, each once.
+# Lists the alerts that have fired.
 raised() {
   curl -s http://127.0.0.1:18799/api/v1/query \
     --data-urlencode 'query=count by (alertname) (count_over_time(ALERTS{alertstate="firing"}[2h]))' |
     grep -o '"alertname":"[^"]*' | cut -d'"' -f4 | sort
 }
 
-# --------------------------------------------------------------------------------------------------------------- ordinary life
+# -------------------------------------------------------------------------------------------------------------- normal operation
 
 if [[ ${1:-} == life ]]; then
   cp "$root/scripts/observability/alerts.yaml" .
@@ -87,7 +87,7 @@ END
   done
   curl -sf http://127.0.0.1:18799/-/ready >/dev/null || fail "Prometheus does not run: $(tail -1 prometheus.log)"
   alerts=$(raised) || true
-  [[ -z $alerts ]] || fail "ordinary life raised $alerts"
+  [[ -z $alerts ]] || fail "normal operation raised $alerts"
   say "no alert was raised"
   exit
 fi
@@ -111,7 +111,7 @@ END
 # --------------------------------------------------------------------------------------------------------------- the nodes
 
 mkdir backups small
-# A disk that fills, backups whose folder goes away, and a member that computes other digests than the rest.
+# A disk that fills up, a backup directory that disappears, and a member that computes wrong digests.
 mount -t tmpfs -o size=700m tmpfs small
 cp -r "$root/dist" wrong
 ln -s "$root/node_modules" node_modules
@@ -124,7 +124,7 @@ serve small/n1 18730 $troubled "${options[@]}"; first=$pid
 serve n2 18740 $troubled "${options[@]}"; second=$pid
 dist=$work/wrong serve n3 18750 $troubled "${options[@]}"; third=$pid
 
-# Data of an older release, and a certificate for five days.
+# Data from an older release, and a certificate that expires in five days.
 mkdir old && tar -xzf "$root/test/released/0.1.0/one-killed.tgz" -C old
 serve old/n1 18760 n1=127.0.0.1:18761 --cluster-token released --history-age 8760h --log-segment-size 4MiB
 openssl req -x509 -newkey rsa:2048 -nodes -days 5 -subj /CN=localhost -keyout key.pem -out cert.pem 2>/dev/null
@@ -139,10 +139,10 @@ node load.mjs 18730 &
 say "a disk fills, and one member differs"
 for _ in {1..110}; do head -c 3000000 /dev/zero >>small/fill; sleep 4; done 2>/dev/null &
 sleep 70
-say "the folder for backups goes away"
+say "the backup directory disappears"
 mv backups away
 sleep 30
-say "a member goes away"
+say "a member is killed"
 end $third
 sleep 90
 say "disks are slow"

@@ -1,5 +1,5 @@
-// Goes back to the older release at random moments: a member runs as this release for a while, is stopped or killed, and starts as the older
-// one. Each must start, and nothing that was acknowledged may be lost.
+// Tests rollback to an older release at random times: a member runs this release briefly, is stopped or killed, and
+// restarts as the older one. It must always start, and no acknowledged write may be lost.
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -49,7 +49,7 @@ async function trial(): Promise<string[]> {
     node.bin = oldBin
     await node.start().ready()
     if (!isNewAfterwards) continue
-    // So that the others are of both releases.
+    // Leave a mix of both releases in the cluster.
     await node.stop('SIGTERM')
     node.bin = BIN
     await node.start().ready()

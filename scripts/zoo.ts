@@ -1,4 +1,4 @@
-// npm run zoo: plants each bug of the zoo and runs the suites that must notice it (test/zoo).
+// Mutation testing (npm run zoo): applies each mutation in test/zoo and runs the suites that must catch it.
 import { availableParallelism } from 'node:os'
 import process, { exit, stdout } from 'node:process'
 import Table from 'cli-table3'
@@ -71,7 +71,7 @@ const control = values.simulate ? new Control() : undefined
 const hunters = new Hunters()
 
 const rows = new Map<Bug, string[][]>()
-/** Bugs that a suite did not catch, with the suite. */
+/** Mutations that a suite did not catch, with the suite's name. */
 const missed: string[] = []
 let seen = 0
 

@@ -1,5 +1,5 @@
-// A single Fastify process that writes into a Map: the cost of the HTTP server alone, as an upper bound for HTTP throughput. Its argument
-// is the port. It starts with the keys that the loads read.
+// A single Fastify process backed by a Map. It measures the cost of the HTTP server alone, as an upper bound for HTTP
+// throughput. It takes the port as its argument and is preloaded with the keys that the workloads read.
 import Fastify from 'fastify'
 import { BENCH_KEYS, BENCH_VALUE_BYTES, keyName } from './load/requests.ts'
 

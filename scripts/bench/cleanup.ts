@@ -1,4 +1,5 @@
-// Registers every process and folder that the bench creates, and removes them when it ends: normally, by an error or by Ctrl-C.
+// Tracks every process and directory that the benchmark creates, and removes them on exit, including after an error or
+// Ctrl-C.
 import type { ChildProcess } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -7,13 +8,13 @@ import { join } from 'node:path'
 const children = new Set<ChildProcess>()
 const folders = new Set<string>()
 
-/** Kills the process when the bench ends. Call the returned function when the process has ended by itself. */
+/** Kills the process when the benchmark exits. Call the returned function if the process exits first. */
 export function killAtExit(child: ChildProcess): () => void {
   children.add(child)
   return () => void children.delete(child)
 }
 
-/** A new folder in the system's temporary directory, removed when the bench ends. */
+/** Creates a temporary directory that is removed when the benchmark exits. */
 export function temporaryFolder(label: string): string {
   const folder = mkdtempSync(join(tmpdir(), `quorate-bench-${label}-`))
   folders.add(folder)
@@ -36,7 +37,7 @@ export function killChildren(): void {
 
 /** Call once, before anything is registered. */
 export function cleanUpAtExit(): void {
-  // Exit handlers must be synchronous. Sending signals and removing folders is.
+  // Exit handlers must be synchronous.
   process.once('exit', () => {
     killChildren()
     for (const folder of folders) removeFolder(folder)

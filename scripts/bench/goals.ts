@@ -1,5 +1,5 @@
-// The goals of the benchmark and the verdicts on them. A part names a goal and passes its measurement; the table also shows goals without
-// one.
+// Defines the benchmark's performance goals and evaluates results against them. The table also lists goals that were
+// not measured.
 import type { Summary } from './statistics.ts'
 
 export type GoalId =
@@ -28,7 +28,7 @@ export interface Goal {
   readonly workload: string
   readonly goal: number
   readonly stretch: number
-  /** Both goals as printed. */
+  /** Display text for both goals. */
   readonly words: readonly [goal: string, stretch: string]
   readonly isLessBetter?: boolean
 }
@@ -50,7 +50,7 @@ const less = (workload: string, goal: number, stretch: number, words: Goal['word
   isLessBetter: true,
 })
 
-/** Of a range with 100,000 keys. */
+/** A goal for listing a range of 100,000 keys. */
 const listed = (what: string, goalMs: number, stretchMs: number): Goal =>
   less(`${what}, 100,000 keys, ms`, goalMs, stretchMs, [`${goalMs} ms`, `${stretchMs} ms`])
 
@@ -96,9 +96,9 @@ export const GOALS: Readonly<Record<GoalId, Goal>> = {
 /** A part's result for one goal. */
 export interface Reached {
   readonly id: GoalId
-  /** Compared with the goal. */
+  /** The value that is compared with the goal. */
   readonly value: number
-  /** Printed: median, minimum and maximum, and the figures behind them. */
+  /** Display text: median, minimum, maximum and the underlying measurements. */
   readonly text: string
 }
 

@@ -1,4 +1,4 @@
-// Sends one recorded read or write over plain HTTP, in the dialect of each store, and settles its outcome in the history.
+// Sends one read or write over HTTP, using each store's API, and records its outcome in the history.
 import type { Pool } from 'undici'
 import type { HistoryRecorder } from '../../test/linearizability/history.ts'
 import type { RegisterInput, RegisterOutput } from '../../test/linearizability/models/register.ts'
@@ -15,7 +15,7 @@ export interface Register {
 export interface Asker {
   readonly pool: Pool
   readonly dialect: Dialect
-  /** For messages. */
+  /** Identifies the client in messages. */
   readonly name: string
 }
 
@@ -40,7 +40,7 @@ export async function write({ pool, dialect, name }: Asker, { key, recorder }: R
   }
 }
 
-/** True if the request was answered. */
+/** Returns true if the request got a valid response. */
 export async function read({ pool, dialect, name }: Asker, { key, recorder }: Register): Promise<boolean> {
   const id = recorder.invoke(name, { op: 'read' })
   try {
@@ -53,14 +53,14 @@ export async function read({ pool, dialect, name }: Asker, { key, recorder }: Re
       return true
     }
   } catch {
-    // Handled like an unanswered read.
+    // Treated as a read without a response.
   }
-  // An unanswered read observed nothing.
+  // A read without a response observed nothing.
   recorder.giveUp(id)
   return false
 }
 
-/** Null if the key does not exist, undefined if there was no valid answer. */
+/** Returns null if the key does not exist, and undefined if the response is invalid. */
 function quorateValue(status: number, text: string): number | null | undefined {
   if (status === 200) return Number(text)
   return status === 404 ? null : undefined

@@ -1,5 +1,5 @@
-// Checks for linearizability during a load: a few clients read and write a few keys through all nodes, over plain HTTP, and the recorded
-// history must be linearizable. Otherwise the measurement does not count.
+// Checks for linearizability during a load: a few clients read and write a few keys through all nodes, over plain HTTP,
+// and the recorded history must be linearizable. Otherwise the measurement does not count.
 import { setTimeout as pause } from 'node:timers/promises'
 import { Pool } from 'undici'
 import { checkHistory } from '../../test/linearizability/checker.ts'
@@ -29,7 +29,7 @@ export interface CheckedHistory {
 
 export interface GateOptions {
   readonly dialect: Dialect
-  /** Pause of each client after an answer, to limit the effect on the measurement. */
+  /** Delay between a client's requests, which limits their effect on the measurement. */
   readonly pauseMs: number
   readonly timeoutMs: number
   /** Timeout of the last reads. */
@@ -43,7 +43,7 @@ export class HistoryGate {
   readonly #askers: readonly Asker[]
   readonly #clients: readonly Promise<void>[]
   readonly #registers: Register[] = []
-  /** Every write has a value of its own, so a read identifies the write that it observed. */
+  /** Every write has a unique value, so a read identifies the write that it observed. */
   #values = 0
   #operations = 0
   #isRecording = true
@@ -65,8 +65,8 @@ export class HistoryGate {
   }
 
   /**
-   * Switches to new keys. Called after a fault: writes with an unknown outcome make a history expensive to check, so there should be few
-   * for each key. `finish` reads the old keys as well.
+   * Switches to new keys. Called after a fault: writes with an unknown outcome make a history expensive to check, so
+   * there should be few for each key. `finish` reads the old keys as well.
    */
   takeFreshKeys(): void {
     this.#keys++
@@ -77,8 +77,8 @@ export class HistoryGate {
   }
 
   /**
-   * Stops recording, reads every key through every node, and checks the history. Throws if it is not linearizable, or if no request was
-   * answered.
+   * Stops recording, reads every key through every node, and checks the history. Throws if it is not linearizable or no
+   * request completed.
    */
   async finish(): Promise<CheckedHistory> {
     try {

@@ -23,11 +23,14 @@ import type { System } from './systems/system.ts'
 import { findZookeeper } from './systems/zookeeper.ts'
 
 const FULL = { rounds: 3, seconds: 2, minutes: 10, share: 0.2, faults: 50, keys: 1_000_000 }
-/** Everything that has a goal. */
+/** Runs every part that has a goal. */
 const MATRIX = { ...FULL, faults: 10 }
 const SHORT = { rounds: 3, seconds: 1, minutes: 0.2, share: 0.2, faults: 3, keys: 100_000 }
 
-/** A part that takes five times its estimate and ten minutes more is considered stuck. Its processes are killed, which makes it fail. */
+/**
+ * A part that exceeds five times its estimate plus ten minutes is considered stuck. Its processes are killed, which
+ * fails it.
+ */
 const LATE_FACTOR = 5
 const LATE_SECONDS = 600
 

@@ -1,4 +1,5 @@
-// CPU time, memory and disk writes as counted by the kernel. Linux only. Counters are cumulative: take two readings and subtract.
+// CPU time, memory and disk writes as counted by the kernel. Linux only. Counters are cumulative: take two readings and
+// subtract.
 import { execFileSync } from 'node:child_process'
 import { readFileSync, readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
@@ -14,8 +15,8 @@ export const cpuMicros = (pid: number): number => statMicros(`/proc/${pid}/stat`
 export const mainThreadMicros = (pid: number): number => statMicros(`/proc/${pid}/task/${pid}/stat`)
 
 /**
- * How long the main thread was ready to run without getting a processor, in milliseconds. Undefined if the kernel does not count it, or the
- * process has ended.
+ * How long the main thread was ready to run without getting a processor, in milliseconds. Undefined if the kernel does
+ * not count it, or the process has ended.
  */
 export function mainThreadWaitMs(pid: number): number | undefined {
   try {
@@ -45,8 +46,9 @@ function statusBytes(pid: number, field: string): number {
 }
 
 /**
- * Bytes written to the block device that holds a folder, by any process: measure on a quiet disk. /proc/<pid>/io cannot be used, because
- * it counts whole folios for each small O_DSYNC write. Undefined if the folder is not on a block device (tmpfs, some overlays).
+ * Bytes written to the block device that holds a folder, by any process: measure on a quiet disk. /proc/<pid>/io cannot
+ * be used, because it counts whole folios for each small O_DSYNC write. Undefined if the folder is not on a block
+ * device (tmpfs, some overlays).
  */
 export function deviceBytesWritten(folder: string): number | undefined {
   const { dev } = statSync(folder)
@@ -62,7 +64,7 @@ export function deviceBytesWritten(folder: string): number | undefined {
   }
 }
 
-/** Disk space used by a folder. Files may disappear during the walk. */
+/** Disk space used by a directory. Files may disappear during the walk. */
 export function folderBytes(folder: string): number {
   let sum = 0
   for (const entry of readdirSync(folder, { recursive: true, withFileTypes: true })) {
@@ -73,7 +75,7 @@ export function folderBytes(folder: string): number {
   return sum
 }
 
-/** Measures the CPU time of several processes from its creation on. */
+/** Measures the CPU time that several processes have used since the meter was created. */
 export class CpuMeter {
   readonly #before: ReadonlyMap<string, { readonly pid: number; readonly micros: number }>
 

@@ -1,4 +1,5 @@
-// Runs operations through etcd's API: on a real etcd, the etcd-server package of Debian, one node with new data, or on Quorate.
+// Runs operations through the etcd API, against either a fresh single-node etcd (Debian's etcd-server package) or
+// Quorate.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtemp, rm } from 'node:fs/promises'
@@ -102,7 +103,7 @@ export async function startEtcd(clientPort: number, peerPort: number, way: Way):
   }
 }
 
-/** A cluster of Quorate, as programs written for etcd see it. */
+/** Starts a Quorate cluster that is accessed through the etcd API. */
 export async function startQuorateAsEtcd(way: Way): Promise<Store> {
   const cluster = await RealCluster.start()
   await until('all operations are allowed', async () => {
@@ -112,14 +113,14 @@ export async function startQuorateAsEtcd(way: Way): Promise<Store> {
   return new Etcd({ url: cluster.nodes[0]!.url, stop: () => cluster.close(), way, hasGauge: false })
 }
 
-/** How a store is asked. `half`: etcd through its gateway, and Quorate in its own way. */
+/** The protocol to use. With `half`, etcd is accessed through its JSON gateway and Quorate through its native API. */
 export type Way = 'grpc' | 'json' | 'half'
 
 interface Served {
   readonly url: string
   readonly way: Way
   readonly stop: () => Promise<void>
-  /** Whether it tells how many watchers are behind. */
+  /** Whether the store exports the slow watcher gauge. */
   readonly hasGauge: boolean
 }
 
@@ -182,8 +183,8 @@ class Etcd implements Store {
   }
 
   /**
-   * The events from a revision up to the current one. etcd's gauge of slow watchers shows when it has sent all of them. The rest arrives within a
-   * short silence.
+   * Collects the events from a revision up to the current one. etcd's slow watcher gauge shows when all have been sent;
+   * a short idle period then covers those in flight.
    */
   async #watch(operation: Extract<Operation, { op: 'watch' }>): Promise<Answer> {
     const { range: watched, revision, prev } = operation
@@ -331,7 +332,7 @@ const range = (response: RangeResponse): { entries: Entry[]; count: number; more
   more: response.more === true,
 })
 
-/** For a page, Quorate counts its entries in its own API, etcd those of the whole range. */
+/** For a partial page, Quorate's native API counts the returned entries, whereas etcd counts the whole range. */
 function page(response: RangeResponse, way: Way): object {
   const { entries, count, more } = range(response)
   return more && way === 'half' ? { entries, more } : { entries, more, count }

@@ -1,5 +1,5 @@
-// Compares Quorate with a real etcd: runs the same random operations on both, and prints every pair of different answers.
-// `npm run compare-etcd -- --operations 500 --seed 1`
+// Differential test against a real etcd: runs the same random operations on both stores and prints every difference in
+// their responses. Run it with `npm run compare-etcd -- --operations 500 --seed 1`.
 import { isDeepStrictEqual } from 'node:util'
 import { parseCommandLine } from '../command-line.ts'
 import { Draw } from './operations.ts'
@@ -69,12 +69,18 @@ function count(what: string): void {
   counts.set(what, (counts.get(what) ?? 0) + 1)
 }
 
-/** Quorate goes on with a watch from a compacted revision if no event of its keys was compacted (README.md). */
+/**
+ * Known difference: Quorate serves a watch from a compacted revision if none of its keys' events were compacted
+ * (README.md).
+ */
 function isLongerWatch(operation: Operation, theirs: Answer, ours: Answer): boolean {
   return operation.op === 'watch' && 'error' in theirs && theirs.error === 'compacted' && !('error' in ours)
 }
 
-/** A watch from the compacted revision on: older releases of etcd omit the deletes of that revision (README.md). */
+/**
+ * Known difference: in a watch that starts at the compacted revision, older etcd releases omit that revision's deletes
+ * (README.md).
+ */
 function withoutDeletesAt(compacted: number, operation: Operation, answer: Answer): Answer {
   if (operation.op !== 'watch' || 'error' in answer || answer.events === undefined) return answer
   const isKept = ({ kind, entry }: Event): boolean => kind === 'put' || entry.modRevision !== compacted

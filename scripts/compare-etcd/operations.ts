@@ -1,10 +1,10 @@
-// Random operations for both stores, and the common form of their answers. There are only a few keys, so that overwrites, deletes and conflicts
-// are frequent.
+// Generates random operations for both stores, and defines a common form for their results. There are only a few keys,
+// so that overwrites, deletes and conflicts are frequent.
 import { Prng } from '../../src/lib/prng.ts'
 
 export interface Range {
   readonly from: string
-  /** Exclusive. Undefined: only the key `from`. */
+  /** Exclusive end. If undefined, the range is the single key `from`. */
   readonly to: string | undefined
 }
 
@@ -15,7 +15,7 @@ export interface Comparison {
   readonly range: Range
   readonly target: CompareTarget
   readonly operator: CompareOperator
-  /** For a value: the value. For a lease: its decimal id. Otherwise a decimal number. */
+  /** The value, the decimal lease id, or a decimal number, depending on the target. */
   readonly operand: string
 }
 
@@ -36,7 +36,7 @@ export type Step =
       readonly limit: number
       readonly reverse: boolean
       readonly countOnly: boolean
-      /** 0: the current one. */
+      /** 0 means the current revision. */
       readonly revision: number
       /** Only through etcd's API. */
       readonly more?: Search
@@ -48,7 +48,7 @@ export type Step =
       readonly failure: readonly Step[]
     }
 
-/** What only etcd's API has in a read. */
+/** Read options that only the etcd API has. */
 export interface Search {
   readonly target: 'KEY' | 'VERSION' | 'CREATE' | 'MOD' | 'VALUE'
   readonly keysOnly: boolean
@@ -110,7 +110,7 @@ const LEASES = [101, 102, 103]
 /** Draws operations at random. Both stores must agree on the latest revision. */
 export class Draw {
   readonly #prng: Prng
-  /** Both stores are asked through etcd's API. */
+  /** Whether both stores are accessed through the etcd API. */
   readonly #isWire: boolean
   #values = 0
 

@@ -1,4 +1,4 @@
-// Runs operations on a Quorate cluster of three nodes over plain HTTP, each through the next node.
+// Runs operations on a three-node Quorate cluster over its native HTTP API, using the nodes in round-robin order.
 import { unreachable } from '../../src/lib/assert.ts'
 import { RealCluster } from '../../test/support/real-cluster.ts'
 import type { Answer, Comparison, Entry, Event, Operation, Range, Step, Store } from './operations.ts'
@@ -31,7 +31,7 @@ interface JsonEvent extends JsonEntry {
   readonly prev?: JsonEntry | null
 }
 
-/** Stands for no limit, which is the default of etcd. */
+/** Substitutes for etcd's default of no limit. */
 const LIMIT_MAX = 1_000
 const leaseId = (lease: number): string => lease.toString(16).padStart(16, '0')
 

@@ -1,5 +1,5 @@
-// Two ways to ask a store through etcd's API: as JSON through its gateway, and over gRPC with the messages of src/etcd. Both take and give the
-// JSON of the gateway.
+// Two transports for the etcd API: the JSON gateway, and gRPC using Quorate's message definitions. Both accept and
+// return the gateway's JSON.
 import { connect } from 'node:http2'
 import type { ClientHttp2Session, ClientHttp2Stream } from 'node:http2'
 import { Frames, HEAD_BYTES } from '../../src/etcd/frames.ts'
@@ -10,7 +10,7 @@ import { decode, encode } from '../../src/etcd/protobuf.ts'
 import { assert } from '../../src/lib/assert.ts'
 
 export interface Wire {
-  /** `path` is that of the gateway, such as `kv/put`. A refusal is its text. */
+  /** `path` is a gateway path, such as `kv/put`. An error is returned as its message. */
   ask(path: string, body: object): Promise<object | string>
   /** Resolves when the signal is aborted, or the stream ends. */
   follow(path: string, body: object, onMessage: (message: object) => void, signal: AbortSignal): Promise<void>
@@ -88,7 +88,7 @@ export class GrpcWire implements Wire {
     const headers = { ':method': 'POST', ':path': name, 'content-type': 'application/grpc', te: 'trailers' }
     if (this.#session === undefined || this.#session.destroyed) {
       this.#session = connect(this.#url)
-      // Its calls fail with it.
+      // Session errors are reported through the calls that fail.
       this.#session.on('error', () => {})
     }
     return this.#session.request(headers, { endStream: false })
@@ -107,7 +107,7 @@ function frame(method: Method, body: object): Buffer {
   return bytes
 }
 
-/** Resolves with the refusal, '' without one. */
+/** Resolves with the error message, or an empty string on success. */
 function ended(stream: ClientHttp2Stream, method: Method, onMessage: (message: object) => void): Promise<string> {
   const frames = new Frames()
   let refusal = ''

@@ -1,4 +1,4 @@
-// Points lie at the right place on linear and logarithmic axes, and names are escaped.
+// Tests point positions on linear and logarithmic axes, and the escaping of names.
 import { expect, test } from 'vitest'
 import { lineChart } from '../../scripts/bench/chart.ts'
 

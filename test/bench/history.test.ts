@@ -82,7 +82,7 @@ const waitForWrites = async (store: Store, count: number): Promise<void> => {
 }
 
 test.each(['quorate', 'etcd'] as const)(
-  'a correct store with the interface of %s passes, also after a switch to new keys',
+  'a correct store with the %s API passes, even after a switch to new keys',
   async (dialect) => {
     const store = mapStore()
     const gate = gateOf(await serve(store), dialect)

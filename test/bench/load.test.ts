@@ -44,13 +44,13 @@ test('a slow server gets exactly the requests of the fixed rate', async () => {
       asked++
       setTimeout(() => response.end(), 20)
     },
-    // Four connections at 20 ms for each answer cannot sustain 500 a second.
+    // Four connections at 20 ms per response cannot sustain 500 requests per second.
     (options) => new Load({ ...options, rate: 500 }).run(),
   )
   expect(asked).toBe(150)
   expect(result.operations).toBe(150)
   expect(result.errors).toBe(0)
-  // The last request was due at 0.3 s, and waited for 150 / 4 answers of 20 ms each. The wait counts as latency.
+  // The last request was due at 0.3 s and waited for 150 / 4 responses of 20 ms each. The wait counts as latency.
   expect(result.latency.max).toBeGreaterThan(300_000)
   expect(result.series.reduce((sum, second) => sum + second.operations, 0)).toBe(150)
 })
@@ -80,7 +80,7 @@ test('timeouts and lost connections count as errors', async () => {
   expect(result.operations).toBeGreaterThan(0)
 })
 
-test('filling writes every key once and repeats refused transactions', async () => {
+test('filling writes every key once and retries rejected transactions', async () => {
   const keys = 3 * FILL_KEYS + 5
   const seen: string[] = []
   let refused = 0

@@ -1,4 +1,4 @@
-// The report: valid tables for any content, and verdicts on the goals.
+// Tests that the report has valid tables for any content, and correct verdicts on the goals.
 import { expect, test } from 'vitest'
 import { GOALS, goalRows, verdictOn } from '../../scripts/bench/goals.ts'
 import type { GoalId } from '../../scripts/bench/goals.ts'

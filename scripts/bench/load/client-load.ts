@@ -1,6 +1,6 @@
-// Load generator with the TypeScript client, as a process of its own: one Client with many concurrent callers, in a closed loop or in an
-// open loop at a fixed rate. Its argument is a ClientLoadOptions as JSON. Prints one line when the measurement starts, and the result as
-// one line of JSON.
+// A load generator process that uses one TypeScript client with many concurrent callers, in a closed loop or in an open
+// loop at a fixed rate. It takes ClientLoadOptions as a JSON argument, prints one line when the measurement starts, and
+// prints the result as one line of JSON.
 import { argv, cpuUsage, stdout } from 'node:process'
 import { monitorEventLoopDelay, performance } from 'node:perf_hooks'
 import { setTimeout as pause } from 'node:timers/promises'
@@ -12,8 +12,8 @@ import { fillKeysOf, keyName, randomFrom } from './requests.ts'
 export interface ClientLoadOptions {
   readonly endpoints: readonly string[]
   /**
-   * `txn`: each call is a transaction of `batch` puts. `fill`: writes each key from number `from` up to `keys` once, in transactions, and
-   * then ends.
+   * `txn`: each call is a transaction of `batch` puts. `fill`: writes each key from number `from` up to `keys` once, in
+   * transactions, and then ends.
    */
   readonly kind: 'put' | 'get' | 'txn' | 'fill'
   readonly from: number
@@ -21,29 +21,29 @@ export interface ClientLoadOptions {
   readonly callers: number
   readonly batch: number
   readonly seconds: number
-  /** Whether uncounted calls come first. Off where their writes would count. */
+  /** Whether to run unmeasured calls first. Disabled when their writes would distort the result. */
   readonly warmsUp: boolean
   readonly keys: number
   /** Keys are padded to this length. */
   readonly keyBytes: number
   readonly valueBytes: number
-  /** Calls a second in an open loop; 0 for a closed loop. */
+  /** Calls per second in an open loop; 0 for a closed loop. */
   readonly rate: number
   readonly seed: number
   readonly tls?: Published.TlsClientOptions
 }
 
-/** The compiled client, as programs use it. tsx adds a name to each closure at run time, which costs time. */
+/** Use the compiled client, as applications do. tsx names each closure at run time, which adds overhead. */
 const { Client, op }: typeof Published = await import(new URL('../../../dist/client/index.js', import.meta.url).href)
 
 const VALUES_PREPARED = 64
-/** The warm-up takes half as long as the run, at most this. */
+/** The warm-up lasts half as long as the run, up to this limit. */
 const WARM_UP_MAX_MS = 2_000
-/** An open loop has no callers of its own. */
+/** Concurrency of the warm-up before an open loop. */
 const WARM_UP_CALLERS = 64
 /** Longer than the client's own timeout. */
 const TIMEOUT_MS = 10_000
-/** The client repeats refused transactions for this long. */
+/** How long the client retries rejected transactions. */
 const FILL_TIMEOUT_MS = 60_000
 
 const options = JSON.parse(argv[2] ?? '') as ClientLoadOptions
@@ -117,7 +117,7 @@ async function fill(): Promise<void> {
   await Promise.all(Array.from({ length: options.callers }, caller))
 }
 
-/** Each caller makes its next call when the last one has ended. */
+/** Each caller makes its next call as soon as the previous one completes. */
 async function callUntil(untilMs: number, call: (nowMs: number) => Promise<unknown>): Promise<void> {
   const caller = async (): Promise<void> => {
     for (let nowMs = performance.now(); nowMs < untilMs; nowMs = performance.now()) await call(nowMs)
@@ -134,7 +134,7 @@ async function closedLoop(): Promise<void> {
 async function openLoop(): Promise<void> {
   const total = Math.round(options.rate * options.seconds)
   const calls = { started: 0, underWay: 0 }
-  /** Before that time all callers were busy: a late start was the store's fault, not the generator's. */
+  /** Until this time all callers were busy, so a late start is attributed to the store rather than the generator. */
   let freeSinceMs = startMs
   const ended = (): void => {
     if (calls.underWay-- === options.callers) freeSinceMs = performance.now()
@@ -160,7 +160,7 @@ async function openLoop(): Promise<void> {
   }
 }
 
-// Warm-up: connections, the session of the first write, and V8's compilation must not count.
+// Warm up, so that connection setup, session creation and JIT compilation are not measured.
 if (options.warmsUp && options.kind !== 'fill') {
   await callUntil(performance.now() + Math.min(WARM_UP_MAX_MS, options.seconds * 500), perform)
 }

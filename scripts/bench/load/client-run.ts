@@ -1,4 +1,4 @@
-// Runs the load generator with the TypeScript client as a process of its own.
+// Runs the TypeScript client load generator in a separate process.
 import { execPath } from 'node:process'
 import { fileURLToPath } from 'node:url'
 import type { ClientLoadOptions } from './client-load.ts'

@@ -22,7 +22,7 @@ export class Fifo<T> {
     if (this.#head === this.#items.length) return undefined
     const item = this.#items[this.#head]
     this.#items[this.#head++] = undefined
-    // Half of the array is unused. The shifts since the last cut pay for this one.
+    // Compact once half of the array is unused, which keeps the amortized cost constant.
     if (this.#head > 1_024 && this.#head * 2 > this.#items.length) {
       this.#items = this.#items.slice(this.#head)
       this.#head = 0

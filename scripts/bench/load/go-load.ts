@@ -55,7 +55,7 @@ export interface GoLoadOptions {
   readonly keyBytes?: number
   readonly valueBytes?: number
   readonly batch?: number
-  /** Operations a second in an open loop. */
+  /** Operations per second in an open loop. */
   readonly rate?: number
   readonly timeoutMs?: number
   readonly seed?: number

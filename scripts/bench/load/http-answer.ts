@@ -1,7 +1,7 @@
-// Parses HTTP/1.1 responses from a socket, one at a time and with little CPU time, because the generator shares the machine with the
-// servers. Supports content-length and chunked bodies only, which all measured stores send.
+// Parses HTTP/1.1 responses from a socket, one at a time and with little CPU time, because the generator shares the
+// machine with the servers. Supports content-length and chunked bodies only, which all measured stores send.
 
-/** Characters of an error's body. */
+/** Number of characters kept from an error response. */
 const SAMPLE_CHARS = 300
 
 export class AnswerReader {

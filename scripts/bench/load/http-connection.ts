@@ -6,19 +6,17 @@ import { connect as connectTls, createSecureContext } from 'node:tls'
 import type { SecureContext } from 'node:tls'
 import { AnswerReader } from './http-answer.ts'
 
-/**
- * Shared by all sockets: each read is processed before the next one begins, so thousands of connections need no buffer of their own.
- */
+/** Shared by all sockets. Each read is processed before the next begins, so connections need no separate buffers. */
 const readBuffer = Buffer.allocUnsafe(256 * 1024)
 
 export interface Target {
   readonly host: string
   readonly port: number
-  /** For https: the file of the CA. */
+  /** CA file, for HTTPS. */
   readonly caFile?: string
 }
 
-/** Of the first https target: a load has one CA. */
+/** Created for the first HTTPS target and then shared, because a run has only one CA. */
 let secureContext: SecureContext | undefined
 
 export interface ConnectionEvents {

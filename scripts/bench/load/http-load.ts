@@ -1,5 +1,5 @@
-// Load generator over HTTP, as a process of its own. Its argument is a LoadOptions as JSON. Prints one line when the measurement starts,
-// and the result as one line of JSON.
+// An HTTP load generator process. It takes LoadOptions as a JSON argument, prints one line when the measurement starts,
+// and prints the result as one line of JSON.
 import { argv, stdout } from 'node:process'
 import { Load } from './load.ts'
 import type { LoadOptions } from './load.ts'

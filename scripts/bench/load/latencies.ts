@@ -16,7 +16,10 @@ export function latenciesOf(histogram: RecordableHistogram): Latencies {
   return { p50: at(50), p99: at(99), p999: at(99.9), max: histogram.max }
 }
 
-/** Latencies by second. Only seconds that can still receive an answer keep a histogram; finished ones keep four numbers. */
+/**
+ * Latencies per second. A second keeps its histogram while responses can still arrive, and is then reduced to four
+ * numbers.
+ */
 export class SecondsOfLoad {
   readonly #open = new Map<number, RecordableHistogram>()
   readonly #done: SecondOfLoad[] = []

@@ -1,6 +1,6 @@
-// Sends requests to one store over HTTP and measures latencies. In an open loop, at a fixed rate, latency counts from the time a request
-// was due. So a stall counts for every request that it delays, not only for the one in progress (coordinated omission). In a closed loop
-// each connection sends its next request after the last answer. That finds the saturation; its latencies mean little.
+// Sends HTTP requests to one store and measures latency. In an open loop, requests are sent at a fixed rate and latency
+// is measured from their due time, which avoids coordinated omission. In a closed loop, each connection sends its next
+// request after the previous response; this finds the saturation throughput, but its latencies are of little value.
 import { performance } from 'node:perf_hooks'
 import { Fifo } from './fifo.ts'
 import { HttpConnection } from './http-connection.ts'
@@ -15,7 +15,7 @@ export interface LoadOptions {
   readonly dialect: Dialect
   /** `fill` writes every key once, in order and in transactions, and then ends. */
   readonly kind: 'put' | 'get' | 'fill'
-  /** Operations a second in an open loop; 0 for a closed loop. */
+  /** Operations per second in an open loop; 0 for a closed loop. */
   readonly rate: number
   readonly connections: number
   readonly seconds: number
@@ -30,8 +30,8 @@ export interface LoadOptions {
   /** An operation that takes longer is an error, and its connection is replaced. */
   readonly timeoutMs: number
   /**
-   * Meets due times within 0.2 ms by blocking the thread for short naps. Only for a process that does nothing else. Otherwise timers are
-   * used, which are 1 to 2 ms late.
+   * Meets due times to within 0.2 ms by briefly blocking the thread, so use it only in a dedicated process. Otherwise
+   * timers are used, which fire 1 to 2 ms late.
    */
   readonly isPrecise: boolean
 }
@@ -43,17 +43,17 @@ export interface LoadEvents {
   onSuccess?(atMs: number): void
 }
 
-/** Due operations that wait for a connection: ten seconds of a fast store. With more the run has failed. */
+/** Maximum backlog of due operations, about ten seconds of load on a fast store. Beyond this the run fails. */
 const WAITING_MAX = 200_000
 const SWEEP_MS = 50
 const REOPEN_MS = 200
 /**
- * A nap ends when the next operation is due, or after the longest time that an answer may wait to be read. Shorter naps cost more than they
- * save.
+ * A sleep ends when the next operation is due, or when responses have waited as long as they may. Shorter sleeps cost
+ * more than they save.
  */
 const NAPS_MAX_MS = 0.25
 const NAPS_MIN_MS = 0.03
-/** Repetitions of a refused filling transaction: the cluster may be overloaded or electing a leader. */
+/** Maximum retries of a rejected fill transaction. The cluster may be overloaded or electing a leader. */
 const REPEATS_MAX = 1_000
 
 interface Operation {
@@ -127,7 +127,7 @@ export class Load {
     const elapsed = (performance.now() - this.#startMs) / 1_000
     for (const connection of this.#connections) connection.abandon('over')
     const { user, system } = process.cpuUsage(cpuBefore)
-    // Answers after the end belong to earlier requests, so the duration is that of sending.
+    // Responses that arrive after the end belong to earlier requests, so the duration covers only the sending period.
     const isFill = this.#options.kind === 'fill'
     const time = isFill ? elapsed : Math.min(elapsed, this.#options.seconds)
     const operations = isFill ? this.#options.keys - (this.#options.from ?? 0) : this.#total.count
@@ -164,7 +164,7 @@ export class Load {
   #turn(): void {
     const nowMs = performance.now()
     const { rate, seconds, isPrecise } = this.#options
-    // The first operation is due at once, the last one an interval before the end.
+    // The first operation is due immediately, and the last one interval before the end.
     const dueCount = Math.min(Math.floor(((nowMs - this.#startMs) * rate) / 1_000) + 1, Math.round(seconds * rate))
     while (this.#issued < dueCount && this.#isRunning) {
       const dueMs = this.#startMs + (this.#issued++ * 1_000) / rate
@@ -250,7 +250,7 @@ export class Load {
     if (reason === 'over') return
     if (operation !== undefined) this.#refused(operation, reason)
     else if (this.#startMs === 0) this.#firstError = reason
-    // Replaces a slow connection at once. After a refusal it waits.
+    // Replace a timed-out connection immediately, but wait after a refused one.
     if (reason === 'timeout') connection.open()
     else setTimeout(() => this.#isRunning && connection.open(), REOPEN_MS)
   }

@@ -1,7 +1,7 @@
-// Measures how the machine delays processes. One process for each processor sleeps for 10 ms and writes 4 KiB to the disk, synced, over and
-// over. If permitted, it has real-time priority (SCHED_FIFO). If it then wakes up late, no other process was the cause: the processor
-// itself stood still, as in a virtual machine that has used up its CPU quota. Arguments: a folder on the disk, seconds, and the number of
-// the processor. Prints one line of JSON.
+// Measures scheduling and disk stalls of the machine. One process per CPU repeatedly sleeps for 10 ms and makes a
+// synced 4 KiB write, with real-time priority (SCHED_FIFO) if permitted. A late wake-up then means that the CPU itself
+// stalled, as in a virtual machine that has exhausted its quota. The arguments are a directory on the disk, the
+// duration in seconds, and the CPU number. Prints one line of JSON.
 import { execFileSync } from 'node:child_process'
 import { closeSync, constants, openSync, writeSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
@@ -13,7 +13,7 @@ import { runJson } from './run-json.ts'
 const PERIOD_MS = 10
 const BYTES = 4_096
 const PROGRAM = fileURLToPath(import.meta.url)
-/** A real-time thread must not wait for a thread that it keeps from running. */
+/** Avoid helper threads: a real-time thread must not wait for a thread that it starves. */
 const NODE_ARGUMENTS = ['--single-threaded', '--import', 'tsx']
 
 /** The worst delays of all processors within a second of wall-clock time, in milliseconds. */
@@ -52,7 +52,7 @@ function worstOf(probes: readonly Probed[]): readonly ProbedSecond[] {
   return [...worst.values()].sort((a, b) => a.atMs - b.atMs)
 }
 
-/** Needs Linux and the permission to do so. */
+/** Pins the process to a CPU with real-time priority. Requires Linux and the necessary privileges. */
 function settle(processor: number): boolean {
   try {
     // Only for the main thread, whose id is the process id.

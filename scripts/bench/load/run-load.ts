@@ -1,4 +1,4 @@
-// Runs the HTTP load generator as a process of its own.
+// Runs the HTTP load generator in a separate process.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { execPath } from 'node:process'

@@ -1,4 +1,4 @@
-// The candidates of the throughput part: each way to reach each store, with its load generator.
+// The configurations compared in the throughput part: each store and protocol, with its load generator.
 import { removeFolder, temporaryFolder } from '../cleanup.ts'
 import { runClientLoad } from '../load/client-run.ts'
 import { GO_LOAD_INSTALL, runGoLoad } from '../load/go-load.ts'
@@ -26,7 +26,7 @@ export interface Drive {
   readonly onStart?: () => void
 }
 
-/** How a store is reached. */
+/** The protocol or client used to reach a store. */
 export type Way = 'http' | 'client' | 'client-txn' | 'grpc' | 'txn' | 'json' | 'nats' | 'zookeeper' | 'ceiling'
 
 export interface Contender {
@@ -49,7 +49,7 @@ export interface Field {
 const BOTH: readonly Kind[] = ['put', 'get']
 const SHORT_CLIENTS = [1, 256]
 const FULL_CLIENTS = [1, 64, 256, 1_000]
-/** The client's batches grow with the number of callers. Further steps between these give no more information. */
+/** The client's batches grow with the number of callers. Intermediate steps add no information. */
 const CALLERS = [1, 256, 1_000]
 /** For stores that are measured only for comparison. */
 const COLUMN_CLIENTS = [256]
@@ -61,7 +61,7 @@ const FILLERS = 64
 
 const txnClients = ({ isShort }: BenchContext): readonly number[] => (isShort ? TXN_CLIENTS.slice(0, 1) : TXN_CLIENTS)
 
-/** Starts all stores with fresh data, each in a folder of its own, and fills them. */
+/** Starts all stores with fresh data in separate directories, and fills them. */
 export async function startField(context: BenchContext): Promise<Field> {
   const systems: RunningSystem[] = []
   const requests = temporaryFolder('requests')
@@ -156,7 +156,7 @@ function theirs(context: BenchContext, system: RunningSystem, folder: string): C
   ]
 }
 
-/** The first write creates what the generator needs in the store: a bucket, or parent nodes. So it is filled here. */
+/** Fills the store here, because the first write creates what the generator needs: a bucket or parent nodes. */
 async function further(
   way: 'nats' | 'zookeeper',
   { system: store, load }: FurtherStore,

@@ -1,5 +1,5 @@
-// Measures the bytes written to the block device for each byte put, under uniform overwrites. They include the log, the state, compactions
-// and the removal of history.
+// Measures the bytes written to the block device for each byte put, under uniform overwrites. They include the log, the
+// state, compactions and the removal of history.
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import type { Reached } from '../goals.ts'
@@ -33,12 +33,12 @@ const SIZES = [
   { valueBytes: 1_024, id: 'disk-1024' },
 ] as const
 /**
- * Keys are written until this many bytes are in the log. From then on Quorate reuses its log files. Before, each new file is filled with
- * zeros, 96 MiB in total, which happens once in the life of a node and must not count.
+ * Bytes to write before measuring, after which Quorate recycles its log files. Until then it zero-fills new files (96
+ * MiB in total), a one-time cost that must not be counted.
  */
 const FULL = { keys: 200_000, seconds: 30, fillBytes: 80 * 1024 ** 2 }
 const SHORT = { keys: 10_000, seconds: 2, fillBytes: 0 }
-/** The device is checked at this interval, and is quiet if no more than this was written in between. */
+/** The device is polled at this interval, and is idle if no more than the limit below was written in between. */
 const LOOK_MS = 500
 const QUIET_BYTES = 256 * 1024
 const LOOKS_MAX = 20
@@ -124,7 +124,10 @@ const drive = (
     : runGoLoad(context.etcdLoad!, { endpoints: [urls[0]!], op: 'put', clients: CLIENTS, ...rest })
 }
 
-/** Flushes the page cache and waits for a quiet device. Returns the rate of the last check, even if the device stays busy. */
+/**
+ * Flushes the page cache and waits for a quiet device. Returns the rate of the last check, even if the device stays
+ * busy.
+ */
 async function settled(dir: string): Promise<{ readonly bytes: number; readonly bytesPerSecond: number }> {
   let bytes = await synced(dir)
   let written = 0

@@ -1,4 +1,5 @@
-// How the parts for latency and growth reach each store: Quorate over HTTP, etcd with its Go client, or over JSON if that cannot be built.
+// Load drivers for the latency and growth parts: HTTP for Quorate, and the Go client for etcd, or JSON if that client
+// cannot be built.
 import { runClientLoad } from '../load/client-run.ts'
 import { runGoLoad } from '../load/go-load.ts'
 import type { LoadResult } from '../load/load-result.ts'
@@ -19,7 +20,7 @@ export const DEFAULTS = {
 } as const
 
 /**
- * Load before each measurement, which does not count. An idle server is slower at first: the machine may have reclaimed its unused
+ * Unmeasured load before each measurement. An idle server starts slowly, because the machine may have reclaimed its
  * memory.
  */
 export const LEAD_IN_SECONDS = 1
@@ -29,7 +30,7 @@ export interface DriveRequest {
   readonly keys: number
   readonly valueBytes: number
   readonly clients: number
-  /** Operations a second in an open loop; 0 for a closed loop. */
+  /** Operations per second in an open loop; 0 for a closed loop. */
   readonly rate: number
   readonly seconds: number
   readonly seed: number

@@ -1,6 +1,7 @@
-// etcd's published check for a large cluster (`etcdctl check perf --load=xl`): 15,000 puts a second for a minute, keys of 256 bytes, values
-// of 1 KiB, 1,000 clients. It passes without errors, with nine tenths of the rate, and if the slowest put takes less than half a second.
-// For Quorate, times count from when a put was due. That is harder: etcdctl counts from when a client is free.
+// etcd's published check for a large cluster (`etcdctl check perf --load=xl`): 15,000 puts per second for a minute,
+// with 256-byte keys, 1 KiB values and 1,000 clients. Passing requires no errors, 90% of the rate, and a slowest put
+// under 500 ms. Quorate's latency is measured from the due time, which is stricter: etcdctl measures from when a client
+// is free.
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import type { Reached } from '../goals.ts'
@@ -28,13 +29,13 @@ const CLIENT = 'Quorate, TypeScript client'
 const HTTP = 'Quorate, HTTP'
 const RATE = 15_000
 const CLIENTS = 1_000
-/** So many that keys hardly ever repeat, as in the original. */
+/** Enough keys that they rarely repeat, as in the original check. */
 export const CHECK_PUTS = { keys: 1_000_000_000, keyBytes: 256, valueBytes: 1_024 } as const
 const SECONDS = 60
 const SHORT_SECONDS = 5
 /**
- * A new node runs slowly until V8 has compiled its code. Few keys are used, and their history is removed: the store is nearly empty
- * afterwards.
+ * A new node runs slowly until V8 has compiled its code. Few keys are used, and their history is removed: the store is
+ * nearly empty afterwards.
  */
 const WARM_UP_SECONDS = 16
 const SHORT_WARM_UP_SECONDS = 2

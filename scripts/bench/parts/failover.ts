@@ -1,5 +1,5 @@
-// Measures the time without successful writes after the leader is killed, stopped, cut off, or hands over leadership, at a random time
-// under 1,000 writes a second to all nodes. The clusters take turns.
+// Measures the write outage after the leader is killed, suspended or partitioned, or transfers leadership. Faults occur
+// at random times under 1,000 writes per second to all nodes, alternating between the clusters.
 import { temporaryFolder } from '../cleanup.ts'
 import type { Dialect } from '../load/requests.ts'
 import type { RunningSystem, System } from '../systems/system.ts'
@@ -76,7 +76,7 @@ async function run(context: BenchContext): Promise<PartResult> {
   }
 }
 
-/** Repeats one fault on all clusters, a few times on each in turn. A cluster that fails is left out from then on. */
+/** Repeats one fault on all clusters, in alternating batches. A cluster that fails is skipped from then on. */
 async function takeTurns(
   context: BenchContext,
   fault: Fault,

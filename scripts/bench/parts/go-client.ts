@@ -1,4 +1,4 @@
-// etcd's own Go client against Quorate, which serves etcd's API, and against etcd: the same program with the same load, in turns.
+// Runs the same workload with etcd's Go client alternately against Quorate and etcd.
 import { temporaryFolder } from '../cleanup.ts'
 import { spread } from '../goals.ts'
 import { GO_LOAD_INSTALL, runGoLoad } from '../load/go-load.ts'
@@ -25,7 +25,7 @@ interface Measurement {
   readonly callers: number
   readonly round: number
   readonly result: LoadResult
-  /** Of all servers, for each call. Microseconds. */
+  /** Total CPU time of the servers per call, in microseconds. */
   readonly cpu: number
 }
 

@@ -1,5 +1,5 @@
-// Measures throughput and latency by value size, number of connections and number of nodes. One variable changes at a time; the others keep
-// their defaults. The point with all defaults is measured once and belongs to all three curves.
+// Measures throughput and latency by value size, number of connections and number of nodes. One variable changes at a
+// time; the others keep their defaults. The point with all defaults is measured once and belongs to all three curves.
 import { temporaryFolder } from '../cleanup.ts'
 import type { RunningSystem, StartOptions } from '../systems/system.ts'
 import { Attempts } from './attempt.ts'
@@ -15,7 +15,10 @@ const VARIABLES = ['value bytes', 'connections', 'nodes'] as const
 const DEFAULT_NODES: Nodes = 3
 /** Limits the size of a new store, so that large values do not turn this into a test of the disk's size. */
 const FILLED_BYTES_MAX = 256 * 1024 * 1024
-/** Large values use fewer connections: beyond this many bytes in flight a store rightly refuses requests. */
+/**
+ * Large values use fewer connections, because a store may legitimately reject requests beyond this many bytes in
+ * flight.
+ */
 const UNDER_WAY_BYTES_MAX = 16 * 1024 * 1024
 /** One cluster is started for each value size and each number of nodes, and one for all numbers of connections. */
 const START_AND_FILL_SECONDS = 5

@@ -1,5 +1,5 @@
-// Measures throughput, latency, restart time and memory as the number of keys grows. Each store is filled in steps, and everything is
-// measured after each step. The stores take turns.
+// Measures throughput, latency, restart time and memory as the number of keys grows. Each store is filled in steps, and
+// everything is measured after each step. The stores take turns.
 import { totalmem } from 'node:os'
 import type { Reached } from '../goals.ts'
 import { spread } from '../goals.ts'
@@ -17,7 +17,7 @@ import type { Restarts } from './restarts.ts'
 
 const GiB = 1024 ** 3
 const FEWEST_KEYS = 10_000
-/** With fewer keys throughput is not compared with that of FEWEST_KEYS. */
+/** Minimum number of keys at which throughput is compared with that at FEWEST_KEYS. */
 const GOAL_KEYS = 1_000_000
 /** For the estimate: the rate of filling, and the additional time for restarts of a large store. */
 const FILLED_PER_SECOND = 40_000
@@ -49,7 +49,7 @@ function stepsOf({ keysMax }: BenchContext): number[] {
 
 interface Growing {
   readonly driver: Driver
-  /** With the first leader first. */
+  /** The initial leader is listed first. */
   readonly system: RunningSystem
   readonly steps: { readonly keys: number; readonly residentBytes: number }[]
 }
@@ -111,7 +111,10 @@ async function run(context: BenchContext): Promise<PartResult> {
   }
 }
 
-/** Explains why a step is omitted. When memory runs out, the kernel kills processes, and measurements are useless before that. */
+/**
+ * Explains why a step is omitted. When memory runs out, the kernel kills processes, and measurements are useless before
+ * that.
+ */
 function whyTooLarge({ driver, steps }: Growing, count: number): string | undefined {
   const [before, last] = steps.slice(-2)
   if (before === undefined || last === undefined) return undefined
@@ -141,7 +144,10 @@ async function grow(context: BenchContext, store: Growing, count: number): Promi
   return { keys: count, points: await measurePoint(context, place, { ...DEFAULTS, keys: count }), filledBytes }
 }
 
-/** Throughput relative to a store with the fewest keys. Both are measured in turns, because the machine's speed changes within minutes. */
+/**
+ * Measures throughput relative to a store with the fewest keys, alternating between them because the machine's speed
+ * drifts.
+ */
 async function compareWithFewest(context: BenchContext, { driver, system }: Growing, keys: number): Promise<Reached[]> {
   context.progress(`keys: ${driver.system.name} with ${FEWEST_KEYS} keys, in turns with ${keys} keys`)
   const fresh = { keys: FEWEST_KEYS, system: await driver.system.start(temporaryFolder('fewest-keys'), { nodes: 3 }) }

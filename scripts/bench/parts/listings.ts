@@ -1,5 +1,5 @@
-// Measures how long one reader waits for a range of many keys: all of it, the names, their number, and the command line's listing. Both
-// clusters run, and take turns.
+// Measures how long one client takes to read a large range: all entries, keys only, the count, and through the CLI.
+// Both clusters run and are measured alternately.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { execPath } from 'node:process'
@@ -43,11 +43,11 @@ export const listings: Part = {
 interface Reading {
   /** For the whole range. */
   readonly ms: number
-  /** How often it was read: etcd's client repeats it for a second. */
+  /** Number of reads. The etcd client repeats the read for one second. */
   readonly times: number
 }
 
-/** Resolves with undefined if nothing here can read the range so. */
+/** Resolves with undefined if no available tool supports this kind of read. */
 type Reader = (what: What) => Promise<Reading | undefined>
 
 interface Measurement {
@@ -83,11 +83,11 @@ async function run(context: BenchContext): Promise<PartResult> {
       await fillKeys(context, system, isOurs ? 'quorate' : 'etcd', { keys: KEYS, valueBytes: BENCH_VALUE_BYTES })
     }
     for (const { system } of stores) await atRest(system)
-    // The first round does not count: V8 has not compiled its code.
+    // The first round is a JIT warm-up and is not counted.
     for (let round = 0; round <= context.rounds; round++)
       for (const what of WHAT)
         for (const { store, system, read } of stores) {
-          // Without the other nodes, which are not asked and have idle work all the time.
+          // Exclude the other nodes, which receive no requests but do background work.
           const meter = new CpuMeter(system.processes.slice(0, 1))
           const reading = await attempts.make(`${store}, ${NAMES[what]}`, () => read(what))
           if (reading === undefined || round === 0) continue
@@ -166,7 +166,7 @@ function assertAll(count: number): void {
   if (count !== KEYS) throw new Error(`${count} keys were read instead of ${KEYS}`)
 }
 
-/** From the start of the program to its end. It prints to nowhere. */
+/** Measures the program's total run time. Its output is discarded. */
 async function timeOf(program: string, args: readonly string[], env: NodeJS.ProcessEnv): Promise<Reading> {
   const startMs = performance.now()
   const [code] = (await once(spawn(program, args, { stdio: ['ignore', 'ignore', 'inherit'], env }), 'exit')) as [number]

@@ -1,5 +1,5 @@
-// Runs Quorate for minutes at a constant rate. Meanwhile history is compacted, and a follower is killed, returns late, and may need a
-// snapshot. The report shows each second with a stall.
+// Runs Quorate at a constant rate for several minutes. During the run, history is compacted and a follower is killed
+// and restarted late enough that it may need a snapshot. The report lists every second with a stall.
 import { setTimeout as pause } from 'node:timers/promises'
 import { removeFolder, temporaryFolder } from '../cleanup.ts'
 import { checkBeside } from '../history.ts'
@@ -15,17 +15,17 @@ import type { BenchContext, NamedChart, Table } from './part.ts'
 
 /** A request that takes longer is a stall. */
 const STALL_MICROS = 50_000
-/** Half of a stall: a put has several steps, and each may be delayed by the machine. */
+/** Half the stall threshold, because a put has several steps and the machine may delay each of them. */
 const HELD_UP_MS = 25
-/** The leader's waits for a processor are added up over this period. */
+/** The leader's run-queue wait time is summed over this period. */
 const WAIT_PERIOD_MS = 100
-/** Above this share of a period, the leader lacked a processor. */
+/** Above this fraction of a period, the leader is considered starved of CPU. */
 const WAIT_SHARE = 0.5
 /** Measured before the load starts, for comparison. */
 const QUIET_SECONDS = 30
 
 interface Incident {
-  /** When it starts, as a share of the run. */
+  /** Start time, as a fraction of the run. */
   readonly at: number
   readonly name: string
   act(system: RunningSystem): Promise<void>
@@ -110,7 +110,7 @@ async function drive(
   const started = new Promise<void>((resolve) => {
     start = resolve
   })
-  /** Runs beside the load. Errors are reported at the end. */
+  /** Runs concurrently with the load. Errors are reported at the end. */
   const watchReturn = async (): Promise<unknown> => {
     try {
       if (await isReadyBefore(over.signal, system.nodes[1]!)) note('follower caught up')
@@ -170,7 +170,9 @@ function watchWaits(pid: number, signal: AbortSignal): readonly Wait[] | undefin
   return waits
 }
 
-/** Waits until the node is ready, however long the snapshot and the log take. Ends early with the run or with the node. */
+/**
+ * Waits until the node is ready, however long the snapshot and the log take. Ends early with the run or with the node.
+ */
 async function isReadyBefore(signal: AbortSignal, node: RunningNode): Promise<boolean> {
   const aborted = new Promise<void>((resolve) => signal.addEventListener('abort', () => resolve(), { once: true }))
   while (!signal.aborted) {
@@ -190,7 +192,7 @@ interface Outcome {
   readonly marks: readonly Mark[]
   /** Wall-clock time in milliseconds. */
   readonly beganAtMs: number
-  /** As a share of the saturation. */
+  /** The rate, as a fraction of the saturation throughput. */
   readonly share: number
   readonly rate: number
   readonly seconds: number
@@ -198,7 +200,7 @@ interface Outcome {
   readonly quiet: Probed
   /** During the load. */
   readonly probe: Probed
-  /** Of the leader during the load; undefined if they are not counted. */
+  /** The leader's CPU waits during the load; undefined if the kernel does not count them. */
   readonly waits: readonly Wait[] | undefined
 }
 

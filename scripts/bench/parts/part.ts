@@ -23,7 +23,7 @@ export interface BenchContext {
   readonly share: number
   /** Repetitions of the kill in the failover part. */
   readonly faults: number
-  /** Up to how many keys the keys part goes; a power of ten. */
+  /** Maximum number of keys in the keys part; a power of ten. */
   readonly keysMax: number
   /** Fewer workloads, for a run of two minutes. */
   readonly isShort: boolean
@@ -67,7 +67,10 @@ export interface Part {
   readonly name: string
   /** One line for `--help`. */
   readonly summary: string
-  /** Which runs include the part: `always` also the short form, `matrix` those that fill the table of goals. */
+  /**
+   * Which runs include the part. `always` includes `--short`, and `matrix` covers the runs that fill the table of
+   * goals.
+   */
   readonly runs: 'always' | 'matrix' | 'full' | 'by name'
   /** Estimated duration on two idle cores. */
   estimateSeconds(context: BenchContext): number

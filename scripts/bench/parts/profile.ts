@@ -1,5 +1,5 @@
-// Shows which functions and areas use the CPU time of an operation, for the leader, a follower and the client. Time outside the main thread
-// (LevelDB's compactions, disk writes, helpers of V8) is a row of its own.
+// Shows which functions and areas use the CPU time of an operation, for the leader, a follower and the client. Time
+// outside the main thread (LevelDB's compactions, disk writes, helpers of V8) is a row of its own.
 import { setTimeout as pause } from 'node:timers/promises'
 import { removeFolder, temporaryFolder } from '../cleanup.ts'
 import { runClientLoad } from '../load/client-run.ts'
@@ -53,7 +53,7 @@ interface Profiled {
 interface Workload {
   readonly name: string
   readonly perSecond: number
-  /** In the sampled time. */
+  /** Operations completed while sampling. */
   readonly operations: number
   readonly profiled: readonly Profiled[]
 }
@@ -99,7 +99,7 @@ async function run(context: BenchContext): Promise<PartResult> {
 
 const loadsOf = ({ hasWrk }: BenchContext): readonly Load[] => LOADS.filter(({ way }) => way === 'client' || hasWrk)
 
-/** With the 100 most expensive functions. */
+/** Includes the 100 most expensive functions. */
 const rawOf = ({ name, perSecond, profiled }: Workload): unknown => ({
   name,
   perSecond,

@@ -1,4 +1,4 @@
-// Measures the time until a killed node, and a killed cluster, serve again, and their memory.
+// Measures how long a killed node and a killed cluster take to serve again, and their memory use.
 import { spread } from '../goals.ts'
 import type { Reached } from '../goals.ts'
 import { cpuMicros, folderBytes, residentBytes } from '../measure.ts'
@@ -82,7 +82,7 @@ async function restart(nodes: RunningSystem['nodes']): Promise<number> {
   return performance.now() - beganMs
 }
 
-/** Of each node, the leader first. */
+/** Resident memory of each node, the leader first. */
 export const residentOf = (system: RunningSystem): number[] => system.processes.map(({ pid }) => residentBytes(pid))
 
 function rowOf(point: Restarts): string[] {

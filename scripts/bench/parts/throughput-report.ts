@@ -97,7 +97,7 @@ const at = (way: Way, kind: Kind, clients: number): Workload => ({ way, kind, cl
 
 export function throughputGoals(measurements: readonly Measurement[]): Reached[] {
   const rows: Reached[] = []
-  /** `extra` names the clients if the goal's title does not. */
+  /** `extra` describes the clients if the goal's title does not. */
   const compare = (id: GoalId, first: Workload, second: Workload, extra = ''): void => {
     // Lower times are better, so the ratio is inverted.
     const measured = id.startsWith('one-client')
@@ -120,7 +120,10 @@ export function throughputGoals(measurements: readonly Measurement[]): Reached[]
   return rows
 }
 
-/** The number of clients with the highest median for etcd's transactions. The median, so that a single lucky round does not decide. */
+/**
+ * Returns the client count at which etcd's transactions have the highest median throughput, so that one lucky round
+ * does not decide.
+ */
 function bestTransaction(measurements: readonly Measurement[]): number {
   const good = measurements.filter(({ way, result }) => way === 'txn' && result.errors === 0)
   const medianWith = (clients: number): number =>

@@ -1,5 +1,5 @@
-// Measures throughput of PUT and linearizable GET in a closed loop, and the CPU time of an operation in each process. All candidates take
-// turns in each round.
+// Measures PUT and linearizable GET throughput in a closed loop, and the CPU time per operation in each process. Every
+// round runs all candidates in turn.
 import { checkBeside } from '../history.ts'
 import { CpuMeter } from '../measure.ts'
 import type { LoadResult } from '../load/load-result.ts'
@@ -18,13 +18,13 @@ export interface Measurement {
   readonly clients: number
   readonly round: number
   readonly result: LoadResult
-  /** Microseconds for each operation by role, including the generator. */
+  /** Microseconds per operation, by role, including the generator. */
   readonly cpu: Readonly<Record<string, number>>
   /** CPU time of the stores that were not driven, as a share of one core. */
   readonly idleCores: number
 }
 
-/** Until V8 has compiled the hot paths. */
+/** Long enough for V8 to compile the hot paths. */
 const WARM_UP_SECONDS = 16
 const SHORT_WARM_UP_SECONDS = 2
 /** Many clients exercise the code for operations, one client the code for log entries. */
@@ -133,7 +133,7 @@ async function measure(
 ): Promise<Measurement> {
   const { way, name, system } = contender
   const idle = systems.filter((other) => other !== system).flatMap(({ processes }) => processes)
-  // Roles have equal names in all stores, so processes are told apart by their ids.
+  // Role names are the same in all stores, so processes are identified by pid.
   const meters = (): readonly [CpuMeter, CpuMeter] => [
     new CpuMeter(system.processes),
     new CpuMeter(idle.map(({ pid }) => ({ role: String(pid), pid }))),

@@ -1,5 +1,5 @@
-// Measures what https costs: each cluster serves both https and plain HTTP, and the same load goes over one and then over the other. So all
-// else is equal, and ratios within a round hold on a machine that changes its speed.
+// Measures the cost of HTTPS. Each cluster serves both HTTPS and plain HTTP, and the same load runs over each in turn,
+// so ratios within a round remain valid even if the machine's speed drifts.
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Authority } from '../../../src/tls/issue.ts'
@@ -23,7 +23,7 @@ type Kind = (typeof KINDS)[number]
 type Scheme = (typeof SCHEMES)[number]
 
 const CLIENTS = 256
-/** Until V8 has compiled the hot paths. */
+/** Long enough for V8 to compile the hot paths. */
 const WARM_UP_SECONDS = 6
 
 interface Request {
@@ -45,7 +45,7 @@ interface Measurement {
   readonly scheme: Scheme
   readonly round: number
   readonly perSecond: number
-  /** Of all servers, for each operation. Microseconds. */
+  /** Total CPU time of the servers per operation, in microseconds. */
   readonly cpu: number
 }
 

@@ -1,5 +1,5 @@
-// Summarizes CPU samples: self time by function and by area of the program. A native function counts for the area of its caller. Node.js
-// itself and native code outside of functions have areas of their own.
+// Summarizes CPU samples as self time by function and by area of the code. A native function is attributed to its
+// caller's area. Node.js internals and native code outside any function are separate areas.
 import type { CallFrame, CpuProfile } from './inspector.ts'
 
 const IDLE = 'idle'
@@ -38,8 +38,8 @@ export interface Breakdown {
 }
 
 /**
- * Samples are taken by wall-clock time, also while the thread waits for a processor. All times except idle time are therefore scaled to
- * `cpuMicros`, the CPU time that the thread really used.
+ * Samples are taken by wall-clock time, also while the thread waits for a processor. All times except idle time are
+ * therefore scaled to `cpuMicros`, the CPU time that the thread really used.
  */
 export function breakdownOf({ nodes, samples, timeDeltas }: CpuProfile, cpuMicros: number): Breakdown {
   const sampled = new Map<number, number>()

@@ -1,4 +1,5 @@
-// Samples the main thread of a Node.js process through its inspector, for a limited time and without changes to the process.
+// Samples the main thread of a Node.js process through its inspector, for a limited time and without changes to the
+// process.
 import { setTimeout as pause } from 'node:timers/promises'
 import { request, WebSocket } from 'undici'
 import { sourceOf } from '../../../src/cli/source-names.ts'
@@ -7,7 +8,7 @@ import { cpuMicros, mainThreadMicros } from '../measure.ts'
 export interface CallFrame {
   readonly functionName: string
   readonly url: string
-  /** Both count from 0. */
+  /** Line and column are zero-based. */
   readonly lineNumber: number
   readonly columnNumber?: number
 }
@@ -56,7 +57,7 @@ export async function sampleCpu(port: number, ms: number): Promise<Sampled> {
   }
 }
 
-/** The program is bundled: its files say nothing about areas. */
+/** Maps a frame back to its source file, because bundle file names do not identify areas. */
 function atSource(frame: CallFrame): CallFrame {
   const { url, lineNumber, columnNumber = 0 } = frame
   const source = url.startsWith('file:') ? sourceOf(url, lineNumber + 1, columnNumber + 1) : undefined

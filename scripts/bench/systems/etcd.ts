@@ -40,7 +40,8 @@ async function start(dir: string, options: StartOptions): Promise<RunningSystem>
     const url = `http://127.0.0.1:${ports[2 * at]}`
     const identity = ['--name', name, '--data-dir', dataDir, '--initial-cluster', members]
     const { tls } = options
-    // Not the port of plain HTTP: when etcd 3.4 serves both on one port, some members close each plain gRPC connection.
+    // Use a separate port: when etcd 3.4 serves HTTP and HTTPS on one port, some members close every plaintext gRPC
+    // connection.
     const secureUrl = `https://127.0.0.1:${ports[2 * options.nodes + at]}`
     const listens = tls === undefined ? url : `${url},${secureUrl}`
     const secure = tls === undefined ? [] : ['--cert-file', tls.certFile, '--key-file', tls.keyFile]

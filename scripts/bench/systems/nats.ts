@@ -1,4 +1,5 @@
-// NATS with JetStream from Debian's package. Its key-value interface is measured for throughput only, with weaker guarantees.
+// NATS with JetStream from Debian's package. Its key-value interface is measured for throughput only, with weaker
+// guarantees.
 import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
@@ -43,7 +44,9 @@ async function start(dir: string, { nodes: count }: StartOptions): Promise<Runni
 }
 
 interface NatsNode extends RunningNode {
-  /** The leader of the cluster's own state. A bucket's replicas elect another one; the load generator finds it. */
+  /**
+   * Whether this node is the meta leader. A bucket's replicas elect their own leader, which the load generator finds.
+   */
   isLeading(): Promise<boolean>
 }
 

@@ -19,7 +19,7 @@ const SETTINGS = Object.entries(process.env)
   .filter(([name]) => name.startsWith('QUORATE_') && !name.includes('SECRET'))
   .map((setting) => setting.join('='))
 
-/** The program, as it was built. */
+/** The built executable. */
 export const BIN = fileURLToPath(new URL('../../../dist/cli/quorate.cjs', import.meta.url))
 
 export const quorate: System = {
@@ -66,7 +66,7 @@ const node = (name: string, url: string, dataDir: string, process: ServerProcess
     }).then(() => undefined),
 })
 
-/** The status of a node; undefined if it does not answer. */
+/** Returns a node's status, or undefined if it does not respond. */
 async function statusOf(url: string): Promise<NodeStatus | undefined> {
   try {
     const answer = await request(`${url}/v1/status`, { headersTimeout: 1_000, bodyTimeout: 1_000 })

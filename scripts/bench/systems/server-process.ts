@@ -3,7 +3,7 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { createServer } from 'node:net'
 import { killAtExit } from '../cleanup.ts'
 
-/** Characters of the log. */
+/** Number of log characters to keep. */
 const OUTPUT_KEPT = 4_000
 
 export class ServerProcess {

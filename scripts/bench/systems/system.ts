@@ -14,13 +14,13 @@ export interface StartOptions {
   readonly nodes: 1 | 3 | 5 | 7
   /** Additional command-line arguments for each node, in the syntax of the store. */
   readonly flags?: readonly string[]
-  /** Another build of Quorate than this one: its executable. */
+  /** The executable of a different Quorate build. */
   readonly bin?: string
   /** Arguments for Node.js itself for node number `node`, if the store runs on it. */
   readonly nodeArguments?: (node: number) => readonly string[]
   /**
-   * The port that the other nodes use to reach the peer port `listens` of node number `node`, if a proxy stands between them. Default: the
-   * port itself.
+   * Returns the port through which other nodes reach the peer port `listens` of node number `node`, if there is a proxy
+   * between them. Defaults to the port itself.
    */
   readonly peerDoor?: (node: number, listens: number) => Promise<number>
   /** Clients may use https as well, at `secureUrl` of each node. */
@@ -83,7 +83,7 @@ export async function until<T>(what: string, claim: () => Promise<T | undefined>
   }
 }
 
-/** CPU time of a node in a second. An idle node takes less than half of it; removing history or merging files takes more. */
+/** CPU time per second below which a node is idle. An idle node uses less than half of this; compaction uses more. */
 const REST_MICROS_MAX = 100_000
 
 /** Waits until all nodes have finished their background work. */

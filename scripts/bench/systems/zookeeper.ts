@@ -1,4 +1,5 @@
-// ZooKeeper from Debian's package, measured for throughput only. Its writes have the same guarantees as ours, its reads weaker ones.
+// ZooKeeper from Debian's package, measured for throughput only. Its writes have the same guarantees as ours, its reads
+// weaker ones.
 import { execFile } from 'node:child_process'
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs'
 import { connect } from 'node:net'
@@ -69,8 +70,8 @@ async function start(dir: string, { nodes: count }: StartOptions): Promise<Runni
 }
 
 /**
- * The times are those of ZooKeeper's example configuration; two of them have no default. Everything else has its default, including synced
- * writes.
+ * The times are those of ZooKeeper's example configuration; two of them have no default. Everything else has its
+ * default, including synced writes.
  */
 const settings = (dataDir: string, port: number): string[] => [
   'tickTime=2000',
@@ -84,7 +85,7 @@ const settings = (dataDir: string, port: number): string[] => [
 
 const javaArguments = (dataDir: string): string[] => [
   '-Xmx1000m',
-  // By default both write files outside the data folder, which would remain after a kill.
+  // By default both write files outside the data directory, which would remain after a kill.
   '-XX:-UsePerfData',
   `-XX:ErrorFile=${join(dataDir, 'error.log')}`,
   '-Dorg.slf4j.simpleLogger.defaultLogLevel=warn',
@@ -122,7 +123,7 @@ async function mode(port: number): Promise<string | undefined> {
   return /^Mode: (\S+)/m.exec(await ask(port, 'srvr'))?.[1]
 }
 
-/** Sends a four-letter command. The node answers and closes the connection. */
+/** Sends a four-letter command. The node responds and closes the connection. */
 function ask(port: number, word: string): Promise<string> {
   return new Promise((resolve) => {
     let answer = ''

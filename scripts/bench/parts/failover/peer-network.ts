@@ -1,5 +1,5 @@
-// Proxies in front of all peer ports of a cluster, which can cut one node off from the others. Connections do not say which node opened
-// them, so the kernel is asked for the owner of each socket. Linux only.
+// Proxies in front of a cluster's peer ports that can partition one node from the others. A connection does not
+// identify its source node, so the socket's owner is looked up in /proc. Linux only.
 import { readFileSync, readdirSync, readlinkSync } from 'node:fs'
 import { connect, createServer } from 'node:net'
 import type { Server, Socket } from 'node:net'
@@ -39,7 +39,7 @@ export class PeerNetwork {
     for (const link of this.#links) if (touches(link, pid)) hold(link)
   }
 
-  /** Releases the held traffic, as TCP would send it again. */
+  /** Releases the held traffic, which simulates TCP retransmission. */
   heal(): void {
     this.#isolated = undefined
     for (const { incoming, outgoing } of this.#links) {
@@ -73,7 +73,7 @@ export class PeerNetwork {
   }
 }
 
-/** Not `pipe`, which would resume a paused connection. */
+/** `pipe` is not used, because it would resume a paused connection. */
 function pass(from: Socket, to: Socket): void {
   from.on('data', (piece) => void to.write(piece))
   from.on('end', () => void to.end())

@@ -10,11 +10,11 @@ export interface Row {
   readonly fault: string
   readonly label: string
   readonly gaps: Gap[]
-  /** Writes a second. */
+  /** Writes per second. */
   rate: number
   successes: number
   errors: number
-  /** Answered operations of the recorded history, and writes with an unknown outcome. */
+  /** Completed operations in the recorded history, and writes with an unknown outcome. */
   checked: number
   unknown: number
 }

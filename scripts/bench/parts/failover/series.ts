@@ -1,5 +1,5 @@
-// Injects one fault repeatedly into one system under a constant rate of writes. Measures the gap between successful writes, and records a
-// history of other clients.
+// Injects one fault repeatedly into one system under a constant rate of writes. Measures the gap between successful
+// writes, and records a history of other clients.
 import { setTimeout as pause } from 'node:timers/promises'
 import { HistoryGate } from '../../history.ts'
 import type { CheckedHistory } from '../../history.ts'
@@ -14,27 +14,30 @@ import type { RunningSystem } from '../../systems/system.ts'
 import type { Fault } from './faults.ts'
 import type { PeerNetwork } from './peer-network.ts'
 
-/** The first rate is wanted. A machine that cannot sustain it gets the next one: overload must not look like an outage. */
+/**
+ * Rates in order of preference. A machine that cannot sustain one uses the next, so that overload does not look like an
+ * outage.
+ */
 const RATES = [1_000, 500, 250, 125]
 const TRIAL_SECONDS = 2
 const TRIAL_TIMEOUT_MS = 30_000
 const CALM_P99_MICROS = 500_000
-/** For all nodes. So many that hanging writes leave some for later ones. */
+/** Total for all nodes. Enough that hung writes leave connections for later ones. */
 const CONNECTIONS = 1_200
 const WRITE_TIMEOUT_MS = 1_000
-/** Time for answers that were in progress when the fault happened. */
+/** Allowance for responses that were in flight when the fault occurred. */
 const REMNANT_MS = 100
 /** The cluster has recovered after this time of successful writes. */
 const RECOVERED_SECONDS = 0.1
 /** The range of the random delay before a fault. It covers several heartbeats. */
 const PHASE_MS = { min: 150, spread: 500 }
-/** Additional load of the recorded history: nine clients, ten requests a second each. */
+/** The history clients add a small load: nine clients at ten requests per second each. */
 const HISTORY_PAUSE_MS = 100
 
 export interface Gap {
   /** From the last success before the fault to the first one after it. */
   readonly ms: number
-  /** The node that led. */
+  /** The leader at the time of the fault. */
   readonly leader: string
 }
 
@@ -58,7 +61,7 @@ export interface SeriesOptions {
   readonly fault: Fault
   readonly count: number
   readonly seed: number
-  /** Writes a second. */
+  /** Writes per second. */
   readonly rate: number
 }
 
@@ -136,8 +139,8 @@ const loadOptions = ({ system, dialect }: Cluster): Omit<LoadOptions, 'rate' | '
 })
 
 /**
- * The highest rate at which a healthy cluster answers well within the timeout. The trials have a long timeout: requests that are given up
- * would still load the store during the next trial.
+ * Finds the highest rate at which a healthy cluster responds well within the timeout. Trials use a long timeout,
+ * because abandoned requests would still load the store during the next trial.
  */
 export async function calmRate(cluster: Cluster): Promise<number> {
   const trial = (rate: number): Promise<LoadResult> =>
@@ -157,8 +160,8 @@ const recovered = (successes: readonly number[], beganMs: number, rate: number):
   successes.filter((atMs) => atMs > beganMs + REMNANT_MS).length >= rate * RECOVERED_SECONDS
 
 /**
- * The longest gap that begins at the fault or shortly after it: answers that were in progress still arrive, and a transfer of leadership
- * first waits until the new leader has caught up.
+ * Returns the longest gap that starts at the fault or shortly after it. Responses in flight still arrive, and a
+ * leadership transfer first waits for the new leader to catch up.
  */
 function longestGap(successes: readonly number[]): number {
   let longest = 0
@@ -166,7 +169,10 @@ function longestGap(successes: readonly number[]): number {
   return longest
 }
 
-/** Polls until the same node is the leader several times in a row. Right after a fault the old leader may still report that it leads. */
+/**
+ * Polls until the same node is the leader several times in a row. Right after a fault the old leader may still report
+ * that it leads.
+ */
 async function stableLeader(system: RunningSystem): Promise<number> {
   await Promise.all(system.nodes.map((node) => node.ready()))
   let seen: number[] = []
