@@ -1,25 +1,26 @@
-// Accounts, roles and tokens: who may do what. The documents of requests, of the log and of the state are the same.
+// Types and validation for accounts, roles and tokens. Requests, log entries and stored rows use the same JSON
+// documents.
 import { DecodeError } from '../lib/bytes.ts'
 
 /**
- * `off`: nobody needs a token, except to change accounts. `permissive`: nothing is refused for lack of permission, but counted. `enforce`: each request needs it.
- * Backups and changes of accounts need it in both.
+ * `off`: a token is required only to change accounts. `permissive`: requests that lack a permission are counted, not
+ * rejected; account changes are still checked. `enforce`: every request is checked.
  */
 export type AuthMode = 'off' | 'permissive' | 'enforce'
 
 const MODES: readonly AuthMode[] = ['off', 'permissive', 'enforce']
 
-/** On keys: `read` (watching included) and `write`. On locks and elections: `lock`. */
+/** `read` (which includes watching) and `write` apply to keys. `lock` applies to locks and elections. */
 export type Right = 'read' | 'write' | 'lock'
 
 const RIGHTS: readonly Right[] = ['read', 'write', 'lock']
 
-/** On the cluster as a whole. `backup` reads everything, deleted values too. `admin` may do everything. */
+/** Cluster-wide permissions. `backup` can read everything, including deleted values. `admin` allows every operation. */
 export type ClusterRight = 'status' | 'metrics' | 'backup' | 'admin'
 
 const CLUSTER_RIGHTS: readonly ClusterRight[] = ['status', 'metrics', 'backup', 'admin']
 
-/** Allows something on one key or lock, or on all whose names begin with a prefix. The empty prefix means all. */
+/** Grants permissions on one key or lock, or on all names with a prefix. The empty prefix matches every name. */
 export interface Grant {
   readonly key?: string
   readonly prefix?: string
@@ -37,31 +38,31 @@ export interface Account {
 
 interface TokenFacts {
   readonly account: string
-  /** SHA-256 of the token, in hexadecimal digits. Its first 16 are the id. */
+  /** SHA-256 of the token, in hex. The first 16 digits are the token id. */
   readonly hash: string
   readonly note: string
-  /** Wall-clock milliseconds, by the clock of the node that was asked. For display. */
+  /** Unix time in milliseconds, from the clock of the node that handled the request. For display only. */
   readonly createdAtMs: number
 }
 
 export interface NewToken extends TokenFacts {
-  /** 0: for ever. */
+  /** 0 means that the token never expires. */
   readonly ttlMs: number
 }
 
 export interface TokenRecord extends TokenFacts {
-  /** The end of the token, in cluster time. 0: never. */
+  /** Expiry in cluster time. 0 means that the token never expires. */
   readonly expiresAtMs: number
 }
 
-/** `null` removes. */
+/** A `null` role, account or token removes it. */
 export type AuthChange =
   | { readonly kind: 'mode'; readonly mode: AuthMode }
   | { readonly kind: 'role'; readonly name: string; readonly role: Role | null }
   | { readonly kind: 'account'; readonly name: string; readonly account: Account | null }
   | { readonly kind: 'token'; readonly id: string; readonly token: NewToken | null }
 
-/** The role that exists from the beginning and cannot be changed. */
+/** The built-in role, which cannot be changed. */
 export const ADMIN_ROLE = 'admin'
 
 export const AUTH_LIMITS = {
@@ -69,11 +70,11 @@ export const AUTH_LIMITS = {
   noteLengthMax: 200,
   grantsMax: 200,
   changesMax: 100,
-  /** A prefix or key of a grant. Bytes. */
+  /** Maximum length of a grant's key or prefix, in bytes. */
   grantBytesMax: 4_096,
 } as const
 
-// --------------------------------------------------------------------------------------------------------------- checks
+// ---------------------------------------------------------------------------------------------------------- validation
 
 const NAME = /^[A-Za-z0-9][\w.@-]*$/
 const TOKEN_ID = /^[0-9a-f]{16}$/
@@ -104,7 +105,7 @@ function oneOf<T extends string>(known: readonly T[], value: unknown, what: stri
   return found
 }
 
-/** The name of an account or role. */
+/** Validates the name of an account or role. */
 export function checkName(value: unknown, what: string): string {
   const isName = typeof value === 'string' && value.length <= AUTH_LIMITS.nameLengthMax && NAME.test(value)
   check(
@@ -189,11 +190,11 @@ function checkChange(value: unknown): AuthChange {
   }
 }
 
-// ---------------------------------------------------------------------------------------------------------------- texts
+// ------------------------------------------------------------------------------------------------------------ encoding
 
 export const textOfChanges = (changes: readonly AuthChange[]): string => JSON.stringify(changes)
 
-/** Accepts only what {@link textOfChanges} writes, so that each list of changes has one encoding. */
+/** Accepts only the exact output of {@link encodeAuthChanges}, so that each list of changes has one encoding. */
 export function changesInText(text: string): AuthChange[] {
   const changes = listOf(parse(text), 'changes', AUTH_LIMITS.changesMax, checkChange)
   check(changes.length > 0, 'a change of permissions without a change')

@@ -1,5 +1,6 @@
-// The bodies of POST /v1/batch, `application/vnd.quorate.batch` (FORMAT.md): many commands and reads in one request, and one answer for
-// each. Commands are encoded as in the log, results as in sessions.
+// Encodes the bodies of POST /v1/batch (`application/vnd.quorate.batch`, see FORMAT.md). A request carries many
+// commands and reads, and the response has one item for each. Commands use the log encoding, and results use the
+// encoding that sessions store.
 import { ByteReader, ByteWriter, DecodeError } from '../lib/bytes.ts'
 import { decodeRead, decodeReadAnswer, encodeRead, encodeReadAnswer } from './batch-reads.ts'
 import type { BatchRead, BatchReadAnswer } from './batch-reads.ts'
@@ -17,7 +18,7 @@ import { appendResult, decodeResultIn, encodeResult } from './result-codec.ts'
 
 export const BATCH_MEDIA_TYPE = 'application/vnd.quorate.batch'
 
-/** The first byte of both bodies. Other versions are refused. */
+/** The first byte of a request or response body. Other versions are rejected. */
 export const BATCH_FORMAT_VERSION = 1
 
 export type BatchItem = ClientCommand | BatchRead
@@ -25,7 +26,7 @@ export type BatchItem = ClientCommand | BatchRead
 export type BatchAnswer =
   | { readonly kind: 'result'; readonly result: CommandResult }
   | BatchReadAnswer
-  /** The response had no room for the value of this read. The client must repeat the read. */
+  /** The value did not fit into the response. The client must retry the read. */
   | { readonly kind: 'left-out' }
   | {
       readonly kind: 'error'
@@ -35,7 +36,7 @@ export type BatchAnswer =
       readonly detail: string
     }
 
-/** `bytesExpected` avoids growing the buffer, which creates garbage. */
+/** `bytesExpected` sizes the buffer in advance, because growing it creates garbage. */
 export function encodeBatchRequest(items: readonly BatchItem[], bytesExpected = 1024): Buffer {
   const writer = new ByteWriter(bytesExpected)
   writer.uint8(BATCH_FORMAT_VERSION)
@@ -46,7 +47,7 @@ export function encodeBatchRequest(items: readonly BatchItem[], bytesExpected = 
   return writer.finish()
 }
 
-/** Commands are validated as `decodeClientCommands` does. Values are views of `bytes`. */
+/** Validates commands in the same way as `decodeClientCommands`. Values are views of `bytes`. */
 export function decodeBatchRequest(bytes: Uint8Array): BatchItem[] {
   const reader = new ByteReader(bytes)
   checkVersion(reader)
@@ -83,7 +84,7 @@ const ANSWER_LEFT_OUT = 3
 const IS_UNKNOWN = 1
 const HAS_RETRY_AFTER = 1 << 1
 
-/** One answer for each command or read, in the same order. */
+/** Encodes one response for each command or read, in request order. */
 export function encodeBatchResponse(answers: readonly BatchAnswer[], withOrigins = false): Buffer {
   const writer = new ByteWriter(1024)
   writer.uint8(BATCH_FORMAT_VERSION)
@@ -91,7 +92,10 @@ export function encodeBatchResponse(answers: readonly BatchAnswer[], withOrigins
   return writer.finish()
 }
 
-/** The bytes of `encodeBatchResponse` in pieces that are encoded on demand: a transaction can return one value many times. */
+/**
+ * Produces the same bytes as `encodeBatchResponse`, but lazily and in pieces. A transaction can return one value many
+ * times, so the full encoding may be much larger than the results in memory.
+ */
 export function batchResponsePieces(
   answers: readonly BatchAnswer[],
   withOrigins: boolean,
@@ -115,7 +119,7 @@ function* resultPieces(result: CommandResult | TxnOperationResult): Generator<Bu
     yield encodeResult(result as CommandResult)
     return
   }
-  // A transaction ends with the number of its results, followed by each of them.
+  // An encoded transaction result ends with the number of nested results, followed by the results.
   const head = encodeResult({ ...result, results: [] }).subarray(0, -1)
   yield Buffer.concat([head, new ByteWriter(8).varint(result.results.length).finish()])
   for (const inner of result.results) yield* resultPieces(inner)

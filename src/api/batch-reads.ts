@@ -1,5 +1,5 @@
-// Reads in a batch (FORMAT.md), of one key each. They are not commands and never reach the log: in a group of commands, a read is an
-// unknown operation.
+// Encodes single-key reads in a batch (FORMAT.md). Reads are not commands and never reach the log: inside a command
+// group, their operation number is rejected as unknown.
 import { DecodeError } from '../lib/bytes.ts'
 import type { ByteReader, ByteWriter, KeyString } from '../lib/bytes.ts'
 import { checkKey } from './command-fields.ts'
@@ -13,21 +13,21 @@ export interface BatchRead {
   readonly op: 'read'
   readonly key: KeyString
   readonly consistency: 'linearizable' | 'stale'
-  /** Only with `stale`: an older state is refused with TOO_STALE. Milliseconds. */
+  /** For `stale` reads only: the read fails with TOO_STALE if the state may be older than this many milliseconds. */
   readonly maxStaleMs: number | undefined
   /** The node waits until it has applied this revision. */
   readonly minRevision: number | undefined
 }
 
-/** The answer to a read, without the key, which the client knows. */
+/** The response to a read. It omits the key, which the client already knows. */
 export interface BatchReadAnswer {
   readonly kind: 'read'
   /** The revision of the state that was read. */
   readonly revision: number
-  /** How old the state of a stale read may be, if it is known. Milliseconds. */
+  /** For a stale read, the maximum age of the state in milliseconds, if known. */
   readonly stalenessMs: number | undefined
   readonly entry: Omit<KeyEntry, 'key'> | undefined
-  /** The remaining time of the entry's lease, if the node knows it. Milliseconds. */
+  /** Remaining TTL of the entry's lease in milliseconds, if known. */
   readonly ttlMs: number | undefined
 }
 
@@ -46,7 +46,7 @@ export function encodeRead(writer: ByteWriter, { key, consistency, maxStaleMs, m
   if (minRevision !== undefined) writer.varint(e.natural(minRevision, 'a revision'))
 }
 
-/** Starts at the operation number, which the caller has only peeked at. */
+/** The reader must be positioned at the operation number, which the caller has only peeked at. */
 export function decodeRead(reader: ByteReader): BatchRead {
   reader.uint8()
   const flags = decodeFlags(reader, IS_STALE | HAS_MAX_STALE | HAS_MIN_REVISION)
@@ -69,7 +69,7 @@ const HAS_STALENESS = 1 << 1
 const HAS_TTL = 1 << 2
 const HAS_ORIGIN = 1 << 3
 
-/** The request header with which a client asks for the time, author and note of entries. Older clients cannot decode them. */
+/** A client sets this request header to receive change metadata with each entry. Older clients cannot decode it. */
 export const ORIGINS_HEADER = 'quorate-origins'
 
 export function encodeReadAnswer(
@@ -111,7 +111,7 @@ function encodeOrigin(writer: ByteWriter, { atMs, account, client, note }: Origi
   e.encodeText(writer, note)
 }
 
-/** The response does not distinguish an account from the name of a client: the author is returned as `client`. */
+/** The wire format has a single author field, so an account name is also returned as `client`. */
 const decodeOrigin = (reader: ByteReader): Origin => ({
   atMs: reader.varint(),
   account: '',

@@ -1,5 +1,5 @@
-// The check of every command of a client before it is proposed, whether it came as JSON, as a query or in a binary batch: documented
-// limits, and the rules for a transaction as a whole.
+// Validates every client command before it is proposed, whether it arrived as JSON, as query parameters or in a binary
+// batch. Checks the documented limits and the rules that apply to a transaction as a whole.
 import type { KeyString } from '../lib/bytes.ts'
 import { DecodeError } from '../lib/bytes.ts'
 import { check } from './command-fields.ts'
@@ -9,10 +9,13 @@ import { checkRemark } from './origin.ts'
 import { operationOf, touchesOf } from './operations.ts'
 import { isInRange, rangeOfKey } from './ranges.ts'
 
-/** A transaction would write a key twice. */
+/** Thrown when a transaction would write the same key twice. */
 export class WrittenTwice extends DecodeError {}
 
-/** Throws a DecodeError whose message is safe to send to the client. `operationsMax`: for a transaction and all in it. */
+/**
+ * Throws a DecodeError whose message is safe to send to the client. `operationsMax` limits a transaction together with
+ * its nested transactions.
+ */
 export function checkClientCommand(
   command: Command,
   operationsMax: number = WIRE_LIMITS.txnOperationsMax,
@@ -25,17 +28,18 @@ export function checkClientCommand(
     checkNested(command, { operations: operationsMax, compares: operationsMax, max: operationsMax }, 1)
 }
 
-// --------------------------------------------------------------------------------------------------------- transactions
+// ---------------------------------------------------------------------------------------------------------
+// transactions
 
-/** How many operations and comparisons the rest of a transaction may have. */
+/** The number of operations and comparisons that the rest of a transaction may still contain. */
 interface Allowance {
   operations: number
   compares: number
-  /** Of both, at the beginning. */
+  /** The initial value of both counters. */
   readonly max: number
 }
 
-/** Keys that a branch writes, to detect a key that is written twice. */
+/** The keys that a branch writes, used to detect duplicate writes. */
 interface Writes {
   readonly puts: Set<KeyString>
   readonly deletes: KeyRange[]

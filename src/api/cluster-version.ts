@@ -1,40 +1,41 @@
-// The cluster version: a replicated number. It decides what members write to the log, to their disks and to each other, so that two
-// releases work in one cluster. Until it is raised, every member can go back to the older release.
+// The cluster version is a replicated number that determines which formats and operations members may use in the log,
+// on disk and on the wire. It lets two releases run in one cluster. Until it is raised, every member can be rolled back
+// to the older release.
 
-/** The highest version that this release supports. It supports all lower ones, too. */
+/** The highest cluster version that this release supports. All lower versions are supported too. */
 export const CLUSTER_VERSION_MAX = 6
 
-/** From this version on, members can change. */
+/** Enables membership changes. */
 export const MEMBERSHIP_VERSION = 3
 
-/** From this version on, members encrypt what they send to each other, and accounts can have permissions. */
+/** Enables encrypted peer connections, accounts and permissions. */
 export const SECURITY_VERSION = 4
 
 /**
- * From this version on, apply knows more of accounts: an administrator whose token expires is not the last one, and ending a lease takes the
- * right to write its keys.
+ * Enables two stricter rules in apply: an administrator with a non-expiring token must remain, and revoking a lease
+ * requires write permission on its keys.
  */
 export const RIGHTS_VERSION = 5
 
-/** From this version on, each change has its time and its author. */
+/** Enables change metadata (time, author and note) and retained versions. */
 export const HISTORY_VERSION = 5
 
-/** From this version on, apply enforces the revised limits on values, transactions and leases. */
+/** Enables the revised limits on values, transactions and leases. */
 export const LIMITS_VERSION = 6
 
-/** From this version on, the earlier values of a key can be purged. */
+/** Enables purging the earlier values of a key. */
 export const PURGE_VERSION = 6
 
-/** From this version on, revisions can be skipped. */
+/** Enables skipping revisions with `advance-revision`. */
 export const ADVANCE_VERSION = 6
 
-/** From this version on, the token of an election's leader is a valid fence. */
+/** Enables using the token of an election's leader as a fence. */
 export const ELECTION_FENCE_VERSION = 6
 
-/** From this version on, deletions are retained along with the versions of their keys. */
+/** Enables retaining deletions along with the versions of their keys. */
 export const RETAINED_DELETIONS_VERSION = 6
 
-/** What each version brings, for `quorate upgrade status`. */
+/** The features of each version, as shown by `quorate upgrade status`. */
 export const CLUSTER_VERSION_BRINGS: Readonly<Record<number, string>> = {
   2: 'append, which adds to the end of a value',
   3: 'members that change while the cluster runs',

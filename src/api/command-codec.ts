@@ -1,5 +1,5 @@
-// The encoding of commands and entry payloads (FORMAT.md). It is canonical: each command has exactly one encoding, and other bytes are a
-// DecodeError. Decoded values are views of the input bytes.
+// Encodes commands and entry payloads (FORMAT.md). The encoding is canonical: each command has exactly one encoding,
+// and any other input throws a DecodeError. Decoded values are views of the input.
 import { assert } from '../lib/assert.ts'
 import { ByteReader, ByteWriter, DecodeError, varintLength } from '../lib/bytes.ts'
 import { checkClientCommand } from './client-command.ts'
@@ -17,23 +17,25 @@ import type { Vouch } from './vouch.ts'
 
 export { checkClientCommand } from './client-command.ts'
 
-/** The first byte of a payload: with format 2, which cluster version 5 brings, the wall clock follows the cluster time. */
+/**
+ * The first byte of a payload. In format 2 (cluster version 5 and later), a wall-clock time follows the cluster time.
+ */
 const FORMAT = { plain: 1, timed: 2 } as const
 
 const MEMBER_BYTES = 8
 const BOOT_BYTES = 6
 const BOOT_LIMIT = 2 ** 48
 
-/** A group of encoded commands, as the leader gets them from its own clients and from followers. */
+/** A group of encoded commands, as the leader receives it from its own write path or from a follower. */
 export interface EncodedGroup {
   readonly tag: GroupTag
-  /** One or more commands without a separator. */
+  /** One or more commands, concatenated. */
   readonly body: Uint8Array
 }
 
 export interface EncodedEntry {
   readonly clusterTimeMs: number
-  /** Only from cluster version 5 on. */
+  /** Present from cluster version 5. */
   readonly wallMs?: number | undefined
   readonly groups: readonly EncodedGroup[]
 }
@@ -56,7 +58,7 @@ export function encodedCommandLength(command: Command): number {
   return writer.length
 }
 
-/** The payload of a `normal` entry. The same bytes are the log record, the message to followers and the input of apply. */
+/** Encodes the payload of a `normal` entry. The same bytes are written to the log, sent to followers and applied. */
 export function encodeEntry(entry: EncodedEntry): Buffer {
   const clusterTimeMs = natural(entry.clusterTimeMs, 'a cluster time')
   const { wallMs } = entry
@@ -94,7 +96,7 @@ function encodeTag(writer: ByteWriter, tag: GroupTag): void {
 
 // ------------------------------------------------------------------------------------------------------------ decoding
 
-/** The payload of a `normal` entry. Values are views of `data`. */
+/** Decodes the payload of a `normal` entry. Values are views of `data`. */
 export function decodeEntry(data: Uint8Array): EntryBatch {
   const reader = new ByteReader(data)
   const format = reader.uint8()
@@ -115,7 +117,7 @@ export function decodeEntry(data: Uint8Array): EntryBatch {
   return wallMs === undefined ? { clusterTimeMs, groups } : { clusterTimeMs, wallMs, groups }
 }
 
-/** Reads only the times of a payload. Undefined for another format, which apply handles. */
+/** Decodes only the timestamps of a payload. Returns undefined for an unknown format, which apply reports later. */
 export function timesOf(data: Uint8Array): Pick<EntryBatch, 'clusterTimeMs' | 'wallMs'> | undefined {
   const reader = new ByteReader(data)
   const format = reader.uint8()
@@ -132,7 +134,7 @@ function decodeTag(reader: ByteReader): GroupTag {
   return { member, boot: high * 2 ** 32 + low, number: reader.varint() }
 }
 
-/** The body of a group: at least one command. Values are views of `bytes`. */
+/** Decodes the body of a group, which has at least one command. Values are views of `bytes`. */
 export function decodeGroup(bytes: Uint8Array): { vouch: Vouch | undefined; commands: Command[] } {
   const reader = new ByteReader(bytes)
   const vouch = bytes[0] === VOUCH_NUMBER ? decodeVouch(reader) : undefined
@@ -145,19 +147,19 @@ export function decodeGroup(bytes: Uint8Array): { vouch: Vouch | undefined; comm
 
 export const decodeCommands = (bytes: Uint8Array): Command[] => decodeGroup(bytes).commands
 
-/** Decodes and checks the body of a group that a peer has forwarded. */
+/** Decodes and validates the body of a group that a peer has forwarded. */
 export function decodeClientCommands(bytes: Uint8Array): ClientCommand[] {
   const commands = decodeCommands(bytes)
   for (const command of commands) checkClientCommand(command, WIRE_LIMITS.anyTxnOperationsMax)
   return commands as ClientCommand[]
 }
 
-/** The operations that are allowed outside of a transaction, by number. */
+/** The operations that are allowed outside a transaction, indexed by operation number. */
 const ROWS: (Operation<Command> | undefined)[] = []
 for (const row of Object.values(OPERATIONS))
   if (row.place !== 'inside') ROWS[row.number] = row as unknown as Operation<Command>
 
-/** Decodes the next command. The caller must check commands of clients. */
+/** Decodes the next command. The caller must validate commands that come from clients. */
 export function decodeCommand(reader: ByteReader): Command {
   const first = reader.uint8()
   const remark = first === REMARK_NUMBER ? decodeRemark(reader) : undefined

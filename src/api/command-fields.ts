@@ -1,4 +1,4 @@
-// The fields of commands: their encoding and their documented limits. FORMAT.md names the same fields.
+// Defines the encoding and the documented limits of each command field. FORMAT.md uses the same field names.
 import { DecodeError } from '../lib/bytes.ts'
 import type { ByteReader, ByteWriter, KeyString } from '../lib/bytes.ts'
 import type {
@@ -17,7 +17,7 @@ import { bit, field, optional, outer } from './layout.ts'
 import type { Field } from './layout.ts'
 import { WIRE_LIMITS } from './limits.ts'
 
-/** The flags of commands on keys. Other commands define their own. */
+/** Flag bits of key commands. Other commands define their own. */
 export const FLAGS = {
   condition: 0b11,
   wantsPrevious: 1 << 2,
@@ -28,7 +28,7 @@ export const FLAGS = {
   fence: 1 << 7,
 } as const
 
-// --------------------------------------------------------------------------------------------------------------- checks
+// ---------------------------------------------------------------------------------------------------------- validation
 
 export function check(claim: boolean, message: string): asserts claim {
   if (!claim) throw new DecodeError(message)
@@ -36,7 +36,7 @@ export function check(claim: boolean, message: string): asserts claim {
 
 export const isNatural = (value: number): boolean => Number.isSafeInteger(value) && value >= 0
 
-// Called for every put: the message is built only for a refusal.
+// Runs for every put, so the message is built only on failure.
 export function checkLength(what: string, length: number, max: number): void {
   if (length > max) throw new DecodeError(`${what} has ${length} bytes; the limit is ${max}`)
 }
@@ -46,7 +46,7 @@ export function checkKey(key: KeyString): void {
   checkLength('the key', key.length, WIRE_LIMITS.keyBytesMax)
 }
 
-/** A bound may have one byte more than a key, for the end of the range that contains only the longest key. */
+/** A bound may be one byte longer than a key, so that a range can contain exactly one key of maximum length. */
 export function checkRange({ from, to }: KeyRange): void {
   checkLength('the start of the range', from.length, WIRE_LIMITS.keyBytesMax + 1)
   if (to === undefined) return
@@ -55,7 +55,7 @@ export function checkRange({ from, to }: KeyRange): void {
 }
 
 const ID_PATTERN = /^[0-9a-f]{16}$/
-/** Positive int64. */
+/** Matches a positive int64. */
 const LEASE_PATTERN = /^(?!0{16})[0-7][0-9a-f]{15}$/
 
 function checkId(id: string, what: string): void {
@@ -104,7 +104,8 @@ export function checkFence({ lock, token }: Fence): void {
   checkToken(token)
 }
 
-// --------------------------------------------------------------------------------------------------------------- fields
+// ---------------------------------------------------------------------------------------------------------------
+// fields
 
 const number = (what: string, checkNumber?: (value: number) => void): Field<number> =>
   field<number>(
@@ -119,7 +120,7 @@ export const once: Field<Once | undefined> = outer(
 export const fence: Field<Fence | undefined> = outer(
   optional(FLAGS.fence, field<Fence>(e.encodeFence, e.decodeFence, checkFence)),
 )
-/** Two flag bits, which say whether a revision follows. */
+/** Two flag bits encode the kind of condition. Only the kind `revision` is followed by a number. */
 export const condition: Field<Condition> = {
   flags: FLAGS.condition,
   isOuter: true,
@@ -148,7 +149,7 @@ export const revision = number('a revision', (value) =>
   check(isNatural(value), `the revision must be an integer of 0 or more, not ${value}`),
 )
 export const version = number('a version')
-/** Entries of a read. The layout of `get` checks it together with the other fields. */
+/** Maximum number of entries to read. The layout of `get` validates it together with the other fields. */
 export const limit = number('a limit')
 
 /** The empty string means application/octet-stream and is not encoded. */
@@ -176,7 +177,7 @@ export const leaseOfKey: Field<LeaseId | undefined> = {
   },
 }
 const lifetime = optional(FLAGS.ttl, ttl(WIRE_LIMITS.ttlMsMax))
-/** The time to live of a put, which excludes a lease. */
+/** The TTL of a put. Mutually exclusive with a lease. */
 export const ttlOfKey: Field<number | undefined> = {
   ...lifetime,
   decode(reader, flags, depth) {
@@ -186,7 +187,7 @@ export const ttlOfKey: Field<number | undefined> = {
   },
 }
 
-/** All zero for no lease. */
+/** A lease id, or all zeros for no lease. */
 export const maybeLease = field<LeaseId>(e.encodeMaybeLease, e.decodeMaybeLease, (id) => {
   if (id !== '') checkLease(id)
 })
@@ -208,7 +209,7 @@ export const ids = field<readonly string[]>(
 )
 
 export const lockName = field<KeyString>(e.encodeKey, e.decodeKey, checkLockName)
-/** Locks and elections are two namespaces, distinguished by one bit. */
+/** Locks and elections are separate namespaces, selected by one flag bit. */
 export const lockKind: Field<LockKind> = {
   ...field<LockKind>(
     () => {},
@@ -242,7 +243,8 @@ export const proclaimed: Field<Uint8Array> = {
   check: (bytes) => checkLength('the value of the election', bytes.length, WIRE_LIMITS.proclaimedBytesMax),
 }
 
-// ------------------------------------------------------------------------------------------------------------ comparisons
+// ------------------------------------------------------------------------------------------------------------
+// comparisons
 
 const TARGETS = ['version', 'createRevision', 'modRevision', 'value', 'lease'] as const
 const OPERATORS: readonly CompareOperator[] = ['=', '!=', '<', '>']

@@ -1,10 +1,10 @@
-// The types of results: what a command answers, equal on all nodes, also for refusals.
+// Types of command results. Every node computes the same result for a command, including rejections.
 import type { LeaseId, SessionId } from './commands.ts'
 import type { Origin } from './origin.ts'
 import type { RefusalReason } from './refusals.ts'
 import type { KeyString } from '../lib/bytes.ts'
 
-/** A key with its value and metadata, as clients get it. */
+/** A key with its value and metadata, as returned to clients. */
 export interface KeyEntry {
   readonly key: KeyString
   readonly value: Uint8Array
@@ -13,7 +13,7 @@ export interface KeyEntry {
   readonly modRevision: number
   readonly version: number
   readonly lease: LeaseId
-  /** Reads have it; results of writes do not. */
+  /** Set by reads, but not in the results of writes. */
   readonly origin?: Origin | undefined
 }
 
@@ -40,9 +40,9 @@ export interface AddedResult {
 export interface RangeResult {
   readonly kind: 'range'
   readonly revision: number
-  /** With `keysOnly` their values are empty. With `countOnly` there are none. */
+  /** With `keysOnly`, the values are empty. With `countOnly`, the list is empty. */
   readonly entries: readonly KeyEntry[]
-  /** The number of keys in the range with `countOnly`, otherwise of `entries`. */
+  /** With `countOnly`, the number of keys in the range. Otherwise the length of `entries`. */
   readonly count: number
   readonly isMore: boolean
 }
@@ -55,14 +55,14 @@ export interface TxnResult {
   readonly results: readonly TxnOperationResult[]
 }
 
-/** The results of writes of keys, alone and in a transaction. */
+/** The result of a key write, on its own or inside a transaction. */
 export type KeyResult = PutResult | DeletedResult | AddedResult
 
 export type TxnOperationResult = KeyResult | RangeResult | TxnResult
 
 /**
- * The result of a command, equal on all nodes, also for refusals. `revision` is that of the store after the command. For a compaction it is
- * the compact revision in force.
+ * The result of a command. `revision` is the store's revision after the command, except for a compaction, where it is
+ * the resulting compact revision.
  */
 export type CommandResult =
   | KeyResult
@@ -70,7 +70,7 @@ export type CommandResult =
   | { readonly kind: 'precondition-failed'; readonly revision: number; readonly currentRevision: number }
   | { readonly kind: 'refused'; readonly revision: number; readonly reason: RefusalReason }
   | { readonly kind: 'compacted'; readonly revision: number }
-  /** `index` is the entry of the purge, `currentRevision` the modRevision of the value that stays, or 0. */
+  /** `index` is the log index of the purge. `currentRevision` is the modRevision of the remaining value, or 0. */
   | { readonly kind: 'purged'; readonly revision: number; readonly index: number; readonly currentRevision: number }
   | { readonly kind: 'advanced'; readonly revision: number }
   | { readonly kind: 'lease'; readonly revision: number; readonly lease: LeaseId; readonly ttlMs: number }
@@ -79,12 +79,12 @@ export type CommandResult =
   | {
       readonly kind: 'lock'
       readonly revision: number
-      /** Higher than all earlier tokens of all locks. */
+      /** The fencing token. It is higher than every earlier token of any lock. */
       readonly token: number
       readonly lease: LeaseId
       readonly isHeld: boolean
     }
-  /** `wasHeld`: the token held the lock, and did not only wait for it. */
+  /** `wasHeld` is true if the token held the lock, and false if it was only waiting. */
   | { readonly kind: 'unlocked'; readonly revision: number; readonly wasHeld: boolean }
   | { readonly kind: 'proclaimed'; readonly revision: number }
   | { readonly kind: 'session'; readonly revision: number; readonly session: SessionId; readonly ttlMs: number }
@@ -92,5 +92,5 @@ export type CommandResult =
   | { readonly kind: 'expired'; readonly revision: number; readonly count: number }
   | { readonly kind: 'auth-changed'; readonly revision: number }
   | { readonly kind: 'raised'; readonly revision: number; readonly version: number }
-  /** The answer to a repeated write: the result of its first execution. */
+  /** The response to a retried write. It wraps the result of the original execution. */
   | { readonly kind: 'replayed'; readonly revision: number; readonly result: CommandResult }

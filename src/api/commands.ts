@@ -1,5 +1,5 @@
-// The types of commands, which the state machine executes. HTTP server, node, state machine and client share them.
-// command-codec.ts has their encoding.
+// Types of the commands that the state machine executes. They are shared by the HTTP server, the node, the state
+// machine and the client, and encoded by command-codec.ts.
 import type { KeyString } from '../lib/bytes.ts'
 import type { AuthChange } from './auth.ts'
 import type { Remark } from './origin.ts'
@@ -10,47 +10,49 @@ export type LeaseId = string
 /** 16 lower-case hexadecimal digits. */
 export type SessionId = string
 
-/** A half-open range of keys in byte order. Without `to` it has no end. A single key is [key, key + '\0'). */
+/** A half-open range of keys in byte order, unbounded if `to` is undefined. A single key is [key, key + '\0'). */
 export interface KeyRange {
   readonly from: KeyString
   readonly to: KeyString | undefined
 }
 
-/** The condition of a write, on the key's modRevision, which is 0 for an absent key. */
+/** A write's precondition on the modRevision of its key. An absent key has modRevision 0. */
 export type Condition =
   | { readonly kind: 'none' }
   | { readonly kind: 'revision'; readonly revision: number }
   | { readonly kind: 'exists' }
-  /** A well-formed entity tag that is not a revision. It never holds. */
+  /** Stands for a well-formed entity tag that is not a revision. This condition always fails. */
   | { readonly kind: 'never' }
 
 export const NO_CONDITION: Condition = { kind: 'none' }
 
-/** The write is rejected unless the token holds the lock or, from cluster version 6, leads the election of that name. */
+/**
+ * The write is rejected unless the token holds the lock or, from cluster version 6, leads the election of that name.
+ */
 export interface Fence {
   readonly lock: KeyString
   readonly token: number
 }
 
-/** Identifies a write, so that a repeat is not applied again (§6.3 of the Raft dissertation). */
+/** Identifies a write so that a retry is not applied twice (Raft dissertation, §6.3). */
 export type Once =
   | {
       readonly kind: 'session'
       readonly session: SessionId
-      /** From 1. Writes may arrive in any order. */
+      /** Starts at 1. Writes may arrive in any order. */
       readonly sequence: number
-      /** The client has the results of all lower sequence numbers and will not repeat them. */
+      /** The client has received the results of all lower sequence numbers and will not retry them. */
       readonly acknowledgedBelow: number
     }
   | {
       readonly kind: 'key'
-      /** The Idempotency-Key. One code unit a byte. */
+      /** The Idempotency-Key, with one code unit per byte. */
       readonly key: string
-      /** A hash of method, target, conditions and body: 16 hexadecimal digits. */
+      /** A hash of the method, target, conditions and body, as 16 hex digits. */
       readonly fingerprint: string
     }
 
-/** What the repeatable commands of clients share. */
+/** Fields shared by all client commands that can be deduplicated. */
 interface Repeatable {
   readonly once?: Once
   readonly remark?: Remark
@@ -60,14 +62,14 @@ export interface PutCommand extends Repeatable {
   readonly op: 'put'
   readonly key: KeyString
   readonly value: Uint8Array
-  /** The empty string means application/octet-stream. At most 255 bytes, one code unit a byte. */
+  /** The empty string means application/octet-stream. At most 255 bytes, with one code unit per byte. */
   readonly contentType: string
   readonly condition: Condition
-  /** Whether the result has the replaced entry. */
+  /** Whether the result includes the replaced entry. */
   readonly wantsPrevious: boolean
-  /** The key is deleted when this lease ends. Excludes `ttlMs`. */
+  /** The key is deleted when this lease expires or is revoked. Mutually exclusive with `ttlMs`. */
   readonly lease?: LeaseId
-  /** The key is deleted after this time. It gets its own lease. */
+  /** The key is deleted after this time. It is attached to a private lease. */
   readonly ttlMs?: number
   readonly fence?: Fence
 }
@@ -87,7 +89,7 @@ export interface DeleteRangeCommand extends Repeatable {
   readonly fence?: Fence
 }
 
-/** Adds to a decimal int64. An absent key counts as 0. Content type and lease of the key stay. */
+/** Adds to a decimal int64. An absent key counts as 0. The key keeps its content type and lease. */
 export interface AddCommand extends Repeatable {
   readonly op: 'add'
   readonly key: KeyString
@@ -96,7 +98,9 @@ export interface AddCommand extends Repeatable {
   readonly fence?: Fence
 }
 
-/** Appends to a value, which is empty when the key is absent. It keeps content type and lease, and answers as a put. */
+/**
+ * Appends to a value. An absent key counts as empty. The key keeps its content type and lease. Returns a put result.
+ */
 export interface AppendCommand extends Repeatable {
   readonly op: 'append'
   readonly key: KeyString
@@ -107,7 +111,7 @@ export interface AppendCommand extends Repeatable {
 
 export type CompareOperator = '=' | '!=' | '<' | '>'
 
-/** The comparison must hold for every key of the range. A range without keys counts as one absent key. */
+/** The comparison must hold for every key in the range. An empty range counts as one absent key. */
 export type Compare = {
   readonly range: KeyRange
   readonly operator: CompareOperator
@@ -128,13 +132,13 @@ export interface TxnGet {
   readonly countOnly: boolean
 }
 
-/** A read inside a transaction, with an order and filters. Its result counts all keys of the range. */
+/** A sorted and filtered read inside a transaction. The count in its result covers the whole range. */
 export interface FindOperation {
   readonly op: 'find'
   readonly range: KeyRange
   readonly order: 'key' | 'version' | 'createRevision' | 'modRevision' | 'value'
   readonly descending: boolean
-  /** Only keys that were created, and changed, at these revisions. 0: no bound. */
+  /** Inclusive bounds on createRevision and modRevision. 0 means unbounded. */
   readonly createdFrom: number
   readonly createdTo: number
   readonly modifiedFrom: number
@@ -144,21 +148,24 @@ export interface FindOperation {
   readonly keysOnly: boolean
 }
 
-/** Changes an existing key inside a transaction, and keeps what is not given. */
+/** Updates an existing key inside a transaction. Omitted fields keep their current values. */
 export interface ReviseOperation {
   readonly op: 'revise'
   readonly key: KeyString
-  /** The content type stays with the old value, and ends with it. */
+  /** Setting a new value also clears the content type. */
   readonly newValue?: Uint8Array
   /** The empty string means no lease. */
   readonly newLease?: LeaseId
   readonly wantsPrevious: boolean
 }
 
-/** Names of operations in the JSON of a transaction, where `delete` takes a key or a range. `find` and `revise` serve clients of etcd's API. */
+/**
+ * Operation names in the JSON form of a transaction. There, `delete` accepts a key or a range. `find` and `revise` are
+ * used only by the etcd API.
+ */
 export type StepName = Exclude<TxnOperation['op'], 'delete-range' | 'find' | 'revise'>
 
-/** Operations inside a transaction have no condition, fence or `once`. */
+/** Operations inside a transaction have no condition, fence or deduplication id. */
 export type TxnOperation =
   | PutCommand
   | DeleteCommand
@@ -195,32 +202,35 @@ export interface LeaseRevokeCommand extends Repeatable {
   readonly lease: LeaseId
 }
 
-/** Locks and elections use one mechanism in two namespaces. */
+/** Locks and elections use the same mechanism in separate namespaces. */
 export type LockKind = 'lock' | 'election'
 
-/** Joins the queue of a lock. The first place in the queue holds the lock. */
+/** Joins the queue of a lock. The first entry in the queue holds the lock. */
 export interface LockCommand extends Repeatable {
   readonly op: 'lock'
   readonly kind: LockKind
   readonly name: KeyString
-  /** The id of a new lease, which is granted for this place in the queue. */
+  /** The id of a new lease, which is granted for this queue entry. */
   readonly lease: LeaseId
-  /** Time to live of the lease once the lock is held. */
+  /** The TTL of the lease once the lock is held. */
   readonly ttlMs: number
-  /** How long the place is kept while another client holds the lock. 0: do not queue. */
+  /** How long to stay in the queue while another client holds the lock. 0 means do not queue. */
   readonly waitMs: number
   readonly owner: string
   /** The value that an elected leader proclaims. Empty for a lock. */
   readonly value: Uint8Array
 }
 
-/** Leaves the queue of a lock, as its holder or while waiting. */
+/** Leaves the queue of a lock, either as its holder or as a waiter. */
 export interface UnlockCommand extends Repeatable {
   readonly op: 'unlock'
   readonly kind: LockKind
   readonly name: KeyString
   readonly token: number
-  /** Leaves only while waiting, after the wait time. A place that holds the lock is refused with `held`, as its client may know already. */
+  /**
+   * Set when the wait has timed out. If the token has acquired the lock in the meantime, the command is rejected with
+   * `held`, because the client may already have been told so.
+   */
   readonly onlyWaiting?: boolean
 }
 
@@ -235,7 +245,7 @@ export interface ProclaimCommand extends Repeatable {
 export interface SessionOpenCommand {
   readonly op: 'session-open'
   readonly session: SessionId
-  /** The session ends if it is unused for this time. */
+  /** The session expires after being idle for this long. */
   readonly ttlMs: number
 }
 
@@ -253,7 +263,7 @@ export interface SessionCloseCommand {
 export interface CompactCommand extends Repeatable {
   readonly op: 'compact'
   readonly revision: number
-  /** The last values of each key stay readable. Otherwise they are forgotten, too. */
+  /** Keeps the retained versions of each key readable. Otherwise they are discarded along with the history. */
   readonly sparesPasts?: boolean | undefined
 }
 
@@ -272,30 +282,32 @@ export interface AdvanceRevisionCommand extends Repeatable {
   readonly revision: number
 }
 
-/** Changes accounts, roles, tokens and the mode: all of it or nothing. */
+/** Changes accounts, roles, tokens and the auth mode atomically. */
 export interface AuthCommand extends Repeatable {
   readonly op: 'auth'
-  /** Refused if there is any account: for the first administrator. */
+  /** Creates the first administrator. The command is rejected if any account exists. */
   readonly isFirst: boolean
   readonly changes: readonly AuthChange[]
 }
 
-/** Ends expired leases and sessions. Proposed by the leader; apply checks each of them again by cluster time. */
+/** Removes expired leases and sessions. The leader proposes it, and apply rechecks each expiry against cluster time. */
 export interface ExpireCommand {
   readonly op: 'expire'
   readonly leases: readonly LeaseId[]
   readonly sessions: readonly SessionId[]
 }
 
-/** Raises the cluster version. Proposed by the leader once all members support it. It holds for the commands behind it. */
+/**
+ * Raises the cluster version for all later commands. The leader proposes it once every member supports that version.
+ */
 export interface RaiseVersionCommand {
   readonly op: 'raise-version'
   readonly version: number
 }
 
 /**
- * Begins a new life of a store that was restored: the first command after it. Everything that the lost cluster may have given out is
- * below the new revision and the new token. Locks, elections, sessions and idempotency keys end; leases last their full time from here.
+ * The first command after a restore. It raises the revision and the fencing token above anything that the lost cluster
+ * may have issued. It drops locks, elections, sessions and idempotency keys, and restarts the TTL of every lease.
  */
 export interface BeginLifeCommand {
   readonly op: 'begin-life'
@@ -303,10 +315,10 @@ export interface BeginLifeCommand {
   readonly token: number
 }
 
-/** The writes of one key that set or delete its value. */
+/** A write that sets or deletes one key. */
 export type KeyWrite = PutCommand | DeleteCommand
 
-/** The commands that write one key, their `key`. */
+/** The commands that write the single key named by their `key` field. */
 export type KeyCommand = Extract<ClientCommand, { readonly key: KeyString }>
 
 /** The commands that clients may send. */

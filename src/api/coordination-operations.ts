@@ -1,4 +1,4 @@
-// The rows of the table of operations for compaction, leases, locks and elections, sessions, and expiry.
+// The rows of the operation table for leases, locks, elections, sessions, expiry and maintenance.
 import { changesInText, textOfChanges } from './auth.ts'
 import { ADVANCE_VERSION, MEMBERSHIP_VERSION, PURGE_VERSION, SECURITY_VERSION } from './cluster-version.ts'
 import * as f from './command-fields.ts'
@@ -28,7 +28,7 @@ import { WIRE_LIMITS } from './limits.ts'
 import { nothing, SCAN } from './operation.ts'
 import type { Operation } from './operation.ts'
 
-/** The work of ending a lease and deleting its keys. */
+/** The apply cost of removing a lease and deleting its keys. */
 const LEASE_END = 4
 
 /** The highest target of `advance-revision`. It leaves ample room below the largest safe integer. */
@@ -38,7 +38,7 @@ const { once } = f
 
 export type CoordinationCommand = Exclude<Command, TxnOperation>
 
-/** As JSON: rare, and readable in a dump of the log. */
+/** Auth changes are encoded as JSON, because they are rare and should be readable in a log dump. */
 const changes = field<AuthCommand['changes']>(
   (writer, all) => encodeText(writer, textOfChanges(all)),
   (reader) => changesInText(decodeText(reader)),
@@ -63,7 +63,7 @@ export const COORDINATION_OPERATIONS = {
     codec: layout<PurgeCommand, 'op'>({ op: 'purge' }, { once, purgedKey: f.key }),
     touches: nothing,
     isLone: true,
-    // It searches all stored results.
+    // A purge scans all stored results.
     work: SCAN,
     growth: 'keeps',
   },

@@ -1,4 +1,5 @@
-// The encoding of ids, numbers, texts, ranges and entries (FORMAT.md). Each value has exactly one encoding; other bytes are a DecodeError.
+// Encodes ids, numbers, strings, ranges and entries (FORMAT.md). Each value has exactly one encoding, and any other
+// input throws a DecodeError.
 import { assert } from '../lib/assert.ts'
 import { DecodeError, varintLength } from '../lib/bytes.ts'
 import type { ByteReader, ByteWriter, KeyString } from '../lib/bytes.ts'
@@ -6,7 +7,8 @@ import { NO_CONDITION } from './commands.ts'
 import type { Condition, Fence, KeyRange, LeaseId, Once } from './commands.ts'
 import type { KeyEntry } from './command-results.ts'
 
-// ------------------------------------------------------------------------------------------------------------ conditions
+// ------------------------------------------------------------------------------------------------------------
+// conditions
 
 const CONDITION_NUMBER = { none: 0, revision: 1, exists: 2, never: 3 } as const
 const CONDITION_BITS = 0b11
@@ -36,11 +38,12 @@ export function decodeCondition(reader: ByteReader, flags: number): Condition {
   }
 }
 
-// -------------------------------------------------------------------------------------------------------- numbers and ids
+// -------------------------------------------------------------------------------------------------------- numbers and
+// ids
 
-/** Asserts a number that a varint can encode; others would change silently. */
+/** Asserts that a varint can represent the number. Any other number would be corrupted silently. */
 export function natural(value: number, what: string): number {
-  // Called for every number of every write: the message is built only if the assertion fails.
+  // Runs for every number of every write, so the message is built only on failure.
   if (!Number.isSafeInteger(value) || value < 0) assert(false, `not ${what}: ${value}`)
   return value
 }
@@ -49,7 +52,7 @@ const ID_BYTES = 8
 const ID_PATTERN = /^[0-9a-f]{16}$/
 const NO_ID = '0000000000000000'
 
-// All writes of a batch usually name the same session: the last id is cached in both forms.
+// The writes in a batch usually belong to the same session, so the last id is cached as both text and bytes.
 let lastText = NO_ID
 const lastBytes = Buffer.alloc(ID_BYTES)
 let [lastLow, lastHigh] = [0, 0]
@@ -61,7 +64,7 @@ function remember(text: string): void {
   lastHigh = lastBytes.readUInt32LE(4)
 }
 
-/** 16 hex digits, most significant byte first. */
+/** Encodes 16 hex digits as 8 bytes, most significant first. */
 export function encodeId(writer: ByteWriter, id: string): void {
   if (id !== lastText) {
     assert(ID_PATTERN.test(id), `not 16 hexadecimal digits: ${id}`)
@@ -111,7 +114,7 @@ export function encodeInt64(writer: ByteWriter, value: bigint): void {
 
 export const decodeInt64 = (reader: ByteReader): bigint => reader.bytes(8).readBigInt64LE()
 
-// ------------------------------------------------------------------------------------------------------ bytes and texts
+// --------------------------------------------------------------------------------------------------- bytes and strings
 
 export function encodeKey(writer: ByteWriter, key: KeyString): void {
   assert(key.length > 0, 'a command without a key')
@@ -155,7 +158,7 @@ export function decodeContentType(reader: ByteReader): string {
   return reader.latin1(length)
 }
 
-/** The number of items, then the items. */
+/** Encodes the number of items, followed by the items. */
 export function encodeList<T>(
   writer: ByteWriter,
   all: readonly T[],
@@ -171,7 +174,7 @@ export function decodeList<T>(reader: ByteReader, decode: (reader: ByteReader) =
   return all
 }
 
-/** An entry without its key. The content type has no flag here, so it may be empty. */
+/** Encodes an entry without its key. The content type has no flag bit here, so its length may be zero. */
 export function encodeEntryFacts(writer: ByteWriter, entry: Omit<KeyEntry, 'key'>): void {
   encodeBytes(writer, entry.value)
   writer.uint8(entry.contentType.length).latin1(entry.contentType)
@@ -189,7 +192,7 @@ export function decodeEntryFacts(reader: ByteReader): Omit<KeyEntry, 'key'> {
   return { value, contentType, createRevision, modRevision, version: reader.varint(), lease: decodeMaybeLease(reader) }
 }
 
-/** The end is encoded with its length plus one; 0 means that there is no end. */
+/** The length of `to` is stored plus one, so that 0 can mean an unbounded range. */
 export function encodeRange(writer: ByteWriter, { from, to }: KeyRange): void {
   writer.varint(from.length).latin1(from)
   if (to === undefined) writer.varint(0)
@@ -202,7 +205,7 @@ export function decodeRange(reader: ByteReader): KeyRange {
   return { from, to: end === 0 ? undefined : reader.latin1(end - 1) }
 }
 
-// ------------------------------------------------------------------------------------------- repeated and fenced writes
+// ---------------------------------------------------------------------------------------- deduplication ids and fences
 
 const ONCE_SESSION = 1
 const ONCE_KEY = 2

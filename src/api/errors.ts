@@ -1,14 +1,14 @@
-// The error table: every code that a caller can get, with its status, its outcome and whether a repeat may succeed.
-// Server, client, CLI and documentation use the same table.
+// The error table lists every error code with its HTTP status, its outcome and whether it is retryable. The server, the
+// client, the CLI and the documentation all use it.
 
 /** `not-applied`: the write had no effect and never will. `unknown`: it may or may not take effect, now or later. */
 export type Outcome = 'not-applied' | 'unknown'
 
 interface ErrorRow {
   readonly status: number
-  /** What became of a write; reads are always `not-applied`. */
+  /** The outcome of a failed write. For reads it is always `not-applied`. */
   readonly outcome: Outcome
-  /** The same request may succeed later, perhaps on another node. */
+  /** Whether the same request may succeed later, possibly on another node. */
   readonly isRetryable: boolean
   readonly title: string
 }
@@ -52,7 +52,7 @@ export const ERRORS = {
   COMPACTED: refused(410, 'The revision has been compacted'),
   // An earlier attempt of the write may have been applied.
   SESSION_EXPIRED: { status: 410, outcome: 'unknown', isRetryable: false, title: 'The session has expired' },
-  // An earlier attempt was executed. Whether it changed anything was in the erased response.
+  // An earlier attempt was executed, but the response that says whether it changed anything has been erased.
   RESPONSE_PURGED: { status: 410, outcome: 'unknown', isRetryable: false, title: 'The stored response was purged' },
   PRECONDITION_FAILED: refused(412, 'The condition is not met'),
   VALUE_TOO_LARGE: refused(413, 'The value or body is too large'),
@@ -77,14 +77,14 @@ export const ERRORS = {
 export type ErrorCode = keyof typeof ERRORS
 
 export interface ErrorOptions {
-  /** Overrides the table. `SHUTTING_DOWN` is `unknown` for a proposed write; reads are always `not-applied`. */
+  /** Overrides the table. For example, `SHUTTING_DOWN` is `unknown` for a write that was already proposed. */
   readonly outcome?: Outcome
-  /** Further members of the problem document, such as `currentRevision`. */
+  /** Additional fields of the problem document, such as `currentRevision`. */
   readonly details?: Readonly<Record<string, string | number>>
   readonly cause?: unknown
 }
 
-/** An error that a caller may see: everything in it is safe to send. The message says what is wrong and what to do. */
+/** An error that is safe to send to a client. The message says what failed and what to do. */
 export class QuorateError extends Error {
   override readonly name = 'QuorateError'
   readonly code: ErrorCode

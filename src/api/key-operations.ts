@@ -1,4 +1,4 @@
-// The rows of the table of operations for keys and transactions.
+// The rows of the operation table for keys and transactions.
 import { DecodeError } from '../lib/bytes.ts'
 import type { ByteReader, ByteWriter } from '../lib/bytes.ts'
 import * as f from './command-fields.ts'
@@ -29,13 +29,13 @@ const DELETES_AND_TELLS = use('deletion', true, 'entries')
 const ADDS = use('value', true, 'a number')
 const APPENDS = use('value', true, 'nothing')
 const LISTS = use('nothing', true, 'entries')
-/** Comparisons count, too: whether they hold tells about the keys. */
+/** Also used for comparisons, because their outcome reveals information about the keys. */
 const COUNTS = use('nothing', false, 'a number')
 const COMPARES_VALUES = use('nothing', true, 'a number')
 
 const { once, fence, condition } = f
 
-/** The specification of the encoding in put-codec.ts. */
+/** The reference layout for the hand-written encoder in put-codec.ts. */
 export const PUT_LAYOUT = layout<PutCommand, 'op'>(
   { op: 'put' },
   {
@@ -110,7 +110,7 @@ export const KEY_OPERATIONS = {
     codec: layout<AppendCommand, 'op'>({ op: 'append' }, { once, fence, key: f.key, condition, value: f.value }),
     touches: ({ key }, touches) => touches.key(key, APPENDS),
     isLone: false,
-    // Each append writes the whole value again, and storage holds several copies of it until it is on disk.
+    // Each append rewrites the whole value, and storage holds several copies of it until it is on disk.
     work: 3,
     growth: 'by-keys',
   },
@@ -186,7 +186,8 @@ export const KEY_OPERATIONS = {
   },
 } as const satisfies { readonly [O in TxnOperation['op']]: Operation<Extract<TxnOperation, { op: O }>> }
 
-// --------------------------------------------------------------------------------------------------------- transactions
+// ---------------------------------------------------------------------------------------------------------
+// transactions
 
 const rowOf = (operation: TxnOperation): Operation<TxnOperation> =>
   KEY_OPERATIONS[operation.op] as unknown as Operation<TxnOperation>
@@ -207,7 +208,7 @@ function decodeInner(reader: ByteReader, depth: number): TxnOperation {
   return row.codec.decode(reader, depth)
 }
 
-/** Names the keys of both branches, whichever will run. */
+/** Visits the keys of both branches, regardless of which one will run. */
 function touchesOfTxn({ compares, success, failure }: TxnCommand, touches: Touches): void {
   for (const { range, target } of compares) touches.range(range, target === 'value' ? COMPARES_VALUES : COUNTS)
   for (const branch of [success, failure]) for (const operation of branch) rowOf(operation).touches(operation, touches)

@@ -1,37 +1,41 @@
-// A layout lists the fields of a command or a result in the order of their encoding, after one byte of flags. Encoder, decoder and the
-// check of client input are derived from it.
+// A layout lists the fields of a command or result in encoding order. The fields follow one byte of flags. The encoder,
+// the decoder and the validation of client input are all derived from the layout.
 import { DecodeError } from '../lib/bytes.ts'
 import type { ByteReader, ByteWriter } from '../lib/bytes.ts'
 
 export interface Field<T> {
   /** The flag bits of this field. */
   readonly flags: number
-  /** Only the outermost command may have it, because it applies to a transaction as a whole. */
+  /** The field applies to a transaction as a whole, so only the outermost command may have it. */
   readonly isOuter: boolean
-  /** `required`: always encoded. `optional`: encoded if its flag is set. `claim`: a flag without further bytes. */
+  /** `required`: always encoded. `optional`: encoded if its flag is set. `claim`: only a flag, with no payload. */
   readonly form: 'required' | 'optional' | 'claim'
   readonly flagsOf: (value: T) => number
   readonly encode: (writer: ByteWriter, value: T) => void
-  /** Undefined for an absent field. */
+  /** Returns undefined for an absent field. */
   readonly decode: (reader: ByteReader, flags: number, depth: number) => T
   /** Throws a DecodeError for a value that clients may not send. Its message is safe to send to the client. */
   readonly check: (value: T) => void
 }
 
-/** A field for each property except the tag, such as `op`, and the remark, which precedes a command. */
+/**
+ * One field for each property, except for the tag (such as `op`) and the annotation, which is encoded before the
+ * command.
+ */
 export type Fields<T, Tag extends keyof T> = { readonly [K in Exclude<keyof T, Tag | 'remark'>]-?: Field<T[K]> }
 
 export interface Codec<T> {
   readonly fields: Readonly<Record<string, Pick<Field<never>, 'flags' | 'form'>>>
-  /** Flags and fields. */
+  /** Writes the flags byte and the fields. */
   readonly encode: (writer: ByteWriter, value: T) => void
-  /** `depth` is the number of enclosing transactions or results. Outer fields are unknown flags if it is above 0. */
+  /** `depth` is the number of enclosing transactions or results. Above depth 0, outer fields are rejected. */
   readonly decode: (reader: ByteReader, depth: number) => T
   readonly check: (value: T) => void
 }
 
 /**
- * `start` has the tag, such as `{ op: 'add' }`, and the defaults of absent fields. `rule` checks conditions that involve several fields.
+ * `start` holds the tag, such as `{ op: 'add' }`, and the defaults for absent fields. `rule` validates constraints that
+ * involve several fields.
  */
 export function layout<T extends object, Tag extends keyof T>(
   start: Readonly<Pick<T, Tag> & Partial<T>>,
@@ -53,7 +57,7 @@ export function layout<T extends object, Tag extends keyof T>(
     },
     decode(reader, depth) {
       const flags = decodeFlags(reader, depth > 0 ? knownInside : known)
-      // Not a spread: on Node.js 20, each property that is added after one creates a hidden class for this object alone.
+      // Avoids a spread: on Node.js 20, each property added after a spread gives the object its own hidden class.
       const value = {} as T
       for (const [name, initial] of initially) value[name] = initial
       for (const [name, field] of list) {
@@ -69,7 +73,7 @@ export function layout<T extends object, Tag extends keyof T>(
   }
 }
 
-/** Reads the flags byte and refuses unknown bits. */
+/** Reads the flags byte and rejects unknown bits. */
 export function decodeFlags(reader: ByteReader, known: number): number {
   const flags = reader.uint8()
   if ((flags & ~known) !== 0)
@@ -77,7 +81,7 @@ export function decodeFlags(reader: ByteReader, known: number): number {
   return flags
 }
 
-/** More than the check of client commands admits, and far below the limit of the call stack. */
+/** Deeper than command validation allows, but far from overflowing the call stack. */
 const DEPTH_MAX = 64
 
 export function checkDepth(depth: number, what: string): void {

@@ -1,48 +1,51 @@
-// The documented limits of requests. Servers enforce them, and clients check them early. They apply at admission only: a command in the
-// log is never checked against them again.
+// The documented request limits. Servers enforce them, and clients check them early. They apply only at admission: a
+// command that is already in the log is never checked against them again.
 
 export const WIRE_LIMITS = {
-  /** A key must fit into a request line of 16 KiB, percent-encoded. Bytes. */
+  /** A percent-encoded key must fit into a 16 KiB request line. */
   keyBytesMax: 4_096,
-  /** An entry is sent as one message: a larger value would delay heartbeats on a slow link. Bytes. */
+  /** An entry is sent as one message, so a larger value would delay heartbeats on a slow link. */
   valueBytesMax: 1_572_864,
-  /** The same limit below cluster version 6. */
+  /** The value limit below cluster version 6. */
   valueBytesMaxV5: 1_048_576,
-  /** Bytes. */
   contentTypeBytesMax: 255,
-  /** Time for a request without the parameter `timeout`. Milliseconds. */
+  /** Applies to requests without a `timeout` parameter. */
   timeoutMsDefault: 5_000,
-  /** Maximum of `timeout`. Milliseconds. */
+  /** The largest accepted `timeout` parameter. */
   timeoutMsMax: 60_000,
-  /** Operations of a transaction, in both branches and all nested transactions together. Comparisons have the same limit. */
+  /**
+   * Operations in a transaction, counting both branches and all nested transactions. The same limit applies to
+   * comparisons.
+   */
   txnOperationsMax: 128,
-  /** The same for any protocol: etcd allows 128 in each branch, and some of its operations translate into two. */
+  /** The limit across all protocols. etcd allows 128 operations per branch, and some of them translate into two. */
   anyTxnOperationsMax: 512,
-  /** Levels of nested transactions, the outermost included. Apply recurses for each level. */
+  /** Nesting depth of transactions, including the outermost one. Apply recurses once per level. */
   txnDepthMax: 8,
-  /** Commands and reads of one batch. */
+  /** Commands and reads in one batch. */
   batchCommandsMax: 1_000,
-  /** Values that commands without a session may return in one batch. All results wait in memory for the last one. */
+  /**
+   * Values that commands without a session may return in one batch. All results are buffered until the last is ready.
+   */
   batchValuesMax: 64,
-  /** Values of all reads of one batch together, unless the first one is larger. The other reads are left out. Bytes. */
+  /** Total size of the values read by one batch. Further reads are omitted, but the first is always returned. */
   batchReadBytesMax: 2_097_152,
-  /** Entries of one page of a listing, and of one read in a transaction. */
+  /** Entries in one page of a listing, or in one read inside a transaction. */
   pageEntriesMax: 1_000,
   pageEntriesDefault: 100,
-  /** Of leases and keys: ten years. The sum with any cluster time is a safe integer. Milliseconds. */
+  /** Ten years, for leases and keys. Adding it to any cluster time still yields a safe integer. */
   ttlMsMax: 315_360_000_000,
-  /** One day. An unused session keeps its results in memory for this time. Milliseconds. */
+  /** One day. An idle session keeps its results in memory for this long. */
   sessionTtlMsMax: 86_400_000,
-  /** How long a request may wait for a lock or for a change of a key. One day. Milliseconds. */
+  /** One day. Limits how long a request may wait for a lock or for a key to change. */
   waitMsMax: 86_400_000,
-  /** The header `Idempotency-Key`. Bytes. */
+  /** Length of the `Idempotency-Key` header. */
   idempotencyKeyBytesMax: 128,
-  /** The same with its scope, as the state machine stores it. Bytes. */
+  /** Length of an idempotency key including its scope, as the state machine stores it. */
   onceKeyBytesMax: 384,
-  /** Bytes. */
   lockNameBytesMax: 1_024,
-  /** The description of a client that asks for a lock. Bytes of UTF-8. */
+  /** Length of a lock owner's description in UTF-8. */
   ownerBytesMax: 256,
-  /** The value of an election, such as an address. All of them are held in memory. Bytes. */
+  /** Size of an election's value, such as an address. All of these values are held in memory. */
   proclaimedBytesMax: 4_096,
 } as const

@@ -1,27 +1,28 @@
-// The types of log entries: the commands of one turn of the leader's event loop, in groups of the processes that sent them.
+// Types of log entry payloads. An entry holds the commands from one turn of the leader's event loop, grouped by the
+// process that submitted them.
 import type { Command } from './commands.ts'
 import type { Vouch } from './vouch.ts'
 
-/** Identifies the process that sent a group of commands, so that it recognises the group when it applies it. */
+/** Identifies the process that submitted a group, so that the process recognizes its own group during apply. */
 export interface GroupTag {
   /** 16 hex digits. */
   readonly member: string
   readonly boot: number
-  /** Number of the forwarded group within this boot. 0 for the leader's own group. */
+  /** The sequence number of the group within this boot. 0 marks commands that the leader issued itself. */
   readonly number: number
 }
 
 export interface CommandGroup {
   readonly tag: GroupTag
-  /** Undefined while nobody needs permission, and in the leader's own groups. */
+  /** Undefined while auth is off, and for commands that the leader issued itself. */
   readonly vouch: Vouch | undefined
   readonly commands: readonly Command[]
 }
 
-/** The payload of a `normal` entry: the commands of one turn of the leader's event loop. */
+/** The decoded payload of a `normal` entry. */
 export interface EntryBatch {
   readonly clusterTimeMs: number
-  /** Wall clock of the leader, from cluster version 5 on. Milliseconds since 1970. */
+  /** The leader's wall-clock time in Unix milliseconds. Present from cluster version 5. */
   readonly wallMs?: number | undefined
   readonly groups: readonly CommandGroup[]
 }

@@ -1,4 +1,5 @@
-// What a command needs permission for. For keys it follows from the table of operations; other commands do not compile without a line here.
+// Determines the permissions that a command requires. For key commands they are derived from the operation table. Any
+// other command must be listed here, or this file does not compile.
 import { unreachable } from '../lib/assert.ts'
 import type { KeyString } from '../lib/bytes.ts'
 import type { ClusterRight } from './auth.ts'
@@ -11,7 +12,7 @@ export type Need =
   | { readonly kind: 'read' | 'write'; readonly range: KeyRange }
   | { readonly kind: 'lock'; readonly name: KeyString }
   | { readonly kind: 'cluster'; readonly right: ClusterRight }
-  /** To change who may do what. Only `admin` may. */
+  /** Permission to change accounts, roles and tokens. Only `admin` has it. */
   | { readonly kind: 'accounts' }
 
 export const reading = (range: KeyRange): Need => ({ kind: 'read', range })
@@ -20,8 +21,8 @@ export const locking = (name: KeyString): Need => ({ kind: 'lock', name })
 export const onCluster = (right: ClusterRight): Need => ({ kind: 'cluster', right })
 
 /**
- * Nothing means that any account will do. Whose lease it is decides the state machine: the command may be the first to arrive at a node
- * that does not know the lease yet.
+ * An empty list means that any account may run the command. Lease ownership is checked by the state machine instead,
+ * because the node that receives the command may not have applied the lease grant yet.
  */
 export function needsOf(command: ClientCommand): readonly Need[] {
   if (isKeyCommand(command)) return [...fenceNeeds(command.fence), ...keyNeeds(command)]
@@ -48,7 +49,10 @@ export function needsOf(command: ClientCommand): readonly Need[] {
   }
 }
 
-/** A transaction needs the rights of both branches: otherwise the refusal would tell the outcome of the comparisons. */
+/**
+ * A transaction requires the permissions of both branches. Otherwise a rejection would reveal the outcome of its
+ * comparisons.
+ */
 function keyNeeds(command: TxnOperation): readonly Need[] {
   const needs: Need[] = []
   const note = (range: KeyRange, { writes, tells }: Use): void => {
@@ -59,5 +63,5 @@ function keyNeeds(command: TxnOperation): readonly Need[] {
   return needs
 }
 
-/** Whether a fence holds tells who has the lock. */
+/** A fence requires the lock permission, because its outcome reveals who holds the lock. */
 const fenceNeeds = (fence: Fence | undefined): readonly Need[] => (fence === undefined ? [] : [locking(fence.lock)])

@@ -1,54 +1,61 @@
-// The columns of the table of operations.
+// Types that describe a row of the operation table.
 import type { KeyString } from '../lib/bytes.ts'
 import type { KeyRange } from './commands.ts'
 import type { Codec } from './layout.ts'
 
 /**
- * What can stand where the number of an operation is expected, and is none: a read in a batch (batch-reads.ts), the head of a group (vouch.ts),
- * a remark on the command behind it (origin.ts).
+ * Reserved numbers that appear in the position of an operation number but are not operations: a read in a batch
+ * (batch-reads.ts), the authorization stamp of a group (auth-stamp.ts), and the annotation of the next command
+ * (change-metadata.ts).
  */
 export const READ_NUMBER = 18
 export const VOUCH_NUMBER = 23
 export const REMARK_NUMBER = 24
 
-/** What a command does with a key or a range that it names. */
+/** How a command accesses a key or a range. */
 export interface Use {
   readonly writes: 'value' | 'deletion' | 'nothing'
-  /** Apply needs the present values, and not only their revisions. */
+  /** Apply needs the current values, not just their revisions. */
   readonly needsValues: boolean
-  /** What the answer reveals of the present state. Entries can have any size. */
+  /** What the result reveals about the current state. Entries can be arbitrarily large. */
   readonly tells: 'nothing' | 'a number' | 'entries'
 }
 
-/** Is called for each key and range that a command names. */
+/** A visitor for the keys and ranges that a command accesses. */
 export interface Touches {
   key(key: KeyString, use: Use): void
   range(range: KeyRange, use: Use): void
 }
 
-/** The effect of a command on the disk space of the data, without the log entry that each command needs for a while. */
+/** A command's effect on disk usage, not counting the log entry that every command needs temporarily. */
 export type Growth = 'adds' | 'removes' | 'keeps'
 
 export interface Operation<C> {
-  /** The first byte of the command. Numbers are never reused, and those above are taken. */
+  /** The first byte of the encoded command. Numbers are never reused, and the reserved ones above are not available. */
   readonly number: number
   /** The lowest cluster version in which it may be proposed. */
   readonly since: number
-  /** Alone, inside a transaction, or both (`anywhere`). `leader`: alone, and only the leader may propose it. */
+  /**
+   * `alone`: only as a top-level command. `inside`: only in a transaction. `anywhere`: both. `leader`: top-level, and
+   * only the leader may issue it.
+   */
   readonly place: 'anywhere' | 'alone' | 'inside' | 'leader'
   readonly codec: Codec<C>
-  /** Names all keys and ranges that the command reads or writes. Permissions, reads ahead, costs and the checks of transactions follow from it. */
+  /**
+   * Visits every key and range that the command reads or writes. Permissions, prefetching, apply cost and transaction
+   * validation are derived from it.
+   */
   readonly touches: (command: C, touches: Touches) => void
-  /** It writes many keys, or keys that depend on the state. Apply executes it apart from the commands around it. */
+  /** The command writes many keys, or keys that depend on the state, so apply executes it in a step of its own. */
   readonly isLone: boolean
-  /** Work of apply besides that for the keys that it names, measured in values read. */
+  /** Apply cost in addition to that of the visited keys, in units of one value read. */
   readonly work: number
-  /** `by-keys`: it adds if it writes a value, and removes otherwise. */
+  /** `by-keys` means `adds` if the command writes a value, and `removes` otherwise. */
   readonly growth: Growth | 'by-keys'
 }
 
-/** The work of scanning a range of keys. One entry can have four scans. */
+/** The apply cost of scanning a range. One entry has room for four scans. */
 export const SCAN = 16
 
-/** For commands that name no keys. */
+/** For commands that access no keys. */
 export const nothing = (): void => undefined

@@ -1,5 +1,5 @@
-// The table of operations, with one row for each kind of command. Encoding, decoding, the checks of client commands, the cost of applying
-// a command and the guard of disk space are derived from it. A test compares it with the table in FORMAT.md.
+// The operation table has one row for each kind of command. Encoding, decoding, validation, apply cost and the disk
+// space check are derived from it. A test compares it with the table in FORMAT.md.
 import type { KeyString } from '../lib/bytes.ts'
 import { HISTORY_VERSION } from './cluster-version.ts'
 import type { ClientCommand, Command, KeyRange, TxnOperation } from './commands.ts'
@@ -15,13 +15,13 @@ type LoneOps = {
   [O in keyof typeof OPERATIONS]: (typeof OPERATIONS)[O]['isLone'] extends true ? O : never
 }[keyof typeof OPERATIONS]
 
-/** Commands that write many keys, or keys that depend on the state. Apply executes each of them alone. */
+/** Commands that write many keys, or keys that depend on the state. Apply executes each in a step of its own. */
 export type LoneCommand = Extract<Command, { op: LoneOps }>
 
 export const operationOf = <C extends Command | TxnOperation>(command: C): Operation<C> =>
   OPERATIONS[command.op] as unknown as Operation<C>
 
-/** Commands that clients send about keys, and not about leases, locks, sessions or the store. */
+/** Whether the command operates on keys, as opposed to leases, locks, sessions or the store as a whole. */
 export const isKeyCommand = (command: Command): command is Extract<ClientCommand, TxnOperation> =>
   command.op in KEY_OPERATIONS
 
@@ -34,19 +34,19 @@ const COORDINATION: ReadonlySet<Command['op']> = new Set([
 ])
 
 /**
- * Whether the command acquires, keeps, uses or releases a lock, a leadership or a lease. Shared limits have a reserve
- * for these commands, so that other traffic cannot stop them.
+ * Whether the command acquires, renews, uses or releases a lock, a leadership or a lease. Shared limits reserve
+ * capacity for these commands, so that other traffic cannot starve them.
  */
 export const isCoordination = (command: Command): boolean =>
   ('fence' in command && command.fence !== undefined) || COORDINATION.has(command.op)
 
 export const isLone = (command: Command): command is LoneCommand => operationOf(command).isLone
 
-/** Calls `touches` for each key and range that the command names, those of both branches of a transaction included. */
+/** Visits each key and range that the command accesses, including both branches of a transaction. */
 export const touchesOf = (command: Command | TxnOperation, touches: Touches): void =>
   operationOf(command).touches(command, touches)
 
-/** The cluster version that a command needs. */
+/** The minimum cluster version that a command requires. */
 export function versionNeededBy(command: Command | TxnOperation): number {
   const hasNote = 'remark' in command && command.remark !== undefined && command.remark.note !== ''
   const isOfPast = hasNote || (command.op === 'compact' && command.sparesPasts === true)
@@ -63,10 +63,13 @@ export function largestValueOf(command: Command | TxnOperation): number {
   return Math.max(0, ...operands, ...command.success.map(largestValueOf), ...command.failure.map(largestValueOf))
 }
 
-/** Apply bounds the bytes that one transaction reads: as many as this number of the largest values. */
+/** Apply limits the bytes that one transaction reads to roughly this many maximum-size values. */
 const TXN_VALUES_MAX = 4
 
-/** Sums up what a command names. There is one, because each write asks it: read it before the next call of `tallyOf`. */
+/**
+ * Summarizes the keys that a command accesses. A single instance is reused because every write needs it, so read it
+ * before the next call to `tallyOf`.
+ */
 class Tally implements Touches {
   values = 0
   scans = 0
@@ -97,11 +100,14 @@ function tallyOf(command: Command | TxnOperation): Readonly<Tally> {
   return tally
 }
 
-/** Upper bound of the values that apply reads for a command. A request of a few bytes can read megabytes. */
+/** An upper bound on the number of values that apply reads for a command. A tiny request can read megabytes. */
 export const valuesReadBy = (command: Command | TxnOperation): number =>
   Math.min(tallyOf(command).values, TXN_VALUES_MAX)
 
-/** The work of applying a command, measured in values read. The leader limits it for each entry. All scans of a transaction count as one. */
+/**
+ * The cost of applying a command, in units of one value read. The leader limits the total cost of each entry. All scans
+ * of one transaction count as a single scan.
+ */
 export function applyCostOf(command: Command): number {
   const { values, scans } = tallyOf(command)
   return Math.min(values, TXN_VALUES_MAX) + (scans > 0 ? SCAN : 0) + operationOf(command).work
@@ -113,5 +119,5 @@ export function growthOf(command: Command | TxnOperation): Growth {
   return tallyOf(command).writesValue ? 'adds' : 'removes'
 }
 
-/** The answer has entries, which can be large. */
+/** Whether the result contains entries, which can be large. */
 export const answersWithEntries = (command: Command): boolean => tallyOf(command).tellsEntries

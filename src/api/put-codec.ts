@@ -1,5 +1,5 @@
-// The encoding of puts and deletes, written out for speed, because nearly all commands are one of them. key-operations.ts specifies both
-// as layouts; a test compares the two.
+// Hand-written encoders for puts and deletes, which make up nearly all commands. key-operations.ts defines the same
+// encodings as layouts, and a test checks that the two agree.
 import { DecodeError, varintLength } from '../lib/bytes.ts'
 import type { ByteReader, ByteWriter } from '../lib/bytes.ts'
 import { FLAGS } from './command-fields.ts'
@@ -47,7 +47,7 @@ function encodeShared(writer: ByteWriter, { once, fence, key, condition }: PutCo
 /** `undefined` and the empty string both mean no lease, and have the same encoding. */
 const hasLease = (lease: LeaseId | undefined): lease is LeaseId => lease !== undefined && lease !== ''
 
-/** Length of the encoding without the number of the operation. Bytes. */
+/** The encoded length in bytes, excluding the operation number. */
 export function lengthOfPutOrDelete(command: PutCommand | DeleteCommand): number {
   const { key, condition, once, fence } = command
   let length = 1 + varintLength(key.length) + key.length + e.conditionLength(condition)
@@ -70,7 +70,8 @@ export function decodePut(reader: ByteReader, depth: number): PutCommand {
   const wantsPrevious = (flags & FLAGS.wantsPrevious) !== 0
   const lifetime = (flags & (FLAGS.lease | FLAGS.ttl)) === 0 ? undefined : decodeLifetime(reader, flags)
   const value = reader.bytes(reader.varint())
-  // Nearly all puts have one of these two shapes. Spreading absent fields would cost more than the rest of the decoding.
+  // Nearly all puts have one of these two shapes. Spreading the absent fields would cost more than the rest of
+  // decoding.
   if (fence === undefined && lifetime === undefined) {
     if (once === undefined) return { op: 'put', key, value, contentType, condition, wantsPrevious }
     return { op: 'put', key, value, contentType, condition, wantsPrevious, once }

@@ -1,18 +1,19 @@
-// Reasons for which the state machine refuses a command. A refused command has no effect. Server and client use the same code and text.
+// The reasons for which the state machine rejects a command. A rejected command has no effect. The server and the
+// client use the same error code and message for each reason.
 import type { ErrorCode } from './errors.ts'
 
 interface Refusal {
-  /** Its number in results (FORMAT.md). Never given to another reason. */
+  /** The number in encoded results (FORMAT.md). Numbers are never reused. */
   readonly number: number
   readonly code: ErrorCode
-  /** A whole sentence: what is wrong and, unless it is obvious, what to do. */
+  /** A complete sentence that says what failed and, unless it is obvious, what to do. */
   readonly detail: string
 }
 
 const row = (number: number, code: ErrorCode, detail: string): Refusal => ({ number, code, detail })
 
 export const REFUSALS = {
-  /** `add` on a value that is not a decimal int64, or a sum outside of its range. */
+  /** `add` found a value that is not a decimal int64, or the sum would overflow. */
   'not-a-number': row(
     0,
     'NOT_A_NUMBER',
@@ -39,19 +40,19 @@ export const REFUSALS = {
     'RANGE_TOO_LARGE',
     'One command can change or scan 50,000 keys, a transaction can scan 100,000. Split the range with from and to; quorate del does so by itself.',
   ),
-  /** The fence's token does not hold its lock. */
+  /** The token in the fence does not hold its lock. */
   fenced: row(6, 'PRECONDITION_FAILED', 'The token does not hold the lock or lead the election.'),
   'token-not-found': row(7, 'NOT_FOUND', 'The token is not in the queue: it was released, or its lease expired.'),
-  /** The wait time is over, or was 0. */
+  /** The wait timed out, or the wait time was 0. */
   locked: row(8, 'LOCKED', 'Another client holds the lock and did not release it within the wait time.'),
   'queue-full': row(9, 'OVERLOADED', 'The queue of the lock is full; retry later.'),
-  /** Unknown or expired: a repeated write cannot be recognised. */
+  /** The session is unknown or has expired, so a retry cannot be recognized. */
   'session-gone': row(
     10,
     'SESSION_EXPIRED',
     'The session does not exist or has expired. An earlier attempt of the write may have been applied; read to find out.',
   ),
-  /** The sequence number is below the acknowledged ones. */
+  /** The client has already acknowledged this sequence number. */
   'sequence-forgotten': row(
     11,
     'SESSION_EXPIRED',
@@ -77,7 +78,7 @@ export const REFUSALS = {
     'IDEMPOTENCY_MISMATCH',
     'This Idempotency-Key was used for another request; use a new one.',
   ),
-  /** More than a transaction can read, or than is stored for a repeat. */
+  /** The result exceeds what a transaction may read, or what can be stored for a retry. */
   'result-too-large': row(
     16,
     'BAD_REQUEST',
@@ -85,21 +86,21 @@ export const REFUSALS = {
   ),
   compacted: row(17, 'COMPACTED', 'The history below this revision is already compacted.'),
   'future-revision': row(18, 'BAD_PARAMETER', 'The revision is higher than the latest one of the store.'),
-  /** Answer to `onlyWaiting`: the token already holds the lock. */
+  /** Returned for `onlyWaiting` when the token already holds the lock. */
   held: row(19, 'CONFLICT', 'The token holds the lock; only a waiting token was to be released.'),
-  /** `append` past the size that a value may have. */
+  /** `append` would exceed the maximum value size. */
   'value-too-large': row(
     20,
     'VALUE_TOO_LARGE',
     'The value would exceed the limit of 1.5 MiB (1 MiB until quorate upgrade finish has been run).',
   ),
-  /** The operation is newer than the cluster version. */
+  /** The operation requires a higher cluster version. */
   'upgrade-pending': row(
     21,
     'UPGRADE_PENDING',
     'The operation is not available before the upgrade of the cluster is finished. Once all members run the new release, run quorate upgrade finish.',
   ),
-  /** Rights were taken away after the check of the command. The node that has checked it does so again, and answers with that. */
+  /** Permissions were revoked after the command was authorized. The submitting node authorizes it again and retries. */
   unchecked: row(22, 'NOT_READY', 'Permissions have changed; retry.'),
   'foreign-lease': row(
     23,
@@ -128,9 +129,9 @@ export const REFUSALS = {
     'OVERLOADED',
     'The store has the maximum number of accounts, roles or tokens; remove some.',
   ),
-  /** `revise` of a key that has nothing to keep. */
+  /** `revise` requires an existing key. */
   'key-missing': row(30, 'NOT_FOUND', 'The key does not exist, so there is no value or lease to keep.'),
-  /** The tombstone of a stored result. Unlike other reasons, it stands for a command that was executed. */
+  /** Replaces a stored result that contained a purged value. Unlike the other reasons, the command was executed. */
   'result-purged': row(
     31,
     'RESPONSE_PURGED',

@@ -1,4 +1,4 @@
-// The encoding of results (FORMAT.md), for sessions and for the answers to batches. It is canonical, like that of commands.
+// Encodes results (FORMAT.md) for session storage and for batch responses. The encoding is canonical.
 import { assert } from '../lib/assert.ts'
 import { ByteReader, ByteWriter, DecodeError, varintLength } from '../lib/bytes.ts'
 import type { CommandResult, KeyEntry } from './command-results.ts'
@@ -21,7 +21,7 @@ export function encodeResult(result: CommandResult): Buffer {
 export const isResultLongerThan = (result: CommandResult, bytesMax: number): boolean =>
   entryBytesOf(result) > bytesMax || encodeResult(result).length > bytesMax
 
-/** A lower bound of the encoded length: the keys and values that a result contains. */
+/** A lower bound on the encoded length: the total size of the keys and values in the result. */
 function entryBytesOf(result: AnyResult): number {
   if (result.kind === 'txn') return result.results.reduce((sum, inner) => sum + entryBytesOf(inner), 0)
   if (result.kind === 'range') return result.entries.reduce((sum, entry) => sum + bytesOf(entry), 0)
@@ -30,7 +30,7 @@ function entryBytesOf(result: AnyResult): number {
 
 const bytesOf = ({ key, value }: KeyEntry): number => key.length + value.length
 
-/** Appends the length of the result and the result. */
+/** Appends the result, prefixed with its length. */
 export function appendResult(writer: ByteWriter, result: CommandResult): void {
   if (isPlainPut(result)) encodePlainPut(writer.varint(plainPutLength(result)), result)
   else e.encodeBytes(writer, encodeResult(result))
@@ -55,7 +55,8 @@ export function decodeResultIn(reader: ByteReader, length: number): CommandResul
 const bytesMismatch = (left: number): string =>
   left > 0 ? `${left} bytes too many` : `cut short: ${-left} bytes of a result are missing`
 
-// Nearly all results are of puts without a previous entry. Their encoding is written out, because its length is known in advance.
+// Nearly all results are puts without a previous entry. They have a hand-written encoder, because their length is known
+// in advance.
 
 type PlainPut = CommandResult & { kind: 'put' }
 

@@ -1,5 +1,5 @@
-// The table of results, with one row for each kind. Their encoding is derived from it (result-codec.ts). A test compares it with the table
-// in FORMAT.md.
+// The result table has one row for each kind of result. result-codec.ts derives the encoding from it, and a test
+// compares it with the table in FORMAT.md.
 import { DecodeError } from '../lib/bytes.ts'
 import type { ByteReader, ByteWriter } from '../lib/bytes.ts'
 import type { CommandResult, KeyEntry, RangeResult, TxnOperationResult } from './command-results.ts'
@@ -13,9 +13,9 @@ export type AnyResult = CommandResult | RangeResult
 type Of<K extends AnyResult['kind']> = Extract<AnyResult, { kind: K }>
 
 interface ResultRow<R> {
-  /** The first byte. Numbers are never reused. */
+  /** The first byte of the encoded result. Numbers are never reused. */
   readonly number: number
-  /** The result of a command alone, of an operation inside a transaction, or of both (`anywhere`). */
+  /** Where the result can occur: for a top-level command (`alone`), `inside` a transaction, or `anywhere`. */
   readonly place: 'anywhere' | 'alone' | 'inside'
   readonly codec: Codec<R>
 }
@@ -166,7 +166,7 @@ export const RESULTS = {
     place: 'alone',
     codec: layout<Of<'auth-changed'>, 'kind'>({ kind: 'auth-changed' }, { revision }),
   },
-  /** The answer to a repeated write: the result of its first execution. */
+  /** The response to a retried write. It wraps the result of the original execution. */
   replayed: {
     number: 16,
     place: 'alone',

@@ -1,4 +1,4 @@
-// The rights of an account: the sum of the grants of its roles. Nothing forbids.
+// The permissions of an account are the union of the grants of its roles. There are no deny rules.
 import { unreachable } from '../lib/assert.ts'
 import type { KeyString } from '../lib/bytes.ts'
 import type { ClusterRight, Grant, Right, Role } from './auth.ts'
@@ -19,7 +19,7 @@ export class Rights {
     this.#ranges = { read: rangesOf('read'), write: rangesOf('write'), lock: rangesOf('lock') }
   }
 
-  /** One grant must contain the whole range. */
+  /** A range is allowed only if a single grant covers all of it. */
   allows(need: Need): boolean {
     if (this.isAdmin) return true
     switch (need.kind) {
@@ -29,7 +29,7 @@ export class Rights {
       case 'lock':
         return this.#ranges.lock.some((granted) => contains(granted, rangeOfKey(need.name)))
       case 'cluster':
-        // A diagnosis begins with the metrics.
+        // `status` implies `metrics`, because diagnosing a cluster requires its metrics.
         return this.#cluster.has(need.right) || (need.right === 'metrics' && this.#cluster.has('status'))
       case 'accounts':
         return false

@@ -1,27 +1,28 @@
-// Every path of the HTTP API with its methods. Server, client and OpenAPI description are built from this table.
+// The route table lists every path of the HTTP API with its methods. The server, the client and the OpenAPI description
+// are built from it.
 
-/** The part of a request target before the key. */
+/** The path prefix before a key. */
 export const KEY_PREFIX = '/v1/kv/'
 export const KEY64_PREFIX = '/v1/kv64/'
 
-/** The parts of a request target before and after the id of a lease. */
+/** The path prefix and suffix around a lease id. */
 export const LEASE_PREFIX = '/v1/leases/'
 export const KEEP_ALIVE_SUFFIX = '/keepalive'
 
-/** The part of a request target before the name of a lock or election. */
+/** The path prefix before the name of a lock or election. */
 export const LOCK_PREFIX = '/v1/locks/'
 export const ELECTION_PREFIX = '/v1/elections/'
 
-/** The part of a request target before the names of members, which are separated by commas. */
+/** The path prefix before a comma-separated list of member names. */
 export const MEMBER_PREFIX = '/v1/members/'
 
-/** The part of a request target before the name of a file of the web page. */
+/** The path prefix of the web UI's files. */
 export const PAGE_PREFIX = '/ui/'
 
-/** The part of a request target before a call of etcd's JSON gateway. */
+/** The path prefixes of etcd's JSON gateway. */
 export const GATEWAY_PREFIXES = ['/v3/', '/v3beta/'] as const
 
-/** Internal paths for the router: all requests with a key, lease or name in their target share one. */
+/** Internal router paths, in which `_` stands for the key, lease id or name in the request target. */
 export const KEY_ROUTE = '/v1/kv/_'
 export const LEASE_ROUTE = '/v1/leases/_'
 export const KEEP_ALIVE_ROUTE = '/v1/leases/_/keepalive'
@@ -83,7 +84,7 @@ export const ROUTES = {
 
 export type RoutePath = keyof typeof ROUTES
 
-/** The paths of internal routes as users know them. */
+/** The documented form of each internal route. */
 export const PUBLIC_PATHS = {
   [KEY_ROUTE]: '/v1/kv/{key}',
   [LEASE_ROUTE]: '/v1/leases/{id}',
@@ -99,10 +100,10 @@ export const PUBLIC_PATHS = {
   [GATEWAY_ROUTE]: '/v3/{call}',
 } as const satisfies Partial<Record<RoutePath, string>>
 
-/** A method in the table. OPTIONS is not listed, because all paths support it. */
+/** A method in the route table. OPTIONS is not listed, because every path supports it. */
 export type RouteMethod = (typeof ROUTES)[RoutePath][number]
 
-/** The `Allow` header for `OPTIONS *` and CONNECT: the methods of all paths. */
+/** The `Allow` header for `OPTIONS *` and CONNECT. It lists the methods of all paths. */
 export const ALLOW_ANYWHERE = 'GET, HEAD, PUT, POST, DELETE, OPTIONS'
 
 /** The `Allow` header of each path. */

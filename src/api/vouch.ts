@@ -1,16 +1,17 @@
-// The head of a group of commands: for whom they are, and since which change of permissions that was checked. Apply refuses them if rights
-// were taken away since, so no write lands after the acknowledgement of a revocation, wherever it was checked.
+// An authorization stamp precedes a group of commands. It names the account behind each command and the auth revision
+// at which the commands were authorized. Apply rejects them if permissions have been revoked since. Therefore no write
+// takes effect after a revocation has been acknowledged, whichever node authorized it.
 import { DecodeError } from '../lib/bytes.ts'
 import type { ByteReader, ByteWriter } from '../lib/bytes.ts'
 import { decodeList, decodeText, encodeList, encodeText, natural } from './elements.ts'
 import { VOUCH_NUMBER } from './operation.ts'
 
 export interface Vouch {
-  /** The entry that took rights away last when the commands were checked. */
+  /** The log index of the latest revocation that the authorizing node had applied. */
   readonly authRevision: number
-  /** Names of accounts; '' for clients without one. */
+  /** Account names. The empty string stands for anonymous clients. */
   readonly accounts: readonly string[]
-  /** The position in `accounts` of each command's account. Empty if there is one account. */
+  /** For each command, the index of its account in `accounts`. Empty if there is only one account. */
   readonly of: readonly number[]
 }
 
@@ -20,7 +21,7 @@ export function encodeVouch(writer: ByteWriter, { authRevision, accounts, of }: 
   encodeList(writer, of, (_, at) => writer.varint(at))
 }
 
-/** Its number is next. Call {@link checkVouch} when the commands are decoded. */
+/** The reader must be at the stamp's operation number. Call {@link checkAuthStamp} after decoding the commands. */
 export function decodeVouch(reader: ByteReader): Vouch {
   reader.uint8()
   const authRevision = reader.varint()

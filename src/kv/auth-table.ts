@@ -1,4 +1,5 @@
-// The table of accounts, roles and tokens, and the mode. Changes are rare: each one checks a copy first, so that a refusal has no effect.
+// Stores accounts, roles, tokens and the auth mode. Changes are rare, so each command is first applied to a copy. A
+// rejected command therefore has no effect.
 import { ADMIN_ROLE } from '../api/auth.ts'
 import type { Account, AuthChange, AuthMode, NewToken, Role, TokenRecord } from '../api/auth.ts'
 import { RIGHTS_VERSION } from '../api/cluster-version.ts'
@@ -12,7 +13,7 @@ import { authRow, decodeAuth, encodeAuth, rowOf } from './rows.ts'
 import type { AuthKind, Row, RowWriter } from './rows.ts'
 import type { AuthState, RowKey } from './types.ts'
 
-/** `revision`: the last entry that took rights away. */
+/** `revision` is the log index of the latest change that revoked permissions. */
 interface Mode {
   readonly mode: AuthMode
   readonly revision: number
@@ -81,7 +82,7 @@ export class AuthTable implements AuthState {
     return rights
   }
 
-  /** All changes, or none and the reason. */
+  /** Applies all changes, or applies none and returns the reason. */
   change({ changes, isFirst }: AuthCommand, moment: Moment, writer: RowWriter): RefusalReason | undefined {
     const before = this.#content
     if (isFirst && before.accounts.size > 0) return 'auth-exists'
@@ -100,7 +101,7 @@ export class AuthTable implements AuthState {
     return undefined
   }
 
-  /** Loads the rows of an opened state. Called once. */
+  /** Loads the stored rows. Called once, when the state is opened. */
   load(rows: readonly LoadedAuth[]): void {
     const draft = new Draft(this.#content, 0)
     for (const { row, kind, name, value } of rows) {
@@ -142,7 +143,7 @@ export class AuthTable implements AuthState {
   }
 }
 
-/** A copy that the changes of a command are tried on. */
+/** A mutable copy of the table on which a command's changes are tried. */
 class Draft implements Content {
   mode: Mode
   readonly roles: Map<string, Role>
@@ -177,7 +178,7 @@ class Draft implements Content {
     }
   }
 
-  /** Whether a valid token belongs to an administrator. `isLasting`: one that does not expire. */
+  /** Whether an administrator has a valid token. With `isPermanent`, the token must never expire. */
   hasAdmin(isLasting: boolean): boolean {
     const { roles, accounts } = this
     const isAdmin = (account: string): boolean =>
@@ -188,7 +189,10 @@ class Draft implements Content {
     )
   }
 
-  /** What only shows when all changes are made. `isLasting`: an administrator must have a token that does not expire. */
+  /**
+   * Drops invalid tokens, then checks the rules that apply to the final result of all changes. With `isPermanent`, an
+   * administrator must keep a token that never expires.
+   */
   refusal(isLasting: boolean): RefusalReason | undefined {
     const { mode, roles, accounts, tokens } = this
     const hasEnded = ({ account, expiresAtMs }: TokenRecord): boolean =>
@@ -199,7 +203,7 @@ class Draft implements Content {
   }
 
   #changeToken(id: string, token: NewToken | null): RefusalReason | undefined {
-    // Success would tell somebody who has mistyped the id that a token has ended.
+    // Reject an unknown id. Otherwise an operator who mistyped it would believe that the token was revoked.
     if (token === null) return this.tokens.delete(id) ? undefined : 'account-missing'
     if (!this.accounts.has(token.account)) return 'account-missing'
     const { ttlMs, ...facts } = token
@@ -220,7 +224,7 @@ function set<T>(map: Map<string, T>, name: string, value: T | null): void {
   else map.set(name, value)
 }
 
-/** New roles, accounts and tokens only add rights. */
+/** Whether the change may revoke a permission. New roles, accounts and tokens only add permissions. */
 function takesAway(change: AuthChange, { roles, accounts, tokens }: Content): boolean {
   if (change.kind === 'role') return roles.has(change.name)
   if (change.kind === 'account') return accounts.has(change.name)

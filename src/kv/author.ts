@@ -1,5 +1,6 @@
-// For whom a command is executed. While accounts are in use, each group says since when its permissions hold, and apply refuses what was
-// checked before rights were taken away. Leases, locks and elections belong to the account that made them.
+// Tracks the account that a command runs as, and checks lease ownership. While auth is on, each group carries an
+// authorization stamp, and apply rejects commands that were authorized before the latest revocation. Leases, locks and
+// elections belong to the account that created them.
 import type { CommandGroup } from '../api/log-entries.ts'
 import { RIGHTS_VERSION } from '../api/cluster-version.ts'
 import { rangeOfKey } from '../api/ranges.ts'
@@ -9,7 +10,7 @@ import type { AuthState } from './types.ts'
 
 export class Author {
   readonly #auth: AuthState
-  /** '' for clients without an account, and for the leader itself. */
+  /** Empty for anonymous clients and for commands that the leader issued itself. */
   account = ''
   #mayUseAll = true
   readonly #clusterVersion: number
@@ -19,12 +20,15 @@ export class Author {
     this.#clusterVersion = clusterVersion
   }
 
-  /** Call before each command, with its position in its group. False: the permission must be checked again, by the node that did it. */
+  /**
+   * Call before each command, with its position in the group. Returns false if the stamp is outdated. The submitting
+   * node must then authorize the command again.
+   */
   begin({ tag, vouch }: CommandGroup, position: number): boolean {
     const { mode, revision } = this.#auth
     this.account = ''
     this.#mayUseAll = true
-    // The leader's own commands have the number 0.
+    // Group number 0 marks commands that the leader issued itself.
     if (mode === 'off' || tag.number === 0) return true
     if (vouch === undefined || vouch.authRevision < revision) return false
     this.account = accountOf(vouch, position)
@@ -32,18 +36,18 @@ export class Author {
     return true
   }
 
-  /** Attaching keys of one's own harms nobody. */
+  /** Whether the account may attach keys to the lease. Attaching to an unowned lease is harmless, so it is allowed. */
   mayJoin({ account }: Lease): boolean {
     return this.#mayUseAll || account === '' || account === this.account
   }
 
-  /** A lease that belongs to nobody can be used with the rights to everything that ends with it. */
+  /** An unowned lease may be used by any account that has permission on all of its keys and on its lock. */
   mayUse(lease: Lease): boolean {
     if (this.#mayUseAll || lease.account !== '') return this.#mayUseAll || lease.account === this.account
     return this.#coversEnd(lease)
   }
 
-  /** An end deletes the keys: an account that may use the lease can have lost the right to write them since. */
+  /** Revoking a lease deletes its keys, and even the lease's owner may have lost write permission on them. */
   mayEnd(end: Pick<Lease, 'keys' | 'place'>): boolean {
     return this.#mayUseAll || this.#clusterVersion < RIGHTS_VERSION || this.#coversEnd(end)
   }

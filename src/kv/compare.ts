@@ -1,5 +1,5 @@
-// Evaluates the compares of transactions. A compare holds if it holds for every key of its range. A range without keys counts as one missing key:
-// its numbers are 0, and no compare of its value holds.
+// Evaluates the comparisons of a transaction. A comparison holds if it holds for every key in its range. An empty range
+// counts as one missing key, whose version and revisions are 0 and for which every value comparison fails.
 import type { Compare, CompareOperator } from '../api/commands.ts'
 import { unreachable } from '../lib/assert.ts'
 import type { KeyString } from '../lib/bytes.ts'
@@ -8,7 +8,7 @@ import { KEYS_PER_SLICE } from './slices.ts'
 import type { Steps } from './slices.ts'
 import type { KeyPointer, RangeRead } from './types.ts'
 
-/** `read`: the fetched range. Undefined for a single key. */
+/** `read` is the prefetched range, or undefined for a single key. */
 export function* compareHolds(compare: Compare, commands: KeyCommands, read: RangeRead | undefined): Steps<boolean> {
   const keys = commands.keysIn(compare.range, read)
   if (keys.length === 0) return holdsForMissing(compare)
@@ -63,7 +63,7 @@ function numberOf(current: KeyPointer, target: 'version' | 'createRevision' | 'm
   }
 }
 
-/** Lease ids have 16 digits, so they order like numbers. '' stands for no lease and comes first. */
+/** Lease ids have a fixed length, so they sort like numbers. The empty string (no lease) sorts first. */
 function order<T extends number | string>(a: T, b: T): number {
   if (a === b) return 0
   return a < b ? -1 : 1

@@ -1,4 +1,4 @@
-// Executes the commands on leases, locks, elections and sessions, and their expiry.
+// Executes lease, lock, election and session commands, and expiry.
 import type {
   BeginLifeCommand,
   ExpireCommand,
@@ -49,7 +49,8 @@ export class CoordinationCommands {
     return this.#lastToken
   }
 
-  // --------------------------------------------------------------------------------------------------------------- leases
+  // ---------------------------------------------------------------------------------------------------------------
+  // leases
 
   grant({ lease, ttlMs }: LeaseGrantCommand): CommandResult {
     const { leaseTable } = this.#tables
@@ -69,7 +70,7 @@ export class CoordinationCommands {
     const { ttlMs } = lease
     const { account } = this.#author
     if (lease.account === '' && account !== '') leaseTable.claim(lease, account)
-    // The lease of a waiting place lasts longer than its time to live, and must not be shortened.
+    // The lease of a lock waiter also covers its wait time, so a keep-alive must not shorten it.
     leaseTable.setExpiry(lease, Math.max(lease.expiresAtMs, this.#nowMs + ttlMs))
     return { kind: 'lease', revision: this.#revision, lease: id, ttlMs }
   }
@@ -82,7 +83,8 @@ export class CoordinationCommands {
     return { kind: 'lease-revoked', revision: this.#revision, count }
   }
 
-  // ---------------------------------------------------------------------------------------------------------------- locks
+  // ----------------------------------------------------------------------------------------------------------------
+  // locks
 
   lock(command: LockCommand): CommandResult {
     const { locks, leaseTable } = this.#tables
@@ -95,7 +97,7 @@ export class CoordinationCommands {
     const expiresAtMs = this.#nowMs + ttlMs + (length > 0 ? waitMs : 0)
     const lease = leaseTable.create(id, { ttlMs, expiresAtMs, isPrivate: false, account: this.#author.account }, kind)
     const token = ++this.#lastToken
-    // Copied: the command's value is a view of the entry, which would stay in memory.
+    // Copy the value. It is a view of the log entry and would keep the whole entry in memory.
     locks.join({ token, kind, name, lease, owner, value: Buffer.from(value) })
     return { kind: 'lock', revision: this.#revision, token, lease: id, isHeld: length === 0 }
   }
@@ -104,7 +106,7 @@ export class CoordinationCommands {
     const { locks } = this.#tables
     const place = locks.find(kind, name, token)
     if (place === undefined) return this.#commands.refused('token-not-found')
-    // Not asked for the right to lock: a place is also released because that was lost.
+    // The lock permission is not required here, because losing it is one of the reasons for releasing a queue entry.
     const { keys } = place.lease
     if (!this.#author.mayUse(place.lease) || !this.#author.mayEnd({ keys, place: undefined }))
       return this.#commands.refused('foreign-lease')
@@ -124,9 +126,10 @@ export class CoordinationCommands {
     return { kind: 'proclaimed', revision: this.#revision }
   }
 
-  // ------------------------------------------------------------------------------------------------------------- sessions
+  // -------------------------------------------------------------------------------------------------------------
+  // sessions
 
-  /** Opening an open session succeeds: it repeats an opening whose answer was lost. */
+  /** Opening an existing session succeeds, because the request may be a retry after a lost response. */
   openSession({ session: id, ttlMs }: SessionOpenCommand): CommandResult {
     const { sessions } = this.#tables
     const known = sessions.get(id)
@@ -153,9 +156,10 @@ export class CoordinationCommands {
     return { kind: 'session-closed', revision: this.#revision }
   }
 
-  // ------------------------------------------------------------------------------------------------------------- new life
+  // ------------------------------------------------------------------------------------------------------------
+  // restore
 
-  /** Locks end like released ones: their leases end, and the keys of those. */
+  /** Releases every lock as `unlock` would: its lease is removed along with any attached keys. */
   *beginLife({ revision, token }: BeginLifeCommand): Steps<CommandResult> {
     const { leaseTable, sessions, idempotency } = this.#tables
     for (const lease of leaseTable.page('', Infinity)) {
@@ -169,13 +173,16 @@ export class CoordinationCommands {
     return { kind: 'compacted', revision: this.#revision }
   }
 
-  // --------------------------------------------------------------------------------------------------------------- expiry
+  // ---------------------------------------------------------------------------------------------------------------
+  // expiry
 
-  /** Ends the named leases and sessions that are still due. They may have been kept alive since the leader proposed the command. */
+  /**
+   * Removes the listed leases and sessions if they are still expired. They may have been renewed since the proposal.
+   */
   *expire({ leases, sessions }: ExpireCommand): Steps<CommandResult> {
     let count = 0
     for (const lease of this.#dueLeases(leases)) {
-      // Ending an earlier lease may have promoted this one to the holder of a lock, which restarts its time to live.
+      // Removing an earlier lease may have made this one the holder of a lock, which restarts its TTL.
       if (lease.expiresAtMs > this.#nowMs) continue
       yield* this.#end(lease)
       count += 1
@@ -189,7 +196,7 @@ export class CoordinationCommands {
     return { kind: 'expired', revision: this.#revision, count }
   }
 
-  /** The leases that are due, up to the number of keys that one command may delete. The next `expire` names the others again. */
+  /** The expired leases, up to the number of keys that one command may delete. The next `expire` covers the rest. */
   #dueLeases(ids: readonly LeaseId[]): Lease[] {
     const due: Lease[] = []
     let keys = 0
@@ -212,8 +219,8 @@ export class CoordinationCommands {
   }
 
   /**
-   * Deletes the keys of the lease in one revision, then the lease. In byte order, because the order of a Set differs on a node that was
-   * restarted. The lease keeps all its keys until the last one is deleted.
+   * Deletes the lease's keys in one revision, then removes the lease. Keys are deleted in byte order, because the
+   * iteration order of a Set differs after a restart. The lease keeps all of its keys until the last one is deleted.
    */
   *#end(lease: Lease): Steps<number> {
     const { keys } = this.#commands

@@ -1,5 +1,5 @@
-// CoordinationTables: leases, locks, sessions and idempotency keys. Built from the rows of an opened state, changed by commands, and read by the
-// node between entries.
+// Holds the in-memory tables of leases, locks, sessions, idempotency keys and accounts. They are loaded from stored
+// rows, modified by commands, and read by the node between entries.
 import type { ExpireCommand, LeaseId, LockKind, SessionId } from '../api/commands.ts'
 import { assert, present } from '../lib/assert.ts'
 import type { KeyString } from '../lib/bytes.ts'
@@ -55,7 +55,8 @@ export class CoordinationTables implements CoordinationState {
     for (const place of loaded.place.sort((a, b) => a.parsed.token - b.parsed.token)) this.#loadPlace(place)
   }
 
-  // ------------------------------------------------------------------------------------------------------ for the node
+  // ----------------------------------------------------------------------------------------------- queries for the
+  // node
 
   lease(id: LeaseId): LeaseState | undefined {
     const lease = this.leaseTable.get(id)
@@ -113,21 +114,22 @@ export class CoordinationTables implements CoordinationState {
     return leases.length + sessions.length === 0 ? undefined : { op: 'expire', leases, sessions }
   }
 
-  // -------------------------------------------------------------------------------------------------------- for commands
+  // ----------------------------------------------------------------------------------------------- updates for
+  // commands
 
-  /** Size of all results that are remembered for repeats. */
+  /** Total size of the results that are stored for retries. */
   get resultBytes(): number {
     return this.sessions.resultBytes + this.idempotency.resultBytes
   }
 
-  /** Removes a lease without keys, and its place in a queue. */
+  /** Removes a lease that has no keys, along with its lock queue entry. */
   removeLease(lease: Lease, nowMs: number): void {
     const { place } = lease
     if (!lease.isGone) this.leaseTable.remove(lease)
     if (place !== undefined) this.leave(place, nowMs)
   }
 
-  /** Removes a place from its queue. If the lock has a new holder by that, the holder's time to live restarts. */
+  /** Removes a queue entry. If the lock passes to a waiter, the new holder's TTL restarts. */
   leave(place: Place, nowMs: number): void {
     const promoted = this.locks.leave(place)
     if (promoted !== undefined) this.leaseTable.setExpiry(promoted.lease, nowMs + promoted.lease.ttlMs)

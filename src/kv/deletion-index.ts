@@ -1,6 +1,7 @@
-// Accounts for deletions by key prefix, from cluster version 6. A retained deletion outlives compaction together with
-// the versions of its key (past.ts). The index bounds their total weight, and records where deletions were not
-// retained, so that a busy queue limits reverts of its own prefix only. It is part of the replicated metadata.
+// Accounts for deletions by key prefix, from cluster version 6. A retained deletion survives compaction together with
+// the retained versions of its key (retained-versions.ts). This index bounds their total weight, and records which
+// prefixes had deletions that were not retained. As a result, a busy queue limits reverts only within its own prefix.
+// The index is part of the replicated metadata.
 import type { KeyRange } from '../api/commands.ts'
 import { afterPrefix } from '../api/ranges.ts'
 import type { KeyString } from '../lib/bytes.ts'
@@ -10,12 +11,12 @@ import type { DeletionGroup, KvMeta, Revision } from './types.ts'
 
 const PREFIX_BYTES_MAX = 96
 const GROUPS_MAX = 384
-/** Merging stops at this number. It exceeds 256, so merging never has to use the empty prefix. */
+/** Merging stops at this number of groups. It exceeds 256, so merging never needs the empty prefix. */
 const GROUPS_AFTER_MERGE = 288
 const WEIGHT_MAX = KV_LIMITS.deletionsBytesMax / UNIT_BYTES
 const BRIEF_WEIGHT_MAX = KV_LIMITS.pastBriefBytesMax / UNIT_BYTES
 
-/** The prefix of a group that contains only this key. The terminator keeps `shop` apart from `shop/a`. */
+/** The prefix of a group that contains only this key. The terminator separates `shop` from `shop/a`. */
 const nameOf = (key: KeyString): KeyString => `${key}\0`.slice(0, PREFIX_BYTES_MAX)
 
 export class DeletionIndex {
@@ -38,18 +39,20 @@ export class DeletionIndex {
     return own + weight <= (isBrief ? BRIEF_WEIGHT_MAX : WEIGHT_MAX) - this.#weight
   }
 
-  /** A deletion was retained or, with a negative weight, its key was created again. */
+  /** Records a retained deletion or, with a negative weight, that its key was recreated. */
   addWeight(key: KeyString, weight: number): void {
     this.#weight += weight
     this.#add({ prefix: nameOf(key), weight, firstLost: 0, lastLost: 0 })
   }
 
-  /** Deletions of the key between these revisions are not retained: compaction removes every trace of them. */
+  /**
+   * Records that the key's deletions in this revision range are not retained: compaction removes every trace of them.
+   */
   noteLost(key: KeyString, firstLost: Revision, lastLost: Revision): void {
     this.#add({ prefix: nameOf(key), weight: 0, firstLost, lastLost })
   }
 
-  /** An explicit compaction has discarded everything before `revision`, and may have reset the weights. */
+  /** Called when an explicit compaction has discarded everything before `revision`. */
   forget(revision: Revision, resetsWeights: boolean): void {
     if (resetsWeights) this.#weight = 0
     this.#groups = this.#groups
@@ -65,7 +68,7 @@ export class DeletionIndex {
     if (this.#groups.length > GROUPS_MAX) this.#merge()
   }
 
-  /** Inserts a group, which absorbs those that start with its prefix. */
+  /** Inserts a group and absorbs all groups that start with its prefix. */
   #insert(group: DeletionGroup): void {
     const { prefix } = group
     const from = this.#countBefore(prefix)
@@ -74,7 +77,7 @@ export class DeletionIndex {
     this.#groups.splice(from, to - from, merged(prefix, [group, ...this.#groups.slice(from, to)]))
   }
 
-  /** Merges the largest sets of siblings first: they are generated names, such as the ids of jobs. */
+  /** Merges the largest sets of siblings first, because those tend to be generated names such as job ids. */
   #merge(): void {
     const siblings = new Map<KeyString, number>()
     for (let at = 1; at < this.#groups.length; at++) {
@@ -121,7 +124,7 @@ function commonPrefix(a: KeyString, b: KeyString): KeyString {
   return a.slice(0, length)
 }
 
-/** The revision after which every deletion in the range is known, except those by the end of a lease. */
+/** The revision after which every deletion in the range is known, apart from those caused by lease removal. */
 export function deletionsKnownFrom({ past, compactRevision }: KvMeta, range: KeyRange): Revision {
   let from = past.deletionsFrom
   for (const { prefix, firstLost, lastLost } of past.deletions ?? []) {

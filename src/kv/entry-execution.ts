@@ -1,5 +1,6 @@
-// Executes the commands of one entry in order, in steps. Between the steps the state store fetches what the next commands read, and the node does
-// other work. Entries with puts and deletes of single keys, the most frequent ones, take one step and do not touch the tables.
+// Executes the commands of one entry in order, in steps. Between steps, the state store prefetches what the next
+// commands will read, and the node can do other work. The common case, an entry of single-key puts and deletes, takes
+// one step.
 import type { Command, CompactCommand, Fence, KeyRange, Once } from '../api/commands.ts'
 import type { CommandResult } from '../api/command-results.ts'
 import type { EntryBatch } from '../api/log-entries.ts'
@@ -31,7 +32,7 @@ import { executeTxn } from './txn.ts'
 import { TxnPlan } from './txn-plan.ts'
 import type { Applied, Execution, KvMeta, KvState, ReadSet, Wanted } from './types.ts'
 
-/** Commands that name their keys or read none. Their reads are fetched together, in one step. */
+/** Commands whose keys are known in advance. Consecutive ones share a step and a single prefetch. */
 type SharedCommand = Exclude<Command, LoneCommand>
 
 export class EntryExecution implements Execution {
@@ -55,9 +56,9 @@ export class EntryExecution implements Execution {
   #clusterVersion: number
   /** Index of the next command in `#flat`. */
   #at = 0
-  /** Index behind the last command of this step. */
+  /** Index after the last command of the current step. */
   #stepEnd = 0
-  /** The running execution of the command at `#at`, if that is a lone command. */
+  /** The suspended generator of the command at `#at`, if that command is exclusive. */
   #steps: Steps<CommandResult> | undefined
   #isStepOpen = false
   #isFinished = false
@@ -114,7 +115,7 @@ export class EntryExecution implements Execution {
   execute(): void {
     assert(this.#isStepOpen, 'execute() was called without next()')
     this.#isStepOpen = false
-    // A lone command is executed by `next`, which resumes its generator.
+    // An exclusive command is executed by `next`, which resumes its generator.
     if (this.#steps !== undefined) return
     while (this.#at < this.#stepEnd) {
       const command = this.#flat[this.#at]!
@@ -141,9 +142,10 @@ export class EntryExecution implements Execution {
     return { results: this.#results, changes: this.#keys.changes, lockChanges, meta }
   }
 
-  // -------------------------------------------------------------------------------------------------------------- reading
+  // --------------------------------------------------------------------------------------------------------------
+  // reading
 
-  /** What the command needs before it can go on. Undefined if the command has been executed. */
+  /** Returns the prefetch or pause that the command needs next, or undefined once it has been executed. */
   #wantedBy(command: Command): Wanted | undefined {
     if (!isLone(command)) return this.#readsTogether()
     this.#steps ??= this.#executeLone(command)
@@ -155,7 +157,10 @@ export class EntryExecution implements Execution {
     return undefined
   }
 
-  /** After the last command: writes the rows of attachments in slices. A deleted range may have detached tens of thousands of keys. */
+  /**
+   * After the last command, writes the lease attachment rows in slices. A range deletion may have detached tens of
+   * thousands of keys.
+   */
   #rowsLeft(): Wanted | undefined {
     const { leaseTable } = this.#tables
     if (leaseTable.dirtyCount <= KEYS_PER_SLICE) return undefined
@@ -175,14 +180,18 @@ export class EntryExecution implements Execution {
     return reads.readSet()
   }
 
-  // ------------------------------------------------------------------------------------------------------------ executing
+  // ------------------------------------------------------------------------------------------------------------
+  // executing
 
   #answer(result: CommandResult): void {
     this.#results[this.#group]!.push(result)
     this.#at += 1
   }
 
-  /** Notes for whom the next command is. The refusal if its permission was checked too early; then a repeat must not be answered either. */
+  /**
+   * Sets the account and change metadata for the next command. Returns a rejection if its authorization stamp is
+   * outdated. This runs before deduplication, so that a revoked client cannot obtain a stored result either.
+   */
   #unchecked(): CommandResult | undefined {
     while (this.#at >= this.#groupEnds[this.#group]!) this.#group += 1
     const group = this.#groups[this.#group]!
@@ -192,7 +201,7 @@ export class EntryExecution implements Execution {
     return undefined
   }
 
-  /** Neighbouring commands of one author share the object. */
+  /** Consecutive commands with equal metadata share one object. */
   #originOf(command: Command, atMs: number): Origin {
     const { account } = this.#author
     const remark = 'remark' in command ? command.remark : undefined
@@ -223,7 +232,7 @@ export class EntryExecution implements Execution {
     return once === undefined ? result : this.#remembered(once, result)
   }
 
-  /** The result for a repeated command, or the refusal if the store can no longer tell whether it is one. */
+  /** Returns the stored result for a retry, or a rejection if the store cannot deduplicate the command. */
   #early(once: Once, command: Command): CommandResult | undefined {
     const early = this.#once.answer(once, command)
     if (early?.kind !== 'replayed') return early && this.#commands.refused(early.reason)
@@ -235,16 +244,19 @@ export class EntryExecution implements Execution {
     return result
   }
 
-  /** What depends on the state as a whole, before the command looks at its keys. */
+  /** Checks the cluster version and the fence, before the command accesses its keys. */
   #refusalOf(command: Command): CommandResult | undefined {
-    // Leaders propose nothing of the kind; this is for a leader that was wrong about the version.
+    // A leader should never propose such a command. This guards against one that was wrong about the version.
     if (this.#clusterVersion < CLUSTER_VERSION_MAX && versionNeededBy(command) > this.#clusterVersion)
       return this.#commands.refused('upgrade-pending')
     const isFenced = 'fence' in command && command.fence !== undefined && !this.#isHeld(command.fence)
     return isFenced ? this.#commands.refused('fenced') : undefined
   }
 
-  /** Refuses a command without effect if its result is too large to remember. Only results with values can be. */
+  /**
+   * Rejects a command, without effect, if its result is too large to store. Only results with entries can be that
+   * large.
+   */
   #guarded(command: SharedCommand): CommandResult {
     const refused = this.#refusalOf(command)
     if (refused !== undefined) return refused
@@ -254,13 +266,13 @@ export class EntryExecution implements Execution {
     return this.#takenBack(result, KV_LIMITS.resultBytesMax) ?? atOnce(this.#commit(result))
   }
 
-  /** From here on, changes are gathered until `#commit` or `#takenBack`. */
+  /** Buffers changes until `#commit` or `#rollBackIfRejected`. */
   #begin(): void {
     this.#keys.begin()
     this.#tables.undo.begin()
   }
 
-  /** Rolls the gathered changes back if the command is refused or its result exceeds `bytesMax`. Returns the refusal then. */
+  /** If the command was rejected or its result exceeds `bytesMax`, rolls back its changes and returns the rejection. */
   #takenBack(result: CommandResult, bytesMax: number): CommandResult | undefined {
     const isTooLarge = bytesMax < Infinity && isResultLongerThan(result, bytesMax)
     if (!isTooLarge && result.kind !== 'refused') return undefined
@@ -305,7 +317,7 @@ export class EntryExecution implements Execution {
     }
   }
 
-  /** Needs no rollback: a refusal comes before the first deletion. */
+  /** Needs no rollback, because a rejection always precedes the first deletion. */
   *#deleteRange(range: KeyRange): Steps<CommandResult> {
     const read = rangeToDelete(range)
     yield { pointers: read === undefined ? [range.from] : [], records: [], ranges: read === undefined ? [] : [read] }
@@ -359,7 +371,10 @@ export class EntryExecution implements Execution {
     return { kind: 'compacted', revision: keys.compactRevision }
   }
 
-  /** It never falls. A member that does not support it must not guess what the next entries mean. */
+  /**
+   * The version never decreases. A member that does not support it must stop, because it cannot interpret later
+   * entries.
+   */
   #raiseVersion(version: number): CommandResult {
     if (version > CLUSTER_VERSION_MAX)
       throw new Error(

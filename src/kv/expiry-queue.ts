@@ -1,12 +1,12 @@
-// A priority queue of leases or sessions by expiry: a binary heap with one place for each item. A keep-alive does not touch the heap; the place is
-// corrected when it reaches the top. Places of removed items are swept out together once they are the majority. The shape of the heap may
-// differ between nodes: it does not influence results.
+// A binary min-heap of leases or sessions, ordered by expiry. A keep-alive does not touch the heap: the outdated heap
+// node is corrected lazily when it reaches the top. Nodes of removed items are swept out in bulk. The shape of the heap
+// may differ between replicas, because it does not affect results.
 
 export interface Expiring {
   readonly id: string
   expiresAtMs: number
   isGone: boolean
-  /** The time of its place in the heap: at or before `expiresAtMs`. Undefined without a place. */
+  /** The time of the item's heap node, which is never after `expiresAtMs`. Undefined if it has no node. */
   queuedAtMs: number | undefined
 }
 
@@ -15,15 +15,18 @@ interface Place<T> {
   readonly item: T
 }
 
-/** Minimum size of the heap for a sweep. */
+/** The heap is not swept below this size. */
 const SWEPT_FROM = 1_024
 
 export class ExpiryQueue<T extends Expiring> {
   #heap: Place<T>[] = []
-  /** Size of the heap at the next sweep: twice that after the last one, so that sweeps cost constant time for each place. */
+  /**
+   * The heap size that triggers the next sweep. It is twice the size after the last one, so the amortized cost per node
+   * is constant.
+   */
   #sweepAt = SWEPT_FROM
 
-  /** Number of places, including those of removed items. */
+  /** The number of heap nodes, including those of removed items. */
   get size(): number {
     return this.#heap.length
   }
@@ -49,7 +52,10 @@ export class ExpiryQueue<T extends Expiring> {
     return undefined
   }
 
-  /** Calls `take` for each item due at `nowMs`, ordered by expiry and id, until it returns false. The items stay in the queue. */
+  /**
+   * Calls `take` for each item due at `nowMs`, ordered by expiry and id, until it returns false. The items stay in the
+   * queue.
+   */
   due(nowMs: number, take: (item: T) => boolean): void {
     const taken: Place<T>[] = []
     for (let nextMs = this.nextMs; nextMs !== undefined && nextMs <= nowMs; nextMs = this.nextMs) {
@@ -60,7 +66,9 @@ export class ExpiryQueue<T extends Expiring> {
     for (const place of taken) this.#push(place)
   }
 
-  /** Removes the places of removed items. Otherwise a lease of years that is revoked at once would keep its place for years. */
+  /**
+   * Drops the nodes of removed items. Otherwise a revoked lease with a TTL of years would occupy the heap for years.
+   */
   #sweep(): void {
     const places = this.#heap
     this.#heap = []

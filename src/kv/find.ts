@@ -1,4 +1,4 @@
-// The order and the filters of `find`, which reads a range inside a transaction.
+// Implements `find`, a sorted and filtered range read inside a transaction.
 import type { FindOperation } from '../api/commands.ts'
 import type { KeyEntry, RangeResult } from '../api/command-results.ts'
 import { EMPTY_BYTES } from '../lib/bytes.ts'
@@ -15,7 +15,7 @@ interface Found {
   readonly current: KeyPointer
 }
 
-/** The keys that pass the filters, in the order of the answer. `keys`: existing ones, ascending. Ties stay in the order of their keys. */
+/** Filters and sorts `keys`, which must be existing keys in ascending order. Ties stay in key order. */
 export function* keysInOrder(find: FindOperation, keys: readonly KeyString[], writer: KeyWriter): Steps<Found[]> {
   const found: Found[] = []
   for (const [nth, key] of keys.entries()) {
@@ -48,7 +48,7 @@ function passes(find: FindOperation, { createRevision, at }: KeyPointer): boolea
 const isWithin = (revision: number, from: number, to: number): boolean =>
   revision >= from && (to === 0 || revision <= to)
 
-/** `keys`: the existing ones of the range, ascending. The answer counts all of them. */
+/** `keys` are the existing keys of the range, in ascending order. The count in the result includes all of them. */
 export function* executeFind(
   find: FindOperation,
   keys: readonly KeyString[],

@@ -1,5 +1,6 @@
-// The table of idempotency keys, which make plain HTTP requests repeatable, as sessions do for the client. All keys live equally long, so the
-// oldest expires first. New keys remove expired ones; an expired key that is still in the table counts as absent.
+// Stores idempotency keys, which make plain HTTP requests safe to retry, as sessions do for the TypeScript client. All
+// keys have the same TTL, so the oldest expires first. Expired keys are evicted when new ones are added, and count as
+// absent until then.
 import { assert } from '../lib/assert.ts'
 import { rowShare } from './digest.ts'
 import type { ResultFilter } from './result-page.ts'
@@ -8,11 +9,14 @@ import type { IdempotencyFields, RowWriter } from './rows.ts'
 import { KEYS_PER_SLICE } from './slices.ts'
 import type { Steps } from './slices.ts'
 
-/** Expired keys removed for each new key. More than one, so that they do not accumulate; few, so that no entry takes long. */
+/**
+ * Expired keys to evict for each new key. More than one, so that they cannot accumulate, but few enough to keep apply
+ * fast.
+ */
 const DROPPED_AT_ONCE = 4
 
 export class IdempotencyTable {
-  /** Oldest first: ordered by the entry of their first use, then by `ordinal`. */
+  /** Oldest first, ordered by the log index of first use and then by `ordinal`. */
   readonly #keys = new Map<string, IdempotencyFields>()
   #resultBytes = 0
 
@@ -29,7 +33,7 @@ export class IdempotencyTable {
     return found === undefined || found.expiresAtMs <= nowMs ? undefined : found
   }
 
-  /** Must be called before a key is remembered. Removes this key if it has expired, and a few other expired ones. */
+  /** Call before storing a key. Evicts that key if it has expired, and a few other expired keys. */
   dropExpired(key: string, nowMs: number, writer: RowWriter): void {
     const same = this.#keys.get(key)
     if (same !== undefined && same.expiresAtMs <= nowMs) this.#drop(key, same, writer)
@@ -47,7 +51,7 @@ export class IdempotencyTable {
     writer.write(rowOf(idempotencyRow(key)), encodeIdempotency(fields))
   }
 
-  /** Replaces stored results, also expired ones, in slices. The keys keep their order. */
+  /** Replaces stored results in slices, including those of expired keys. The order of the keys is preserved. */
   *replaceResults(filter: ResultFilter, writer: RowWriter): Steps<void> {
     let searched = 0
     for (const [key, fields] of this.#keys) {
@@ -62,7 +66,7 @@ export class IdempotencyTable {
     }
   }
 
-  /** Forgets all keys, in slices. */
+  /** Removes all keys, in slices. */
   *clear(writer: RowWriter): Steps<void> {
     let left = KEYS_PER_SLICE
     for (const [key, fields] of this.#keys) {
@@ -74,7 +78,7 @@ export class IdempotencyTable {
     }
   }
 
-  /** Loads the rows of an opened state, in any order. Called once. */
+  /** Loads the stored rows, which may be in any order. Called once, when the state is opened. */
   load(rows: readonly (readonly [key: string, fields: IdempotencyFields])[]): void {
     const inOrder = [...rows].sort(([, a], [, b]) => a.index - b.index || a.ordinal - b.ordinal)
     for (const [key, fields] of inOrder) {

@@ -1,4 +1,4 @@
-// The public surface of this folder, for the node and the state store.
+// The exports that the node and the state store use.
 export { DIGEST_VERSION, recordShare, rowShare } from './digest.ts'
 export { KV_LIMITS } from './limits.ts'
 export { keysWrittenBy } from './plan.ts'

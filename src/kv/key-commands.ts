@@ -1,5 +1,5 @@
-// Executes put, delete, add and delete-range, alone or inside a transaction: checks the condition, makes the change, updates the key's lease. A
-// refused command changes nothing.
+// Executes key commands, on their own or inside a transaction. Each one checks its condition, writes the change and
+// updates the key's lease. A rejected command changes nothing.
 import type {
   AddCommand,
   AppendCommand,
@@ -31,14 +31,14 @@ import type { KeyPointer, RangeRead } from './types.ts'
 export type Refused = CommandResult & { kind: 'refused' }
 export type PreconditionFailed = CommandResult & { kind: 'precondition-failed' }
 
-/** The entry that is being applied, its cluster time, and the cluster version before it. */
+/** The index and cluster time of the entry being applied, and the cluster version before that entry. */
 export interface Moment {
   readonly index: number
   readonly clusterTimeMs: number
   readonly clusterVersion: number
 }
 
-/** A decimal int64 as `add` writes it: without a plus sign and leading zeros. */
+/** A decimal int64 in the form that `add` writes, without a plus sign or leading zeros. */
 const DECIMAL = /^(?:0|-?[1-9][0-9]{0,18})$/
 const DECIMAL_BYTES_MAX = 20
 
@@ -102,7 +102,7 @@ export class KeyCommands {
     return { kind: 'deleted', revision: this.keys.revision, count: current === undefined ? 0 : 1, previous }
   }
 
-  /** `read`: the fetched range. Undefined for a single key. A refusal comes before the first deletion. */
+  /** `read` is the prefetched range, or undefined for a single key. A rejection always precedes the first deletion. */
   *deleteRange(range: KeyRange, read: RangeRead | undefined): Steps<DeletedResult | Refused> {
     const found = this.keysIn(range, read)
     if (found.length > KV_LIMITS.commandKeysMax) return this.refused('range-too-large')
@@ -160,7 +160,7 @@ export class KeyCommands {
     return { kind: 'refused', revision: this.keys.revision, reason }
   }
 
-  /** The existing keys of a range. `read`: the fetched range; undefined for a single key. */
+  /** The existing keys in a range. `read` is the prefetched range, or undefined for a single key. */
   keysIn(range: KeyRange, read: RangeRead | undefined): readonly KeyString[] {
     if (read !== undefined) return this.keys.keysOf(read)
     const key = singleKeyOf(range)
@@ -184,7 +184,9 @@ export class KeyCommands {
     this.#attach(key, '')
   }
 
-  /** Deletes a key without detaching it from its lease. `lease`: the one that is ending, if that is why. */
+  /**
+   * Deletes a key without detaching it from its lease. `lease` is set if the removal of that lease causes the deletion.
+   */
   writeTombstone(key: KeyString, current: KeyPointer, lease: LeaseId = ''): void {
     this.keys.change(current, { key, value: undefined, contentType: '' }, this.keys.keepsPasts ? lease : '')
   }
@@ -216,7 +218,7 @@ export class KeyCommands {
     return this.#leases.hasRoom(found, key, clusterVersion) ? undefined : 'lease-full'
   }
 
-  /** The lease that the command names, or a new private one for `ttlMs`. */
+  /** Returns the lease that the command names, or creates a private lease for `ttlMs`. */
   #leaseFor({ lease, ttlMs }: PutCommand): LeaseId {
     if (ttlMs === undefined) return lease ?? ''
     const { index, clusterTimeMs } = this.#moment
@@ -228,7 +230,10 @@ export class KeyCommands {
   }
 }
 
-/** The id of a private lease, a positive int64: derived from the entry, so it is the same on all nodes. Collisions are very rare. */
+/**
+ * Derives the id of a private lease from the log position, so that all nodes agree on it. The id is a positive int64.
+ * Collisions are very rare, and the caller handles them.
+ */
 export function privateLeaseId(index: number, ordinal: number): LeaseId {
   const { hi, lo } = new Hasher64().number(index).number(ordinal).finish()
   return hashToHex({ hi: hi & 0x7fffffff, lo: lo | 1 })

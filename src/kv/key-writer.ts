@@ -1,5 +1,6 @@
-// Reads and writes keys while an entry is applied. Changes go directly to the state, or are gathered: those of a transaction stay in memory, where
-// its later operations see them, until `commit` writes all of them in one revision or `rollback` drops them.
+// Reads and writes keys while an entry is applied. Changes either go directly to the state or are buffered. A
+// transaction buffers its changes, where its later operations can see them, until `commit` writes them all in one
+// revision or `rollback` discards them.
 import type { KeyEntry } from '../api/command-results.ts'
 import type { Origin } from '../api/origin.ts'
 import { isInRange } from '../api/ranges.ts'
@@ -18,7 +19,7 @@ import { KEYS_PER_SLICE } from './slices.ts'
 import type { Steps } from './slices.ts'
 import type { Change, KeyPointer, KeyRecord, KvMeta, KvState, RangeRead, Revision } from './types.ts'
 
-/** The fields of a change that its command determines. */
+/** The fields of a change that come from its command. */
 export interface Content {
   readonly key: KeyString
   /** Undefined for a deletion. */
@@ -26,7 +27,7 @@ export interface Content {
   readonly contentType: string
 }
 
-/** A gathered change. */
+/** A buffered change. */
 interface Pending {
   readonly change: Change
   readonly share: Hash64
@@ -35,18 +36,18 @@ interface Pending {
 
 interface Gathered {
   readonly pending: Pending[]
-  /** The latest gathered change of each key. */
+  /** The latest buffered change of each key. */
   readonly latest: Map<KeyString, Change>
-  /** Keys with a gathered put, even if they have been deleted again. */
+  /** Keys with a buffered put, even if they were deleted afterwards. */
   readonly put: Set<KeyString>
-  /** Of the gathered deletions that are retained. */
+  /** Total weight of the buffered deletions that will be retained. */
   deletionsWeight: number
 }
 
 export class KeyWriter {
-  /** All changes made, in order. */
+  /** All changes written so far, in order. */
   readonly changes: Change[] = []
-  /** Time, author and reason of the changes that follow. */
+  /** The metadata to record with subsequent changes. */
   origin: Origin | undefined
   readonly #state: KvState
   #revision: Revision
@@ -55,7 +56,7 @@ export class KeyWriter {
   #compactRevision: Revision
   #advance: KvMeta['advance']
   #gathered: Gathered | undefined
-  /** Number of changes since `beginTogether`, which share the next revision. Undefined while each change has a revision of its own. */
+  /** The number of changes since `beginSharedRevision`. Undefined while each change gets its own revision. */
   #together: number | undefined
   #marks: RunningMarks
   #keepsPasts: boolean
@@ -76,7 +77,7 @@ export class KeyWriter {
     this.#advance = before.advance
   }
 
-  /** The latest revision, including that of gathered changes and of changes since `beginTogether`. */
+  /** The latest revision, including one that buffered changes or an open shared revision will create. */
   get revision(): Revision {
     return this.gatheredCount + (this.#together ?? 0) > 0 ? this.#revision + 1 : this.#revision
   }
@@ -90,8 +91,8 @@ export class KeyWriter {
   }
 
   /**
-   * Raises `compactRevision`, and removes nothing: each node removes old records at its own pace. Unless `sparesPasts`, also the values that the
-   * pasts have from before `revision` are forgotten.
+   * Raises `compactRevision`. It deletes nothing, because each node removes old records at its own pace. Unless
+   * `keepsVersions` is set, retained versions from before `revision` are discarded too.
    */
   compact(revision: Revision, sparesPasts: boolean): void {
     const isLater = revision >= this.#compactRevision
@@ -100,12 +101,15 @@ export class KeyWriter {
     else this.#marks.forget(revision, isLater ? this.#revision : undefined)
   }
 
-  /** Keys have a past. */
+  /** Whether the cluster version enables retained versions. */
   get keepsPasts(): boolean {
     return this.#keepsPasts
   }
 
-  /** The cluster version has reached the one from which on keys have a past. Earlier deletions were not noted: the latest may be of just now. */
+  /**
+   * Called when the cluster version enables retained versions. Earlier deletions were not tracked, so this assumes that
+   * the latest one happened at the current revision.
+   */
   beginPasts(): void {
     if (this.#keepsPasts) return
     this.#keepsPasts = true
@@ -122,23 +126,25 @@ export class KeyWriter {
     return true
   }
 
-  /** The cluster version has reached the one from which deletions are retained. */
+  /** Called when the cluster version enables retained deletions. */
   beginRetainingDeletions(): void {
     this.#retainsDeletions = true
   }
 
-  /** Continues from a higher revision. What was there before can no longer be read or watched. */
+  /** Jumps to a higher revision and compacts everything before it. */
   leap(revision: Revision): void {
     assert(this.#gathered === undefined && this.#together === undefined, 'the revision changes within a transaction')
     this.#revision = Math.max(this.#revision + 1, revision)
     this.compact(this.#revision, false)
   }
 
-  // -------------------------------------------------------------------------------------------------------------- reading
+  // --------------------------------------------------------------------------------------------------------------
+  // reading
 
   /**
-   * The pointer to the latest change of a key. A tombstone below `compactRevision` counts as absent, whether or not this node has removed it.
-   * Otherwise the next record would differ between nodes. A retained one remains until an explicit compaction passes it.
+   * The pointer to a key's latest change. A tombstone below `compactRevision` counts as absent whether or not this node
+   * has removed it yet, because otherwise the key's next record would differ between nodes. A retained tombstone
+   * remains until an explicit compaction passes it.
    */
   last(key: KeyString): KeyPointer | undefined {
     const pointer = this.#gathered?.latest.get(key)?.pointer ?? this.#state.pointer(key)
@@ -148,12 +154,12 @@ export class KeyWriter {
     return pointer.at.revision < keptFrom ? undefined : pointer
   }
 
-  /** The pointer of a key. Undefined if the key does not exist. */
+  /** The key's pointer, or undefined if the key does not exist. */
   current(key: KeyString): KeyPointer | undefined {
     return living(this.last(key))
   }
 
-  /** The record of an existing key. `current`: its pointer. */
+  /** The record of an existing key, given its `current` pointer. */
   record(key: KeyString, current: KeyPointer): KeyRecord & { value: Uint8Array } {
     const gathered = this.#gathered?.latest.get(key)?.record
     const record = gathered ?? present(this.#state.latestRecord(key), 'the record that a pointer names')
@@ -169,15 +175,15 @@ export class KeyWriter {
   }
 
   /**
-   * The existing keys of a fetched range, in its order, including gathered changes. If the fetch stopped at `keysMax`, the list is incomplete, and
-   * shorter than `keysMax` by the keys deleted since.
+   * The existing keys of a prefetched range in read order, including buffered changes. If the prefetch stopped at
+   * `keysMax`, the list is incomplete, and keys deleted since then make it shorter than `keysMax`.
    */
   keysOf(read: RangeRead): readonly KeyString[] {
     const fetched = this.#state.keysOf(read)
     const gathered = this.#gathered
     if (gathered === undefined || gathered.pending.length === 0) return fetched
     const keys = new Set(fetched.filter((key) => gathered.latest.get(key)?.pointer.isTombstone !== true))
-    // If the fetch stopped at `keysMax`, the keys behind the last fetched one are unknown.
+    // If the prefetch stopped at `keysMax`, nothing is known about keys after the last one fetched.
     const end = fetched.length >= read.keysMax ? fetched.at(-1) : undefined
     for (const key of gathered.put) {
       const isKnown = end === undefined || (read.reverse ? key >= end : key <= end)
@@ -188,9 +194,13 @@ export class KeyWriter {
     return read.reverse ? inOrder.reverse() : inOrder
   }
 
-  // -------------------------------------------------------------------------------------------------------------- writing
+  // --------------------------------------------------------------------------------------------------------------
+  // writing
 
-  /** Writes a change: in a revision of its own, or in that of the gathered or joint changes. `last`: the key's previous pointer. */
+  /**
+   * Writes a change. It gets its own revision unless changes are buffered or a shared revision is open. `last` is the
+   * key's previous pointer.
+   */
   change(last: KeyPointer | undefined, content: Content, lease: string): void {
     const sub = this.#gathered?.pending.length ?? this.#together ?? 0
     const at = { revision: this.#revision + 1, sub }
@@ -200,7 +210,7 @@ export class KeyWriter {
     const version = isTombstone ? 0 : (current?.version ?? 0) + 1
     const skips = nextSkips(last)
     const { past, step } = this.#pastAfter(last, at.revision, content, lease)
-    // Fields are written out, here and below: a spread is slow (docs/decisions/callbacks-on-the-hot-path.md).
+    // These objects list every field, because a spread is slow (docs/decisions/callbacks-on-the-hot-path.md).
     const record: KeyRecord = {
       at,
       key: content.key,
@@ -221,7 +231,7 @@ export class KeyWriter {
       version,
       changes: (last?.changes ?? 0) + 1,
       isTombstone,
-      // Releases that know no origins do not know such pointers either.
+      // Releases that predate change metadata cannot read this flag, so it is set only when metadata is present.
       isPlain: record.origin !== undefined && !isTombstone && record.contentType === '' && lease === '',
       skips,
       digest: isTombstone ? ZERO_HASH : share,
@@ -236,19 +246,20 @@ export class KeyWriter {
     this.#make(change, share, last)
   }
 
-  /** The past of a key after its next change, and what that does to it. */
+  /** Computes a key's retained versions after its next change, and which versions that change adds or evicts. */
   #pastAfter(last: KeyPointer | undefined, revision: Revision, { key, value }: Content, lease: string): PastChange {
     if (last === undefined || !this.#keepsPasts) return NO_PAST
     if (last.isTombstone)
       return last.past === undefined ? NO_PAST : pastKeeping(last.past, last, revision, tombstoneWeightOf(key))
-    // What is forgotten is removed without being named (storage/state-db/history/past-sweep.ts).
+    // Versions that an explicit compaction discarded need no eviction list, because a sweep in the state store removes
+    // them.
     const before = last.at.revision < this.#marks.forgottenBelow ? undefined : last.past
     if (value !== undefined) return pastAfter(before, last, revision, { weight: this.#marks.weight, nowS: this.#nowS })
     const retained = this.#retainsDeletions && lease === '' ? this.#retain(key, before, last, revision) : undefined
     return retained ?? (before === undefined ? NO_PAST : { past: undefined, step: endOfPast(before) })
   }
 
-  /** Retains a deletion if the limits allow it. Deletions of the same transaction count although they are not yet made. */
+  /** Retains a deletion if the limits allow it. Buffered deletions of the same transaction count towards the limits. */
   #retain(key: KeyString, before: Past | undefined, last: KeyPointer, revision: Revision): PastChange | undefined {
     const gathered = this.#gathered?.deletionsWeight ?? 0
     const change = pastAfterDeletion(before, last, revision, {
@@ -263,14 +274,17 @@ export class KeyWriter {
   }
 
   /**
-   * A permanent key got a lease in the latest change. Its expiry will not be retained, so it counts as a lost deletion
-   * from now on. Otherwise a revert to an earlier time could overlook the key.
+   * Called when a permanent key has been attached to a lease. Its expiry will not be retained, so it counts as a lost
+   * deletion from now on. Otherwise a revert to an earlier time could overlook the key.
    */
   noteMayExpire(key: KeyString): void {
     if (this.#retainsDeletions) this.#marks.noteLostDeletion(key, this.revision)
   }
 
-  /** Until `endTogether`, changes share a revision and are written directly. Only for commands that can no longer be refused. */
+  /**
+   * Until `endSharedRevision`, changes share one revision and are written directly. Use it only when the command can no
+   * longer be rejected.
+   */
   beginTogether(): void {
     assert(this.#gathered === undefined && this.#together === undefined, 'changes share a revision already')
     this.#together = 0
@@ -289,19 +303,20 @@ export class KeyWriter {
     this.changes.push(change)
   }
 
-  // ------------------------------------------------------------------------------------------------------------ gathering
+  // -----------------------------------------------------------------------------------------------------------
+  // buffering
 
   get gatheredCount(): number {
     return this.#gathered?.pending.length ?? 0
   }
 
-  /** Until `commit` or `rollback`, changes are gathered. */
+  /** Buffers changes until `commit` or `rollback`. */
   begin(): void {
     assert(this.#gathered === undefined && this.#together === undefined, 'changes are gathered already')
     this.#gathered = { pending: [], latest: new Map(), put: new Set(), deletionsWeight: 0 }
   }
 
-  /** Writes the gathered changes, in slices. */
+  /** Writes the buffered changes, in slices. */
   *commit(): Steps<void> {
     const { pending } = present(this.#gathered, 'the changes gathered since begin()')
     this.#gathered = undefined
@@ -323,9 +338,10 @@ export class KeyWriter {
     if (value !== undefined) gathered.put.add(key)
   }
 
-  // --------------------------------------------------------------------------------------------------------------- ending
+  // -----------------------------------------------------------------------------------------------------------
+  // finishing
 
-  /** The metadata after the entry. `rows`: the change of the digest by its rows. */
+  /** The metadata after the entry. `rows` is the amount by which its row changes alter the digest. */
   metaAfter(before: KvMeta, clusterVersion: number, lastToken: number, rows: Hash64): KvMeta {
     return {
       term: before.term,

@@ -1,6 +1,6 @@
-// LeaseQuota counts leases and their keys by class, and decides whether there is room for another one.
-// All classes share one limit. From cluster version 6, each class except `ttl` also has a reserve that the other
-// classes cannot use up, so that keys with a TTL cannot keep clients from taking locks.
+// Counts leases and their keys by class, and decides whether there is room for more. All classes share one limit. From
+// cluster version 6, each class except `ttl` also has a reserve that the other classes cannot use, so that keys with a
+// TTL cannot prevent clients from acquiring locks.
 import { LIMITS_VERSION } from '../api/cluster-version.ts'
 import type { KeyString } from '../lib/bytes.ts'
 import { KV_LIMITS } from './limits.ts'

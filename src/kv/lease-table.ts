@@ -1,5 +1,5 @@
-// The table of leases, with their keys and expiry. Rows of changed leases are written at the end of the entry.
-// Results must not depend on the iteration order of Maps and Sets: after a restart it is different.
+// Stores leases with their keys and expiry times. The rows of changed leases are written at the end of each entry.
+// Results must not depend on the iteration order of Maps and Sets, which differs after a restart.
 import { LIMITS_VERSION } from '../api/cluster-version.ts'
 import type { LeaseId } from '../api/commands.ts'
 import { assert } from '../lib/assert.ts'
@@ -21,7 +21,7 @@ export interface Lease extends Expiring, LeaseFields {
   account: string
   expiresAtMs: number
   readonly keys: Set<KeyString>
-  /** The place in the queue of a lock that ends with this lease. */
+  /** The lock queue entry that is removed together with this lease. */
   place: Place | undefined
   readonly row: Row
 }
@@ -34,7 +34,7 @@ export class LeaseTable {
   readonly #undo: UndoLog
   /** Leases changed or removed in this entry. */
   readonly #dirty = new Set<Lease>()
-  /** Attachments changed in this entry, with their rows as in the state. */
+  /** Attachments changed in this entry. Each `row` reflects the stored state before the entry. */
   readonly #dirtyAttachments = new Map<string, { readonly id: LeaseId; readonly key: KeyString; readonly row: Row }>()
 
   constructor(undo: UndoLog) {
@@ -45,7 +45,7 @@ export class LeaseTable {
     return this.#leases.size
   }
 
-  /** Number of keys with a lease. If it is 0, as in most stores, puts need no look-up. */
+  /** The number of keys that have a lease. When it is 0, as in most stores, puts skip the lease lookup. */
   get attachedCount(): number {
     return this.#leaseOf.size
   }
@@ -58,7 +58,7 @@ export class LeaseTable {
     return this.#leaseOf.get(key)?.id ?? ''
   }
 
-  /** The first `max` leases with an id above `after`, in the order of their ids. Does not sort all leases for each page. */
+  /** The first `max` leases with an id above `after`, ordered by id. Avoids sorting all leases for each page. */
   page(after: LeaseId, max: number): Lease[] {
     let page: Lease[] = []
     let end: LeaseId | undefined
@@ -80,7 +80,7 @@ export class LeaseTable {
 
   /**
    * The expired leases that fit into one `expire` command, ordered by expiry and id. The most urgent classes are chosen
-   * first, so that a backlog of expired keys does not delay the release of a dead holder's lock.
+   * first, so that a backlog of expired keys does not delay the release of a crashed holder's lock.
    */
   due(nowMs: number): Lease[] {
     const due: Lease[] = []
@@ -102,17 +102,17 @@ export class LeaseTable {
     return this.#quota.admitsLease(leaseClass, clusterVersion)
   }
 
-  /** The limit that keeps this key from getting a time to live, if there is one. */
+  /** Returns the limit, if any, that prevents this key from getting a TTL. */
   ttlRejection(key: KeyString, clusterVersion: number): 'too-many-leases' | 'lease-full' | undefined {
     if (clusterVersion < LIMITS_VERSION) return this.admits('ttl', clusterVersion) ? undefined : 'too-many-leases'
     const current = this.#leaseOf.get(key)
-    // Extending a time to live replaces one lease by another, which needs no room.
+    // Extending a TTL replaces one private lease with another, so it needs no extra capacity.
     if (current?.isPrivate === true && current.keys.size === 1) return undefined
     if (!this.admits('ttl', clusterVersion)) return 'too-many-leases'
     return current !== undefined || this.#quota.admitsKey('ttl', true, clusterVersion) ? undefined : 'lease-full'
   }
 
-  /** The limits allow this key to be attached to that lease. */
+  /** Whether the limits allow attaching this key to the lease. */
   hasRoom(lease: Lease, key: KeyString, clusterVersion: number): boolean {
     if (lease.keys.has(key)) return true
     if (lease.keys.size >= KV_LIMITS.leaseKeysMax) return false
@@ -139,13 +139,13 @@ export class LeaseTable {
     this.#dirty.add(lease)
   }
 
-  /** The lease belongs to nobody: it goes to the first account that renews it. */
+  /** Assigns an unowned lease to the first account that renews it. */
   claim(lease: Lease, account: string): void {
     lease.account = account
     this.#dirty.add(lease)
   }
 
-  /** Attaches a key to a lease, or detaches it. Removes a private lease with its last key. */
+  /** Attaches a key to a lease, or detaches it. A private lease is removed when its last key is detached. */
   attach(key: KeyString, lease: Lease | undefined): void {
     const current = this.#leaseOf.get(key)
     if (current === lease) return
@@ -154,7 +154,10 @@ export class LeaseTable {
     if (current?.isPrivate === true && current.keys.size === 0 && current.place === undefined) this.remove(current)
   }
 
-  /** Removes the attachment rows of some keys of an ending lease. Rows of attachments changed in this entry are written at its end. */
+  /**
+   * Deletes the attachment rows for some keys of a lease that is being removed. Attachments that changed in this entry
+   * are skipped, because their rows are written at the end of the entry.
+   */
   writeDetached(lease: Lease, keys: readonly KeyString[], writer: RowWriter): void {
     const prefix = attachmentPrefix(lease.id)
     for (const key of keys) {
@@ -164,7 +167,7 @@ export class LeaseTable {
     }
   }
 
-  /** Detaches all keys of an ending lease, after `writeDetached` has removed their rows. */
+  /** Detaches all keys of a lease that is being removed, after `writeDetached` has deleted their rows. */
   detachAll(lease: Lease): void {
     assert(!this.#undo.isNoting, 'a lease ends within a transaction')
     for (const key of lease.keys) {
@@ -174,12 +177,12 @@ export class LeaseTable {
     lease.keys.clear()
   }
 
-  /** Number of attachments whose rows are not written yet. */
+  /** The number of changed attachments whose rows have not been written yet. */
   get dirtyCount(): number {
     return this.#dirtyAttachments.size
   }
 
-  /** Writes up to `max` rows of changed attachments. Only after the last command of the entry. */
+  /** Writes up to `max` changed attachment rows. Call it only after the last command of the entry. */
   writeAttachments(writer: RowWriter, max: number): void {
     let left = max
     for (const [rowKey, { id, key, row }] of this.#dirtyAttachments) {
@@ -190,20 +193,20 @@ export class LeaseTable {
     }
   }
 
-  /** At the end of the entry: writes all remaining rows. */
+  /** Writes all remaining rows. Called at the end of the entry. */
   writeRows(writer: RowWriter): void {
     for (const lease of this.#dirty) writer.write(lease.row, lease.isGone ? undefined : encodeLease(lease))
     this.#dirty.clear()
     this.writeAttachments(writer, Infinity)
   }
 
-  /** Adds a lease from a row of an opened state. */
+  /** Loads a lease from a stored row. */
   load(row: Row, id: LeaseId, fields: LeaseFields, leaseClass = classOf(fields)): void {
     this.#insert({ ...newLease(id, fields, leaseClass), row })
     this.#dirty.clear()
   }
 
-  /** Adds an attachment from a row of an opened state, after all leases. */
+  /** Loads an attachment from a stored row. All leases must have been loaded first. */
   loadAttachment(id: LeaseId, key: KeyString): void {
     const lease = this.#leases.get(id)
     assert(lease !== undefined, `a row attaches a key to lease ${id}, which does not exist`)
@@ -244,7 +247,7 @@ export class LeaseTable {
     this.#quota.countKey(lease.leaseClass, key, 1)
   }
 
-  /** Notes a change of an attachment. At its first change in an entry, `isAttached` tells whether the state has the row. */
+  /** Marks an attachment as dirty. On its first change in an entry, `isAttached` says whether its row is stored. */
   #touch(id: LeaseId, key: KeyString, isAttached: boolean): void {
     const rowKey = attachmentRow(id, key)
     if (this.#dirtyAttachments.has(rowKey)) return

@@ -1,64 +1,67 @@
-// The limits that decide results of the state machine. They are part of the replicated cluster version: all nodes of one version must have the
-// same ones. A release may change them only together with the version. They are not configurable.
+// Limits that affect the results of the state machine. All nodes at one cluster version must use the same values, so
+// they are not configurable, and a release may change them only together with the cluster version.
 
 export const KV_LIMITS = {
-  /** The largest value that `append` makes. Bytes. */
+  /** The largest value that `append` may produce. */
   valueBytesMax: 1_572_864,
-  /** The same limit below cluster version 6. */
+  /** The value limit below cluster version 6. */
   valueBytesMaxV5: 1_048_576,
   /** Keys that one command may change, or read in one range. */
   commandKeysMax: 50_000,
-  /** Keys that all ranges of one transaction may read together. */
+  /** Total number of keys that the ranges of one transaction may read. */
   txnKeysMax: 100_000,
-  /** Values that the compares and operations of one transaction may read together. Bytes. */
+  /** Total size of the values that the comparisons and operations of one transaction may read. */
   txnReadBytesMax: 4 * 1_048_576,
-  /** Keys of one lease. They are deleted in one revision. */
+  /** Keys attached to one lease. They are all deleted in a single revision. */
   leaseKeysMax: 50_000,
-  /** Keys of all leases together. They are kept in memory. */
+  /** Keys attached to all leases. Their names are kept in memory. */
   attachedKeysMax: 1_000_000,
-  /** From cluster version 6: the names of these keys together, without their values. Bytes. */
+  /** Total size of the names of attached keys. Applies from cluster version 6. */
   attachedBytesMax: 128 * 1_048_576,
   leasesMax: 100_000,
   /**
-   * From cluster version 6: a class of leases (lease-quota.ts) can have this many leases and as many keys, even if the
-   * other classes have reached the shared limits.
+   * From cluster version 6, each lease class (lease-quota.ts) may have this many leases and this many keys, even when
+   * other classes have exhausted the shared limits.
    */
   reservedLeases: 10_000,
-  /** The names of the keys in the reserve of one class. Bytes. */
+  /** Total size of the key names in one class's reserve. */
   reservedKeyBytes: 4 * 1_048_576,
-  /** A granted lease with at most this time to live is in the class `short`. Milliseconds. */
+  /** A granted lease with at most this TTL belongs to the class `short`. */
   shortLeaseMsMax: 60_000,
-  /** Places in the queue of one lock, including the holder's. */
+  /** Length of one lock's queue, including the holder. */
   lockPlacesMax: 1_000,
   sessionsMax: 10_000,
   /** Unacknowledged results of one session. */
   sessionResultsMax: 1_000,
-  /** A single remembered result. Bytes. */
+  /** Size of one stored result. */
   resultBytesMax: 16 * 1_024,
-  /** All remembered results, of sessions and of idempotency keys. They are kept in memory. Bytes. */
+  /** Total size of the results stored for sessions and idempotency keys. They are kept in memory. */
   resultsBytesMax: 256 * 1_048_576,
   idempotencyKeysMax: 100_000,
-  /** From cluster version 6: coordination commands may exceed the two limits above by this much. */
+  /** From cluster version 6, coordination commands may exceed the two limits above by these amounts. */
   reservedResultBytes: 16 * 1_048_576,
   reservedIdempotencyKeys: 10_000,
-  /** How long an idempotency key is remembered, in cluster time. Milliseconds. */
+  /** How long an idempotency key is stored, in cluster time. */
   idempotencyMs: 10 * 60 * 1_000,
-  /** Accounts, and as many roles and tokens. */
+  /** Applies separately to accounts, roles and tokens. */
   accountsMax: 10_000,
-  /** Leases and sessions that one `expire` command may name. */
+  /** Leases and sessions that one `expire` command may list. */
   expireMax: 100,
-  /** Values in the past of a key. */
+  /** Retained versions of one key. */
   pastValuesMax: 32,
-  /** What all pasts may have together. Bytes. */
+  /** Total size of the retained versions of all keys. */
   pastBytesMax: 512 * 1_048_576,
-  /** The share of that for deleted keys. Bytes. */
+  /** The part of that total that deleted keys may use. */
   deletionsBytesMax: 64 * 1_048_576,
-  /** Each value counts as its bytes and these. */
+  /** Added to the size of each retained version. */
   pastValueBytes: 512,
-  /** A value that was replaced sooner, in cluster time, is brief. Seconds. */
+  /** A value is short-lived if it is replaced within this many seconds of cluster time. */
   pastBriefS: 10,
-  /** Brief values enter a past only while all pasts have less than this. Bytes. */
+  /** Short-lived values are retained only while the total size of all retained versions is below this. */
   pastBriefBytesMax: 4 * 1_048_576,
-  /** A key with more changes is busy: its brief values do not enter its past, and make the others leave. */
+  /**
+   * A key with more changes than this is busy. Its short-lived values are not retained, and each one evicts an older
+   * version.
+   */
   pastBriefChangesMax: 1_000,
 } as const

@@ -1,5 +1,5 @@
-// The queues of locks and elections, first come first served: the first place is the holder. Each place has a lease, ends with it, and is stored
-// as a row.
+// Stores the FIFO queues of locks and elections. The first entry in a queue is the holder. Each queue entry is stored
+// as a row and has a lease, with which it is removed.
 import type { LockKind } from '../api/commands.ts'
 import { assert } from '../lib/assert.ts'
 import type { KeyString } from '../lib/bytes.ts'
@@ -9,7 +9,7 @@ import type { Row, RowWriter } from './rows.ts'
 import type { LockChange } from './types.ts'
 
 export interface Place {
-  /** Fencing token, and the order in the queue. Grows over all locks and is never reused. */
+  /** The fencing token, which also orders the queue. Tokens increase across all locks and are never reused. */
   readonly token: number
   readonly kind: LockKind
   readonly name: KeyString
@@ -21,7 +21,7 @@ export interface Place {
 }
 
 export class LockTable {
-  /** Places in the order of their tokens. Empty queues are removed. */
+  /** Each queue is ordered by token. Empty queues are removed. */
   readonly #queues = new Map<string, Place[]>()
   readonly #dirty = new Set<Place>()
   readonly #changes = new Map<string, LockChange>()
@@ -34,7 +34,7 @@ export class LockTable {
     return this.queue(kind, name)[0]
   }
 
-  /** The queues of at most `max` locks and elections whose holders have tokens above `after`, in the order of these tokens. */
+  /** Up to `max` queues whose holder has a token above `after`, ordered by that token. */
   queues(after: number, max: number): readonly (readonly Place[])[] {
     return [...this.#queues.values()]
       .filter(([holder]) => holder!.token > after)
@@ -53,7 +53,7 @@ export class LockTable {
     return joined
   }
 
-  /** Removes a place from its queue. Returns the new holder if the place was the holder's. */
+  /** Removes a queue entry. If it held the lock, returns the new holder. */
   leave(place: Place): Place | undefined {
     const prefix = lockPrefix(place.kind, place.name)
     const queue = this.#queues.get(prefix)
@@ -75,7 +75,7 @@ export class LockTable {
     this.#changed(place)
   }
 
-  /** At the end of the entry: writes the rows of changed places. Returns the locks whose holder or value has changed. */
+  /** Writes the changed rows at the end of the log entry. Returns the locks whose holder or value changed. */
   writeRows(writer: RowWriter): LockChange[] {
     for (const place of this.#dirty) {
       const { owner, value } = place
@@ -88,7 +88,7 @@ export class LockTable {
     return changes
   }
 
-  /** Adds a place from a row of an opened state. Must be called in the order of tokens. */
+  /** Loads a queue entry from a stored row. Entries must be loaded in token order. */
   load(row: Row, place: Omit<Place, 'row' | 'isGone'>): void {
     this.#insert(place, row)
   }

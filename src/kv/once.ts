@@ -1,5 +1,6 @@
-// Recognises repeated writes, by session and sequence or by idempotency key, and answers them with the first result (Ongaro's thesis on Raft, section
-// 6.3). All state for this is in the replicated tables, so it survives changes of the leader, restarts and snapshots.
+// Recognizes a retried write by its session and sequence number, or by its idempotency key, and returns the original
+// result (Raft dissertation, §6.3). The state for this is replicated, so it survives leader changes, restarts and
+// snapshots.
 import { LIMITS_VERSION } from '../api/cluster-version.ts'
 import type { Command, Once } from '../api/commands.ts'
 import type { CommandResult } from '../api/command-results.ts'
@@ -12,7 +13,7 @@ import { KV_LIMITS } from './limits.ts'
 import type { RowWriter } from './rows.ts'
 import type { CoordinationTables } from './coordination-tables.ts'
 
-/** The answer to a command that must not be executed. */
+/** The outcome for a command that must not be executed. */
 export type EarlyAnswer =
   | { readonly kind: 'replayed'; readonly result: CommandResult }
   | { readonly kind: 'refused'; readonly reason: RefusalReason }
@@ -30,14 +31,14 @@ export class OnceGuard {
   }
 
   /**
-   * The first result for a repeat, or a refusal if the tables can no longer tell whether the command is one. Undefined: the command must be
-   * executed now, and its result passed to `remember`.
+   * Returns the original result for a retry, or a rejection if the command cannot be deduplicated. If it returns
+   * undefined, the caller must execute the command and pass the result to `remember`.
    */
   answer(once: Once, command: Command): EarlyAnswer | undefined {
     return once.kind === 'session' ? this.#ofSession(once, command) : this.#ofKey(once, command)
   }
 
-  /** Remembers the result of an executed command. Refusals, too: a repeat of a refused command must not succeed. */
+  /** Stores the result of an executed command. Rejections are stored too, because their retries must not succeed. */
   remember(once: Once, answer: CommandResult): void {
     const { sessions, idempotency } = this.#tables
     const { index, clusterTimeMs } = this.#moment

@@ -1,11 +1,11 @@
-// What the state knows of the time before the compact revision, while an entry is applied. Before cluster version 5 pasts are not kept: then all that
-// compaction leaves behind is forgotten.
+// Updates the retention marks while an entry is applied. The marks record what is still known about revisions below the
+// compact revision. Before cluster version 5 no versions are retained, so compaction discards everything.
 import type { KeyString } from '../lib/bytes.ts'
 import { DeletionIndex } from './deletion-index.ts'
 import { tombstoneWeightOf } from './past.ts'
 import type { Change, KeyPointer, PastMarks, Revision } from './types.ts'
 
-/** The marks of a state that keeps no pasts. */
+/** The marks of a state that retains no versions. */
 export const marksWithoutPasts = (compactRevision: Revision): PastMarks => ({
   forgottenBelow: compactRevision,
   deletionsFrom: compactRevision,
@@ -27,7 +27,7 @@ export class RunningMarks {
     this.#lastDeletion = marks.lastDeletion
   }
 
-  /** Of all pasts together. */
+  /** Total weight of the retained versions of all keys. */
   get weight(): number {
     return this.#weight
   }
@@ -48,7 +48,7 @@ export class RunningMarks {
     return (this.#deletions ??= new DeletionIndex(this.#marks.deletions))
   }
 
-  /** `last`: the key's previous pointer. `retainsDeletions`: the cluster version is 6 or later. */
+  /** `last` is the key's previous pointer. `retainsDeletions` is true from cluster version 6. */
   add(change: Change, last: KeyPointer | undefined, retainsDeletions: boolean): void {
     const { pointer, record } = change
     if (last?.past !== undefined && last.at.revision > this.#marks.weighedFrom) this.#weight -= last.past.weight
@@ -66,23 +66,23 @@ export class RunningMarks {
       if (pointer.past !== undefined) this.#index.addWeight(key, pointer.past.weight + tombstoneWeightOf(key))
       else if (record.lease === '') this.#index.noteLost(key, at.revision, at.revision)
     }
-    // A version from before the key was last created is a deleted value or its tombstone.
+    // A version older than the key's latest creation is either a deleted value or its tombstone.
     const oldestDropped = pastStep?.left[0]?.revision ?? Infinity
     const { createRevision } = pointer.isTombstone ? last : pointer
     if (oldestDropped < createRevision) this.#index.noteLost(key, oldestDropped, createRevision)
   }
 
-  /** History is compacted, and pasts stay. */
+  /** Records a compaction that keeps the retained versions. */
   spare(compactRevision: Revision): void {
     const { deletionsFrom } = this.#marks
-    // If the latest deletion is still in the history, others may have left it.
+    // If the latest deletion is still in the history, earlier ones up to the compact revision may have been lost.
     const deletion = this.#lastDeletion < compactRevision ? this.#lastDeletion : compactRevision
     this.#marks = { ...this.#marks, deletionsFrom: Math.max(deletionsFrom, deletion) }
   }
 
   /**
-   * Forgets the values that were replaced up to `revision`. `now`: the latest revision if the history begins at `revision`, so that the pasts have
-   * nothing else.
+   * Discards the versions that were replaced up to `revision`. `now` is the latest revision if the history also begins
+   * at `revision`. In that case no older versions remain, and the weights restart from zero.
    */
   forget(revision: Revision, now: Revision | undefined): void {
     const { deletionsFrom, weighedFrom } = this.#marks
@@ -92,7 +92,7 @@ export class RunningMarks {
       ...this.#marks,
       forgottenBelow: revision,
       deletionsFrom: Math.max(deletionsFrom, revision),
-      // No change has the revision 1.
+      // 0 is reserved for "never discarded". 1 excludes no key, because no change has revision 1.
       weighedFrom: now ?? Math.max(weighedFrom, 1),
     }
   }

@@ -1,6 +1,7 @@
-// The past of a key: its last values before the current one. They stay readable when history is compacted, whatever other keys do. The pointer has
-// their places, so a change decides without a read which value enters the past and which one leaves it. All inputs are in the log: the pasts of all
-// nodes are equal.
+// The retained versions of a key are its most recent values before the current one. They stay readable after the
+// history is compacted, regardless of activity on other keys. The key's pointer lists their positions, so a change can
+// decide which version to add and which to evict without a read. All inputs come from the log, so every node retains
+// the same versions.
 import { ByteReader, ByteWriter } from '../lib/bytes.ts'
 import type { KeyString } from '../lib/bytes.ts'
 import { KV_LIMITS } from './limits.ts'
@@ -8,35 +9,38 @@ import type { KeyPointer, KeyRecord, PastMarks, Revision, RevisionId } from './t
 
 export interface Past {
   readonly count: number
-  /** What its values count together. */
+  /** Total weight of the versions. */
   readonly weight: number
-  /** Revision of the oldest value. */
+  /** The revision of the oldest version. */
   readonly from: Revision
-  /** The revision that replaced the newest value. */
+  /** The revision that replaced the newest version. */
   readonly end: Revision
-  /** The values, oldest first. Each has its weight, how long it stood in revisions, and if they are not zero, the revisions since the one before, and its sub. */
+  /**
+   * The encoded versions, oldest first. Each has its weight and flags, its distance from the previous version (if not
+   * zero), its lifetime in revisions, and its sub-revision (if not zero).
+   */
   readonly bytes: Uint8Array
 }
 
-/** A value was current from its revision up to `end`, exclusive. */
+/** A version that was current from `at` up to, but not including, revision `end`. */
 export interface PastValue {
   readonly at: RevisionId
   readonly end: Revision
   readonly weight: number
 }
 
-/** What a change does to the past of its key. */
+/** The effect of a change on the retained versions of its key. */
 export interface PastStep {
-  /** The value that the change replaces enters the past. */
+  /** Whether the value that the change replaces is retained. */
   readonly keepsReplaced: boolean
-  /** Values that leave it, oldest first. */
+  /** The evicted versions, oldest first. */
   readonly left: readonly RevisionId[]
 }
 
 const HAS_SUB = 1
 const HAS_GAP = 2
 
-/** Reads the values of a past, oldest first. */
+/** Decodes retained versions, oldest first. */
 class PastReader {
   readonly #reader: ByteReader
   #next: Revision
@@ -47,7 +51,7 @@ class PastReader {
     this.#next = from
   }
 
-  /** Position of the next value in the bytes. */
+  /** Byte offset of the next version. */
   get offset(): number {
     return this.#reader.offset
   }
@@ -57,7 +61,7 @@ class PastReader {
     if (reader.remaining === 0) return undefined
     const head = reader.varint()
     const gap = (head & HAS_GAP) === 0 ? 0 : reader.varint()
-    // The value before the oldest one has left, so its distance means nothing any more.
+    // The oldest version's predecessor has been evicted, so its stored gap no longer applies.
     const revision = this.#isFirst ? this.#next : this.#next + gap
     this.#isFirst = false
     const end = revision + reader.varint()
@@ -66,7 +70,7 @@ class PastReader {
   }
 }
 
-/** Oldest first. */
+/** Returns the versions, oldest first. */
 export function valuesOf(past: Past | undefined): readonly PastValue[] {
   if (past === undefined) return []
   const values: PastValue[] = []
@@ -75,32 +79,34 @@ export function valuesOf(past: Past | undefined): readonly PastValue[] {
   return values
 }
 
-/** What a value counts towards the limits: its bytes and those around it, in units. */
+/** The size of a version, including overhead, in units of `UNIT_BYTES`. */
 export const weightOf = ({ key, value, contentType }: Pick<KeyRecord, 'key' | 'value' | 'contentType'>): number =>
   Math.ceil((KV_LIMITS.pastValueBytes + key.length + contentType.length + (value?.length ?? 0)) / UNIT_BYTES)
 
-/** The unit of weights. */
 export const UNIT_BYTES = 256
 const WEIGHT_MAX = KV_LIMITS.pastBytesMax / UNIT_BYTES
 const BRIEF_WEIGHT_MAX = KV_LIMITS.pastBriefBytesMax / UNIT_BYTES
 
-/** About how many values the pasts of all keys have, if they are short. */
+/** Estimates the number of retained versions of all keys, assuming small values. */
 export const valuesIn = ({ weight }: PastMarks): number => Math.floor((weight * UNIT_BYTES) / KV_LIMITS.pastValueBytes)
 
-/** The weight of a value from before cluster version 5, whose size is unknown. */
+/** The assumed weight of a value written before cluster version 5, whose size is not recorded. */
 const WEIGHT_UNKNOWN = 16
 
 const EMPTY: readonly RevisionId[] = []
 const NOTHING_LEFT: PastStep = { keepsReplaced: true, left: EMPTY }
 
 export interface Room {
-  /** The weight of all pasts. */
+  /** Total weight of the retained versions of all keys. */
   readonly weight: number
   /** Cluster time in seconds. */
   readonly nowS: number
 }
 
-/** The past after a change, and what the change does to it. Undefined as step: the replaced value does not enter, and none leaves. */
+/**
+ * The retained versions after a change, and the change's effect on them. `step` is undefined if nothing is added or
+ * evicted.
+ */
 export interface PastChange {
   readonly past: Past | undefined
   readonly step: PastStep | undefined
@@ -109,11 +115,11 @@ export interface PastChange {
 export const NO_PAST: PastChange = { past: undefined, step: undefined }
 
 /**
- * A change at `revision` replaces the value of `last`; the past of the key is `before`.
+ * Computes the retained versions after a put at `revision` replaces the value of `last`. `before` is the current list.
  *
- * A past grows only while its weight is below what is free of the limit of all pasts. So the pasts that grow share the limit evenly, and some of it
- * is always free for others. Beyond that, a value takes the place of the oldest ones. This costs a few percent of a write. So the values of busy keys
- * soon stay out.
+ * A key's list grows only while its weight is below the free capacity of the global limit. Growing lists therefore
+ * share the limit evenly, and some capacity always remains for other keys. Beyond that, a new version evicts the oldest
+ * ones. Retaining a version adds a few percent to the cost of a write, so busy keys soon stop retaining theirs.
  */
 export function pastAfter(before: Past | undefined, last: KeyPointer, revision: Revision, room: Room): PastChange {
   const weight = last.weight ?? WEIGHT_UNKNOWN
@@ -122,7 +128,7 @@ export function pastAfter(before: Past | undefined, last: KeyPointer, revision: 
   const free = (isBrief ? BRIEF_WEIGHT_MAX : WEIGHT_MAX) - room.weight
   if (isBrief && last.changes > KV_LIMITS.pastBriefChangesMax) return before === undefined ? NO_PAST : fading(before)
   const most = isBrief ? free : Math.max(own, free)
-  // A value that was replaced in its own revision was never to be seen.
+  // A value that was replaced within its own revision was never visible.
   const isLeftOut = weight > most || (isBrief && own + weight > most) || last.at.revision === revision
   if (isLeftOut) return before === undefined ? NO_PAST : { past: before, step: undefined }
   if (before === undefined || (before.count < KV_LIMITS.pastValuesMax && own + weight <= most))
@@ -136,7 +142,7 @@ function fading(past: Past): PastChange {
   return { past: rest, step: { keepsReplaced: false, left } }
 }
 
-/** Removes the oldest values until there are so few, which weigh so little. */
+/** Evicts the oldest versions until at most `countMax` remain and they weigh at most `weightMax`. */
 function shortened(
   past: Past,
   countMax: number,
@@ -157,7 +163,7 @@ function shortened(
   return { rest: { count, weight, from, end: past.end, bytes: past.bytes.subarray(offset) }, left }
 }
 
-/** Adds the value that was at `at` until `end`. */
+/** Appends a version that was current from the given revision until `end`. */
 function joined(past: Past | undefined, { revision, sub }: RevisionId, end: Revision, weight: number): Past {
   const gap = past === undefined ? 0 : revision - past.end
   const length = past?.bytes.length ?? 0
@@ -180,8 +186,8 @@ function joined(past: Past | undefined, { revision, sub }: RevisionId, end: Revi
 export const tombstoneWeightOf = (key: KeyString): number => weightOf({ key, value: undefined, contentType: '' })
 
 /**
- * The retained versions after a change that must keep what it replaces: a retained deletion keeps the deleted value,
- * and the next change of that key keeps the tombstone.
+ * Computes the retained versions after a change that must retain what it replaces. A retained deletion keeps the
+ * deleted value, and the key's next change keeps the tombstone.
  */
 export function pastKeeping(
   before: Past | undefined,
@@ -216,7 +222,7 @@ export function pastAfterDeletion(
 export const isRetainedDeletion = ({ value, pastStep }: KeyRecord): boolean =>
   value === undefined && pastStep?.keepsReplaced === true
 
-/** A deletion that is not retained ends the past of its key. */
+/** Evicts all versions of a key. Used for a deletion that is not retained. */
 export const endOfPast = (past: Past): PastStep => ({
   keepsReplaced: false,
   left: valuesOf(past).map(({ at }) => at),

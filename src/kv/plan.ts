@@ -1,5 +1,6 @@
-// Determines the reads of commands, which the state store fetches before their execution. The reads of commands that name their keys are fetched
-// together. Lone commands, whose keys depend on the state or which may take long, are planned after all commands before them.
+// Determines what commands will read, so that the state store can prefetch it. Commands with known keys share one
+// prefetch. Exclusive commands, whose keys depend on the state or which may take long, are planned only after all
+// earlier commands have run.
 import type { Command, KeyRange } from '../api/commands.ts'
 import type { EntryBatch } from '../api/log-entries.ts'
 import { isLone, touchesOf } from '../api/operations.ts'
@@ -10,10 +11,10 @@ import type { KeyString } from '../lib/bytes.ts'
 import { KV_LIMITS } from './limits.ts'
 import type { RangeRead, ReadSet } from './types.ts'
 
-/** Records fetched in one step. Values have up to 1.5 MiB, and stay in memory until the end of the entry. */
+/** Records prefetched in one step. Each value can be up to 1.5 MiB, and stays in memory until the end of the entry. */
 const RECORDS_TOGETHER_MAX = 64
 
-/** Collects the reads of commands that name their keys. */
+/** Collects the reads of consecutive commands with known keys. */
 export class SharedReads implements Touches {
   readonly #pointers: KeyString[] = []
   readonly #records = new Set<KeyString>()
@@ -35,13 +36,13 @@ export class SharedReads implements Touches {
     throw new AssertionError('a command that names a range must be a lone one in the table of operations')
   }
 
-  /** `pointers` repeats a key for each of its commands. */
+  /** `pointers` lists a key once for every command that accesses it. */
   readSet(): ReadSet {
     return { pointers: this.#pointers, records: [...this.#records], ranges: [] }
   }
 }
 
-/** The keys that the commands of an entry name. The node fetches them early: they are read whatever the state is. */
+/** The keys that an entry's commands access regardless of the state. The node can prefetch them ahead of time. */
 export function keysWrittenBy({ groups }: EntryBatch): readonly KeyString[] {
   const keys: KeyString[] = []
   const touches: Touches = { key: (key) => void keys.push(key), range: () => undefined }
@@ -49,7 +50,9 @@ export function keysWrittenBy({ groups }: EntryBatch): readonly KeyString[] {
   return keys
 }
 
-/** The read for a range deletion; undefined for a single key. Reads one key more than allowed, to detect too large ranges. */
+/**
+ * The read for a range deletion, or undefined for a single key. It reads one extra key to detect an oversized range.
+ */
 export const rangeToDelete = (range: KeyRange): RangeRead | undefined =>
   singleKeyOf(range) === undefined
     ? { range, reverse: false, keysMax: KV_LIMITS.commandKeysMax + 1, wantsRecords: false }

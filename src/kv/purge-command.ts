@@ -18,7 +18,7 @@ export interface PurgeContext {
   readonly keys: KeyWriter
   readonly tables: CoordinationTables
   readonly writer: RowWriter
-  /** The entry that is being applied. */
+  /** The index of the entry being applied. */
   readonly index: number
 }
 
@@ -35,7 +35,9 @@ export function* executePurge(key: KeyString, { keys, tables, writer, index }: P
   return { kind: 'purged', revision: keys.revision, index, currentRevision: current?.at.revision ?? 0 }
 }
 
-/** Replaces each result that has an earlier value of the key. The tombstone keeps a retry from executing again. */
+/**
+ * Replaces each result that contains an earlier value of the key with a tombstone, which still deduplicates retries.
+ */
 function tombstoning(key: KeyString, current: KeyPointer | undefined): ResultFilter {
   const keyBytes = keyToBytes(key)
   const isErased = (entry: KeyEntry): boolean =>

@@ -1,6 +1,6 @@
-// Purges: for each purged key, the change before which its values are erased. The state machine stores one row for each
-// key. Readers consult the rows, because an erased record keeps its place in the history of its key and only loses its
-// value, and each node removes that value from its files later.
+// Records, for each purged key, the change before which its values are erased. The state machine stores one row per
+// purged key. Readers must consult these rows, because each node removes the values from its files only later. An
+// erased record stays in the key's history and loses only its value.
 import { ByteReader, ByteWriter } from '../lib/bytes.ts'
 import type { KeyString } from '../lib/bytes.ts'
 import { compareIds } from './skip-list.ts'
@@ -9,7 +9,7 @@ import type { KeyRecord, RevisionId, RowKey } from './types.ts'
 export interface Purge {
   /** The values of all earlier changes of the key are erased. */
   readonly before: RevisionId
-  /** The log entry of the command. */
+  /** The log index of the purge command. */
   readonly index: number
 }
 
@@ -29,7 +29,7 @@ function decodePurge(value: Uint8Array): Purge {
 
 /** Read access to the purges of a state. */
 export interface Purges {
-  /** The log entry of the latest purge; 0 if there was none. */
+  /** The log index of the latest purge, or 0 if there has been none. */
   readonly lastIndex: number
   /** The purge that erased the value of this record, if any. The `value` of such a record must not be used. */
   of(record: KeyRecord): Purge | undefined
@@ -43,7 +43,7 @@ export class PurgeIndex implements Purges {
     return this.#lastIndex
   }
 
-  /** Takes a row of the state, and ignores it unless it is a purge. Purge rows are never removed. */
+  /** Adds a stored row, ignoring it unless it is a purge row. Purge rows are never removed. */
   addRow(row: RowKey, value: Uint8Array | undefined): void {
     if (value === undefined || !row.startsWith(PURGE_ROW_PREFIX)) return
     const purge = decodePurge(value)
@@ -51,7 +51,7 @@ export class PurgeIndex implements Purges {
     this.#lastIndex = Math.max(this.#lastIndex, purge.index)
   }
 
-  /** The purges so far. Later ones do not change the copy. */
+  /** Returns a copy that later purges do not affect. */
   copy(): Purges {
     const copy = new PurgeIndex()
     for (const [key, purge] of this.#byKey) copy.#byKey.set(key, purge)

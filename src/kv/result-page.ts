@@ -1,5 +1,5 @@
-// The results of one session from one entry, remembered for repeats. Most are acknowledged together, so they share a row: up to hundreds of results
-// need one key and one share of the digest.
+// A page stores the results of one session's commands in one entry, for deduplication. Such results are usually
+// acknowledged together, so they share a row: hundreds of results need only one key and one hash.
 import type { CommandResult } from '../api/command-results.ts'
 import { appendResult, decodeResultIn } from '../api/result-codec.ts'
 import { assert } from '../lib/assert.ts'
@@ -7,25 +7,25 @@ import { ByteReader, ByteWriter } from '../lib/bytes.ts'
 import { KV_LIMITS } from './limits.ts'
 import type { Row } from './rows.ts'
 
-/** Maximum bytes of a result's sequence and length. */
+/** Maximum size of the sequence number and length that precede a result. */
 const AROUND_BYTES_MAX = 16
 
-/** Takes an encoded result. Returns the encoded result that replaces it, or undefined to keep it. */
+/** Returns the replacement for an encoded result, or undefined to keep it. */
 export type ResultFilter = (encoded: Uint8Array) => Uint8Array | undefined
 
 export class ResultPage {
   readonly row: Row
-  /** The entry that executed them. */
+  /** The index of the entry that produced the results. */
   readonly index: number
   /** Number of unacknowledged results. */
   left = 0
-  /** The lowest and the highest sequence. */
+  /** The lowest and highest sequence numbers in the page. */
   #lowest = Infinity
   #highest = -1
   #writer: ByteWriter | undefined
   #bytes: Uint8Array | undefined
 
-  /** Without `bytes`: an empty page for the entry being applied. With `bytes`: the page of an earlier entry. */
+  /** Creates an empty page for the entry being applied or, with `bytes`, loads the page of an earlier entry. */
   constructor(row: Row, index: number, bytes?: Uint8Array) {
     this.row = row
     this.index = index
@@ -54,14 +54,14 @@ export class ResultPage {
     return added
   }
 
-  /** At the end of the entry: copies the page into a buffer of its exact size. */
+  /** Copies the page into a buffer of exactly its size. Called at the end of the entry. */
   close(): Uint8Array {
     this.#bytes = Buffer.from(this.bytes)
     this.#writer = undefined
     return this.#bytes
   }
 
-  /** The client has acknowledged all sequences below `below`. Returns the number of results newly acknowledged. */
+  /** Acknowledges all sequence numbers below `below`. Returns the number of newly acknowledged results. */
   acknowledge(below: number): number {
     const before = this.left
     if (below > this.#highest) this.left = 0
@@ -69,7 +69,7 @@ export class ResultPage {
     return before - this.left
   }
 
-  /** Undefined if the page does not contain the sequence. */
+  /** Returns undefined if the page does not contain the sequence number. */
   result(sequence: number): CommandResult | undefined {
     if (sequence < this.#lowest || sequence > this.#highest) return undefined
     const reader = new ByteReader(this.bytes)
@@ -87,7 +87,7 @@ export class ResultPage {
     return this.#writer !== undefined
   }
 
-  /** Replaces results, also acknowledged ones. Returns whether any was replaced. */
+  /** Replaces results, including acknowledged ones. Returns whether any was replaced. */
   replace(filter: ResultFilter): boolean {
     const reader = new ByteReader(this.bytes)
     const writer = new ByteWriter(reader.remaining)

@@ -1,13 +1,14 @@
-// Decides how much history to keep: the limits are age, number of revisions and bytes, and the strictest one counts. Retention observes applied
-// entries and proposes a revision for the `compact` command. Only that command, which goes through the log, changes the state.
+// Decides how much history to keep. The limits are age, number of revisions and bytes, and whichever is reached first
+// applies. Retention observes applied entries and suggests a revision for the `compact` command. It never changes the
+// state itself: only that command does, through the log.
 import { countWritten, writtenAtOrBefore } from './revision-gaps.ts'
 import type { Change, KeyRecord, KvMeta, Revision } from './types.ts'
 
 export interface RetentionLimits {
-  /** The age in cluster time. Milliseconds. */
+  /** Measured in cluster time. */
   readonly ageMs: number
   readonly revisions: number
-  /** Keys and values written, including current ones. */
+  /** Total size of the keys and values written, including current ones. */
   readonly bytes: number
 }
 
@@ -17,20 +18,20 @@ export const DEFAULT_RETENTION: RetentionLimits = {
   bytes: 512 * 1024 * 1024,
 }
 
-/** Number of samples within each limit. A proposal is late by at most this part of the limit. */
+/** Samples taken per limit. A compaction is late by at most the limit divided by this number. */
 const SAMPLES_A_LIMIT = 256
-/** Approximate size of a record without key and value: counters, references, checksums. */
+/** Approximate size of a record without its key and value: counters, references and checksums. */
 const RECORD_OVERHEAD_BYTES = 64
 
-/** What a record counts towards the limit of bytes. */
+/** The size that a record counts towards the byte limit. */
 export const historyBytesOf = ({ key, contentType, value }: KeyRecord): number =>
   RECORD_OVERHEAD_BYTES + key.length + contentType.length + (value?.length ?? 0)
 
-/** The latest revision at a cluster time. */
+/** The latest revision at a given cluster time. */
 interface Sample {
   readonly clusterTimeMs: number
   readonly revision: Revision
-  /** Bytes written since this node was started. Negative before that. */
+  /** Bytes written since this node started. Negative for samples from before the start. */
   readonly bytes: number
 }
 
@@ -40,22 +41,24 @@ const sampleOf = ({ clusterTimeMs, revision, advance }: KvMeta, bytes: number): 
   bytes,
 })
 
-/** A revision from before this node was started. */
+/** A revision written before this node started. */
 export interface PastSample {
   readonly revision: Revision
-  /** Bytes written from there to the start. */
+  /** Bytes written between that revision and the start. */
   readonly bytes: number
-  /** Time from there to the start. Milliseconds. */
+  /** Time between that revision and the start. */
   readonly ageMs: number
 }
 
 /**
- * Every node observes, so that a new leader has samples. What was written before its start, it learns from `recall`. Until then, earlier changes
- * count as written at the start.
+ * Runs on every node, so that a new leader already has samples. `recall` supplies samples from before the node started.
+ * Until then, earlier changes count as written at the start.
  */
 export class Retention {
   readonly #limits: RetentionLimits
-  /** Oldest first. Of those past a limit only the newest is kept, so there are at most 3 * (SAMPLES_A_LIMIT + 1) + 1. */
+  /**
+   * Oldest first. Only the newest sample beyond a limit is kept, so there are at most 3 * (SAMPLES_PER_LIMIT + 1) + 1.
+   */
   #samples: Sample[]
   readonly #start: Sample
   #now: Sample
@@ -71,7 +74,7 @@ export class Retention {
     this.#compactRevision = meta.compactRevision
   }
 
-  /** Adds what was written before the start. `past`: oldest first. */
+  /** Adds samples from before the start, which must be ordered oldest first. */
   recall(past: readonly PastSample[]): void {
     const samples: Sample[] = []
     for (const { revision, bytes, ageMs } of past) {
@@ -83,7 +86,7 @@ export class Retention {
     this.#forget()
   }
 
-  /** For tests of the bound above. */
+  /** Lets tests verify the bound on the number of samples. */
   get sampleCount(): number {
     return this.#samples.length
   }
@@ -100,26 +103,26 @@ export class Retention {
     this.#forget()
   }
 
-  /** The revision to compact at. Undefined if no limit has passed, or if the history is already compacted that far. */
+  /** The revision to compact at. Undefined if no limit is exceeded, or if the history is already compacted that far. */
   compactTarget(): Revision | undefined {
     const oldest = this.#samples[0]
     if (oldest === undefined || !this.#isPast(oldest, this.#now, 1)) return undefined
     return oldest.revision > this.#compactRevision ? oldest.revision : undefined
   }
 
-  /** Drops the samples past a limit except the newest, which is the next proposal. */
+  /** Drops the samples that are beyond a limit, except for the newest, which is the next compaction target. */
   #forget(): void {
     const recent = this.#samples.findIndex((sample) => !this.#isPast(sample, this.#now, 1))
     const past = recent === -1 ? this.#samples.length : recent
     if (past > 1) this.#samples.splice(0, past - 1)
   }
 
-  /** Another sample is due: there is a new revision, and 1/SAMPLES_A_LIMIT of a limit has passed since `last`. */
+  /** A sample is due when there is a new revision and 1/SAMPLES_PER_LIMIT of any limit has been used since `last`. */
   #isFar(last: Sample, now: Sample): boolean {
     return now.revision > last.revision && this.#isPast(last, now, SAMPLES_A_LIMIT)
   }
 
-  /** At least one limit, divided by `parts`, has passed from the sample to `now`. */
+  /** Whether the distance from the sample to `now` reaches any limit divided by `parts`. */
   #isPast(sample: Sample, now: Sample, parts: number): boolean {
     const { ageMs, revisions, bytes } = this.#limits
     return (

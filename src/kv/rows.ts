@@ -1,5 +1,6 @@
-// Rows: the stored form of leases, sessions, idempotency keys and places in queues (README.md has the table of formats). They are written with the
-// entry that changes them, and read when a state is opened. The state store does not interpret them. An unreadable row stops the node.
+// Rows are the stored form of leases, sessions, idempotency keys, lock queues and accounts. README.md lists their
+// formats. A row is written with the entry that changes it, and all rows are read when the state is opened. The state
+// store does not interpret them. An unreadable row stops the node.
 import type { LeaseId, LockKind, SessionId } from '../api/commands.ts'
 import { ByteReader, ByteWriter, DecodeError, EMPTY_BYTES } from '../lib/bytes.ts'
 import type { KeyString } from '../lib/bytes.ts'
@@ -9,14 +10,14 @@ import { rowShare } from './digest.ts'
 import { PURGE_ROW_PREFIX } from './purges.ts'
 import type { KvState, RowKey, StateRow } from './types.ts'
 
-/** A row, with its share of the digest. `share` is undefined while the state does not have the row. */
+/** A row and its contribution to the digest. `share` is undefined while the row is not stored. */
 export interface Row extends StateRow {
   share: Hash64 | undefined
 }
 
 export const rowOf = (key: RowKey, share?: Hash64): Row => ({ key, notedAt: -1, share })
 
-/** Writes the rows of one entry, and sums up their changes of the digest. */
+/** Writes the rows of one entry and accumulates their effect on the digest. */
 export class RowWriter {
   readonly #state: KvState
   readonly #delta = new HashSum()
@@ -25,7 +26,7 @@ export class RowWriter {
     this.#state = state
   }
 
-  /** The change of `live` by all rows written so far, modulo 2^64. */
+  /** The net change to the `live` digest from all rows written so far, modulo 2^64. */
   get delta(): Hash64 {
     return this.#delta.value
   }
@@ -42,7 +43,7 @@ export class RowWriter {
   }
 }
 
-/** 8 bytes, one code unit each, most significant first: row keys order like the ids and numbers in them. */
+/** Converts an id to 8 big-endian bytes, one per code unit, so that row keys sort like the ids and numbers in them. */
 const idUnits = (id: string): string => Buffer.from(id, 'hex').toString('latin1')
 const unitsId = (units: string): string => Buffer.from(units, 'latin1').toString('hex')
 const numberUnits = (value: number): string => wordUnits(Math.floor(value / 2 ** 32)) + wordUnits(value)
@@ -56,12 +57,14 @@ export const leaseRow = (lease: LeaseId): RowKey => `ll${idUnits(lease)}`
 export const attachmentPrefix = (lease: LeaseId): RowKey => `lk${idUnits(lease)}`
 export const attachmentRow = (lease: LeaseId, key: KeyString): RowKey => attachmentPrefix(lease) + key
 export const sessionRow = (session: SessionId): RowKey => `ss${idUnits(session)}`
-/** The row of a session's results from one entry. */
+/** The row that holds a session's results from one entry. */
 export const resultsRow = (session: SessionId, index: number): RowKey => `sr${idUnits(session)}${numberUnits(index)}`
 
 export const idempotencyRow = (key: string): RowKey => `sk${key}`
 
-/** The common prefix of all places in the queue of a lock. It contains the length of the name, so that no prefix begins with another. */
+/**
+ * The common prefix of a lock's queue rows. It includes the length of the name, so that no prefix starts with another.
+ */
 export const lockPrefix = (kind: LockKind, name: KeyString): string =>
   `q${kind === 'lock' ? 'l' : 'e'}${numberUnits(name.length).slice(-2)}${name}`
 export const placeRow = (prefix: string, token: number): RowKey => prefix + numberUnits(token)
@@ -71,7 +74,7 @@ export type AuthKind = 'mode' | 'role' | 'account' | 'token'
 const AUTH_PREFIX: Readonly<Record<AuthKind, string>> = { mode: 'sM', role: 'sR', account: 'sA', token: 'sT' }
 const AUTH_KINDS = Object.keys(AUTH_PREFIX) as AuthKind[]
 
-/** Names of roles and accounts, and ids of tokens, are ASCII. The mode has none. */
+/** Role names, account names and token ids are ASCII. The mode row has an empty name. */
 export const authRow = (kind: AuthKind, name: string): RowKey => AUTH_PREFIX[kind] + name
 
 /** The parts of a row's key. */
@@ -114,7 +117,8 @@ export function parseRow(row: RowKey): ParsedRow | undefined {
   }
 }
 
-// --------------------------------------------------------------------------------------------------------------- values
+// ---------------------------------------------------------------------------------------------------------------
+// values
 
 export const ATTACHMENT_VALUE = EMPTY_BYTES
 
@@ -124,11 +128,11 @@ export interface LeaseFields {
   readonly ttlMs: number
   readonly expiresAtMs: number
   readonly isPrivate: boolean
-  /** The account that it belongs to. '' for none. */
+  /** The account that owns the lease, or ''. */
   readonly account: string
 }
 
-/** The account is the rest: the row of a lease without one has no further byte. */
+/** The account takes up the rest of the row, so an unowned lease needs no extra bytes. */
 export const encodeLease = ({ ttlMs, expiresAtMs, isPrivate, account }: LeaseFields): Buffer =>
   new ByteWriter(17 + account.length)
     .uint8(isPrivate ? IS_PRIVATE : 0)
@@ -146,7 +150,7 @@ export function decodeLease(value: Uint8Array): LeaseFields {
 
 const AUTH_LAYOUT = 1
 
-/** JSON: there are few of these rows. */
+/** Auth rows use JSON, because there are few of them. */
 export const encodeAuth = (content: object): Buffer =>
   Buffer.concat([Buffer.of(AUTH_LAYOUT), Buffer.from(JSON.stringify(content), 'utf8')])
 
@@ -174,10 +178,10 @@ export function decodeSession(value: Uint8Array): SessionFields {
 }
 
 export interface IdempotencyFields {
-  /** Hash of the request: 16 hexadecimal digits. */
+  /** A hash of the request, as 16 hex digits. */
   readonly fingerprint: string
   readonly expiresAtMs: number
-  /** The entry of the first use, and the number among the new keys of that entry. Keys expire in this order. */
+  /** The log index of first use, and the key's position among the new keys of that entry. Keys expire in this order. */
   readonly index: number
   readonly ordinal: number
   readonly result: Uint8Array

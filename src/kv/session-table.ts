@@ -1,5 +1,5 @@
-// The table of sessions: the executed sequences of each client and their results. A maximum would not be enough: a client has many writes in flight,
-// which may arrive in any order.
+// Stores each client session's executed sequence numbers and their results. The highest sequence number alone would not
+// be enough, because a client has many writes in flight and they may arrive in any order.
 import type { SessionId } from '../api/commands.ts'
 import type { CommandResult } from '../api/command-results.ts'
 import { present } from '../lib/assert.ts'
@@ -18,10 +18,10 @@ export interface Session extends Expiring, SessionFields {
   ttlMs: number
   expiresAtMs: number
   acknowledgedBelow: number
-  /** Unacknowledged results, in the order of their entries. */
+  /** Unacknowledged results, in log order. */
   pages: ResultPage[]
   resultCount: number
-  /** The highest executed sequence. */
+  /** The highest executed sequence number. */
   highestSequence: number
   readonly row: Row
 }
@@ -34,7 +34,7 @@ export class SessionTable {
   #open: ResultPage[] = []
   #resultBytes = 0
 
-  /** Size of all remembered results. */
+  /** Total size of all stored results. */
   get resultBytes(): number {
     return this.#resultBytes
   }
@@ -69,7 +69,7 @@ export class SessionTable {
     return session
   }
 
-  /** The session was used: restarts its time to live. */
+  /** Restarts the session's TTL. Called whenever the session is used. */
   touch(session: Session, nowMs: number): void {
     const expiresAtMs = nowMs + session.ttlMs
     if (expiresAtMs === session.expiresAtMs) return
@@ -84,7 +84,7 @@ export class SessionTable {
     this.#dirty.add(session)
   }
 
-  /** The client has acknowledged all sequences below `below`: forgets their results. */
+  /** Discards the results of all sequence numbers below `below`, which the client has acknowledged. */
   acknowledge(session: Session, below: number, writer: RowWriter): void {
     if (below <= session.acknowledgedBelow) return
     session.acknowledgedBelow = below
@@ -97,7 +97,7 @@ export class SessionTable {
     })
   }
 
-  /** `index`: that of the entry being applied. */
+  /** `index` is the index of the entry being applied. */
   remember(session: Session, sequence: number, result: CommandResult, index: number): void {
     let page = session.pages.at(-1)
     if (page?.index !== index) {
@@ -110,9 +110,9 @@ export class SessionTable {
     session.highestSequence = Math.max(session.highestSequence, sequence)
   }
 
-  /** The remembered result of a sequence. Undefined if it was not executed, or is acknowledged. */
+  /** The stored result for a sequence number. Undefined if it has not been executed or has been acknowledged. */
   answer({ highestSequence, pages }: Session, sequence: number): CommandResult | undefined {
-    // The usual case: a new sequence.
+    // The common case is a new sequence number.
     if (sequence > highestSequence) return undefined
     for (const page of pages) {
       const result = page.result(sequence)
@@ -121,7 +121,7 @@ export class SessionTable {
     return undefined
   }
 
-  /** Replaces stored results of all sessions, in slices. The outcome does not depend on their order. */
+  /** Replaces stored results in all sessions, in slices. The outcome does not depend on the iteration order. */
   *replaceResults(filter: ResultFilter, writer: RowWriter): Steps<void> {
     let searched = 0
     for (const { pages } of this.#sessions.values()) {
@@ -137,7 +137,7 @@ export class SessionTable {
     }
   }
 
-  /** Removes a session and its results, in slices. Nothing reads the session between them. */
+  /** Removes a session and its results, in slices. Nothing reads the session between slices. */
   *close(session: Session, writer: RowWriter): Steps<void> {
     let left = KEYS_PER_SLICE
     for (const page of session.pages) {
@@ -152,7 +152,7 @@ export class SessionTable {
     this.#dirty.add(session)
   }
 
-  /** At the end of the entry: writes the rows of new results and changed sessions. */
+  /** Writes the rows of new results and changed sessions. Called at the end of the entry. */
   writeRows(writer: RowWriter): void {
     for (const page of this.#open) if (page.left > 0) writer.write(page.row, page.close())
     this.#open = []
@@ -160,12 +160,12 @@ export class SessionTable {
     this.#dirty.clear()
   }
 
-  /** Adds a session from a row of an opened state. */
+  /** Loads a session from a stored row. */
   load(row: Row, id: SessionId, fields: SessionFields): void {
     this.#insert(id, fields, row)
   }
 
-  /** Adds results from a row of an opened state, after all sessions. */
+  /** Loads results from a stored row. All sessions must have been loaded first. */
   loadResults(id: SessionId, index: number, row: Row, bytes: Uint8Array): void {
     const session = present(this.#sessions.get(id), `session ${id}, whose results a row holds`)
     const page = new ResultPage(row, index, bytes)

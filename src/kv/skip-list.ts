@@ -1,14 +1,15 @@
-// The skip list through the changes of one key. Change number v refers to change v & (v - 1): v with its lowest bit cleared. Records are never
-// rewritten, and any of n past changes is found with O(log² n) reads.
+// A skip list over the changes of one key. Change number v links to change v & (v - 1), which is v with its lowest set
+// bit cleared. Records are never rewritten, and any of n changes can be found in O(log² n) reads.
 import { assert } from '../lib/assert.ts'
 import type { KeyPointer, KeyRecord, Revision, RevisionId } from './types.ts'
 
 /**
- * The skips of a key's next change v, newest first. `previous`: the pointer to change v - 1, undefined for v = 1.
+ * Computes the skips of a key's next change v, newest first. `previous` is the pointer to change v - 1, or undefined
+ * for v = 1.
  *
- * The chain of v is v with its lowest bits cleared one after another: 7, 6, 4 for 0b111. Its skips are the chain without v
- * itself. If v ends in k zeros, v - 1 ends in k ones, and its chain clears these first. The rest of that chain starts with v & (v - 1). So the
- * skips of v are the chain of v - 1 without its first k links.
+ * The chain of v is obtained by repeatedly clearing its lowest set bit: 7, 6, 4 for 0b111. The skips of v are its chain
+ * without v itself. If v ends in k zeros, then v - 1 ends in k ones, which its chain clears first. The rest of that
+ * chain starts with v & (v - 1). The skips of v are therefore the chain of v - 1 without its first k links.
  */
 export function nextSkips(previous: KeyPointer | undefined): readonly RevisionId[] {
   if (previous === undefined) return []
@@ -17,20 +18,20 @@ export function nextSkips(previous: KeyPointer | undefined): readonly RevisionId
   return zeros === 0 ? [previous.at, ...previous.skips] : previous.skips.slice(zeros - 1)
 }
 
-/** Divides, because a shift would lose the bits above 2^31. */
+/** Uses division, because a shift would lose the bits above 2^31. */
 function trailingZeros(value: number): number {
   let zeros = 0
   for (let rest = value; rest % 2 === 0; rest /= 2) zeros++
   return zeros
 }
 
-/** The next step of a search for a key as it was at a past revision. */
+/** The next step in a search for a key's state at a past revision. */
 export type SeekStep =
   /** The record that was current at that revision. */
   | { readonly kind: 'found'; readonly at: RevisionId }
-  /** The key did not exist at that revision. `deletion`: the change that deleted it, whose record may be gone. */
+  /** The key did not exist at that revision. `deletion` is the change that deleted it; its record may be compacted. */
   | { readonly kind: 'absent'; readonly deletion?: RevisionId }
-  /** Read this record, which is newer than the revision, and go on with {@link seekFromRecord}. */
+  /** Read this record, which is newer than the revision, and continue with {@link seekFromRecord}. */
   | { readonly kind: 'read'; readonly at: RevisionId }
 
 /** Starts the search at the pointer, which needs no read. */
@@ -40,7 +41,7 @@ export function seekFromPointer(pointer: KeyPointer, revision: Revision): SeekSt
   return { kind: 'read', at: skip ?? pointer.at }
 }
 
-/** Continues from a record newer than `revision`: with its skip, if that is newer as well, otherwise with its predecessor. */
+/** Continues from a record newer than `revision`. Follows its skip if that is also newer, otherwise its predecessor. */
 export function seekFromRecord(record: KeyRecord, revision: Revision): SeekStep {
   const { at, predecessor, skip } = record
   assert(at.revision > revision, `record ${at.revision} is not newer than revision ${revision}`)
@@ -50,11 +51,11 @@ export function seekFromRecord(record: KeyRecord, revision: Revision): SeekStep 
   return { kind: 'read', at: predecessor }
 }
 
-/** The end of the search. A tombstone proves absence and is not read: compaction may have removed its record. */
+/** Ends the search. A tombstone proves absence and is not read, because compaction may have removed its record. */
 function settled(at: RevisionId, isTombstone: boolean): SeekStep {
   const place = { revision: at.revision, sub: at.sub }
   return isTombstone ? { kind: 'absent', deletion: place } : { kind: 'found', at: place }
 }
 
-/** Orders changes: negative if `a` came first. */
+/** Compares two changes. The result is negative if `a` came first. */
 export const compareIds = (a: RevisionId, b: RevisionId): number => a.revision - b.revision || a.sub - b.sub

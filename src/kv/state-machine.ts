@@ -1,5 +1,5 @@
-// The replicated state machine: a deterministic function from the log to the state, with the data model of etcd. It uses no clock, no random numbers
-// and no I/O: time comes with the entries, and everything it reads has been fetched before.
+// The replicated state machine is a deterministic function from the log to the state, with etcd's data model. It uses
+// no clock, random numbers or I/O: time comes from the entries, and everything it reads is prefetched.
 import type { EntryBatch } from '../api/log-entries.ts'
 import { assert } from '../lib/assert.ts'
 import { ZERO_DIGEST } from './digest.ts'
@@ -8,7 +8,7 @@ import { CoordinationTables } from './coordination-tables.ts'
 import { marksWithoutPasts } from './past-marks.ts'
 import type { AppliedId, Execution, KvMeta, KvState, RowKey, CoordinationState } from './types.ts'
 
-/** The state before the first entry, equal on all founding members. */
+/** The metadata before the first entry. It is the same on all initial members. */
 export function initialMeta(): KvMeta {
   return {
     term: 0,
@@ -25,14 +25,14 @@ export function initialMeta(): KvMeta {
 }
 
 /**
- * Applies entries strictly one after another. After a `put`, the KvState must return the change from `pointer` and `latestRecord`: later
- * commands of the same entry depend on it.
+ * Applies entries strictly in sequence. After a `put`, the KvState must return that change from `pointer` and
+ * `latestRecord`, because later commands in the same entry depend on it.
  */
 export class KvStateMachine {
   #meta: KvMeta
   readonly #tables: CoordinationTables
 
-  /** `rows`: all rows of the opened state. */
+  /** `rows` must contain all stored rows of the state. */
   constructor(meta: KvMeta, rows: ReadonlyMap<RowKey, Uint8Array>) {
     this.#meta = meta
     this.#tables = new CoordinationTables(rows)
@@ -43,12 +43,15 @@ export class KvStateMachine {
     return this.#meta
   }
 
-  /** Leases, sessions and locks. The node may read them between entries only. */
+  /** Leases, sessions and locks. The node may read them only between entries. */
   get coordination(): CoordinationState {
     return this.#tables
   }
 
-  /** Starts a `normal` entry. A refusal is a result. Any thrown error is a broken invariant: the node must stop. */
+  /**
+   * Starts applying a `normal` entry. Rejections are results. An exception means a broken invariant, and the node must
+   * stop.
+   */
   begin(batch: EntryBatch, id: AppliedId, state: KvState): Execution {
     const before = this.#metaAt(id, batch.clusterTimeMs)
     const onFinish = (meta: KvMeta): void => {
@@ -68,7 +71,7 @@ export class KvStateMachine {
     if (id.index !== before.index + 1) assert(false, `entry ${id.index} cannot follow entry ${before.index}`)
     if (id.term < before.term)
       assert(false, `entry ${id.index} of term ${id.term} cannot follow one of term ${before.term}`)
-    // Fields are written out: a spread is slow (docs/decisions/callbacks-on-the-hot-path.md).
+    // Lists every field, because a spread is slow (docs/decisions/callbacks-on-the-hot-path.md).
     return {
       term: id.term,
       index: id.index,

@@ -1,8 +1,9 @@
-// Plans a transaction before it changes anything: evaluates the compares, chooses the branches, and has everything fetched that they read. It works
-// in steps, so that the memory stays bounded:
-// 1. The compares of the transaction, then those of transactions nested in the chosen branch, and so on. As in etcd, all compares see the state
-//    before the whole transaction.
-// 2. The reads of the chosen branches: the keys of their ranges, one range after another, then the records of these keys, a few at a time.
+// Plans a transaction before it changes anything: evaluates the comparisons, chooses the branches and prefetches
+// everything that they read. It works in steps to bound memory use:
+// 1. Evaluate the transaction's comparisons, then those of transactions nested in the chosen branch, and so on. As in
+//    etcd, all comparisons see the state before the whole transaction.
+// 2. Prefetch the reads of the chosen branches: first the keys, one range at a time, then their records, a few at a
+//    time.
 import type { Compare, FindOperation, KeyRange, TxnCommand, TxnGet, TxnOperation } from '../api/commands.ts'
 import { touchesOf } from '../api/operations.ts'
 import { isInRange, rangeOfKey, singleKeyOf } from '../api/ranges.ts'
@@ -17,45 +18,47 @@ import { KEYS_PER_SLICE } from './slices.ts'
 import type { Steps } from './slices.ts'
 import type { KvState, RangeRead, ReadSet } from './types.ts'
 
-/** Assumed size of a record whose pointer has no size, as before cluster version 5. At most 16 are fetched at once. */
+/**
+ * The assumed size of a record whose pointer has no size (before cluster version 5). At most 16 are fetched together.
+ */
 const UNKNOWN_RECORD_BYTES = KV_LIMITS.txnReadBytesMax / 16 + 1
 const RECORDS_AT_ONCE_MAX = 1_000
 
 type Reader = Compare | TxnGet | FindOperation | (TxnOperation & { op: 'delete-range' })
 
-/** A range to read. `keysMax` includes keys that the transaction may have deleted before. */
+/** A range to read. `keysMax` allows for keys that the transaction may delete before this read. */
 interface Look {
   readonly reader: Reader
   readonly reverse: boolean
   readonly keysMax: number
-  /** Number of keys whose records are needed. */
+  /** The number of keys whose records are needed. */
   readonly recordsWanted: number
   /** Ranges that the transaction deletes before this read. */
   readonly gone: readonly KeyRange[]
 }
 
 export class TxnPlan {
-  /** The fetched range of each compare or operation on more than one key. */
+  /** The prefetched range of each comparison or operation that covers more than one key. */
   readonly reads = new Map<Reader, RangeRead>()
   readonly #command: TxnCommand
   readonly #commands: KeyCommands
   readonly #state: KvState
   #phase: 'compares' | 'branches' | 'ready' = 'compares'
-  /** Transactions of the current depth, whose compares are not evaluated yet. */
+  /** The transactions at the current depth whose comparisons have not been evaluated yet. */
   #undecided: readonly TxnCommand[]
   readonly #succeeded = new Map<TxnCommand, boolean>()
   #refusal: 'range-too-large' | 'result-too-large' | undefined
   #pointers: KeyString[] = []
   #looks: Look[] = []
-  /** Ranges whose keys are fetched, but whose records are not chosen yet. */
+  /** Ranges whose keys have been fetched, but whose records have not been requested yet. */
   #seen: Look[] = []
   #records: KeyString[] = []
-  /** Number of records being fetched, from the beginning of `#records`. */
+  /** The number of records being fetched, counted from the start of `#records`. */
   #fetching = 0
   #keysLeft: number = KV_LIMITS.txnKeysMax
   #bytesLeft: number = KV_LIMITS.txnReadBytesMax
   readonly #recordsKnown = new Set<KeyString>()
-  /** Those of the chosen branches, up to the one that is being planned. */
+  /** The number of operations in the chosen branches, up to and including the one being planned. */
   #operations = 0
 
   constructor(command: TxnCommand, commands: KeyCommands, state: KvState) {
@@ -72,7 +75,7 @@ export class TxnPlan {
     return { succeeded, operations: succeeded ? txn.success : txn.failure }
   }
 
-  /** Set if the transaction reads too much. It must then be refused, and has no effect. */
+  /** Set if the transaction reads too much. It must then be rejected, without effect. */
   get refusal(): 'range-too-large' | 'result-too-large' | undefined {
     return this.#refusal
   }
@@ -87,7 +90,7 @@ export class TxnPlan {
     } while (!this.#isOver())
   }
 
-  /** The next reads: the given range, or records if there is none. */
+  /** The next prefetch: the given range or, if there is none, records. */
   #next(look: Look | undefined): ReadSet {
     const pointers = this.#pointers
     if (look !== undefined) {
@@ -97,7 +100,7 @@ export class TxnPlan {
       this.reads.set(look.reader, read)
       return { pointers, records: [], ranges: [read] }
     }
-    // The sizes of records are in their pointers, so these come first unless the records fit in any case.
+    // Record sizes are stored in the pointers, so fetch those first unless the records are certain to fit.
     const needsSizes = pointers.length > 0
     const mayFit = this.#records.length * KV_LIMITS.valueBytesMax <= this.#bytesLeft
     this.#fetching = mayFit ? this.#records.length : needsSizes ? 0 : this.#recordsAtOnce()
@@ -112,7 +115,7 @@ export class TxnPlan {
     this.#countKeys(look)
   }
 
-  /** Evaluates what has been fetched, until something else must be. */
+  /** Evaluates the fetched data until another prefetch is needed. */
   *#choose(): Steps<void> {
     while (this.#refusal === undefined && this.#looks.length === 0 && this.#phase !== 'ready') {
       for (const seen of this.#seen) yield* this.#chooseRecords(seen)
@@ -128,7 +131,8 @@ export class TxnPlan {
     return this.#refusal !== undefined || this.#phase === 'ready'
   }
 
-  // ------------------------------------------------------------------------------------------------------------- counting
+  // -------------------------------------------------------------------------------------------------------------
+  // counting
 
   #countKeys(look: Look): void {
     const read = this.reads.get(look.reader)
@@ -149,8 +153,8 @@ export class TxnPlan {
   }
 
   /**
-   * Number of records in the next fetch: those that fit into the remaining bytes, and one more. The number affects
-   * only memory and speed, never the result.
+   * The number of records in the next fetch: those that fit into the remaining bytes, plus one. This number affects
+   * only memory use and speed, never the result.
    */
   #recordsAtOnce(): number {
     const countMax = Math.min(this.#records.length, RECORDS_AT_ONCE_MAX)
@@ -163,9 +167,12 @@ export class TxnPlan {
     return count
   }
 
-  // -------------------------------------------------------------------------------------------------------------- choosing
+  // --------------------------------------------------------------------------------------------------------------
+  // choosing
 
-  /** Chooses the branches of all transactions of one depth. Those nested in the chosen branches are the next depth. */
+  /**
+   * Chooses the branches of all transactions at one depth. Transactions nested in those branches form the next depth.
+   */
   *#chooseBranches(): Steps<void> {
     const nested: TxnCommand[] = []
     for (const txn of this.#undecided) {
@@ -187,7 +194,7 @@ export class TxnPlan {
     return true
   }
 
-  /** Requests the records of a range, except those of keys that the transaction deletes before. */
+  /** Requests the records of a range, skipping keys that the transaction deletes before the read. */
   *#chooseRecords({ reader, recordsWanted, gone }: Look): Steps<void> {
     const read = this.reads.get(reader)
     if (recordsWanted === 0 || read === undefined) return
@@ -201,7 +208,7 @@ export class TxnPlan {
     }
   }
 
-  /** Those whose records come first. */
+  /** The keys of the range, in the order in which their records are needed. */
   *#keysFor(reader: Reader, read: RangeRead): Steps<readonly KeyString[]> {
     const keys = this.#state.keysOf(read)
     if (!('op' in reader && reader.op === 'find') || reader.order === 'value') return keys
@@ -219,7 +226,10 @@ export class TxnPlan {
     if (wantsRecord) this.#wantRecord(key)
   }
 
-  /** Plans the reads of a chosen branch. `gone`: the ranges deleted by earlier operations; this branch adds its own. */
+  /**
+   * Plans the reads of a chosen branch. `gone` lists the ranges that earlier operations delete, and is extended in
+   * place.
+   */
   #lookForBranch(txn: TxnCommand, gone: KeyRange[]): void {
     for (const operation of this.chosen(txn).operations) {
       this.#operations += 1
@@ -246,7 +256,7 @@ export class TxnPlan {
     else this.#lookAt(get, { need: get.limit + 1, records: get.limit, gone })
   }
 
-  /** Earlier operations may move their keys behind others, which then take their places. */
+  /** Fetches extra records, because each earlier operation may move a key out of the result and another one into it. */
   #lookForFind(find: FindOperation, gone: readonly KeyRange[]): void {
     const need = KV_LIMITS.commandKeysMax + 1
     this.#lookAt(find, { need, records: find.order === 'value' ? need : find.limit + this.#operations, gone })
@@ -266,14 +276,17 @@ export class TxnPlan {
   }
 }
 
-/** Upper bound of the keys in the range that the transaction deletes before the read. A limited read must fetch this many more. */
+/**
+ * An upper bound on the keys in the range that the transaction deletes before the read. A read with a limit must fetch
+ * this many extra keys.
+ */
 function padding(range: KeyRange, gone: readonly KeyRange[]): number {
   let keys = 0
   for (const deleted of gone) {
     if (!overlap(deleted, range)) continue
     keys += singleKeyOf(deleted) === undefined ? KV_LIMITS.commandKeysMax : 1
   }
-  // A transaction never deletes more keys than that.
+  // A transaction never deletes more keys than this.
   return Math.min(keys, KV_LIMITS.commandKeysMax)
 }
 

@@ -1,5 +1,5 @@
-// Executes the operations of a transaction's chosen branch, in order. Each sees the changes of those before it. If an operation is refused, the whole
-// transaction is, and the caller rolls the gathered changes back.
+// Executes the operations of a transaction's chosen branch in order. Each operation sees the changes of the earlier
+// ones. If one is rejected, the whole transaction is rejected, and the caller rolls back the buffered changes.
 import type { TxnCommand, TxnGet, TxnOperation } from '../api/commands.ts'
 import type { KeyEntry, RangeResult, TxnOperationResult, TxnResult } from '../api/command-results.ts'
 import { EMPTY_BYTES } from '../lib/bytes.ts'
@@ -10,7 +10,7 @@ import { KV_LIMITS } from './limits.ts'
 import type { Steps } from './slices.ts'
 import type { TxnPlan } from './txn-plan.ts'
 
-/** `KeyWriter.begin` must have been called: the changes are gathered. */
+/** The caller must have called `KeyWriter.begin`, so that the changes are buffered. */
 export function* executeTxn(command: TxnCommand, plan: TxnPlan, commands: KeyCommands): Steps<TxnResult | Refused> {
   if (plan.refusal !== undefined) return commands.refused(plan.refusal)
   return yield* executeChosen(command, plan, commands)
@@ -48,7 +48,7 @@ function* executeOperation(
   }
 }
 
-/** Operations inside a transaction have no conditions: the codec rejects them. */
+/** Operations inside a transaction cannot have conditions, because the codec rejects them. */
 function unconditional<T extends { kind: string }>(result: T): Exclude<T, { kind: 'precondition-failed' }> {
   assert(result.kind !== 'precondition-failed', 'an operation inside a transaction has a condition')
   return result as Exclude<T, { kind: 'precondition-failed' }>

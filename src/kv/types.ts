@@ -1,5 +1,5 @@
-// The types of the state machine: revisions, pointers, records, and the interfaces between it, the node and the state store.
-// Keys are `KeyString`s: one code unit for each byte, so that they order like bytes.
+// Types of the state machine: revisions, pointers, records, and its interfaces to the node and the state store. Keys
+// are `KeyString`s, which have one code unit per byte and therefore sort like bytes.
 import type { Account, AuthMode, Role, TokenRecord } from '../api/auth.ts'
 import type { ExpireCommand, KeyRange, LeaseId, LockKind, SessionId } from '../api/commands.ts'
 import type { CommandResult } from '../api/command-results.ts'
@@ -9,36 +9,44 @@ import type { KeyString } from '../lib/bytes.ts'
 import type { Hash64 } from '../lib/hash.ts'
 import type { Past, PastStep } from './past.ts'
 
-/** The revision of the store: each change raises it by one. A new store has revision 1. */
+/** The store's revision. It starts at 1 and increases by one with each write. */
 export type Revision = number
 
-/** Identifies a change. The changes of a transaction share a revision, and are numbered by `sub` from 0. */
+/** Identifies a change. The changes of a transaction share a revision and are numbered by `sub`, starting at 0. */
 export interface RevisionId {
   readonly revision: Revision
   readonly sub: number
 }
 
-/** A key's latest change without its value (keyspace `k`): all that the next change needs to know. */
+/** A key's latest change without its value (keyspace `k`). It holds everything that the next change needs. */
 export interface KeyPointer {
-  /** The latest change. */
+  /** The position of the latest change. */
   readonly at: RevisionId
   readonly createRevision: Revision
-  /** 1 when the key is created, plus 1 for each change since. 0 for a tombstone. */
+  /** 1 when the key is created, incremented by each later change. 0 for a tombstone. */
   readonly version: number
-  /** Number of the change in the key's history, including deletions: its position in the skip list. */
+  /** The number of changes to the key, including deletions. This is the change's position in the skip list. */
   readonly changes: number
   readonly isTombstone: boolean
-  /** The record has neither content type nor lease, so a listing of keys need not read it. Unknown before cluster version 5. */
+  /**
+   * The record has no content type and no lease, so a keys-only listing need not read it. Always false before cluster
+   * version 5.
+   */
   readonly isPlain: boolean
-  /** The changes that the skip list reaches from this one, newest first: `v & (v - 1)`, and so on. See skip-list.ts. */
+  /** The skip list targets of this change v, newest first, starting with `v & (v - 1)`. See skip-list.ts. */
   readonly skips: readonly RevisionId[]
-  /** The record's share of the digest. The next change subtracts it without reading the value. Zero for a tombstone. */
+  /**
+   * The record's hash, which the next change subtracts from the digest without reading the value. Zero for a tombstone.
+   */
   readonly digest: Hash64
   /** Cluster time of the change in seconds. Undefined for a tombstone and before cluster version 5. */
   readonly sinceS: number | undefined
-  /** What the value will count in the past of its key. Undefined as `sinceS`. */
+  /** The weight of the value as a retained version. Undefined for a tombstone and before cluster version 5. */
   readonly weight: number | undefined
-  /** Undefined if it is empty. A tombstone has one if the deletion is retained; compaction then does not remove it. */
+  /**
+   * The key's retained versions, if any. A tombstone has them only if the deletion is retained, in which case
+   * compaction does not remove it.
+   */
   readonly past: Past | undefined
 }
 
@@ -47,17 +55,17 @@ export interface KeyRecord {
   readonly at: RevisionId
   readonly key: KeyString
   readonly value: Uint8Array | undefined
-  /** Media type. '' stands for application/octet-stream. */
+  /** The media type. The empty string means application/octet-stream. */
   readonly contentType: string
   readonly createRevision: Revision
   readonly version: number
-  /** The lease whose end deletes the key. '' for none. */
+  /** The lease that the key is attached to, or ''. */
   readonly lease: string
   readonly predecessor: (RevisionId & { readonly isTombstone: boolean }) | undefined
-  /** The key's change number `v & (v - 1)`, where v is the number of this change. */
+  /** The position of the key's change number `v & (v - 1)`, where v is the number of this change. */
   readonly skip: RevisionId | undefined
   readonly origin: Origin | undefined
-  /** Undefined if the change replaces its predecessor for good, and does nothing else to the past of its key. */
+  /** Undefined if the change neither retains the value that it replaces nor evicts a version. */
   readonly pastStep: PastStep | undefined
 }
 
@@ -66,13 +74,13 @@ export interface Change {
   readonly record: KeyRecord
 }
 
-/** The two sums of the digest: of the current state, and of all changes ever made. See digest.ts. */
+/** The two sums of the digest, over the current state and over all changes ever made. See digest.ts. */
 export interface Digest {
   readonly live: Hash64
   readonly history: Hash64
 }
 
-/** The replicated metadata (keyspace `m`). Equal on all nodes that have applied the same index. */
+/** The replicated metadata (keyspace `m`). It is the same on all nodes that have applied the same index. */
 export interface KvMeta {
   readonly term: number
   readonly index: number
@@ -84,7 +92,7 @@ export interface KvMeta {
   readonly digest: Digest
   /** Number of existing keys. */
   readonly liveKeys: number
-  /** The last assigned fencing token. Tokens grow over all locks and are never reused. */
+  /** The last fencing token issued. Tokens increase across all locks and are never reused. */
   readonly lastToken: number
   readonly past: PastMarks
   /** Undefined until the first `advance-revision` command. */
@@ -95,21 +103,24 @@ export interface KvMeta {
 export interface RevisionAdvance {
   /** Lower revisions may have been issued by another store, so the etcd API reports them as compacted. */
   readonly floor: Revision
-  /** Skipped revisions, which have no changes: those above `after` and up to `through`. Ascending and not adjacent. */
+  /** The skipped revisions. Each gap covers (`after`, `through`]. Gaps are ascending and never adjacent. */
   readonly gaps: readonly { readonly after: Revision; readonly through: Revision }[]
 }
 
-/** What is known of the time before the compact revision. Before cluster version 5 it is nothing. */
+/** Records what is still known about revisions below the compact revision. Before cluster version 5, nothing is. */
 export interface PastMarks {
-  /** Values that were replaced up to this revision are forgotten. */
+  /** Versions that were replaced up to this revision have been discarded. */
   readonly forgottenBelow: Revision
-  /** All deletions from this revision on are known. Those by the end of a lease do not count. */
+  /** All deletions from this revision on are known, apart from those caused by lease removal. */
   readonly deletionsFrom: Revision
-  /** The latest deletion of this kind. */
+  /** The latest deletion that was not caused by lease removal. */
   readonly lastDeletion: Revision
-  /** The weight of the pasts of all keys that were changed after `weighedFrom`. */
+  /** Total weight of the retained versions of all keys changed after `weighedFrom`. */
   readonly weight: number
-  /** The revision of the store when all pasts were last forgotten, by order. 0: no value ever was. */
+  /**
+   * The store's revision when an explicit compaction last discarded all retained versions. 0 if none was ever
+   * discarded.
+   */
   readonly weighedFrom: Revision
   /** From cluster version 6, deletions are recorded here and `lastDeletion` no longer changes. Undefined if empty. */
   readonly deletions?: readonly DeletionGroup[] | undefined
@@ -118,27 +129,27 @@ export interface PastMarks {
 /** The deletions of all keys with one prefix. See deletion-index.ts. */
 export interface DeletionGroup {
   readonly prefix: KeyString
-  /** Of the retained deletions. */
+  /** Total weight of the retained deletions. */
   readonly weight: number
-  /** The revisions between which deletions were not retained. Both are 0 if all were. */
+  /** The revision range in which deletions were not retained. Both are 0 if all deletions were retained. */
   readonly firstLost: Revision
   readonly lastLost: Revision
 }
 
 /**
- * The key of a row, one code unit for each byte. The first one is the keyspace: leases (`l`), sessions and idempotency keys (`s`), locks and
- * elections (`q`). The state store does not interpret the rest.
+ * The key of a row, with one code unit per byte. The first byte is the keyspace: leases (`l`), sessions and idempotency
+ * keys (`s`), or locks and elections (`q`). The state store does not interpret the rest.
  */
 export type RowKey = string
 
-/** Identifies a row to the state store. Rows that may soon be removed must always be given as the same object. */
+/** Identifies a row to the state store. A short-lived row must always be passed as the same object. */
 export interface StateRow {
   readonly key: RowKey
-  /** Used by the state store only: the position of the row's last change. Initially -1. */
+  /** Private to the state store: the position of the row's last change. Initially -1. */
   notedAt: number
 }
 
-/** A range to fetch: the pointers of its existing keys, and with `wantsRecords` their records. */
+/** A range to prefetch: the pointers of its existing keys and, with `wantsRecords`, their records. */
 export interface RangeRead {
   readonly range: KeyRange
   readonly reverse: boolean
@@ -147,33 +158,33 @@ export interface RangeRead {
   readonly wantsRecords: boolean
 }
 
-/** The synchronous interface of the state store for the execution of an entry. It only returns what has been fetched before. */
+/** The synchronous view of the state store that apply uses. It returns only data that has been prefetched. */
 export interface KvState {
-  /** The pointer. Undefined if the key has no history, or if its tombstone has been removed. Throws if it was not fetched. */
+  /** Returns undefined if the key has no history or its tombstone has been removed. Throws if it was not prefetched. */
   pointer(key: KeyString): KeyPointer | undefined
-  /** The record of the key's latest change. Throws if it was not fetched. */
+  /** The record of the key's latest change. Throws if it was not prefetched. */
   latestRecord(key: KeyString): KeyRecord | undefined
   /**
-   * The keys that existed when `read` was fetched, in its order, at most `keysMax`. Their pointers, and with `wantsRecords` their records, have
-   * been fetched, too. Throws if `read`, compared by identity, was not fetched.
+   * Up to `keysMax` keys that existed when `read` was prefetched, in read order. Their pointers, and with
+   * `wantsRecords` their records, are available too. Throws if this exact `read` object was not prefetched.
    */
   keysOf(read: RangeRead): readonly KeyString[]
   put(change: Change): void
   /**
-   * Writes a row, or removes it if `value` is undefined. `isNew`: the state did not have the row, so it need not reach the disk if it is soon
-   * removed. The caller must not change `value` afterwards.
+   * Writes a row, or removes it if `value` is undefined. `isNew` means that the row was not stored before, so it need
+   * not reach the disk if it is removed soon. The caller must not modify `value` afterwards.
    */
   putRow(row: StateRow, value: Uint8Array | undefined, isNew: boolean): void
 }
 
-/** Reads of commands, to be fetched before their execution. */
+/** The data to prefetch before the next commands are executed. */
 export interface ReadSet {
   readonly pointers: readonly KeyString[]
   readonly records: readonly KeyString[]
   readonly ranges: readonly RangeRead[]
 }
 
-/** What must happen before an execution goes on: a fetch, or a pause for other work of the node. */
+/** What an execution needs before it can continue: a prefetch, or a pause that lets the node do other work. */
 export type Wanted = ReadSet | 'pause'
 
 /** Term and index of an entry. */
@@ -192,16 +203,19 @@ export interface LockChange {
 export interface Applied {
   /** The results of the commands, one list for each group. */
   readonly results: readonly (readonly CommandResult[])[]
-  /** All changes, in their order. */
+  /** All changes, in order. */
   readonly changes: readonly Change[]
-  /** Each lock at most once. */
+  /** Lists each lock at most once. */
   readonly lockChanges: readonly LockChange[]
   readonly meta: KvMeta
 }
 
-/** The execution of one entry in steps: do what `next` returns, then call `execute`, until `next` returns undefined. Then call `finish`. */
+/**
+ * Executes one entry in steps. Perform the request that `next` returns, then call `execute`. Repeat until `next`
+ * returns undefined, then call `finish`.
+ */
 export interface Execution {
-  /** What the next commands need. Undefined after the last command. */
+  /** The request for the next step, or undefined after the last command. */
   next(): Wanted | undefined
   /** Executes the commands of this step. */
   execute(): void
@@ -211,17 +225,17 @@ export interface Execution {
 
 export interface LeaseState {
   readonly lease: LeaseId
-  /** The account that it belongs to. '' for none. */
+  /** The account that owns the lease, or ''. */
   readonly account: string
   readonly ttlMs: number
-  /** The end, in cluster time. */
+  /** Expiry in cluster time. */
   readonly expiresAtMs: number
   readonly keyCount: number
-  /** The keys in byte order. Each access sorts up to 50,000 of them. */
+  /** The keys in byte order. Each access sorts them, and there can be up to 50,000. */
   readonly keys: readonly KeyString[]
 }
 
-/** A place in the queue of a lock. The first one is the holder's. */
+/** An entry in a lock's queue. The first entry is the holder. */
 export interface LockPlaceState {
   readonly token: number
   readonly lease: LeaseId
@@ -229,21 +243,21 @@ export interface LockPlaceState {
   readonly value: Uint8Array
 }
 
-/** A lock or an election that somebody holds. */
+/** A lock or election that is currently held. */
 export interface HeldLockState {
   readonly kind: LockKind
   readonly name: KeyString
   readonly holder: LockPlaceState
-  /** Places behind the holder. */
+  /** The number of waiters. */
   readonly waiting: number
 }
 
-/** Accounts, roles and tokens by their names and ids. */
+/** Accounts and roles by name, and tokens by id. */
 export interface AuthState {
   readonly mode: AuthMode
-  /** The last entry that took rights away. */
+  /** The log index of the latest change that revoked permissions. */
   readonly revision: number
-  /** Grows with each change while the node runs. */
+  /** A local counter that increases with each change. It is not replicated. */
   readonly changes: number
   readonly roles: ReadonlyMap<string, Role>
   readonly accounts: ReadonlyMap<string, Account>
@@ -251,19 +265,19 @@ export interface AuthState {
   rightsOf(account: string): Rights
 }
 
-/** Read access of the node to leases, locks and sessions. Each entry may change them. */
+/** The node's read-only view of leases, locks and sessions. Any entry may change them. */
 export interface CoordinationState {
   lease(id: LeaseId): LeaseState | undefined
-  /** The leases with an id above `after`, in the order of their ids, at most `max`. */
+  /** Up to `max` leases with an id above `after`, ordered by id. */
   leases(after?: LeaseId, max?: number): readonly LeaseState[]
-  /** `queue`: the waiting places, the next holder first. */
+  /** `queue` lists the waiters, starting with the next holder. */
   lock(
     kind: LockKind,
     name: KeyString,
   ): { readonly holder: LockPlaceState | undefined; readonly queue: readonly LockPlaceState[] }
-  /** Locks and elections whose holders have tokens above `after`, in the order of these tokens, at most `max`. */
+  /** Up to `max` locks and elections whose holder has a token above `after`, ordered by that token. */
   heldLocks(after: number, max: number): readonly HeldLockState[]
-  /** Whether the key is attached to a lease other than that of a time to live. */
+  /** Whether the key is attached to a granted lease, as opposed to the private lease of a TTL. */
   hasGrantedLease(key: KeyString): boolean
   session(id: SessionId): { readonly expiresAtMs: number } | undefined
   readonly leaseCount: number
@@ -271,6 +285,9 @@ export interface CoordinationState {
   readonly auth: AuthState
   /** The earliest expiry of a lease or session, in cluster time. */
   readonly nextExpiryMs: number | undefined
-  /** The command to expire what is due at this cluster time, up to the limits of one command. Undefined if nothing is due. */
+  /**
+   * Builds an `expire` command for what has expired by this cluster time, within the limits of one command. Undefined
+   * if nothing has expired.
+   */
   due(clusterTimeMs: number): ExpireCommand | undefined
 }

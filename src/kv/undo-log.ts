@@ -1,5 +1,5 @@
-// Undoes the changes of a refused transaction in the tables of leases: each change notes its reverse, and `rollback` runs these in reverse order.
-// Callers check `isNoting` first, so that no closure is created outside of transactions.
+// Undoes a rejected transaction's changes to the lease table. Each change records its inverse, and `rollback` runs the
+// inverses in reverse order. Callers check `isRecording` first, to avoid creating closures outside transactions.
 import { assert } from '../lib/assert.ts'
 
 export class UndoLog {

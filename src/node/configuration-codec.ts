@@ -1,12 +1,12 @@
-// Encodes the configuration of the cluster: in entries of the log, in the state, and in the stream of a state. A configuration without
-// `membership` has the bytes that release 0.1.0 reads.
+// Encodes the cluster configuration for log entries, the stored state and snapshots. A configuration without
+// `membership` has the encoding that release 0.1.0 reads.
 import type { ByteReader, ByteWriter } from '../lib/bytes.ts'
 import { DecodeError } from '../lib/bytes.ts'
 import { beginConfiguration, openConfiguration, readConfState, writeConfState } from '../raft/conf-state-codec.ts'
 import type { ConfState } from '../raft/types.ts'
 import type { ClusterConfiguration, MemberInfo, Membership } from './configuration.ts'
 
-/** The data of a configuration entry. It is always the whole configuration, never a difference. */
+/** Encodes the payload of a configuration entry, which is always the complete configuration and never a delta. */
 export const encodeConfiguration = (configuration: ClusterConfiguration): Buffer =>
   writeMembers(beginConfiguration(configuration.confState), configuration).finish()
 
@@ -21,7 +21,7 @@ export function writeConfiguration(writer: ByteWriter, configuration: ClusterCon
   writeMembers(writeConfState(writer, configuration.confState), configuration)
 }
 
-/** Reads to the end, because `membership` has no mark of its own. */
+/** Reads to the end of the input, because only the remaining length shows whether `membership` is present. */
 export const readConfiguration = (reader: ByteReader): ClusterConfiguration =>
   readMembers(reader, readConfState(reader))
 

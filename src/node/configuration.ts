@@ -1,7 +1,7 @@
-// The replicated configuration of the cluster.
+// Types of the replicated cluster configuration.
 import type { ConfState, NodeId } from '../raft/types.ts'
 
-/** A member as the replicated configuration knows it. */
+/** A member as recorded in the replicated configuration. */
 export interface MemberInfo {
   readonly id: NodeId
   /** Matches [A-Za-z0-9._-]{1,64}. */
@@ -10,26 +10,29 @@ export interface MemberInfo {
   readonly peer: string
 }
 
-/** The replicated configuration: who counts, and the names and addresses of the members. */
+/** The replicated configuration: the voters and learners, and the name and address of each member. */
 export interface ClusterConfiguration {
   readonly confState: ConfState
   readonly members: readonly MemberInfo[]
-  /** Undefined until the cluster version allows to change members. */
+  /** Undefined until the cluster version enables membership changes. */
   readonly membership?: Membership
 }
 
-/** What changes of members need to know besides who counts. */
+/** The state that membership changes need in addition to the Raft configuration. */
 export interface Membership {
-  /** 16 random hex digits. They tell this cluster from another one that was founded with the same settings. */
+  /**
+   * The cluster instance id, 16 random hex digits. It distinguishes clusters that were bootstrapped with the same
+   * settings.
+   */
   readonly life: string
-  /** Learners that only an operator promotes. */
+  /** Learners that are never promoted automatically. */
   readonly standbys: readonly NodeId[]
   readonly successions: readonly Succession[]
-  /** The last ones, oldest first. They are never admitted again. */
+  /** The most recently removed members, oldest first. They are never admitted again. */
   readonly removed: readonly { readonly id: NodeId; readonly name: string }[]
 }
 
-/** A lost member, and the name of the new one that will take its place. */
+/** A lost member and the name of the member that will replace it. */
 export interface Succession {
   readonly member: NodeId
   readonly successor: string

@@ -1,20 +1,20 @@
-// Where the time of a request went, as the node tells it.
+// Types that break down the latency of a request into phases.
 
 /**
- * A part of the time of a request, from the end of the one before it: `wait` until the leader has taken a write, `log` for the disk of this
- * node, `quorum` for a majority, `apply` for the state machine; of a read `confirm` for the leader, and `apply` for what it had committed.
+ * A phase of a request. It starts where the previous one ends. A write has `wait` (until the leader accepts it), `log`
+ * (this node's disk), `quorum` (replication to a majority) and `apply`. A read has `confirm` (obtaining a read index)
+ * and `apply` (catching up with that index).
  */
 export interface Stage {
   readonly name: 'wait' | 'log' | 'quorum' | 'apply' | 'confirm'
-  /** Clock milliseconds. Before the request began: this part took no time. */
+  /** The end of the phase on the monotonic clock. If that is before the request began, the phase took no time. */
   readonly untilMs: number
 }
 
-/** Where the time of a request went. */
 export interface Course {
-  /** The entry that holds a write. All nodes give it the same number. */
+  /** The log index of a write. It is the same on all nodes. */
   readonly index: number | undefined
-  /** Whether this node led when it took a write. */
+  /** Whether this node was the leader when it accepted the write. */
   readonly isLeading: boolean
   stages(): readonly Stage[]
 }

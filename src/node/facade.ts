@@ -1,5 +1,5 @@
-// The interface of a node for its edges, such as HTTP. Errors are QuorateErrors. Callbacks instead of promises, because
-// this is the hot path.
+// The interface that a node offers to its front ends, such as HTTP. All errors are QuorateErrors. The hot path uses
+// callbacks instead of promises.
 import type { ClientCommand, KeyRange, LeaseId, LockCommand, LockKind } from '../api/commands.ts'
 import type { CommandResult, KeyEntry } from '../api/command-results.ts'
 import type { Account, AuthMode, ClusterRight, Role } from '../api/auth.ts'
@@ -20,20 +20,23 @@ export type { ChangedKey, ChangedKeysQuery } from './state-ports.ts'
 
 export interface ReadOptions {
   readonly consistency: 'linearizable' | 'stale'
-  /** Only with `stale`. Answers TOO_STALE when the state may be older. Milliseconds. */
+  /** For `stale` reads only: fail with TOO_STALE if the state may be older than this. */
   readonly maxStaleMs: number | undefined
-  /** Wait until this node has applied that revision. */
+  /** Wait until this node has applied this revision. */
   readonly minRevision: number | undefined
-  /** As in etcd: revisions below the floor of `advance-revision` are compacted, and retained versions are not read. */
+  /**
+   * Use etcd's semantics: revisions below the floor of `advance-revision` count as compacted, and retained versions are
+   * not read.
+   */
   readonly honorsFloor?: boolean
   readonly timeoutMs: number
 }
 
-/** The state that a read was answered from. */
+/** Describes the state that served a read. */
 export interface Freshness {
-  /** Of the state that was read. */
+  /** The revision of that state. */
   readonly revision: number
-  /** With `stale`: maximum age of the state in whole milliseconds; undefined when unknown. */
+  /** For `stale` reads, the maximum age of the state in whole milliseconds. Undefined if unknown. */
   readonly stalenessMs: number | undefined
 }
 
@@ -43,9 +46,9 @@ export interface ReadAnswer extends Freshness {
 
 export interface HistoryRequest {
   readonly range: KeyRange
-  /** Only changes before this one; undefined: from the latest on. */
+  /** Return only changes before this one. If undefined, start at the latest change. */
   readonly below: RevisionId | undefined
-  /** Only changes of this revision and later ones. */
+  /** Return only changes at or after this revision. */
   readonly since: number
   readonly limit: number
   readonly wantsValues: boolean
@@ -59,7 +62,7 @@ export interface PastChange {
   readonly isErased?: boolean | undefined
   /** Size of the value. */
   readonly bytes: number
-  /** Only if wanted; deletions have none. */
+  /** Set only with `wantsValues`, and never for a deletion. */
   readonly value: Uint8Array | undefined
   readonly contentType: string
   /** 0 for a deletion. */
@@ -73,20 +76,20 @@ export interface PastChange {
 export interface HistoryAnswer extends Freshness {
   /** Newest first. */
   readonly changes: readonly PastChange[]
-  /** Earlier changes are below this one; undefined at the beginning of the history. */
+  /** The `below` value for the next page. Undefined when the beginning of the history is reached. */
   readonly rest: RevisionId | undefined
-  /** The history begins there. Of earlier changes, the last values of each key are known. */
+  /** The history is complete from this revision. Before it, only the retained versions of each key are known. */
   readonly compactRevision: number
-  /** No deletion since this revision is missing, except those by the end of a lease. */
+  /** All deletions since this revision are known, apart from those caused by lease removal. */
   readonly deletionsFrom: number
 }
 
 export type ChangedKeysResult = ChangedKeysPage & Freshness & Pick<HistoryAnswer, 'compactRevision' | 'deletionsFrom'>
 
-/** The latest revision at a time of day. */
+/** The revision that was current at a given wall-clock time. */
 export interface Moment {
   readonly revision: number
-  /** When it was written. Undefined before the first change. Milliseconds since 1970. */
+  /** When the revision was written, in Unix milliseconds. Undefined if that is not known. */
   readonly atMs: number | undefined
 }
 
@@ -96,13 +99,15 @@ export interface ListRequest {
   readonly limit: number
   readonly reverse: boolean
   readonly countOnly: boolean
-  /** Values and origins are not needed: entries may have an empty value, and no origin. */
+  /** Values and change metadata are not needed, so entries may have an empty value and no metadata. */
   readonly keysOnly?: boolean | undefined
   /** Groups keys by the first `text` after the first `offset` bytes of the key. */
   readonly separator: { readonly text: KeyString; readonly offset: number } | undefined
-  /** Only these keys. A page may end before it has `limit` items. Not together with `separator`. */
+  /** Return only matching keys. A page may then have fewer than `limit` items. Cannot be combined with `separator`. */
   readonly matches?: ((key: KeyString) => boolean) | undefined
-  /** A past revision. COMPACTED when its history is removed, BAD_PARAMETER when it is in the future. */
+  /**
+   * A past revision to read at. Fails with COMPACTED if it is compacted, and with BAD_PARAMETER if it is in the future.
+   */
   readonly revision: number | undefined
 }
 
@@ -111,87 +116,90 @@ export type ListedItem =
   | { readonly kind: 'prefix'; readonly prefix: KeyString }
 
 export interface ListAnswer extends Freshness {
-  /** The revision of the items: the one requested, otherwise `revision`. */
+  /** The revision of the items: the requested one if any, otherwise `revision`. */
   readonly listedRevision: number
   readonly items: readonly ListedItem[]
-  /** Number of items; with `countOnly`, of keys in the whole range. */
+  /** The number of items or, with `countOnly`, the number of keys in the whole range. */
   readonly count: number
-  /** The part of the range that is not yet listed. */
+  /** The part of the range that has not been listed yet. */
   readonly rest: KeyRange | undefined
 }
 
 /**
- * All entries of a range at one revision. `next` returns a page of bounded size, undefined at the end. `close` once, at
- * any time.
+ * Streams all entries of a range at one revision. `next` returns a page of bounded size, or undefined at the end. Call
+ * `close` once, at any time.
  */
 export interface EntryStream extends Freshness {
   readonly listedRevision: number
   next(): Promise<readonly ListedItem[] | undefined>
-  /** Returns a function that moves the stream back to its current position. */
+  /** Returns a function that rewinds the stream to its current position. */
   mark(): () => void
   close(): Promise<void>
 }
 
-/** A change. A deletion has an entry with an empty value and version 0. */
+/** A change to a key. For a deletion, the entry has an empty value and version 0. */
 export interface WatchEvent {
   readonly kind: 'put' | 'delete'
   readonly entry: KeyEntry
-  /** Only if requested. Undefined when there was no previous entry, or it was compacted. */
+  /** Set only if requested. Undefined if there was no previous entry, or if it has been compacted. */
   readonly previous: KeyEntry | undefined
-  /** There is a previous entry, but those of this revision together exceed `previousBytesMax`. */
+  /** The previous entry was omitted because the previous values of this revision exceed `previousBytesMax` in total. */
   readonly isPreviousOmitted?: true
 }
 
 export interface WatchRequest {
   readonly range: KeyRange
-  /** First revision to deliver; undefined: from now on, determined by a read index. */
+  /** The first revision to deliver. If undefined, the watch starts at the current revision, as of a read index. */
   readonly fromRevision: number | undefined
-  /** Delivers the current entries first, then `onSync`, then events. Excludes `fromRevision`. */
+  /** Deliver the current entries first, then `onSync`, then events. Mutually exclusive with `fromRevision`. */
   readonly wantsInitial: boolean
   readonly wantsPrevious: boolean
-  /** Maximum size of the previous values in one revision; by default LIMITS.watchPreviousBytesMax. */
+  /** Maximum total size of the previous values in one revision. Defaults to LIMITS.watchPreviousBytesMax. */
   readonly previousBytesMax?: number
   readonly only: 'put' | 'delete' | undefined
-  /** The watch ends as compacted if `fromRevision` is below the floor, also when `advance-revision` sets it later. */
+  /**
+   * End the watch as compacted if `fromRevision` is below the floor, even if `advance-revision` sets the floor later.
+   */
   readonly honorsFloor?: boolean
-  /** The watch serves callers that wait for a lock, and may use the watches reserved for them. */
+  /** The watch belongs to a lock waiter, so it may use the capacity that is reserved for those. */
   readonly isForLock?: boolean
   readonly timeoutMs: number
 }
 
 /**
- * Receives the events of a watch, in order. Each of the first four methods returns false to pause delivery until
- * `resume` of the handle. Nothing follows after the last three, nor after `cancel`.
+ * Receives the events of a watch, in order. The first four methods can return false to pause delivery until the
+ * handle's `resume` is called. The last three end the watch. Nothing is delivered after them or after `cancel`.
  */
 export interface WatchSink {
   onInitial(items: readonly KeyEntry[]): boolean
-  /** End of the initial entries. Events follow from `revision` + 1. */
+  /** Marks the end of the initial entries. Events follow from `revision` + 1. */
   onSync(revision: number): boolean
-  /** All matching events of one revision. Watchers without a filter share the array. */
+  /** Delivers all matching events of one revision. Watchers without a filter share the array. */
   onEvents(revision: number, events: readonly WatchEvent[]): boolean
   /**
-   * Everything up to this revision was delivered. Called at the start of the watch, and from time to time when idle.
+   * Reports that everything up to this revision has been delivered. Called when the watch starts, and periodically
+   * while it is idle.
    */
   onProgress(revision: number): boolean
   onCompacted(compactRevision: number): void
-  /** The sink is too slow; the watch can be resumed from this revision. */
+  /** The sink is too slow. The watch can be resumed from this revision. */
   onLagging(revision: number): void
   onFailure(error: QuorateError): void
 }
 
 export interface WatchHandle {
   resume(): void
-  /** Calls `onProgress` as soon as everything that is applied by now was delivered. */
+  /** Calls `onProgress` as soon as everything applied so far has been delivered. */
   report(): void
   cancel(): void
 }
 
 interface LeaseTimes {
   readonly lease: LeaseId
-  /** The account that it belongs to. '' for none. */
+  /** The account that owns the lease, or ''. */
   readonly account: string
   readonly ttlMs: number
-  /** Time until the lease expires unless it is renewed, as estimated by this node; at least 0. */
+  /** This node's estimate of the time until the lease expires. Never negative. */
   readonly remainingMs: number
 }
 
@@ -199,7 +207,7 @@ export interface LeaseInfo extends LeaseTimes {
   readonly keys: readonly KeyString[]
 }
 
-/** A lease in a list of leases. Without its keys, of which there may be a million. */
+/** A lease in a listing. Its keys are omitted, because all leases together may have a million. */
 export interface LeaseSummary extends LeaseTimes {
   readonly keyCount: number
 }
@@ -216,52 +224,58 @@ export interface LockInfo {
   readonly queue: readonly LockPlace[]
 }
 
-/** A lock or an election that somebody holds. */
+/** A lock or election that is currently held. */
 export interface HeldLock {
   readonly kind: LockKind
   readonly name: KeyString
   readonly holder: LockPlace
-  /** Number of clients in its queue. */
+  /** The number of waiters. */
   readonly waiting: number
-  /** Time until the lease of the holder expires unless it is renewed, as estimated by this node; at least 0. */
+  /** This node's estimate of the time until the holder's lease expires. Never negative. */
   readonly remainingMs: number
 }
 
-/** Leases and locks in the state of this node. */
+/** A read-only view of the leases and locks in this node's state. */
 export interface CoordinationFacts {
-  /** At most `max` leases, ordered by id, after the id `after` ('' for the first page). */
+  /** Up to `max` leases with an id above `after`, ordered by id. Pass '' for the first page. */
   leases(after: LeaseId, max: number): readonly LeaseSummary[]
   lease(id: LeaseId): LeaseInfo | undefined
   lock(kind: LockKind, name: KeyString): LockInfo
-  /** At most `max` locks and elections, ordered by the tokens of their holders, after the token `after` (0 for the first page). */
+  /**
+   * Up to `max` locks and elections whose holder has a token above `after`, ordered by token. Pass 0 for the first
+   * page.
+   */
   heldLocks(after: number, max: number): readonly HeldLock[]
 }
 
-/** Node, revision, term and leader, which every response names. */
+/** The node name, revision, term and leader, which are reported with every response. */
 export interface Vitals {
   readonly name: string
   readonly revision: number
-  /** That of the state of this node. */
+  /** The cluster version in this node's state. */
   readonly clusterVersion: number
   readonly term: number
   readonly leaderName: string | undefined
 }
 
 type Done<T> = (outcome: T | QuorateError) => void
-/** `course` only for requests that took part in the work of the cluster. */
+/** `timing` is passed only for requests that involved replication or a read index. */
 type MeasuredDone<T> = (outcome: T | QuorateError, course?: Course) => void
 
-/** Tells a node from others that are reached at the same address at another time. */
+/** Distinguishes this node from others that have used the same address at a different time. */
 export interface Identity {
   readonly name: string
   readonly clusterId: string
-  /** Distinguishes clusters that were founded with the same settings. Null until the cluster version allows to change members. */
+  /**
+   * The cluster instance id, which distinguishes clusters that were bootstrapped with the same settings. Null until the
+   * cluster version enables membership changes.
+   */
   readonly life: string | null
-  /** Lost clusters that this one continues. */
+  /** The lost clusters that this cluster replaces. */
   readonly lostClusters: readonly { readonly clusterId: string; readonly members: StateFacts['members'] }[]
 }
 
-/** The state after one entry of the log. */
+/** Summarizes the state after one log entry. */
 export interface StateFacts {
   readonly term: number
   readonly index: number
@@ -269,50 +283,52 @@ export interface StateFacts {
   readonly clusterVersion: number
   readonly digest: string
   readonly keys: number
-  /** With the addresses of their peer ports. */
+  /** The members and their peer addresses. */
   readonly members: readonly { readonly name: string; readonly peer: string }[]
 }
 
-/** Call `close` when it was read, or is not needed any more. */
+/** A snapshot of the state for a backup. Call `close` when it has been read or is no longer needed. */
 export interface StateCopy extends StateFacts {
-  /** Cluster time now. */
+  /** The current cluster time. */
   readonly clusterTimeMs: number
-  /** Opaque, and checked by the receiver. */
+  /** The chunks are opaque, and the receiver verifies them. */
   chunks(): AsyncIterable<Uint8Array>
   close(): Promise<void>
 }
 
-/** A part of the log. */
+/** A contiguous part of the log, for a backup. */
 export interface LogCopy {
-  /** At least one. Applied on this node, and therefore committed. */
+  /** At least one entry. All of them have been applied on this node and are therefore committed. */
   readonly entries: readonly Entry[]
-  /** As of the last applied entry, which is the last of `entries` unless there are too many for one part. */
+  /**
+   * The state after the last applied entry. That is the last of `entries`, unless they did not all fit into one part.
+   */
   readonly state: StateFacts
-  /** Cluster time now. The stamps of entries are in cluster time. */
+  /** The current cluster time, which is also the time base of the entries. */
   readonly clusterTimeMs: number
 }
 
-/** What a client presents. The token itself stays at the edge. */
+/** A client's token as the node sees it. The token itself never leaves the front end. */
 export interface Credentials {
   readonly tokenId: string
-  /** SHA-256 of the token, in hexadecimal digits. */
+  /** SHA-256 of the token, in hex. */
   readonly hash: string
 }
 
-/** The connection of a client. */
+/** Describes a client's connection. */
 export interface Caller {
   readonly remoteAddress?: string | undefined
 }
 
 export interface MissingRight {
-  /** '' for clients without a valid token. */
+  /** Empty for clients without a valid token. */
   readonly account: string
   readonly needs: Need['kind'] | 'token'
-  /** The prefix of the keys or locks, or the right on the cluster. Null for `token`. */
+  /** The key or lock prefix, or the cluster permission. Null if the token is what was missing. */
   readonly on: string | null
-  /** Requests. */
+  /** The number of requests. */
   readonly count: number
-  /** Time since the last one. */
+  /** Time since the last such request. */
   readonly agoMs: number
 }
 
@@ -325,16 +341,16 @@ export interface Permissions {
     readonly account: string
     readonly note: string
     readonly createdAtMs: number
-    /** Null: never. */
+    /** Null if the token never expires. */
     readonly expiresInMs: number | null
   }[]
-  /** What this node let pass in permissive mode, and would refuse. */
+  /** Requests that this node allowed in permissive mode but would deny in `enforce` mode. */
   readonly missing: readonly MissingRight[]
 }
 
 export interface SelfReport {
   readonly mode: AuthMode
-  /** '' without a valid token. */
+  /** Empty without a valid token. */
   readonly account: string
   readonly tokenId: string | null
   readonly roles: readonly string[]
@@ -342,36 +358,33 @@ export interface SelfReport {
 
 export interface NodeFacade {
   vitals(): Vitals
-  /** Calls back exactly once. A refusal by the state machine is a result, not an error. */
+  /** Calls back exactly once. A rejection by the state machine is a result, not an error. */
   write(command: ClientCommand, timeoutMs: number, done: MeasuredDone<CommandResult>): void
   /** Calls back exactly once, possibly before it returns. */
   read(key: KeyString, options: ReadOptions, done: MeasuredDone<ReadAnswer>): void
-  /** The key at a past revision. COMPACTED if that is no longer known. */
+  /** Reads a key at a past revision. Fails with COMPACTED if that version is no longer available. */
   readPast(key: KeyString, revision: number, options: ReadOptions, done: Done<ReadAnswer>): void
   list(request: ListRequest, options: ReadOptions, done: Done<ListAnswer>): void
   history(request: HistoryRequest, options: ReadOptions, done: Done<HistoryAnswer>): void
   /** The keys of a range that were written or deleted after a revision, in key order. Reads no values. */
   changedKeys(query: ChangedKeysQuery, options: ReadOptions, done: Done<ChangedKeysResult>): void
-  /** The revision that was current at a time of day, in milliseconds since 1970. */
+  /** Finds the revision that was current at a wall-clock time, given in Unix milliseconds. */
   revisionAt(atMs: number, options: ReadOptions, done: Done<Freshness & Moment>): void
   stream(request: ListRequest, options: ReadOptions, done: Done<EntryStream>): void
-  /** Reads leases and locks. `look` is called once the read is confirmed, and must be synchronous. */
+  /** Reads leases and locks. `callback` runs once the read is confirmed, and must be synchronous. */
   inspect<T>(
     options: ReadOptions,
     look: (facts: CoordinationFacts) => T,
     done: Done<Freshness & { readonly found: T }>,
   ): void
-  /** Estimated time until the lease expires; undefined when it does not exist. Milliseconds. */
+  /** The estimated time until the lease expires, or undefined if it does not exist. */
   leaseTtlMs(lease: LeaseId): number | undefined
   watch(request: WatchRequest, sink: WatchSink): WatchHandle
-  /**
-   * Queues for a lock and waits until it is held. After `waitMs` the place in the queue is released and the result is
-   * `locked`.
-   */
+  /** Queues for a lock and waits until it is held. After `waitMs`, it leaves the queue and the result is `locked`. */
   acquire(command: LockCommand, timeoutMs: number, done: Done<CommandResult>): { abandon(): void }
   /**
-   * Calls back with the current holder, but not before this returns, and again whenever the holder or its value
-   * changes; undefined when nobody holds the lock. `onFailure` ends it. Throws OVERLOADED.
+   * Reports the current holder asynchronously, and again whenever the holder or its value changes. The holder is
+   * undefined while the lock is free. `onFailure` ends the observation. Throws OVERLOADED.
    */
   observe(
     kind: LockKind,
@@ -389,7 +402,7 @@ export interface NodeFacade {
     readonly version: number
   }
   identity(): Identity
-  /** A copy with everything that was acknowledged before the call. Rejects with a QuorateError. */
+  /** Returns a snapshot that includes every write acknowledged before the call. Rejects with a QuorateError. */
   copyState(timeoutMs: number): Promise<StateCopy>
   status(): NodeStatus
   /**
@@ -397,26 +410,32 @@ export interface NodeFacade {
    * QuorateError.
    */
   cluster(): Promise<ClusterStatus>
-  /** Raises the cluster version, unless told as far as the leader can; resolves with the one that holds then. Rejects with a QuorateError. */
+  /**
+   * Raises the cluster version to `to`, by default the highest that the leader supports. Resolves with the resulting
+   * version. Rejects with a QuorateError.
+   */
   raiseClusterVersion(to: number | undefined, without: readonly string[]): Promise<number>
-  /** Carries out an order about members. Rejects with a QuorateError. */
+  /** Executes a membership request. Rejects with a QuorateError. */
   changeMembers(order: MemberOrder, timeoutMs: number): Promise<MembersAnswer>
   /** Transfers leadership to the named member, or to the most up-to-date one. Rejects with a QuorateError. */
   transferLeadership(to: string | undefined): Promise<void>
-  /** Which members have erased the values of all acknowledged purges. Rejects with a QuorateError. */
+  /** Reports which members have erased the values of all acknowledged purges. Rejects with a QuorateError. */
   purgeStatus(request: PurgeStatusRequest): Promise<PurgeStatus>
-  /** Accounts, roles and tokens, without anything that is secret. */
+  /** Lists accounts, roles and tokens, without secrets. */
   permissions(): Permissions
   /**
-   * Rejects if the caller lacks the right, or without one: an account. For what is not of this interface, such as metrics, and before the
-   * methods that answer at once: they know only tokens that have reached this node.
+   * Rejects unless the caller has this cluster permission or, if none is given, any account. Use it for resources
+   * outside this interface, such as metrics. Also call it before the synchronous methods, which know only the tokens
+   * that this node has already applied.
    */
   admit(right?: ClusterRight): Promise<void>
   /** Rejects unless the caller may write all keys of these ranges. Writes nothing. */
   admitWrites(ranges: readonly KeyRange[]): Promise<void>
-  /** Who the caller is. */
+  /** Describes the caller's own account. */
   self(): Promise<SelfReport>
-  /** The edge does not let this caller in: for the audit trail. Only of a node for one client. */
+  /**
+   * Records in the audit log that the front end has denied this caller. Present only on a per-client view of the node.
+   */
   refused?(error: QuorateError): void
   /**
    * Checks permissions for data that the protocol adapter shares between clients. Throws if this node's state denies

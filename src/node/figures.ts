@@ -1,4 +1,4 @@
-// What a node knows about itself in numbers, for metrics. Gathered when somebody asks; nothing here is on a hot path.
+// Collects a node's statistics for the metrics endpoint. They are gathered on demand, so nothing here is on a hot path.
 import { CLUSTER_VERSION_MAX } from '../api/cluster-version.ts'
 import type { ClusterStatus } from '../api/documents/status.ts'
 import type { Histogram } from '../lib/histogram.ts'
@@ -15,13 +15,13 @@ import type { WriteStages } from './writes/write-course.ts'
 export interface NodeFigures {
   readonly version: string
   readonly clusterVersion: number
-  /** The highest one that this release supports. */
+  /** The highest cluster version that this release supports. */
   readonly clusterVersionMax: number
   readonly term: number
   readonly isLeader: boolean
   readonly hasLeader: boolean
   readonly leaderChanges: number
-  /** Only on the leader: the others do not know how many may fail. */
+  /** Set only on the leader, because other nodes do not know the failure tolerance. */
   readonly cluster: ClusterStatus | undefined
   readonly commitIndex: number
   readonly appliedIndex: number
@@ -36,19 +36,19 @@ export interface NodeFigures {
   readonly stateBytes: number
   readonly cacheBytes: number
   readonly cacheWantedBytes: number
-  /** Undefined before the first look at the disk. */
+  /** Undefined until the first disk space check. */
   readonly diskFreeBytes: number | undefined
   readonly diskReserveBytes: number
   readonly digestChecks: Readonly<Record<Verdict['kind'], number>>
-  /** Raft messages that were received and had no effect, by reason. */
+  /** Counts of received Raft messages that had no effect, by reason. */
   readonly ignoredMessages: Readonly<Record<string, number>>
-  /** Counters of the transport by name. */
+  /** Transport counters by name. */
   readonly transport: Readonly<Record<string, number>>
   readonly writeStages: WriteStages
   readonly readRounds: Histogram
   readonly logSync: Histogram
   readonly tickDelay: Histogram
-  /** By the name of the member. */
+  /** Heartbeat round-trip times by member name. */
   readonly roundTrips: ReadonlyMap<string, Histogram>
 }
 

@@ -1,98 +1,97 @@
-// Limits of admission and replication. A full queue refuses or drops requests; it never grows.
-// Limits that can change a result of apply are not here, but in the replicated state.
+// Limits on admission and replication. Every queue is bounded, and rejects or drops requests when it is full. Limits
+// that affect the results of apply are in kv/limits.ts instead.
 
 const KiB = 1024
 const MiB = 1024 * KiB
 
 export const LIMITS = {
-  /** Commands of one entry. A larger single command gets an entry of its own. */
+  /** Size of the commands in one entry. A larger command gets an entry of its own. */
   batchBytesMax: 1 * MiB,
   /**
-   * Values that the commands of one entry may read from the state. All of them are in memory until the entry is
-   * applied. Range scans and expiring leases count as several (api/operations.ts).
+   * Values that the commands of one entry may read. They all stay in memory until the entry is applied. Range scans and
+   * lease removals count as several reads (see `applyCostOf`).
    */
   batchValueReadsMax: 64,
-  /** One encoded command. With its overhead it must fit into `peerFrameBytesMax`. */
+  /** Size of one encoded command. With its overhead, it must fit into `peerFrameBytesMax`. */
   commandBytesMax: 3 * MiB,
-  /** Commands accepted by this node and not yet answered; beyond it OVERLOADED. */
+  /** Commands that this node has accepted but not yet completed. Further commands fail with OVERLOADED. */
   inflightCommandsMax: 20_000,
-  /** Bytes of these commands. Also limits the uncommitted entries of a leader. */
+  /** Total size of those commands. It also limits a leader's uncommitted entries. */
   inflightBytesMax: 64 * MiB,
   /** Coordination commands may exceed these two limits by this much, so that other writes cannot block them. */
   reservedCommands: 1_000,
   reservedCommandBytes: 4 * MiB,
-  /** Requests that wait while there is no leader. */
+  /** Requests that are queued while there is no leader. */
   heldRequestsMax: 10_000,
-  /** Reads that wait for a read index or for a revision. */
+  /** Reads that are waiting for a read index or a revision. */
   waitingReadsMax: 20_000,
 
-  /** Open listings and streams. Each pins the state. */
+  /** Open listings and streams, each of which pins the state. */
   openListingsMax: 1_000,
-  /** Keys and values of one page of a listing. A page has at least one entry, however large. */
+  /** Size of the keys and values in one page of a listing. A page always has at least one entry, however large. */
   pageBytesMax: 4 * MiB,
   /**
-   * One page of a stream. Encoding and sending it blocks the event loop, so pages are small. The state reads 128 keys a
-   * turn; the rest is margin.
+   * Size of one page of a stream. Pages are small, because encoding and sending one blocks the event loop. The state
+   * store reads 128 keys per turn, and the item limit leaves a margin below that.
    */
   streamPageItemsMax: 112,
   streamPageBytesMax: 256 * KiB,
   /**
-   * One page of the initial entries of a watch. Larger, because the state is pinned again for each page when the reader
-   * is slow.
+   * Size of one page of a watch's initial entries. These pages are larger, because a slow reader makes the node pin the
+   * state again for each one.
    */
   watchInitialItemsMax: 1_000,
   watchInitialBytesMax: 1 * MiB,
 
-  /** Open watches; beyond it OVERLOADED. */
+  /** Open watches. Further watches fail with OVERLOADED. */
   watchersMax: 10_000,
-  /** Additional watches for clients of etcd's API that wait for a lock or an election. */
+  /** Additional watches for etcd clients that are waiting for a lock or an election. */
   reservedWatchers: 1_000,
-  /** Undelivered events of a paused watch; beyond it the watch ends with the revision to resume from. */
+  /** Undelivered events of a paused watch. Beyond this, the watch ends and reports the revision to resume from. */
   watcherLagBytesMax: 1 * MiB,
-  /** Recent revisions kept as events while there are watches, for readers that pause briefly. */
+  /** The window of recent events that is kept while watches exist, for readers that pause briefly. */
   watchWindowBytesMax: 4 * MiB,
   watchWindowRevisionsMax: 4_096,
   /**
-   * One page of history, read for a watch that is behind the recent revisions, and the number of pages read at the same
-   * time.
+   * The size of a history page read for a watch that is behind that window, and the number of concurrent page reads.
    */
   watchPageRecordsMin: 32,
   watchPageRecordsMax: 1_000,
   watchPageBytesMax: 1 * MiB,
   watchPagesMax: 16,
-  /** Previous values in the events of one revision. A deleted range may have any number of bytes. */
+  /** Total size of the previous values in one revision's events. Without it, a range deletion would be unbounded. */
   watchPreviousBytesMax: 16 * MiB,
 
-  /** Callers waiting for a lock; beyond it OVERLOADED. */
+  /** Lock waiters. Further waiters fail with OVERLOADED. */
   waitingLocksMax: 10_000,
-  /** Additional callers, each of which is the only one on this node that asks for its lock. */
+  /** Additional capacity for callers that are the only waiter for their lock on this node. */
   reservedWaitingLocks: 1_000,
-  /** Observers of locks and elections; beyond it OVERLOADED. */
+  /** Observers of locks and elections. Further observers fail with OVERLOADED. */
   lockObserversMax: 10_000,
 
-  /** Entries of one append message. */
+  /** Size of the entries in one append message. */
   appendBytesMax: 1 * MiB,
-  /** Unacknowledged append messages for each peer: enough to fill a link with a long round trip. */
+  /** Unacknowledged append messages per peer. This is enough to fill a high-latency link. */
   inflightAppendsMax: 512,
   inflightAppendBytesMax: 16 * MiB,
   /**
-   * The end of the log that is kept in memory. Peers that are further behind are served from disk
+   * The tail of the log that is kept in memory. Peers that are further behind are served from disk
    * (docs/decisions/memory.md).
    */
   memoryLogBytesMax: 2 * MiB,
-  /** Committed entries not yet applied; beyond it proposals are refused. */
+  /** Committed entries that have not been applied yet. Beyond this, proposals are rejected. */
   unappliedBytesMax: 16 * MiB,
   /**
-   * Entries kept beyond the retention of the log for peers that receive a snapshot, and for scheduled backups. Beyond it,
-   * another snapshot is cheaper than a full disk.
+   * Entries kept beyond the normal log retention, for peers that are receiving a snapshot and for scheduled backups.
+   * Beyond this, sending another snapshot is better than filling the disk.
    */
   logHeldBytesMax: 2 * 1024 * MiB,
 
-  /** One frame between nodes: the largest command, its overhead, and some margin. */
+  /** Size of one frame between nodes: the largest command, its overhead and some margin. */
   peerFrameBytesMax: 4 * MiB,
-  /** Raft messages waiting for the socket of one peer; beyond it they are dropped and counted. */
+  /** Raft messages queued for one peer's socket. Further messages are dropped and counted. */
   peerQueueBytesMax: 32 * MiB,
 
-  /** How long a request waits for a leader before NO_LEADER: this, or half of its timeout if that is shorter. */
+  /** How long a request waits for a leader before it fails with NO_LEADER. At most half of its timeout is used. */
   leaderWaitMsMax: 2_000,
 } as const

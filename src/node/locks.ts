@@ -1,5 +1,5 @@
-// Waiting for locks and elections, and observing their holders. The queue of a lock is replicated state. This file
-// waits until a place in it comes first, and releases the place when the wait ends without the lock.
+// Waits for locks and elections, and observes their holders. A lock's queue is replicated state. This file waits until
+// a queue entry reaches the front, and releases the entry if the wait ends first.
 import { ELECTION_FENCE_VERSION } from '../api/cluster-version.ts'
 import type { ClientCommand, LockCommand, LockKind } from '../api/commands.ts'
 import type { CommandResult } from '../api/command-results.ts'
@@ -17,10 +17,7 @@ export interface LockPort {
   readonly coordination: CoordinationState
   readonly revision: number
   readonly clusterVersion: number
-  /**
-   * Calls back when `coordination` is the state of whole entries, possibly synchronously; with false if the node stops
-   * before that.
-   */
+  /** Calls back when no entry is partly applied, possibly synchronously. Passes false if the node stops before that. */
   betweenEntries(look: (isWhole: boolean) => void): void
 }
 
@@ -28,8 +25,8 @@ type Outcome = CommandResult | QuorateError
 type OnHolder = (holder: LockPlace | undefined, revision: number) => void
 
 /**
- * `asking`: the command that joins the queue is pending. `waiting`: another place holds the lock. `leaving`: the place
- * is being released.
+ * A caller of `acquire`. Its stage is `asking` while the command that joins the queue is pending, `waiting` while
+ * another client holds the lock, and `leaving` while its queue entry is being released.
  */
 interface Waiter {
   readonly command: LockCommand
@@ -38,16 +35,16 @@ interface Waiter {
   readonly done: (outcome: Outcome) => void
   stage: 'asking' | 'waiting' | 'leaving' | 'done'
   token: number
-  /** The result to answer with once the lock is held. */
+  /** The result to return once the lock is held. */
   result: CommandResult | undefined
-  /** The caller is gone: the place is released as soon as its token is known. */
+  /** The caller has disconnected, so the queue entry is released as soon as its token is known. */
   isAbandoned: boolean
   timer: Timer | undefined
 }
 
 interface Observer {
   readonly onHolder: OnHolder
-  /** The holder that it was told last; not set while `isNew`. */
+  /** The holder that was last reported. Not set while `isNew`. */
   last: LockPlace | undefined
   isNew: boolean
 }
@@ -66,7 +63,7 @@ export class Locks {
   readonly #writes: Pick<Writes, 'submit'>
   readonly #listeners = new Map<string, LockListeners>()
   readonly #waiters = new Set<Waiter>()
-  /** The number of `#waiters` of each lock that has any. */
+  /** The number of waiters for each lock that has any. */
   readonly #waiterCounts = new Map<string, number>()
   #observerCount = 0
   #isClosed = false
@@ -77,7 +74,7 @@ export class Locks {
     this.#writes = writes
   }
 
-  /** Callers that wait for a lock, or whose place is being released. */
+  /** The number of callers that are waiting for a lock or leaving its queue. */
   get waitingCount(): number {
     return this.#waiters.size
   }
@@ -153,7 +150,7 @@ export class Locks {
     }
   }
 
-  /** An applied entry has changed the holders of these locks, or their values. */
+  /** Called when an applied entry has changed the holders of these locks, or their values. */
   onApplied(changes: readonly LockChange[]): void {
     for (const { kind, name } of changes) {
       const listeners = this.#listeners.get(idOf(kind, name))
@@ -161,12 +158,12 @@ export class Locks {
     }
   }
 
-  /** A snapshot was installed: any lock may have changed. */
+  /** Called after a snapshot was installed, which may have changed any lock. */
   onInstalled(): void {
     for (const listeners of this.#listeners.values()) this.#update(listeners)
   }
 
-  /** Ends all waits. Places are released while writes are still possible. */
+  /** Cancels all waits, and releases their queue entries while writes are still possible. */
   close(): void {
     this.#isClosed = true
     for (const waiter of this.#waiters) if (waiter.stage === 'waiting') this.#leave(waiter, shuttingDown())
@@ -185,17 +182,17 @@ export class Locks {
     else this.#waiterCounts.set(id, count)
   }
 
-  /** The command that joins the queue has its result, or failed. */
+  /** Called when the command that joins the queue has completed or failed. */
   #onPlace(waiter: Waiter, outcome: Outcome, patientUntilMs: number): void {
     const place = outcome instanceof QuorateError ? undefined : queuePlaceOf(outcome)
     if (place === undefined) return this.#answer(waiter, outcome)
     waiter.token = place.token
     waiter.result = outcome as CommandResult
     if (waiter.isAbandoned) return this.#leave(waiter, shuttingDown())
-    // The queue may have changed since the result: by later commands of the same entry, or because the result is that
-    // of an old request.
+    // The queue may have changed since the result was computed, through later commands in the same entry or because the
+    // result is a replay.
     if (this.#isHolder(waiter)) return this.#answerHeld(waiter)
-    // A new request was granted. The result of a repeated one is old: the lock may be lost since.
+    // Trust `isHeld` only for a new request. A replayed result is old, and the lock may have been lost since.
     if (place.isHeld && waiter.result.kind === 'lock') return this.#answer(waiter, outcome)
     if (!this.#isQueued(waiter))
       return this.#answer(waiter, withoutPlace(outcome as CommandResult, this.#port.revision))
@@ -207,8 +204,9 @@ export class Locks {
   }
 
   /**
-   * Releases the place, then answers with the error, or with `locked` when the wait is over. When the caller of a
-   * repeatable command goes, its place stays: a repeat on another node may have been told that it holds the lock.
+   * Releases the queue entry, then returns the error, or `locked` if the wait has timed out. If the caller of a
+   * deduplicated command disconnects, its queue entry stays, because a retry on another node may have been told that it
+   * holds the lock.
    */
   #leave(waiter: Waiter, error: QuorateError | undefined): void {
     if (waiter.stage === 'leaving' || waiter.stage === 'done') return
@@ -220,8 +218,8 @@ export class Locks {
   }
 
   /**
-   * When only the wait is over, the place is released only if it still waits. Once it has come first, a repeat of this
-   * request may have been told, on any node, that it holds the lock. Apply decides which of the two came first.
+   * After a timeout, the queue entry is released only if it is still waiting. If it has acquired the lock, a retry of
+   * this request on any node may already have been told so. Apply decides which happened first.
    */
   #release(waiter: Waiter, error: QuorateError | undefined): void {
     const { kind, name, once } = waiter.command
@@ -230,7 +228,7 @@ export class Locks {
     const done = (outcome: Outcome): void => {
       if (!(outcome instanceof QuorateError)) {
         if (outcome.kind === 'refused' && outcome.reason === 'held') {
-          // The request cannot be repeated, and its caller went while the place was being released.
+          // The caller disconnected during the release, and the request cannot be retried, so release the lock too.
           if (waiter.isAbandoned && once === undefined) return this.#release(waiter, shuttingDown())
           return this.#answerHeld(waiter)
         }
@@ -240,13 +238,13 @@ export class Locks {
       const unknown = new QuorateError((error ?? outcome).code, MAYBE_QUEUED, { outcome: 'unknown' })
       const isKept = outcome.outcome === 'not-applied'
       if (!isKept || error !== undefined) return this.#answer(waiter, unknown)
-      // The place may have come first at that moment, and nothing will release it.
+      // The release was not applied. The entry may have acquired the lock meanwhile, and nothing else would release it.
       this.#port.betweenEntries((isWhole) => {
         if (isWhole && this.#isHolder(waiter)) this.#answerHeld(waiter)
         else this.#answer(waiter, unknown)
       })
     }
-    // Also if the account may not lock any more: nobody else would release the place.
+    // Skip authorization. Even if the account has lost the lock permission, its queue entry must be released.
     const author = { account: waiter.author?.account ?? '', refusal: () => undefined }
     this.#writes.submit(unlock, waiter.timeoutMs, done, author)
   }
@@ -328,7 +326,7 @@ const idOf = (kind: LockKind, name: KeyString): string => `${kind}/${name}`
 
 type Place = Extract<CommandResult, { kind: 'lock' }>
 
-/** The place in the queue, from a new or a repeated result. */
+/** Extracts the lock result from a new or replayed result. */
 function queuePlaceOf(result: CommandResult): Place | undefined {
   if (result.kind === 'replayed') return queuePlaceOf(result.result)
   return result.kind === 'lock' ? result : undefined
@@ -339,7 +337,7 @@ function withHeld(result: CommandResult, revision: number): CommandResult {
   return result.kind === 'lock' ? { ...result, revision, isHeld: true } : result
 }
 
-/** The place was released or has expired since the first request: waiting for it would be useless. */
+/** The result for a retry whose queue entry has been released or has expired, so that waiting would be pointless. */
 function withoutPlace(result: CommandResult, revision: number): CommandResult {
   const refused: CommandResult = { kind: 'refused', revision, reason: 'locked' }
   return result.kind === 'replayed' ? { ...result, result: refused } : refused

@@ -22,43 +22,43 @@ import type {
   StateStorage,
 } from './ports.ts'
 
-/** Limits on events kept for slow watches. */
+/** Limits on the events that are kept for slow watches. */
 export type WatchLimits = Record<
   keyof Pick<typeof LIMITS, 'watcherLagBytesMax' | 'watchWindowBytesMax' | 'watchWindowRevisionsMax'>,
   number
 >
 
 export interface UpgradeOptions {
-  /** `auto`: the cluster version is raised as soon as all members support it. */
+  /** With `auto`, the cluster version is raised as soon as all members support it. */
   readonly mode: 'auto' | 'manual'
-  /** The highest cluster version of the release that made this node's data directory. */
+  /** The highest cluster version of the release that created this node's data directory. */
   readonly foundedVersion: number
 }
 
 export interface MembershipTimes {
-  /** How long a learner must have answered before it counts. */
+  /** How long a learner must have been responsive before it is promoted. */
   readonly stableMs: number
-  /** How long a member must have been silent before a new one with its name may take its place unasked. */
+  /** How long a member must be unresponsive before a new member of the same name may replace it automatically. */
   readonly lostMs: number
 }
 
 export interface JoinedOptions {
-  /** It may take the place of a lost member that has its name, without an order. */
+  /** This node may replace a lost member of the same name without an operator's request. */
   readonly isRejoining: boolean
 }
 
 export interface NodeOptions {
   readonly clusterId: string
   readonly self: MemberInfo
-  /** The members as this node remembers them, itself included: the founding ones, or those of its last run. */
+  /** The known members, including this node: the initial members, or those persisted by the previous run. */
   readonly members: readonly MemberInfo[]
-  /** Lost clusters that this one continues. */
+  /** The lost clusters that this cluster replaces. */
   readonly lostClusters?: readonly LostCluster[] | undefined
-  /** Equal for nodes with the same cluster token. Undefined on a member that joined without one. */
+  /** A fingerprint of the cluster token. Undefined on a member that joined without a token. */
   readonly tokenMark?: string | undefined
   /** Set on a member that has joined a running cluster. */
   readonly joined?: JoinedOptions | undefined
-  /** Addresses where some member may be found. host:port. */
+  /** Seed addresses (host:port) at which a member may be found. */
   readonly places?: readonly string[]
   readonly membership?: Partial<MembershipTimes>
   readonly boot: Boot
@@ -68,7 +68,7 @@ export interface NodeOptions {
   readonly pid: number
   readonly heartbeatMs: number
   readonly electionTimeoutMs: number
-  /** The most that cluster time may advance at once. Default: the election timeout. */
+  /** The largest single step by which cluster time may advance. Defaults to the election timeout. */
   readonly timeStepMsMax?: number
   /** Overrides of LIMITS for replication. */
   readonly replication?: Partial<
@@ -79,33 +79,33 @@ export interface NodeOptions {
   readonly logRetention: RetentionOptions
   readonly historyRetention: RetentionLimits
   readonly spaceReserveBytes: number
-  /** `manual`: members with a wrong state are reported, and only an order makes them receive another one. */
+  /** With `manual`, a member with a corrupt state is only reported, and an operator must request the repair. */
   readonly repair?: 'auto' | 'manual'
-  /** Time between two slow checks of the whole state; 0 or undefined: none. */
+  /** Time between scrubs of the whole state. 0 or undefined disables scrubbing. */
   readonly scrubIntervalMs?: number
-  /** The peers prove that they share a secret. */
+  /** Whether peers authenticate with a shared secret. */
   readonly hasPeerSecret?: boolean
-  /** SHA-256 of a token for the first administrator. */
+  /** SHA-256 of the first administrator's token. */
   readonly adminTokenHash?: string | undefined
-  /** Only by order unless told. */
+  /** Defaults to manual upgrades. */
   readonly upgrade?: UpgradeOptions
 }
 
 export interface NodePorts {
   readonly clock: Clock
-  /** The time of day, for people who ask when a change was made. Milliseconds since 1970. */
+  /** Returns the wall-clock time in Unix milliseconds. It is used for change metadata, never for expiry. */
   readonly wallMs: () => number
   readonly prng: Prng
   readonly log: RaftStorage
   readonly states: StateStorage
   readonly transport: PeerTransport
   readonly registry: IncarnationRegistry
-  /** Undefined in a cluster of one, where no peer could detect an older copy. */
+  /** Undefined in a single-node cluster, where no peer could detect an older copy. */
   readonly starts: StartRegistry | undefined
   readonly amnesia: AmnesiaNote
   readonly book: MemberBook
   readonly diskSpace: DiskSpace
-  /** Undefined: no audit trail. */
+  /** Undefined disables the audit log. */
   readonly audit?: AuditSink | undefined
   readonly logger: Logger
   readonly entryObserver?: EntryObserver
@@ -120,7 +120,7 @@ export const raftConfig = (options: NodeOptions, { prng }: NodePorts): RaftConfi
   appendBytesMax: LIMITS.appendBytesMax,
   inflightMessagesMax: LIMITS.inflightAppendsMax,
   inflightBytesMax: LIMITS.inflightAppendBytesMax,
-  // Memory need not keep entries that the disk may drop.
+  // There is no need to keep more entries in memory than the disk retains.
   memoryLogBytesMax: Math.min(LIMITS.memoryLogBytesMax, options.logRetention.retainBytes),
   unappliedBytesMax: Math.min(LIMITS.unappliedBytesMax, options.logRetention.retainBytes),
   uncommittedBytesMax: LIMITS.inflightBytesMax,

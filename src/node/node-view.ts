@@ -1,5 +1,5 @@
-// The node as its services see it: role, state, and access to the log. Each service declares the part that it needs as
-// its own port; this class satisfies all of them.
+// The services' view of the node: its role, its state and access to the log. Each service declares the subset that it
+// needs as its own port, and this class implements all of those ports.
 import { HISTORY_VERSION } from '../api/cluster-version.ts'
 import type { ClientCommand } from '../api/commands.ts'
 import type { QuorateError } from '../api/errors.ts'
@@ -22,7 +22,7 @@ export interface WriteAdmission {
 export class NodeView {
   readonly clusterClock: ClusterClock
   readonly wallClock: WallClock
-  /** Why a command may not be proposed by this node at present (disk space). */
+  /** Returns an error if this node must not propose the command now, for example because disk space is low. */
   readonly refusal: (command: ClientCommand) => QuorateError | undefined
   readonly #admission: WriteAdmission
   readonly #driver: NodeDriver
@@ -52,7 +52,7 @@ export class NodeView {
     return this.#driver.raft.leaderId
   }
 
-  /** False without a usable state. */
+  /** False while the node has no usable state. */
   get canServe(): boolean {
     return this.#driver.raft.standing !== 'stateless' && !this.#ports.states.isDistrusted
   }
@@ -86,7 +86,8 @@ export class NodeView {
   }
 
   /**
-   * Counted up to this moment. With the time of the last tick, a lease granted after a stall would expire too early.
+   * The cluster time, counted up to now. Using the time of the last tick would make a lease that is granted after a
+   * stall expire too early.
    */
   get clusterTimeMs(): number {
     if (this.isLeader) this.countTime()
@@ -105,20 +106,21 @@ export class NodeView {
     return this.#admission.isBootstrapping()
   }
 
-  /** For the next entry. Older releases do not know it. */
+  /** The wall-clock stamp for the next entry. Undefined until the cluster version supports it. */
   get wallMs(): number | undefined {
     return this.clusterVersion < HISTORY_VERSION ? undefined : this.wallClock.stamp()
   }
 
-  /** Call only while this node leads, or when it receives a message from the leader. */
+  /** Call only while this node is the leader, or when it receives a message from the leader. */
   countTime(): void {
     this.clusterClock.count(this.#driver.raft.term, this.#ports.clock.now())
   }
 
   /**
-   * How old the state may be if it was current at `freshAtMs`. 0 on a leader that was confirmed within an election
-   * timeout: it has not been replaced (Raft thesis, 4.2.3 and 6.4.1). This does not hold during a handover, nor after a
-   * lost connection, because then its peers may have elected another leader.
+   * The maximum age of a state that was current at `freshAtMs`. It is 0 on a leader whose leadership was confirmed
+   * within the last election timeout, because no other leader can have been elected (Raft dissertation, §4.2.3 and
+   * §6.4.1). That does not hold during a leadership transfer or after a lost connection, when peers may elect a new
+   * leader early.
    */
   stalenessMs(freshAtMs: number | undefined): number | undefined {
     if (freshAtMs === undefined) return undefined

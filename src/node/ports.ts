@@ -1,5 +1,5 @@
-// Ports: the interfaces through which the node uses disks, networks, clocks and loggers. The edges implement them; so
-// do the simulator and the tests, in memory.
+// Ports are the interfaces through which the node uses disks, networks, clocks and loggers. Storage and transport
+// implement them for production. The simulator and the tests implement them in memory.
 import type { MemberInfo } from './configuration.ts'
 import type { Stage } from './course.ts'
 import type { StateSnapshot } from './state-ports.ts'
@@ -16,18 +16,18 @@ import type {
   Term,
 } from '../raft/index.ts'
 
-// ---------------------------------------------------------------------------------------------------- time and chance
+// -------------------------------------------------------------------------------------------------------------- time
 
 export interface Timer {
   cancel(): void
 }
 
 export interface Clock {
-  /** Monotonic milliseconds from an arbitrary start; fractions allowed. Never the wall clock. */
+  /** Monotonic milliseconds from an arbitrary origin, possibly fractional. Never the wall clock. */
   now(): number
   /** Calls back once, no earlier than `delayMs` from now. */
   after(delayMs: number, callback: () => void): Timer
-  /** Calls back once the input of this turn of the event loop was read, before the loop waits for more. */
+  /** Calls back after the input of this event loop turn has been read, before the loop waits for more. */
   soon(callback: () => void): void
 }
 
@@ -42,18 +42,18 @@ export interface Logger {
   error(fields: LogFields, message: string): void
 }
 
-/** An entry that took long. Clock milliseconds. */
+/** Describes a slow entry. Times are on the monotonic clock. */
 export interface SlowEntry {
-  /** The same on all nodes. */
+  /** The log index, which is the same on all nodes. */
   readonly index: LogIndex
-  /** Names of the other members whose writes it holds. */
+  /** The names of the other members whose writes the entry contains. */
   readonly members: readonly string[]
   readonly startedAtMs: number
   readonly endedAtMs: number
   readonly stages: readonly Stage[]
 }
 
-/** Hears of slow entries of this node as the leader, unless all their writes are its own. */
+/** Receives reports of slow entries that this node proposed as leader and that contain writes from other members. */
 export interface EntryObserver {
   readonly slowMs: number
   reportEntry(entry: SlowEntry): void
@@ -61,14 +61,14 @@ export interface EntryObserver {
 
 // ----------------------------------------------------------------------------------------------------- the log on disk
 
-/** What one append makes durable, atomically: all of it survives a crash, or none. */
+/** The data of one append. It is atomic: after a crash, either all of it or none of it is present. */
 export interface LogWrite {
   readonly hardState: HardState | undefined
-  /** Contiguous. A first index at or below the last one supersedes the suffix from there on. */
+  /** Contiguous entries. If the first index is already in the log, they replace the suffix from that index on. */
   readonly entries: readonly Entry[]
   /**
-   * The log restarts from this state. Entries above it are kept if the log holds exactly (index, term) of the snapshot,
-   * and dropped otherwise.
+   * The log restarts from this snapshot. Later entries are kept if the log contains exactly the snapshot's index and
+   * term, and dropped otherwise.
    */
   readonly snapshot: SnapshotMeta | undefined
 }
@@ -77,25 +77,27 @@ export interface RecoveredLog {
   readonly hardState: HardState
   /** The latest snapshot marker, or undefined in a log that was never compacted. */
   readonly marker: SnapshotMeta | undefined
-  /** `prev` and the entries to be kept in memory: at least all above the index asked for at opening. */
+  /**
+   * `prev` and the entries to keep in memory. They include at least all entries above the index requested at opening.
+   */
   readonly tail: LogSlice
 }
 
-/** The replicated log on disk. Any failure is final: the promise rejects, the process stops, nothing is retried. */
+/** The replicated log on disk. Any failure is fatal: the promise rejects, the node stops, and nothing is retried. */
 export interface RaftStorage {
   readonly recovered: RecoveredLog
   /** Frees the memory of `recovered`, which may be large. */
   releaseRecovered(): void
-  /** Resolves when durable. At most one append is outstanding; a second call before that is a bug and throws. */
+  /** Resolves when the write is durable. Only one append may be outstanding; a second concurrent call throws. */
   append(write: LogWrite): Promise<void>
   /**
-   * Entries [first, last], cut at `bytesMax` but at least one; undefined when `first - 1` or a later entry is
-   * compacted.
+   * Reads the entries [first, last], up to `bytesMax` but at least one. Returns undefined if `first - 1` or a later
+   * entry has been compacted.
    */
   read(range: { first: LogIndex; last: LogIndex; bytesMax: number }): Promise<LogSlice | undefined>
   /**
-   * Entries up to `marker.index` are no longer needed. The marker becomes durable with the next append; only after that
-   * is space reused. Never above an index that the state has made durable.
+   * Declares that entries up to `marker.index` are no longer needed. The marker becomes durable with the next append,
+   * and space is reused only after that. The index must not exceed what the state has made durable.
    */
   compactTo(marker: SnapshotMeta): void
   /**
@@ -104,13 +106,13 @@ export interface RaftStorage {
    */
   beginErasure(): Promise<LogIndex>
   /**
-   * Makes a requested compaction durable. Resolves with true when the marked files are removed, and with false while
-   * they have entries that are needed or being read.
+   * Makes a requested compaction durable. Resolves with true once the marked files are removed, or with false while
+   * they contain entries that are still needed or being read.
    */
   finishErasure(): Promise<boolean>
-  /** The lowest index that `read` can give (last index + 1 when empty). */
+  /** The lowest index that `read` can return, or the last index + 1 if the log is empty. */
   readonly firstIndex: LogIndex
-  /** Bytes of the live log on disk, preallocated space not counted. */
+  /** The size of the live log on disk, excluding preallocated space. */
   readonly sizeBytes: number
   close(): Promise<void>
 }
@@ -120,9 +122,9 @@ export interface RaftStorage {
 export type { ClusterConfiguration, MemberInfo, Membership, Succession } from './configuration.ts'
 export type * from './state-ports.ts'
 
-// ------------------------------------------------------------------------------------------------------------ the peers
+// ------------------------------------------------------------------------------------------------------------- peers
 
-/** What a peer tells about its process in the handshake. */
+/** The information that a peer sends about itself in the handshake. */
 export interface PeerHello {
   readonly id: NodeId
   readonly name: string
@@ -133,21 +135,22 @@ export interface PeerHello {
   readonly url: string
   /** The release, such as 0.1.0. */
   readonly version: string
-  /** Undefined from releases that do not number their starts. */
+  /** Undefined for releases without start numbers. */
   readonly start?: ProcessStart | undefined
-  /** The highest cluster version that it supports. Undefined from releases that know version 1 alone. */
+  /** The highest cluster version that the peer supports. Undefined for releases that support only version 1. */
   readonly clusterVersionMax?: number | undefined
-  /** What `clusterVersionMax` was when its data directory was made. Undefined: 1. */
+  /** The value of `clusterVersionMax` when the peer's data directory was created. Undefined means 1. */
   readonly foundedVersion?: number | undefined
-  /** host:port of its peer port, as it advertises it. Undefined from releases whose members never change. */
+  /** The advertised peer address, as host:port. Undefined for releases without membership changes. */
   readonly peer?: string | undefined
 }
 
 /**
- * One run of a member's process. Runs from copies of the same data directory have equal numbers but different tokens.
+ * Identifies one run of a member's process. Runs started from copies of the same data directory have equal numbers but
+ * different tokens.
  */
 export interface ProcessStart {
-  /** From 1. Grows with each run, and from time to time during a run. */
+  /** Starts at 1. It increases with each run, and periodically during a run. */
   readonly number: number
   /** 16 random hex digits, constant during a run. */
   readonly token: string
@@ -165,26 +168,26 @@ export type PeerRefusal =
   | 'wrong-node'
   | 'declared-lost'
 
-/** A cluster that an operator has declared lost: its members must not run again. */
+/** A cluster that an operator has declared lost. Its members must never run again. */
 export interface LostCluster {
   readonly clusterId: string
   readonly members: readonly Pick<MemberInfo, 'name' | 'peer'>[]
 }
 
-/** Undefined: admitted. */
+/** Undefined means that the peer is admitted. */
 export type Admission = PeerRefusal | undefined
 
 export type ForwardAnswer =
   /** The leader appended the group in this entry. The entry may still be lost. */
   | { readonly kind: 'proposed'; readonly id: EntryId }
-  /** The leader refused the group. `code` is an `ErrorCode`. */
+  /** The leader rejected the group. `code` is an `ErrorCode`. */
   | { readonly kind: 'not-proposed'; readonly code: string; readonly detail: string }
-  /** No byte was written to a socket: the group can be sent again. */
+  /** Nothing was written to a socket, so the group can safely be sent again. */
   | { readonly kind: 'unsent' }
-  /** The connection broke before an answer; the leader may have received the group. */
+  /** The connection broke before a response arrived. The leader may have received the group. */
   | { readonly kind: 'lost' }
 
-/** Infrequent requests between nodes, as JSON. The handler validates them. */
+/** The kinds of infrequent JSON requests between nodes. The handler validates their bodies. */
 export type ControlKind =
   | 'register'
   | 'cluster'
@@ -201,18 +204,20 @@ export type ControlKind =
 
 export interface PeerHandlers {
   /**
-   * Whether to accept this peer. Called in each handshake, in both directions, after secret and membership were
-   * checked. Returns a promise when something about the peer must be durable first; it never rejects.
+   * Decides whether to accept a peer. Called in every handshake, in both directions, after the secret and membership
+   * have been checked. Returns a promise if something about the peer must be persisted first. It never rejects.
    */
   admit(peer: PeerHello): Admission | Promise<Admission>
-  /** Whether all members encrypt their connections. Otherwise a connection to an older release may be plain. */
+  /**
+   * Whether all members must encrypt their connections. If not, a connection to an older release may be unencrypted.
+   */
   mustEncrypt(): boolean
-  /** A peer refused this node. */
+  /** Called when a peer has rejected this node. */
   onRefused(peer: NodeId, refusal: PeerRefusal, detail: string): void
   onMessage(message: Message): void
   /**
-   * `commands` is the body of one group of an entry (api/FORMAT.md). Answer exactly once. `term`: the only one in which the group may be
-   * proposed; undefined from older releases.
+   * `commands` is the body of one command group (api/FORMAT.md). Respond exactly once. The group may be proposed only
+   * in `term`, which older releases do not send.
    */
   onForward(
     from: PeerHello,
@@ -222,51 +227,57 @@ export interface PeerHandlers {
     term?: Term,
   ): void
   onControl(from: PeerHello, kind: ControlKind, body: unknown): Promise<unknown>
-  /** A snapshot from the leader of `term`. Resolves when it is installed or not needed, rejects otherwise. */
+  /**
+   * Receives a snapshot from the leader of `term`. Resolves when it is installed or not needed, and rejects otherwise.
+   */
   onSnapshot(from: PeerHello, term: Term, chunks: AsyncIterable<Uint8Array>): Promise<void>
-  /** The connection for Raft messages was opened or closed. */
+  /** Called when the connection for Raft messages opens or closes. */
   onConnection(peer: NodeId, isUp: boolean): void
   /**
-   * The peer's process has probably ended: its connection closed and its machine refuses new ones. Called at most once
-   * for each lost connection. This is evidence, not proof: the reaction must be safe even if the peer is alive.
+   * Called when the peer's process has probably exited: its connection closed and its host refuses new ones. It is
+   * called at most once per lost connection. This is only a hint, so the reaction must be safe even if the peer is
+   * alive.
    */
   onGone(peer: NodeId): void
 }
 
-/** The connections to the other members. Frames and queues are bounded; a full queue drops Raft messages and counts them. */
+/**
+ * The connections to the other members. Frames and queues are bounded. A full queue drops Raft messages and counts
+ * them.
+ */
 export interface PeerTransport {
   start(handlers: PeerHandlers): Promise<void>
-  /** Whom to keep connections to, and where. This node itself is ignored. Connections to all others are closed. */
+  /** Sets the nodes to stay connected to, ignoring this node itself. All other connections are closed. */
   setMembers(members: readonly MemberInfo[]): void
-  /** Calls `admit` for the connected peers again, and closes the connections of those that are refused now. */
+  /** Calls `admit` again for every connected peer, and disconnects those that are now rejected. */
   review(): void
-  /** Asks the node at an address, whichever it is: the control request `introduce`. Rejects like `control`. */
+  /** Sends the control request `introduce` to whichever node is at the address. Rejects like `control`. */
   introduce(address: string, body: unknown, timeoutMs: number): Promise<unknown>
-  /** Makes a member of a lost cluster call this node, which refuses it for good. */
+  /** Fences a member of a lost cluster: makes it connect to this node, which then rejects it permanently. */
   summon(clusterId: string, member: MemberInfo, timeoutMs: number): void
-  /** Best effort; in order for each peer while a connection lasts. */
+  /** Best effort. Messages to one peer are delivered in order for as long as the connection lasts. */
   send(messages: readonly Message[]): void
-  /** `term`: see `onForward`. Older releases refuse it. */
+  /** See `onForward` for `term`. Older releases reject a request that includes it. */
   forward(to: NodeId, number: number, commands: Uint8Array, done: (answer: ForwardAnswer) => void, term?: Term): void
-  /** Rejects with a plain Error when the peer is unreachable, refuses, or does not answer in time. */
+  /** Rejects with a plain Error if the peer is unreachable, rejects the request or does not respond in time. */
   control(to: NodeId, kind: ControlKind, body: unknown, timeoutMs: number): Promise<unknown>
-  /** Resolves when the peer has installed the state or does not need it. */
+  /** Resolves when the peer has installed the snapshot or does not need it. */
   sendSnapshot(to: NodeId, term: Term, snapshot: StateSnapshot): Promise<void>
-  /** The peer's latest hello, while connected. */
+  /** The peer's latest hello, or undefined while it is disconnected. */
   hello(peer: NodeId): PeerHello | undefined
   /** Counters by name, for metrics and logs. */
   stats(): Readonly<Record<string, number>>
   close(): Promise<void>
 }
 
-// ---------------------------------------------------------------------------------------------------- local small files
+// -------------------------------------------------------------------------------------------------- small local files
 
 /**
- * The incarnation of each member that this node has registered. A record is durable before the member gets its answer.
+ * The incarnation of each member that this node has registered. A record is durable before the member gets a response.
  */
 export interface IncarnationRegistry {
   readonly own: string
-  /** Whether a majority of the other members has registered `own`. Durable. */
+  /** Whether a majority of the other members has registered `own`. The flag is persistent. */
   readonly isRegistered: boolean
   markRegistered(): Promise<void>
   get(member: NodeId): string | undefined
@@ -274,23 +285,25 @@ export interface IncarnationRegistry {
   record(member: NodeId, incarnation: string): Promise<void>
 }
 
-/** Numbers of the starts of all members. They reveal a data directory that was replaced by an older copy. */
+/** The start numbers of all members. They detect a data directory that was replaced by an older copy. */
 export interface StartRegistry {
-  /** Durable before any peer receives it. */
+  /** This node's start, which is durable before any peer receives it. */
   readonly own: ProcessStart
-  /** False if a later start of that member is known. The promise resolves when a new start is recorded durably. */
+  /** Returns false if a later start of that member is known. For a new start, resolves once it is recorded durably. */
   admit(member: NodeId, start: ProcessStart): boolean | Promise<boolean>
   /** Call when a peer has accepted this start. Until then, a restart counts as the same start. */
   markAdmitted(): Promise<void>
-  /** Gives this start the next number, which makes existing copies of the directory outdated. Resolves when durable. */
+  /**
+   * Increments this node's start number, which makes existing copies of the directory outdated. Resolves when durable.
+   */
   renew(): Promise<void>
-  /** Marks this directory as outdated: it can never be opened again. */
+  /** Marks this directory as outdated, so that it can never be opened again. */
   markSetBack(reason: string): Promise<void>
 }
 
 /**
- * A durable flag: the log has lost acknowledged entries and has not caught up since. The node must not vote until it is
- * cleared, even after a restart.
+ * A durable flag that is set when the log has lost acknowledged entries. The node must not vote, even after a restart,
+ * until it has caught up and the flag is cleared.
  */
 export interface AmnesiaNote {
   readonly isSet: boolean
@@ -299,13 +312,15 @@ export interface AmnesiaNote {
 }
 
 export interface MemberBook {
-  /** Resolves when the members and their addresses are durable. */
+  /** Persists the members and their addresses. Resolves when durable. */
   remember(members: readonly MemberInfo[]): Promise<void>
-  /** This node must not run again with its directory. `reason`: unless an operator removed it from the cluster. */
+  /**
+   * Marks this directory so that the node cannot run from it again. `reason` is omitted for a normal member removal.
+   */
   markRemoved(reason?: string): Promise<void>
 }
 
-/** Takes the lines of the audit trail. It adds the time. */
+/** Receives audit log records and adds a timestamp to each. */
 export interface AuditSink {
   write(record: LogFields): void
 }

@@ -1,5 +1,5 @@
-// One node: connects the driver, the services, the handlers of peer requests, and the facade that HTTP uses. It owns no
-// socket and no file; those are ports.
+// A node connects the driver, the services, the peer request handlers and the facade that the front ends use. It owns
+// no sockets or files, and reaches them only through ports.
 import type { ClientCommand, LeaseId, LockCommand, LockKind } from '../api/commands.ts'
 import type { CommandResult } from '../api/command-results.ts'
 import { QuorateError } from '../api/errors.ts'
@@ -36,7 +36,7 @@ import { SpaceHandover } from './cluster/space-handover.ts'
 
 export type { NodeOptions, NodePorts } from './node-options.ts'
 
-/** Interval of `sweep`, which ends overdue requests. Runs from the start, also before the node is active. */
+/** The interval of the sweep, which times out overdue requests. It runs even before the node is active. */
 const SWEEP_MS = 50
 
 type Done<T> = (outcome: T | QuorateError) => void
@@ -57,7 +57,9 @@ export class QuorateNode implements facade.NodeFacade {
   #sweepTimer: Timer | undefined
   #closing: Promise<void> | undefined
 
-  /** Recovers from log and state. Nothing runs before `start`. Rejects when log and state contradict each other. */
+  /**
+   * Recovers from the log and the state. Nothing runs until `start`. Rejects if the log and the state are inconsistent.
+   */
   static async open(options: NodeOptions, ports: NodePorts): Promise<QuorateNode> {
     const recovery = recover(ports.log, ports.states, ports.amnesia.isSet, ports.logger)
     if (recovery.init.standing === 'amnesiac' && !ports.amnesia.isSet) await ports.amnesia.set()
@@ -97,7 +99,7 @@ export class QuorateNode implements facade.NodeFacade {
         onRoleChange: (change) => this.#onRoleChange(change),
         onConfiguration: (configuration) => this.#cluster.onConfiguration(configuration),
         onReconfigured: () => transport.review(),
-        // Later, because the state may fail while this constructor runs.
+        // Deferred, because the state may fail while this constructor is still running.
         onFailure: (error) => queueMicrotask(() => void this.#fail(error)),
       },
     )
@@ -147,7 +149,7 @@ export class QuorateNode implements facade.NodeFacade {
     return this.#driver.dropped
   }
 
-  /** For metrics. */
+  /** Collects statistics for the metrics endpoint. */
   figures(): Promise<NodeFigures> {
     return figuresOf({
       options: this.#options,
@@ -166,7 +168,7 @@ export class QuorateNode implements facade.NodeFacade {
     return { name, revision, clusterVersion, term: this.#driver.raft.term, leaderName: this.#leaderName }
   }
 
-  /** The node as the client with these credentials may use it. Ask again for each request. */
+  /** Returns a view of the node that enforces this client's permissions. Call it once per request. */
   nodeFor(...client: Parameters<Gate['nodeFor']>): facade.NodeFacade {
     return this.#gate.nodeFor(...client)
   }
@@ -246,20 +248,23 @@ export class QuorateNode implements facade.NodeFacade {
     return this.#services.copies.make(timeoutMs, () => this.#services.timeMs)
   }
 
-  /** The applied entries after `index`, which the log keeps from now on: undefined if there are none, 'compacted' if it begins later. */
+  /**
+   * Returns the applied entries after `index`, and keeps them in the log from now on. Resolves with undefined if there
+   * are none, or with 'compacted' if the log starts later.
+   */
   copyLog(index: LogIndex): Promise<facade.LogCopy | 'compacted' | undefined> {
     this.#driver.backedUpIndex = index
     return this.#services.copies.log(this.#ports.log, index, this.#services.timeMs)
   }
 
-  /** Whether this node shall write the scheduled backups. Ask every few seconds. */
+  /** Whether this node should write the scheduled backups. Poll it every few seconds. */
   async takeBackupDuty(): Promise<boolean> {
     const hasDuty = this.readiness().ok && (await this.#cluster.control.takeBackupDuty())
     if (!hasDuty) this.#driver.backedUpIndex = Infinity
     return hasDuty
   }
 
-  /** The entry of the latest purge that this node has applied; 0 if there is none. */
+  /** The log index of the latest purge that this node has applied, or 0 if there is none. */
   lastPurgeIndex(): LogIndex {
     return this.#ports.states.current.purges.lastIndex
   }
@@ -329,7 +334,7 @@ export class QuorateNode implements facade.NodeFacade {
     return { ok: Object.values(checks).every((check) => check === 'ok'), checks }
   }
 
-  /** Hands leadership over, waits for pending requests, makes the state durable, and closes all ports. */
+  /** Transfers leadership, waits for pending requests, makes the state durable and closes all ports. */
   close(graceMs = 5_000): Promise<void> {
     this.#closing ??= this.#close(graceMs)
     return this.#closing
@@ -356,7 +361,7 @@ export class QuorateNode implements facade.NodeFacade {
     this.#cluster.stop()
     await this.#driver.stop()
     await this.#services.abort()
-    // A failure must not keep the others open: they hold files and sockets.
+    // Close every part even if one fails, because they hold files and sockets.
     const failures: unknown[] = []
     for (const part of [transport, states.current, log]) {
       await part.close().catch((error: unknown) => void failures.push(error))
@@ -393,7 +398,7 @@ export class QuorateNode implements facade.NodeFacade {
     this.#failed.resolve(await this.#cluster.integrity.repair.afterFailure(error))
   }
 
-  /** Why a command may not be proposed here and now. */
+  /** Returns an error if this node must not propose the command now. */
   #refusal(command: ClientCommand): QuorateError | undefined {
     const refusal = this.#cluster.upgrade.refusal(command) ?? this.#spaceRefusal(command)
     return refusal ?? (this.#cluster.integrity.isStateDoubtful ? statesDiffer() : undefined)
@@ -401,7 +406,7 @@ export class QuorateNode implements facade.NodeFacade {
 
   #spaceRefusal(command: ClientCommand): QuorateError | undefined {
     const { raft } = this.#driver
-    // During a handover nothing is proposed: writes wait for the next leader.
+    // Nothing is proposed during a leadership transfer. Writes wait for the next leader, which checks them.
     if (!raft.isLeader || raft.isTransferring) return undefined
     const { level } = this.#space
     if (level === 'enough' && raft.hasQuorumSpace) return undefined

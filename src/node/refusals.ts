@@ -1,4 +1,4 @@
-// Errors that more than one service answers with: the same situation has the same code and text everywhere.
+// Errors that several services return, so that the same situation has the same code and message everywhere.
 import { type Outcome, QuorateError } from '../api/errors.ts'
 
 export const noLeader = (): QuorateError =>
@@ -34,14 +34,14 @@ export const statesDiffer = (): QuorateError =>
 export const shuttingDown = (outcome: Outcome = 'not-applied'): QuorateError =>
   new QuorateError('SHUTTING_DOWN', 'This node is shutting down; retry on another node.', { outcome })
 
-/** `what`: requests of one kind, such as "open watches". */
+/** `what` names the kind of request, such as "open watches". */
 export const overloaded = (what: string): QuorateError =>
   new QuorateError('OVERLOADED', `This node has too many ${what}; retry later or on another node.`)
 
 export const stateUnreadable = (cause?: unknown): QuorateError =>
   new QuorateError('INTERNAL', 'Reading the state failed; this node stops.', { outcome: 'not-applied', cause })
 
-/** A node that hears nothing for longer may not know of a revocation. */
+/** A node that has been out of contact with the leader for longer than this may have missed a revocation. */
 export const TOKEN_STALE_MAX_MS = 10_000
 
 export const tokenUnconfirmed = (): QuorateError =>

@@ -1,5 +1,5 @@
-// The services of a node: writes, reads, listings, watches, locks, and the proposals of the leader itself (expiry,
-// compaction). This file connects them to each other and to the driver.
+// Connects a node's services to each other and to the driver. The services are writes, reads, listings, watches, locks,
+// and the leader's own proposals (expiry and compaction).
 import { HISTORY_VERSION } from '../api/cluster-version.ts'
 import { timesOf } from '../api/command-codec.ts'
 import type { CoordinationFacts, Freshness, ReadOptions } from './facade.ts'
@@ -34,7 +34,7 @@ import { Writes } from './writes/writes.ts'
 
 /** Sweeps between two freshness probes, which stale reads depend on. */
 const PROBE_SWEEPS = 5
-/** Sweeps between two checks of the leader whether history is due for compaction. */
+/** Sweeps between two checks, on the leader, of whether the history is due for compaction. */
 const RETENTION_SWEEPS = 20
 
 type Inspected<T> = (outcome: QuorateError | (Freshness & { readonly found: T })) => void
@@ -55,8 +55,8 @@ export class NodeServices implements DriverListener {
   readonly #expiry: Expiry
   readonly #history: HistoryLimits
   /**
-   * The compact revision for which history removal was started last. The state resumes an unfinished removal when it is
-   * opened.
+   * The compact revision for which history removal was last started. The state store resumes an unfinished removal when
+   * it is opened.
    */
   #compactRevision: Revision
   readonly audit: Audit | undefined
@@ -64,7 +64,7 @@ export class NodeServices implements DriverListener {
   readonly #firstAdministrator: FirstAdministrator | undefined
   #sweeps = 0
   #authChanges = 0
-  /** Permissions have changed. */
+  /** Called when permissions have changed. */
   onAuthChange = (): void => {}
 
   constructor(options: NodeOptions, ports: NodePorts, driver: NodeDriver, admission: WriteAdmission) {
@@ -100,7 +100,7 @@ export class NodeServices implements DriverListener {
     this.#compactRevision = meta.compactRevision
   }
 
-  /** Estimate of cluster time, for display. */
+  /** An estimate of the current cluster time. */
   get timeMs(): number {
     return this.#view.clusterClock.estimate(this.#clock.now())
   }
@@ -113,14 +113,14 @@ export class NodeServices implements DriverListener {
     return this.#firstAdministrator?.isAwaited === true
   }
 
-  /** Whether requests are pending that this node can still answer while it closes. */
+  /** Whether there are pending requests that this node can still complete while it closes. */
   get hasPendingRequests(): boolean {
     return (
       this.writes.outstandingCount + this.reads.waitingCount + this.listings.pendingCount + this.locks.waitingCount > 0
     )
   }
 
-  /** Reads leases and locks once the read is confirmed. `look` must be synchronous. */
+  /** Reads leases and locks once the read is confirmed. `callback` must be synchronous. */
   inspect<T>(options: ReadOptions, look: (facts: CoordinationFacts) => T, done: Inspected<T>): void {
     this.reads.confirm(options, (outcome) => {
       if (outcome instanceof QuorateError) return done(outcome)
@@ -187,7 +187,7 @@ export class NodeServices implements DriverListener {
     this.#view.countTime()
   }
 
-  /** The leader stamped the last entry with its cluster time. */
+  /** Synchronizes the local clocks with the leader's stamps on the last entry. */
   onReceived(entries: readonly Entry[]): void {
     const data = entries.findLast(({ kind }) => kind === 'normal')?.data
     const times = data && timesOf(data)
@@ -223,14 +223,14 @@ export class NodeServices implements DriverListener {
     if (this.#sweeps % RETENTION_SWEEPS === 0 && this.#raft.isLeader) this.#proposeCompaction()
   }
 
-  /** Refuses new requests, continues pending ones, and releases places in the queues of locks. */
+  /** Rejects new requests, lets pending ones continue, and releases the queue entries of lock waiters. */
   close(): void {
     this.locks.close()
     this.writes.close()
     this.reads.close()
   }
 
-  /** The driver has stopped: fails all pending requests. Resolves when nothing pins the state. */
+  /** Fails all pending requests after the driver has stopped. Resolves when nothing pins the state any more. */
   async abort(): Promise<void> {
     this.writes.abort()
     this.reads.abort()

@@ -1,4 +1,4 @@
-// Ports to the state on disk: the state machine's database, and the directory of states.
+// Ports to the state on disk: the state machine's database, and the directory that holds the states.
 import type { KeyString } from '../lib/bytes.ts'
 import type { KeyRange } from '../api/commands.ts'
 import type { Purges } from '../kv/purges.ts'
@@ -6,66 +6,73 @@ import type { Change, Digest, KeyRecord, KvMeta, KvState, ReadSet, Revision, Rev
 import type { ClusterConfiguration, MemberInfo } from './configuration.ts'
 import type { EntryId, LogIndex, SnapshotMeta } from '../raft/index.ts'
 
-/** The record of the latest change of a key, which may be a tombstone; undefined when there is none. */
+/** The record of a key's latest change, which may be a tombstone. Undefined if there is none. */
 export type Found = KeyRecord | undefined
 
 /**
- * The state of the state machine: LevelDB, and in front of it a table in memory with the changes that are not yet
- * written. A disk failure is final and reported through `onFailure`.
+ * The state machine's storage: LevelDB, behind an in-memory table of changes that have not been written yet. A disk
+ * failure is fatal and is reported through `onFailure`.
  */
 export interface StateStore extends KvState {
-  /** As of the last committed entry. */
+  /** The configuration as of the last committed entry. */
   readonly configuration: ClusterConfiguration
-  /** After the last committed entry. */
+  /** The metadata as of the last committed entry. */
   readonly meta: KvMeta
-  /** As of the last committed entry. Check each past record against them after reading it. */
+  /** The purges as of the last committed entry. Check every historical record against them after reading it. */
   readonly purges: Purges
-  /** The rows of leases, sessions and locks as of opening. Call it once; the caller owns them. */
+  /** The rows of leases, sessions and locks as they were at opening. Call it once; the caller takes ownership. */
   takeRows(): ReadonlyMap<RowKey, Uint8Array>
   /**
-   * Loads the records that the next commands of an entry will read, in addition to those of its earlier commands.
-   * Undefined when all of them are in memory. They stay in memory until `commitEntry`. If a disk read is necessary, it
-   * also loads the keys named by `ahead` into the cache, for later entries.
+   * Loads the records that the next commands of an entry will read. Returns undefined if they are all in memory. They
+   * stay in memory, along with those of the entry's earlier commands, until `commitEntry`. If a disk read is necessary,
+   * the keys returned by `ahead` are also loaded into the cache for later entries.
    */
   prefetch(wanted: ReadSet, ahead?: () => readonly KeyString[]): Promise<void> | undefined
   put(change: Change): void
-  /** Ends an entry, which may have brought a configuration. Changes since the last call belong to it. */
+  /**
+   * Completes an entry, which owns all changes since the previous call. `configuration` is set for a configuration
+   * entry.
+   */
   commitEntry(meta: KvMeta, configuration?: ClusterConfiguration): void
-  /** Undefined when the table can take another entry; otherwise resolves when it can. */
+  /**
+   * Returns undefined if the in-memory table has room for another entry, otherwise a promise that resolves when it has.
+   */
   room(): Promise<void> | undefined
   /**
-   * The latest record as of the last committed entry. Calls back once, synchronously if the record is in memory. An
-   * error is final for this store.
+   * Reads the latest record as of the last committed entry. Calls back once, synchronously if the record is in memory.
+   * An error is fatal for this store.
    */
   read(key: KeyString, done: (outcome: Found | Error) => void): void
   /**
-   * Pins the state as of the last committed entry, for listings and past revisions. Must be closed, or space is never
-   * reclaimed.
+   * Pins the state as of the last committed entry, for listings and past revisions. The view must be closed, or space
+   * is never reclaimed.
    */
   openView(): StateView
   /**
-   * The changes of revision `from` and later as of the last committed entry, whole revisions in order; `undefined` when `from`
-   * is below the compact revision. Recent ones are still in memory.
+   * Reads the changes from revision `from` up to the last committed entry, as whole revisions in order. Returns
+   * undefined if `from` is below the compact revision. Recent changes are served from memory.
    */
   changesFrom(from: Revision, bounds: { recordsMax: number; bytesMax: number }): Promise<HistoryPage | undefined>
-  /** The first record that is left at or above a revision, compacted or not. It tells times. */
+  /**
+   * The first remaining record at or above a revision, even below the compact revision. Used to map times to revisions.
+   */
   recordFrom(from: Revision): Promise<KeyRecord | undefined>
-  /** One past record, for the previous value of an event; undefined when it was compacted. */
+  /** Reads one historical record, for the previous value of an event. Undefined if it has been compacted. */
   recordAt(at: RevisionId): Promise<KeyRecord | undefined>
-  /** The last ones, oldest first. Members compare them. */
+  /** The most recent digest checkpoints, oldest first. The consistency check compares them. */
   readonly checkpoints: readonly DigestCheckpoint[]
   /** The last durable entry. */
   readonly persisted: EntryId
-  /** Called after each completed batch. */
+  /** Registers a callback that runs after each batch has been persisted. */
   onPersisted(callback: (persisted: EntryId) => void): void
   onFailure(callback: (error: Error) => void): void
-  /** Starts to remove history below the compact revision, throttled and in the background. */
+  /** Starts removing history below the compact revision, throttled and in the background. */
   removeHistory(compactRevision: Revision): void
-  /** Pins the state as of the last durable entry. Must be closed, or space is never reclaimed. */
+  /** Pins the state as of the last durable entry. The snapshot must be closed, or space is never reclaimed. */
   openSnapshot(): Promise<StateSnapshot>
   /**
-   * Reads the whole state slowly and compares it with its digest. Resolves at the end, or when the store closes. Damage is reported through
-   * `onFailure`.
+   * Reads the whole state at a throttled rate and verifies it against its digest. Resolves when it has finished or the
+   * store closes. Corruption is reported through `onFailure`.
    */
   scrub(): Promise<void>
   /** Resolves when everything committed so far is durable. */
@@ -74,7 +81,7 @@ export interface StateStore extends KvState {
     readonly dbBytes: number
     readonly tableBytes: number
     readonly cacheBytes: number
-    /** What the cache would need to know all keys. With less, some writes read from disk first. */
+    /** The cache size needed to hold all keys. With a smaller cache, some writes must read from disk first. */
     readonly cacheWantedBytes: number
   }
   close(): Promise<void>
@@ -88,54 +95,57 @@ export interface DigestCheckpoint {
 
 export interface HistoryPage {
   readonly records: readonly KeyRecord[]
-  /** All changes up to this revision are in `records` or came before `from`. */
+  /** `records` contains all changes from the requested revision up to this one. */
   readonly through: Revision
 }
 
-/** `prefix` stands for all keys that begin with it. */
+/** A `prefix` item stands for all keys that start with that prefix. */
 export type ListItem =
   | { readonly kind: 'record'; readonly record: KeyRecord }
   | { readonly kind: 'prefix'; readonly prefix: KeyString }
 
 export interface ListQuery {
   readonly range: KeyRange
-  /** At most the view's, at least its compact revision. */
+  /** Must lie between the view's compact revision and its revision. */
   readonly revision: Revision
   readonly reverse: boolean
-  /** Values and origins are not needed: items may lack them. */
+  /** Values and change metadata are not needed, so items may omit them. */
   readonly keysOnly?: boolean | undefined
   readonly itemsMax: number
-  /** Limit on the bytes of keys and values. A page has at least one item, however large. */
+  /** Limits the total size of keys and values. A page always has at least one item, however large. */
   readonly bytesMax: number
-  /** Rolls keys up below the first occurrence of `text` after the first `offset` bytes of the key. */
+  /** Groups keys by the first occurrence of `text` after the first `offset` bytes of the key. */
   readonly separator: { readonly text: KeyString; readonly offset: number } | undefined
-  /** Only these keys. A page ends after some thousand keys, whatever it has found. Not together with `separator`. */
+  /**
+   * Return only matching keys. A page ends after scanning a few thousand keys, however few have matched. Cannot be
+   * combined with `separator`.
+   */
   readonly matches?: ((key: KeyString) => boolean) | undefined
 }
 
 export interface ListPage {
   readonly items: readonly ListItem[]
-  /** The part of the range that is not yet listed. It may contain no keys. */
+  /** The part of the range that has not been listed yet. It may contain no keys. */
   readonly rest: KeyRange | undefined
 }
 
-/** A part of the history of a range. */
+/** Selects a part of the history of a range. */
 export interface ChangesQuery {
   readonly range: KeyRange
-  /** Only changes before this one. */
+  /** Return only changes before this one. */
   readonly below: RevisionId
-  /** Only changes of this revision and later ones. */
+  /** Return only changes at or after this revision. */
   readonly since: Revision
   readonly recordsMax: number
-  /** Limit on the bytes of keys and values. A page has at least one record, however large. */
+  /** Limits the total size of keys and values. A page always has at least one record, however large. */
   readonly bytesMax: number
-  /** Gives up if more keys than this must be scanned. By default, the limit of the store applies. */
+  /** Give up if more keys than this would have to be scanned. Defaults to the store's own limit. */
   readonly keysMax?: number
 }
 
 export interface ChangedKeysQuery {
   readonly range: KeyRange
-  /** Only keys that were written or deleted after this revision. */
+  /** Return only keys that were written or deleted after this revision. */
   readonly after: Revision
   readonly limit: number
 }
@@ -156,41 +166,46 @@ export interface ChangedKeysPage {
 export interface ChangesPage {
   /** Newest first. Deletions have no value. */
   readonly records: readonly KeyRecord[]
-  /** There may be earlier ones. */
+  /** There may be earlier changes. */
   readonly isMore: boolean
 }
 
-/** A pinned state: readable at its revision and at earlier ones that are not compacted, while writes go on. */
+/**
+ * A pinned state. It can be read at its own revision, and at earlier ones that are not compacted, while writes
+ * continue.
+ */
 export interface StateView {
-  /** Those of the state, including later ones than the view. */
+  /** The store's purges, including those applied after the view was opened. */
   readonly purges: Purges
   readonly revision: Revision
   readonly compactRevision: Revision
   /**
-   * True when the view has lost track of keys that were deleted, compacted and written anew while it was open. Its
-   * results are invalid once the store is compacted beyond the revision asked for.
+   * True if the view has lost track of keys that were deleted, compacted and recreated while it was open. Its results
+   * are then invalid once the store is compacted beyond the requested revision.
    */
   readonly missesBuriedKeys: boolean
-  /** The record that was current at that revision; undefined if there was none, or a tombstone. */
+  /** The record that was current at that revision. Undefined if the key did not exist. */
   get(key: KeyString, revision: Revision): Promise<KeyRecord | undefined>
   /**
-   * The record that was current at a revision below the compact one, if the past of the key still has it. Undefined if that is not known: the key may
-   * have had another value, or none.
+   * The retained version that was current at a revision below the compact revision. Undefined means unknown: the key
+   * may have had another value, or none.
    */
   kept(key: KeyString, revision: Revision): Promise<KeyRecord | undefined>
   list(query: ListQuery): Promise<ListPage>
   count(range: KeyRange, revision: Revision): Promise<number>
   /**
-   * Changes up to the view's revision, back to the one that was current at its compact revision, and before it what the pasts of the keys have.
-   * Undefined if the range has too many keys.
+   * Returns changes from the view's revision back to the one that was current at its compact revision, followed by the
+   * retained versions. Returns undefined if the range has too many keys.
    */
   changes(query: ChangesQuery): Promise<ChangesPage | undefined>
-  /** Includes deleted keys whose deletion is still known. May include keys that were changed after the view's revision. */
+  /**
+   * Includes deleted keys whose deletion is still known. May include keys that were changed after the view's revision.
+   */
   changedKeys(query: ChangedKeysQuery): Promise<ChangedKeysPage>
   close(): Promise<void>
 }
 
-/** A pinned state to be sent to a follower. The chunks carry their own checksums and are opaque to the transport. */
+/** A pinned state to send to a follower. The chunks carry their own checksums and are opaque to the transport. */
 export interface StateSnapshot {
   readonly meta: SnapshotMeta
   readonly state: KvMeta
@@ -199,10 +214,10 @@ export interface StateSnapshot {
   close(): Promise<void>
 }
 
-/** Writes a received state into a new directory, which the pointer file does not name yet. */
+/** Writes a received snapshot into a new directory, which the pointer file does not refer to yet. */
 export interface SnapshotReceiver {
   write(chunk: Uint8Array): Promise<void>
-  /** Verifies count, checksums and digest and makes the directory durable. Rejects with the reason otherwise. */
+  /** Verifies the count, checksums and digest, and makes the directory durable. Rejects if verification fails. */
   finish(): Promise<ReceivedSnapshot>
   abort(): Promise<void>
 }
@@ -212,43 +227,45 @@ export interface ReceivedSnapshot {
   discard(): Promise<void>
 }
 
-/** The directory of states. The pointer file names the current one. */
+/** The directory that holds the states. The pointer file names the current one. */
 export interface StateStorage {
   readonly current: StateStore
   /**
-   * Set when a crash interrupted an installation: the state with this meta is current, but the log has no marker for
-   * it.
+   * Set if a crash interrupted a snapshot installation: the state is already current, but the log has no marker for it.
    */
   readonly pendingMarker: SnapshotMeta | undefined
-  /** The entry after which another member sent this state; 0 if this node computed all of it. */
+  /** The index of the snapshot that this state is based on, or 0 if this node applied every entry itself. */
   readonly receivedIndex: LogIndex
-  /** The current state is empty, and stands for one that was given up: this node waits for another one from the leader. */
+  /** The current state is an empty placeholder for a discarded one, and this node is waiting for a snapshot. */
   readonly isWaiting: boolean
-  /** The current state was given up: nothing may be answered from it. */
+  /** The current state has been marked as corrupt, and nothing may be served from it. */
   readonly isDistrusted: boolean
   /**
-   * Gives the current state up: the next start replaces it. Resolves when durable. Rejects after the second one within a day: then this node
-   * must stop, and the error says what to do.
+   * Marks the current state as corrupt, so that the next start discards it. Resolves when durable. Rejects if this is
+   * the second time within a day. The node must then stop, and the error says what to do.
    */
   distrust(reason: string): Promise<void>
   receive(): Promise<SnapshotReceiver>
   /**
-   * Opens the received state, makes it current (pointer file with the note *marker pending*) and syncs the directory.
-   * The old store stays open.
+   * Opens the received state, makes it current with a pending marker in the pointer file, and syncs the directory. The
+   * old store stays open.
    */
   install(received: ReceivedSnapshot): Promise<StateStore>
-  /** Call when the log's marker is durable: clears the note, and closes and removes the old state. */
+  /**
+   * Call once the snapshot marker is durable in the log. Clears the pending marker, then closes and removes the old
+   * state.
+   */
   finishInstall(): Promise<void>
-  /** No file of this node has a value that a purge up to this entry has erased. */
+  /** No file on this node contains a value that was purged at or before this log index. */
   readonly erasedIndex: LogIndex
   /**
-   * Moves the current state to new files without the values that are purged so far, and removes its old files. The
-   * state stays in use. A received state needs no rewrite for the purges that it came with.
+   * Rewrites the current state into new files without the values purged so far, and removes its old files. The state
+   * stays in use. A state received in a snapshot needs no rewrite for the purges that it already includes.
    */
   rewrite(): Promise<void>
   /**
-   * Call when the log and the current state have no values that a purge up to `index` has erased. Removes states that
-   * were set aside, and raises `erasedIndex`. Resolves with false, and does nothing, while an older copy is in use.
+   * Call once neither the log nor the current state contains values purged up to `index`. Removes quarantined states
+   * and raises `erasedIndex`. Resolves with false, and does nothing, while an older copy is in use.
    */
   finishErasure(index: LogIndex): Promise<boolean>
 }

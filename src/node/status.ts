@@ -1,4 +1,4 @@
-// The status of one node, as it knows itself.
+// Builds the status of this node from local information.
 import type { NodeStatus } from '../api/documents/status.ts'
 import type { NodeDriver } from './driver/node-driver.ts'
 import type { NodeOptions, NodePorts } from './node-options.ts'

@@ -1,4 +1,4 @@
-// Schemas of the JSON documents about accounts, roles and tokens, for schemas.ts. auth.ts has their TypeScript types and the checks.
+// JSON schemas for accounts, roles and tokens. Their TypeScript types and validation are in ../auth.ts.
 import { Type } from 'typebox'
 import { closed, count, literals, orNull } from './schema-parts.ts'
 

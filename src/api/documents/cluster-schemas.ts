@@ -1,5 +1,4 @@
-// Schemas of the JSON documents about nodes and members, for schemas.ts. status.ts and members.ts have their TypeScript types; a test
-// compares them.
+// JSON schemas for nodes and members. A test compares them with the TypeScript types in status.ts and members.ts.
 import { Type } from 'typebox'
 import { MEMBER_NAME } from './members.ts'
 import { closed, count, literals, orNull } from './schema-parts.ts'

@@ -1,4 +1,4 @@
-// The schema of an entry: a key with its value, and who wrote it when.
+// The JSON schema of an entry: a key with its value and change metadata.
 import { Type } from 'typebox'
 import { closed, count } from './schema-parts.ts'
 
@@ -7,7 +7,7 @@ export const LeaseId = Type.String({
   description: 'The id of a lease: 16 hexadecimal digits',
 })
 
-/** Who made the latest change, and when. Changes from before cluster version 5 have none of it. */
+/** Time, author and note of a change. Absent for changes made before cluster version 5. */
 export const origin = {
   modifiedAt: Type.Optional(Type.String({ format: 'date-time', description: 'By the clock of the leader' })),
   account: Type.Optional(Type.String({ description: 'The account that made the change' })),

@@ -1,4 +1,4 @@
-// The schemas of the past: who changed what, differences, and going back.
+// JSON schemas for history, diff and revert.
 import { Type } from 'typebox'
 import { Entry, origin } from './entry-schema.ts'
 import { closed, count, orNull } from './schema-parts.ts'

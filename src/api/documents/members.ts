@@ -1,16 +1,16 @@
-// Orders of operators about the members of the cluster, and their result.
+// Types of membership requests and their response.
 
-/** The name of a node. */
+/** Matches a valid node name. */
 export const MEMBER_NAME = /^[A-Za-z0-9._-]{1,64}$/
 
-/** `replace`: the next new member named `by` takes the place of the lost member. */
+/** With `replace`, the next new member named `by` replaces the lost member. */
 export type MemberChange =
   | { readonly action: 'remove' | 'promote' | 'demote'; readonly names: readonly string[] }
   | { readonly action: 'replace'; readonly names: readonly [string]; readonly by: string }
 
 /**
- * `distrust`: the member gives up its state, and receives another one from the leader. `cancel`: the change of voters that is under way is
- * withdrawn.
+ * `distrust` makes the member discard its state and fetch a snapshot from the leader. `cancel` withdraws the voter
+ * change that is in progress.
  */
 export type MemberOrder =
   | MemberChange
@@ -19,6 +19,6 @@ export type MemberOrder =
 
 export interface MembersAnswer {
   readonly voters: number
-  /** How many more voters may fail before nothing can be written. */
+  /** The number of additional voters that can fail without losing quorum. */
   readonly tolerance: number
 }

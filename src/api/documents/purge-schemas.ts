@@ -1,4 +1,4 @@
-// Schemas of the requests and responses of purges.
+// JSON schemas for purge requests and responses.
 import { Type } from 'typebox'
 import { PURGE_STATES } from './purge.ts'
 import { closed, count, literals, orNull } from './schema-parts.ts'

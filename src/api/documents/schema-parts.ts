@@ -1,4 +1,4 @@
-// What several schemas of JSON documents share.
+// Helpers shared by the JSON schemas.
 import { Type } from 'typebox'
 
 export const closed = { additionalProperties: false } as const

@@ -1,5 +1,6 @@
-// Schemas of the JSON documents of the HTTP API, for the OpenAPI description and for tests.
-// `then` is a member of transactions.
+// JSON schemas of the HTTP API, used by the OpenAPI description and by tests. The exported names are public: they
+// become the OpenAPI component names.
+// The lint rule below is disabled because transactions have a field named `then`.
 /* oxlint-disable unicorn/no-thenable */
 import { Type } from 'typebox'
 import type { TSchema } from 'typebox'
@@ -18,12 +19,12 @@ export { Entry }
 
 const INT64 = '^-?[0-9]{1,19}$'
 
-/** An integer with a unit, or whole seconds. */
+/** An integer with a unit, or a number of seconds. */
 const DURATION = '^[0-9]{1,15}(ms|s|m|h|d)?$'
 const Text = Type.Optional(Type.String())
 const Base64url = Type.Optional(Type.String({ pattern: '^[A-Za-z0-9_-]*$' }))
 
-/** The bytes of `name` as text, or of `name64` as base64url. */
+/** A byte string, given either as text in `name` or as base64url in `name64`. */
 const namedBytes = <const N extends string>(name: N) =>
   ({ [name]: Text, [`${name}64`]: Base64url }) as Record<N | `${N}64`, typeof Text>
 
@@ -34,7 +35,7 @@ const Wait = Type.Union([Type.String({ pattern: DURATION }), Type.Integer({ mini
   description: 'How long to wait in the queue. 0, the default: do not wait',
 })
 
-/** With keysOnly, entries have no value. */
+/** With keysOnly, the entries have no values. */
 export const EntryPage = Type.Object(
   {
     revision: count('The revision of the listing, equal on all pages'),
@@ -80,7 +81,8 @@ export const Problem = Type.Object({
   retryAfterMs: Type.Optional(count('With 429 and 503: when to retry')),
 })
 
-// --------------------------------------------------------------------------------------------------------- transactions
+// ---------------------------------------------------------------------------------------------------------
+// transactions
 
 const keyOrRange = {
   ...namedBytes('key'),
@@ -192,7 +194,8 @@ export const TxnAnswer = Type.Object(
   closed,
 )
 
-// ------------------------------------------------------------------------------------------- leases, locks and elections
+// ------------------------------------------------------------------------------------------- leases, locks and
+// elections
 
 export const LeaseRequest = Type.Object({ ttl: Ttl, id: Type.Optional(LeaseId) }, closed)
 
@@ -279,7 +282,7 @@ export const UnlockAnswer = Type.Object(
   closed,
 )
 
-/** A campaign. With the parameter token, only a value, which the leader proclaims. */
+/** Starts a campaign. With the `token` parameter, it instead proclaims a new value and needs no other field. */
 export const ElectionRequest = Type.Object(
   { ttl: Type.Optional(Ttl), ...namedBytes('value'), wait: Type.Optional(Wait), owner: Type.Optional(Owner) },
   closed,
@@ -299,7 +302,8 @@ export const ElectionInfoAnswer = Type.Object(
   closed,
 )
 
-// ---------------------------------------------------------------------------------------------------------- maintenance
+// ----------------------------------------------------------------------------------------------------------
+// maintenance
 
 export const CompactRequest = Type.Object({ revision: Type.Integer({ minimum: 1 }) }, closed)
 

@@ -1,12 +1,12 @@
-// The bodies of /v1/status, /v1/cluster and the health checks.
+// The response bodies of /v1/status, /v1/cluster and the health checks.
 
 export type NodeRole = 'leader' | 'follower' | 'candidate' | 'pre-candidate' | 'learner'
 
-/** Scheduled backups. Ages are null until there is something. */
+/** The state of scheduled backups. An age is null until the first such backup has been written. */
 export interface BackupStatus {
-  /** The age of the last copy of the whole state. */
+  /** The age of the latest base backup (a copy of the whole state). */
   readonly baseAgeMs: number | null
-  /** All writes that are older are in the backups. */
+  /** All writes older than this are backed up. */
   readonly logAgeMs: number | null
 }
 
@@ -26,16 +26,16 @@ export interface NodeStatus {
   readonly pid: number
   readonly version: string
   readonly uptimeMs: number
-  /** Only on the node that writes the scheduled backups. */
+  /** Present only on the node that writes the scheduled backups. */
   readonly backup?: BackupStatus
-  /** What this node knows of a change of voters that is under way, in words. */
+  /** Describes the voter change in progress, as far as this node knows it. */
   readonly change?: string
 }
 
 export interface MemberStatus {
   readonly name: string
   readonly id: string
-  /** Where clients reach it, or did before it was down. Null where that is not known. */
+  /** The member's last known client URL, or null if unknown. */
   readonly url: string | null
   readonly peer: string
   readonly kind: 'voter' | 'learner'
@@ -44,26 +44,34 @@ export interface MemberStatus {
   readonly lagEntries: number | null
   readonly reachable: boolean | null
   readonly version: string | null
-  /** The highest cluster version that its release supports; null where that is not known. */
+  /** The highest cluster version that its release supports, or null if unknown. */
   readonly supports: number | null
-  /** Why a learner is no voter, or who will take the place of a lost voter, in words. Null for others, and where the leader was not asked. */
+  /**
+   * Explains why a learner is not a voter, or names the replacement of a lost voter. Null for other members, and when
+   * the leader was not reached.
+   */
   readonly waitsFor: string | null
-  /** A learner that has all data, and becomes a voter only when it is needed or ordered to. Null where the leader was not asked. */
+  /**
+   * True for a caught-up learner that is promoted only when needed or on request. Null when the leader was not reached.
+   */
   readonly standby: boolean | null
 }
 
 export interface ClusterStatus {
-  /** Decides which operations there are. `quorate upgrade finish` raises it. */
+  /** Determines which operations are available. `quorate upgrade finish` raises it. */
   readonly clusterVersion: number
   readonly clusterId: string
   readonly term: number
-  /** How many more voters may fail before nothing can be written. Null where the leader was not asked. */
+  /** The number of additional voters that can fail without losing quorum. Null when the leader was not reached. */
   readonly tolerance: number | null
-  /** The last entry after which a majority held the same state. Null where the leader was not asked, or has not compared yet. */
+  /**
+   * The last log index at which a majority had the same state. Null when the leader was not reached or has not run a
+   * consistency check yet.
+   */
   readonly comparedIndex: number | null
-  /** What is wrong if members hold different states, in words. */
+  /** Describes the mismatch if the members' states differ. */
   readonly difference: string | null
-  /** Only while the voters change: from whom to whom, and who holds that up, in words. */
+  /** Present during a voter change. Describes the old and new voters, and which members are delaying the change. */
   readonly change?: string
   /** Present, and true, only while a new cluster has yet to raise its `clusterVersion`. Writes wait until it has. */
   readonly bootstrapping?: boolean
@@ -72,6 +80,6 @@ export interface ClusterStatus {
 
 export interface HealthReport {
   readonly ok: boolean
-  /** The checks by name: 'ok' or the reason for a failure. */
+  /** Maps the name of each check to 'ok' or to the reason for its failure. */
   readonly checks: Readonly<Record<string, string>>
 }

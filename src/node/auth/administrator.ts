@@ -1,4 +1,5 @@
-// The administrator that needs no other one: the first, and the one for the day when no administrator's token is left.
+// Creates an administrator without needing an existing one: the first administrator of a new store, and a rescue token
+// for when all admin tokens are lost.
 import { ADMIN_ROLE } from '../../api/auth.ts'
 import type { AuthChange } from '../../api/auth.ts'
 import { SECURITY_VERSION } from '../../api/cluster-version.ts'
@@ -25,7 +26,7 @@ interface Store {
   readonly store: { readonly meta: KvMeta }
 }
 
-/** The administrator of a new store, with a token that the operator has chosen. */
+/** Creates the first administrator of a store from a token that the operator supplied. */
 export class FirstAdministrator {
   readonly #hash: string
   readonly #upgrade: NodeOptions['upgrade']
@@ -40,15 +41,20 @@ export class FirstAdministrator {
     this.#store = store
   }
 
-  /** Until the account is made, nobody may use a new store: not even for a moment may it be open to all. */
+  /**
+   * True while a new store must reject requests because the account does not exist yet. The store is never open to
+   * everyone, even briefly.
+   */
   get isAwaited(): boolean {
     if (this.#store.auth.accounts.size > 0 || !this.#isUnused) return false
     const { mode, foundedVersion = 1 } = this.#upgrade ?? {}
-    // Otherwise somebody must finish the upgrade first.
+    // In any other case an operator must finish the upgrade first, so the store stays open.
     return this.#canBeMade || mode === 'auto' || foundedVersion >= SECURITY_VERSION
   }
 
-  /** On the leader, again and again. Of two accounts that are proposed, the state machine refuses the second. */
+  /**
+   * Called periodically on the leader. If the account is proposed twice, the state machine rejects the second command.
+   */
   check(propose: (command: AuthCommand) => void): void {
     const { accounts, tokens } = this.#store.auth
     if (accounts.size > 0) {
@@ -69,7 +75,7 @@ export class FirstAdministrator {
     return this.#store.store.meta.clusterVersion >= SECURITY_VERSION
   }
 
-  /** Also no lock was ever taken: a store without keys may be in use. */
+  /** Also checks locks, leases and sessions, because a store can be in use without having any keys. */
   get #isUnused(): boolean {
     const { coordination, store } = this.#store
     const { revision, lastToken } = store.meta
@@ -83,7 +89,7 @@ const NOT_USED =
   'the token in --admin-token-file is not valid: it makes the first account only, and there are accounts already. ' +
   'If no administrator is left, run quorate auth rescue'
 
-/** Ordered by somebody who has the secret of the nodes, and could do everything anyway. */
+/** Creates an admin token. The caller has proved that it knows the peer secret, which gives full access anyway. */
 export function rescue(writes: Pick<Writes, 'submit'>, hash: string, createdAtMs: number): Promise<void> {
   const command: AuthCommand = { op: 'auth', isFirst: false, changes: administrator(hash, 'rescue', createdAtMs) }
   return new Promise((resolve, reject) => {

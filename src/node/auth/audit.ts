@@ -1,5 +1,5 @@
-// The audit trail: every write of the cluster with its account, as this node applies it, and every request that this node refuses. It never
-// holds a request up. The sink may fall behind, and says what it has left out.
+// The audit log records every write in the cluster with its account, as this node applies it, and every request that
+// this node denies. It never delays a request. If the sink falls behind, it records how many lines it dropped.
 import type { ClientCommand } from '../../api/commands.ts'
 import type { CommandResult } from '../../api/command-results.ts'
 import { needsOf } from '../../api/needs.ts'
@@ -9,11 +9,14 @@ import type { Applied } from '../driver/applier.ts'
 import type { AuditSink, Clock } from '../ports.ts'
 import { describeNeed, describeRange } from './describe-need.ts'
 
-/** Refused requests with a line of their own in a second. Otherwise anybody could fill the file, until earlier lines are removed. */
+/**
+ * Denied requests that are logged per second. Without a limit, anyone could flood the file and rotate earlier lines
+ * out.
+ */
 const DENIED_MAX = 100
 const SECOND_MS = 1_000
 
-/** Who was refused. `token`: its id, also if it is not valid. */
+/** Identifies a denied caller. `token` is the token id, even if the token is invalid. */
 export interface Denied {
   readonly account: string
   readonly token: string | undefined
@@ -27,7 +30,7 @@ export class Audit {
   #secondEndsAtMs = -Infinity
   #denied = 0
 
-  /** `index`: the last entry that the state has. */
+  /** `index` is the last applied log index. */
   constructor(sink: AuditSink, clock: Pick<Clock, 'now'>, index: number) {
     this.#sink = sink
     this.#clock = clock
@@ -38,11 +41,11 @@ export class Audit {
     this.#index = id.index
     if (this.#denied > DENIED_MAX) this.#endSecond()
     batch?.groups.forEach(({ tag, vouch, commands }, group) => {
-      // The leader's own commands end what has expired.
+      // Skip commands that the leader issued itself, such as expiry.
       if (tag.number === 0) return
       commands.forEach((command, at) => {
         const result = results[group]![at]!
-        // The node that checked it sends it again.
+        // The submitting node will retry this command.
         if (result.kind === 'refused' && result.reason === 'unchecked') return
         const account = vouch === undefined ? '' : accountOf(vouch, at)
         this.#sink.write({
@@ -55,7 +58,7 @@ export class Audit {
     })
   }
 
-  /** The state up to `index` came from the leader, without the commands that made it. */
+  /** Records a gap: the state up to `index` arrived in a snapshot, so this node never saw the commands. */
   onInstalled(index: number): void {
     this.#sink.write({ op: 'gap', after: this.#index, until: index, outcome: 'not seen by this node' })
     this.#index = index
@@ -66,7 +69,7 @@ export class Audit {
     if (this.#denied++ < DENIED_MAX) this.#sink.write({ ...who, op: 'request', on, outcome })
   }
 
-  /** Counts what was left out in the last second with refusals. */
+  /** Starts a new one-second window if one is due, and logs how many lines the previous window suppressed. */
   #endSecond(): void {
     const now = this.#clock.now()
     if (now < this.#secondEndsAtMs) return
@@ -77,7 +80,7 @@ export class Audit {
   }
 }
 
-/** Keys, locks and ranges, but no values. */
+/** Names the keys, locks and ranges of a command. Values are never logged. */
 function describeCommand(command: ClientCommand): { readonly op: string; readonly on: readonly string[] } {
   const { op } = command
   if (op === 'auth') return { op, on: command.changes.map(({ kind, ...change }) => nameOf(kind, change)) }

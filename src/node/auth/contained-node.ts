@@ -1,5 +1,5 @@
-// The node invokes the callbacks of its clients while it applies entries, and stops if anything throws there. This
-// subclass keeps an exception in such a callback out of the node, and passes it to the owner of the connection.
+// The node invokes client callbacks while it applies entries, and stops if anything throws there. This subclass catches
+// exceptions from those callbacks and passes them to the owner of the connection instead.
 import type { KeyEntry } from '../../api/command-results.ts'
 import type { QuorateError } from '../../api/errors.ts'
 import { contained } from '../../lib/contain.ts'
@@ -74,7 +74,7 @@ export class ContainedNode extends GuardedNode {
   }
 }
 
-/** A method that throws pauses the watch, which is cancelled when its connection has closed. */
+/** If a method throws, the watch pauses. It is cancelled when its connection closes. */
 class ContainedSink implements WatchSink {
   readonly #sink: WatchSink
   readonly #onFault: FaultHandler

@@ -1,4 +1,4 @@
-// Permissions in words, for refusals and the audit trail.
+// Describes permissions for error messages and the audit log.
 import type { KeyRange } from '../../api/commands.ts'
 import type { Need } from '../../api/needs.ts'
 import { singleKeyOf } from '../../api/ranges.ts'

@@ -1,4 +1,5 @@
-// Gives each client the node as it may use it. Also while nobody needs permission: a request may last until that has changed.
+// Gives each client a view of the node that enforces the client's permissions. The view is used even while auth is off,
+// because auth may be enabled during a long-running request.
 import type { AuthState } from '../../kv/index.ts'
 import type { Caller, NodeFacade, Permissions } from '../facade.ts'
 import type { Audit } from './audit.ts'
@@ -12,21 +13,21 @@ import { Missing } from './missing.ts'
 import { OpenRequests } from './open-requests.ts'
 import type { Shares } from './shares.ts'
 
-/** Sweeps between two reviews of open requests, whose tokens may have expired. */
+/** Sweeps between two reviews of open requests, which detect expired tokens. */
 const REVIEW_SWEEPS = 20
 
-/** What the permissions of a client depend on, as of now. */
+/** The live state on which authorization depends. */
 export interface AuthFacts {
   readonly auth: AuthState
-  /** The first administrator of a new store is about to be made: nobody may use it before. */
+  /** True while a new store rejects all requests because its first administrator does not exist yet. */
   readonly awaitsAdministrator: boolean
-  /** Cluster time, by which tokens expire. */
+  /** The cluster time against which token expiry is checked. */
   readonly timeMs: number
   readonly audit: Audit | undefined
   readonly shares: RequestShares
 }
 
-/** One for each limit of the node. */
+/** One fair share for each of the node's concurrency limits. */
 export interface RequestShares {
   readonly writes: Shares
   readonly reads: Shares
@@ -47,7 +48,10 @@ export class Gate {
     this.#common = { open: this.#open, shares: facts.shares, spread }
   }
 
-  /** `credentials` is undefined without a token. `onFault` receives exceptions of callbacks. Call it for each request. */
+  /**
+   * Call once per request. `credentials` is undefined for an anonymous client. `onFault` receives exceptions thrown by
+   * callbacks.
+   */
   nodeFor(credentials: Proof | undefined, caller?: Caller, onFault?: FaultHandler): NodeFacade {
     const client = new GuardedClient(this.#facts, credentials, caller, this.#missing)
     if (onFault === undefined) return new GuardedNode(this.#node, client, this.#common)
@@ -72,17 +76,17 @@ export class Gate {
     }
   }
 
-  /** Permissions have changed: a revocation ends open requests at once. */
+  /** Call when permissions change, so that a revocation terminates open requests immediately. */
   review(): void {
     this.#open.review()
   }
 
-  /** Call often. */
+  /** Called periodically. */
   sweep(): void {
     if (++this.#sweeps % REVIEW_SWEEPS === 0 && this.#facts.auth.mode !== 'off') this.#open.review()
   }
 }
 
-/** After a restart the tables have another order. */
+/** Sorts by name, because the iteration order of the tables changes after a restart. */
 const sorted = <T>(table: ReadonlyMap<string, T>): readonly (readonly [string, T])[] =>
   [...table].sort(([a], [b]) => (a < b ? -1 : 1))

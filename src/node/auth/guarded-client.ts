@@ -1,5 +1,5 @@
-// A client as the permissions see it: its token, the account of the token, and what that may do at this moment. Nothing is remembered, so a
-// change of permissions holds from the moment when this node has applied it.
+// Resolves a client's credentials to an account and checks its permissions. Nothing is cached, so a permission change
+// takes effect as soon as this node has applied it.
 import type { ClientCommand } from '../../api/commands.ts'
 import { QuorateError } from '../../api/errors.ts'
 import { needsOf } from '../../api/needs.ts'
@@ -19,10 +19,10 @@ export class GuardedClient implements WriteAuthor {
   readonly #credentials: Proof | undefined
   readonly #caller: Caller | undefined
   readonly #missing: Missing
-  /** What this request was counted for in permissive mode. */
+  /** The missing permissions that have already been counted for this request in permissive mode. */
   #counted: Set<string> | undefined
 
-  /** One for each request. `missing` notes what permissive mode lets pass. */
+  /** Create one instance per request. `missing` counts the requests that only permissive mode allows. */
   constructor(facts: AuthFacts, credentials: Proof | undefined, caller: Caller | undefined, missing: Missing) {
     this.#facts = facts
     this.#credentials = credentials
@@ -30,7 +30,7 @@ export class GuardedClient implements WriteAuthor {
     this.#missing = missing
   }
 
-  /** '' without a valid token or the certificate of an account. */
+  /** Empty unless the client has a valid token or a certificate that names an account. */
   get account(): string {
     if (this.#credentials === undefined) return ''
     if ('commonName' in this.#credentials)
@@ -45,12 +45,15 @@ export class GuardedClient implements WriteAuthor {
     return this.#credentials !== undefined && 'tokenId' in this.#credentials ? this.#credentials.tokenId : undefined
   }
 
-  /** It has a token that this node does not know, or not any more. */
+  /** True if the client presented credentials that this node does not know, or that are no longer valid. */
   get isUnknown(): boolean {
     return this.#credentials !== undefined && this.account === ''
   }
 
-  /** Keeps its account when its token ends: its place in a queue must still be released. */
+  /**
+   * Returns an author that keeps its account after the token expires, so that its lock queue entry can still be
+   * released.
+   */
   lasting(): WriteAuthor {
     return { account: this.account, refusal: (command) => this.refusalOf(needsOf(command)) }
   }
@@ -66,12 +69,12 @@ export class GuardedClient implements WriteAuthor {
     return this.#facts.auth.rightsOf(this.account).isAdmin
   }
 
-  /** Whether this client may see what belongs to others. */
+  /** Whether this client may see the leases and locks of other accounts. */
   get seesAll(): boolean {
     return !this.isEnforced || this.isAdmin
   }
 
-  /** Nobody needs permission at this moment. */
+  /** True while no request needs authorization. */
   get isFree(): boolean {
     return this.#facts.auth.mode === 'off' && !this.#facts.awaitsAdministrator
   }
@@ -84,12 +87,12 @@ export class GuardedClient implements WriteAuthor {
     return this.#facts.auth.mode === 'enforce'
   }
 
-  /** Why a write is not sent that was let in before permissions changed. */
+  /** Authorizes a queued write again after permissions have changed. */
   refusal(command: ClientCommand): QuorateError | undefined {
     return this.decide(needsOf(command))
   }
 
-  /** The answer to the request: a refusal is part of the audit trail. */
+  /** Makes the final decision on a request. A denial is written to the audit log. */
   decide(needs: readonly Need[]): QuorateError | undefined {
     const refusal = this.refusalOf(needs)
     if (refusal === undefined) this.#count(needs)
@@ -97,14 +100,14 @@ export class GuardedClient implements WriteAuthor {
     return refusal
   }
 
-  /** Like `decide`, if the answer is yes. */
+  /** Like `decide`, but does not audit a denial, because the caller will check again. */
   passes(needs: readonly Need[]): boolean {
     if (this.refusalOf(needs) !== undefined) return false
     this.#count(needs)
     return true
   }
 
-  /** `on`: what was refused. */
+  /** `on` describes what was denied. */
   audit(on: readonly string[], outcome: string): void {
     const { audit } = this.#facts
     if (audit === undefined) return
@@ -112,11 +115,12 @@ export class GuardedClient implements WriteAuthor {
     audit.onDenied({ account, token: this.#tokenId, address: this.#caller?.remoteAddress }, on, outcome)
   }
 
-  /** The first need that is not met. Without needs, any account will do. */
+  /** Returns an error for the first missing permission. If none is required, any valid account passes. */
   refusalOf(needs: readonly Need[]): QuorateError | undefined {
     const auth = this.#facts.auth
     if (auth.mode === 'off' && this.#facts.awaitsAdministrator) return awaitingAdministrator()
-    // An account that became an administrator now would still be one when permissions are enforced.
+    // Account changes are checked in every mode. Otherwise anyone could create an administrator that outlives the
+    // switch to `enforce`.
     const isOpen = auth.mode !== 'enforce' && (!this.hasAccounts || needs.every(({ kind }) => kind !== 'accounts'))
     if (isOpen) return undefined
     const { account } = this

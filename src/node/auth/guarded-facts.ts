@@ -1,4 +1,4 @@
-// Leases and locks as one client may see them: its own leases and those of nobody, and the locks that it may use.
+// Filters leases and locks for one client. It sees its own leases, unowned leases, and the locks that it may use.
 import { locking, reading } from '../../api/needs.ts'
 import { rangeOfKey } from '../../api/ranges.ts'
 import type { KeyString } from '../../lib/bytes.ts'
@@ -40,7 +40,7 @@ export function factsFor(client: GuardedClient, facts: CoordinationFacts): Coord
   }
 }
 
-/** Reads pages until `max` items are found that the client may see. */
+/** Reads pages until it has found `max` items that the client may see. */
 function collect<T, At>(
   after: At,
   max: number,

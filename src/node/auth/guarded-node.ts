@@ -1,7 +1,9 @@
-// The node as one client may use it. Routes get the node only in this form, so none can forget a permission: each method of the facade says
-// here what it needs.
-// Reads are checked when they are answered, because the state may have been behind when they arrived. What is refused by an older state is
-// checked once more when this state is current: a new token works at once on all nodes.
+// Wraps the node and enforces one client's permissions. Routes receive only this wrapper, so they cannot forget a
+// check: every facade method declares its required permissions here.
+//
+// Reads are authorized when they complete, because the local state may have been behind when they arrived. A request
+// that a possibly stale state denies is checked again once the state is current, so a new token works immediately on
+// every node.
 import type { ClusterRight } from '../../api/auth.ts'
 import type { ClientCommand, KeyRange, LeaseId, LockCommand, LockKind } from '../../api/commands.ts'
 import type { CommandResult } from '../../api/command-results.ts'
@@ -26,17 +28,17 @@ import type { Shares } from './shares.ts'
 
 type Done<T> = (outcome: T | QuorateError, course?: facade.Course) => void
 
-/** The node itself. Writes take the client: its permission may be checked again. */
+/** The underlying node. Writes carry their author, because they may have to be authorized again. */
 export interface UnguardedNode extends Omit<facade.NodeFacade, 'write' | 'acquire'> {
   write(command: ClientCommand, timeoutMs: number, done: Done<CommandResult>, author: WriteAuthor): void
   acquire(command: LockCommand, timeoutMs: number, done: Done<CommandResult>, author: WriteAuthor): { abandon(): void }
 }
 
-/** What all clients of a node share. */
+/** State shared by all clients of a node. */
 export interface Common {
   readonly open: OpenRequests
   readonly shares: RequestShares
-  /** Resolves when the members that this node reaches have applied what it has. Never rejects. */
+  /** Resolves when every reachable member has caught up with this node's applied index. Never rejects. */
   readonly spread: () => Promise<void>
 }
 
@@ -55,7 +57,8 @@ export class GuardedNode implements facade.NodeFacade {
     this.#spread = spread
   }
 
-  // ---------------------------------------------------------------------------------------------------- for everybody
+  // --------------------------------------------------------------------------------------------- no permission
+  // required
 
   vitals(): facade.Vitals {
     return this.#node.vitals()
@@ -77,7 +80,7 @@ export class GuardedNode implements facade.NodeFacade {
     this.#client.audit([message], code)
   }
 
-  /** Shown with keys that the client may read. */
+  /** Needs no check, because it is only reported along with a key that the client may read. */
   leaseTtlMs(lease: LeaseId): number | undefined {
     return this.#node.leaseTtlMs(lease)
   }
@@ -86,7 +89,7 @@ export class GuardedNode implements facade.NodeFacade {
 
   write(command: ClientCommand, timeoutMs: number, done: Done<CommandResult>): void {
     if (this.#client.isFree && command.op !== 'auth') return this.#node.write(command, timeoutMs, done, this.#client)
-    // Who repeats it because the answer was lost has no token, and must learn what to do.
+    // A client that retries after a lost response has no token. Return the error that explains how to recover.
     if (command.op === 'auth' && command.isFirst && this.#client.hasAccounts) {
       this.#client.audit(['become the first administrator'], 'auth-exists')
       return done({ kind: 'refused', revision: this.#node.vitals().revision, reason: 'auth-exists' })
@@ -96,7 +99,8 @@ export class GuardedNode implements facade.NodeFacade {
     this.#admit(needsOf(command), timeoutMs, (refusal) => {
       if (refusal !== undefined) return answer(refusal)
       const show: Done<CommandResult> = (outcome, course) => answer(shown(this.#client, command, outcome), course)
-      // Other nodes may answer stale reads meanwhile, by the permissions from before.
+      // Delay the response to an auth change until it has propagated. Until then, other nodes may serve stale reads
+      // under the old permissions.
       const spread: Done<CommandResult> = (outcome, course) => void this.#spread().then(() => show(outcome, course))
       this.#node.write(owned(this.#client, command), timeoutMs, command.op === 'auth' ? spread : show, this.#client)
     })
@@ -223,12 +227,14 @@ export class GuardedNode implements facade.NodeFacade {
     const begin = (refusal: QuorateError | undefined): void => {
       if (isOver) return
       if (refusal !== undefined) return end(refusal)
-      // Reviews start only now: while the watch waited for a current state, this node may not have known its token.
+      // Register for reviews only now. While the watch waited for a current state, this node may not have known its
+      // token.
       forget = this.#open.add({ refusal: () => this.#client.decide(needs), end })
       handle = this.#node.watch(request, endingWith(leave, sink))
     }
     this.#admit(needs, request.timeoutMs, (refusal) => {
-      // A watch from now on waits for the current state. One from an earlier revision begins with what this node has.
+      // A watch from the current revision waits for a read index anyway. One from an earlier revision starts from the
+      // local state, so the age of that state must be checked.
       const isStale = refusal === undefined && request.fromRevision !== undefined && this.#client.isEnforced
       if (isStale) this.#confirm('stale', needs, request.timeoutMs, begin)
       else begin(refusal)
@@ -265,7 +271,7 @@ export class GuardedNode implements facade.NodeFacade {
     }
   }
 
-  // ------------------------------------------------------------------------------------------------------ the cluster
+  // ----------------------------------------------------------------------------------------------------------- cluster
 
   digest(): ReturnType<facade.NodeFacade['digest']> {
     this.#check([])
@@ -277,7 +283,7 @@ export class GuardedNode implements facade.NodeFacade {
     return this.#node.status()
   }
 
-  /** Any account may see the members: its client follows them. */
+  /** Any account may list the members, because clients use the list for endpoint discovery. */
   async cluster(): Promise<ClusterStatus> {
     await this.#admitted([])
     return this.#node.cluster()
@@ -326,15 +332,20 @@ export class GuardedNode implements facade.NodeFacade {
     return this.#admitted(ranges.map((range) => ({ kind: 'write', range })))
   }
 
-  /** The token may be newer than the state of this node. Without a leader, that is all it knows. */
+  /**
+   * The token may be newer than this node's state, so catch up first. Without a leader, report what is known locally.
+   */
   async self(): Promise<facade.SelfReport> {
     if (this.#client.isUnknown) await this.#current([]).catch(() => {})
     return this.#client.report()
   }
 
-  // ----------------------------------------------------------------------------------------------------------- checks
+  // ----------------------------------------------------------------------------------------------------- authorization
 
-  /** Counts a request until it is answered. Undefined if the account has its share already: `done` knows. */
+  /**
+   * Counts a request against the account's fair share until it completes. If the share is used up, calls `done` with an
+   * error and returns undefined.
+   */
   #shared<T extends object>(shares: Shares, done: Done<T>): Done<T> | undefined {
     if (this.#client.isFree) return done
     const { account } = this.#client
@@ -349,13 +360,13 @@ export class GuardedNode implements facade.NodeFacade {
     }
   }
 
-  /** Calls back at once if the state of this node allows it, otherwise when that is current. */
+  /** Calls back immediately if the local state allows the request. Otherwise checks again once the state is current. */
   #admit(needs: readonly Need[], timeoutMs: number, then: (refusal: QuorateError | undefined) => void): void {
     if (this.#client.passes(needs)) then(undefined)
     else this.#confirm('linearizable', needs, timeoutMs, then)
   }
 
-  /** Decides about what this node has read. A stale state may not know a new token yet. */
+  /** Authorizes a completed read. After a stale read, the local state may not know a new token yet. */
   #judge(
     freshness: facade.Freshness,
     needs: readonly Need[],
@@ -366,7 +377,7 @@ export class GuardedNode implements facade.NodeFacade {
     else this.#admit(needs, timeoutMs, (refusal) => then(refusal ?? this.#staleness(freshness)))
   }
 
-  /** Calls back when the state of this node is current, or for `stale`: when it is not too old. */
+  /** Authorizes once the local state is current or, with `stale`, if it is recent enough. */
   #confirm(
     consistency: facade.ReadOptions['consistency'],
     needs: readonly Need[],
@@ -384,12 +395,14 @@ export class GuardedNode implements facade.NodeFacade {
     })
   }
 
-  /** For orders of an administrator. The leader carries them out without asking who gives them. */
+  /**
+   * Authorizes an administrative request against current state, because the leader executes it without checking again.
+   */
   #ordered(): Promise<void> {
     return this.#client.isFree ? this.#admitted([onCluster('admin')]) : this.#current([onCluster('admin')])
   }
 
-  /** Decides when the state of this node is current. */
+  /** Authorizes once the local state is current. */
   #current(needs: readonly Need[]): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#confirm('linearizable', needs, CHECK_TIMEOUT_MS, (refusal) =>
@@ -411,7 +424,7 @@ export class GuardedNode implements facade.NodeFacade {
     }
   }
 
-  /** A node that is cut off does not hear of revocations: it answers stale reads for a while only. */
+  /** A partitioned node does not learn of revocations, so it serves stale reads only for a limited time. */
   #staleness({ stalenessMs = Infinity }: facade.Freshness): QuorateError | undefined {
     return this.#client.isEnforced && stalenessMs > TOKEN_STALE_MAX_MS ? tokenUnconfirmed() : undefined
   }

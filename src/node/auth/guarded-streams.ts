@@ -1,8 +1,8 @@
-// What a client reads for a long time: it ends when the client loses its permission.
+// Wrappers for long-running reads, which must stop when the client loses its permission.
 import type { QuorateError } from '../../api/errors.ts'
 import type { EntryStream, StateCopy, WatchHandle, WatchSink } from '../facade.ts'
 
-/** By the permissions of this moment. */
+/** Checks against the current permissions. */
 type Refusal = () => QuorateError | undefined
 
 export const checkedEntries = (stream: EntryStream, refusalNow: Refusal): EntryStream => ({
@@ -28,7 +28,7 @@ export const checkedCopy = (copy: StateCopy, refusalNow: Refusal): StateCopy => 
   },
 })
 
-/** Tells when the node ends the watch. */
+/** Calls `leave` when the node ends the watch. */
 export const endingWith = (leave: (error?: QuorateError) => void, sink: WatchSink): WatchSink => ({
   onInitial: (items) => sink.onInitial(items),
   onSync: (revision) => sink.onSync(revision),
@@ -48,7 +48,7 @@ export const endingWith = (leave: (error?: QuorateError) => void, sink: WatchSin
   },
 })
 
-/** Tells when the client ends the watch, which may not have begun. */
+/** Calls `leave` when the client cancels the watch, which may not have started yet. */
 export const leavingWith = (leave: () => void, begun: () => WatchHandle | undefined): WatchHandle => ({
   resume: () => begun()?.resume(),
   report: () => begun()?.report(),

@@ -1,4 +1,4 @@
-// Writes as one client may send them, and their results as it may see them.
+// Scopes a client's writes to its account, and hides the parts of their results that it may not see.
 import type { ClientCommand, Once } from '../../api/commands.ts'
 import type { CommandResult } from '../../api/command-results.ts'
 import { QuorateError } from '../../api/errors.ts'
@@ -7,7 +7,10 @@ import { rangeOfKey } from '../../api/ranges.ts'
 import { Hasher64, hashToHex } from '../../lib/hash.ts'
 import type { GuardedClient } from './guarded-client.ts'
 
-/** Another account's Idempotency-Key is another request: it must not get the first one's answer. */
+/**
+ * Mixes the account into the fingerprint, so that another account cannot use the same Idempotency-Key to obtain the
+ * stored result.
+ */
 export function owned<C extends ClientCommand>({ account }: GuardedClient, command: C): C {
   const once: Once | undefined = 'once' in command ? command.once : undefined
   if (once?.kind !== 'key' || account === '') return command
@@ -15,7 +18,7 @@ export function owned<C extends ClientCommand>({ account }: GuardedClient, comma
   return { ...command, once: { ...once, fingerprint } }
 }
 
-/** The revision of a key is part of what only readers may know. */
+/** Hides the current revision in a failed precondition unless the client may read the key. */
 export function shown(
   client: GuardedClient,
   command: ClientCommand,

@@ -1,4 +1,5 @@
-// Counts what permissive mode lets pass and enforced permissions would refuse. A count ends when the right is granted.
+// Counts the requests that permissive mode allows but `enforce` would deny. A count is dropped once the permission has
+// been granted.
 import type { Need } from '../../api/needs.ts'
 import { afterPrefix, ALL_KEYS, singleKeyOf } from '../../api/ranges.ts'
 import type { KeyRange } from '../../api/commands.ts'
@@ -6,12 +7,12 @@ import type { KeyString } from '../../lib/bytes.ts'
 import type { AuthState } from '../../kv/index.ts'
 import type { MissingRight } from '../facade.ts'
 
-/** Beyond this number, what else an account lacks counts as one need for all names. */
+/** Beyond this many rows, further missing permissions of an account are merged into one row per kind. */
 const NEEDS_MAX = 10_000
 
 interface Row {
   readonly account: string
-  /** Undefined: a valid token. */
+  /** Undefined if the request lacked a valid token. */
   readonly need: Need | undefined
   count: number
   lastMs: number
@@ -20,7 +21,7 @@ interface Row {
 export class Missing {
   readonly #rows = new Map<string, Row>()
 
-  /** `counted`: what the request was counted for already. */
+  /** `counted` holds the rows that this request has already incremented. */
   note(account: string, need: Need | undefined, nowMs: number, counted: Set<string>): void {
     const exact = idOf(account, need)
     const isNew = !this.#rows.has(exact) && this.#rows.size >= NEEDS_MAX
@@ -36,7 +37,7 @@ export class Missing {
     }
   }
 
-  /** By the prefixes that a role would need, the most frequent first. Without what `auth` allows by now. */
+  /** Groups the counts by the prefix that a grant would need, most frequent first. Omits what `auth` now allows. */
   list(auth: Pick<AuthState, 'accounts' | 'rightsOf'>, nowMs: number): readonly MissingRight[] {
     const found = new Map<string, MissingRight>()
     for (const [id, { account, need, count, lastMs }] of this.#rows) {
@@ -73,7 +74,7 @@ function widened(need: Need): Need {
   return 'name' in need ? { ...need, name: '' } : need
 }
 
-/** The prefix that a grant would name, or the right on the cluster. */
+/** The prefix that a grant would have to name, or the cluster permission. */
 function subjectOf(need: Need): string {
   if ('range' in need) return textOf(prefixOf(need.range))
   if ('name' in need) return textOf(folderOf(need.name))
@@ -90,7 +91,7 @@ function prefixOf(range: KeyRange): KeyString {
   return from.slice(0, length)
 }
 
-/** Up to the last slash: names of one kind mostly share it. Without a slash, the name itself. */
+/** The name up to its last slash, which related names usually share. A name without a slash is returned unchanged. */
 const folderOf = (name: KeyString): KeyString => name.slice(0, name.lastIndexOf('/') + 1) || name
 
 const textOf = (name: KeyString): string => Buffer.from(name, 'latin1').toString('utf8')

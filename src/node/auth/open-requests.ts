@@ -1,9 +1,9 @@
-// Requests that last: watches, observed elections, callers that wait for a lock. They are checked again when permissions change, and from
-// time to time, because tokens expire.
+// Tracks long-running requests: watches, election observers and lock waiters. They are authorized again whenever
+// permissions change, and periodically because tokens expire.
 import type { QuorateError } from '../../api/errors.ts'
 
 interface OpenRequest {
-  /** Why the request may not go on. */
+  /** Returns an error if the request is no longer allowed. */
   refusal(): QuorateError | undefined
   end(error: QuorateError): void
 }
@@ -11,7 +11,7 @@ interface OpenRequest {
 export class OpenRequests {
   readonly #open = new Set<OpenRequest>()
 
-  /** Call the result when the request ends in another way. */
+  /** Returns a function that unregisters the request. Call it when the request ends for any other reason. */
   add(request: OpenRequest): () => void {
     this.#open.add(request)
     return () => void this.#open.delete(request)

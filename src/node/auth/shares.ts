@@ -1,4 +1,5 @@
-// Fair shares of what a node can do at a time. An account may use all of it, until others are refused because of that: then each has half at most.
+// Shares one of the node's concurrency limits fairly between accounts. An account may use the whole limit until that
+// causes other accounts to be rejected. For a while after that, each account is limited to half.
 import { QuorateError } from '../../api/errors.ts'
 import type { Clock } from '../ports.ts'
 import { overloaded } from '../refusals.ts'
@@ -12,14 +13,14 @@ export class Shares {
   readonly #inUse = new Map<string, number>()
   #contendedUntilMs = -Infinity
 
-  /** `max`: how many the node accepts. `what`: for messages. */
+  /** `max` is the node's limit. `what` names the kind of request in error messages. */
   constructor(clock: Clock, max: number, what: string) {
     this.#clock = clock
     this.#max = max
     this.#what = what
   }
 
-  /** Call `give` when the request has ended, unless it is refused. */
+  /** Returns an error if the account has used up its share. Otherwise call `give` when the request completes. */
   take(account: string): QuorateError | undefined {
     const count = this.#inUse.get(account) ?? 0
     if (count >= this.#max / 2 && this.#clock.now() < this.#contendedUntilMs)
@@ -28,7 +29,7 @@ export class Shares {
     return undefined
   }
 
-  /** `outcome`: of the request. */
+  /** `outcome` is the request's result or error, which reveals contention. */
   give(account: string, outcome?: object): void {
     const count = this.#inUse.get(account) ?? 0
     if (count <= 1) this.#inUse.delete(account)

@@ -1,9 +1,10 @@
-// Decides which member writes the scheduled backups. Members with such a schedule ask the leader again and again. It prefers a follower, which
-// has less to do. Two members that write at once, after a change of leaders, do no harm: their objects have different names.
+// Decides which member writes the scheduled backups. Members with a backup schedule poll the leader, which prefers a
+// follower because followers have less load. After a leader change, two members may briefly write at the same time.
+// That is harmless, because their objects have different names.
 import type { Clock, MemberInfo } from '../ports.ts'
 import type { NodeId } from '../../raft/index.ts'
 
-/** A member that has not asked for this time loses the duty. Several times the interval of asking. Milliseconds. */
+/** A member loses the assignment if it does not poll for this long. It spans several polling intervals. */
 const TERM_MS = 30_000
 
 export class BackupDuty {
@@ -11,7 +12,7 @@ export class BackupDuty {
   readonly #self: MemberInfo
   readonly #others: () => readonly MemberInfo[]
   #holder: { readonly member: NodeId; readonly untilMs: number } | undefined
-  /** When this leader began to ask for itself. */
+  /** When this leader first requested the assignment for itself. */
   #askingSinceMs: number | undefined
 
   constructor(clock: Pick<Clock, 'now'>, self: MemberInfo, others: () => readonly MemberInfo[]) {
@@ -20,7 +21,7 @@ export class BackupDuty {
     this.#others = others
   }
 
-  /** Called on the leader, for itself too. */
+  /** Called on the leader, including for the leader's own requests. */
   grant(member: NodeId): boolean {
     const nowMs = this.#clock.now()
     const isSelf = member === this.#self.id

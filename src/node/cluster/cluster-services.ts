@@ -1,4 +1,5 @@
-// What a node does for the cluster itself: registration and starts, members that join, leave and move, versions, requests of operators.
+// Wires up the services that manage the cluster itself: registration, start numbers, membership, upgrades, consistency
+// checks and operator requests.
 import type { ClientCommand } from '../../api/commands.ts'
 import type { PurgeStatus } from '../../api/documents/purge.ts'
 import { QuorateError } from '../../api/errors.ts'
@@ -32,7 +33,7 @@ const REGISTER_RETRY_MS = 200
 const VISIT_TIMEOUT_MS = 2_000
 const STABLE_MS = 10_000
 const LOST_MS = 30_000
-/** A removed member keeps its connections for this time, so that the answer to the order reaches it, and its client. Milliseconds. */
+/** A removed member stays connected for this long, so that the response to the removal request can reach its client. */
 const FAREWELL_MS = 500
 
 export interface ClusterServicesParts {
@@ -84,7 +85,7 @@ export class ClusterServices {
       appliedIndex: () => driver.applier.appliedIndex,
       onProposed: () => driver.requestTurn(),
     })
-    // A member that joins has an id that nobody had before, so nobody needs to register it.
+    // A member that joins has a new, unique id, so it needs no registration.
     const founders = joined === undefined ? options.members.filter(({ id }) => id !== roster.self.id) : []
     const founderIds = founders.map(({ id }) => id)
     this.#registration = new Registration(registry, founderIds, transport, logger)
@@ -116,14 +117,14 @@ export class ClusterServices {
     })
   }
 
-  /** Without a secret, everybody on this machine could order it. */
+  /** Requires a peer secret. Without one, any local user could request a rescue token. */
   #rescue(hash: string, createdAtMs: number): Promise<void> {
     const { writes } = this.#parts
     if (this.#hasSecret) return rescue(writes, hash, createdAtMs)
     throw new QuorateError('CONFLICT', 'The nodes share no secret. Start them with --peer-secret-file first.')
   }
 
-  /** Resolves when the members that this node reaches have applied what it has. Never rejects. */
+  /** Resolves when every reachable member has caught up with this node's applied index. Never rejects. */
   spread(): Promise<void> {
     const { driver, roster } = this.#parts
     const others = roster.others.map(({ id }) => id)
@@ -142,13 +143,13 @@ export class ClusterServices {
     return this.#registration.isDone
   }
 
-  /** For the readiness check: `ok`, or why this node is not a full member. */
+  /** The readiness check for membership: `ok`, or the reason why this node is not a full member. */
   get memberCheck(): string {
     const { roster } = this.#parts
     if (this.#joining?.isDone === false) return `this node has not joined the cluster yet: ${this.#joining.reason}`
     const { confState, membership } = roster.configuration
     const { id, name } = roster.self
-    // Until the second step of a change, the old majority is needed as well: it may have lost a member already.
+    // A joint configuration still needs the old majority, which may already have lost a member.
     if (confState.votersOutgoing.length > 0 && confState.voters.includes(id) && !confState.votersOutgoing.includes(id))
       return 'this node is about to count'
     const isSuccessor = membership?.successions.some(({ member, successor }) => member !== id && successor === name)
@@ -157,10 +158,10 @@ export class ClusterServices {
       : 'ok'
   }
 
-  /** Opens the peer port, and calls the other members. */
+  /** Opens the peer port and connects to the other members. */
   connect(): Promise<void> {
     const { transport } = this.#ports
-    // The state may have members that were not noted before the last run ended.
+    // The state may contain members that the previous run did not get to persist in the member list.
     transport.setMembers(this.#parts.roster.contacts)
     return transport.start(this.#handlers())
   }
@@ -178,7 +179,7 @@ export class ClusterServices {
     })
   }
 
-  /** Activates the node once it may take part: `activate` is called once. */
+  /** Waits for registration, then calls `activate` once. */
   async start(activate: () => void): Promise<void> {
     const { driver } = this.#parts
     try {
@@ -202,7 +203,7 @@ export class ClusterServices {
     const { roster, driver } = this.#parts
     this.upgrade.sweep()
     this.#membership.sweep()
-    // Also before this node is registered: those that must register it may have moved.
+    // Also runs before registration, because the members that must register this node may have moved.
     this.#finder.sweep()
     if (!driver.isActive) return
     roster.sweep(clock.now(), (id) => transport.hello(id) !== undefined)
@@ -226,7 +227,10 @@ export class ClusterServices {
     this.#starts.stop()
   }
 
-  /** Several nodes with different settings refuse each other as well: only a running cluster can be joined. */
+  /**
+   * Restarts this node to join the peer's cluster if that cluster is already running. Bootstrapping nodes with
+   * mismatched settings also reject each other, but have no cluster to join.
+   */
   async #visit(peer: NodeId): Promise<void> {
     const { roster, driver } = this.#parts
     const address = roster.find(peer)?.peer
@@ -247,7 +251,10 @@ export class ClusterServices {
     this.#markRemoved(() => void clock.after(FAREWELL_MS, () => driver.fail(removedMember(roster.self.name))))
   }
 
-  /** Clients would write to two clusters, so it ends at once. An empty node that has just begun to found the lost cluster again may go on. */
+  /**
+   * Stops the node immediately, because clients could otherwise write to two clusters. An unregistered node that has
+   * only started to bootstrap the lost cluster again has no data and may continue.
+   */
   #declaredLost(reason: string): void {
     const { driver, roster } = this.#parts
     if (!this.#registration.isDone) return

@@ -1,4 +1,4 @@
-// Describes the cluster: as the leader knows it, or as far as any other node knows it.
+// Builds the cluster status. Only the leader has complete information; other nodes report what they know.
 import { CLUSTER_VERSION_MAX } from '../../api/cluster-version.ts'
 import type { ClusterStatus, MemberStatus } from '../../api/documents/status.ts'
 import { unreachable } from '../../lib/assert.ts'
@@ -95,7 +95,7 @@ function describePeer(
   }
 }
 
-/** The log line for a change of role. The term is in its fields. */
+/** The log message for a role change. The term is logged as a separate field. */
 export function describeRole(role: RoleChange['role'], leader: string | undefined): string {
   switch (role) {
     case 'leader':

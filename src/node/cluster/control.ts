@@ -1,4 +1,5 @@
-// Requests about the cluster: status, leadership transfer, members, versions. Any node accepts them and passes them to the leader.
+// Handles cluster-level requests: status, leadership transfer, membership and upgrades. Any node accepts them and
+// forwards them to the leader.
 import { ERRORS, type ErrorCode, QuorateError } from '../../api/errors.ts'
 import type { MemberOrder, MembersAnswer } from '../../api/documents/members.ts'
 import type { ClusterStatus } from '../../api/documents/status.ts'
@@ -21,10 +22,10 @@ import { memberWithSpace } from './space-handover.ts'
 import type { Upgrade } from './upgrade.ts'
 
 const ASK_TIMEOUT_MS = 2_000
-/** Time limit of a leadership transfer. The core gives up after an election timeout. Milliseconds. */
+/** Time limit for a leadership transfer. The Raft core itself gives up after one election timeout. */
 const TRANSFER_TIMEOUT_MS = 3_000
 
-/** Why the core refuses a transfer to a member. */
+/** Messages for the reasons why the Raft core rejects a transfer. */
 const OBSTACLES: Readonly<Record<Extract<TransferOutcome, { kind: 'dropped' }>['reason'], (to?: string) => string>> = {
   'not-leader': () => 'this node does not lead any more',
   'not-voter': (to) => `${to} is no voter. To make it one: quorate member promote ${to}`,
@@ -33,7 +34,7 @@ const OBSTACLES: Readonly<Record<Extract<TransferOutcome, { kind: 'dropped' }>['
   'no-target': () => 'no other voter answers and has a state',
 }
 
-/** The response to a request passed to the leader: a value, or a QuorateError. */
+/** The response to a request forwarded to the leader: a value, or a serialized QuorateError. */
 type ControlResponse =
   | { readonly ok: unknown }
   | { readonly code: string; readonly detail: string; readonly outcome?: unknown }
@@ -44,11 +45,11 @@ export interface ControlParts {
   readonly membership: Membership
   readonly integrity: Integrity
   readonly eraser: Eraser
-  /** This node takes part in a cluster. */
+  /** Whether this node is a full member of a running cluster. */
   readonly isFormed: () => boolean
-  /** Makes a token for an administrator. `hash`: of the token. */
+  /** Creates an admin token with the given hash. */
   readonly rescue: (hash: string, createdAtMs: number) => Promise<void>
-  /** An operator has declared the cluster of this node lost. */
+  /** Called when an operator has declared this node's cluster lost. */
   readonly onDeclaredLost: (reason: string) => void
 }
 
@@ -118,7 +119,7 @@ export class ControlPlane {
     await this.#askLeader('transfer', to === undefined ? {} : { to })
   }
 
-  /** Resolves with the cluster version that holds then. `without` names members that are gone for good. */
+  /** Resolves with the resulting cluster version. `without` names members that are permanently gone. */
   async raiseVersion(to: number | undefined, without: readonly string[]): Promise<number> {
     const { raft } = this.#driver
     if (raft.isLeader) return this.#upgrade.raise(to, without)
@@ -136,14 +137,14 @@ export class ControlPlane {
     return this.#members.order(order, timeoutMs)
   }
 
-  /** Whether this node shall write the scheduled backups. Ask every few seconds. */
+  /** Whether this node should write the scheduled backups. Poll it every few seconds. */
   async takeBackupDuty(): Promise<boolean> {
     const { raft } = this.#driver
     if (raft.isLeader) return this.#backupDuty.grant(this.#options.self.id)
     return raft.leaderId !== undefined && (await this.#askLeader('backup-duty', {})) === true
   }
 
-  /** Answers a request from a peer. An exception reaches the peer as a failed request. */
+  /** Handles a control request from a peer. An exception reaches the peer as a failed request. */
   async answer(from: PeerHello, kind: ControlKind, body: unknown): Promise<unknown> {
     switch (kind) {
       case 'register':
@@ -206,7 +207,7 @@ export class ControlPlane {
     return this.#upgrade.isBootstrapping ? { ...status, bootstrapping: true } : status
   }
 
-  /** A leader of an older release tells nothing of versions: then this node says what it knows. */
+  /** A leader on an older release reports no versions, so fill them in from what this node knows. */
   #withVersions(status: ClusterStatus): ClusterStatus {
     if ((status.clusterVersion as number | undefined) !== undefined) return status
     const own = this.#describe()
@@ -220,7 +221,7 @@ export class ControlPlane {
     if (!raft.isLeader) throw noLeader()
     const { voters } = raft.confState
     const namesakes = this.#roster.members.filter((member) => member.name === to)
-    // While a member is replaced, two have its name.
+    // During a replacement, two members can have the same name.
     const target = namesakes.find(({ id }) => voters.includes(id)) ?? namesakes[0]
     if (to !== undefined && target === undefined)
       throw new QuorateError('MEMBER_NOT_FOUND', `There is no member named ${to}.`)
@@ -236,7 +237,7 @@ export class ControlPlane {
       throw new QuorateError('CONFLICT', `Leadership cannot be transferred now: ${OBSTACLES[outcome.reason](to)}.`)
     }
     this.#driver.requestTurn()
-    // A leader that steps down without a new term has lost its majority: no other member is about to take over.
+    // A leader that steps down within its term has lost its quorum, so no other member is about to take over.
     await this.#until(() => !raft.isLeader && (raft.leaderId !== undefined || raft.term === term))
     if (raft.isLeader || raft.leaderId === undefined || (target !== undefined && raft.leaderId !== target.id)) {
       throw new QuorateError(
@@ -246,7 +247,7 @@ export class ControlPlane {
     }
   }
 
-  /** Resolves when the claim holds after a change of role or leader, or at the time limit of a transfer. */
+  /** Resolves when the condition holds after a role or leader change, or when the transfer times out. */
   #until(claim: () => boolean): Promise<void> {
     if (claim()) return Promise.resolve()
     return new Promise((resolve) => {
@@ -274,14 +275,14 @@ export class ControlPlane {
       throw new QuorateError(
         'NO_LEADER',
         `The request to the leader failed: ${error instanceof Error ? error.message : String(error)}.`,
-        // An order may have reached the leader.
+        // A membership request may have reached the leader, so its outcome is unknown.
         kind === 'members' ? { outcome: 'unknown' } : {},
       )
     })
     if (!isControlResponse(answer)) throw new QuorateError('INTERNAL', 'The leader sent an invalid response.')
     if ('ok' in answer) return answer.ok
     const code = Object.hasOwn(ERRORS, answer.code) ? (answer.code as ErrorCode) : 'INTERNAL'
-    // The member that was asked may have passed the request on to the next leader.
+    // Preserve an unknown outcome: that member may have forwarded the request to a newer leader.
     throw new QuorateError(code, answer.detail, answer.outcome === 'unknown' ? { outcome: 'unknown' } : {})
   }
 

@@ -1,5 +1,5 @@
-// Clusters that an operator has declared lost, and that this one continues. When their machines are switched on again, clients would write to two
-// clusters. So each member of this one calls the old addresses again and again, and orders the nodes there to stop.
+// Fences the clusters that an operator has declared lost and that this cluster replaces. If their machines came back,
+// clients could write to two clusters. Every member therefore polls the old addresses and tells any node there to stop.
 import { introductionIn } from '../members/introduction.ts'
 import type { Roster } from '../members/roster.ts'
 import type { Clock, Logger, LostCluster, PeerTransport } from '../ports.ts'
@@ -16,7 +16,7 @@ export interface LostClustersParts {
   readonly logger: Logger
 }
 
-/** What the members of a lost cluster are told. */
+/** The reason that is sent to the members of a lost cluster. */
 export const reasonToStop = (lost: string, next: string, { name, peer }: { name: string; peer: string }): string =>
   `cluster ${lost} was declared lost, and cluster ${next} continues with its data (${name} at ${peer})`
 
@@ -29,7 +29,7 @@ export class LostClusters {
     this.#parts = parts
   }
 
-  /** Call often. */
+  /** Called periodically. */
   sweep(): void {
     const { clock, lostClusters, roster } = this.#parts
     if (lostClusters.length === 0 || this.#isCalling || clock.now() < this.#nextMs) return
@@ -57,7 +57,7 @@ export class LostClusters {
         fields,
         `${found.name} at ${address} runs again, although its cluster was declared lost: telling it to stop`,
       )
-      // Release 0.2.0 has not understood it.
+      // Release 0.2.0 ignores the request above, so fence the node through the handshake instead.
       if (found.lostClusters === undefined)
         transport.summon(lostCluster, { id: found.id, name: found.name, peer: address }, CALL_TIMEOUT_MS)
     } else if (found.lostClusters?.some((other) => other.clusterId === lostCluster) === true)

@@ -1,4 +1,4 @@
-// Requests about members, of operators and of other nodes. Any node takes them; the leader decides.
+// Handles membership requests from operators and from other nodes. Any node accepts them, and the leader decides.
 import { QuorateError } from '../../api/errors.ts'
 import type { MemberChange, MemberOrder, MembersAnswer } from '../../api/documents/members.ts'
 import type { RaftNode } from '../../raft/index.ts'
@@ -12,11 +12,13 @@ import type { Roster } from '../members/roster.ts'
 import type { Clock, ControlKind, IncarnationRegistry, LostCluster, MemberInfo, PeerTransport } from '../ports.ts'
 import { noLeader } from '../refusals.ts'
 
-/** Time for a new member to become a learner. Milliseconds. */
+/** Time limit for adding a new member as a learner. */
 const JOIN_TIMEOUT_MS = 5_000
-/** The leader gets this part of the time for an order that is passed on, so that its answer arrives before the time is over. */
+/**
+ * The fraction of a forwarded request's timeout that the leader gets, so that its response arrives before the deadline.
+ */
 const LEADER_SHARE = 0.9
-/** Tries of a leader to hand over before it leaves. */
+/** Attempts that a leader makes to transfer leadership before its own removal or demotion. */
 const ATTEMPTS_MAX = 3
 
 export interface MemberRequestParts {
@@ -35,10 +37,10 @@ export interface MemberRequestParts {
   readonly transferLeadership: (to: string) => Promise<void>
 }
 
-/** What a caller would be as a founding member with its name and settings. */
+/** The identity that the caller would have as an initial member, given its name and settings. */
 export interface Founder {
   readonly id: string | undefined
-  /** Of its directory, if it has begun to found the cluster before. */
+  /** The incarnation of the caller's data directory, if it has already started to bootstrap. */
   readonly incarnation: string | undefined
 }
 
@@ -64,7 +66,7 @@ export class MemberRequests {
       if (attempt > ATTEMPTS_MAX) throw noLeader()
       await membership.rehearse(order, timeoutMs)
       await this.#handOver(order).catch((error: unknown) => {
-        // A successor with a slow disk misses the time of one transfer, or another member wins.
+        // The transfer can time out because the target has a slow disk, or another member can win the election.
         const isMissed = error instanceof QuorateError && error.code === 'CONFLICT'
         if (!isMissed || attempt === ATTEMPTS_MAX || clock.now() >= endMs) throw error
       })
@@ -126,7 +128,7 @@ export class MemberRequests {
     return (action === 'remove' || action === 'demote') && names.includes(this.#parts.roster.self.name)
   }
 
-  /** A leader does not take part in its own removal. */
+  /** A leader transfers leadership before it is removed or demoted. */
   async #handOver({ names }: MemberChange): Promise<void> {
     const { raft, roster, transferLeadership } = this.#parts
     const { voters } = raft.confState
@@ -145,7 +147,7 @@ export class MemberRequests {
   }
 }
 
-/** Untrusted input from a peer. */
+/** Validates a join request from a peer. */
 export function newcomerIn(body: unknown): Newcomer {
   const { isRejoining } = (body ?? {}) as Partial<Newcomer>
   if (!isMember(body) || typeof isRejoining !== 'boolean')

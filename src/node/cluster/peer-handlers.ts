@@ -1,4 +1,4 @@
-// Handles requests from peers: Raft messages, forwarded groups, control requests, snapshots.
+// Handles requests from peers: Raft messages, forwarded writes, control requests and snapshots.
 import { SECURITY_VERSION } from '../../api/cluster-version.ts'
 import { applyCostOf } from '../../api/operations.ts'
 import { decodeClientCommands } from '../../api/command-codec.ts'
@@ -25,13 +25,13 @@ export interface PeerHandlerParts {
   readonly control: ControlPlane
   readonly proposer: Proposer
   readonly writes: Writes
-  /** A peer belongs to another cluster than this node. */
+  /** Called when a peer belongs to a different cluster. */
   readonly onOtherCluster: (peer: NodeId) => void
-  /** A member says that this node was removed from the cluster. */
+  /** Called when a member reports that this node was removed from the cluster. */
   readonly onRemoved: () => void
-  /** A node that continues the cluster of this one says that it was declared lost. */
+  /** Called when a node of the replacement cluster reports that this node's cluster was declared lost. */
   readonly onDeclaredLost: (reason: string, by: NodeId) => void
-  /** The error if this node must not propose the command. */
+  /** Returns an error if this node must not propose the command. */
   readonly refusal: (command: ClientCommand) => QuorateError | undefined
 }
 
@@ -48,8 +48,8 @@ export function peerHandlers(parts: PeerHandlerParts): PeerHandlers {
       return admission
     },
     mustEncrypt: () => upgrade.version >= SECURITY_VERSION,
-    // The transport has logged the refusal. An operator may remove the cause of any other one, so this node keeps
-    // trying.
+    // The transport has already logged the rejection. For reasons not listed here, the node keeps retrying, because an
+    // operator may fix the cause.
     onRefused: (peer, refusal, detail) => {
       if (refusal === 'cluster-id') parts.onOtherCluster(peer)
       if (refusal === 'incarnation') driver.fail(lostData())
@@ -81,8 +81,8 @@ export function peerHandlers(parts: PeerHandlerParts): PeerHandlers {
 }
 
 /**
- * Accepts groups that other nodes forward to the leader: validates them and adds them to the open entry. A refusal is
- * certain: nothing was proposed.
+ * Validates a group that another node has forwarded to the leader, and adds it to the open entry. A rejection
+ * guarantees that nothing was proposed.
  */
 function forwardHandler({ driver, proposer, refusal }: PeerHandlerParts): PeerHandlers['onForward'] {
   return (from, number, body, answer, term) => {
@@ -106,7 +106,7 @@ function forwardHandler({ driver, proposer, refusal }: PeerHandlerParts): PeerHa
 
 const refuse = (code: string, detail: string): ForwardAnswer => ({ kind: 'not-proposed', code, detail })
 
-/** The reason to stop a member whose data directory is not the one that its peers have registered. */
+/** The fatal error for a member whose data directory is not the one that its peers have registered. */
 export const lostData = (): Error =>
   Object.assign(
     new Error(
@@ -126,7 +126,7 @@ export const removedMember = (name: string): Error =>
     { code: 'REMOVED' },
   )
 
-/** A founding member that waits for the others has found a running cluster in their place. */
+/** Restarts a bootstrapping node that has found a running cluster at the addresses of the other initial members. */
 export const startAgain = (): Error =>
   Object.assign(new Error('the other members belong to a running cluster: this node starts again, to join it'), {
     code: 'START_AGAIN',

@@ -1,12 +1,12 @@
 // The incarnation rule: a member becomes active only after a majority of the *other* members has durably recorded the
-// random incarnation of its data directory. A member that lost its data has a new incarnation and is refused. So it can
-// neither vote twice in a term nor forget what it has acknowledged.
+// random incarnation of its data directory. A member that has lost its data has a new incarnation and is rejected. It
+// can therefore neither vote twice in a term nor forget what it has acknowledged.
 import type { NodeId } from '../../raft/index.ts'
 import type { IncarnationRegistry, Logger, PeerTransport } from '../ports.ts'
 
 /**
- * How many of the others must register this member: 0 of 0, 1 of 1, 2 of 2, 3 of 4. A member without others is registered at once, and durably:
- * after a restart it must not wait for those that have joined since.
+ * The number of other members that must register this one: 0 of 0, 1 of 1, 2 of 2, 3 of 4. A sole member registers
+ * itself immediately and durably, so that after a restart it does not wait for members that have joined since.
  */
 export const registrationsNeeded = (others: number): number => (others === 0 ? 0 : Math.floor(others / 2) + 1)
 
@@ -41,8 +41,8 @@ export class Registration {
   }
 
   /**
-   * Asks the members that have not registered this one. Resolves when all have answered or failed. Repeat until
-   * `isDone`.
+   * Asks the members that have not registered this node yet. Resolves when all requests have completed or failed.
+   * Repeat until `isDone`.
    */
   async ask(): Promise<'registered' | 'waiting' | 'refused'> {
     if (this.#isDone) return 'registered'
@@ -72,7 +72,7 @@ export class Registration {
   }
 }
 
-/** Registers the first incarnation of a member, and refuses any other. */
+/** Registers the first incarnation of a member and rejects any other. */
 export async function registerIncarnation(
   registry: IncarnationRegistry,
   member: NodeId,

@@ -1,28 +1,25 @@
-// A leader with too little disk space transfers leadership to a member with enough, because the space of the leader
-// decides whether writes are accepted. The member must have reported enough space in this term. If no member has,
-// leadership stays.
+// A leader that is low on disk space transfers leadership to a member that has enough, because the leader's free space
+// determines whether writes are accepted. The target must have reported enough space in the current term. If no member
+// has, the leader stays.
 import type { NodeId, RaftNode, Term } from '../../raft/index.ts'
 import { bySuccession } from '../../raft/transfer.ts'
 import type { Clock } from '../ports.ts'
 import type { SpaceLevel } from '../writes/space-guard.ts'
 
 /**
- * Members that share a disk check it at different times. After this time all of them have reported it as low. Twice the
- * interval of the space guard. Milliseconds.
+ * Members that share a disk check it at different times. After this delay, twice the space guard's interval, all of
+ * them have reported the shortage.
  */
 const SETTLED_MS = 1_000
-/**
- * For this long, writes are still accepted while a member is sought; half of the reserve is left for them.
- * Milliseconds.
- */
+/** Writes are still accepted for this long while a target is sought. Half of the reserve is available for them. */
 const PATIENCE_MS = 3_000
-/** Time between two attempts: each one blocks all writes for an election timeout. Milliseconds. */
+/** Time between attempts. Each attempt can block all writes for an election timeout. */
 const RETRY_MS = 10_000
 
 export interface SpaceHandoverPort {
   readonly raft: Pick<RaftNode, 'isLeader' | 'term' | 'isTransferring' | 'status' | 'confState' | 'transferLeadership'>
   readonly space: { readonly level: SpaceLevel; readonly sinceMs: number }
-  /** A transfer to this member has started. */
+  /** Called when a transfer to this member has started. */
   onOffered(to: NodeId): void
 }
 
@@ -52,7 +49,7 @@ export class SpaceHandover {
     return this.#clock.now() - shortage.sinceMs < PATIENCE_MS
   }
 
-  /** Called regularly. */
+  /** Called periodically. */
   check(): void {
     const { raft, space } = this.#port
     if (!raft.isLeader || space.level === 'enough') {
@@ -73,14 +70,14 @@ export class SpaceHandover {
 }
 
 /**
- * Of the voters that have enough space, a state and all committed entries, the one with the longest log. There is one whenever a
- * majority has enough space. `last` is chosen only if there is no other.
+ * Picks the voter with the longest log among those that have enough space, a state and all committed entries. One
+ * exists whenever a majority has enough space. `last` is chosen only if there is no alternative.
  */
 export function memberWithSpace(raft: Pick<RaftNode, 'status' | 'confState'>, last?: NodeId): NodeId | undefined {
   const { peers, commitIndex } = raft.status()
   const fit = peers
     .filter(({ id, isActive, isSpaceLow, isStateless, matchIndex }) => {
-      // A match index above 0 was acknowledged in this term, and the acknowledgement reported the disk space.
+      // A match index above 0 was acknowledged in this term, and that acknowledgement also reported the disk space.
       const isKnown = isActive && !isStateless && matchIndex > 0 && matchIndex >= commitIndex
       return isKnown && !isSpaceLow && raft.confState.voters.includes(id)
     })

@@ -1,9 +1,13 @@
-// Waits until the other members have applied a change of permissions too: they answer stale reads by what they know.
+// Waits until the other members have applied a permission change, because they authorize stale reads from their local
+// state.
 import type { LogIndex, NodeId } from '../../raft/index.ts'
 import { sumsIn } from '../integrity/state-sums.ts'
 import type { Clock, PeerTransport } from '../ports.ts'
 
-/** A member that does not say so in this time counts as cut off: it answers stale reads for some seconds only. Milliseconds. */
+/**
+ * A member that does not confirm within this time is assumed to be partitioned. It stops serving stale reads after a
+ * few seconds.
+ */
 const PATIENCE_MS = 2_000
 const RETRY_MS = 10
 

@@ -1,5 +1,6 @@
-// The start rule: a member whose data directory was replaced by an older copy is refused, because the copy lacks writes
-// and votes that the member has acknowledged. Its peers know its latest start number (docs/decisions/older-copies.md).
+// The start rule: a member whose data directory was replaced by an older copy is rejected, because the copy lacks
+// writes and votes that the member has acknowledged. Peers detect this by remembering its latest start number
+// (docs/decisions/older-copies.md).
 import type { NodeId } from '../../raft/index.ts'
 import type {
   Admission,
@@ -13,24 +14,24 @@ import type {
 } from '../ports.ts'
 
 /**
- * Interval at which a running node renews its start number. A younger copy of its directory is not detected. Each
- * renewal costs two syncs on each member. Milliseconds.
+ * The interval at which a running node renews its start number. A copy made since the last renewal is not detected.
+ * Each renewal costs two syncs on every member.
  */
 const RENEW_MS = 600_000
 const TELL_TIMEOUT_MS = 5_000
 const TELL_AGAIN_MS = 1_000
 
 export interface StartGuardParts {
-  /** Undefined where no peer could detect an older copy. */
+  /** Undefined if no peer could detect an older copy. */
   readonly starts: StartRegistry | undefined
   readonly incarnation: string
-  /** This node is a founding member, and a majority of the others has registered its incarnation. */
+  /** Whether this node is an initial member whose incarnation a majority of the others has registered. */
   readonly isRegisteredFounder: () => boolean
   readonly others: () => readonly NodeId[]
   readonly transport: Pick<PeerTransport, 'hello' | 'control'>
   readonly clock: Clock
   readonly logger: Logger
-  /** Changes whenever this node may have acknowledged a write or a vote. */
+  /** Returns a value that changes whenever this node may have acknowledged a write or cast a vote. */
   readonly progress: () => string
 }
 
@@ -39,7 +40,7 @@ export class StartGuard {
   #isAdmitted = false
   #renewedAt = ''
   #timer: Timer | undefined
-  /** Peers that have not heard the incarnation of this node yet. */
+  /** Retry timers for the peers that have not received this node's incarnation yet. */
   readonly #untold = new Map<NodeId, Timer>()
   #isStopped = false
 
@@ -47,7 +48,7 @@ export class StartGuard {
     this.#parts = parts
   }
 
-  /** Checks the start in the hello of a peer. Releases that send none are admitted. */
+  /** Checks the start number in a peer's hello. Releases that send none are admitted. */
   admit(peer: Pick<PeerHello, 'id' | 'name' | 'start'>): Admission | Promise<Admission> {
     const { starts, logger } = this.#parts
     if (starts === undefined || peer.start === undefined) return undefined
@@ -56,7 +57,7 @@ export class StartGuard {
     return isAllowed.then(
       (answer) => (answer ? undefined : 'set-back'),
       (error: unknown) => {
-        // A full disk here must not disconnect healthy peers.
+        // A full disk on this node must not disconnect healthy peers.
         const message = `recording the start of ${peer.name} failed: an older copy of its data directory may not be detected`
         logger.warn({ peer: peer.name, error: String(error) }, message)
         return undefined
@@ -64,10 +65,11 @@ export class StartGuard {
     )
   }
 
-  /** A peer has accepted this node. */
+  /** Called when a peer has accepted this node. */
   onAdmitted(peer: NodeId): void {
     const { starts, logger, isRegisteredFounder } = this.#parts
-    // The peer may have joined later. It must know which incarnation to refuse, should this member lose its data.
+    // The peer may have joined later. It must know this incarnation, so that it can reject this member after a data
+    // loss.
     if (isRegisteredFounder()) this.#introduce(peer)
     if (this.#isAdmitted || starts === undefined) return
     this.#isAdmitted = true
@@ -81,8 +83,8 @@ export class StartGuard {
   }
 
   /**
-   * A peer knows a later start of this member. Resolves with the reason to stop, after the directory is marked: other
-   * peers must not admit it after a restart.
+   * Called when a peer knows a later start of this member. Marks the directory as outdated, so that other peers cannot
+   * admit it after a restart, and resolves with the fatal error.
    */
   async onSetBack(detail: string): Promise<Error> {
     const { starts, logger } = this.#parts
@@ -96,7 +98,7 @@ export class StartGuard {
     return error
   }
 
-  /** A running peer reports its renewed start number. */
+  /** Called when a running peer reports its renewed start number. */
   async onRenewed(peer: PeerHello, body: unknown): Promise<void> {
     const start = startIn(body)
     if (start !== undefined) await this.admit({ ...peer, start })
@@ -117,7 +119,7 @@ export class StartGuard {
     })
   }
 
-  /** Skipped without progress, because an older copy would lack nothing. */
+  /** Skips the renewal if there was no progress, because an older copy would then lack nothing. */
   async #renew(starts: StartRegistry): Promise<void> {
     const { others, logger, progress } = this.#parts
     const now = progress()
@@ -133,7 +135,7 @@ export class StartGuard {
     await Promise.allSettled(others().map((id) => this.#tell(id)))
   }
 
-  /** Again while the peer is connected: the connection for requests may open later than the one for messages. */
+  /** Retries while the peer is connected, because the request connection may open later than the message connection. */
   #introduce(peer: NodeId): void {
     const { transport, clock } = this.#parts
     this.#untold.get(peer)?.cancel()
@@ -156,7 +158,7 @@ export class StartGuard {
   }
 }
 
-/** Untrusted input from a peer. Releases without start numbers send none. */
+/** Validates the start number from a peer. Older releases send none. */
 function startIn(body: unknown): ProcessStart | undefined {
   if (typeof body !== 'object' || body === null || !('start' in body)) return undefined
   const { number, token } = (body.start ?? {}) as Partial<ProcessStart>

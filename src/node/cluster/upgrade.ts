@@ -1,5 +1,5 @@
-// The upgrade of a cluster. The leader raises the cluster version when every member supports it. Until then, newer operations are
-// refused, so that the older release can read everything that is written.
+// Manages cluster upgrades. The leader raises the cluster version once every member supports it. Until then, newer
+// operations are rejected, so that the older release can read everything that is written.
 import { CLUSTER_VERSION_MAX, LIMITS_VERSION, MEMBERSHIP_VERSION } from '../../api/cluster-version.ts'
 import type { ClientCommand, Command } from '../../api/commands.ts'
 import { QuorateError } from '../../api/errors.ts'
@@ -12,7 +12,7 @@ import type { Clock, ForwardAnswer, Logger, PeerHello, PeerTransport, StateStora
 import type { UpgradeOptions } from '../node-options.ts'
 import { noLeader } from '../refusals.ts'
 
-/** After this time the outcome of a raise is unknown to its caller. */
+/** After this time, the caller is told that the outcome of the raise is unknown. */
 const RAISE_TIMEOUT_MS = 5_000
 
 /**
@@ -23,14 +23,17 @@ const BOOTSTRAP_WAIT_MS = 5_000
 
 export interface UpgradeParts {
   readonly roster: Pick<Roster, 'self' | 'members'>
-  /** In the mode `manual`, the leader raises the version by itself only if all data directories were made by releases that support it. */
+  /**
+   * In `manual` mode, the leader raises the version automatically only if every data directory was created by a release
+   * that supports it.
+   */
   readonly options: UpgradeOptions | undefined
   readonly raft: RaftNode
   readonly states: StateStorage
   readonly transport: Pick<PeerTransport, 'hello'>
   readonly clock: Clock
   readonly logger: Logger
-  /** Answers whether the command is in the log. */
+  /** The callback reports whether the command was appended to the log. */
   readonly propose: (command: Command, answer: (answer: ForwardAnswer) => void) => void
 }
 
@@ -42,32 +45,37 @@ interface Waiter {
 
 export class Upgrade {
   readonly #parts: UpgradeParts
-  /** The latest raise that this node has proposed, and the term in which it did. */
+  /** The latest version that this node has proposed, and the term of that proposal. */
   #proposal = { version: 0, term: 0 }
-  /** Members that have shown a directory without a way back to an older release. One may be lost before the version is raised. */
+  /**
+   * Members whose data directory was created by this release and so cannot be rolled back. They are remembered because
+   * one may fail before the version is raised.
+   */
   readonly #newMembers = new Set<NodeId>()
   #waiters: Waiter[] = []
-  /** When bootstrap ends at the latest. Set when this node first knows a leader. */
+  /** The deadline for bootstrap. It is set when this node first learns of a leader. */
   #bootstrapDeadlineMs: number | undefined
 
   constructor(parts: UpgradeParts) {
     this.#parts = parts
   }
 
-  /** As of the last entry applied here. */
+  /** The cluster version as of the last applied entry. */
   get version(): number {
     return this.#parts.states.current.meta.clusterVersion
   }
 
-  /** The version that this leader has proposed; 0 without leadership. An entry of an earlier term may be lost. */
+  /**
+   * The version that this leader has proposed in the current term, or 0. A proposal from an earlier term may be lost.
+   */
   get #proposed(): number {
     const { raft } = this.#parts
     return raft.isLeader && raft.term === this.#proposal.term ? this.#proposal.version : 0
   }
 
   /**
-   * Refuses members that would stop at the entry that raises the version, and those that would ignore a change of members: it counts before it
-   * is applied.
+   * Rejects peers that would stop at the entry that raises the version. Also rejects peers that would ignore a
+   * membership change, because a configuration takes effect before it is applied.
    */
   admits(peer: PeerHello): boolean {
     const { raft } = this.#parts
@@ -76,7 +84,7 @@ export class Upgrade {
     return supportOf(peer) >= Math.max(this.version, this.#proposed, needed)
   }
 
-  /** Why a command cannot be proposed before the upgrade is finished. */
+  /** Returns an error if the command cannot be proposed until the upgrade is finished. */
   refusal(command: ClientCommand): QuorateError | undefined {
     const { version } = this
     if (version === CLUSTER_VERSION_MAX) return undefined
@@ -87,7 +95,7 @@ export class Upgrade {
     const error = isValueTooLarge && version < LIMITS_VERSION ? valueTooLarge(valueBytes) : pending()
     const { raft, states, transport } = this.#parts
     if (raft.isLeader) {
-      // An entry that raises the version may be among those that it has yet to apply.
+      // A new leader may not have applied an earlier entry that raises the version yet.
       if (states.current.meta.term < raft.term) return noLeader()
       return this.isRising ? rising() : error
     }
@@ -95,7 +103,7 @@ export class Upgrade {
     return leader !== undefined && supportOf(leader) < needed ? error : undefined
   }
 
-  /** On the leader of a new cluster: it raises the version by itself in a moment. */
+  /** True on a leader that is about to raise the version. */
   get isRising(): boolean {
     return this.version < CLUSTER_VERSION_MAX && (this.#proposed > this.version || this.#mayRaiseByItself())
   }
@@ -111,7 +119,7 @@ export class Upgrade {
     return this.#others.every(({ hello }) => hello === undefined || isNew(hello.foundedVersion))
   }
 
-  /** Resolves with the new cluster version. `without` has the names of members that are gone for good. */
+  /** Resolves with the new cluster version. `without` names members that are permanently gone. */
   async raise(to = CLUSTER_VERSION_MAX, without: readonly string[] = []): Promise<number> {
     const { raft, clock } = this.#parts
     if (!raft.isLeader) throw noLeader()
@@ -130,7 +138,7 @@ export class Upgrade {
     return this.version
   }
 
-  /** Called every few ticks. */
+  /** Called periodically. */
   sweep(): void {
     const { raft, clock } = this.#parts
     this.#waiters = this.#waiters.filter((waiter) => !this.#isAnswered(waiter, clock.now()))
@@ -139,7 +147,7 @@ export class Upgrade {
     if (this.#mayRaiseByItself()) this.#propose(CLUSTER_VERSION_MAX)
   }
 
-  /** The node stops. */
+  /** Fails all pending requests when the node stops. */
   stop(): void {
     for (const { done } of this.#waiters) done(outcomeUnknown())
     this.#waiters = []
@@ -215,7 +223,7 @@ const supportOf = ({ clusterVersionMax = 1 }: PeerHello): number => clusterVersi
 
 const pending = (): QuorateError => new QuorateError('UPGRADE_PENDING', REFUSALS['upgrade-pending'].detail)
 
-/** Has the code that earlier releases return for such a value. */
+/** Uses the same error code that earlier releases return for such a value. */
 const valueTooLarge = (bytes: number): QuorateError =>
   new QuorateError(
     'VALUE_TOO_LARGE',
@@ -223,7 +231,7 @@ const valueTooLarge = (bytes: number): QuorateError =>
       `It rises to ${WIRE_LIMITS.valueBytesMax} when you run quorate upgrade finish.`,
   )
 
-/** With the code of a missing leader, callers try again, and so do members that forward a write. */
+/** Uses the code NO_LEADER, so that both clients and forwarding members retry. */
 const rising = (): QuorateError =>
   new QuorateError('NO_LEADER', 'The leader is about to make this operation available. Retry in a moment.')
 

@@ -1,6 +1,6 @@
-// Applies committed entries in order, one at a time: decodes the entry, loads the records it reads, executes its
-// commands, commits it to the state.
-// Synchronous while everything is in memory; otherwise it waits for the state store and continues with the same entry.
+// Applies committed entries in order, one at a time. For each entry it decodes the payload, prefetches the records,
+// executes the commands and commits the result to the state. It runs synchronously while everything is in memory.
+// Otherwise it waits for the state store and resumes the same entry.
 import type { CommandResult } from '../../api/command-results.ts'
 import type { EntryBatch } from '../../api/log-entries.ts'
 import { decodeEntry } from '../../api/command-codec.ts'
@@ -30,27 +30,29 @@ export interface Applied {
   /** Locks whose holder or value has changed. */
   readonly lockChanges: readonly LockChange[]
   readonly meta: KvMeta
-  /** Of a configuration entry. */
+  /** Set for a configuration entry. */
   readonly configuration?: ClusterConfiguration | undefined
   readonly dataBytes: number
 }
 
 export interface ApplierPort {
   onApplied(applied: Applied): void
-  /** The applied index has changed. Called when the queue is empty, and whenever the applier yields. */
+  /**
+   * Reports that the applied index may have changed. Called when the queue is empty and whenever the applier yields.
+   */
   onProgress(): void
   fail(error: unknown): void
 }
 
-/** Time for which entries are applied before other work gets a turn. Milliseconds. */
+/** How long the applier runs before it yields to the event loop. */
 const SLICE_MS = 8
 /**
- * Applied entries are removed from the array only when there are this many, because shifting an array costs its length.
+ * Applied entries are removed from the queue only in batches of this size, because shifting an array takes linear time.
  */
 const COMPACT_AFTER = 1_024
 /**
- * A disk read also loads the keys of later entries, up to this many keys and this many entries: a call costs much more
- * than a key.
+ * A disk read also prefetches for later entries, up to this many keys and this many entries, because a call costs much
+ * more than an additional key.
  */
 const KEYS_AHEAD = 256
 
@@ -61,16 +63,16 @@ export class Applier {
   #machine: KvStateMachine
   #queue: Entry[] = []
   #head = 0
-  /** The entries after the first of the queue that are decoded already. */
+  /** The already decoded entries that follow the head of the queue. */
   #decodedAhead: (EntryBatch | undefined)[] = []
   #isRunning = false
   /** The entry that was applied last, or is being applied. */
   #current: Entry | undefined
-  /** Set while `pause` waits for the current entry to end. */
+  /** Set while `pause` waits for the current entry to finish. */
   #pauseRequest: Deferred<void> | undefined
   #isPaused = false
   #isStopped = false
-  /** The current entry is applied in part: it waits for the disk or yields. */
+  /** True while the current entry is partly applied and is waiting for the disk or yielding. */
   #isMidEntry = false
   /** Callbacks to run after the current entry; at most LIMITS.waitingReadsMax. */
   #boundaryCallbacks: ((isWhole: boolean) => void)[] = []
@@ -86,14 +88,14 @@ export class Applier {
     return this.#store.meta.index
   }
 
-  /** Leases, sessions and locks. Between two entries (`betweenEntries`) they are those of the last applied entry. */
+  /** Leases, sessions and locks. They are consistent only between entries: see `betweenEntries`. */
   get coordination(): CoordinationState {
     return this.#machine.coordination
   }
 
   /**
-   * Calls back when leases, sessions and locks are those of whole entries: at once, or at the end of the current entry.
-   * With false when the applier stops before that.
+   * Calls back when no entry is partly applied: immediately, or at the end of the current entry. Passes false if the
+   * applier stops before that.
    */
   betweenEntries(look: (isWhole: boolean) => void): void {
     if (!this.#isMidEntry) look(true)
@@ -101,7 +103,7 @@ export class Applier {
     else this.#boundaryCallbacks.push(look)
   }
 
-  /** Entries committed and not yet applied. */
+  /** The number of committed entries that have not been applied yet. */
   get backlog(): number {
     return this.#queue.length - this.#head
   }
@@ -122,8 +124,8 @@ export class Applier {
   }
 
   /**
-   * Continues with another state. Queued entries are dropped: they are part of the new state, or will be committed
-   * again.
+   * Continues with a new state. Queued entries are dropped, because they are either part of the new state or will be
+   * committed again.
    */
   resume(store: StateStore): void {
     assert(this.#isPaused, 'the applier was not paused')
@@ -182,7 +184,7 @@ export class Applier {
     )
   }
 
-  /** Applies the next entry, or returns what to wait for. */
+  /** Applies the next entry, or returns a promise to wait for. */
   #step(): Promise<void> | undefined {
     const entry = this.#queue[this.#head]!
     this.#current = entry
@@ -207,8 +209,8 @@ export class Applier {
   }
 
   /**
-   * Executes the commands whose records are in memory. Returns what to wait for before the next ones; undefined when
-   * all are executed.
+   * Executes the commands whose records are in memory. Returns a promise to wait for before the next ones, or undefined
+   * when all have been executed.
    */
   #execute(execution: Execution): Promise<void> | undefined {
     for (let wanted = execution.next(); wanted !== undefined; wanted = execution.next()) {
@@ -220,8 +222,8 @@ export class Applier {
   }
 
   /**
-   * Keys of the queued entries, loaded together with those of the current one: after a start, reading entry by entry
-   * would take most of the time.
+   * The keys of queued entries, which are prefetched together with those of the current one. After a restart, reading
+   * them one entry at a time would dominate the replay time.
    */
   readonly #keysAhead = (): readonly KeyString[] => {
     const keys: KeyString[] = []
@@ -229,7 +231,7 @@ export class Applier {
       if (keys.length >= KEYS_AHEAD || this.#decodedAhead.length >= KEYS_AHEAD) break
       const batch = decoded(this.#queue[at]!)
       this.#decodedAhead.push(batch)
-      if (batch !== undefined) for (const key of keysWrittenBy(batch)) keys.push(key) // A spread fails with 100,000 keys.
+      if (batch !== undefined) for (const key of keysWrittenBy(batch)) keys.push(key) // A spread overflows at 100,000 keys.
     }
     return keys
   }
@@ -278,5 +280,5 @@ export class Applier {
   }
 }
 
-/** Undefined for entries without commands. */
+/** Returns undefined for entries without commands. */
 const decoded = ({ kind, data }: Entry): EntryBatch | undefined => (kind === 'normal' ? decodeEntry(data) : undefined)

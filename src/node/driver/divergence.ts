@@ -1,5 +1,5 @@
-// Reports a leader whose log contradicts the committed entries of this member (raft/divergence.ts), and decides when
-// this member stops.
+// Reports a leader whose log contradicts this member's committed entries (raft/divergence.ts), and decides when this
+// member must stop.
 import type { Divergence, NodeId } from '../../raft/index.ts'
 import type { Logger } from '../ports.ts'
 
@@ -13,7 +13,7 @@ export class DivergenceReport {
     this.#logger = logger
   }
 
-  /** Logs the contradiction once for each term. Returns the reason to stop once most members agree with that leader. */
+  /** Logs the divergence once per term. Returns a fatal error once most members agree with that leader. */
   note(divergence: Divergence & { readonly isLasting: boolean }): Error | undefined {
     const leader = this.#nameOf(divergence.leader)
     const what = describe(leader, divergence)

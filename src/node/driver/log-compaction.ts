@@ -1,5 +1,5 @@
-// Decides up to which entry the log may be compacted: by size and by count, but never above the durable state, and
-// never entries that a peer needs after a snapshot. Keeps marks (entry, size of the log), about one for each MiB.
+// Decides how far the log can be compacted, by size and by entry count. It never passes the durable state, or entries
+// that a peer needs after a snapshot. It tracks the log with marks (entry id and cumulative size), about one per MiB.
 import type { EntryId, LogIndex } from '../../raft/index.ts'
 
 interface Mark {
@@ -13,7 +13,7 @@ const MARK_BYTES = 1_048_576
 const ENTRY_OVERHEAD_BYTES = 64
 
 export interface RetentionOptions {
-  /** Minimum of bytes kept on disk. */
+  /** The minimum number of bytes to keep on disk. */
   readonly retainBytes: number
   readonly retainEntries: number
 }
@@ -28,7 +28,7 @@ export class LogCompaction {
     this.#options = options
   }
 
-  /** An entry was appended. If it replaces an older one, the marks from there on are void. */
+  /** Records an appended entry. If it overwrites an older entry, the marks from that index on are dropped. */
   onAppended(id: EntryId, dataBytes: number): void {
     while (this.#marks.length > 0 && this.#marks.at(-1)!.id.index >= id.index) this.#marks.pop()
     this.#bytes += dataBytes + ENTRY_OVERHEAD_BYTES
@@ -38,17 +38,17 @@ export class LogCompaction {
     const markEntries = Math.max(1, Math.floor(this.#options.retainEntries / 8))
     const markBytes = Math.min(MARK_BYTES, Math.max(1, Math.floor(this.#options.retainBytes / 8)))
     if (last === undefined || this.#bytes - last.bytes >= markBytes || entriesSince >= markEntries) {
-      // A copy, because `id` is the entry itself, whose data may keep a whole message in memory.
+      // Copy the id, because `id` is the entry itself, and its data may keep a whole message in memory.
       this.#marks.push({ id: { term: id.term, index: id.index }, bytes: this.#bytes })
     }
   }
 
-  /** The log was restarted from a snapshot. */
+  /** Called when the log restarts from a snapshot. */
   reset(): void {
     this.#marks = []
   }
 
-  /** The last entry to compact, at most `floor`; undefined when nothing is due. */
+  /** The last entry to compact, which is at most `floor`. Undefined if no compaction is due. */
   target(floor: LogIndex): EntryId | undefined {
     const { retainBytes, retainEntries } = this.#options
     let target: number | undefined

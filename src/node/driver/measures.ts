@@ -1,29 +1,29 @@
-// Measures the driver for metrics and slow requests: how long the disk and the peers take, how late the event loop is,
-// and when each entry reached its stages. Observes only: nothing here decides anything.
+// Collects timings for metrics and slow-request reports: disk and peer latency, event loop delay, and when each entry
+// reached each phase. It only observes and never affects behavior.
 import { Histogram, STEP_BOUNDS_MS } from '../../lib/histogram.ts'
 import type { LogIndex, Message, NodeId, RoleChange } from '../../raft/index.ts'
 
-/** When an entry reached its stages on this node. Clock milliseconds. */
+/** When an entry reached each phase on this node, on the monotonic clock. */
 export interface EntryTimes {
-  /** Undefined if another node has proposed it. */
+  /** Undefined if another node proposed the entry. */
   readonly proposal: Proposal | undefined
-  /** When the log of this node had it. Infinity: the entry is applied, but not yet on this disk. */
+  /** When the entry became durable in this node's log. Infinity if it was applied before that. */
   readonly loggedAtMs: number
-  /** When this node knew that a majority has it. */
+  /** When this node learned that the entry was committed. */
   readonly committedAtMs: number
-  /** When the write of the log before this entry's own began and ended. New entries wait for its end. */
+  /** The start and end of the log write that preceded this entry's own. New entries wait for that write to finish. */
   readonly busyFromMs: number
   readonly busyUntilMs: number
 }
 
 interface Proposal {
   readonly index: LogIndex
-  /** When the first of its writes had arrived. */
+  /** When the entry's first write arrived. */
   readonly openedAtMs: number
   readonly atMs: number
 }
 
-/** All entries up to `index` had reached a stage at `atMs`. */
+/** All entries up to `index` had reached a phase at `atMs`. */
 interface Mark {
   readonly index: LogIndex
   readonly atMs: number
@@ -34,31 +34,31 @@ interface LogWriteMark extends Mark {
 }
 
 export class Measures {
-  /** Of the writes of the log that contain entries. */
+  /** Durations of the log writes that contain entries. */
   readonly logSync = new Histogram(STEP_BOUNDS_MS)
-  /** How late the ticks of the core were, which is how long other work held the event loop. */
+  /** How late the Raft ticks fired, which shows how long other work blocked the event loop. */
   readonly tickDelay = new Histogram(STEP_BOUNDS_MS)
-  /** From a heartbeat of this leader to its answer. */
+  /** The time from this leader's heartbeat to each peer's response. */
   readonly roundTrips = new Map<NodeId, Histogram>()
-  /** How often this node has heard of another leader than before. */
+  /** The number of leader changes that this node has seen. */
   leaderChanges = 0
   #leader: NodeId | undefined
   readonly #heartbeats = new Map<NodeId, number>()
-  /** By ascending index, without those below the last applied entry. */
+  /** Ordered by index. Marks below the last applied entry are dropped. */
   #logWrites: LogWriteMark[] = []
   #commits: Mark[] = []
   #proposals: Proposal[] = []
   #before: LogWriteMark = { index: 0, startedAtMs: -Infinity, atMs: -Infinity }
 
   onRoleChange({ role, leaderId }: RoleChange): void {
-    // Another leader may put other entries in the place of these.
+    // Another leader may overwrite the proposed entries.
     if (role !== 'leader') this.#proposals = []
     if (leaderId === undefined || leaderId === this.#leader) return
     this.#leader = leaderId
     this.leaderChanges++
   }
 
-  /** Messages are about to be sent. */
+  /** Called just before messages are sent. */
   onSending(messages: readonly Message[], nowMs: number): void {
     for (const { type, to } of messages)
       if (type === 'heartbeat' && !this.#heartbeats.has(to)) this.#heartbeats.set(to, nowMs)
@@ -73,7 +73,7 @@ export class Measures {
     histogram.observe(nowMs - sentAtMs)
   }
 
-  /** Answers may be lost: a later one must not count as theirs. */
+  /** Called when responses may have been lost, so that a later response is not matched with an earlier heartbeat. */
   forgetHeartbeats(): void {
     this.#heartbeats.clear()
   }
@@ -91,7 +91,7 @@ export class Measures {
     this.#commits.push({ index, atMs: nowMs })
   }
 
-  /** The entry is applied. Call it for each entry, in their order. */
+  /** Returns the timings of an applied entry. Call it for every entry, in order. */
   applied(index: LogIndex): EntryTimes {
     while (this.#logWrites.length > 0 && this.#logWrites[0]!.index < index) this.#before = this.#logWrites.shift()!
     while (this.#commits.length > 0 && this.#commits[0]!.index < index) this.#commits.shift()

@@ -1,5 +1,6 @@
-// Runs the consensus core. Each input (message, tick, finished write) changes the core; at the end of the turn `#pump`
-// executes what the core orders: send, persist, apply, confirm reads. It neither waits nor re-enters itself.
+// Drives the Raft core. Each input (a message, a tick or a completed write) updates the core. At the end of the event
+// loop turn, `#pump` processes the core's output: it sends messages, persists and applies entries, and confirms reads.
+// It never blocks and is not reentrant.
 import type { StepOutcome, Write } from '../../raft/index.ts'
 import {
   RaftNode,
@@ -34,11 +35,11 @@ import { type SnapshotPort, Snapshots } from './snapshots.ts'
 import { Measures } from './measures.ts'
 import { Turn } from './turn.ts'
 
-/** One tick of the core. Milliseconds. */
+/** The interval between Raft ticks. */
 export const TICK_MS = 10
 /**
- * A tick later than this fired after a stall of this process. The sockets are read before it counts, so that messages
- * of the leader prevent an election. Milliseconds.
+ * A tick that is later than this indicates that the process has stalled. Sockets are read before such a tick is
+ * processed, so that pending messages from the leader prevent an election.
  */
 const LATE_MS = 2 * TICK_MS
 
@@ -53,34 +54,34 @@ export interface DriverDeps {
   readonly raft: RaftConfig
   readonly init: RaftInit
   readonly logRetention: RetentionOptions
-  /** Whether other members may receive the state of this one. */
+  /** Whether this node may send snapshots of its state to other members. */
   readonly mayShareState: () => boolean
 }
 
-/** Events that concern the node as a whole. `onFailure` may come before the driver is active. */
+/** Receives events that concern the node as a whole. `onFailure` may be called before the driver is active. */
 export interface DriverOwner {
   onRoleChange(change: RoleChange): void
-  /** A configuration entry was applied, or a state with a configuration was installed. */
+  /** Called when a configuration entry was applied or a snapshot was installed. */
   onConfiguration(configuration: ClusterConfiguration): void
-  /** The log has another configuration than before, which is not applied yet. */
+  /** Called when the latest configuration in the log has changed, before it is applied. */
   onReconfigured(): void
   onFailure(error: Error): void
 }
 
-/** Hears of every change of the log and the state while the driver is active. */
+/** Receives every change to the log and the state while the driver is active. */
 export interface DriverListener {
   onApplied(applied: Applied): void
   /** The applied index has changed. */
   onProgress(): void
   onReads(confirmed: readonly ConfirmedRead[], aborted: readonly ReadId[]): void
-  /** A received state has become the current one. */
+  /** A received snapshot has become the current state. */
   onInstalled(index: LogIndex): void
-  /** A message from the leader that this node follows was accepted. */
+  /** A message from the current leader was accepted. */
   onLeaderHeard(): void
-  /** Entries from another leader are about to be written to the log. */
+  /** Entries received from the leader are about to be written to the log. */
   onReceived(entries: readonly Entry[]): void
   onTick(): void
-  /** The turn ends. Proposals and read indexes requested now leave with the messages of this turn. */
+  /** The turn is ending. Proposals and read index requests made now are sent with this turn's messages. */
   onTurnEnd(): void
 }
 
@@ -102,12 +103,12 @@ export class NodeDriver {
   #isClearingAmnesia = false
   #tickTimer: Timer | undefined
   #nextTickMs = 0
-  /** The pending write of the log; `stop` waits for it. */
+  /** The pending log write, which `stop` waits for. */
   #writing: Promise<void> = Promise.resolve()
   #isPersisting = false
   #configurationIndex: LogIndex
   #lostConnectionAtMs = -Infinity
-  /** Later entries of the log are still to be copied into a backup. */
+  /** Entries after this index are kept because they have not been backed up yet. */
   backedUpIndex: LogIndex = Infinity
   readonly dropped: Record<string, number> = {}
 
@@ -138,7 +139,7 @@ export class NodeDriver {
     this.#watchState()
   }
 
-  /** Starts ticks and accepts messages. From now on the listener hears of changes. */
+  /** Starts ticking and accepting messages. From now on the listener receives events. */
   activate(listener: DriverListener): void {
     if (this.#isActive || this.#isStopped) return
     this.#listener = listener
@@ -152,17 +153,17 @@ export class NodeDriver {
     return this.#isActive && !this.#isStopped
   }
 
-  /** When a connection to a peer was lost last. Clock milliseconds. */
+  /** When a peer connection was last lost, on the monotonic clock. */
   get lostConnectionAtMs(): number {
     return this.#lostConnectionAtMs
   }
 
-  /** Whether a write of the log is pending. */
+  /** Whether a log write is in progress. */
   get isPersisting(): boolean {
     return this.#isPersisting
   }
 
-  /** Calls `onTurnEnd` and runs the core at the end of this turn of the event loop. */
+  /** Schedules `onTurnEnd` and a run of the Raft core for the end of this event loop turn. */
   requestTurn(): void {
     this.#turn.request()
   }
@@ -177,7 +178,7 @@ export class NodeDriver {
     })
   }
 
-  /** Messages may have been lost with the connection. */
+  /** Reports the peer as unreachable in either case, because messages may have been lost with the old connection. */
   onConnection(peer: NodeId, isUp: boolean): void {
     if (!isUp) this.#lostConnectionAtMs = this.#deps.clock.now()
     this.measures.forgetHeartbeats()
@@ -205,7 +206,7 @@ export class NodeDriver {
     if (this.isActive) this.#events.onTurnEnd()
   }
 
-  /** Executes the orders of the core until there are none. */
+  /** Processes the output of the Raft core until there is none left. */
   #pump(): void {
     if (this.#isPumping || !this.isActive) return
     this.#isPumping = true
@@ -244,14 +245,14 @@ export class NodeDriver {
     this.applier.enqueue(committed)
   }
 
-  /** Stops this node for good: after a failed write, a failed state database, or a broken assertion. */
+  /** Stops this node permanently, after a failed write, a failed state database or a failed assertion. */
   fail(cause: unknown): void {
     if (this.#isStopped) return
     this.#halt()
     this.#owner.onFailure(cause instanceof Error ? cause : new Error(String(cause)))
   }
 
-  /** Stops ticks and messages. Resolves when the pending write has ended. */
+  /** Stops ticks and message handling. Resolves when the pending log write has finished. */
   async stop(): Promise<void> {
     this.#halt()
     await this.#writing
@@ -299,7 +300,7 @@ export class NodeDriver {
     if (this.isActive) this.#scheduleTick()
   }
 
-  /** The log has all entries again that it had lost: this node may vote, also after a restart. */
+  /** Clears the amnesia flag once the log has caught up, so that this node may also vote after a restart. */
   #clearAmnesia(): void {
     const { amnesia } = this.#deps
     if (!amnesia.isSet || this.#isClearingAmnesia || this.raft.standing === 'amnesiac') return
@@ -308,8 +309,8 @@ export class NodeDriver {
   }
 
   /**
-   * One durable append. With a snapshot, the state is installed before it, and the note in the pointer file is cleared
-   * after it.
+   * Performs one durable append. If it includes a snapshot, the state is installed before the append, and the pending
+   * marker in the pointer file is cleared after it.
    */
   async #persist(write: Write): Promise<void> {
     this.#isPersisting = true

@@ -1,13 +1,13 @@
-// Compares log and state after a restart, and decides in which standing the node starts.
-// The last applied entry is the witness of the log: a log without it has lost entries that were acknowledged.
+// Reconciles the log with the state after a restart, and decides in which standing the node starts. The last applied
+// entry was committed, so a log that lacks it has lost acknowledged entries.
 import type { EntryId, HardState, LogIndex, RaftInit, SnapshotMeta, Standing, Term } from '../../raft/index.ts'
 import type { Logger, RaftStorage, StateStorage } from '../ports.ts'
 
 export interface Recovery {
   readonly init: RaftInit
-  /** The state is ahead of the log: the log must restart from this marker before the node is active. */
+  /** Set if the state is ahead of the log. The log must restart from this marker before the node becomes active. */
   readonly marker: SnapshotMeta | undefined
-  /** The pointer file has the note *marker pending*. Clear it once the log has the marker. */
+  /** The pointer file records a pending marker. Clear it once the log contains the marker. */
   readonly isMarkerPending: boolean
 }
 
@@ -24,7 +24,7 @@ export function recover(log: RaftStorage, states: StateStorage, isAmnesiac: bool
   if (states.isWaiting) return withoutState(log, states, isAmnesiac)
   if (holds(log, applied)) {
     const isOlder = applied.index < tail.prev.index
-    // A member that joins has no state until the leader sends it one.
+    // A joining member has no state until the leader sends it a snapshot.
     const isStateless = isOlder || isBlank
     if (isOlder && isAmnesiac) {
       throw new Error(
@@ -43,7 +43,7 @@ export function recover(log: RaftStorage, states: StateStorage, isAmnesiac: bool
       hardState: witnessed(hardState, applied, tail.prev, lastIndex),
       base: tail.prev,
       entries: tail.entries,
-      // Of the entry from which the log can be read: the state may be from before several changes.
+      // Use the configuration at the start of the log, because an older state may predate several membership changes.
       confState: isOlder && marker !== undefined ? marker.confState : confState,
       appliedIndex: applied.index,
       standing,
@@ -70,7 +70,7 @@ export function recover(log: RaftStorage, states: StateStorage, isAmnesiac: bool
   return { init, marker: restart, isMarkerPending }
 }
 
-/** The state was given up. Log and vote go on; the leader sends a state. */
+/** Recovers a node that has discarded its state. It keeps its log and its vote, and waits for a snapshot. */
 function withoutState(log: RaftStorage, states: StateStorage, isAmnesiac: boolean): Recovery {
   const { hardState, tail, marker } = log.recovered
   if (isAmnesiac)
@@ -90,7 +90,7 @@ function withoutState(log: RaftStorage, states: StateStorage, isAmnesiac: boolea
   return { init, marker: undefined, isMarkerPending: false }
 }
 
-/** Whether the log contains this entry, or begins after it: then it cannot contradict it. */
+/** Whether the log contains this entry, or starts after it and so cannot contradict it. */
 function holds(log: RaftStorage, id: EntryId): boolean {
   const { tail } = log.recovered
   const term = termAt(tail.prev, tail.entries, id.index)
@@ -104,8 +104,8 @@ function termAt(prev: EntryId, entries: readonly { readonly term: Term }[], inde
 }
 
 /**
- * An applied entry was committed in its term, even if the hard state is older. The commit index lies between the first
- * and last entry of the log.
+ * Corrects the hard state. An applied entry was committed in its term, even if the stored hard state is older. The
+ * commit index is kept between the first and the last entry of the log.
  */
 function witnessed(hardState: HardState, applied: EntryId, base: EntryId, lastIndex: LogIndex): HardState {
   const commitIndex = Math.max(Math.min(hardState.commitIndex, lastIndex), applied.index, base.index)

@@ -1,5 +1,5 @@
-// Sends the state to followers that need it, and receives and installs the state of the leader.
-// Writes and reads continue meanwhile. Only the installation pauses the applier, between two entries.
+// Sends snapshots to followers that need one, and receives and installs snapshots from the leader. Reads and writes
+// continue during a transfer. Only the installation pauses the applier, between two entries.
 import type { LogIndex, NodeId, RaftNode, SnapshotMeta, Term } from '../../raft/index.ts'
 import { assert } from '../../lib/assert.ts'
 import { type Deferred, deferred } from '../../lib/deferred.ts'
@@ -14,29 +14,29 @@ export interface SnapshotDeps {
   readonly mayShareState: () => boolean
 }
 
-/** What the driver does for snapshots. */
+/** The driver's side of snapshot handling. */
 export interface SnapshotPort {
-  /** Offers a verified snapshot to the core; false when the core does not need it. */
+  /** Offers a verified snapshot to the Raft core. Returns false if the core does not need it. */
   offer(from: NodeId, term: Term, meta: SnapshotMeta): boolean
   reportSent(peer: NodeId, outcome: 'installed' | 'failed'): void
-  /** The received state is the current one from this moment. */
+  /** Called as soon as the received state has become the current one. */
   onSwapped(index: LogIndex): void
 }
 
-/** A peer that has installed our state and needs the entries after it. */
+/** A peer that has installed a snapshot from this node and still needs the entries after it. */
 interface CatchUp {
-  /** The last entry that it is known to have. */
+  /** The last index that the peer is known to have. */
   index: LogIndex
-  /** The last entry of our log when the transfer ended. With it, the peer needs no special treatment. */
+  /** The last index of this node's log when the transfer finished. Once the peer reaches it, it has caught up. */
   readonly target: LogIndex
-  /** Its claim on the log ends then, unless it makes progress. */
+  /** The log is no longer kept for the peer after this time, unless it makes progress. */
   giveUpAtMs: number
 }
 
-/** After this long without progress, the log is not kept for a peer. Milliseconds. */
+/** How long the log is kept for a peer that makes no progress. */
 const CATCH_UP_PATIENCE_MS = 30_000
 
-/** A verified snapshot that waits until the core orders its installation. */
+/** A verified snapshot that is waiting for the Raft core to request its installation. */
 interface Incoming {
   readonly snapshot: ReceivedSnapshot
   readonly settled: Deferred<void>
@@ -46,7 +46,7 @@ export class Snapshots {
   readonly #deps: SnapshotDeps
   readonly #raft: RaftNode
   readonly #port: SnapshotPort
-  /** Peers that are being sent a snapshot, and its index. */
+  /** The snapshot index for each peer with a transfer in progress. */
   readonly #sending = new Map<NodeId, LogIndex>()
   readonly #catchingUp = new Map<NodeId, CatchUp>()
   #isReceiving = false
@@ -59,9 +59,9 @@ export class Snapshots {
   }
 
   /**
-   * The index after which the log must be kept for peers that receive a snapshot or have just installed one. Otherwise
-   * the entries written during a long transfer would be gone before the peer requests them, and it would get one
-   * snapshot after another.
+   * The index after which the log must be kept for peers that are receiving a snapshot or have just installed one.
+   * Otherwise the entries written during a long transfer would be compacted before the peer requests them, and it would
+   * need one snapshot after another.
    */
   neededFrom(): LogIndex {
     let index = Math.min(...this.#sending.values(), Infinity)
@@ -111,7 +111,7 @@ export class Snapshots {
     }
   }
 
-  /** Receives a snapshot. Resolves when it is installed or not needed. */
+  /** Receives a snapshot. Resolves when it has been installed or turns out not to be needed. */
   async receive(from: NodeId, term: Term, chunks: AsyncIterable<Uint8Array>): Promise<void> {
     if (this.#isReceiving) throw new Error('another snapshot is being received')
     this.#isReceiving = true
@@ -119,7 +119,7 @@ export class Snapshots {
       this.#deps.logger.info({ from, term }, 'receiving a snapshot')
       const snapshot = await this.#verified(chunks)
       const settled = deferred<void>()
-      settled.promise.catch(() => {}) // There is no listener when the snapshot is discarded.
+      settled.promise.catch(() => {}) // Nothing awaits it if the snapshot is discarded.
       this.#incoming = { snapshot, settled }
       if (this.#port.offer(from, term, snapshot.meta)) await settled.promise
       else await this.#discard()
@@ -129,8 +129,8 @@ export class Snapshots {
   }
 
   /**
-   * Installs the received state when the core orders it. The state is current afterwards, with the note *marker
-   * pending*.
+   * Installs the received snapshot at the request of the Raft core. Afterwards it is the current state, and the pointer
+   * file records a pending marker.
    */
   async swap(meta: SnapshotMeta, applier: Applier): Promise<void> {
     const incoming = this.#incoming
@@ -145,12 +145,12 @@ export class Snapshots {
     this.#port.onSwapped(meta.index)
   }
 
-  /** The node stops: a received snapshot is not installed. */
+  /** Abandons a received snapshot when the node stops. */
   abort(): void {
     this.#incoming?.settled.reject(new Error('this node is shutting down'))
   }
 
-  /** Call when the log's marker is durable. */
+  /** Call once the snapshot marker is durable in the log. */
   async finishSwap(): Promise<void> {
     await this.#deps.states.finishInstall()
     const meta = this.#incoming?.snapshot.meta

@@ -1,5 +1,5 @@
-// Runs work once at the end of a turn of the event loop, when all readable sockets have been read. The requests of a
-// turn share one entry and one read index, and its messages leave as one batch for each peer.
+// Runs work once at the end of an event loop turn, after all readable sockets have been read. The requests of one turn
+// therefore share one entry and one read index, and its messages are sent as one batch per peer.
 import type { Clock } from '../ports.ts'
 
 export class Turn {
@@ -8,14 +8,14 @@ export class Turn {
   readonly #act: () => void
   #isRequested = false
 
-  /** `gather` runs first; its requests are part of what `act` does. */
+  /** `gather` runs first. Any work that it requests is handled by `act` in the same turn. */
   constructor(clock: Clock, gather: () => void, act: () => void) {
     this.#clock = clock
     this.#gather = gather
     this.#act = act
   }
 
-  /** Runs both at the end of this turn, once however often it is called. */
+  /** Schedules both callbacks for the end of this turn. Repeated calls have no further effect. */
   request(): void {
     if (this.#isRequested) return
     this.#isRequested = true

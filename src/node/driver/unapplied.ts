@@ -1,10 +1,11 @@
-// The error that ends a node when it cannot apply a committed entry. Each node of the same release fails at this entry.
+// Builds the fatal error for a committed entry that cannot be applied. Every node on the same release fails at that
+// entry.
 import { decodeEntry } from '../../api/command-codec.ts'
 import { AssertionError } from '../../lib/assert.ts'
 import { DecodeError } from '../../lib/bytes.ts'
 import type { Entry } from '../../raft/index.ts'
 
-/** Errors of the program itself. Those of disks are returned as they are: another start can be luckier. */
+/** Error types that indicate a bug. Disk errors are passed through unchanged, because a restart may succeed. */
 const FAULTS = [AssertionError, DecodeError, TypeError, RangeError]
 
 const ADVICE =

@@ -1,4 +1,5 @@
-// The leader compares the states of all members. It costs one small request to each: the sums exist.
+// The leader periodically compares the state digests of all members. The digests are maintained incrementally, so a
+// check costs only one small request per member.
 import type { LogIndex, NodeId, RaftNode, Term } from '../../raft/index.ts'
 import { hasQuorum } from '../../raft/quorum.ts'
 import type { Roster } from '../members/roster.ts'
@@ -9,7 +10,7 @@ import { judge } from './verdict.ts'
 import type { Statement, Verdict } from './verdict.ts'
 
 const COMPARE_EVERY_MS = 10_000
-/** After a difference without a majority: a member that did not answer in time may decide it. Milliseconds. */
+/** The delay after a mismatch without a majority. A member that did not respond in time may break the tie. */
 const AGAIN_AFTER_MS = 1_000
 const ASK_TIMEOUT_MS = 2_000
 
@@ -20,17 +21,17 @@ export interface ComparisonParts {
   readonly states: StateStorage
   readonly clock: Clock
   readonly logger: Logger
-  /** Members hold different states. */
+  /** Called when a minority of members has a different state from the majority. */
   readonly onWrong: (wrong: Difference & { readonly kind: 'wrong' }, isWaiting: boolean) => void
 }
 
-/** What the last comparisons of this leader have found. */
+/** The result of this leader's latest consistency check. */
 export interface Report {
   readonly term: Term
-  /** The last entry after which a majority held the same state; 0 if none was compared yet. */
+  /** The last index at which a majority had the same state, or 0 if no check has succeeded yet. */
   readonly comparedIndex: LogIndex
   readonly difference: Difference | undefined
-  /** Consecutive comparisons without a majority. */
+  /** The number of consecutive checks that found a mismatch without a majority. */
   readonly undecided: number
 }
 
@@ -42,7 +43,7 @@ export class Comparison {
   #report: Report | undefined
   #nextMs: number
   #isRunning = false
-  /** Received states that were found equal to those of all voters: their members have a vote of their own again. */
+  /** Members whose snapshot has since matched the states of all voters. Their digests count as independent again. */
   readonly #confirmed = new Map<NodeId, LogIndex>()
 
   constructor(parts: ComparisonParts) {
@@ -50,13 +51,13 @@ export class Comparison {
     this.#nextMs = parts.clock.now() + COMPARE_EVERY_MS
   }
 
-  /** Undefined unless this node leads and has compared. */
+  /** Undefined unless this node is the leader and has run a check in this term. */
   get report(): Report | undefined {
     const { raft } = this.#parts
     return raft.isLeader && this.#report?.term === raft.term ? this.#report : undefined
   }
 
-  /** Call often. */
+  /** Called periodically. */
   sweep(): void {
     const { clock, raft, roster } = this.#parts
     if (this.#isRunning || clock.now() < this.#nextMs || !raft.isLeader || roster.others.length === 0) return
@@ -92,7 +93,7 @@ export class Comparison {
     if (difference?.kind === 'wrong') this.#parts.onWrong(difference, isWaiting)
   }
 
-  /** Undefined for a member that does not answer, or is of a release that does not compare. */
+  /** Returns undefined if the member does not respond, or if its release has no comparable digest. */
   async #ask(id: NodeId): Promise<StateSums | undefined> {
     const { transport, logger } = this.#parts
     if (transport.hello(id) === undefined) return undefined
@@ -128,7 +129,7 @@ export class Comparison {
     return other.kind === 'wrong' || other.kind === 'undecided' ? other : verdict
   }
 
-  /** All voters hold the same state after this entry, so none of them repeats a wrong sender. */
+  /** If all voters have the same state at this index, none of them can have copied a corrupt snapshot. */
   #confirm(known: readonly Known[], index: LogIndex): void {
     const { confState } = this.#parts.raft
     const present = new Map(known.filter(([, { states }]) => states.some(([at]) => at === index)))
@@ -150,7 +151,7 @@ type Known = readonly [member: NodeId, sums: StateSums]
 
 const hasSums = (one: readonly [NodeId, StateSums | undefined]): one is Known => one[1] !== undefined
 
-/** For logs and the status. */
+/** Describes a mismatch for the log and the cluster status. */
 export function describeDifference(difference: Difference, nameOf: (member: NodeId) => string): string {
   const { index } = difference
   if (difference.kind === 'undecided')

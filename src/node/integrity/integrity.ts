@@ -1,4 +1,5 @@
-// Keeps the state of this node right: members compare their states, a wrong one is replaced, and the disk is read from time to time.
+// Protects the integrity of the state. Members compare digests, a corrupt state is replaced, and the whole state is
+// scrubbed periodically.
 import type { Roster } from '../members/roster.ts'
 import type { NodeOptions, NodePorts } from '../node-options.ts'
 import type { RaftNode } from '../../raft/index.ts'
@@ -9,7 +10,7 @@ import type { RepairParts } from './repair.ts'
 import { Scrubs } from './scrubs.ts'
 import type { Verdict } from './verdict.ts'
 
-/** A member that missed the first one may decide in the second. */
+/** Two checks, because a member that missed the first one may break the tie in the second. */
 const DOUBTFUL_COMPARISONS = 2
 
 export interface IntegrityParts extends NodePorts, Pick<RepairParts, 'transferLeadership' | 'fail'> {
@@ -31,22 +32,22 @@ export class Integrity {
     this.#scrubs = new Scrubs({ ...parts, prng: parts.prng.fork('scrubs'), intervalMs: scrubIntervalMs })
   }
 
-  /** Undefined unless this node leads and has compared. */
+  /** Undefined unless this node is the leader and has run a check in this term. */
   get report(): Report | undefined {
     return this.#comparison.report
   }
 
-  /** How often this node has compared as the leader, by result. */
+  /** The number of consistency checks that this node has run as leader, by result. */
   get checks(): Readonly<Record<Verdict['kind'], number>> {
     return this.#comparison.counts
   }
 
-  /** No majority agrees which state is right: nobody may build on one of them until a person decides. */
+  /** True if no majority agrees on a state. Writes and snapshots are then blocked until an operator decides. */
   get isStateDoubtful(): boolean {
     return (this.report?.undecided ?? 0) >= DOUBTFUL_COMPARISONS && this.repair.isSameRelease
   }
 
-  /** Call often while the node is active. */
+  /** Called periodically while the node is active. */
   sweep(): void {
     this.#comparison.sweep()
     this.#scrubs.sweep()

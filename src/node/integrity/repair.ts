@@ -1,4 +1,5 @@
-// Gives up a wrong state. The node starts again without one: it keeps its log and its vote, and receives a state from the leader.
+// Repairs a corrupt state by discarding it. The node restarts without a state, keeps its log and its vote, and receives
+// a snapshot from the leader.
 import { QuorateError } from '../../api/errors.ts'
 import type { NodeId, RaftNode } from '../../raft/index.ts'
 import type { Roster } from '../members/roster.ts'
@@ -8,9 +9,9 @@ import type { Difference } from './comparison.ts'
 const TELL_TIMEOUT_MS = 2_000
 const FAREWELL_MS = 100
 
-/** The code of damage that the state found by itself. */
+/** The error code for corruption that the state store detected itself. */
 const DAMAGED = 'STATE_CORRUPTION'
-/** The code of a difference that others found. */
+/** The error code for a mismatch that a consistency check detected. */
 const WRONG = 'STATE_WRONG'
 
 export interface RepairParts {
@@ -20,12 +21,12 @@ export interface RepairParts {
   readonly states: Pick<StateStorage, 'distrust'>
   readonly clock: Clock
   readonly logger: Logger
-  /** Of this node. */
+  /** This node's release. */
   readonly version: string
-  /** Unless set, differences are reported and not repaired. */
+  /** If false, mismatches are reported but not repaired. */
   readonly isAutomatic: boolean
   readonly transferLeadership: (to: string | undefined) => Promise<void>
-  /** Stops the driver. Its failure comes back to `afterFailure`. */
+  /** Stops the driver. The error is later passed to `afterFailure`. */
   readonly fail: (error: Error) => void
 }
 
@@ -36,13 +37,16 @@ export class Repair {
     this.#parts = parts
   }
 
-  /** While members run different releases, the new one may be wrong, and be the majority. */
+  /** Whether all members run the same release. If they do not, the majority may be running a buggy new release. */
   get isSameRelease(): boolean {
     const { roster, transport, version } = this.#parts
     return roster.others.every(({ id }) => (transport.hello(id)?.version ?? version) === version)
   }
 
-  /** The leader has found wrong members. They are repaired one after another: `isWaiting` while one has no state yet. */
+  /**
+   * Handles a mismatch that the leader has found. Members are repaired one at a time, so this does nothing while one is
+   * still waiting for its snapshot (`isWaiting`).
+   */
   async onWrong({ wrong, right, index }: Difference & { readonly kind: 'wrong' }, isWaiting: boolean): Promise<void> {
     const { roster, isAutomatic, logger } = this.#parts
     if (!isAutomatic || !this.isSameRelease || isWaiting) return
@@ -51,11 +55,13 @@ export class Repair {
     await this.order(wrong[0]!, reason).catch((error: unknown) => logger.warn({}, String(error)))
   }
 
-  /** Orders a member, which may be this one, to give up its state. Only on the leader. Rejects with a QuorateError. */
+  /**
+   * Tells a member, possibly this one, to discard its state. Call it only on the leader. Rejects with a QuorateError.
+   */
   async order(member: NodeId, reason: string): Promise<void> {
     const { roster, transport, transferLeadership } = this.#parts
     if (member === roster.self.id) {
-      // Another member must have a state: this one may be the last that has.
+      // Transfer first, which proves that another member has a state. This node might have the only one.
       await transferLeadership(undefined)
       return this.#giveUp(reason)
     }
@@ -69,17 +75,17 @@ export class Repair {
     }
   }
 
-  /** The leader orders this node to give up its state. */
+  /** Handles the leader's request to discard this node's state. */
   onOrder(from: PeerHello, body: unknown): void {
     const { reason } = (body ?? {}) as { readonly reason?: unknown }
     if (typeof reason !== 'string') throw new Error('a reason is needed')
     const { leaderId, standing } = this.#parts.raft
     if (from.id !== leaderId) throw new Error(`${from.name} does not lead`)
-    // The order is repeated while this node waits for another state.
+    // The request may be repeated while this node is already waiting for a snapshot.
     if (standing !== 'stateless') this.#giveUp(reason)
   }
 
-  /** The driver has stopped. Resolves with the reason for the owner of the node. */
+  /** Called after the driver has stopped. Resolves with the error to report to the node's owner. */
   async afterFailure(error: Error): Promise<Error> {
     const { code, reason } = error as { readonly code?: string; readonly reason?: string }
     if ((code !== DAMAGED && code !== WRONG) || this.#parts.roster.others.length === 0) return error
@@ -91,7 +97,10 @@ export class Repair {
     }
   }
 
-  /** Snapshots come from the leader, so a right member must lead. If nobody takes over, the others elect one. */
+  /**
+   * Snapshots come from the leader, so a healthy member must take over. If the transfer fails, the others hold an
+   * election.
+   */
   async #giveUpLeading(to: NodeId | undefined, reason: string): Promise<void> {
     const { roster, transferLeadership, logger } = this.#parts
     await transferLeadership(to && roster.nameOf(to)).catch((error: unknown) =>
@@ -100,10 +109,10 @@ export class Repair {
     this.#giveUp(reason)
   }
 
-  /** Answers nothing from the state any more, and stops once the answer to the order has left. */
+  /** Stops serving from the state immediately, and stops the node once the response to the request has been sent. */
   #giveUp(reason: string): void {
     const { states, clock, fail } = this.#parts
-    states.distrust(reason).catch(() => {}) // It rejects again after the failure.
+    states.distrust(reason).catch(() => {}) // `afterFailure` calls it again and reports the error.
     clock.after(FAREWELL_MS, () => fail(wrongState(reason)))
   }
 

@@ -1,4 +1,5 @@
-// Orders the slow check of the whole state from time to time. The members do it at different times.
+// Schedules the periodic scrub of the whole state. The first scrub is randomized, so that members scrub at different
+// times.
 import type { Prng } from '../../lib/prng.ts'
 import type { Clock, Logger, StateStorage } from '../ports.ts'
 
@@ -7,7 +8,7 @@ export interface ScrubParts {
   readonly clock: Clock
   readonly prng: Prng
   readonly logger: Logger
-  /** 0: never. */
+  /** 0 disables scrubbing. */
   readonly intervalMs: number
 }
 
@@ -22,7 +23,7 @@ export class Scrubs {
     this.#nextMs = intervalMs === 0 ? Infinity : clock.now() + (intervalMs * prng.between(10, 100)) / 100
   }
 
-  /** Call often. */
+  /** Called periodically. */
   sweep(): void {
     const { clock } = this.#parts
     if (this.#isRunning || clock.now() < this.#nextMs) return

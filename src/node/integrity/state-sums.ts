@@ -1,4 +1,5 @@
-// What a member tells of its state, so that the leader can compare all of them. The sums exist anyway: each entry updates the digest.
+// The digests that a member reports to the leader for the consistency check. They need no extra work, because every
+// entry updates the digest.
 import { Hasher64, hashToHex } from '../../lib/hash.ts'
 import { DIGEST_VERSION } from '../../kv/index.ts'
 import type { LogIndex, RaftNode } from '../../raft/index.ts'
@@ -8,15 +9,15 @@ import type { ClusterConfiguration, StateStorage } from '../ports.ts'
 type Sum = readonly [index: LogIndex, sum: string]
 
 export interface StateSums {
-  /** Sums of different versions are not comparable. */
+  /** Digests of different versions are not comparable. */
   readonly version: number
-  /** It waits for a state from the leader. */
+  /** The member has no state and is waiting for a snapshot. */
   readonly isWaiting: boolean
-  /** The entry after which another member sent this state; 0 if the member computed all of it. */
+  /** The index of the snapshot that this state is based on, or 0 if the member applied every entry itself. */
   readonly receivedIndex: LogIndex
-  /** At the last checkpoints, and after the last entry. */
+  /** The digests at the most recent checkpoints and at the last applied entry. */
   readonly states: readonly Sum[]
-  /** Of the configuration, after the last entry. */
+  /** The digest of the configuration at the last applied entry. */
   readonly configuration: Sum
 }
 
@@ -28,7 +29,7 @@ export function stateSums({ current, receivedIndex }: StateStorage, raft: Pick<R
     version: DIGEST_VERSION,
     isWaiting,
     receivedIndex,
-    // A checkpoint from before the transfer is the sender's.
+    // Checkpoints from before the snapshot were computed by its sender.
     states: states
       .filter(({ index }) => index >= receivedIndex)
       .map(({ index, digest }) => [index, `${hashToHex(digest.live)}${hashToHex(digest.history)}`]),
@@ -36,14 +37,14 @@ export function stateSums({ current, receivedIndex }: StateStorage, raft: Pick<R
   }
 }
 
-/** Without addresses: each founding member was told them by its own settings. */
+/** Excludes addresses, because each initial member takes them from its own settings. */
 function sumOf(configuration: ClusterConfiguration): string {
   const members = configuration.members.map(({ id, name }) => ({ id, name, peer: '' }))
   members.sort((a, b) => (a.id < b.id ? -1 : 1))
   return hashToHex(new Hasher64().bytes(encodeConfiguration({ ...configuration, members })).finish())
 }
 
-/** Untrusted input from a peer. Undefined if this node cannot compare it with its own. */
+/** Validates a peer's response. Returns undefined if it is not comparable with this node's digests. */
 export function sumsIn(answer: unknown): StateSums | undefined {
   const { version, isWaiting, receivedIndex, states, configuration } = (answer ?? {}) as Partial<StateSums>
   const isValid =

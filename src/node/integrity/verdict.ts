@@ -1,20 +1,23 @@
-// Decides which members hold a wrong state. A sum covers the whole state after one entry, so members that applied the same entries have equal
-// sums. The majority of voters is right, also against the leader.
+// Decides which members have a corrupt state. A digest covers the whole state after one entry, so members that have
+// applied the same entries must have equal digests. The majority of voters is considered correct, even against the
+// leader.
 import type { LogIndex, NodeId } from '../../raft/index.ts'
 
-/** What one member says about its state. */
+/** The digests that one member reported. */
 export interface Statement {
   readonly member: NodeId
-  /** False if the state was received from another member, and was not found equal to all others since: then it repeats its sender. */
+  /**
+   * False if the state came from a snapshot and has not matched all voters since. It may then share its sender's error.
+   */
   readonly isIndependent: boolean
-  /** By the entry after which they were taken. */
+  /** Digests by log index. */
   readonly sums: ReadonlyMap<LogIndex, string>
 }
 
 export type Verdict =
-  /** No majority has a sum of the same entry. */
+  /** No majority has a digest for the same index. */
   | { readonly kind: 'unknown' }
-  /** `index`: the latest entry that was compared. */
+  /** `index` is the latest index that was compared. */
   | { readonly kind: 'equal'; readonly index: LogIndex }
   | {
       readonly kind: 'wrong'
@@ -22,12 +25,12 @@ export type Verdict =
       readonly wrong: readonly NodeId[]
       readonly right: readonly NodeId[]
     }
-  /** They differ, and no majority of voters agrees. */
+  /** The digests differ, and no majority of voters agrees. */
   | { readonly kind: 'undecided'; readonly index: LogIndex; readonly members: readonly NodeId[] }
 
 /**
- * A difference stays in all later sums, so the first entry with a clear majority decides. `isMajority` counts voters; other members are
- * compared without a vote.
+ * A mismatch persists in all later digests, so the first index with a clear majority decides. `isMajority` counts only
+ * voters. Learners are checked, but do not affect the majority.
  */
 export function judge(statements: readonly Statement[], isMajority: (members: readonly NodeId[]) => boolean): Verdict {
   const indexes = new Set(statements.flatMap(({ sums }) => [...sums.keys()]))

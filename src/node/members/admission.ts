@@ -1,4 +1,4 @@
-// Whether a new member may join, and as what.
+// Decides whether a new member may join, and whether it replaces a lost one.
 import { QuorateError } from '../../api/errors.ts'
 import type { MemberInfo } from '../ports.ts'
 import { withLearner } from './changes.ts'
@@ -8,11 +8,14 @@ import type { Facts } from './roll-call.ts'
 const MEMBERS_MAX = 32
 
 export interface Newcomer extends MemberInfo {
-  /** It may take the place of a lost member that has its name, without an order. */
+  /** It may replace a lost member of the same name without an operator's request. */
   readonly isRejoining: boolean
 }
 
-/** `lostMs`: silence after which a member counts as lost. Returns the same configuration for a member that has joined. */
+/**
+ * Returns the configuration with the new learner, or the same configuration if it has already joined. A member counts
+ * as lost after `lostMs` without a response.
+ */
 export function admission(configuration: Managed, newcomer: Newcomer, facts: Facts, lostMs: number): Managed {
   const { members, membership, confState } = configuration
   const { id, name, peer, isRejoining } = newcomer
@@ -26,7 +29,7 @@ export function admission(configuration: Managed, newcomer: Newcomer, facts: Fac
   if (namesakes.some((member) => facts.isAlive(member.id)))
     throw new QuorateError('CONFLICT', `There is a member named ${name}, and it answers. Choose another name.`)
   if (voter !== undefined && !isAwaited) {
-    // The same text at each attempt, because the node that joins logs each new one.
+    // Keep the message the same on every attempt, because the joining node logs each distinct message.
     if (!isRejoining || facts.silentMs(voter.id) < lostMs)
       throw new QuorateError(
         'CONFLICT',

@@ -1,13 +1,13 @@
-// The next configuration for each change of members. Each result is one entry of the log. A change of voters takes two: the joint
-// configuration, and `leaveJoint` once it is committed.
+// Computes the next configuration for each kind of membership change. Each result becomes one log entry. A voter change
+// takes two entries: the joint configuration and, once that is committed, `leaveJoint`.
 import { memberIds } from '../../raft/quorum.ts'
 import type { ConfState, NodeId } from '../../raft/index.ts'
 import type { ClusterConfiguration, MemberInfo, Membership } from '../ports.ts'
 
-/** A configuration whose members may change. */
+/** A configuration that supports membership changes. */
 export type Managed = ClusterConfiguration & { readonly membership: Membership }
 
-/** Earlier removals are forgotten. */
+/** The number of removed members to remember. */
 const REMOVED_MAX = 64
 
 export const isManaged = (configuration: ClusterConfiguration): configuration is Managed =>
@@ -15,13 +15,13 @@ export const isManaged = (configuration: ClusterConfiguration): configuration is
 
 export const isJoint = ({ confState }: ClusterConfiguration): boolean => confState.votersOutgoing.length > 0
 
-/** The first one. `life`: 16 random hex digits. */
+/** Creates the first managed configuration. `life` is the cluster instance id, 16 random hex digits. */
 export const managed = (configuration: ClusterConfiguration, life: string): Managed => ({
   ...configuration,
   membership: { life, standbys: [], successions: [], removed: [] },
 })
 
-/** `replaces`: the lost member whose place it will take. `superseded`: learners that never counted and are lost. */
+/** Adds a learner. `replaces` is the lost member that it will replace. `superseded` lists lost learners to remove. */
 export function withLearner(
   configuration: Managed,
   member: MemberInfo,
@@ -40,8 +40,9 @@ export function withSuccession(configuration: Managed, member: NodeId, successor
 }
 
 /**
- * Members that were taken for lost, and answer again: nobody shall take their places when they are restarted one day. Of two members with
- * one name, however, one must go.
+ * Members that were marked for replacement but are responding again. Their mark must be cleared, or a later restart
+ * would get them replaced. If a replacement with the same name has already joined, the mark stays, because one of the
+ * two must leave.
  */
 export function returned({ members, membership }: Managed, isBack: (id: NodeId) => boolean): readonly NodeId[] {
   const hasRival = ({ id, name }: MemberInfo): boolean =>
@@ -57,7 +58,7 @@ export function withoutSuccessions(configuration: Managed, ids: readonly NodeId[
   return { ...configuration, membership: { ...membership, successions } }
 }
 
-/** Voters that are demoted stay as standbys; learners that are demoted become standbys. */
+/** Demoted voters and demoted learners both become standbys. */
 export interface VoterChange {
   readonly add?: readonly NodeId[]
   readonly remove?: readonly NodeId[]
@@ -86,7 +87,7 @@ export function changeVoters(configuration: Managed, { add = [], remove = [], de
   })
 }
 
-/** Ends a joint configuration: the new majority decides alone. */
+/** Leaves the joint configuration, so that the new voters alone form the quorum. */
 export function leaveJoint(configuration: Managed): Managed {
   const { voters, learners, learnersNext } = configuration.confState
   const confState = {
@@ -104,7 +105,7 @@ export const moved = (configuration: Managed, addressOf: (id: NodeId) => string)
   members: configuration.members.map((member) => ({ ...member, peer: addressOf(member.id) })),
 })
 
-/** Drops the members that are neither voters nor learners, and all that refers to them. */
+/** Drops the members that are neither voters nor learners, and all references to them. */
 function settled(configuration: Managed): Managed {
   const { confState, members, membership } = configuration
   const ids = new Set(memberIds(confState))

@@ -1,5 +1,5 @@
-// Finds members that have moved: asks the members that can be reached, and the addresses that this node was given. One address that leads to
-// any member is enough, even if all have moved.
+// Finds members whose address has changed, by asking the reachable members and the configured seed addresses. One
+// address that leads to any member is enough, even if all members have moved.
 import type { Clock, PeerTransport } from '../ports.ts'
 import { introductionIn, isMember } from './introduction.ts'
 import type { Roster } from './roster.ts'
@@ -12,7 +12,7 @@ export interface FinderParts {
   readonly roster: Roster
   readonly transport: Pick<PeerTransport, 'hello' | 'control' | 'introduce'>
   readonly clock: Clock
-  /** host:port each. */
+  /** Seed addresses, as host:port. */
   readonly places: readonly string[]
 }
 
@@ -26,7 +26,7 @@ export class Finder {
     this.#nextMs = parts.clock.now() + SEARCH_EVERY_MS
   }
 
-  /** Call often. */
+  /** Called periodically. */
   sweep(): void {
     const { clock } = this.#parts
     if (this.#isSearching || clock.now() < this.#nextMs || this.#missing().length === 0) return
@@ -57,12 +57,14 @@ export class Finder {
     const found = introductionIn(answer)
     if (found?.clusterId !== clusterId || found.id === roster.self.id) return
     const member = { id: found.id, name: found.name, peer: address }
-    // A node that has not joined knows the members of an earlier time. All of them may have been replaced.
+    // A node that has not joined yet has an old member list, and all of those members may have been replaced.
     if (roster.isWaiting && roster.find(found.id) === undefined) roster.meet(member, clock.now())
     this.#learn([member])
   }
 
-  /** Only members that are missing are looked for elsewhere: an address that works is not exchanged for hearsay. */
+  /**
+   * Updates only the addresses of disconnected members, so that a second-hand report never replaces a working address.
+   */
   #learn(members: unknown): void {
     if (!Array.isArray(members)) return
     const missing = this.#missing()

@@ -1,15 +1,15 @@
-// How the leader sees the other members over time: since when each answers or is silent, and whether it keeps up.
+// Tracks, on the leader, how long each peer has been responsive or unresponsive, and whether it keeps up with the log.
 import type { LogIndex, NodeId, PeerStatus, RaftNode, Term } from '../../raft/index.ts'
 import type { Clock } from '../ports.ts'
 
 interface Observed {
   isAlive: boolean
-  /** When `isAlive` has changed, or this node became the leader. */
+  /** When `isAlive` last changed, or when this node became the leader. */
   sinceMs: number
 }
 
 export interface HealthLimits {
-  /** One tick of the core. Milliseconds. */
+  /** The interval between Raft ticks. */
   readonly tickMs: number
   readonly electionTimeoutMs: number
 }
@@ -21,7 +21,7 @@ export class Health {
   readonly #observed = new Map<NodeId, Observed>()
   #peers = new Map<NodeId, PeerStatus>()
   #term: Term = 0
-  /** The last index of the log at some times, oldest first: the first one is about an election timeout old. */
+  /** Samples of the last log index, oldest first. The first sample is about one election timeout old. */
   #marks: { readonly atMs: number; readonly index: LogIndex }[] = []
 
   constructor(raft: RaftNode, clock: Clock, limits: HealthLimits) {
@@ -30,7 +30,7 @@ export class Health {
     this.#limits = limits
   }
 
-  /** Call often while this node leads. */
+  /** Call periodically while this node is the leader. */
   observe(): void {
     const { term, lastIndex } = this.#raft
     const now = this.#clock.now()
@@ -51,24 +51,24 @@ export class Health {
     }
   }
 
-  /** This node leads for less than an election timeout: it does not know yet who answers. */
+  /** True during the first election timeout of this leadership, when it is not yet known which peers respond. */
   get isYoung(): boolean {
     const first = this.#marks[0]
     return first === undefined || this.#clock.now() - first.atMs < this.#limits.electionTimeoutMs
   }
 
-  /** It has answered within the last election timeout. */
+  /** Whether the member has responded within the last election timeout. */
   isAlive(id: NodeId): boolean {
     return id === this.#raft.id || this.#observed.get(id)?.isAlive === true
   }
 
-  /** For how long it has answered without a break; 0 if it is silent. */
+  /** How long the member has been responsive without interruption, or 0 if it is unresponsive. */
   aliveMs(id: NodeId): number {
     const known = this.#observed.get(id)
     return known?.isAlive === true ? this.#clock.now() - known.sinceMs : 0
   }
 
-  /** For how long it has been silent, as far as this leader knows; 0 if it answers. */
+  /** How long this leader has seen the member as unresponsive, or 0 if it is responsive. */
   silentMs(id: NodeId): number {
     const known = this.#observed.get(id)
     return known === undefined || known.isAlive || id === this.#raft.id ? 0 : this.#clock.now() - known.sinceMs
@@ -78,7 +78,10 @@ export class Health {
     return this.#peers.get(id)?.matchIndex ?? 0
   }
 
-  /** Entries that it lacks of those that the leader had an election timeout ago. All of them, while it has no state to apply them to. */
+  /**
+   * How far the member is behind the leader's log as of one election timeout ago. A member without a state lacks all
+   * entries.
+   */
   lagEntries(id: NodeId): number {
     if (id === this.#raft.id) return 0
     if (this.#peers.get(id)?.isStateless === true) return this.#raft.lastIndex

@@ -1,9 +1,13 @@
-// What a node tells a caller that knows only its address: a process that may join, or a member that has lost sight of the others.
+// The discovery handshake. It describes a node to a caller that knows only its address: a process that wants to join,
+// or a member that has lost contact with the others.
 import type { LostCluster, MemberInfo } from '../ports.ts'
 
 /**
- * What the cluster knows of the caller's name. `free`: nothing. `awaited`: a new member with this name will take the place of a lost one.
- * `expected`: a founding member that has not taken part yet. `taken`: a member has or had it.
+ * The status of the caller's name in the cluster:
+ * - `free`: the name is unknown.
+ * - `awaited`: a new member with this name will replace a lost one.
+ * - `expected`: it belongs to an initial member that has not participated yet.
+ * - `taken`: it belongs to an existing member.
  */
 export type Place = 'free' | 'awaited' | 'expected' | 'taken'
 
@@ -11,19 +15,19 @@ export interface Introduction {
   readonly clusterId: string
   readonly id: string
   readonly name: string
-  /** False while the cluster is being founded, or this node is joining it. */
+  /** False while the cluster is bootstrapping, or while this node is joining it. */
   readonly isFormed: boolean
   readonly members: readonly MemberInfo[]
   readonly place: Place
   /** Whether a member with the caller's name is connected to this node. */
   readonly isPresent: boolean
-  /** Lost clusters that this one continues. Absent in release 0.2.0. */
+  /** The lost clusters that this cluster replaces. Absent in release 0.2.0. */
   readonly lostClusters?: readonly LostCluster[]
-  /** Equal for nodes with the same cluster token. Absent in release 0.2.0, and on a member that joined without one. */
+  /** A fingerprint of the cluster token. Absent in release 0.2.0, and on a member that joined without a token. */
   readonly tokenMark?: string | undefined
 }
 
-/** Undefined for anything else. */
+/** Returns undefined if the value is not a valid discovery response. */
 export function introductionIn(value: unknown): Introduction | undefined {
   const {
     clusterId,

@@ -1,4 +1,4 @@
-// The side of a new member: it asks the members that it knows until it is one of them.
+// Runs on a new member. It sends join requests to the known members until it is part of the configuration.
 import type { RaftNode } from '../../raft/index.ts'
 import { isMember as isInConfiguration } from '../../raft/quorum.ts'
 import type { Clock, Logger, PeerTransport, Timer } from '../ports.ts'
@@ -27,15 +27,15 @@ export class Joining {
   }
 
   /**
-   * Whether it is a member as of the last applied entry. An entry of the log that has it may come from a leader that could not commit it; the
-   * next leader knows nothing of it.
+   * Whether this node is a member as of the last applied entry. Being in the log is not enough: that entry may never be
+   * committed, and the next leader would then not know this node.
    */
   get isDone(): boolean {
     const { raft, roster } = this.#parts
     return isInConfiguration(roster.configuration.confState, raft.id)
   }
 
-  /** Why it is no member yet. */
+  /** Why this node is not a member yet. */
   get reason(): string {
     return this.#reason
   }
@@ -70,7 +70,7 @@ export class Joining {
   }
 }
 
-/** The answer is that of any request that is passed on to the leader. */
+/** Extracts the error message from a control response, if it is an error. */
 function refusalIn(answer: unknown): string | undefined {
   const { detail } = (answer ?? {}) as { readonly detail?: unknown }
   return typeof detail === 'string' ? detail : undefined

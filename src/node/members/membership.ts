@@ -1,4 +1,5 @@
-// Changes of members, by the leader: orders of operators, members that want to join, and what follows by itself. One change at a time.
+// Executes membership changes on the leader, one at a time: operator requests, join requests, and automatic changes
+// such as promotions.
 import { MEMBERSHIP_VERSION } from '../../api/cluster-version.ts'
 import { QuorateError } from '../../api/errors.ts'
 import type { MemberChange, MembersAnswer } from '../../api/documents/members.ts'
@@ -45,25 +46,30 @@ export interface MembershipParts {
   readonly logger: Logger
   readonly limits: MembershipLimits
   readonly clusterVersion: () => number
-  /** The version is about to be raised: orders wait for it. */
+  /** Whether the cluster version is about to be raised. Requests then wait for it instead of failing. */
   readonly isVersionRising: () => boolean
   readonly appliedIndex: () => LogIndex
-  /** The core has work. */
+  /** Tells the driver that the Raft core has new output. */
   readonly onProposed: () => void
 }
 
 interface Task {
-  /** Throws a QuorateError to refuse. Returns the same configuration when nothing is to be done. */
+  /** Returns the next configuration, or the same one if there is nothing to do. Throws a QuorateError to reject. */
   readonly plan: (configuration: Managed, facts: Facts) => Managed
   readonly deadlineMs: number
   readonly done: (outcome: MembersAnswer | QuorateError) => void
-  /** The entry that carries it out. */
+  /** The index of the entry that makes the change. */
   placedAt: LogIndex | undefined
-  /** The answer if that entry is committed and nothing else happens: a withdrawal sets or removes it. */
+  /**
+   * The error to return once that entry is committed. A withdrawal sets it for the change and clears it for `cancel`.
+   */
   failure: QuorateError | undefined
 }
 
-/** Learners that may be promoted must acknowledge this entry first, so that a disk that hangs is noticed before it counts. */
+/**
+ * A test entry that learners must acknowledge before promotion, so that a hung disk is detected before it affects
+ * quorum.
+ */
 interface Trial {
   readonly ids: readonly NodeId[]
   readonly index: LogIndex
@@ -77,7 +83,10 @@ export class Membership {
   readonly #parts: MembershipParts
   readonly #health: Health
   readonly #rollCall: RollCall
-  /** For changes without an order: an order that is refused again and again would use up their answers. */
+  /**
+   * A separate probe for automatic changes. Otherwise a request that is rejected repeatedly would consume every probe
+   * result.
+   */
   readonly #unaskedRollCall: RollCall
   #tasks: Task[] = []
   #trial: Trial | undefined
@@ -90,12 +99,15 @@ export class Membership {
     this.#unaskedRollCall = new RollCall({ ...parts, health: this.#health })
   }
 
-  /** Resolves when the order is carried out. Only on the leader. */
+  /** Resolves when the change is complete. Call it only on the leader. */
   order(order: MemberChange, timeoutMs: number): Promise<MembersAnswer> {
     return this.#run((configuration, facts) => planOrder(configuration, order, facts), timeoutMs)
   }
 
-  /** Withdraws the change of voters that is not committed. Resolves when that is certain, also without one. Only on the leader. */
+  /**
+   * Withdraws an uncommitted voter change. Resolves once the withdrawal is certain, or if there is no such change. Call
+   * it only on the leader.
+   */
   cancel(timeoutMs: number): Promise<MembersAnswer> {
     const { raft } = this.#parts
     if (!raft.isLeader) return Promise.reject(noLeader())
@@ -103,11 +115,11 @@ export class Membership {
     if (pending !== undefined) pending.isCancelled = true
     else if (raft.confState.votersOutgoing.length > 0) return Promise.reject(tooLate())
     const { configurationIndex: placedAt } = raft
-    // It goes before the orders that wait. The change may still be committed before it can be withdrawn.
+    // Run before the queued requests. The change may still commit before it can be withdrawn.
     return this.#enqueue({ plan: (same) => same, placedAt, failure: pending && tooLate() }, timeoutMs, 'first')
   }
 
-  /** Rejects with the refusal of an order that cannot be carried out now. Changes nothing. */
+  /** Rejects with the error that the request would currently fail with. Changes nothing. */
   async rehearse(order: MemberChange, timeoutMs: number): Promise<void> {
     const plan: Task['plan'] = (configuration, facts) => {
       void planOrder(configuration, order, facts)
@@ -116,20 +128,20 @@ export class Membership {
     await this.#run(plan, timeoutMs)
   }
 
-  /** A new member wants to join. Resolves when it is a learner. Only on the leader. */
+  /** Handles a join request. Resolves when the new member is a learner. Call it only on the leader. */
   async join(newcomer: Newcomer, timeoutMs: number): Promise<MembersAnswer> {
     await this.#dialBack(newcomer)
     const { lostMs } = this.#parts.limits
     return this.#run((configuration, facts) => admission(configuration, newcomer, facts, lostMs), timeoutMs)
   }
 
-  /** Call often, also while this node does not lead. */
+  /** Called periodically, also when this node is not the leader. */
   sweep(): void {
     const { raft, roster, clusterVersion, appliedIndex } = this.#parts
     if (!raft.isLeader) return this.#abandon()
     this.#health.observe()
     this.#watchPending()
-    // The latest configuration must be known before the next one is made from it.
+    // The latest configuration must be applied before the next one is derived from it.
     if (clusterVersion() >= MEMBERSHIP_VERSION && raft.configurationIndex <= appliedIndex()) {
       const { configuration } = roster
       if (!isManaged(configuration)) void this.#propose(managed(configuration, this.#randomLife()))
@@ -139,7 +151,10 @@ export class Membership {
     this.#endOverdue()
   }
 
-  /** Why a learner does not count, and who will take the place of a lost voter; undefined for others, and where this node does not lead. */
+  /**
+   * Explains why a learner is not a voter yet, or which member will replace a lost voter. Undefined for other members,
+   * and on a node that is not the leader.
+   */
   waiting(id: NodeId): Waiting | undefined {
     const { raft, roster } = this.#parts
     const { configuration } = roster
@@ -154,7 +169,7 @@ export class Membership {
     })
   }
 
-  /** On the leader: the member has answered within the last election timeout. */
+  /** Whether the member has responded within the last election timeout. Valid only on the leader. */
   isAlive(id: NodeId): boolean {
     return this.#health.isAlive(id)
   }
@@ -163,7 +178,7 @@ export class Membership {
     return toleranceOf(this.#parts.roster.configuration, (id) => this.#health.isAlive(id))
   }
 
-  /** The node stops. */
+  /** Fails all pending requests when the node stops. */
   stop(): void {
     this.#abandon()
   }
@@ -189,11 +204,11 @@ export class Membership {
     })
   }
 
-  /** A member counts only if the leader can reach it, so a wrong address is an error instead of an outage. */
+  /** Checks that the leader can reach the new member, so that a wrong address causes an error instead of an outage. */
   async #dialBack({ id, name, peer }: Newcomer): Promise<void> {
     const { clock, transport, roster } = this.#parts
     const endMs = clock.now() + DIAL_BACK_MS
-    // The new member has asked another one, and may not know that there is this node.
+    // The new member may have contacted another node and may not know this one, so connect to it.
     roster.meet({ id, name, peer }, clock.now())
     while (transport.hello(id) === undefined) {
       if (clock.now() >= endMs)
@@ -205,7 +220,10 @@ export class Membership {
     }
   }
 
-  /** Works on the first task. Returns whether that has changed the configuration: while a task waits or is refused, other changes go on. */
+  /**
+   * Advances the first task, and returns whether it proposed a configuration. Automatic changes can continue while a
+   * task is waiting or being rejected.
+   */
   #runTask(configuration: Managed): boolean {
     const task = this.#tasks[0]
     if (task === undefined) return false
@@ -228,14 +246,19 @@ export class Membership {
     return task.placedAt !== undefined
   }
 
-  /** A change may take long: while the disks of the others hang, they still answer the leader. */
+  /**
+   * Fails tasks that are past their deadline. A change can stall, because members with hung disks still answer
+   * heartbeats.
+   */
   #endOverdue(): void {
     const now = this.#parts.clock.now()
     for (const task of this.#tasks)
       if (now >= task.deadlineMs) this.#end(task, task.placedAt === undefined ? changeInProgress() : unfinished())
   }
 
-  /** A change that the new voters do not store blocks all writes. */
+  /**
+   * Withdraws a pending change that was cancelled, or that the new voters do not persist, since it blocks all writes.
+   */
   #watchPending(): void {
     const { raft, clock, limits, logger, roster } = this.#parts
     if (!raft.mayWithdraw) this.#pending = undefined
@@ -268,7 +291,7 @@ export class Membership {
     return { voters: confState.voters.length, tolerance: this.tolerance }
   }
 
-  /** A later leader may carry out what was proposed. */
+  /** Fails all tasks. The outcome of a proposed change is unknown, because a later leader may commit it. */
   #abandon(): void {
     for (const task of this.#tasks) task.done(task.placedAt === undefined ? noLeader() : outcomeUnknown())
     this.#tasks = []
@@ -276,7 +299,7 @@ export class Membership {
     this.#pending = undefined
   }
 
-  /** What happens without an order. */
+  /** Makes the automatic changes: address updates, cancelled replacements and promotions. */
   #maintain(configuration: Managed): void {
     const { roster } = this.#parts
     const addressOf = (id: NodeId): string => roster.find(id)!.peer
@@ -313,7 +336,7 @@ export class Membership {
     return this.#health.aliveMs(id) >= this.#parts.limits.stableMs
   }
 
-  /** Waits while too few voters answer: a change needs the old majority and the new one. */
+  /** Does nothing while too few voters respond, because a change needs both the old and the new majority. */
   #changeUnasked(next: Managed, facts: Facts): void {
     try {
       void this.#propose(checked(next, facts, 'Promoting'))

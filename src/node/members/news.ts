@@ -1,4 +1,4 @@
-// A change of members in words: one line for the log, where of several entries one has news, and what is said while it is under way.
+// Describes membership changes, for the log and for the status of a change in progress.
 import type { NodeId, RaftNode } from '../../raft/index.ts'
 import type { ClusterConfiguration } from '../ports.ts'
 
@@ -7,11 +7,11 @@ const without = (ids: readonly string[], others: readonly string[]): readonly st
 
 const idsOf = ({ members }: ClusterConfiguration): readonly string[] => members.map(({ id }) => id)
 
-/** Members that were taken for lost. */
+/** The members that are marked for replacement. */
 const awaitedIn = ({ membership }: ClusterConfiguration): readonly string[] =>
   membership?.successions.map(({ member }) => member) ?? []
 
-/** Undefined for an entry that only continues or ends a change. */
+/** Returns undefined for an entry that only continues or completes a change, so that each change is logged once. */
 export function newsOf(before: ClusterConfiguration, next: ClusterConfiguration): string | undefined {
   const [old, now] = [before.confState, next.confState]
   const all = [...next.members, ...before.members]
@@ -23,7 +23,7 @@ export function newsOf(before: ClusterConfiguration, next: ClusterConfiguration)
     ['new learners', without(ids, oldIds)],
     ['new voters', without(now.voters, old.voters)],
     ['former voters', without(old.voters, now.voters)],
-    // Voters that leave have been named with the line above.
+    // Exclude outgoing voters, which were already reported as former voters.
     ['removed', without(oldIds, [...ids, ...old.votersOutgoing])],
     ['new addresses', moved.map(({ id }) => id)],
     [
@@ -36,7 +36,7 @@ export function newsOf(before: ClusterConfiguration, next: ClusterConfiguration)
   return lines.length === 0 ? undefined : lines.join('; ')
 }
 
-/** Of the voters, as far as this node knows; empty if they do not change. */
+/** Describes the voter change in progress, as far as this node knows it. Returns an empty object if there is none. */
 export function changeUnderWay(raft: RaftNode, nameOf: (id: NodeId) => string): { readonly change?: string } {
   const { voters, votersOutgoing } = raft.confState
   if (votersOutgoing.length === 0) return {}

@@ -1,5 +1,5 @@
-// What operators order about members, and why an order is refused. An order is checked against the configuration that it would make: a
-// majority of it must be alive.
+// Plans and validates an operator's membership request. A request is checked against the configuration that it would
+// produce, in which a majority of the voters must be responsive.
 import { QuorateError } from '../../api/errors.ts'
 import type { MemberChange } from '../../api/documents/members.ts'
 import { majority } from '../../raft/quorum.ts'
@@ -9,7 +9,10 @@ import { changeVoters, withSuccession } from './changes.ts'
 import type { Managed } from './changes.ts'
 import type { Facts } from './roll-call.ts'
 
-/** The configuration that carries out the order; the same one if there is nothing to do. Throws a QuorateError to refuse it. */
+/**
+ * Returns the next configuration, or the same one if there is nothing to do. Throws a QuorateError to reject the
+ * request.
+ */
 export function planOrder(configuration: Managed, order: MemberChange, facts: Facts): Managed {
   const { confState } = configuration
   if (order.action === 'replace') return planReplacement(configuration, order.names[0], order.by, facts)
@@ -55,7 +58,7 @@ function planReplacement(configuration: Managed, name: string, by: string, facts
   return isKnown ? configuration : withSuccession(configuration, lost.id, by)
 }
 
-/** The lost members whose places these take. */
+/** The lost members that these members replace. */
 const predecessors = ({ members, membership }: Managed, ids: readonly NodeId[]): readonly NodeId[] =>
   membership.successions
     .filter(({ member, successor }) =>
@@ -63,7 +66,7 @@ const predecessors = ({ members, membership }: Managed, ids: readonly NodeId[]):
     )
     .map(({ member }) => member)
 
-/** During a replacement two members may have one name. */
+/** Returns a list, because two members can have the same name during a replacement. */
 function named({ members }: ClusterConfiguration, name: string, isRequired: boolean): readonly MemberInfo[] {
   const found = members.filter((member) => member.name === name)
   if (found.length === 0 && isRequired) throw new QuorateError('MEMBER_NOT_FOUND', `There is no member named ${name}.`)
@@ -84,7 +87,7 @@ function refuseLagging({ members }: Managed, id: NodeId, facts: Facts): void {
 
 const sinceText = (ms: number): string => (ms < 1_000 ? 'since just now' : `for ${Math.round(ms / 1_000)} s`)
 
-/** Refuses a configuration in which a majority of the voters, old or new, does not answer. */
+/** Rejects a configuration unless a majority of both the old and the new voters is responsive. */
 export function checked(next: Managed, facts: Facts, what: string): Managed {
   const { voters, votersOutgoing } = next.confState
   const nameOf = (id: NodeId): string => next.members.find((member) => member.id === id)?.name ?? id
@@ -101,7 +104,7 @@ export function checked(next: Managed, facts: Facts, what: string): Managed {
   return next
 }
 
-/** How many more voters may fail before there is no majority. */
+/** The number of additional voters that can fail without losing quorum. */
 export function toleranceOf({ confState }: ClusterConfiguration, isAlive: (id: NodeId) => boolean): number {
   const groups = [confState.voters, confState.votersOutgoing].filter((group) => group.length > 0)
   return Math.max(0, Math.min(...groups.map((group) => group.filter(isAlive).length - majority(group.length))))

@@ -1,11 +1,14 @@
-// A change of voters that this leader has proposed and that is not committed. Until then each write needs the new voters as well as the old
-// ones. If too few of the new ones store it, the leader withdraws the change and goes on with the old ones.
+// A voter change that this leader has proposed but not committed. Until it commits, every write needs a majority of
+// both the old and the new voters. If too few of the new voters persist it, the leader withdraws the change and
+// continues with the old voters.
 import { majority } from '../../raft/quorum.ts'
 import type { LogIndex, NodeId } from '../../raft/index.ts'
 import { changeVoters } from './changes.ts'
 import type { Managed } from './changes.ts'
 
-/** Election timeouts in which the new voters must store a change. After that their disks hang, or they are gone. */
+/**
+ * The new voters must persist a change within this many election timeouts. Otherwise they are presumed hung or down.
+ */
 const PATIENCE_TIMEOUTS = 2
 
 export interface PendingChange {
@@ -13,22 +16,24 @@ export interface PendingChange {
   readonly joint: Managed
   readonly index: LogIndex
   readonly sinceMs: number
-  /** By an operator: it is withdrawn as soon as that is possible. */
+  /** Set when an operator cancels the change. It is then withdrawn as soon as possible. */
   isCancelled: boolean
 }
 
-/** Learners that were removed along with voters: they may know of it already, so they stay removed after a withdrawal. */
+/**
+ * Learners that the change removes along with voters. They may already know, so they stay removed after a withdrawal.
+ */
 export function removedWith({ before, joint }: PendingChange): readonly NodeId[] {
   return before.confState.learners.filter((id) => joint.membership.removed.some((member) => member.id === id))
 }
 
-/** The entry that withdraws the change: the old voters. */
+/** The configuration that withdraws the change by restoring the old voters. */
 export function withdrawal(pending: PendingChange): Managed {
   const gone = removedWith(pending)
   return gone.length === 0 ? pending.before : changeVoters(pending.before, { remove: gone })
 }
 
-/** The names of the new voters that keep the change from being committed for too long; empty while there is hope. */
+/** The names of the new voters that have blocked the commit for too long. Empty while the change may still succeed. */
 export function missingFor(
   { joint, sinceMs }: PendingChange,
   isStored: (id: NodeId) => boolean,

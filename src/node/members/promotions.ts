@@ -1,12 +1,16 @@
-// Which learners become voters by themselves. Voters are kept at odd numbers: a second or fourth one survives no more failures, and adds one
-// that can fail. So a single new member stays a standby, until another one comes or a voter is replaced.
+// Decides which learners are promoted automatically. The number of voters is kept odd, because a second or fourth voter
+// adds no failure tolerance but can itself fail. A single new member therefore stays a standby until another one joins
+// or a voter is replaced.
 import type { NodeId } from '../../raft/index.ts'
 import type { Managed, VoterChange } from './changes.ts'
 
-/** Beyond this number an operator decides. */
+/** Only an operator can add voters beyond this number. */
 export const AUTOMATIC_VOTERS_MAX = 5
 
-/** `isReady`: the learner answers reliably and has caught up. `isAlive`: the voter answers; then nobody takes its place. */
+/**
+ * `isReady` says whether a learner is reliably responsive and has caught up. `isAlive` says whether a voter responds,
+ * in which case it is not replaced.
+ */
 export function duePromotion(
   configuration: Managed,
   isReady: (id: NodeId) => boolean,
@@ -37,14 +41,14 @@ export interface LearnerFacts {
   readonly isAlive: boolean
   readonly lagEntries: number
   readonly isStable: boolean
-  /** `duePromotion` names it. */
+  /** Whether `duePromotion` has selected this learner. */
   readonly isDue: boolean
 }
 
-/** Why a learner does not count yet. */
+/** Explains why a learner is not a voter yet. */
 export interface Waiting {
   readonly reason: string
-  /** It has all data, and becomes a voter only when it is needed or ordered to. */
+  /** The learner has caught up, and is promoted only when needed or on request. */
   readonly isStandby: boolean
 }
 
@@ -62,7 +66,7 @@ export function waitingOf(configuration: Managed, id: NodeId, facts: LearnerFact
     return soon(isSuccessor ? 'it has just come, and will take the place of a lost member' : 'it has just come')
   if (facts.isDue) return soon('it is about to become a voter')
   const { length } = confState.voters
-  // Another learner goes first.
+  // Another learner is promoted first.
   if (length % 2 === 0) return soon('it is about to become a voter')
   return standby(
     length >= AUTOMATIC_VOTERS_MAX
@@ -71,7 +75,7 @@ export function waitingOf(configuration: Managed, id: NodeId, facts: LearnerFact
   )
 }
 
-/** What will happen to a voter that does not answer; undefined without an order. */
+/** Describes the planned replacement of an unresponsive voter. Undefined if none has been requested. */
 export function replacementOf({ members, membership }: Managed, id: NodeId): Waiting | undefined {
   const successor = membership.successions.find(({ member }) => member === id)?.successor
   if (successor === undefined) return undefined

@@ -1,11 +1,12 @@
-// Who answers right now. A member counts as alive for an election timeout after its last answer. A change of members must not rely on that: with a
-// voter that has just died it could take the majority away. So each change begins with a question to all members.
+// Probes which members are responsive right now. A member normally counts as alive for one election timeout after its
+// last response. A membership change cannot rely on that, because a voter that has just crashed could cost the new
+// configuration its quorum. Every change therefore starts with a probe of all members.
 import { memberIds } from '../../raft/quorum.ts'
 import type { LogIndex, NodeId, RaftNode, Term } from '../../raft/index.ts'
 import type { Clock } from '../ports.ts'
 import type { Health, HealthLimits } from './health.ts'
 
-/** What orders are checked against. */
+/** The liveness data against which membership changes are validated. */
 export type Facts = Pick<Health, 'isAlive' | 'silentMs' | 'lagEntries'>
 
 export interface RollCallParts {
@@ -13,11 +14,11 @@ export interface RollCallParts {
   readonly clock: Clock
   readonly limits: HealthLimits
   readonly health: Health
-  /** The core has work. */
+  /** Tells the driver that the Raft core has new output. */
   readonly onProposed: () => void
 }
 
-/** If answers take longer than half an election timeout, the last of so many rounds counts all the same. */
+/** A round that takes longer than half an election timeout is repeated, up to this many rounds in total. */
 const ROUNDS_MAX = 3
 
 interface Round {
@@ -36,7 +37,8 @@ export class RollCall {
   }
 
   /**
-   * Undefined while members are asked: call it again at each sweep. Then facts that hold for this moment alone, and the next call asks anew.
+   * Returns undefined while a probe is in progress; call it again on each sweep. The result is valid only at the time
+   * it is returned, so the next call starts a new probe.
    */
   facts(): Facts | undefined {
     const { raft, clock, health, limits } = this.#parts
@@ -46,7 +48,8 @@ export class RollCall {
     for (const { id, ackedRound } of raft.status().peers) if (ackedRound >= round.number) answered.add(id)
     const isAwaited = (id: NodeId): boolean => !answered.has(id) && (health.isAlive(id) || health.isYoung)
     if (memberIds(raft.confState).some(isAwaited)) return undefined
-    // Somebody has fallen silent meanwhile, and the answers of the others are old as well. Or the round is left from an order that was given up.
+    // Repeat an old round. Either it waited for a member that has failed, so the other responses are outdated, or it is
+    // left over from an abandoned request.
     const ageMs = clock.now() - round.askedMs
     if (ageMs > limits.electionTimeoutMs) return this.#ask(ROUNDS_MAX)
     if (ageMs > limits.electionTimeoutMs / 2 && round.roundsLeft > 0) return this.#ask(round.roundsLeft)

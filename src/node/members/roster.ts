@@ -1,9 +1,9 @@
-// Who the members are, and where they are reached. Names and roles come from the applied configuration. Addresses are hints: a member is
-// where its latest handshake says, whatever the configuration has.
+// Tracks the members and their addresses. Names and roles come from the applied configuration. The addresses in it are
+// only hints: a member's latest handshake takes precedence.
 import type { NodeId } from '../../raft/index.ts'
 import type { ClusterConfiguration, MemberInfo, PeerHello } from '../ports.ts'
 
-/** How long an admitted peer that is no member is dialled without success. Milliseconds. */
+/** How long an admitted peer that is not a member is dialed without success before it is forgotten. */
 const GUEST_MS = 60_000
 
 interface Guest {
@@ -15,17 +15,20 @@ export class Roster {
   readonly self: MemberInfo
   readonly #onChange: () => void
   #configuration: ClusterConfiguration
-  /** The addresses that members have shown since the configuration was made, or that were remembered from an earlier run. */
+  /** Addresses that members have advertised since the configuration was written, or that a previous run persisted. */
   readonly #heard = new Map<NodeId, string>()
-  /** The HTTP addresses that peers have shown to this process. */
+  /** The client URLs that peers have advertised to this process. */
   readonly #urls = new Map<NodeId, string>()
-  /** Peers that were admitted and are not in the configuration: new ones, or members that this lagging node has not heard of. */
+  /**
+   * Admitted peers that are not in the configuration: joining nodes, or members that this lagging node does not know
+   * yet.
+   */
   readonly #guests = new Map<NodeId, Guest>()
-  /** Of a node that has no configuration yet. */
+  /** The member list to use while this node has no configuration. */
   readonly #remembered: readonly MemberInfo[]
   #members: readonly MemberInfo[] = []
 
-  /** `remembered`: the members and addresses of the last run. `onChange` is called when members or addresses have changed. */
+  /** `remembered` is the member list of the previous run. `onChange` is called when members or addresses change. */
   constructor(
     self: MemberInfo,
     configuration: ClusterConfiguration,
@@ -45,12 +48,12 @@ export class Roster {
     return this.#configuration
   }
 
-  /** This node has no configuration yet. */
+  /** True while this node has no configuration. */
   get isWaiting(): boolean {
     return this.#configuration.confState.voters.length === 0
   }
 
-  /** The members with their latest known addresses, this node included. */
+  /** All members, including this node, with their latest known addresses. */
   get members(): readonly MemberInfo[] {
     return this.#members
   }
@@ -59,7 +62,7 @@ export class Roster {
     return this.#members.filter(({ id }) => id !== this.self.id)
   }
 
-  /** Whom to keep connections to. */
+  /** The nodes to keep connections to. */
   get contacts(): readonly MemberInfo[] {
     return [...this.#members, ...[...this.#guests.values()].map(({ member }) => member)]
   }
@@ -68,12 +71,12 @@ export class Roster {
     return this.#members.find((member) => member.id === id) ?? this.#guests.get(id)?.member
   }
 
-  /** For messages. */
+  /** The member's name for use in messages, or its id if the name is unknown. */
   nameOf(id: NodeId): string {
     return this.find(id)?.name ?? this.#removed(id)?.name ?? id
   }
 
-  /** The last known address of its HTTP port. '' if it advertises none. */
+  /** The member's last known client URL. Empty if it advertises none. */
   urlOf(id: NodeId): string | undefined {
     return this.#urls.get(id)
   }
@@ -82,7 +85,7 @@ export class Roster {
     return this.#removed(id) !== undefined
   }
 
-  /** A configuration was applied, or came with a state. */
+  /** Called when a configuration was applied or arrived in a snapshot. */
   apply(configuration: ClusterConfiguration): void {
     const before = new Map(this.#configuration.members.map(({ id, peer }) => [id, peer]))
     for (const { id, peer } of configuration.members)
@@ -93,7 +96,10 @@ export class Roster {
     this.#onChange()
   }
 
-  /** A peer is admitted. It is dialled at the address that it shows, even if it is unknown here: its vote may be needed (§4.1). */
+  /**
+   * Records an admitted peer. It is dialed at its advertised address even if it is not in this node's configuration,
+   * because its vote may be needed (Raft dissertation, §4.1).
+   */
   meet(peer: Pick<PeerHello, 'id' | 'name' | 'peer'> & Partial<Pick<PeerHello, 'url'>>, nowMs: number): void {
     const { id, name, peer: address, url } = peer
     if (url !== undefined) this.#urls.set(id, url)
@@ -104,7 +110,7 @@ export class Roster {
     if (known?.member.peer !== address) this.#onChange()
   }
 
-  /** A member is said to be at an address. */
+  /** Records a new address for a member. */
   learn(id: NodeId, address: string): void {
     const known = this.#members.find((member) => member.id === id)
     if (known === undefined || known.peer === address) return
@@ -113,7 +119,7 @@ export class Roster {
     this.#onChange()
   }
 
-  /** Forgets guests that cannot be reached. */
+  /** Forgets provisional peers that have been unreachable for too long. */
   sweep(nowMs: number, isConnected: (id: NodeId) => boolean): void {
     for (const [id, { member, untilMs }] of this.#guests) {
       if (isConnected(id)) this.#guests.set(id, { member, untilMs: nowMs + GUEST_MS })

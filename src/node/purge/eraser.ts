@@ -1,11 +1,11 @@
-// Removes purged values from the files of this node. The state says which purges were applied, and the pointer file up
-// to which one the files are clean. Each step can be repeated, so after a crash the work simply starts again.
+// Removes purged values from this node's files. The state records which purges have been applied, and the pointer file
+// records up to which purge the files are clean. Every step is idempotent, so after a crash the work simply restarts.
 import type { LogIndex, RaftNode, SnapshotMeta } from '../../raft/index.ts'
 import type { Clock, DiskSpace, Logger, RaftStorage, StateStorage } from '../ports.ts'
 
 const POLL_MS = 20
 const RETRY_MS = 10_000
-/** A leader keeps entries this long for followers that still need them. After that they get a snapshot. */
+/** How long a leader keeps entries for followers that still need them. After that, those followers get a snapshot. */
 const FOLLOWER_WAIT_MS = 30_000
 const MiB = 1_048_576
 
@@ -17,7 +17,7 @@ export interface EraserParts {
   readonly diskSpace: DiskSpace
   readonly raft: Pick<RaftNode, 'status' | 'lastIndex'>
   readonly isActive: () => boolean
-  /** Free space that a rewrite of the state must leave. Bytes. */
+  /** The free space that must remain during a rewrite of the state. */
   readonly reserveBytes: number
 }
 
@@ -33,7 +33,7 @@ export class Eraser {
   #isRunning = false
   #retryAtMs = -Infinity
   #error: string | undefined
-  /** The last purge for which this process has erased the log. */
+  /** The index of the last purge for which this process has erased the log. */
   #logIndex: LogIndex = 0
 
   constructor(parts: EraserParts) {
@@ -44,7 +44,7 @@ export class Eraser {
     return { erasedIndex: this.#parts.states.erasedIndex, error: this.#error }
   }
 
-  /** Starts an erasure if one is due. Call often. */
+  /** Starts an erasure if one is due. Called periodically. */
   sweep(): void {
     const { states, clock, isActive } = this.#parts
     const { lastIndex } = states.current.purges
@@ -59,7 +59,7 @@ export class Eraser {
     try {
       if (this.#logIndex < index) await this.#eraseLog()
       this.#logIndex = index
-      // A sender leaves purged values out of its snapshot.
+      // A snapshot taken after the purge already omits the purged values.
       if (states.receivedIndex < index) await this.#rewriteState()
       await this.#until(() => states.finishErasure(index))
       this.#error = undefined
@@ -76,13 +76,14 @@ export class Eraser {
   }
 
   /**
-   * Removes every file that the log has now. Dropping the entries up to the purge would not be enough: a file also has
-   * superseded entries, and remains of its earlier use. Entries that scheduled backups have not copied are dropped too.
+   * Removes every current log file. Dropping the entries up to the purge would not be enough, because a file also
+   * contains overwritten entries and leftovers from its earlier use. Entries that scheduled backups have not copied yet
+   * are dropped too.
    */
   async #eraseLog(): Promise<void> {
     const { log, states, raft, clock } = this.#parts
     const last = await log.beginErasure()
-    // Entries that are not committed may be truncated instead of applied.
+    // Uncommitted entries may be truncated instead of applied.
     const isApplied = (): boolean => states.current.meta.index >= Math.min(last, raft.lastIndex)
     await this.#until(() => isApplied() && states.pendingMarker === undefined)
     const store = states.current

@@ -1,4 +1,4 @@
-// Asks all members how far they have erased purged values.
+// Collects the progress of erasing purged values from all members.
 import { isErasing } from '../../api/documents/purge.ts'
 import type { MemberPurgeStatus, PurgeStatus } from '../../api/documents/purge.ts'
 import { QuorateError } from '../../api/errors.ts'
@@ -48,7 +48,7 @@ async function statusOf(
   index: LogIndex,
   timeoutMs: number,
 ): Promise<MemberPurgeStatus> {
-  // Without a purge there is nothing to ask, and members may run a release that does not know the request.
+  // If there has been no purge, skip the request. Members may run a release that does not support it.
   if (index === 0) return { name, state: 'erased' }
   const progress =
     id === roster.self.id

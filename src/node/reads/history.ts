@@ -1,4 +1,4 @@
-// The changes of a range, newest first, and the revision that was current at a time of day.
+// Reads the changes of a range, newest first, and finds the revision that was current at a wall-clock time.
 import { QuorateError } from '../../api/errors.ts'
 import { isInRange } from '../../api/ranges.ts'
 import { writtenAtOrBefore } from '../../kv/revision-gaps.ts'
@@ -9,25 +9,25 @@ import { LIMITS } from '../limits.ts'
 import type { ChangesPage, StateStore, StateView } from '../ports.ts'
 import { compacted } from './revision-pin.ts'
 
-/** Records read for one page of a range with too many keys. The page may then have fewer changes than wanted, or none. */
+/** Records scanned for one page of a range with very many keys. The page may then be short, or even empty. */
 const SCANNED_MAX = 50_000
-/** A range with at most this many keys is always read by its keys. */
+/** A range with at most this many keys is always read by key. */
 const FEW_KEYS = 512
-/** Records that are read to find out whether a larger range has enough recent changes to fill a page. */
+/** Records scanned to find out whether a larger range has enough recent changes to fill a page. */
 const PROBED_MAX = 4_096
-/** Revisions that are read at once, from the earliest to the latest: first a few, because their values may be large, then more. */
+/** The number of revisions per read. It starts small, because values may be large, and then grows. */
 const WINDOW = { first: 4, max: 1_024, growth: 4 }
 
 export interface HistoryPart {
   readonly changes: readonly PastChange[]
-  /** Earlier changes are below this one. */
+  /** The `below` value for the next page. */
   readonly rest: RevisionId | undefined
 }
 
 /**
- * A page can be read by keys or by revisions. Reading by keys first scans the range, unless the store has saved a cursor
- * for this page. Reading by revisions also passes the changes of all other keys. Both are tried within a small limit
- * before either runs to its end.
+ * A page can be read by key or by revision. Reading by key first scans the range, unless the store has a saved cursor
+ * for this page. Reading by revision also scans the changes of all other keys. Both are tried with a small budget
+ * before either is run to completion.
  */
 export async function historyPage(view: StateView, store: StateStore, request: HistoryRequest): Promise<HistoryPart> {
   const { range, limit, since } = request
@@ -50,12 +50,12 @@ export async function historyPage(view: StateView, store: StateStore, request: H
   return page === undefined ? byRevision(store, request, below) : partOf(page)
 }
 
-/** The page, if the latest revisions fill it cheaply. */
+/** Returns the page if the most recent revisions fill it cheaply. */
 async function probe(store: StateStore, request: HistoryRequest, below: RevisionId): Promise<HistoryPart | undefined> {
   const budget = { records: PROBED_MAX }
   try {
     const part = await byRevision(store, request, below, budget)
-    // A revision is read whole. If it exceeds the budget, each of its pages would read all of it again.
+    // A revision is always read in full. If it exceeds the budget, each of its pages would read all of it again.
     const isComplete = part.rest === undefined || part.changes.length === request.limit
     return isComplete && budget.records >= 0 ? part : undefined
   } catch (error) {
@@ -65,7 +65,7 @@ async function probe(store: StateStore, request: HistoryRequest, below: Revision
   }
 }
 
-/** Reads the changes of all keys, back from `below`. Subtracts the records that it reads from `budget`. */
+/** Scans the changes of all keys backwards from `below`, and subtracts the number of records read from `budget`. */
 async function byRevision(
   store: StateStore,
   request: HistoryRequest,
@@ -93,7 +93,7 @@ async function byRevision(
     }
     changes.push(...latest.changes.reverse())
     if (latest.isCut) return { changes, rest: changes.at(-1)!.at }
-    // Before the history there are the pasts of the keys.
+    // Retained versions may exist before the start of the history, so continue there on the next page.
     if (from === first)
       return { changes, rest: first > Math.max(request.since, 1) ? { revision: first, sub: 0 } : undefined }
     bytesLeft -= latest.bytes
@@ -102,11 +102,11 @@ async function byRevision(
   return { changes, rest: end.revision >= first ? end : undefined }
 }
 
-/** Keeps the latest of the changes that are added, as far as they fit. `needsOne`: the last one fits in any case. */
+/** Keeps as many of the most recently added changes as fit. With `needsOne`, the last one is kept whatever its size. */
 class Latest {
   readonly changes: PastChange[] = []
   bytes = 0
-  /** Some did not fit. */
+  /** True if some changes did not fit. */
   isCut = false
   readonly #room: number
   readonly #bytesMax: number
@@ -141,12 +141,14 @@ function changeOf(record: KeyRecord, { wantsValues }: HistoryRequest, { purges }
   return { at, key, isDeletion, bytes, value: shown, contentType, createRevision, version, lease, origin }
 }
 
-// ------------------------------------------------------------------------------------------------------------------ times
+// ---------------------------------------------------------------------------------------------------- lookup by time
 
-/** One revision; of a larger one its first change. */
+/** Bounds that read a single revision. */
 const ONE = { recordsMax: 1, bytesMax: 1 }
 
-/** The last revision that was written up to `atMs`, milliseconds since 1970. Throws if nothing is known from so early. */
+/**
+ * Finds the last revision written at or before `atMs` (Unix milliseconds). Throws if no history reaches back that far.
+ */
 export async function revisionAt(store: StateStore, atMs: number): Promise<Moment> {
   const { revision, compactRevision, past, advance } = store.meta
   const recordAt = async (from: Revision): Promise<KeyRecord | undefined> => {
@@ -165,8 +167,8 @@ export async function revisionAt(store: StateStore, atMs: number): Promise<Momen
 }
 
 /**
- * The same before the history, where few records are left. The revision is the last one before the next record that is left, so it is
- * behind all changes that may have come before.
+ * Searches below the compact revision, where only a few records remain. It returns the revision just before the next
+ * remaining record, so the result includes every change that may have happened before `atMs`.
  */
 async function keptRevisionAt(store: StateStore, atMs: number): Promise<Moment> {
   const { compactRevision, past } = store.meta
@@ -178,7 +180,7 @@ async function keptRevisionAt(store: StateStore, atMs: number): Promise<Moment> 
   return { revision: next.at.revision - 1, atMs: undefined }
 }
 
-/** The first revision above `low` whose record came after `atMs`; `high` if there is none. */
+/** The first revision above `low` whose record was written after `atMs`, or `high` if there is none. */
 async function firstAfter(
   atMs: number,
   bounds: { low: Revision; high: Revision },

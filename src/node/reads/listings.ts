@@ -1,5 +1,5 @@
-// Reads of ranges and of past revisions. Each is confirmed like any other read, and then uses a pinned state, so that
-// all of its results belong to one revision while writes continue.
+// Reads ranges and past revisions. Each read is confirmed like any other, and then uses a pinned state, so that all of
+// its results come from one revision while writes continue.
 import { QuorateError } from '../../api/errors.ts'
 import { isEmptyRange } from '../../api/ranges.ts'
 import type { KeyRange } from '../../api/commands.ts'
@@ -42,7 +42,7 @@ interface Pending {
 /** Reads the result of a listing from the pinned state. */
 type ListingReader<T> = (state: RevisionPin, freshness: Freshness) => Promise<T>
 
-/** Pages that are read at the same time. Their size is unknown until then, so each may be the largest. */
+/** Concurrent page reads. The size of a page is unknown until it is read, so each one may have the maximum size. */
 const PAGE_READS_MAX = 8
 
 export class Listings {
@@ -52,7 +52,7 @@ export class Listings {
   readonly #reads: Pick<Reads, 'confirm'>
   readonly #pending = new Set<Pending>()
   readonly #streams = new Set<Stream>()
-  /** Number of pinned states, including those of timed-out listings that are still reading. */
+  /** The number of pinned states, including those of timed-out listings that are still reading. */
   #pinnedCount = 0
   #isClosed = false
 
@@ -62,7 +62,7 @@ export class Listings {
     this.#reads = reads
   }
 
-  /** Listings that are reading the state and are not yet answered. */
+  /** The number of listings that are still reading the state. */
   get pendingCount(): number {
     return this.#pending.size
   }
@@ -80,7 +80,7 @@ export class Listings {
     })
   }
 
-  /** The history does not reach back to the revision, but the past of the key may. */
+  /** Falls back to the key's retained versions when the revision has been compacted. */
   #readKept(key: KeyString, revision: Revision, options: ReadOptions, done: Done<ReadAnswer>): void {
     this.#begin(undefined, options, done, async (state, freshness) => {
       const record = await state.use(async (view) => unlessPurged(view.purges, await view.kept(key, revision)))
@@ -132,7 +132,7 @@ export class Listings {
   stream(request: ListRequest, options: ReadOptions, done: Done<EntryStream>): void {
     this.#reads.confirm(options, (outcome) => {
       if (outcome instanceof QuorateError) return done(outcome)
-      // The revision of a stream is sent before its first entry, so it cannot change.
+      // A stream's revision is sent before its first entry, so the pin must not move.
       const state = this.#pin(request.revision, this.#floorFor(options), { isFloating: false })
       if (state instanceof QuorateError) return done(state)
       const stream = new Stream(state, request, outcome, this.#pageReads, () => {
@@ -143,7 +143,7 @@ export class Listings {
     })
   }
 
-  /** Answers overdue listings. */
+  /** Fails overdue listings. */
   sweep(): void {
     const now = this.#clock.now()
     for (const pending of this.#pending) {
@@ -151,7 +151,7 @@ export class Listings {
     }
   }
 
-  /** The node stops: ends all streams and listings. Resolves when their states are released. */
+  /** Ends all streams and listings when the node stops. Resolves when their pinned states are released. */
   async close(): Promise<void> {
     this.#isClosed = true
     for (const pending of this.#pending) pending.fail(shuttingDown())
@@ -175,7 +175,7 @@ export class Listings {
       }
       const pending: Pending = { deadlineMs, timeoutMs: options.timeoutMs, fail: answer }
       this.#pending.add(pending)
-      // A listing that has timed out while it waited reads nothing.
+      // Skip the read if the listing timed out while it was queued.
       const read = () =>
         this.#pending.has(pending) ? look(state, outcome) : Promise.reject(timedOut(options.timeoutMs))
       void this.#run(state, readsValues ? () => this.#pageReads.run(read) : read, answer)
@@ -217,7 +217,7 @@ export class Listings {
   }
 }
 
-/** All entries of a range at one revision, in pages. */
+/** Streams all entries of a range at one revision, in pages. */
 class Stream implements EntryStream {
   readonly revision: number
   readonly stalenessMs: number | undefined
@@ -262,7 +262,7 @@ class Stream implements EntryStream {
   async close(): Promise<void> {
     if (this.#isClosed) return
     this.#isClosed = true
-    // A read fails if its view is closed under it, and a failed read stops the node. `next` reports its error.
+    // Wait for a pending read. Closing its view would make it fail, which stops the node. `next` reports its error.
     if (this.#reading !== undefined) await Promise.allSettled([this.#reading])
     await this.#state.end()
     this.#onClosed()
@@ -278,7 +278,7 @@ interface Bounds {
 
 const STREAM_PAGE: Bounds = { itemsMax: LIMITS.streamPageItemsMax, bytesMax: LIMITS.streamPageBytesMax }
 
-/** Reads a range in pages of bounded size. None of them is empty, except those of a search. */
+/** Reads a range in pages of bounded size. A page is empty only if `matches` has filtered out all of its keys. */
 export class Pages {
   readonly #state: RevisionPin
   readonly #shape: Shape
@@ -292,7 +292,7 @@ export class Pages {
     this.#rest = shape.range
   }
 
-  /** Returns a function that goes back to the current position. */
+  /** Returns a function that rewinds to the current position. */
   mark(): () => void {
     const rest = this.#rest
     return () => void (this.#rest = rest)

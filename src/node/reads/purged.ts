@@ -1,12 +1,12 @@
-// Keeps purged values out of reads of past revisions. Check a record after reading it: the purge may be applied during
-// the read.
+// Keeps purged values out of reads at past revisions. Check a record after reading it, because a purge may be applied
+// during the read.
 import { QuorateError } from '../../api/errors.ts'
 import type { Purge, Purges } from '../../kv/purges.ts'
 import type { KeyRecord, Revision } from '../../kv/types.ts'
 import { EMPTY_BYTES } from '../../lib/bytes.ts'
 import type { ListItem, ListPage } from '../ports.ts'
 
-/** The first revision from which on the key can be read and watched, for a reader that has met this erased record. */
+/** For a reader that has hit this erased record, the first revision from which the key can be read and watched. */
 export const readableFrom = ({ before }: Purge, { at }: KeyRecord): Revision =>
   Math.max(before.revision, at.revision + 1)
 

@@ -1,7 +1,8 @@
-// The read path of a node. All linearizable reads of a turn share one read index (Raft thesis, 6.4), which the leader
-// confirms in a round of messages. Each node answers from its own state once it has applied that index.
-// Stale reads are answered at once, or when the state has reached the revision asked for. Listings, watches and reads
-// of leases use `confirm`, and then read the state themselves.
+// The read path of a node. All linearizable reads of one turn share a read index (Raft dissertation, §6.4), which the
+// leader confirms with a round of messages. Each node serves reads from its own state once it has applied that index.
+//
+// Stale reads are served immediately, or as soon as the state reaches the requested revision. Listings, watches and
+// lease reads call `confirm` and then read the state themselves.
 import { QuorateError } from '../../api/errors.ts'
 import type { KeyEntry } from '../../api/command-results.ts'
 import type { KeyString } from '../../lib/bytes.ts'
@@ -18,17 +19,17 @@ import { noLeader, notReady, overloaded, shuttingDown, stateUnreadable } from '.
 
 export type ReadCallback = (outcome: ReadAnswer | QuorateError, course?: Course) => void
 
-/** What the read path needs of the rest of the node. */
+/** The read path's dependencies on the rest of the node. */
 export interface ReadPort {
-  /** Requests a read index under this id; false when there is no leader to ask. */
+  /** Requests a read index under this id. Returns false if there is no leader to ask. */
   requestReadIndex(id: ReadId): boolean
-  /** Calls `flush` at the end of this turn. */
+  /** Schedules `flush` for the end of this turn. */
   requestTurn(): void
   readonly appliedIndex: LogIndex
   readonly revision: number
   /** Whether the state is usable. */
   readonly canServe: boolean
-  /** Maximum age of the state in milliseconds, if it was current at `freshAtMs`; undefined when unknown. */
+  /** The maximum age of a state that was current at `freshAtMs`, or undefined if unknown. */
   stalenessMs(freshAtMs: number | undefined): number | undefined
   /** Calls back once, possibly synchronously, with the latest record. */
   find(key: KeyString, done: (outcome: Found | Error) => void): void
@@ -38,13 +39,13 @@ export interface ReadPort {
 interface PendingRead extends Placed {
   /** Undefined for `confirm`, which reads nothing itself. */
   readonly key: KeyString | undefined
-  /** A freshness probe without a caller. */
+  /** True for a freshness probe, which has no caller. */
   readonly isProbe: boolean
   readonly options: ReadOptions
   readonly deadlineMs: number
   heldUntilMs: number
   isDone: boolean
-  /** Of its round, once that is confirmed and applied. */
+  /** The timing of the read's round, set once the round is confirmed and applied. */
   course: Course | undefined
   readonly done: ReadCallback
 }
@@ -61,7 +62,7 @@ interface ConfirmedRound {
   readonly reads: readonly PendingRead[]
 }
 
-/** Where the time of the reads of one round went. */
+/** The timing that all reads of one round share. */
 class ReadCourse implements Course {
   readonly index = undefined
   readonly isLeading = false
@@ -81,35 +82,37 @@ class ReadCourse implements Course {
   }
 }
 
-/** A request for a read index, or its answer, may be lost: send another one after this time. Milliseconds. */
+/** A read index request or its response may be lost, so the request is retried after this time. */
 const ROUND_RETRY_MS = 500
-/** Limit on confirmed rounds without waiting readers, kept as freshness probes while apply is behind. */
+/** While apply is behind, up to this many confirmed rounds without readers are kept as freshness probes. */
 const IDLE_ROUNDS_MAX = 64
 
-/** Values that are read from disk at the same time. Their size is unknown until then, so each may be the largest. */
+/**
+ * Concurrent value reads from disk. The size of a value is unknown until it is read, so each may have the maximum size.
+ */
 const VALUE_READS_MAX = 32
 
 export class Reads {
   readonly #clock: Clock
   readonly #port: ReadPort
-  /** Reads for the next round. */
+  /** Reads that are waiting for the next round. */
   #joining: PendingRead[] = []
   #isRoundDue = false
   #isProbeDue = false
   #nextId = 1
-  /** How long the leader took to confirm a round. */
+  /** How long the leader took to confirm each round. */
   readonly roundDurations = new Histogram(REQUEST_BOUNDS_MS)
   readonly #rounds = new TransientMap<Round>()
-  /** Confirmed rounds that wait for apply, by ascending index within a term. */
+  /** Confirmed rounds that are waiting for apply, ordered by index within a term. */
   #confirmed: ConfirmedRound[] = []
-  /** Reads that wait for a revision. */
+  /** Reads that are waiting for their minimum revision. */
   #awaitingRevision: PendingRead[] = []
   readonly #waiting = new TransientSet<PendingRead>()
   /** When the latest confirmed and applied round was requested. */
   #freshAtMs: number | undefined
-  /** Reads of values that have started and not finished. */
+  /** The number of value reads in progress. */
   #findsRunning = 0
-  /** Confirmed reads that wait for a slot, in order. */
+  /** Confirmed reads that are waiting for a free slot, in order. */
   readonly #queued = new Set<PendingRead>()
   #isServingQueue = false
   #isClosed = false
@@ -119,12 +122,12 @@ export class Reads {
     this.#port = port
   }
 
-  /** Reads accepted and not yet answered. */
+  /** The number of reads that have been accepted but not completed. */
   get waitingCount(): number {
     return this.#waiting.size
   }
 
-  /** The last moment at which this node's state is known to have been current. Clock milliseconds. */
+  /** The latest time, on the monotonic clock, at which this node's state is known to have been current. */
   get freshAtMs(): number | undefined {
     return this.#freshAtMs
   }
@@ -134,8 +137,8 @@ export class Reads {
   }
 
   /**
-   * Calls back, possibly synchronously, when the state satisfies these options. The caller must read it at once,
-   * without waiting.
+   * Calls back, possibly synchronously, once the state satisfies these options. The callback must read the state
+   * immediately.
    */
   confirm(options: ReadOptions, done: (outcome: Freshness | QuorateError) => void): void {
     this.#begin(undefined, options, done)
@@ -165,7 +168,7 @@ export class Reads {
     } else if (options.minRevision !== undefined && options.minRevision > this.#port.revision) {
       this.#waiting.add(read)
       this.#awaitingRevision.push(read)
-      this.probe() // Brings the latest commit index to this node.
+      this.probe() // Fetches the latest commit index.
     } else {
       this.#serve(read)
     }
@@ -192,7 +195,7 @@ export class Reads {
     this.onApplied()
   }
 
-  /** The term or leader has changed: the reads of these rounds join a new one. */
+  /** Called when the term or the leader has changed. The reads of these rounds join a new round. */
   onAborted(aborted: readonly ReadId[]): void {
     for (const id of aborted) {
       const round = this.#rounds.delete(id)
@@ -201,7 +204,7 @@ export class Reads {
     }
   }
 
-  /** The applied index has changed: answers the reads that waited for it. */
+  /** Serves the reads that were waiting for the applied index to advance. */
   onApplied(): void {
     const applied = this.#port.appliedIndex
     if (this.#confirmed.length > 0 && this.#port.canServe) {
@@ -225,12 +228,12 @@ export class Reads {
     }
   }
 
-  /** A leader may be reachable. */
+  /** Called when a leader may have become reachable. */
   retry(): void {
     if (this.#joining.length > 0) this.#requestRound()
   }
 
-  /** Answers overdue reads, and repeats unanswered requests for a read index. Called regularly. */
+  /** Fails overdue reads and retries unanswered read index requests. Called periodically. */
   sweep(): void {
     const now = this.#clock.now()
     for (const read of this.#waiting.values()) {
@@ -248,7 +251,7 @@ export class Reads {
     this.retry()
   }
 
-  /** While apply is blocked, rounds are still confirmed: those without waiting readers must not accumulate. */
+  /** Rounds are still confirmed while apply is blocked, so those without waiting readers must not accumulate. */
   #forgetIdleRounds(): void {
     let idle = 0
     this.#confirmed = this.#confirmed.filter(({ reads }) => reads.some(isReaderWaiting) || ++idle <= IDLE_ROUNDS_MAX)
@@ -259,7 +262,7 @@ export class Reads {
     this.#port.requestTurn()
   }
 
-  /** The turn ends: requests a read index for its linearizable reads. */
+  /** Requests one read index for the linearizable reads of this turn. Called at the end of the turn. */
   flush(): void {
     if (!this.#isRoundDue) return
     this.#isRoundDue = false
@@ -283,7 +286,7 @@ export class Reads {
     this.#requestRound()
   }
 
-  /** Reads of an aborted or unanswered round join the next one, as long as they may wait for a leader. */
+  /** Moves the reads of an aborted or unanswered round to the next one, and extends their wait for a leader. */
   #rejoin(reads: readonly PendingRead[]): void {
     const now = this.#clock.now()
     for (const read of reads) {
@@ -363,7 +366,7 @@ export class Reads {
 
 const isReaderWaiting = (read: PendingRead): boolean => !read.isProbe && !read.isDone
 
-/** A freshness probe: when it is answered, the state was current at `askedAtMs`. */
+/** Creates a freshness probe. Its completion proves that the state was current at `askedAtMs`. */
 function freshnessProbe(askedAtMs: number, note: (askedAtMs: number) => void): PendingRead {
   const options: ReadOptions = {
     consistency: 'linearizable',
@@ -384,7 +387,7 @@ function freshnessProbe(askedAtMs: number, note: (askedAtMs: number) => void): P
   }
 }
 
-/** The entry of a record; undefined for no record and for a tombstone. */
+/** Converts a record to an entry. Returns undefined for a missing record or a tombstone. */
 export function toEntry(record: Found): KeyEntry | undefined {
   if (record?.value === undefined) return undefined
   const { key, value, contentType, createRevision, version, lease, origin } = record

@@ -1,5 +1,6 @@
 // Pins the state at one revision while it is read in pages. If a snapshot replaces the state meanwhile, the same
-// revision is read from the new state: revisions are the same on all nodes, as long as their history is kept.
+// revision is read from the new state. This works because revisions are identical on all nodes, as long as they have
+// not been compacted.
 import { QuorateError } from '../../api/errors.ts'
 import type { Revision } from '../../kv/types.ts'
 import type { StateStore, StateView } from '../ports.ts'
@@ -20,8 +21,8 @@ export class RevisionPin {
   readonly #port: PinPort
   #revision: Revision
   /**
-   * Set for the latest revision until something was read: the pin may still move to a later revision if a new state
-   * lacks this one.
+   * True for a pin on the latest revision until something has been read. Such a pin may move to a later revision if a
+   * new state lacks the original one.
    */
   #isFloating: boolean
   #pin: Pin | undefined
@@ -40,7 +41,7 @@ export class RevisionPin {
     return this.#revision
   }
 
-  /** Runs `look`, and repeats it if the state was replaced meanwhile. A failed read stops the node. */
+  /** Runs `callback`, and repeats it if the state was replaced meanwhile. A failed read stops the node. */
   async use<T>(look: (view: StateView) => Promise<T>): Promise<T> {
     for (;;) {
       const { store, view } = this.#pinned()
@@ -61,14 +62,14 @@ export class RevisionPin {
     }
   }
 
-  /** Releases the state until the next `use`, which fails with COMPACTED if the revision is gone by then. */
+  /** Releases the state until the next `use`, which fails with COMPACTED if the revision has been compacted by then. */
   async release(): Promise<void> {
     const pin = this.#pin
     this.#pin = undefined
     if (pin !== undefined) await this.#close(pin)
   }
 
-  /** Releases the state for good. A pending `use` may end. */
+  /** Releases the state permanently. A pending `use` may still complete. */
   async end(): Promise<void> {
     this.#isReleased = true
     await this.release()

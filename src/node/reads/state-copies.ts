@@ -1,4 +1,5 @@
-// Copies of the whole state, and of the log, for backups. A copy of the state has everything that was acknowledged before it was asked for.
+// Provides copies of the state and the log for backups. A state copy includes every write that was acknowledged before
+// it was requested.
 import { QuorateError } from '../../api/errors.ts'
 import { hashToHex } from '../../lib/hash.ts'
 import type { LogCopy, StateCopy, StateFacts } from '../facade.ts'
@@ -8,7 +9,7 @@ import type { MemberInfo, RaftStorage, StateStorage } from '../ports.ts'
 import { overloaded } from '../refusals.ts'
 import type { Reads } from './reads.ts'
 
-/** Each copy holds disk space until it is read. */
+/** Each open copy prevents disk space from being reclaimed. */
 const COPIES_MAX = 2
 const LOG_BYTES = 4 * 1024 * 1024
 
@@ -43,7 +44,7 @@ export class StateCopies {
     }
   }
 
-  /** The applied entries after `index`: undefined if there are none, 'compacted' if the log begins later. */
+  /** Returns the applied entries after `index`, undefined if there are none, or 'compacted' if the log starts later. */
   async log(
     log: Pick<RaftStorage, 'read'>,
     index: LogIndex,

@@ -1,11 +1,11 @@
-// Cluster time: the milliseconds during which the cluster has had a leader (as in LogCabin). The leader stamps each
-// entry with it, and apply takes the highest stamp. All other nodes count along while they hear the leader, so the next
-// leader continues where the last one was heard, whether or not that time is in the log. However often leaders change,
-// expiry is late only by the time without a leader.
+// Cluster time counts the milliseconds during which the cluster has had a leader, as in LogCabin. The leader stamps
+// each entry with it, and apply uses the highest stamp. Followers keep counting while they hear from the leader, so the
+// next leader continues from the last contact, whether or not that time is in the log. However often the leader
+// changes, expiry is delayed only by the time without a leader.
 //
-// Expiry is never early, because of one rule: two stamps in a log never differ by more than the time that has really
-// passed between them. `received` keeps this rule for a node that may lead next: an entry arrives after it was stamped,
-// so the time counted from its arrival is less than the time since the stamp.
+// Expiry is never early, because of one invariant: two stamps in a log never differ by more than the real time that
+// passed between them. `received` preserves this for a node that may become the next leader. An entry arrives after it
+// was stamped, so the time counted since its arrival is less than the time since the stamp.
 import type { Term } from '../../raft/index.ts'
 
 export class ClusterClock {
@@ -15,24 +15,24 @@ export class ClusterClock {
   #term: Term = 0
   #countedAtMs = 0
 
-  /** `stepMsMax`: the most that one count may add; the election timeout. */
+  /** `stepMsMax` is the most that one call to `count` may add, normally the election timeout. */
   constructor(stepMsMax: number) {
     this.#stepMsMax = stepMsMax
   }
 
-  /** Whole milliseconds of cluster time. */
+  /** The cluster time in whole milliseconds. */
   get timeMs(): number {
     return Math.floor(this.#timeMs)
   }
 
-  /** Includes the time since the last count. For display. */
+  /** Also includes the time since the last count. Never used for stamps. */
   estimate(nowMs: number): number {
     return Math.floor(this.#timeMs + (this.#term === 0 ? 0 : this.#stepMs(nowMs)))
   }
 
   /**
-   * There is a leader of this term at this moment. Adds the time since the last call, up to `stepMsMax`. Adds nothing
-   * after a change of term, because there may have been no leader in between.
+   * Call when this term is known to have a leader right now. Adds the time since the last call, up to `stepMsMax`. Adds
+   * nothing after a term change, because there may have been no leader in between.
    */
   count(term: Term, nowMs: number): void {
     if (term === this.#term) this.#timeMs += this.#stepMs(nowMs)
@@ -41,16 +41,16 @@ export class ClusterClock {
   }
 
   /**
-   * An entry or snapshot from the leader has arrived with this time. It applies even if it is earlier than the time
-   * counted here: the leader may have stalled, or this node may have led alone, cut off from the others. Otherwise
-   * leases granted with that entry would expire early.
+   * Adopts the time of an entry or snapshot from the leader, even if it is earlier than the local count. The leader may
+   * have stalled, or this node may have kept counting as a partitioned leader. Otherwise leases granted in that entry
+   * would expire early.
    */
   received(timeMs: number, nowMs: number): void {
     this.#timeMs = timeMs
     this.#countedAtMs = nowMs
   }
 
-  /** This time was applied. */
+  /** Advances the clock to the time of an applied entry. */
   atLeast(timeMs: number): void {
     if (timeMs > this.#timeMs) this.#timeMs = timeMs
   }

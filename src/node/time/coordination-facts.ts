@@ -1,12 +1,12 @@
-// Leases and locks as callers see them. The remaining time of a lease is an estimate for display; only entries of the
-// log decide what expires.
+// Presents leases and locks to callers. The remaining time of a lease is only an estimate for display. Log entries
+// alone decide what expires.
 import type { LeaseId } from '../../api/commands.ts'
 import type { CoordinationState } from '../../kv/index.ts'
 import type { LeaseInfo, LeaseSummary, CoordinationFacts } from '../facade.ts'
 
 type Lease = NonNullable<ReturnType<CoordinationState['lease']>>
 
-/** Without the keys: sorting those of every lease would block the event loop. */
+/** Omits the keys, because sorting those of every lease would block the event loop. */
 const summaryOf = ({ lease, account, ttlMs, expiresAtMs, keyCount }: Lease, timeMs: number): LeaseSummary => ({
   lease,
   account,

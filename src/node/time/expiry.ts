@@ -1,6 +1,6 @@
-// Proposes the expiry of leases and sessions that are due by cluster time. Used on the leader.
-// Apply checks each of them again, by the time in the log. So a lease that was renewed meanwhile stays, and a leader
-// that was deposed or suspended expires nothing.
+// Runs on the leader and proposes the removal of leases and sessions that have expired by cluster time. Apply checks
+// each of them again against the time in the log. A lease that was renewed meanwhile therefore survives, and a deposed
+// or suspended leader cannot expire anything.
 import type { CoordinationState } from '../../kv/index.ts'
 import type { LogIndex } from '../../raft/index.ts'
 import type { ForwardAnswer } from '../ports.ts'
@@ -17,22 +17,22 @@ export interface ExpiryPort {
 }
 
 /**
- * While there are leases or sessions, an entry carries the time at least this often. A restarted node knows only the
- * time in its log; if it is elected, expiry is late by the difference. Milliseconds.
+ * While leases or sessions exist, the time is written to the log at least this often. A restarted node knows only the
+ * time in its log, so if it is elected, expiry is late by up to this interval.
  */
 const STAMP_EVERY_MS = 5_000
 /**
- * A new leader that has counted more than this under its predecessors stamps an entry at once. Otherwise time would
- * stand still if each leader crashed before its first stamp. Milliseconds.
+ * A new leader whose clock is more than this ahead of the log stamps an entry immediately. Otherwise cluster time would
+ * stand still if every leader crashed before its first stamp.
  */
 const FIRST_STAMP_MS = 100
 
 export class Expiry {
   readonly #port: ExpiryPort
   readonly #proposer: Pick<Proposer, 'addOwn' | 'stamp'>
-  /** The pending proposal, of which there is one at a time: `asked`, then its index in the log. */
+  /** The single pending proposal: `asked` until it is appended, then its log index. */
   #proposed: 'asked' | LogIndex | undefined
-  /** There was no check in this term yet. */
+  /** True until the first check in this term. */
   #isTermNew = false
 
   constructor(port: ExpiryPort, proposer: Pick<Proposer, 'addOwn' | 'stamp'>) {
@@ -64,13 +64,13 @@ export class Expiry {
     }
   }
 
-  /** The pending proposal may be lost with the term. */
+  /** Forgets the pending proposal, which may be lost with the term. */
   onRoleChange(): void {
     this.#proposed = undefined
     this.#isTermNew = true
   }
 
-  /** A refused proposal is repeated on the next tick. */
+  /** A rejected proposal is retried on the next tick. */
   #onAnswer(answer: ForwardAnswer): void {
     this.#proposed = answer.kind === 'proposed' ? answer.id.index : undefined
   }

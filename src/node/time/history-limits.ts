@@ -1,14 +1,14 @@
-// Keeps the history within its limits: tells the leader when to compact. A start, or a state from another member, brings history that this node has
-// not seen being written; it is sampled on disk.
+// Tells the leader when to compact, so that the history stays within its limits. After a restart or a snapshot, this
+// node has history that it did not see being written, so it samples that history from disk.
 import { historyBytesOf, Retention } from '../../kv/index.ts'
 import type { PastSample, RetentionLimits } from '../../kv/index.ts'
 import { addWritten, countWritten, writtenAtOrBefore } from '../../kv/revision-gaps.ts'
 import type { Change, KvMeta, Revision } from '../../kv/types.ts'
 import type { StateStore } from '../ports.ts'
 
-/** Read after a start. A compaction is late by at most this part of the history. */
+/** The number of samples read after a start. A compaction is late by at most the history divided by this number. */
 const SAMPLES = 256
-/** One revision; of a larger one its first records. */
+/** Bounds that read a single revision. */
 const BOUNDS = { recordsMax: 1, bytesMax: 1 }
 
 export class HistoryLimits {
@@ -16,7 +16,7 @@ export class HistoryLimits {
   readonly #wallMs: () => number
   #retention: Retention
 
-  /** `store`: the present state. `wallMs`: the time of day. */
+  /** `store` is the current state. `wallMs` returns the wall-clock time. */
   constructor(limits: RetentionLimits, store: StateStore, wallMs: () => number) {
     this.#limits = limits
     this.#wallMs = wallMs
@@ -31,14 +31,14 @@ export class HistoryLimits {
     this.#retention = this.#begin(store)
   }
 
-  /** The revision to compact at, if a limit has passed. */
+  /** The revision to compact at, if a limit is exceeded. */
   target(): Revision | undefined {
     return this.#retention.compactTarget()
   }
 
   #begin(store: StateStore): Retention {
     const retention = new Retention(this.#limits, store.meta)
-    // A store that fails or closes reports that itself, and is replaced or ends the node.
+    // Errors are ignored here. A store that fails reports that itself, and one that closes has been replaced.
     sampleHistory(store, this.#wallMs()).then(
       (past) => retention.recall(past),
       () => {},
@@ -47,14 +47,17 @@ export class HistoryLimits {
   }
 }
 
-/** A revision of the history, with what was written from there to the next one. `atMs`: the time of day at which it was still the latest. */
+/**
+ * A sampled revision. `bytes` is the amount written until the next sample. `atMs` is the wall-clock time at which it
+ * was superseded.
+ */
 interface Reading {
   readonly revision: Revision
   readonly bytes: number
   readonly atMs: number | undefined
 }
 
-/** Revisions of the present history, oldest first. `wallMs`: the time of day. */
+/** Samples the stored history, oldest first. `wallMs` is the current wall-clock time. */
 export async function sampleHistory(
   store: Pick<StateStore, 'meta' | 'changesFrom'>,
   wallMs: number,
@@ -69,7 +72,7 @@ export async function sampleHistory(
     const revision = addWritten(advance, first, Math.floor((written * nth) / count))
     const next = addWritten(advance, first, Math.floor((written * (nth + 1)) / count))
     const page = await store.changesFrom(revision + 1, BOUNDS)
-    // Compacted meanwhile.
+    // The revision has been compacted meanwhile.
     if (page === undefined) continue
     const ofOne = page.records.reduce((sum, record) => sum + historyBytesOf(record), 0)
     const isEmpty = (page.records[0]?.at.revision ?? Infinity) > next
@@ -91,8 +94,9 @@ export async function sampleHistory(
 }
 
 /**
- * How long before `endMs` each was the latest, where its time is known; otherwise it counts as old as the next one. A wrong clock must not make the
- * history look old, because that would end it. So no revision is older than those before it, or than the cluster, and a time after `endMs` is unknown.
+ * The age of each sample relative to `endMs`, or undefined if its time is unknown; the caller then uses the age of the
+ * next sample. A wrong clock must not make the history look old, because it would then be compacted. So no sample is
+ * older than an earlier sample or than the cluster, and a time after `endMs` counts as unknown.
  */
 function knownAges(
   readings: readonly Reading[],

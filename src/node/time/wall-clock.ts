@@ -1,25 +1,28 @@
-// The time of day that the leader stamps on entries, for people who ask when a change was made. Nothing expires by it.
+// The wall-clock time that the leader stamps on entries as change metadata. It is never used for expiry.
 
-/** A leader whose clock is further behind the last stamp follows its own: the earlier clock was wrong. Milliseconds. */
+/** If the leader's clock is more than this behind the last stamp, that stamp is assumed to be wrong and is ignored. */
 const SET_BACK_MS = 10_000
 
 export class WallClock {
   readonly #now: () => number
   #lastMs = 0
 
-  /** `now`: milliseconds since 1970. */
+  /** `now` returns Unix milliseconds. */
   constructor(now: () => number) {
     this.#now = now
   }
 
-  /** At least the last stamp, so that times rise with revisions while the clocks of all leaders are about right. */
+  /**
+   * Never returns less than the last stamp, so that times increase with revisions as long as the leaders' clocks
+   * roughly agree.
+   */
   stamp(): number {
     const nowMs = Math.max(0, Math.floor(this.#now()))
     if (nowMs >= this.#lastMs || this.#lastMs - nowMs > SET_BACK_MS) this.#lastMs = nowMs
     return this.#lastMs
   }
 
-  /** An entry with this stamp is in the log. */
+  /** Records the stamp of an entry received from the leader. */
   received(stampMs: number | undefined): void {
     if (stampMs !== undefined) this.#lastMs = stampMs
   }

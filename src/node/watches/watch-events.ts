@@ -7,9 +7,9 @@ import type { StateStore } from '../ports.ts'
 import { readableFrom } from '../reads/purged.ts'
 import { toEntry } from '../reads/reads.ts'
 
-/** Approximate overhead of an event. */
+/** Approximate memory overhead of one event. */
 const EVENT_OVERHEAD_BYTES = 128
-/** Previous values read at the same time. */
+/** The number of previous values that are read concurrently. */
 const PREVIOUS_AT_ONCE = 16
 
 export class RevisionEvents {
@@ -17,7 +17,10 @@ export class RevisionEvents {
   readonly events: readonly WatchEvent[]
   readonly sizeBytes: number
   readonly #records: readonly KeyRecord[]
-  /** Pending reads, shared by watchers that ask at the same time. Not kept longer, because values may be large. */
+  /**
+   * Pending reads of previous values, shared by concurrent watchers. Results are not cached, because values may be
+   * large.
+   */
   readonly #previous = new Map<KeyRecord, Promise<KeyEntry | undefined>>()
 
   constructor(revision: Revision, records: readonly KeyRecord[]) {
@@ -28,8 +31,8 @@ export class RevisionEvents {
   }
 
   /**
-   * The events that match `wants`, with their previous values. A previous value is left out if it was compacted. Those
-   * beyond `bytesMax` are marked as omitted.
+   * Returns the events that match `wants`, with their previous values. A compacted previous value is left out. Previous
+   * values beyond `bytesMax` are marked as omitted.
    */
   async withPrevious(
     wants: (event: WatchEvent) => boolean,
@@ -58,7 +61,7 @@ export class RevisionEvents {
     return found
   }
 
-  /** If the value of an event that matches `wants` is purged: the first revision from which its key can be watched. */
+  /** If a matching event has a purged value, returns the first revision from which its key can be watched. */
   purgedBelow(wants: (event: WatchEvent) => boolean, { purges }: StateStore): Revision | undefined {
     if (purges.lastIndex === 0) return undefined
     for (const [at, record] of this.#records.entries()) {
@@ -84,7 +87,7 @@ export class RevisionEvents {
   }
 }
 
-/** Groups the ordered records of whole revisions into the events of each revision. */
+/** Groups records by revision. They must be in order and consist of whole revisions. */
 export function byRevision(records: readonly KeyRecord[]): RevisionEvents[] {
   const revisions: RevisionEvents[] = []
   for (let from = 0; from < records.length;) {
@@ -105,8 +108,8 @@ export function sizeOf(events: readonly WatchEvent[]): number {
 }
 
 /**
- * Copies the value of a record from an applied entry. It is a view of the whole entry, so a small value could keep a
- * megabyte in memory.
+ * Copies the value of a record from an applied entry. The value is a view of the whole entry, so even a small one could
+ * keep a megabyte in memory.
  */
 export function ownRecord(record: KeyRecord): KeyRecord {
   const { value } = record

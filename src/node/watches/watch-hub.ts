@@ -1,4 +1,4 @@
-// All watches of this node, served from its own applied state. Each revision is delivered whole, in order, and once.
+// Serves all watches on this node from its applied state. Each revision is delivered whole, in order and exactly once.
 import type { QuorateError } from '../../api/errors.ts'
 import { singleKeyOf } from '../../api/ranges.ts'
 import { Semaphore } from '../../lib/semaphore.ts'
@@ -23,13 +23,13 @@ export interface WatchPort extends PinPort {
   readonly coordination: Pick<CoordinationState, 'hasGrantedLease'>
 }
 
-/** An idle watch receives its position this often. Milliseconds. */
+/** An idle watch receives a progress notification this often. */
 export const PROGRESS_MS = 5_000
-/** Interval between two searches for idle watches. Milliseconds. */
+/** The interval between two scans for idle watches. */
 const REMIND_MS = 1_000
 
 export class WatchHub {
-  /** How many watches have ended, and why. */
+  /** The number of watches that have ended, by reason. */
   readonly ended: Record<WatchEnd, number> = { client: 0, lagging: 0, compacted: 0, failed: 0 }
   readonly #clock: Clock
   readonly #port: WatchPort
@@ -62,12 +62,12 @@ export class WatchHub {
     this.#source = this.#makeSource()
   }
 
-  /** Open watches. */
+  /** The number of open watches. */
   get watcherCount(): number {
     return this.#watchers.size
   }
 
-  /** Does not call the sink before it returns. */
+  /** Never calls the sink synchronously. */
   watch(request: WatchRequest, sink: WatchSink): WatchHandle {
     const refusal = this.#refusal(request)
     if (refusal !== undefined) return this.#refuse(sink, refusal)
@@ -95,8 +95,8 @@ export class WatchHub {
   }
 
   /**
-   * A snapshot was installed. It contains the history of the entries that were not applied here, unless that is
-   * compacted.
+   * Called after a snapshot was installed. The snapshot contains the history of the skipped entries, unless that has
+   * been compacted.
    */
   onInstalled(): void {
     const { meta } = this.#port.store
@@ -109,7 +109,7 @@ export class WatchHub {
     for (const watcher of this.#watchers) watcher.onInstalled(before)
   }
 
-  /** Called regularly. */
+  /** Called periodically. */
   sweep(): void {
     this.#nowMs = this.#clock.now()
     if (this.#nowMs - this.#remindedAtMs < REMIND_MS) return
@@ -117,7 +117,7 @@ export class WatchHub {
     for (const watcher of this.#watchers) watcher.remind(this.#nowMs - PROGRESS_MS)
   }
 
-  /** The node stops: ends all watches with their position. */
+  /** Ends all watches when the node stops, after sending each its position. */
   close(): void {
     this.#isClosed = true
     for (const watcher of this.#watchers) watcher.shutDown(shuttingDown())

@@ -1,14 +1,14 @@
-// Finds the watchers of a key. Watchers with equal requests share a group. A key finds its groups by itself and by its
-// prefixes, of the lengths that are watched; groups with other ranges are checked one by one.
+// Finds the watchers of a key. Watchers with identical filters share a group. Groups are indexed by exact key and by
+// prefix, so a lookup tries each watched prefix length. Groups with other ranges are checked one by one.
 import type { KeyRange } from '../../api/commands.ts'
 import { afterPrefix, isInRange, singleKeyOf } from '../../api/ranges.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import type { WatchEvent, WatchRequest } from '../facade.ts'
 import { type RevisionEvents, sizeOf } from './watch-events.ts'
 
-/** A member of a group. */
+/** A watcher in a group. */
 export interface GroupMember {
-  /** A revision was applied. `events` are those that match the group, at least one. */
+  /** Called for an applied revision. `events` are those that match the group, and there is at least one. */
   onApplied(revision: RevisionEvents, events: readonly WatchEvent[], sizeBytes: number): void
 }
 
@@ -51,7 +51,7 @@ type Groups = Set<WatchGroup>
 export class WatchIndex {
   readonly #groups = new Map<string, WatchGroup>()
   readonly #byKey = new Map<KeyString, Groups>()
-  /** By length of the prefix, then by prefix. */
+  /** Indexed by prefix length, then by prefix. */
   readonly #byPrefix = new Map<number, Map<KeyString, Groups>>()
   readonly #others: Groups = new Set()
 

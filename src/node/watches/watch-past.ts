@@ -1,7 +1,6 @@
-// Decides whether a watch has missed events in compacted history. It has not if all keys of its range were last changed
-// before that history, and none of its keys was deleted in it. The state knows the last change of existing keys only,
-// so the latest deletions since the start of this node are kept here. If the answer is uncertain, events count as
-// missed.
+// Decides whether a watch has missed events in compacted history. It has not if every key in its range was last changed
+// before that history, and none was deleted during it. The state records the last change only for existing keys, so
+// this file keeps the most recent deletions since the node started. When in doubt, events count as missed.
 import type { KeyRange } from '../../api/commands.ts'
 import { isInRange } from '../../api/ranges.ts'
 import type { KeyString } from '../../lib/bytes.ts'
@@ -10,10 +9,10 @@ import { Pages } from '../reads/listings.ts'
 import { type PinPort, RevisionPin } from '../reads/revision-pin.ts'
 
 const BOUNDS = {
-  /** Limits on the deletions kept, and on the bytes of their keys. Beyond either, the older half is dropped. */
+  /** Limits on the number of deletions kept and on the size of their keys. Beyond either, the older half is dropped. */
   deletionsMax: 10_000,
   deletionBytesMax: 1_048_576,
-  /** Keys of a range that are checked at most. */
+  /** The maximum number of keys to check in a range. */
   keysMax: 10_000,
 } as const
 
@@ -24,7 +23,7 @@ interface Deletion {
   readonly revision: Revision
 }
 
-/** The latest deletions. Complete for all revisions after `#since`. */
+/** The most recent deletions. The list is complete for all revisions after `#since`. */
 export class Deletions {
   #known: Deletion[] = []
   #bytes = 0
@@ -34,7 +33,7 @@ export class Deletions {
     this.#since = revision
   }
 
-  /** A snapshot was installed: deletions up to this revision are unknown. */
+  /** Called after a snapshot was installed. Deletions up to this revision are unknown. */
   reset(revision: Revision): void {
     this.#known = []
     this.#bytes = 0
@@ -50,7 +49,7 @@ export class Deletions {
     if (this.#known.length > BOUNDS.deletionsMax || this.#bytes > BOUNDS.deletionBytesMax) this.#forget()
   }
 
-  /** True if certainly no key of the range was deleted in revisions `from` to `through`. */
+  /** True only if it is certain that no key in the range was deleted in revisions `from` to `through`. */
   hasNone(range: KeyRange, from: Revision, through: Revision): boolean {
     if (from <= this.#since) return false
     return !this.#known.some(({ key, revision }) => revision >= from && revision <= through && isInRange(range, key))
@@ -70,8 +69,8 @@ export interface PastSource extends PinPort {
 }
 
 /**
- * For a watch that continues at `from`, where history is partly compacted: the revision at which it can continue
- * without missing an event. Undefined when it has missed one, or may have.
+ * For a watch that resumes at the compacted revision `from`, returns the revision at which it can continue without
+ * missing an event. Returns undefined if it may have missed one.
  */
 export async function behindCompacted(
   source: PastSource,
@@ -79,7 +78,7 @@ export async function behindCompacted(
   from: Revision,
 ): Promise<Revision | undefined> {
   let next = from
-  // The compact revision may rise meanwhile.
+  // Loop, because the compact revision may advance during the check.
   for (let mark = markOf(source); next < mark; mark = markOf(source)) {
     if (!source.deletions.hasNone(range, next, mark) || !(await isOlder(source, range, next, mark))) return undefined
     next = mark + 1

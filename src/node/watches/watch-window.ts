@@ -1,12 +1,12 @@
-// The events of recent revisions, for watchers that pause briefly or start slightly in the past. Limited in bytes and
-// number; older revisions are read from the state.
+// Buffers the events of recent revisions, for watchers that pause briefly or start slightly in the past. The window is
+// limited by size and by count. Older revisions are read from the state.
 import type { Revision } from '../../kv/types.ts'
 import { LIMITS } from '../limits.ts'
 import type { WatchLimits } from '../node-options.ts'
 import type { RevisionEvents } from './watch-events.ts'
 
 export class WatchWindow {
-  /** One for each revision after `#base`, without gaps. Those before `#head` are removed. */
+  /** One slot for each revision after `#base`, without gaps. The slots before `#head` have been evicted. */
   #revisions: (RevisionEvents | undefined)[] = []
   #head = 0
   #base: Revision = 0
@@ -47,7 +47,7 @@ export class WatchWindow {
     return position >= this.#base + this.#head
   }
 
-  /** The revision after this one; undefined when it is removed or does not exist yet. */
+  /** The revision after this one. Undefined if it has been evicted or does not exist yet. */
   after(position: Revision): RevisionEvents | undefined {
     return this.covers(position) ? this.#revisions[position - this.#base] : undefined
   }

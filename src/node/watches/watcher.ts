@@ -1,5 +1,5 @@
-// One watch: its position and how it advances. It keeps no events. Undelivered ones are read again, from the window of
-// recent revisions or from the history of the state, so a slow reader costs no memory.
+// A watcher tracks the position of one watch and advances it. It buffers no events. Undelivered events are read again
+// from the window of recent revisions or from the stored history, so a slow reader costs no memory.
 import { QuorateError } from '../../api/errors.ts'
 import { assert } from '../../lib/assert.ts'
 import { type Deferred, deferred } from '../../lib/deferred.ts'
@@ -17,20 +17,20 @@ import type { GroupMember, WatchGroup } from './watch-index.ts'
 import { behindCompacted, type PastSource } from './watch-past.ts'
 import type { WatchWindow } from './watch-window.ts'
 
-/** `client`: it was cancelled, or its connection closed. `failed`: also because this node stops. */
+/** `client` means that the watch was cancelled or its connection closed. `failed` includes a node shutdown. */
 export type WatchEnd = 'client' | 'lagging' | 'compacted' | 'failed'
 
-/** What a watch needs of the hub. */
+/** A watcher's dependencies on the hub. */
 export interface WatchSource extends PastSource {
   /** All live watches have received everything up to this revision. */
   readonly revision: Revision
   readonly window: WatchWindow
-  /** Limit on undelivered events of a paused watch. */
+  /** Limits the undelivered events of a paused watch. */
   readonly lagBytesMax: number
-  /** Limits the pages of history read at the same time. */
+  /** Limits concurrent reads of history pages. */
   readonly pageReads: Semaphore
   readonly canServe: boolean
-  /** Clock time of the last sweep; exact enough to find idle watches. */
+  /** The time of the last sweep, which is precise enough to find idle watches. */
   readonly nowMs: number
   readonly reads: Pick<Reads, 'confirm'>
   onEnded(watcher: Watcher, why: WatchEnd): void
@@ -39,8 +39,11 @@ export interface WatchSource extends PastSource {
 const INITIAL_PAGE = { itemsMax: LIMITS.watchInitialItemsMax, bytesMax: LIMITS.watchInitialBytesMax }
 
 /**
- * `starting`: waits for its read index. `listing`: delivers the initial entries. `catching-up`: delivers past
- * revisions. `live`: receives each revision as it is applied. `paused`: the reader is busy.
+ * - `starting`: waiting for a read index.
+ * - `listing`: delivering the initial entries.
+ * - `catching-up`: delivering past revisions.
+ * - `live`: delivering each revision as it is applied.
+ * - `paused`: waiting for the reader.
  */
 type Stage = 'starting' | 'listing' | 'catching-up' | 'live' | 'paused' | 'ended'
 
@@ -51,23 +54,26 @@ export class Watcher implements WatchHandle, GroupMember {
   readonly #source: WatchSource
   #stage: Stage = 'starting'
   /**
-   * Everything up to this revision was delivered. Not updated while live, or paused without missed events: see
-   * `#reached`.
+   * Everything up to this revision has been delivered. It may lag while the watch is live, or paused without missed
+   * events: see `#reached`.
    */
   #position: Revision = 0
-  /** While paused: there are events after the position. */
+  /** True if there are undelivered events while the watch is paused. */
   #isBehind = false
   #waitingBytes = 0
-  /** The reader waits for its position, or history was compacted beyond the last one that it received. */
+  /**
+   * True if the reader has requested its position, or if the history was compacted beyond the last position it
+   * received.
+   */
   #owesProgress = false
   #isCatchingUp = false
   /**
-   * Records in the next page of history. Few for a reader that often pauses, because records that it does not take are
-   * read again.
+   * The number of records in the next history page. It stays small for a reader that pauses often, because undelivered
+   * records must be read again.
    */
   #pageRecords: number = LIMITS.watchPageRecordsMin
   #sentAtMs = 0
-  /** Set while the reader pauses between initial entries. */
+  /** Set while the reader pauses between pages of initial entries. */
   #listingPause: Deferred<void> | undefined
 
   constructor(request: WatchRequest, sink: WatchSink, source: WatchSource, join: (member: GroupMember) => WatchGroup) {
@@ -128,7 +134,7 @@ export class Watcher implements WatchHandle, GroupMember {
     }
   }
 
-  /** A snapshot was installed; `revision` was the last one delivered before it. */
+  /** Called after a snapshot was installed. `revision` is the last revision applied before it. */
   onInstalled(revision: Revision): void {
     const missedNothing = this.#stage === 'live' || (this.#stage === 'paused' && !this.#isBehind)
     if (missedNothing) this.#position = Math.max(this.#position, revision)
@@ -139,9 +145,9 @@ export class Watcher implements WatchHandle, GroupMember {
   }
 
   /**
-   * History below this revision is being removed. A live watch receives its position, so that it can be resumed there
-   * if its connection ends. A paused watch whose events are removed cannot continue. A watch that is catching up finds
-   * out when it reads them.
+   * Called when history below this revision is being removed. A live watch receives its position, so that it can resume
+   * there after a disconnect. A paused watch whose missed events are removed cannot continue. A watch that is catching
+   * up notices when it reads them.
    */
   onCompacted(compactRevision: Revision): void {
     if (this.#stage === 'live' && this.#position < compactRevision) return this.#progress()
@@ -158,12 +164,12 @@ export class Watcher implements WatchHandle, GroupMember {
       this.#endCompacted(Math.max(floor, this.#source.store.meta.compactRevision))
   }
 
-  /** Sends the position of a watch that has received nothing since then. */
+  /** Sends a progress notification if the watch has received nothing since `silentSinceMs`. */
   remind(silentSinceMs: number): void {
     if (this.#stage === 'live' && this.#sentAtMs <= silentSinceMs) this.#progress()
   }
 
-  /** The node stops: sends the position to resume from, then the error. */
+  /** Sends the position to resume from, then the error. Called when the node stops. */
   shutDown(error: QuorateError): void {
     if (this.#stage === 'live') this.#progress()
     this.fail(error)
@@ -181,7 +187,7 @@ export class Watcher implements WatchHandle, GroupMember {
     this.#begin(Math.max(0, fromRevision - 1))
   }
 
-  /** Part of the requested history is compacted: starts after it, if it contained no matching event. */
+  /** Starts after the compacted part of the requested history, provided that it contained no matching event. */
   async #startBehind(fromRevision: Revision): Promise<void> {
     try {
       const next = await this.#source.pageReads.run(() => this.#behindCompacted(fromRevision))
@@ -204,7 +210,7 @@ export class Watcher implements WatchHandle, GroupMember {
     void this.#catchUp()
   }
 
-  /** Delivers the entries of one revision, then continues from there. */
+  /** Delivers the initial entries at one revision, then continues with the events after it. */
   async #list(): Promise<void> {
     this.#stage = 'listing'
     let state: RevisionPin | undefined
@@ -238,8 +244,8 @@ export class Watcher implements WatchHandle, GroupMember {
   }
 
   /**
-   * Releases the pinned state while the reader pauses, because it would keep space from being reclaimed. If its
-   * revision is compacted meanwhile, the watch ends.
+   * Releases the pinned state while the reader pauses, so that disk space can be reclaimed. If the revision is
+   * compacted meanwhile, the watch ends.
    */
   async #whilePaused(state: RevisionPin): Promise<void> {
     const pause = this.#listingPause
@@ -250,7 +256,8 @@ export class Watcher implements WatchHandle, GroupMember {
   }
 
   /**
-   * Delivers past revisions, then goes live. Runs once at a time, and synchronously while the window has all revisions.
+   * Delivers past revisions, then goes live. Only one call runs at a time. It is synchronous while the window covers
+   * all revisions.
    */
   async #catchUp(): Promise<void> {
     if (this.#isCatchingUp) return
@@ -288,14 +295,14 @@ export class Watcher implements WatchHandle, GroupMember {
       if (this.#endsAtPurge(events)) return
       if (this.group.wantsPrevious) await this.#sendWithPrevious(events)
       else this.#send(events.revision, this.group.pick(events))
-      // If the state was replaced while previous values were read, nothing was sent and the page is void.
+      // If the state was replaced while previous values were being read, nothing was sent and the page is obsolete.
       if (this.#stage !== 'catching-up' || this.#position < events.revision) return
     }
     this.#position = Math.max(this.#position, page.through)
     this.#pageRecords = Math.min(2 * this.#pageRecords, LIMITS.watchPageRecordsMax)
   }
 
-  /** Ends the watch if it would receive a purged value from this past revision. Skipping the event would be a gap. */
+  /** Ends the watch if this past revision would deliver a purged value. Skipping the event would leave a gap. */
   #endsAtPurge(revision: RevisionEvents): boolean {
     const from = revision.purgedBelow((event) => this.group.wants(event), this.#source.store)
     if (from !== undefined) this.#endCompacted(from)
@@ -317,7 +324,7 @@ export class Watcher implements WatchHandle, GroupMember {
     if (events !== 'replaced' && this.#stage === 'catching-up') this.#send(revision.revision, events)
   }
 
-  /** Returns `replaced` when the read failed because the state was replaced. */
+  /** Returns `replaced` if the read failed because the state was replaced. */
   async #reading<T>(store: WatchSource['store'], read: () => Promise<T>): Promise<T | 'replaced'> {
     try {
       return await read()
@@ -349,7 +356,7 @@ export class Watcher implements WatchHandle, GroupMember {
     this.#stage = 'paused'
   }
 
-  /** A method, because the type checker does not see that the sink changes the stage. */
+  /** This is a method because type narrowing does not see that a sink callback can change the stage. */
   #isEnded(): boolean {
     return this.#stage === 'ended'
   }

@@ -1,5 +1,5 @@
-// Reports slow entries of this leader that hold writes of other members. Those members know only that they waited for the leader; the number
-// of the entry connects their reports with this one.
+// Reports the leader's slow entries that contain writes from other members. Those members know only that they waited
+// for the leader. The log index links their slow-request reports to this one.
 import type { EntryBatch } from '../../api/log-entries.ts'
 import type { LogIndex, NodeId } from '../../raft/index.ts'
 import type { EntryTimes } from '../driver/measures.ts'

@@ -1,4 +1,4 @@
-// A client's write, and the group of writes that it is sent with. Each write is answered exactly once.
+// Types for a client's write and the group in which it is submitted. Each write is completed exactly once.
 import { QuorateError } from '../../api/errors.ts'
 import type { ClientCommand } from '../../api/commands.ts'
 import type { CommandResult } from '../../api/command-results.ts'
@@ -9,65 +9,71 @@ import { LIMITS } from '../limits.ts'
 
 export type WriteCallback = (outcome: CommandResult | QuorateError, course?: Course) => void
 
-/** The client of a write. */
+/** The client that issued a write. */
 export interface WriteAuthor {
-  /** '' without one. */
+  /** Empty for an anonymous client. */
   readonly account: string
-  /** Why the command is not allowed, by the permissions that this node knows now. */
+  /** Returns an error if the permissions that this node currently knows deny the command. */
   refusal(command: ClientCommand): QuorateError | undefined
 }
 
 export interface PendingWrite extends Placed {
   readonly command: ClientCommand
   readonly author: WriteAuthor
-  /** Of the encoded command. */
+  /** The size of the encoded command. */
   readonly sizeBytes: number
   readonly timeoutMs: number
-  /** Answer at the latest then. Clock milliseconds. */
+  /** The write times out at this time on the monotonic clock. */
   readonly deadlineMs: number
-  /** While there is no leader: answer NO_LEADER then. */
+  /** The write fails with NO_LEADER if there is still no leader at this time. */
   heldUntilMs: number
-  /** It was sent to a log: without an answer its outcome is `unknown`. */
+  /** The write may have reached a log, so its outcome is `unknown` if it fails now. */
   isProposed: boolean
   isDone: boolean
   readonly done: WriteCallback
 }
 
-/** Writes of one turn that are sent as one group of an entry. The number identifies the group within this boot. */
+/** The writes of one turn, submitted as one command group. `number` identifies the group within this boot. */
 export interface Submission {
   readonly number: number
   readonly writes: readonly PendingWrite[]
-  /** The entry that holds it, once the leader has answered. */
+  /** The entry that contains the group, known once the leader has responded. */
   id: EntryId | undefined
-  /** No entry of another term can hold it. Undefined: that is not known, or this node no longer sees all entries of the term. */
+  /**
+   * The only term whose entries can contain the group. Undefined if that is unknown, or if this node may skip entries
+   * of that term because of a snapshot.
+   */
   term: Term | undefined
-  /** When that answer came. Clock milliseconds. */
+  /** When the leader's response arrived, on the monotonic clock. */
   proposedAtMs: number
-  /** It was proposed by this node as the leader. */
+  /** Whether this node proposed the group as the leader. */
   readonly isProposedHere: boolean
   /**
-   * Answer LEADERSHIP_LOST then: set when the connection broke before the leader answered, or when this leader was
-   * deposed.
+   * The writes fail with LEADERSHIP_LOST at this time. It is set when the connection breaks before the leader responds,
+   * or when this leader is deposed.
    */
   giveUpAtMs: number
 }
 
-/** After a lost leadership, the outcome of a write may still show in our log for this long. Milliseconds. */
+/** After losing leadership, a node waits this long for its log to reveal the outcome of its writes. */
 export const LOST_GRACE_MS = 1_000
-/** The same after a lost connection to the leader. The first entry of the next leader tells for certain. */
+/**
+ * The grace period after losing the connection to the leader. It is longer if the term is known, because the next
+ * leader's first entry then settles the outcome.
+ */
 export const graceMs = ({ term }: Submission): number => (term === undefined ? LOST_GRACE_MS : LIMITS.leaderWaitMsMax)
 
 /** How long a request may wait for a leader, so that an election delays requests instead of failing them. */
 export const holdMs = (timeoutMs: number): number => Math.min(LIMITS.leaderWaitMsMax, timeoutMs / 2)
 
-/** Where the time of a write went that ends without a result. */
+/** The timing of a write that ends without a result. */
 export const courseUntil = (nowMs: number, { isProposed }: PendingWrite): Course => ({
   index: undefined,
   isLeading: false,
   stages: () => [{ name: isProposed ? 'quorum' : 'wait', untilMs: nowMs }],
 })
 
-/** The error for an overdue write. Its outcome depends on whether it was sent to a log. */
+/** The error for a write that has timed out. Its outcome depends on whether it may have reached a log. */
 export function writeTimedOut(write: PendingWrite): QuorateError {
   return write.isProposed
     ? new QuorateError(

@@ -1,7 +1,9 @@
-// Combines groups of commands, its own and forwarded ones, into entries. Used on the leader.
-// An entry is closed at the end of the turn. While a write of the log is pending, groups gather, because the next entry
-// could not become durable before it ends, and one large entry is cheaper than several small ones. Group commit may
-// keep an entry open a little longer (group-commit.ts).
+// Runs on the leader and combines local and forwarded command groups into entries.
+//
+// An entry is normally closed at the end of the turn. While a log write is in progress, groups accumulate instead,
+// because the next entry could not become durable any sooner, and one large entry is cheaper than several small ones.
+// Group commit may keep an entry open slightly longer (group-commit.ts).
+//
 // An entry holds at most LIMITS.batchBytesMax and reads at most LIMITS.batchValueReadsMax values. A group is never
 // split.
 import { applyCostOf } from '../../api/operations.ts'
@@ -18,9 +20,9 @@ import type { Clock, ForwardAnswer, Timer } from '../ports.ts'
 export interface CommandGroup {
   readonly body: Uint8Array
   readonly commands: number
-  /** Number of values that applying them reads. */
+  /** The apply cost of the commands, in units of one value read. */
   readonly valueReads: number
-  /** The only one in which it may be proposed. Undefined: any. */
+  /** The only term in which the group may be proposed. Undefined allows any term. */
   readonly term?: Term | undefined
 }
 
@@ -29,19 +31,19 @@ interface WaitingGroup extends CommandGroup {
   readonly answer: (answer: ForwardAnswer) => void
 }
 
-/** What the proposer needs of the driver. */
+/** The proposer's dependencies on the driver. */
 export interface ProposerPort {
   readonly term: Term
   propose(data: Uint8Array): ProposeOutcome
-  /** For measurements: the entry is in the log of this leader, and its first group had waited since `openedAtMs`. */
+  /** Reports, for metrics, that an entry was appended and that its first group had been waiting since `openedAtMs`. */
   onProposed?(proposal: { readonly index: LogIndex; readonly openedAtMs: number; readonly atMs: number }): void
-  /** The time stamp of an entry. */
+  /** The cluster time to stamp on the entry. */
   readonly clusterTimeMs: number
-  /** Wall clock for the entry. Undefined before cluster version 5. */
+  /** The wall-clock time to stamp on the entry. Undefined before cluster version 5. */
   readonly wallMs: number | undefined
-  /** Whether a write of the log is pending. Its end requests another turn. */
+  /** Whether a log write is in progress. Its completion requests another turn. */
   readonly isPersisting: boolean
-  /** Calls `close` at the end of this turn. */
+  /** Schedules `close` for the end of this turn. */
   requestTurn(): void
 }
 
@@ -51,7 +53,7 @@ export class Proposer {
   readonly #port: ProposerPort
   readonly #groupCommit = new GroupCommit()
   #groups: WaitingGroup[] = []
-  /** When the first waiting group came. */
+  /** When the first waiting group arrived. */
   #openedAtMs = 0
   #waitingBytes = 0
   #waitingCommands = 0
@@ -77,7 +79,7 @@ export class Proposer {
     this.#port.requestTurn()
   }
 
-  /** Adds a command of the leader itself. Nobody receives its result. */
+  /** Adds a command that the leader issues itself. Its result is discarded. */
   addOwn(command: Command, answer: (answer: ForwardAnswer) => void): void {
     const { id, boot } = this.#self
     const body = new ByteWriter()
@@ -86,19 +88,19 @@ export class Proposer {
     this.add({ member: id, boot, number: 0 }, group, answer)
   }
 
-  /** Proposes the waiting groups, then an entry without commands, which tells all nodes the cluster time. */
+  /** Proposes the waiting groups, followed by an empty entry that only replicates the cluster time. */
   stamp(answer: (answer: ForwardAnswer) => void): void {
     this.#proposeAll()
     answer(this.#propose([]))
     this.#port.requestTurn()
   }
 
-  /** An entry was applied by this node. */
+  /** Called when this node has applied an entry. */
   onApplied(index: LogIndex): void {
     this.#groupCommit.applied(index, this.#clock.now())
   }
 
-  /** The turn ends: closes the open entry, unless it should hold more. */
+  /** Closes the open entry, unless it should wait for more commands. Called at the end of the turn. */
   close(): void {
     if (this.#groups.length === 0) return
     if (this.#waitingBytes < LIMITS.batchBytesMax && (this.#port.isPersisting || this.#waits())) return
@@ -129,7 +131,7 @@ export class Proposer {
     }
   }
 
-  /** A group may have waited here while this node lost the leadership and won it back. */
+  /** Rejects a group from an earlier term. It may have been waiting while this node lost and regained leadership. */
   #isInTerm({ term, answer }: WaitingGroup): boolean {
     if (term === undefined || term === this.#port.term) return true
     answer(NOT_LEADING)
@@ -152,7 +154,7 @@ export class Proposer {
   }
 }
 
-/** The end of the entry that begins with the group `from`. It holds at least one group. */
+/** The index after the last group of the entry that starts with group `from`. An entry has at least one group. */
 function endOfEntry(groups: readonly WaitingGroup[], from: number): number {
   let { valueReads } = groups[from]!
   let sizeBytes = groups[from]!.body.length

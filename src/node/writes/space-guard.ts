@@ -1,8 +1,9 @@
-// Watches the free disk space, and decides which commands are refused before the disk is full.
-// Below the reserve, a leader refuses commands that add data, unless another member is about to take over
-// (space-handover.ts). Below half of it, it refuses deletes as well, because they are written to the log before they
-// free space. Commands that renew or release leases and sessions are always accepted: a full disk must not make keys
-// expire.
+// Monitors free disk space and decides which commands to reject before the disk is full.
+//
+// Below the reserve, a leader rejects commands that add data, unless another member is about to take over
+// (low-space-transfer.ts). Below half the reserve it also rejects deletes, because they are written to the log before
+// they free any space. Commands that renew or release leases and sessions are always accepted, so that a full disk
+// never makes keys expire.
 import type { ClientCommand } from '../../api/commands.ts'
 import { QuorateError } from '../../api/errors.ts'
 import { growthOf } from '../../api/operations.ts'
@@ -37,7 +38,7 @@ export class SpaceGuard {
     this.#log = log
   }
 
-  /** At the last check. Undefined before the first one. */
+  /** The result of the last check. Undefined before the first one. */
   get freeBytes(): number | undefined {
     return this.#freeBytes
   }
@@ -46,12 +47,12 @@ export class SpaceGuard {
     return this.#level
   }
 
-  /** When the level last changed from or to `enough`. Clock milliseconds. */
+  /** When the level last changed from or to `enough`, on the monotonic clock. */
   get sinceMs(): number {
     return this.#sinceMs
   }
 
-  /** Checks the disk now and then regularly until `stop`. Calls `onChange` with each new level. */
+  /** Checks the disk immediately, and then periodically until `stop`. Calls `onChange` whenever the level changes. */
   async start(onChange: (level: SpaceLevel) => void): Promise<void> {
     await this.#check(onChange)
     if (this.#isStopped) return
@@ -82,11 +83,11 @@ export class SpaceGuard {
   }
 }
 
-/** Disk space of the members, as known to the leader. */
+/** The disk space of the members, as known to the leader. */
 export interface SpaceFacts {
-  /** Of the leader. */
+  /** The leader's own level. */
   readonly level: SpaceLevel
-  /** Fewer voters than a majority have space. */
+  /** True if less than a majority of the voters has enough space. */
   readonly isQuorumLow: boolean
   /** A member with enough space is about to take over. */
   readonly isHandoverExpected: boolean
@@ -94,7 +95,7 @@ export interface SpaceFacts {
   readonly lowMembers: () => readonly string[]
 }
 
-/** The error if the leader must refuse this command. */
+/** Returns an error if the leader must reject this command. */
 export function spaceRefusal(command: ClientCommand, facts: SpaceFacts): QuorateError | undefined {
   const { level, isQuorumLow, isHandoverExpected, lowMembers } = facts
   if (level === 'enough' && !isQuorumLow) return undefined
@@ -106,7 +107,7 @@ export function spaceRefusal(command: ClientCommand, facts: SpaceFacts): Quorate
   return noSpace(lowMembers(), 'Deletes are still accepted.')
 }
 
-/** Names of the members whose free space is below the reserve. `own`: the level of this node. */
+/** The names of the members whose free space is below the reserve. `own` is this node's level. */
 export function lowMembers(
   peers: readonly { readonly id: NodeId; readonly isSpaceLow: boolean }[],
   own: SpaceLevel,

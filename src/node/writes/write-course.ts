@@ -1,10 +1,10 @@
-// Where the time of a write went, for metrics and slow requests.
+// Breaks down the latency of a write into phases, for metrics and slow-request reports.
 import { Histogram, REQUEST_BOUNDS_MS } from '../../lib/histogram.ts'
 import type { LogIndex } from '../../raft/index.ts'
 import type { EntryTimes } from '../driver/measures.ts'
 import type { Course, Stage } from '../course.ts'
 
-/** The writes of one group share it, except for the time at which each began. */
+/** The timing that all writes of one group share. Only their start times differ. */
 export class WriteCourse implements Course {
   readonly index: LogIndex
   readonly isLeading: boolean
@@ -14,14 +14,14 @@ export class WriteCourse implements Course {
   readonly appliedAtMs: number
   readonly #times: EntryTimes
 
-  /** `proposedAtMs`: when the leader had taken the group, as far as this node knew. */
+  /** `proposedAtMs` is when this node learned that the leader had appended the group. */
   constructor(index: LogIndex, isLeading: boolean, proposedAtMs: number, times: EntryTimes, appliedAtMs: number) {
     this.index = index
     this.isLeading = isLeading
     this.proposedAtMs = proposedAtMs
     this.appliedAtMs = appliedAtMs
     this.committedAtMs = Math.max(proposedAtMs, Math.min(times.committedAtMs, appliedAtMs))
-    // The disk of a follower delays no write by itself: it may be one of those that a majority needs.
+    // A follower has no `log` phase. Its disk matters only as part of the quorum.
     this.loggedAtMs = isLeading ? Math.max(proposedAtMs, Math.min(times.loggedAtMs, this.committedAtMs)) : proposedAtMs
     this.#times = times
   }
@@ -29,7 +29,7 @@ export class WriteCourse implements Course {
   stages(): readonly Stage[] {
     const { busyFromMs, busyUntilMs } = this.#times
     const stages: Stage[] = []
-    // A leader closes an entry when the write of the log before it has ended.
+    // The leader closes an entry only after the previous log write has finished, so that wait counts as disk time.
     if (this.isLeading && busyUntilMs <= this.proposedAtMs)
       stages.push({ name: 'wait', untilMs: busyFromMs }, { name: 'log', untilMs: busyUntilMs })
     stages.push({ name: 'wait', untilMs: this.proposedAtMs }, { name: 'log', untilMs: this.loggedAtMs })
@@ -38,14 +38,14 @@ export class WriteCourse implements Course {
   }
 }
 
-/** Durations of the stages of all writes that this node has answered. */
+/** Histograms of the phase durations of all writes that this node has completed. */
 export class WriteStages {
   readonly wait = new Histogram(REQUEST_BOUNDS_MS)
   readonly log = new Histogram(REQUEST_BOUNDS_MS)
   readonly quorum = new Histogram(REQUEST_BOUNDS_MS)
   readonly apply = new Histogram(REQUEST_BOUNDS_MS)
 
-  /** All but `wait`, which differs between the writes of a group. */
+  /** Records every phase except `wait`, which differs between the writes of a group. */
   observe(course: WriteCourse, writes: number): void {
     if (course.isLeading) this.log.observe(course.loggedAtMs - course.proposedAtMs, writes)
     this.quorum.observe(course.committedAtMs - course.loggedAtMs, writes)

@@ -1,4 +1,5 @@
-// Groups of writes: which ones fit into an entry, for whom they are, and which ones a refused group can go on without.
+// Helpers for groups of writes: splitting them into entries, building their authorization stamp, and finding the writes
+// that caused a group to be rejected.
 import type { ClientCommand } from '../../api/commands.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import type { Growth } from '../../api/operation.ts'
@@ -7,7 +8,7 @@ import type { Vouch } from '../../api/vouch.ts'
 import { LIMITS } from '../limits.ts'
 import type { PendingWrite } from './pending-write.ts'
 
-/** The writes from `from` on that fit into one entry. A larger single write gets an entry of its own. */
+/** Takes as many writes, starting at `from`, as fit into one entry. An oversized write gets an entry of its own. */
 export function takeBatch(
   queue: readonly PendingWrite[],
   from: number,
@@ -35,7 +36,7 @@ export function vouchFor(writes: readonly PendingWrite[], authRevision: number):
   return { authRevision, accounts, of }
 }
 
-/** The writes because of which the leader refused their whole group; the others may go on without them. */
+/** The writes that made the leader reject their whole group. The others can be sent again without them. */
 export function refusedFor(code: string, writes: readonly PendingWrite[]): readonly PendingWrite[] {
   if (code === 'VALUE_TOO_LARGE')
     return writes.filter(({ command }) => largestValueOf(command) > WIRE_LIMITS.valueBytesMaxV5)
@@ -47,11 +48,13 @@ export function refusedFor(code: string, writes: readonly PendingWrite[]): reado
   if (code !== 'NO_SPACE') return []
   const ofGrowth = (growth: Growth) => writes.filter(({ command }) => growthOf(command) === growth)
   const adding = ofGrowth('adds')
-  // With nothing that adds data, space is too short for deletes as well.
+  // If no write adds data, there is too little space even for deletes.
   return adding.length > 0 ? adding : ofGrowth('removes')
 }
 
-/** Older releases do not know names of clients. A note is not left out: it is refused. */
+/**
+ * Drops the client name, which older releases cannot decode. A command with a note is left unchanged, and is rejected.
+ */
 export function withoutClient(command: ClientCommand): ClientCommand {
   const remark = 'remark' in command ? command.remark : undefined
   if (remark === undefined || remark.note !== '') return command

@@ -1,6 +1,7 @@
-// The write path of a node: collects the commands of a turn, proposes them in one entry on the leader or forwards them
-// as one group elsewhere, and answers each caller when this node has applied the group.
-// A write is answered `not-applied` only when that is certain. If time remains, it is sent again instead.
+// The write path of a node. It collects the commands of one turn into a group, which the leader proposes and any other
+// node forwards to the leader. Each caller gets its result when this node has applied the group.
+//
+// A write fails as `not-applied` only when that is certain. If it has time left, it is retried instead.
 import { checkClientCommand } from '../../api/client-command.ts'
 import { HISTORY_VERSION } from '../../api/cluster-version.ts'
 import type { ClientCommand } from '../../api/commands.ts'
@@ -27,51 +28,51 @@ import { refusedFor, takeBatch, vouchFor, withoutClient } from './write-groups.t
 import type { Proposer } from './proposer.ts'
 import { WriteCourse, WriteStages } from './write-course.ts'
 
-/** What the write path needs of the rest of the node. */
+/** The write path's dependencies on the rest of the node. */
 export interface WritePort {
   readonly isLeader: boolean
   readonly leaderId: NodeId | undefined
   readonly appliedIndex: LogIndex
   readonly auth: AuthState
   readonly clusterVersion: number
-  /** A new cluster has yet to raise its cluster version. */
+  /** True while a new cluster has yet to raise its cluster version. */
   readonly isBootstrapping: boolean
-  /** That of the leader, if there is one. */
+  /** The current term, which is the leader's term if there is a leader. */
   readonly term: Term
-  /** Calls `flush` at the end of this turn. */
+  /** Schedules `flush` for the end of this turn. */
   requestTurn(): void
   forward(to: NodeId, number: number, body: Uint8Array, answer: (answer: ForwardAnswer) => void, term?: Term): void
-  /** The error if this node must not propose the command (disk space). */
+  /** Returns an error if this node must not propose the command now, for example because disk space is low. */
   refusal(command: ClientCommand): QuorateError | undefined
 }
 
 export class Writes {
-  /** Of the writes that were answered with a result. */
+  /** Phase durations of the writes that completed with a result. */
   readonly stages = new WriteStages()
   readonly #clock: Clock
   readonly #self: { readonly id: NodeId; readonly boot: Boot }
   readonly #port: WritePort
   readonly #proposer: Pick<Proposer, 'add'>
-  /** Writes not yet sent, in order of arrival except for requeued ones. */
+  /** Writes that have not been sent yet, in arrival order except for requeued ones. */
   #queue: PendingWrite[] = []
   /**
-   * Set by a new write or a new leader. Requeued writes alone do not trigger a flush, or they would bounce between
+   * Set by a new write or a new leader. Requeued writes alone do not trigger a flush, because they would bounce between
    * nodes.
    */
   #isFlushDue = false
   /**
-   * Some queued writes were accepted while this node did not lead; if it leads, it must check them against its disk
-   * space.
+   * True if queued writes must pass admission again. For example, writes accepted as a follower have not been checked
+   * against this node's disk space.
    */
   #isAdmissionDue = false
-  /** The permissions by which the queued writes were checked: a number of `AuthState.changes`. */
+  /** The value of `AuthState.changes` when the queued writes were last authorized. */
   #checkedChanges = -1
   #isClosed = false
   #nextNumber = 1
   readonly #outstanding = new TransientSet<PendingWrite>()
   #outstandingBytes = 0
   readonly #submissions = new TransientMap<Submission>()
-  /** Submissions by the index of their entry. */
+  /** Submissions by the log index of their entry. */
   readonly #byIndex = new TransientMap<Submission[]>()
   #installedIndex: LogIndex = 0
   #appliedTerm: Term = 0
@@ -83,14 +84,14 @@ export class Writes {
     this.#proposer = proposer
   }
 
-  /** Writes accepted and not yet answered. */
+  /** The number of writes that have been accepted but not completed. */
   get outstandingCount(): number {
     return this.#outstanding.size
   }
 
   /**
-   * The only entry point for client writes, so it validates them: an invalid command in the log would stop every node.
-   * The caller has checked the permissions of `author`, which defaults to a client without an account.
+   * The only entry point for client writes. It validates every command, because an invalid one in the log would stop
+   * every node. The caller must have authorized `author`, which defaults to an anonymous client.
    */
   submit(command: ClientCommand, timeoutMs: number, done: WriteCallback, author = this.#anyone): void {
     const invalid = validationError(command)
@@ -118,17 +119,20 @@ export class Writes {
     this.#requestFlush()
   }
 
-  /** A leader may be reachable: sends the queued writes. */
+  /** Sends the queued writes. Called when a leader may have become reachable. */
   retry(): void {
     if (this.#queue.length > 0) this.#requestFlush()
   }
 
-  /** Refuses new writes and continues pending ones. */
+  /** Rejects new writes and lets pending ones continue. */
   close(): void {
     this.#isClosed = true
   }
 
-  /** An entry was applied: answers our groups in it, and requeues the groups that should have been in it. */
+  /**
+   * Completes this node's groups in an applied entry, and requeues any group that was expected at this index but is
+   * missing.
+   */
   onApplied(
     id: EntryId,
     batch: EntryBatch | undefined,
@@ -153,7 +157,10 @@ export class Writes {
     }
   }
 
-  /** The first entry of a term was applied: what earlier terms have left out is lost, and goes to the new leader. */
+  /**
+   * Called when the first entry of a term is applied. Groups from earlier terms that have not been applied are
+   * certainly lost, so they are sent to the new leader.
+   */
   #onTerm(term: Term): void {
     this.#appliedTerm = term
     for (const submission of this.#submissions.values()) {
@@ -164,8 +171,8 @@ export class Writes {
   }
 
   /**
-   * This node is not the leader. The outcome of its own proposals will show soon, when the next leader sends entries.
-   * If it does not, this node is cut off, and its callers should ask another one.
+   * Called when this node is not the leader. The next leader's entries will soon reveal the outcome of this node's own
+   * proposals. If they do not, this node is partitioned, and its callers should try another one.
    */
   onFollowing(): void {
     const giveUpAtMs = this.#clock.now() + LOST_GRACE_MS
@@ -173,11 +180,11 @@ export class Writes {
       if (submission.isProposedHere) submission.giveUpAtMs = Math.min(submission.giveUpAtMs, giveUpAtMs)
   }
 
-  /** A snapshot replaced the entries up to `index`: the outcome of writes in them is unknown. */
+  /** Called when a snapshot has replaced the entries up to `index`. The outcome of the writes in them is unknown. */
   onInstalled(index: LogIndex): void {
     this.#installedIndex = index
     for (const submission of this.#submissions.values()) if (submission.id === undefined) submission.term = undefined
-    // Another table of permissions, with other numbers.
+    // The snapshot has a new auth table with its own change counter.
     this.#checkedChanges = -1
     for (const [at, submissions] of this.#byIndex.entries()) {
       if (at > index) continue
@@ -186,7 +193,7 @@ export class Writes {
     }
   }
 
-  /** Answers overdue writes. Called regularly. */
+  /** Fails overdue writes. Called periodically. */
   sweep(): void {
     const now = this.#clock.now()
     for (const write of this.#outstanding.values()) {
@@ -201,7 +208,7 @@ export class Writes {
     this.retry()
   }
 
-  /** The node stops: the outcome of proposed writes is unknown, all others have no effect. */
+  /** Fails all writes when the node stops. Proposed writes have an unknown outcome, and all others have no effect. */
   abort(): void {
     for (const write of this.#outstanding.values()) {
       this.#resolve(write, shuttingDown(write.isProposed ? 'unknown' : 'not-applied'))
@@ -236,7 +243,7 @@ export class Writes {
     this.#port.requestTurn()
   }
 
-  /** The turn ends: sends the queued writes. They stay queued without a leader and during bootstrap. */
+  /** Sends the queued writes at the end of the turn. They stay queued while there is no leader and during bootstrap. */
   flush(): void {
     if (!this.#isFlushDue) return
     this.#isFlushDue = false
@@ -253,7 +260,10 @@ export class Writes {
     }
   }
 
-  /** Checks queued writes again: against the disk space if this node has become the leader, and against the leader's release. */
+  /**
+   * Repeats admission for the queued writes: against the leader's release and, if this node is now the leader, its disk
+   * space.
+   */
   #admitAgain(): void {
     this.#isAdmissionDue = false
     for (const write of this.#queue) {
@@ -267,7 +277,7 @@ export class Writes {
     refusal: () => (this.#port.auth.mode === 'enforce' ? unauthenticated() : undefined),
   }
 
-  /** Permissions have changed since the writes were queued. */
+  /** Authorizes the queued writes again, because permissions have changed since they were queued. */
   #checkAgain(): void {
     this.#checkedChanges = this.#port.auth.changes
     for (const write of this.#queue) {
@@ -305,7 +315,7 @@ export class Writes {
     else if (leader !== undefined) this.#port.forward(leader, number, group.body, answer, term)
   }
 
-  /** The leader's answer to a submission. It can only prove `not-applied`; success is known from our own log. */
+  /** Handles the leader's response. It can only prove `not-applied`; success is known only from this node's own log. */
   #onAnswer(submission: Submission, answer: ForwardAnswer): void {
     if (!this.#submissions.has(submission.number)) return
     switch (answer.kind) {
@@ -331,7 +341,7 @@ export class Writes {
     } else if (id.index <= this.#installedIndex) {
       this.#fail(submission, leadershipLost())
     } else {
-      // This node has applied that entry without the group in it: an entry of another term took its place.
+      // This node has applied that index without the group, so an entry of another term has overwritten it.
       this.#requeue(submission)
     }
   }
@@ -364,7 +374,7 @@ export class Writes {
       else this.#resolve(submission.writes[at]!, result, course)
     }
     if (!isUnchecked) return
-    // Rights were taken away in an earlier entry, which this node has applied by now.
+    // An earlier entry revoked permissions. This node has applied it by now, so it can authorize the writes again.
     this.#requeue(submission)
     this.#requestFlush()
   }
@@ -378,7 +388,7 @@ export class Writes {
     return course
   }
 
-  /** The writes were certainly not applied: they wait for the next leader if time remains. */
+  /** Requeues writes that were certainly not applied. They wait for the next leader if they have time left. */
   #requeue(submission: Submission): void {
     this.#forget(submission)
     this.#isAdmissionDue = true
