@@ -160,7 +160,7 @@ const hostOf = ({ node }: AppOptions, edge: Edge, meter: RequestMeter): Host => 
     record.begin(meter.countsOfGuest(name), name, traceparent)
     return record
   },
-  report: (error) => edge.report(error, 'a request of the guest failed'),
+  report: (error) => edge.report(error, 'an etcd API request failed with an internal error'),
 })
 
 const connect = (guest: Guest, socket: Socket, connections: Connections, entrance: FirstByte | undefined): Served =>
@@ -183,7 +183,7 @@ async function listenOn(
   await connections
     .listenAlso('::1')
     .catch((error: unknown) =>
-      log.info({ error: String(error) }, 'localhost is served on 127.0.0.1 only: ::1 is not available'),
+      log.info({ error: String(error) }, 'listening on 127.0.0.1 only, because ::1 is not available'),
     )
 }
 

@@ -155,6 +155,6 @@ export function refuseConditions(headers: FastifyRequest['raw']['headers']): voi
   if (headers['if-match'] !== undefined || headers['if-none-match'] !== undefined)
     throw new QuorateError(
       'BAD_REQUEST',
-      'If-Match and If-None-Match apply only to requests of a single key; remove them.',
+      'If-Match and If-None-Match are supported only for single-key requests; remove them.',
     )
 }

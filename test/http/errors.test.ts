@@ -59,7 +59,7 @@ describe('an error from the node', () => {
     expect(read.payload).not.toContain('secret')
     const write = await app.server.inject({ method: 'PUT', url: '/v1/kv/a' })
     expect(expectInjectedProblem(write, 500, 'INTERNAL').outcome).toBe('unknown')
-    expect(logged.filter((line) => line['msg'] === 'a request failed')).toHaveLength(2)
+    expect(logged.filter((line) => line['msg'] === 'a request failed with an internal error')).toHaveLength(2)
   })
 
   it('that is a failed assertion is escalated beyond the request', async () => {

@@ -95,10 +95,11 @@ it('GET of a key with ?at= returns its value at that time', async () => {
   expect((await ask('GET', '/v1/kv/config/new?at=30s')).statusCode).toBe(404)
   expect(await get('/v1/kv/config/color?at=r4&revision=4')).toMatchObject({ code: 'BAD_PARAMETER' })
   expect(await get('/v1/kv/config/color?at=yesterday')).toMatchObject({
-    detail: expect.stringMatching(/2h, or a revision such as r812/),
+    detail: expect.stringMatching(/a relative time \(2h\), or a revision \(r812\)/),
   })
   expect(await get('/v1/kv/config/color?at=2026-12-18T10:30')).toMatchObject({
-    detail: 'The time in at needs its zone: 2026-12-18T10:30:00.000Z in UTC, or an offset such as +01:00.',
+    detail:
+      'The timestamp in at needs a time zone: use 2026-12-18T10:30:00.000Z for UTC, or add an offset such as +01:00.',
   })
 })
 

@@ -294,16 +294,16 @@ export class Edge {
     }
     if (error instanceof AssertionError) this.#onBrokenClaim(error)
     if (reply.raw.destroyed) {
-      this.#log.debug({ err: error }, 'the client closed the connection before the answer')
+      this.#log.debug({ err: error }, 'the client closed the connection before the response was sent')
       return
     }
-    this.#log.error({ err: error, method: request.method }, 'a request failed')
+    this.#log.error({ err: error, method: request.method }, 'a request failed with an internal error')
     if (reply.raw.headersSent) {
       breakOff(reply.raw)
       return
     }
     const outcome = isRead ? 'not-applied' : 'unknown'
-    this.problem(reply, problem('INTERNAL', 'Internal error; the log of this node has the details.', { outcome }))
+    this.problem(reply, problem('INTERNAL', 'Internal error. See the log of this node for details.', { outcome }))
   }
 
   /** Logs an error that cannot be sent to the client, for example because the response has already ended. */

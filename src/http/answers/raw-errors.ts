@@ -22,12 +22,12 @@ interface ParserError extends Error {
 
 function refusalOf(error: ParserError): Problem {
   if (error.code === 'HPE_HEADER_OVERFLOW') {
-    const detail = `The request line and the headers are too large; the limit is ${HTTP_LIMITS.headerBytesMax} bytes.`
+    const detail = `The request line and headers are too large; the limit is ${HTTP_LIMITS.headerBytesMax} bytes.`
     return problem('HEADERS_TOO_LARGE', detail)
   }
   // Some clients, such as curl, percent-encode non-ASCII characters in the path but not in the query.
   if (error.code === 'HPE_INVALID_URL') {
-    const advice = "Percent-encode it; for a query, curl does so with -G --data-urlencode 'prefix=...'"
+    const advice = "Percent-encode it; for a query parameter, use curl -G --data-urlencode 'prefix=...'"
     return problem('MALFORMED_HTTP', `The request target contains a character that is not allowed in URLs. ${advice}.`)
   }
   if (error.code === 'ERR_HTTP_REQUEST_TIMEOUT') return problem('REQUEST_TIMEOUT', LATE)
@@ -35,7 +35,7 @@ function refusalOf(error: ParserError): Problem {
   return problem('MALFORMED_HTTP', `The request is not well-formed HTTP/1.1${reason}.`)
 }
 
-const LATE = 'No complete request arrived in time.'
+const LATE = 'Timed out waiting for the client to send a complete request.'
 
 /** Listeners for the server events that Fastify does not handle. */
 export class RawErrors {
@@ -66,7 +66,7 @@ export class RawErrors {
 
   /** Rejects a request whose client half-closed the connection before sending all of it. */
   onBreak(socket: Socket): void {
-    this.#refuse(socket, problem('MALFORMED_HTTP', 'The request breaks off.'), [])
+    this.#refuse(socket, problem('MALFORMED_HTTP', 'The connection was closed before the request was complete.'), [])
   }
 
   /** Rejects a new connection that exceeds the connection limit. */

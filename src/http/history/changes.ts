@@ -62,8 +62,8 @@ export function pastRange(parameters: QueryParameters): KeyRange | undefined {
   const key = bytesParameter(parameters, 'key', WIRE_LIMITS.keyBytesMax)
   const named = rangeParameters(parameters)
   if (key === undefined) return named?.range
-  if (named !== undefined) throw new QuorateError('BAD_PARAMETER', 'Give key, or a range, not both.')
-  if (key === '') throw new QuorateError('KEY_REQUIRED', 'The parameter key is empty.')
+  if (named !== undefined) throw new QuorateError('BAD_PARAMETER', 'Specify either key or a range, not both.')
+  if (key === '') throw new QuorateError('KEY_REQUIRED', 'The parameter key must not be empty.')
   return rangeOfKey(key)
 }
 

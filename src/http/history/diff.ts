@@ -78,11 +78,15 @@ async function momentsOf(
 ): Promise<readonly [FoundMoment, FoundMoment]> {
   const from = await momentParameter(node, parameters, 'since', nowMs)
   if (from === undefined)
-    throw new QuorateError('BAD_PARAMETER', 'The parameter since is missing: it says what to compare with.')
+    throw new QuorateError(
+      'BAD_PARAMETER',
+      'The parameter since is required: specify the time or revision to compare with.',
+    )
   const until = await momentParameter(node, parameters, 'until', nowMs)
   const to = until ?? (await node.now())
   if (until === undefined) checkNotFuture(from, to)
-  if (to.revision < from.revision) throw new QuorateError('BAD_PARAMETER', 'until is before since.')
+  if (to.revision < from.revision)
+    throw new QuorateError('BAD_PARAMETER', 'The parameter until must not be earlier than since.')
   return [from, to]
 }
 
@@ -117,5 +121,5 @@ async function readPage(
 const tooLarge = (): QuorateError =>
   new QuorateError(
     'RANGE_TOO_LARGE',
-    `More than ${UNPAGED.keys} keys or ${UNPAGED.bytes / MiB} MiB of values differ. Add the parameter limit to read the difference in pages.`,
+    `More than ${UNPAGED.keys} keys or ${UNPAGED.bytes / MiB} MiB of values differ. Set the parameter limit to read the diff in pages.`,
   )

@@ -50,7 +50,7 @@ function timeOf(name: string, text: string, nowMs: number): number {
   throw new QuorateError(
     'BAD_PARAMETER',
     hasNoZone
-      ? `The time in ${name} needs its zone: ${new Date(`${text}Z`).toJSON() ?? '2026-12-18T10:30:00Z'} in UTC, or an offset such as +01:00.`
-      : `The parameter ${name} must be a time with its zone such as 2026-12-18T10:30:00Z, a time ago such as 2h, or a revision such as r812.`,
+      ? `The timestamp in ${name} needs a time zone: use ${new Date(`${text}Z`).toJSON() ?? '2026-12-18T10:30:00Z'} for UTC, or add an offset such as +01:00.`
+      : `The parameter ${name} must be a timestamp with a time zone (2026-12-18T10:30:00Z), a relative time (2h), or a revision (r812).`,
   )
 }

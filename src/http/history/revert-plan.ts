@@ -108,7 +108,7 @@ export class RevertPlanner {
       if (needsWrite(target, before) || needsWrite(target, after))
         throw new QuorateError(
           'PRECONDITION_FAILED',
-          `The key ${textOf(key)} was changed after revision ${seen}. Nothing was written: review the difference again.`,
+          `The key ${textOf(key)} was changed after revision ${seen}. Nothing was written; review the diff and try again.`,
         )
     }
   }

@@ -88,5 +88,5 @@ async function commit(node: AskedNode, command: TxnCommand): Promise<number> {
   if (result.kind === 'refused') throw new QuorateError(REFUSALS[result.reason].code, REFUSALS[result.reason].detail)
   if (result.kind !== 'txn') throw unexpected(result, 'revert')
   if (result.succeeded) return result.revision
-  throw new QuorateError('PRECONDITION_FAILED', 'A key was changed during the revert. Review the difference again.')
+  throw new QuorateError('PRECONDITION_FAILED', 'A key was changed during the revert. Review the diff and try again.')
 }

@@ -109,7 +109,8 @@ const writeDocument = ({ key, type, isPrecedenceOnly }: PlannedWrite): object =>
 function requestOf(document: JsonObject): RevertRequest {
   const range = rangeIn(document)
   const to = document.text('to', 64)
-  if (to === undefined) throw document.error('must have the moment to go back to, such as "2h"', 'to')
+  if (to === undefined)
+    throw document.error('is required: specify the time or revision to restore, such as "2h" or "r812"', 'to')
   const cursor = document.text('cursor', 2 * WIRE_LIMITS.keyBytesMax)
   const request = {
     range,
@@ -128,7 +129,7 @@ function requestOf(document: JsonObject): RevertRequest {
 
 function rangeIn(document: JsonObject): KeyRange {
   const [key, prefix] = [document.keyBytes('key'), document.keyBytes('prefix')]
-  if ((key === undefined) === (prefix === undefined)) throw document.error('must have a key or a prefix')
+  if ((key === undefined) === (prefix === undefined)) throw document.error('must specify either a key or a prefix')
   if (key === '') throw document.error('must not be empty', 'key')
   return key === undefined ? rangeOfPrefix(prefix ?? '') : rangeOfKey(key)
 }
@@ -136,7 +137,7 @@ function rangeIn(document: JsonObject): KeyRange {
 function exceptions(document: JsonObject): readonly KeyRange[] {
   const list = document.value('except') ?? []
   if (!Array.isArray(list) || !list.every((item): item is string => typeof item === 'string' && item !== ''))
-    throw document.error('must be a list of keys, and of prefixes that end in a slash', 'except')
+    throw document.error('must be a list of keys or prefixes, where each prefix ends in a slash', 'except')
   return list.map((text) => {
     const key = keyFromBytes(Buffer.from(text))
     return text.endsWith('/') ? rangeOfPrefix(key) : rangeOfKey(key)

@@ -52,6 +52,6 @@ export const notApplied = ({ code, message, details }: QuorateError): QuorateErr
  * with a single tag.
  */
 function noneIsCurrent(currentRevision: number): QuorateError {
-  const detail = `None of the entity tags in If-Match is current. ${stateOfKey(currentRevision)}`
+  const detail = `None of the entity tags in If-Match matches the key. ${stateOfKey(currentRevision)}`
   return new QuorateError('BAD_REQUEST', detail, { details: { currentRevision } })
 }

@@ -100,7 +100,7 @@ function checkValues(items: readonly BatchItem[]): void {
   if (items.length > 1 && values > batchValuesMax)
     throw new QuorateError(
       'BAD_REQUEST',
-      `The commands of the batch can return ${values} values; without a session the limit is ${batchValuesMax}. Split the batch.`,
+      `The commands in this batch can return ${values} values, but the limit without a session is ${batchValuesMax}. Split the batch.`,
     )
 }
 

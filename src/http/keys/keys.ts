@@ -247,7 +247,7 @@ function writeOptions(headers: RequestHeaders, query: string | undefined, known:
   if (keepsLease && condition.kind !== 'revision')
     throw new QuorateError(
       'BAD_PARAMETER',
-      'lease=keep needs the revision of the key: send If-Match with one entity tag, or cas.',
+      'lease=keep requires the revision of the key: send If-Match with a single entity tag, or use the parameter cas.',
     )
   return {
     condition: isAny ? { kind: 'never' } : condition,
@@ -263,7 +263,7 @@ function writeRest(parameters: QueryParameters): WriteRest {
   const lease = leaseParameter(parameters)
   const ttlMs = timeToLive(parameters)
   if (parameters.has('lease') && ttlMs !== undefined)
-    throw new QuorateError('BAD_PARAMETER', 'Give lease or ttl, not both.')
+    throw new QuorateError('BAD_PARAMETER', 'Specify either lease or ttl, not both.')
   const more = { ...fenceOf(parameters), ...remarkOf(parameters) }
   const isPlain = more.fence === undefined && more.remark === undefined
   if (lease === undefined && ttlMs === undefined && isPlain) return NO_REST
@@ -285,7 +285,7 @@ function leaseParameter(parameters: QueryParameters): LeaseId | undefined {
 const nothingToDo = (): QuorateError =>
   new QuorateError(
     'BAD_PARAMETER',
-    'POST needs add=NUMBER, to add to a counter, or append, to append the body to the value.',
+    'POST requires a parameter: add=NUMBER to increment a counter, or append to append the body to the value.',
   )
 
 function summand(parameters: QueryParameters): bigint {
@@ -307,7 +307,7 @@ export function contentTypeOf(headers: RequestHeaders): string {
   if (type.length > WIRE_LIMITS.contentTypeBytesMax)
     throw new QuorateError(
       'BAD_REQUEST',
-      `Content-Type has ${type.length} bytes; the limit is ${WIRE_LIMITS.contentTypeBytesMax}.`,
+      `Content-Type is ${type.length} bytes long; the limit is ${WIRE_LIMITS.contentTypeBytesMax}.`,
     )
   return type
 }

@@ -56,7 +56,7 @@ export function rangeRoutes(context: HttpContext): RangeRoutes {
         for (const name of ['limit', 'cursor', 'countOnly'])
           if (parameters.has(name))
             throw refuse(
-              `The parameter ${name} cannot be combined with Accept: ${NDJSON}, which asks for the whole range.`,
+              `The parameter ${name} cannot be combined with Accept: ${NDJSON}, which streams the whole range.`,
             )
         streamRange(context, request, reply, listing.request, listing.shape, options)
         return
@@ -73,7 +73,7 @@ export function rangeRoutes(context: HttpContext): RangeRoutes {
       if (named === undefined)
         throw new QuorateError(
           'BAD_REQUEST',
-          'The range is missing: give prefix, or from and to. An empty prefix deletes all keys.',
+          'A range is required: specify prefix, or from and to. An empty prefix deletes all keys.',
         )
       const fenced = { ...fenceOf(parameters), ...remarkOf(parameters) }
       const timeout = timeoutMs(parameters)

@@ -29,7 +29,7 @@ function watchOf(request: FastifyRequest, parameters: QueryParameters): WatchReq
   const revision = integer(parameters, 'revision')
   const wantsInitial = flag(parameters, 'initial')
   if (wantsInitial && revision !== undefined)
-    throw new QuorateError('BAD_PARAMETER', 'Give initial or revision, not both.')
+    throw new QuorateError('BAD_PARAMETER', 'Specify either initial or revision, not both.')
   const last = lastEventId(request)
   // A reconnecting browser sends its original query again, so Last-Event-ID takes precedence.
   const resumed = last === undefined ? undefined : Math.max(last + 1, revision ?? 0)
@@ -47,7 +47,7 @@ function watchedRange(parameters: QueryParameters): KeyRange {
   const key = bytesParameter(parameters, 'key', WIRE_LIMITS.keyBytesMax)
   const named = rangeParameters(parameters)
   if (key === undefined) return (named ?? EVERYTHING).range
-  if (named !== undefined) throw new QuorateError('BAD_PARAMETER', 'Give key or a range, not both.')
+  if (named !== undefined) throw new QuorateError('BAD_PARAMETER', 'Specify either key or a range, not both.')
   if (key === '') throw new QuorateError('KEY_REQUIRED', 'The parameter key must not be empty.')
   return rangeOfKey(key)
 }

@@ -17,6 +17,6 @@ export const authOperations = {
     'AuthRequest',
     ok('Changed', json({ type: 'object' })),
   ),
-  init: order('Make the first administrator, and count requests without a token', 'AuthInitRequest', made),
-  createToken: order('Make a token for an account', 'TokenRequest', made),
+  init: order('Create the first administrator and enter permissive mode', 'AuthInitRequest', made),
+  createToken: order('Create a token for an account', 'TokenRequest', made),
 }

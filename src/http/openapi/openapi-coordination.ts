@@ -52,8 +52,8 @@ const write = ({ summary, request, answer, status = 200, parameters = [], refusa
 const list = (summary: string, answer: SchemaName): Json => ({
   ...read(summary, answer),
   parameters: [
-    query('limit', `Number on a page, at most ${WIRE_LIMITS.pageEntriesMax}; all by default`, digits),
-    query('cursor', 'The cursor of the previous page', { type: 'string' }),
+    query('limit', `Page size, at most ${WIRE_LIMITS.pageEntriesMax}; by default all items are returned`, digits),
+    query('cursor', 'The cursor from the previous page', { type: 'string' }),
     ...freshness,
   ],
 })
@@ -76,7 +76,7 @@ export const leaseOperations = {
   }),
 }
 
-export const lockListOperation = list('List locks and elections that somebody holds', 'LocksAnswer')
+export const lockListOperation = list('List the locks and elections that are currently held', 'LocksAnswer')
 
 export const lockOperations: Readonly<Record<string, Json>> = {
   get: read('Read the holder and the queue of a lock', 'LockInfoAnswer'),
@@ -110,7 +110,7 @@ export const electionOperations: Readonly<Record<string, Json>> = {
     },
   },
   post: write({
-    summary: 'Campaign in an election; with token, change the value of the leader',
+    summary: 'Campaign in an election or, with token, proclaim a new value as its leader',
     request: 'ElectionRequest',
     answer: 'ElectionAnswer',
     parameters: [tokenParameter],
@@ -125,7 +125,7 @@ export const electionOperations: Readonly<Record<string, Json>> = {
 }
 
 export const compactOperation: Json = write({
-  summary: 'Remove the history below a revision',
+  summary: 'Compact the history below a revision',
   request: 'CompactRequest',
   answer: 'CompactAnswer',
 })
@@ -143,10 +143,10 @@ export const transferOperation: Json = {
 }
 
 export const raiseVersionOperation: Json = {
-  summary: 'Finish an upgrade: raise the cluster version, after which no member can go back to the older release',
+  summary: 'Finish an upgrade by raising the cluster version; members cannot be downgraded afterwards',
   requestBody: { content: json(ref('RaiseVersionRequest')) },
   responses: {
-    200: ok('The version that holds now', json(ref('RaiseVersionAnswer'))),
+    200: ok('The current cluster version', json(ref('RaiseVersionAnswer'))),
     ...problems(400, 401, 403, 404, 409, ...BODY_PROBLEMS, 500, 503, 504),
   },
 }
@@ -155,29 +155,33 @@ const memberOrder = (summary: string, others: Json, ...refusals: number[]): Json
   summary,
   ...others,
   responses: {
-    200: ok('The voters that there are now', json(ref('MembersAnswer'))),
+    200: ok('The current voters', json(ref('MembersAnswer'))),
     ...problems(400, 401, 403, ...refusals, 409, ...BODY_PROBLEMS, 500, 503, 504),
   },
 })
 
-const names = required(query('names', 'Names of members, separated by commas', { type: 'string' }))
+const names = required(query('names', 'Member names, separated by commas', { type: 'string' }))
 
 export const memberOperations = {
   remove: memberOrder('Remove members in one change', { parameters: [timeout] }),
-  removeNamed: memberOrder('The same with the names in the query', { parameters: [names, timeout] }),
-  promote: memberOrder('Make members voters in one change', { parameters: [timeout] }, 404),
-  demote: memberOrder('Make members standbys in one change: they keep all data', { parameters: [timeout] }, 404),
+  removeNamed: memberOrder('Remove the members named in the query in one change', { parameters: [names, timeout] }),
+  promote: memberOrder('Promote members to voters in one change', { parameters: [timeout] }, 404),
+  demote: memberOrder('Demote members to standbys (non-voting learners) in one change', { parameters: [timeout] }, 404),
   replace: memberOrder(
-    'Let a new member take the place of a lost one, as soon as it has all data',
+    'Replace a lost member with a new one as soon as the new one has caught up',
     { parameters: [timeout], requestBody: { content: json(ref('ReplaceMemberRequest')) } },
     404,
   ),
-  cancel: memberOrder('Take back a change of voters that has not taken effect yet', { parameters: [timeout] }),
-  distrust: memberOrder('Let a member with a wrong state receive another one', { parameters: [timeout] }, 404),
+  cancel: memberOrder('Cancel a membership change that has not taken effect yet', { parameters: [timeout] }),
+  distrust: memberOrder(
+    'Discard the state of a diverged member and replace it with a snapshot',
+    { parameters: [timeout] },
+    404,
+  ),
 }
 
 export const backupOperation: Json = {
-  summary: 'Read the whole state as a backup, with everything that was acknowledged before',
+  summary: 'Download a backup that includes every write acknowledged before the request',
   parameters: [timeout],
   responses: {
     200: ok('A file for quorate restore', {
@@ -188,9 +192,9 @@ export const backupOperation: Json = {
 }
 
 export const metricsOperation: Json = {
-  summary: 'Read the metrics of this node in the text format of Prometheus',
+  summary: 'Read the metrics of this node in the Prometheus text format',
   responses: {
-    200: ok('One line for each value', { 'text/plain': { schema: { type: 'string' } } }),
+    200: ok('One line per sample', { 'text/plain': { schema: { type: 'string' } } }),
     ...problems(400, 401, 403, 404, 500, 503),
   },
 }

@@ -16,33 +16,33 @@ import {
 } from './openapi-parts.ts'
 import type { Json } from './openapi-parts.ts'
 
-const MOMENT = 'a time with its zone such as 2026-12-18T10:30:00Z, a time ago such as 2h, or a revision such as r812'
+const MOMENT = 'a timestamp with a time zone (2026-12-18T10:30:00Z), a relative time (2h), or a revision (r812)'
 const text: Json = { type: 'string' }
-const range = [query('key', 'One key', text), query('key64', 'The same as base64url', text), ...rangeParameters]
+const range = [query('key', 'A single key', text), query('key64', 'Like key, in base64url', text), ...rangeParameters]
 
 export const historyOperations = {
   history: {
-    summary: 'Read who changed the keys of a range, and when, newest first',
+    summary: 'List the changes to a range with their authors and times, newest first',
     parameters: [
       ...range,
-      query('since', `Only changes after this moment: ${MOMENT}`, text),
-      query('until', 'Only changes up to this moment', text),
-      query('values', 'With the values', flags),
+      query('since', `Only changes after this point in time: ${MOMENT}`, text),
+      query('until', 'Only changes up to this point in time', text),
+      query('values', 'Include the values', flags),
       beginnings,
-      query('limit', 'Changes on a page', text),
-      query('cursor', 'The cursor of the previous page; repeat its other parameters', text),
+      query('limit', 'Maximum number of changes per page', text),
+      query('cursor', 'The cursor from the previous page; the other parameters must be unchanged', text),
       ...freshness,
     ],
     responses: { 200: ok('The changes', json(ref('HistoryAnswer'))), ...problems(409, 410, ...READ_PROBLEMS) },
   },
   diff: {
-    summary: 'Compare the keys of a range at two moments',
+    summary: 'Compare a range at two points in time',
     parameters: [
       ...range,
-      query('since', `The earlier moment: ${MOMENT}`, text),
-      query('until', 'The later moment; by default now', text),
-      query('limit', 'Keys on a page; without it, the difference must fit into one response', text),
-      query('cursor', 'The cursor of the previous page', text),
+      query('since', `The earlier point in time: ${MOMENT}`, text),
+      query('until', 'The later point in time; defaults to now', text),
+      query('limit', 'Maximum number of keys per page; if omitted, the diff must fit in one response', text),
+      query('cursor', 'The cursor from the previous page', text),
       beginnings,
       ...freshness,
     ],
@@ -53,7 +53,7 @@ export const historyOperations = {
     parameters: [timeout],
     requestBody: { required: true, content: json(ref('RevertRequest')) },
     responses: {
-      200: ok('What was written', json(ref('RevertAnswer'))),
+      200: ok('The keys that were written', json(ref('RevertAnswer'))),
       ...problems(409, 412, ...WRITE_PROBLEMS, ...BODY_PROBLEMS),
     },
   },

@@ -37,11 +37,15 @@ export const keyOperations: Readonly<Record<string, Json>> = {
     parameters: [
       ...freshness,
       past,
-      query('at', 'The same for a moment: a time with its zone, a time ago such as 2h, or a revision such as r812', {
-        type: 'string',
-      }),
-      query('wait', 'Long poll: wait up to this time for a change of the key; 204 if there is none', durations),
-      query('after', 'With wait: count changes after this revision; by default, after the request', digits),
+      query(
+        'at',
+        'Read the value at a point in time: a timestamp with a time zone, a relative time (2h), or a revision (r812)',
+        {
+          type: 'string',
+        },
+      ),
+      query('wait', 'Long poll: wait up to this long for the key to change; 204 if it does not', durations),
+      query('after', 'With wait: wait for a change after this revision; defaults to the current revision', digits),
       header('If-Match', '* or entity tags; 412 if none matches'),
       header('If-None-Match', '* or entity tags; 304 if one matches'),
     ],
@@ -61,7 +65,7 @@ export const keyOperations: Readonly<Record<string, Json>> = {
       ...conditions,
       prev,
       query('ttl', 'Delete the key after this time', durations),
-      query('lease', 'Delete the key when this lease ends. keep: the one that it has; needs If-Match or cas', {
+      query('lease', 'Attach the key to this lease. keep retains its current lease and requires If-Match or cas', {
         type: 'string',
       }),
       fenced,
@@ -77,7 +81,7 @@ export const keyOperations: Readonly<Record<string, Json>> = {
     },
   },
   post: {
-    summary: 'Add to a counter, a decimal 64-bit integer, or append the body to the value',
+    summary: 'Add to a counter (a decimal 64-bit integer), or append the body to the value',
     parameters: [
       query('add', 'The number to add, which may be negative', { type: 'string', pattern: '^-?[0-9]{1,19}$' }),
       query('append', 'Append the body to the value', flags),
@@ -105,32 +109,32 @@ export const keyOperations: Readonly<Record<string, Json>> = {
 
 export const rangeOperations: Readonly<Record<string, Json>> = {
   get: {
-    summary: 'List a range, as a page or as lines',
+    summary: 'List a range, paginated or streamed',
     parameters: [
       ...rangeParameters,
-      query('limit', `Entries and prefixes on a page, at most ${WIRE_LIMITS.pageEntriesMax}`, {
+      query('limit', `Number of entries and prefixes per page, at most ${WIRE_LIMITS.pageEntriesMax}`, {
         ...digits,
         default: String(WIRE_LIMITS.pageEntriesDefault),
       }),
-      query('cursor', 'The cursor of the previous page; repeat the other parameters of that page', { type: 'string' }),
-      query('keysOnly', 'Omit values, and who wrote them when', flags),
+      query('cursor', 'The cursor from the previous page; the other parameters must be unchanged', { type: 'string' }),
+      query('keysOnly', 'Omit the values and the change metadata', flags),
       beginnings,
       query('countOnly', 'Return only the number of keys in the whole range', flags),
-      query('reverse', 'Start at the end of the range', flags),
-      query('contains', 'Only keys that have each of these words in their names, whatever the case', {
+      query('reverse', 'List in descending key order', flags),
+      query('contains', 'Only keys whose names contain all of these words, ignoring case', {
         type: 'string',
         minLength: 1,
       }),
-      query('separator', 'Combine keys that are equal up to the next separator after the prefix', {
+      query('separator', 'Group keys into common prefixes that end at the first separator after the prefix', {
         type: 'string',
         minLength: 1,
       }),
       past,
       ...freshness,
-      header('Accept', `${NDJSON} for the whole range, one entry a line`),
+      header('Accept', `${NDJSON} streams the whole range, one entry per line`),
     ],
     responses: {
-      200: ok('The page, or one entry a line', {
+      200: ok('A page, or a stream with one entry per line', {
         ...json(ref('EntryPage')),
         ...text(NDJSON),
       }),
@@ -138,7 +142,7 @@ export const rangeOperations: Readonly<Record<string, Json>> = {
     },
   },
   delete: {
-    summary: 'Delete all keys of a range in one revision',
+    summary: 'Delete all keys in a range in one revision',
     parameters: [...rangeParameters, fenced, ...remarks, idempotencyKey, timeout],
     responses: {
       200: ok('The number of deleted keys', json(ref('DeleteAnswer'))),
@@ -162,19 +166,19 @@ export const batchOperation: Json = {
   parameters: [timeout],
   requestBody: { required: true, content: text(BATCH_MEDIA_TYPE) },
   responses: {
-    200: ok('One answer for each command or read', text(BATCH_MEDIA_TYPE)),
+    200: ok('One result per command or read', text(BATCH_MEDIA_TYPE)),
     ...problems(400, 401, 403, ...BODY_PROBLEMS, 500, 503),
   },
 }
 
 export const watchOperation: Json = {
-  summary: 'Watch the changes of a key or a range',
+  summary: 'Watch a key or a range for changes',
   parameters: [
     query('key', 'Watch one key', { type: 'string', minLength: 1 }),
-    query('key64', 'The same as base64url', { type: 'string', minLength: 1 }),
+    query('key64', 'Like key, in base64url', { type: 'string', minLength: 1 }),
     ...rangeParameters,
     query('revision', 'Start with the events of this revision; by default, with the next change', digits),
-    query('initial', 'Start with the existing entries, followed by the event sync', flags),
+    query('initial', 'Start with the existing entries, followed by a sync event', flags),
     query('prev', 'Add the previous entry to each event', flags),
     query('only', 'Only events of this kind', { type: 'string', enum: ['put', 'delete'] }),
     timeout,

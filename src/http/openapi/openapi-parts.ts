@@ -39,7 +39,7 @@ export const flags: Json = { type: 'string', enum: ['', 'true', 'false'] }
 const anyText: Json = { type: 'string' }
 const base64url: Json = { type: 'string', pattern: '^[A-Za-z0-9_-]*$' }
 
-export const timeout = query('timeout', `Time for the request, at most ${WIRE_LIMITS.timeoutMsMax / 1_000}s`, {
+export const timeout = query('timeout', `Request timeout, at most ${WIRE_LIMITS.timeoutMsMax / 1_000}s`, {
   ...durations,
   default: '5s',
 })
@@ -58,7 +58,7 @@ export const freshness: readonly Json[] = [
 
 export const beginnings = query(
   'valueBytes',
-  'Only the first bytes of each value, and its size in the member bytes',
+  'Truncate each value to this many bytes, and report its full size in the field bytes',
   digits,
 )
 
@@ -66,12 +66,12 @@ export const past = query('revision', 'Read the state at this revision; 410 if i
 
 /** The parameters that define a range: either `prefix`, or `from` and `to`. */
 export const rangeParameters: readonly Json[] = [
-  query('prefix', 'Keys that begin with this; all keys if it is empty', anyText),
-  query('prefix64', 'The same as base64url', base64url),
-  query('from', 'The first key of the range', anyText),
-  query('from64', 'The same as base64url', base64url),
-  query('to', 'The end of the range, which is not in it', anyText),
-  query('to64', 'The same as base64url', base64url),
+  query('prefix', 'Keys that start with this prefix; an empty prefix matches all keys', anyText),
+  query('prefix64', 'Like prefix, in base64url', base64url),
+  query('from', 'The start of the range (inclusive)', anyText),
+  query('from64', 'Like from, in base64url', base64url),
+  query('to', 'The end of the range (exclusive)', anyText),
+  query('to64', 'Like to, in base64url', base64url),
 ]
 
 export const conditions: readonly Json[] = [
@@ -82,21 +82,24 @@ export const conditions: readonly Json[] = [
 
 export const idempotencyKey = header(
   'Idempotency-Key',
-  `Makes repeats safe: a repeated request gets the first answer, with Quorate-Replayed. 1 to ${WIRE_LIMITS.idempotencyKeyBytesMax} visible characters, in double quotes also spaces`,
+  `Makes retries safe: a retry returns the original response, with Quorate-Replayed. 1 to ${WIRE_LIMITS.idempotencyKeyBytesMax} visible characters; spaces are allowed inside double quotes`,
 )
 export const remarks: readonly Json[] = [
-  query('note', 'Why; the history of the key has it. At most 200 characters', anyText),
-  query('client', 'Who, for clients without an account. At most 100 characters', anyText),
+  query('note', 'The reason for the change, recorded in the history. At most 200 characters', anyText),
+  query('client', 'The author of the change, for clients without an account. At most 100 characters', anyText),
 ]
 export const fenced = query(
   'fence',
-  'name:token of a lock or an election; 412 if the token does not hold or lead it',
+  'name:token of a lock or an election; 412 unless the token is the current holder or leader',
   anyText,
 )
-export const tokenParameter = query('token', 'The token from the answer to POST', digits)
+export const tokenParameter = query('token', 'The fencing token returned by POST', digits)
 
 const CHALLENGE: Json = {
-  'WWW-Authenticate': { description: 'Bearer, and why the token is not valid', schema: { type: 'string' } },
+  'WWW-Authenticate': {
+    description: 'The Bearer challenge, with an error if the token is invalid',
+    schema: { type: 'string' },
+  },
 }
 
 export const problems = (...statuses: number[]): Record<string, Json> =>

@@ -21,11 +21,11 @@ export const purgeOperations: { readonly get: Json; readonly post: Json } = {
   post: {
     summary: 'Erase all earlier values of one key from every member',
     description:
-      'The current value stays, and existing backups keep the earlier ones. Waits up to the timeout for the members.',
+      'The current value is kept, and existing backups still contain the earlier values. Waits up to the timeout for all members to finish.',
     parameters: [timeout, idempotencyKey],
     requestBody: { required: true, content: json(ref('PurgeRequest')) },
     responses: {
-      200: ok('No file of any member has the values', json(ref('PurgeAnswer'))),
+      200: ok('Every member has erased the values from disk', json(ref('PurgeAnswer'))),
       202: ok(
         'The values can no longer be read, but some members have not finished erasing them',
         json(ref('PurgeAnswer')),

@@ -63,7 +63,7 @@ const OPERATIONS: Readonly<Record<RoutePath, Readonly<Record<string, Json>>>> = 
   '/v1/digest': { get: page('Read the digest of the state, to compare nodes', 'DigestAnswer') },
   '/v1/backup': { get: backupOperation },
   '/v1/status': { get: page('Read the status of this node', 'StatusAnswer') },
-  '/v1/cluster': { get: page('List the members of the cluster, as the leader knows them', 'ClusterAnswer') },
+  '/v1/cluster': { get: page('List the members of the cluster, as seen by the leader', 'ClusterAnswer') },
   '/v1/cluster/version': { post: raiseVersionOperation },
   '/v1/cluster/change': { delete: memberOperations.cancel },
   '/v1/members': { delete: memberOperations.removeNamed },
@@ -77,32 +77,32 @@ const OPERATIONS: Readonly<Record<RoutePath, Readonly<Record<string, Json>>>> = 
     post: authOperations.change,
   },
   '/v1/auth/init': { post: authOperations.init },
-  '/v1/auth/self': { get: page('Read whose token the request has, and its roles', 'AuthSelfAnswer') },
+  '/v1/auth/self': { get: page("Read the account and roles of the request's token", 'AuthSelfAnswer') },
   '/v1/auth/tokens': { post: authOperations.createToken },
   '/v1/leader/transfer': { post: transferOperation },
   '/v1/openapi.json': { get: page('Read this description', undefined) },
   '/metrics': { get: metricsOperation },
-  '/livez': { get: health('Check whether the process is alive; does not depend on a majority') },
+  '/livez': { get: health('Check whether the process is alive; does not require a quorum') },
   '/readyz': {
     get: health(
-      'Check whether this node can serve requests: it knows a leader, its state is current, its disk is writable',
+      'Check whether this node can serve requests: it knows a leader, its state is current, and its disk is writable',
     ),
   },
   '/health': {
     get: page(
-      'Check whether this node can serve requests, as etcd does; serializable=true needs no leader, exclude=NOSPACE ignores a full disk',
+      'etcd-compatible health check; serializable=true does not require a leader, and exclude=NOSPACE ignores a full disk',
       'EtcdHealthAnswer',
     ),
   },
   '/version': { get: page('Read the versions of Quorate, Node.js and this API', 'VersionAnswer') },
-  '/': { get: page('List links to other paths. Browsers, which accept text/html, get the web page', 'RootAnswer') },
+  '/': { get: page('List links to other paths. Clients that accept text/html receive the web UI', 'RootAnswer') },
   [PAGE_ROUTE]: {},
   [GATEWAY_ROUTE]: {},
 }
 
-const lease = inPath('id', '16 hexadecimal digits in lower case')
+const lease = inPath('id', '16 lowercase hexadecimal digits')
 const name = inPath('name', `1 to ${WIRE_LIMITS.lockNameBytesMax} bytes, percent-encoded except for slashes`)
-const members = inPath('names', 'Names of members, separated by commas')
+const members = inPath('names', 'Member names, separated by commas')
 
 /** Maps internal routes to their public paths and path parameters. */
 const OUTSIDE: Partial<Record<RoutePath, readonly { readonly path: string; readonly parameter: Json }[]>> = {
@@ -158,7 +158,7 @@ export function openApiText(release: string): string {
       version: release,
       license: { name: 'MIT', identifier: 'MIT' },
       description:
-        'A replicated key-value store. Every answer has the headers Quorate-Revision, Quorate-Term, Quorate-Node and, ' +
+        'A replicated key-value store. Every response has the headers Quorate-Revision, Quorate-Term, Quorate-Node and, ' +
         'if the node knows a leader, Quorate-Leader. Every error is a problem document.',
     },
     paths: paths(),
@@ -168,7 +168,7 @@ export function openApiText(release: string): string {
         token: {
           type: 'http',
           scheme: 'bearer',
-          description: 'The token of an account, once permissions are enforced',
+          description: 'An account token, required once permissions are enforced',
         },
       },
     },

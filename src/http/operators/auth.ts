@@ -105,7 +105,7 @@ function changesIn(document: JsonObject): readonly AuthChange[] {
   const roles = entriesOf(document, 'roles')
   const accounts = entriesOf(document, 'accounts')
   const revoked = document.value('revoke') ?? []
-  if (!Array.isArray(revoked)) throw document.error('must be a list of ids of tokens', 'revoke')
+  if (!Array.isArray(revoked)) throw document.error('must be a list of token ids', 'revoke')
   const changes: AuthChange[] = [
     ...roles
       .filter((role) => !isRemoved(role))
@@ -118,7 +118,7 @@ function changesIn(document: JsonObject): readonly AuthChange[] {
   ]
   if (mode !== undefined) changes.push({ kind: 'mode', mode: checkMode(mode) })
   if (changes.length === 0)
-    throw new QuorateError('BAD_REQUEST', 'Nothing to change: give mode, roles, accounts or revoke.')
+    throw new QuorateError('BAD_REQUEST', 'Nothing to change: specify mode, roles, accounts or revoke.')
   return changes
 }
 
@@ -126,7 +126,7 @@ const isRemoved = ([, role]: [string, unknown]): boolean => role === null
 
 function entriesOf(document: JsonObject, name: string): [string, unknown][] {
   const value = document.value(name) ?? {}
-  if (typeof value !== 'object' || Array.isArray(value)) throw document.error('must be an object with names', name)
+  if (typeof value !== 'object' || Array.isArray(value)) throw document.error('must be an object keyed by name', name)
   return Object.entries(value)
 }
 

@@ -16,7 +16,7 @@ import { gatewayPathOf } from '../parsing/target.ts'
 
 export function gatewayRoute(context: HttpContext, gateway: Pick<Guest, 'answer'> | undefined): Handler {
   return (request, reply) => {
-    if (gateway === undefined) throw new QuorateError('NOT_FOUND', 'This node does not serve clients of etcd.')
+    if (gateway === undefined) throw new QuorateError('NOT_FOUND', 'This node does not serve the etcd API.')
     afterBody(context, request, reply, HTTP_LIMITS.gatewayBytesMax, (body) =>
       gateway.answer(new HttpExchange(context, request, reply, asBuffer(body).toString())),
     )

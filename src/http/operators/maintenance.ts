@@ -49,7 +49,7 @@ export function maintenanceRoutes(context: HttpContext): MaintenanceRoutes {
         const without = document.value('without')
         document.close()
         if (without !== undefined && !isListOfNames(without))
-          throw document.error('must be a list of names of nodes', 'without')
+          throw document.error('must be a list of node names', 'without')
         const raised = edge.nodeFor(request).raiseClusterVersion(to, without ?? [])
         edge.later(request, reply, raised, (clusterVersion) => edge.json(reply, 200, { clusterVersion }))
       })

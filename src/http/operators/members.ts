@@ -58,13 +58,16 @@ export function memberRoutes(context: HttpContext): MemberRoutes {
 function namesIn(text: string): readonly string[] {
   const names = text.split(',')
   if (names.every((name) => MEMBER_NAME.test(name))) return names
-  throw new QuorateError('BAD_PARAMETER', 'Name the members, separated by commas, such as n4,n5.')
+  throw new QuorateError('BAD_PARAMETER', 'Specify member names separated by commas, such as n4,n5.')
 }
 
 function nameIn(text: string): string {
   const [name = '', ...others] = namesIn(text)
   if (others.length === 0) return name
-  throw new QuorateError('BAD_PARAMETER', 'One request concerns one member. Send another one for each other.')
+  throw new QuorateError(
+    'BAD_PARAMETER',
+    'This request accepts only one member. Send a separate request for each member.',
+  )
 }
 
 /** `read` validates the target before the body is read, and returns the parser for the body. */

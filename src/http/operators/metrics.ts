@@ -17,7 +17,7 @@ export type MetricsSource = (meter: RequestMeter) => Promise<MetricsText>
 export function metricsRoute(edge: Edge, page: (() => Promise<MetricsText>) | undefined): Handler {
   return (request, reply) => {
     parseQuery(queryOf(request.originalUrl), [])
-    if (page === undefined) throw new QuorateError('NOT_FOUND', 'This node has no metrics.')
+    if (page === undefined) throw new QuorateError('NOT_FOUND', 'This node does not serve metrics.')
     // The first scrape loads a library, which should not be reported as a slow request.
     if (request.record !== undefined) request.record.isWaiting = true
     const answer = ({ contentType, text }: MetricsText): void =>

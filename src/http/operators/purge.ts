@@ -19,7 +19,7 @@ export function purgeRoutes(context: HttpContext): { readonly get: Handler; read
         const purgedKey = document.keyBytes('key')
         document.close()
         if (purgedKey === undefined || purgedKey === '')
-          throw new QuorateError('KEY_REQUIRED', 'Name the key to purge as "key" or "key64".')
+          throw new QuorateError('KEY_REQUIRED', 'Specify the key to purge in the field "key" or "key64".')
         const command: ClientCommand = { op: 'purge', purgedKey, ...onceOf(request, body) }
         propose(edge, request, reply, command, timeoutMs, (result, extra) => {
           if (result.kind !== 'purged') throw unexpected(result, command.op)

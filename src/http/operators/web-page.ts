@@ -41,7 +41,7 @@ export const pageFile =
     find(pageFileOf(target)).then(
       (file) =>
         edge.guarded(request, reply, () => {
-          if (file === undefined) throw new QuorateError('NOT_FOUND', 'The web page has no such file.')
+          if (file === undefined) throw new QuorateError('NOT_FOUND', 'The web UI has no such file.')
           sendFile(edge, request, reply, file, version === file.version ? FOR_EVER : UNTIL_CHANGED)
         }),
       (error: unknown) => edge.fail(request, reply, error),

@@ -50,7 +50,7 @@ export function writeCondition(headers: ConditionHeaders, cas: number | undefine
 function matchCondition(match: string): Condition | AnyRevision {
   if (ANY.test(match)) return { kind: 'exists' }
   const tags = tagsOf('If-Match', match)
-  if (tags.length === 0) throw refuse('If-Match is empty: give * or the entity tag that the key must have.')
+  if (tags.length === 0) throw refuse('If-Match is empty: specify * or the entity tag that the key must have.')
   const revisions = new Set(tags.flatMap((tag) => revisionOf(tag) ?? []))
   const [revision] = revisions
   if (revision === undefined) return { kind: 'never' }

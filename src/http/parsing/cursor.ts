@@ -52,7 +52,7 @@ export function decodeCursor(text: string, parameters: ListingParameters): Curso
   if (hash.hi !== hi || hash.lo !== lo)
     throw new QuorateError(
       'BAD_PARAMETER',
-      'The cursor belongs to a listing with other parameters; repeat those of the first page.',
+      'The cursor belongs to a listing with different parameters; use the same parameters as for the first page.',
     )
   const { range } = parameters
   const isInside = rest.from >= range.from && (range.to === undefined || (rest.to !== undefined && rest.to <= range.to))

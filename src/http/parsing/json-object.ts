@@ -43,8 +43,9 @@ export class JsonObject {
   close(): void {
     for (const name of Object.keys(this.#members)) {
       if (this.#known.has(name)) continue
-      const known = [...this.#known].join(', ')
-      throw this.error(`has an unknown member ${JSON.stringify(name.slice(0, 64))}; it takes: ${known}`)
+      const allowed =
+        this.#known.size === 0 ? 'no fields are allowed' : `allowed fields: ${[...this.#known].join(', ')}`
+      throw this.error(`has an unknown field ${JSON.stringify(name.slice(0, 64))}; ${allowed}`)
     }
   }
 
@@ -52,7 +53,7 @@ export class JsonObject {
     const value = this.value(name)
     if (value === undefined) return undefined
     if (typeof value !== 'string' || LONE_SURROGATE.test(value)) throw this.error('must be a string', name)
-    if (Buffer.byteLength(value) > bytesMax) throw this.error(`has more than ${bytesMax} bytes`, name)
+    if (Buffer.byteLength(value) > bytesMax) throw this.error(`exceeds the limit of ${bytesMax} bytes`, name)
     return value
   }
 
@@ -66,7 +67,7 @@ export class JsonObject {
     const value = this.value(name)
     if (value === undefined) return undefined
     if (typeof value !== 'number' || !Number.isSafeInteger(value) || value < min || value > max)
-      throw this.error(`must be a whole number from ${min} to ${max}`, name)
+      throw this.error(`must be an integer from ${min} to ${max}`, name)
     return value
   }
 
@@ -78,7 +79,7 @@ export class JsonObject {
     const text = isNumber ? String(value) : value
     const durationMs = typeof text === 'string' ? durationOf(text) : undefined
     if (durationMs === undefined)
-      throw this.error('must be a duration such as "500ms", "2s" or "1m", or whole seconds', name)
+      throw this.error('must be a duration such as "500ms", "2s" or "1m", or a whole number of seconds', name)
     if (durationMs < minMs || durationMs > maxMs) throw this.error(`must be from ${minMs}ms to ${maxMs}ms`, name)
     return durationMs
   }
@@ -94,7 +95,7 @@ export class JsonObject {
     }
     const bytes = typeof text64 === 'string' ? fromBase64url(text64) : undefined
     if (bytes === undefined) throw this.error('must be canonical base64url without padding', `${name}64`)
-    if (bytes.length > bytesMax) throw this.error(`has more than ${bytesMax} bytes`, `${name}64`)
+    if (bytes.length > bytesMax) throw this.error(`exceeds the limit of ${bytesMax} bytes`, `${name}64`)
     return bytes
   }
 

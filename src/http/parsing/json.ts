@@ -45,7 +45,7 @@ export function parseJson(body: Uint8Array): unknown {
   } catch (error) {
     throw refuse(isUtf16(body) ? UTF_16 : `The body is not valid JSON: ${reasonOf(error)}.`)
   }
-  if (countMembers(document) !== members) throw refuse('An object in the body has the same member twice.')
+  if (countMembers(document) !== members) throw refuse('An object in the body has a duplicate field.')
   return document
 }
 

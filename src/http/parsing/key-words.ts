@@ -10,7 +10,7 @@ const textOf = (key: KeyString): string => (ASCII.test(key) ? key : keyToBytes(k
 /** Returns a predicate that matches keys containing every word of `text`, in any order and ignoring case. */
 export function havingWords(text: KeyString): (key: KeyString) => boolean {
   const words = textOf(text).split(/\s+/).filter(Boolean)
-  if (words.length === 0) throw new QuorateError('BAD_PARAMETER', 'The parameter contains must have a word.')
+  if (words.length === 0) throw new QuorateError('BAD_PARAMETER', 'The parameter contains must not be blank.')
   return (key) => {
     const name = textOf(key)
     return words.every((word) => name.includes(word))

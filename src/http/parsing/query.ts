@@ -22,10 +22,11 @@ export function parseQuery(query: string | undefined, known: readonly string[]):
     const equals = part.indexOf('=')
     const name = decode(equals === -1 ? part : part.slice(0, equals))
     if (!known.includes(name)) {
-      const choices = known.length === 0 ? 'this path takes none' : `this request takes: ${known.join(', ')}`
+      const choices =
+        known.length === 0 ? 'this request accepts no parameters' : `allowed parameters: ${known.join(', ')}`
       throw refuse(`Unknown parameter ${JSON.stringify(name.slice(0, 64))}; ${choices}.`)
     }
-    if (parameters.has(name)) throw refuse(`The parameter ${name} is given more than once.`)
+    if (parameters.has(name)) throw refuse(`The parameter ${name} is specified more than once.`)
     parameters.set(name, equals === -1 ? null : decode(part.slice(equals + 1)))
   }
   return parameters
@@ -66,7 +67,7 @@ export function duration(parameters: QueryParameters, name: string): number | un
   if (text === undefined) return undefined
   const durationMs = durationOf(text ?? '')
   if (durationMs === undefined)
-    throw refuse(`The parameter ${name} must be a duration such as 500ms, 2s or 1m, or whole seconds.`)
+    throw refuse(`The parameter ${name} must be a duration such as 500ms, 2s or 1m, or a whole number of seconds.`)
   return durationMs
 }
 
@@ -107,11 +108,14 @@ export function bytesParameter(parameters: QueryParameters, name: string, bytesM
   const text = parameters.get(name)
   const text64 = parameters.get(`${name}64`)
   if (text === undefined && text64 === undefined) return undefined
-  if (text !== undefined && text64 !== undefined) throw refuse(`Give ${name} or ${name}64, not both.`)
+  if (text !== undefined && text64 !== undefined) throw refuse(`Specify either ${name} or ${name}64, not both.`)
   const bytes = text64 === undefined ? Buffer.from(text ?? '') : fromBase64url(text64 ?? '')
   if (bytes === undefined) throw refuse(`The parameter ${name}64 must be canonical base64url without padding.`)
   if (bytes.length > bytesMax)
-    throw new QuorateError('KEY_TOO_LONG', `The parameter ${name} has ${bytes.length} bytes; the limit is ${bytesMax}.`)
+    throw new QuorateError(
+      'KEY_TOO_LONG',
+      `The parameter ${name} is ${bytes.length} bytes long; the limit is ${bytesMax}.`,
+    )
   return keyFromBytes(bytes)
 }
 
@@ -130,7 +134,9 @@ export function fenceOf(parameters: QueryParameters): { readonly fence?: Fence }
 export function token(parameters: QueryParameters): number {
   const value = integer(parameters, 'token')
   if (value === undefined || value === 0)
-    throw refuse('The parameter token must be the token of the lock or election, as its POST returned it.')
+    throw refuse(
+      'The parameter token must be the fencing token that was returned when the lock or election was acquired.',
+    )
   return value
 }
 

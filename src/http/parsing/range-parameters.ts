@@ -31,7 +31,8 @@ export function rangeOf({ prefix, from, to }: Bounds): NamedRange | undefined {
     return { range: rangeOfPrefix(prefix), prefix }
   }
   if (from === undefined && to === undefined) return undefined
-  if (from === '' || to === '') throw refuse('from and to must not be empty; omit one for a range that is open there.')
+  if (from === '' || to === '')
+    throw refuse('from and to must not be empty; omit either one to leave that end of the range open.')
   return { range: { from: from ?? ALL_KEYS.from, to }, prefix: '' }
 }
 

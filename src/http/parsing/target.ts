@@ -92,7 +92,10 @@ export function keyOf(target: string): KeyString {
     : decodePercent(origin.slice(KEY_PREFIX.length, end))
   if (key.length === 0) throw new QuorateError('KEY_REQUIRED', 'The key is missing at the end of the path.')
   if (key.length > WIRE_LIMITS.keyBytesMax)
-    throw new QuorateError('KEY_TOO_LONG', `The key has ${key.length} bytes; the limit is ${WIRE_LIMITS.keyBytesMax}.`)
+    throw new QuorateError(
+      'KEY_TOO_LONG',
+      `The key is ${key.length} bytes long; the limit is ${WIRE_LIMITS.keyBytesMax}.`,
+    )
   return key
 }
 
@@ -105,7 +108,7 @@ export function nameOf(target: string): KeyString {
   if (name.length > WIRE_LIMITS.lockNameBytesMax)
     throw new QuorateError(
       'BAD_REQUEST',
-      `The name has ${name.length} bytes; the limit is ${WIRE_LIMITS.lockNameBytesMax}.`,
+      `The name is ${name.length} bytes long; the limit is ${WIRE_LIMITS.lockNameBytesMax}.`,
     )
   return name
 }
@@ -128,7 +131,7 @@ export function membersIn(target: string, isOrdered = true): string {
 
 const LEASE_ID = /^(?!0{16})[0-7][0-9a-f]{15}$/
 /** Describes the lease id format in error messages. */
-export const LEASE_ID_FORM = 'a lease id: 16 lower-case hexadecimal digits, which are a positive int64'
+export const LEASE_ID_FORM = 'a lease id (a positive int64 written as 16 lowercase hexadecimal digits)'
 
 export const isLeaseId = (text: string): text is LeaseId => LEASE_ID.test(text)
 
@@ -136,7 +139,7 @@ export const isLeaseId = (text: string): text is LeaseId => LEASE_ID.test(text)
 export function leaseOf(target: string): LeaseId {
   const path = pathOf(originForm(target)).slice(LEASE_PREFIX.length)
   const id = path.endsWith(KEEP_ALIVE_SUFFIX) ? path.slice(0, -KEEP_ALIVE_SUFFIX.length) : path
-  if (!isLeaseId(id)) throw new QuorateError('BAD_REQUEST', `The path must have ${LEASE_ID_FORM}.`)
+  if (!isLeaseId(id)) throw new QuorateError('BAD_REQUEST', `The path must contain ${LEASE_ID_FORM}.`)
   return id
 }
 

@@ -17,7 +17,7 @@ const OPERATORS: readonly CompareOperator[] = ['=', '!=', '<', '>']
 /** `depth` is the number of enclosing transactions. */
 export function txnOf(document: JsonObject, depth = 0): TxnCommand {
   if (depth >= WIRE_LIMITS.txnDepthMax)
-    throw document.error(`is nested deeper than ${WIRE_LIMITS.txnDepthMax} transactions`)
+    throw document.error(`is nested more than ${WIRE_LIMITS.txnDepthMax} transactions deep`)
   const compares = document.objects('if').map(compareOf)
   const success = document.objects('then').map((item) => operationOf(item, depth))
   const failure = document.objects('else').map((item) => operationOf(item, depth))
@@ -85,7 +85,7 @@ function operandOf(
   holder.close()
   const operator = given[0]
   if (operator === undefined || given.length > 1)
-    throw holder.error(`must have exactly one operator of: ${OPERATORS.join(' ')}`)
+    throw holder.error(`must have exactly one of these operators: ${OPERATORS.join(' ')}`)
   return { operator, holder, name: operator }
 }
 
@@ -94,7 +94,7 @@ function valueOperand(holder: JsonObject, name: string, isBase64: boolean): Uint
   const bytes = isBase64 ? fromBase64url(text) : Buffer.from(text)
   if (bytes === undefined) throw holder.error('must be canonical base64url without padding', name)
   if (bytes.length > WIRE_LIMITS.valueBytesMax)
-    throw holder.error(`has more than ${WIRE_LIMITS.valueBytesMax} bytes`, name)
+    throw holder.error(`exceeds the limit of ${WIRE_LIMITS.valueBytesMax} bytes`, name)
   return bytes
 }
 
@@ -127,7 +127,7 @@ function operationOf(document: JsonObject, depth: number): TxnOperation {
   document.close()
   const name = given[0]
   if (name === undefined || given.length > 1)
-    throw document.error(`must be exactly one operation of: ${NAMES.join(', ')}`)
+    throw document.error(`must be exactly one of these operations: ${NAMES.join(', ')}`)
   return OPERATIONS[name](document.object(name) ?? document, depth)
 }
 
@@ -163,7 +163,7 @@ function addOf(document: JsonObject): TxnOperation {
   const isText = typeof by === 'string' && /^-?\d{1,19}$/.test(by)
   const summand = isExact || isText ? BigInt(by) : undefined
   if (summand === undefined || BigInt.asIntN(64, summand) !== summand)
-    throw document.error('must be a 64-bit integer, and a string if it is above 2^53', 'by')
+    throw document.error('must be a 64-bit integer, sent as a string if it exceeds 2^53', 'by')
   return { op: 'add', key, by: summand, condition: NO_CONDITION }
 }
 
@@ -180,7 +180,7 @@ function deleteOf(document: JsonObject): TxnOperation {
   const wantsPrevious = document.flag('prev')
   document.close()
   if (key !== undefined) return { op: 'delete', key, condition: NO_CONDITION, wantsPrevious }
-  if (wantsPrevious) throw document.error('is supported only for the deletion of one key', 'prev')
+  if (wantsPrevious) throw document.error('is supported only when deleting a single key', 'prev')
   return { op: 'delete-range', range }
 }
 

@@ -55,7 +55,7 @@ export class HostRule {
     if (this.#origins.has(known)) return true
     throw new QuorateError(
       'FORBIDDEN',
-      'Web pages of this origin are not allowed to use this node; --allowed-origins can list the origin.',
+      'Cross-origin requests from this origin are not allowed. To allow them, add the origin to --allowed-origins.',
     )
   }
 
