@@ -1,4 +1,4 @@
-// The leader's handling of responses: match indices, and the commit index that follows from them (§3.5, §3.6.2).
+// Handles responses on the leader: updates match indices and advances the commit index (§3.5, §3.6.2).
 import type { Core } from './core.ts'
 import type { AppendEntriesResponse, HeartbeatResponse, RequestSnapshot } from './messages.ts'
 import type { Progress } from './progress.ts'
@@ -30,7 +30,7 @@ export function handleAppendEntriesResponse(core: Core, message: AppendEntriesRe
     return ACCEPTED
   }
   if (progress.accepted(result.matchIndex)) {
-    // A peer that waits for a snapshot has it once its log reaches the entries in the leader's memory.
+    // A peer no longer needs a snapshot once its log reaches the entries in the leader's memory.
     const isServed = progress.state.kind !== 'snapshot' || progress.matchIndex < core.log.base.index
     if (!isServed) progress.becomeReplicate()
     maybeCommit(core, leader)
@@ -78,7 +78,7 @@ export function maybeCommit(core: Core, leader: LeaderRole): void {
   resignIfLeft(core, leader)
 }
 
-/** The peer has no usable state: it needs a snapshot, whatever its match index is. */
+/** The peer has no usable state, so it needs a snapshot regardless of its match index. */
 export function handleRequestSnapshot(core: Core, message: RequestSnapshot): StepOutcome {
   const leader = core.role
   if (leader.kind !== 'leader') return dropped('unexpected')

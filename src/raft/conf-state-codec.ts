@@ -1,17 +1,17 @@
-// Encodes the part of a configuration that the core reads. An entry of the kind `configuration` begins with the number of its layout and this
-// part; the rest is opaque to the core. The state on disk has the same encoding.
+// Encodes the part of a configuration that the core reads. A `configuration` entry starts with a layout version and
+// this part; the rest is opaque to the core. The on-disk state uses the same encoding.
 import { ByteReader, ByteWriter, DecodeError } from '../lib/bytes.ts'
 import type { ConfState, NodeId } from './types.ts'
 
 const LAYOUT = 1
-/** 16 hex digits, and shorter names in tests of the core. */
+/** Ids are 16 hex digits, or shorter names in tests of the core. */
 const ID = /^[0-9a-z]{1,16}$/
 
-/** Begins the data of an entry. */
+/** Starts the data of a configuration entry. */
 export const beginConfiguration = (confState: ConfState): ByteWriter =>
   writeConfState(new ByteWriter().uint8(LAYOUT), confState)
 
-/** Reads what `beginConfiguration` has written. The reader stands at the opaque rest. */
+/** Reads what `beginConfiguration` wrote, and leaves the reader positioned at the opaque remainder. */
 export function openConfiguration(data: Uint8Array): { readonly confState: ConfState; readonly rest: ByteReader } {
   const rest = new ByteReader(data)
   const layout = rest.uint8()

@@ -1,5 +1,5 @@
-// Constructor arguments of the core: tuning (RaftConfig) and the recovered state (RaftInit). Both come from the driver, so
-// an invalid value is a bug and fails an assertion.
+// Constructor arguments of the core: tuning (RaftConfig) and the recovered state (RaftInit). Both come from the driver,
+// so an invalid value is a bug and fails an assertion.
 import { assert } from '../lib/assert.ts'
 import type { Prng } from '../lib/prng.ts'
 import type { Boot, ConfState, Entry, EntryId, HardState, LogIndex, NodeId, Standing } from './types.ts'
@@ -12,15 +12,15 @@ export interface RaftConfig {
   /** Redrawn in [n, 2n) at each election (§3.4). */
   readonly electionTimeoutTicks: number
   readonly heartbeatTicks: number
-  /** Bound of the entries in one append message and in one write. A larger entry is sent and written alone. */
+  /** Maximum size of the entries in one append message and in one write. A larger entry is sent and written alone. */
   readonly appendBytesMax: number
   readonly inflightMessagesMax: number
   readonly inflightBytesMax: number
-  /** Bound of the log in memory. Entries that are not applied stay in memory beyond it. */
+  /** Maximum size of the in-memory log. Unapplied entries stay in memory even above this limit. */
   readonly memoryLogBytesMax: number
-  /** Bound of committed entries that are not applied. Above it, appends and proposals are refused. */
+  /** Maximum size of committed but unapplied entries. Above it, appends and proposals are rejected. */
   readonly unappliedBytesMax: number
-  /** Bound of the leader's uncommitted entries. Above it, proposals are refused. */
+  /** Maximum size of the leader's uncommitted entries. Above it, proposals are rejected. */
   readonly uncommittedBytesMax: number
 }
 

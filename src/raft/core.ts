@@ -1,5 +1,5 @@
-// The state that all modules of the core share. State of a single role is in roles.ts. The modules (election, replication, ...)
-// are functions over `Core`; `RaftNode` is the interface for the driver.
+// The state that all modules of the core share. State of a single role is in roles.ts. The modules (election,
+// replication, ...) are functions over `Core`; `RaftNode` is the interface for the driver.
 import type { RaftConfig, RaftInit } from './config.ts'
 import type { Divergence } from './divergence.ts'
 import { RaftLog } from './log.ts'
@@ -8,7 +8,7 @@ import { Outbox } from './ready.ts'
 import type { FollowerRole, RoleState } from './roles.ts'
 import type { ConfState, LogIndex, NodeId, Role, SnapshotMeta, Standing, Term, WriteId } from './types.ts'
 
-/** The write that was handed to the driver and is not acknowledged. */
+/** The write that was passed to the driver and is not yet durable. */
 export interface OutstandingWrite {
   readonly id: WriteId
   /** The version of term and vote that it makes durable. */
@@ -52,22 +52,22 @@ export class Core {
 
   /** Ticks since the last message from the leader, the last granted vote or the start of the election. */
   electionTicks = 0
-  /** Drawn anew for each election, in [n, 2n). */
+  /** Randomised for each election, in [n, 2n). */
   electionTimeout: number
 
   write: OutstandingWrite | undefined
   lastWriteId: WriteId = 0
   recordedCommitIndex: LogIndex
-  /** An accepted snapshot that is verified on disk. The swap of the state waits for the previous write, or is in progress. */
+  /** An accepted, verified snapshot whose installation is in progress or waiting for the previous write. */
   pendingSnapshot: SnapshotMeta | undefined
   isSpaceLow = false
   /** A client at this node waits for an entry to be applied. */
   isCommitAwaited = false
   /** The commit index at the start of this term or process. Every leader of the term has the entries up to it. */
   termCommitIndex: LogIndex
-  /** True when the log was empty at the start, or when a leader was asked for a committed entry to compare its content. */
+  /** True if the log was empty at startup, or once a leader has been asked for a committed entry to compare. */
   isHistoryCompared: boolean
-  /** A leader whose log excludes this node's committed entries, and the ticks since it was found. */
+  /** A leader whose log conflicts with this node's committed entries, and the ticks since it was detected. */
   divergence: { readonly found: Divergence; ticks: number } | undefined
 
   constructor(config: RaftConfig, init: RaftInit) {
@@ -107,7 +107,7 @@ export class Core {
     return ticks + this.config.prng.below(ticks)
   }
 
-  /** Restarts the wait for a leader. */
+  /** Resets the election timer. */
   restartElectionTimer(): void {
     this.electionTicks = 0
     this.electionTimeout = this.drawElectionTimeout()

@@ -1,11 +1,11 @@
-// Detects a leader with a different history. Every leader has all committed entries (Leader Completeness, §3.6.3). If a leader's log
-// excludes entries that are committed here, one of the two members lost or replaced entries that it had acknowledged: it was started
-// from an old copy of its data directory, or its disk lost a synced write. Network faults never cause this; simulation and exploration
-// assert that.
+// Detects a leader with a divergent history. Every leader has all committed entries (Leader Completeness, §3.6.3). If a
+// leader's log conflicts with entries committed here, one of the two members has lost or replaced acknowledged entries:
+// it was started from an old copy of its data directory, or its disk lost a synced write. Network faults never cause
+// this, as the simulation and the exploration assert.
 //
-// Terms do not show which of the two members is wrong, so the majority decides. This node neither follows nor answers such a leader.
-// If most members disagree with the leader, it loses its quorum (§6.2) and another one is elected. If it still leads after
-// `LASTING_TIMEOUTS`, a majority agrees with it, and this node must stop.
+// Terms do not show which member is wrong, so the majority decides. This node neither follows nor responds to such a
+// leader. If most members disagree with the leader, it loses its quorum (§6.2) and another is elected. If it still
+// leads after `LASTING_TIMEOUTS`, a majority agrees with it, and this node must stop.
 import type { Core } from './core.ts'
 import type { StepOutcome } from './ready.ts'
 import { ACCEPTED } from './ready.ts'
@@ -18,16 +18,18 @@ export interface Divergence {
   readonly term: Term
   /** The last committed entry of this node. */
   readonly committed: EntryId
-  /** An entry of the leader's log that excludes `committed`. Without a term: the last index of that log. */
+  /**
+   * An entry in the leader's log that conflicts with `committed`. If it has no term, it is the last index of that log.
+   */
   readonly shown: { readonly index: LogIndex; readonly term: Term | undefined }
 }
 
-/** Election timeouts. A leader without a quorum steps down at its second check at the latest; the third allows for clock drift. */
+/** In election timeouts. A leader without a quorum steps down by its second check; the third allows for clock drift. */
 const LASTING_TIMEOUTS = 3
 
 /**
- * Whether this node may follow the sender of a message. Checks the last index of the sender's log, and `entry`: the last entry named in
- * the message up to this node's commit index, or the first one above it.
+ * Whether this node may follow the sender of a message. Checks the last index of the sender's log, and `entry`: the
+ * last entry named in the message up to this node's commit index, or the first one above it.
  */
 export function checkLeader(
   core: Core,
@@ -37,15 +39,16 @@ export function checkLeader(
   const known = core.divergence
   if (known?.found.leader === from && known.found.term === core.term) return refused(core, known)
   if (entry !== undefined && core.log.excludes(entry)) return diverged(core, from, entry)
-  // Not `commitIndex`: the message may be older than the last commits of this term. Entries committed before the term are in every
-  // leader's log.
+  // Not `commitIndex`: the message may be older than the last commits of this term. Entries committed before the term
+  // are in every leader's log.
   return lastIndex < core.termCommitIndex ? diverged(core, from, { index: lastIndex, term: undefined }) : ACCEPTED
 }
 
 /**
- * The index before a committed entry whose content the leader shall send for comparison; undefined when there is nothing to compare.
- * A member that was started from an old copy can vote twice in one term. Two histories then have the same terms, and only the content of
- * the entries differs. The comparison is requested once, with the first refused append: the leader may have compacted the entry.
+ * Returns the index before a committed entry that the leader should send for comparison, or undefined if there is
+ * nothing to compare. A member started from an old copy can vote twice in one term. Two histories then have the same
+ * terms and differ only in content. The comparison is requested only once, with the first rejected append, because the
+ * leader may have compacted the entry.
  */
 export function indexBeforeComparison(core: Core): LogIndex | undefined {
   if (core.isHistoryCompared) return undefined

@@ -1,6 +1,7 @@
-// The write in flight, and the messages that wait for it (§3.8, §10.2.1). At most one write is in flight; entries that arrive
-// meanwhile join the next one. Messages that must wait for the disk are kept as debts of the role, not as a queue: a vote to grant,
-// votes to request, an append to acknowledge. So their number is bounded, and they end with their term.
+// Manages the in-flight write and the messages that wait for it (§3.8, §10.2.1). At most one write is in flight, and
+// entries that arrive meanwhile join the next. Deferred messages are fields of the current role rather than a queue: a
+// vote to grant, votes to request, an append to acknowledge. Their number is therefore bounded, and they are dropped
+// when the term ends.
 import { assert } from '../lib/assert.ts'
 import type { Core } from './core.ts'
 import { grantDueVote, requestDueVotes } from './election.ts'
@@ -13,7 +14,7 @@ import type { SnapshotMeta, Write, WriteId } from './types.ts'
 export function nextWrite(core: Core): Write | undefined {
   if (core.write !== undefined) return undefined
   const snapshot = core.pendingSnapshot
-  // A snapshot is written without entries: the log restarts from it first.
+  // A snapshot is written without entries, because the log must restart from it first.
   const entries = snapshot === undefined ? core.log.beginWrite(core.config.appendBytesMax) : []
   const isVoteNew = !core.isVoteDurable
   if (snapshot === undefined && entries.length === 0 && !isVoteNew) return undefined

@@ -33,15 +33,19 @@ export function isDiskStalled(core: Core): boolean {
 }
 
 /**
- * Whether this node may campaign: it is a voter (configurations.ts), its state and log are complete, no snapshot is being installed, and
- * its disk is not stalled. A leader with a stalled disk would have to hand over at once.
+ * Whether this node may campaign: it is a voter (configurations.ts), its state and log are complete, no snapshot is
+ * being installed, and its disk is not stalled. A leader with a stalled disk would have to transfer leadership
+ * immediately.
  */
 export function isPromotable(core: Core): boolean {
   if (!core.log.configurations.mayCampaign(core.id, core.log.commitIndex)) return false
   return core.standing === 'full' && core.pendingSnapshot === undefined && !isDiskStalled(core)
 }
 
-/** The leader was heard within the minimum election timeout and is not reported gone: no vote for another candidate (§4.2.3). */
+/**
+ * True if the leader was heard from within the minimum election timeout and has not been reported gone. The node then
+ * grants no votes (§4.2.3).
+ */
 export function isLeaderLeaseActive(core: Core): boolean {
   const { role } = core
   if (role.kind === 'leader') return true
@@ -200,7 +204,10 @@ function countVotes(core: Core): void {
   }
 }
 
-/** The leader hands over to this node: it campaigns at once, without a pre-vote, which stickiness would refuse (§3.10). */
+/**
+ * The leader is transferring leadership to this node, which campaigns immediately. It skips the pre-vote, which
+ * stickiness would reject (§3.10).
+ */
 export function handleTimeoutNow(core: Core, message: TimeoutNow): StepOutcome {
   if (core.role.kind !== 'follower') return dropped('unexpected')
   if (core.role.leaderId !== undefined && core.role.leaderId !== message.from) return dropped('contradiction')

@@ -1,6 +1,6 @@
-// Fast election: a follower campaigns before its election timeout when the leader's process is reported gone. Only the wait is
-// shorter; log comparison, pre-votes and durable votes are unchanged (§3.4, §9.6). The report is part of the follower's role:
-// it ends with the term, with a granted vote, and with the next message from the leader.
+// Fast election: a follower campaigns before its election timeout when the leader's process is reported gone. Only the
+// wait is shorter; log comparison, pre-votes and durable votes are unchanged (§3.4, §9.6). The report is part of the
+// follower's role: it ends with the term, with a granted vote, and with the next message from the leader.
 import type { Core } from './core.ts'
 import type { RequestPreVote } from './messages.ts'
 import { voterIds } from './quorum.ts'
@@ -12,14 +12,14 @@ import type { NodeId } from './types.ts'
 const ATTEMPTS_MAX = 3
 
 /**
- * Ticks between two attempts, and between the first attempts of two followers. The heartbeat interval is configured above the
- * network's round trip, so a pre-vote request arrives within half of it.
+ * Ticks between two attempts, and between the first attempts of two followers. The heartbeat interval is configured
+ * above the network's round trip, so a pre-vote request arrives within half of it.
  */
 const stepTicks = (core: Core): number => Math.ceil(core.config.heartbeatTicks / 2)
 
 /**
- * Starts a fast election if `peer` is this follower's leader; returns whether it does. A node that may not campaign loses only
- * its stickiness to the leader (§4.2.3). Other roles ignore the report.
+ * Starts a fast election if `peer` is this follower's leader; returns whether it does. A node that may not campaign
+ * loses only its stickiness to the leader (§4.2.3). Other roles ignore the report.
  */
 export function reportGone(core: Core, peer: NodeId): boolean {
   const { role } = core
@@ -29,8 +29,9 @@ export function reportGone(core: Core, peer: NodeId): boolean {
 }
 
 /**
- * The position of this node among the remaining voters, by id. They campaign one after another, to avoid a split vote. If the first
- * one's log is too short it is refused, and the next one campaigns. A member that is about to leave is the last: it would hand over at once.
+ * Returns this node's rank by id among the remaining voters. They campaign one after another, to avoid a split vote. If
+ * the first one's log is too short, it is rejected and the next one campaigns. A member that is being removed goes
+ * last, because it would have to transfer leadership immediately.
  */
 function rankWithout(core: Core, gone: NodeId): number {
   const survivors = voterIds(core.confState).filter((id) => id !== gone)
@@ -40,7 +41,7 @@ function rankWithout(core: Core, gone: NodeId): number {
 const fastElectionOf = ({ role }: Core): FastElection | undefined =>
   role.kind === 'follower' || role.kind === 'pre-candidate' ? role.fastElection : undefined
 
-/** Counts a tick. Returns the fast election when its next attempt is due. */
+/** Advances the timer by one tick. Returns the fast election when its next attempt is due. */
 export function tickFastElection(core: Core): FastElection | undefined {
   const fastElection = fastElectionOf(core)
   if (fastElection === undefined || fastElection.attemptsLeft === 0) return undefined
@@ -52,8 +53,8 @@ export function tickFastElection(core: Core): FastElection | undefined {
 }
 
 /**
- * Tie-break between two pre-candidates with equal logs: the one with the lower id refuses the other's pre-vote. It does so only while
- * it has attempts left, so that a node that cannot win does not block the next one.
+ * Breaks the tie between two pre-candidates with equal logs: the one with the lower id rejects the other's pre-vote. It
+ * does so only while it has attempts left, so that a node that cannot win does not block the next one.
  */
 export function goesBefore(core: Core, { from, last }: RequestPreVote): boolean {
   const own = core.log.last

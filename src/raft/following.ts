@@ -1,5 +1,5 @@
-// The follower's handling of the leader's messages (§3.5, §5): it reconciles its log, advances its commit index, acknowledges
-// durable entries, and installs snapshots.
+// The follower's handling of the leader's messages (§3.5, §5): it reconciles its log, advances its commit index,
+// acknowledges durable entries, and installs snapshots.
 import type { Core } from './core.ts'
 import { checkContent, checkLeader, checkState, indexBeforeComparison } from './divergence.ts'
 import type { AppendEntries, Heartbeat, InstallSnapshot } from './messages.ts'
@@ -13,8 +13,8 @@ import type { LogIndex, NodeId } from './types.ts'
 export function handleAppendEntries(core: Core, message: AppendEntries): StepOutcome {
   if (!isSensibleAppend(message)) return dropped('malformed')
   const { log } = core
-  // Entries up to the commit index are skipped; only the last skipped one is compared. Logs that agree in one entry agree in all
-  // entries before it (Log Matching, §3.5).
+  // Entries up to the commit index are skipped; only the last skipped one is compared. Logs that agree in one entry
+  // agree in all entries before it (Log Matching, §3.5).
   const skipped = Math.min(Math.max(0, log.commitIndex - message.prev.index), message.entries.length)
   const prev = skipped === 0 ? message.prev : message.entries[skipped - 1]!
   let check = checkLeader(core, message, prev)
@@ -45,7 +45,8 @@ function acknowledge(core: Core, role: FollowerRole, matchIndex: LogIndex, messa
 function reject(core: Core, role: FollowerRole, message: AppendEntries): StepOutcome {
   const { log } = core
   const { prev } = message
-  // Entries above `agreedIndex` cannot match a log that has `prev.term` at `prev.index`. Committed entries always match.
+  // Entries above `agreedIndex` cannot match a log that has `prev.term` at `prev.index`. Committed entries always
+  // match.
   const agreedIndex = Math.max(log.commitIndex, log.lastWithTermAtMost(prev.index, prev.term))
   const hintIndex = indexBeforeComparison(core) ?? agreedIndex
   sendRejection(core, role, prev.index, hintIndex, message.readRound)
@@ -66,7 +67,10 @@ function sendRejection(core: Core, role: FollowerRole, index: LogIndex, hintInde
   })
 }
 
-/** Notes that the leader of this term was heard. Undefined if this node knows another leader of the term, which correct members exclude. */
+/**
+ * Records contact with the leader of this term. Returns undefined if this node knows a different leader for the term,
+ * which correct members never cause.
+ */
 function hearFrom(core: Core, leaderId: NodeId): FollowerRole | undefined {
   const known = core.leaderId
   if (known !== undefined && known !== leaderId) {
@@ -87,10 +91,10 @@ export function handleHeartbeat(core: Core, message: Heartbeat): StepOutcome {
   const role = hearFrom(core, message.from)
   if (role === undefined) return dropped('contradiction')
   role.reportedLastIndex ??= message.lastIndex
-  // The leader's commit index covers entries that this node acknowledged, perhaps before a restart that lost them. Entries beyond
-  // the match seen since the start are not committed by a heartbeat: the leader is asked to probe.
+  // The leader's commit index may cover entries that this node acknowledged and then lost in a restart. A heartbeat
+  // therefore commits only entries matched since startup; for the rest, the follower asks the leader to probe.
   const known = Math.max(role.matchedIndex, core.log.commitIndex)
-  // A heartbeat that only carries a new commit index gets no response: the entry was acknowledged already.
+  // A heartbeat that only carries a new commit index needs no response, because the entry is already acknowledged.
   const isNews = message.commitIndex > core.log.commitIndex && message.commitIndex <= known
   if (!isNews || message.readRound !== role.heardRound) {
     core.out.send({
@@ -109,7 +113,7 @@ export function handleHeartbeat(core: Core, message: Heartbeat): StepOutcome {
   return ACCEPTED
 }
 
-/** Asks the leader for an append, to learn how far the logs match: this process has not seen it since its start. */
+/** Asks the leader for an append to find out how far the logs match, which this process has not yet observed. */
 export function askForProbe(core: Core, role: FollowerRole, readRound: number): void {
   sendRejection(core, role, 0, core.log.commitIndex, readRound)
 }
@@ -132,7 +136,7 @@ export function handleInstallSnapshot(core: Core, message: InstallSnapshot): Ste
   if (core.standing === 'stateless') {
     if (snapshot.index < log.base.index) return dropped('snapshot-too-old')
   } else if (snapshot.index <= log.commitIndex || isHeld) {
-    // The log already covers the snapshot. The acknowledgement tells the leader.
+    // The log already covers the snapshot. Acknowledge it, so that the leader can move on.
     log.commitTo(snapshot.index)
     if (core.role.kind === 'follower') {
       core.role.matchedIndex = Math.max(core.role.matchedIndex, snapshot.index)
@@ -144,7 +148,7 @@ export function handleInstallSnapshot(core: Core, message: InstallSnapshot): Ste
   return ACCEPTED
 }
 
-/** Notes an acknowledgement that is sent when the entries up to `matchIndex` are durable. */
+/** Schedules an acknowledgement for when the entries up to `matchIndex` are durable. */
 export function raiseAck(core: Core, role: FollowerRole, matchIndex: LogIndex, readRound: number): void {
   const ack = role.pendingAck
   if (ack !== undefined) {
@@ -179,8 +183,8 @@ export function sendDueAck(core: Core): void {
 }
 
 /**
- * A log that lost acknowledged entries is complete again once it durably holds the last index that a leader of its own term or a
- * later one reported: this includes every entry that this node acknowledged and the cluster needs.
+ * A log that lost acknowledged entries is complete again once it durably holds the last index reported by a leader of
+ * the current or a later term. That covers every acknowledged entry that the cluster still needs.
  */
 export function regainStanding(core: Core): void {
   const role = core.role

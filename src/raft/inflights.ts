@@ -1,5 +1,5 @@
-// The window of unacknowledged appends to one peer, bounded in messages and bytes. A ring buffer that grows on demand, because
-// most peers have few appends in flight.
+// The window of unacknowledged appends to one peer, bounded in messages and bytes. A ring buffer that grows on demand,
+// because most peers have few appends in flight.
 import { assert } from '../lib/assert.ts'
 import type { LogIndex } from './types.ts'
 
@@ -26,7 +26,7 @@ export class Inflights {
     return this.#bytes
   }
 
-  /** The last append may exceed the bound in bytes, so that a large entry can be sent. */
+  /** The last append may exceed the byte limit, so that a large entry can be sent. */
   get isFull(): boolean {
     return this.#count >= this.#messagesMax || this.#bytes >= this.#bytesMax
   }

@@ -1,24 +1,28 @@
-// The log of the core: the latest entries in memory, and the indices. Entries up to `base` are on disk or compacted; their terms
-// are unknown here (undefined, never 0).
+// The log of the core: the latest entries in memory, and the indices. Entries up to `base` are on disk or compacted;
+// their terms are unknown here (undefined, never 0).
 //
 //            base            applied   emitted      commit              last
 //   ··········|··················|---------|-----------|-------------------|
 //     disk        applied           handed    agreed       may be superseded
 //                                   out
 //
-// `persistedIndex` lies anywhere above `emitted`: on a leader it may trail the commit index, since the others can be faster.
+// `persistedIndex` lies anywhere above `emitted`: on a leader it may trail the commit index, since the others can be
+// faster.
 import { assert, present } from '../lib/assert.ts'
 import { equalBytes } from '../lib/bytes.ts'
 import { openConfiguration } from './conf-state-codec.ts'
 import { Configurations } from './configurations.ts'
 import type { ConfState, Entry, EntryId, LogIndex, SnapshotMeta, Term } from './types.ts'
 
-/** Estimated memory of an entry besides its data. */
+/** Estimated memory overhead of an entry, excluding its data. */
 const ENTRY_OVERHEAD_BYTES = 64
 
-/** Evicted entries leave unused places at the start of the array, removed when there are this many: each removal copies the array. */
+/**
+ * Evicted entries leave unused slots at the start of the array. They are removed in batches of this size, because each
+ * removal copies the array.
+ */
 const COMPACT_AFTER = 1024
-/** Fills the place of an evicted entry, so that its data can be garbage collected. */
+/** Replaces an evicted entry, so that its data can be garbage collected. */
 const DROPPED: Entry = { term: 0, index: 0, kind: 'normal', data: new Uint8Array(0) }
 
 export const entryBytes = (entry: Entry): number => entry.data.length + ENTRY_OVERHEAD_BYTES
@@ -26,7 +30,7 @@ export const entryBytes = (entry: Entry): number => entry.data.length + ENTRY_OV
 export class RaftLog {
   readonly configurations: Configurations
   #base: EntryId
-  /** Entries start at `#head`; the places before it are unused. */
+  /** Entries start at `#head`; the slots before it are unused. */
   #entries: Entry[]
   #head = 0
   #commitIndex: LogIndex
@@ -40,8 +44,8 @@ export class RaftLog {
   #uncommittedBytes = 0
 
   /**
-   * All `entries` are durable. The commit index starts at the applied index: the recorded commit index is only a hint. `confState` holds after
-   * the applied entry; if that is older than `base`, after `base`.
+   * All `entries` are durable. The commit index starts at the applied index, because the stored commit index is only a
+   * hint. `confState` is the configuration after the applied entry or after `base`, whichever is later.
    */
   constructor(base: EntryId, entries: readonly Entry[], appliedIndex: LogIndex, confState: ConfState) {
     this.#base = base
@@ -110,13 +114,19 @@ export class RaftLog {
     return index === this.#base.index ? this.#base.term : this.#at(index)?.term
   }
 
-  /** True when no log can hold both this entry and the committed entries here. Below `base` only the order of terms is known. */
+  /**
+   * True when no log can hold both this entry and the committed entries here. Below `base` only the order of terms is
+   * known.
+   */
   excludes({ index, term }: EntryId): boolean {
     if (index > this.#commitIndex) return term < this.termAt(this.#commitIndex)!
     return index < this.#base.index ? term > this.#base.term : term !== this.termAt(index)
   }
 
-  /** The first of these entries whose content differs from the entry with the same index and term here (violates Log Matching, §3.5). */
+  /**
+   * The first of these entries whose content differs from the entry with the same index and term here (violates Log
+   * Matching, §3.5).
+   */
   findDifferentContent(entries: readonly Entry[]): Entry | undefined {
     return entries.find((entry) => {
       const held = this.#at(entry.index)
@@ -124,7 +134,10 @@ export class RaftLog {
     })
   }
 
-  /** The last committed entry in memory with data. The core's own entries are empty, so their content cannot be compared. */
+  /**
+   * The last committed entry in memory with data. The core's own entries are empty, so their content cannot be
+   * compared.
+   */
   get lastIndexWithData(): LogIndex | undefined {
     for (let index = this.#commitIndex; index > this.#base.index; index--) {
       if (this.#at(index)!.data.length > 0) return index
@@ -153,8 +166,9 @@ export class RaftLog {
   }
 
   /**
-   * The largest index up to `index` whose term is at most `term`: entries above it cannot match a log that has `term` at `index`
-   * (fast backtracking, §3.5). Entries up to `base` are committed, so the result is never below min(`index`, `base`).
+   * The largest index up to `index` whose term is at most `term`: entries above it cannot match a log that has `term`
+   * at `index` (fast backtracking, §3.5). Entries up to `base` are committed, so the result is never below min(`index`,
+   * `base`).
    */
   lastWithTermAtMost(index: LogIndex, term: Term): LogIndex {
     let low = this.#base.index
@@ -175,8 +189,8 @@ export class RaftLog {
   }
 
   /**
-   * Makes the log agree with the leader's `entries`; the entry before them must match. Matching entries are skipped, not rewritten:
-   * a late or short message must not truncate a longer log that agrees (§3.5).
+   * Makes the log agree with the leader's `entries`; the entry before them must match. Matching entries are skipped,
+   * not rewritten: a late or short message must not truncate a longer log that agrees (§3.5).
    */
   reconcile(entries: readonly Entry[]): void {
     for (const entry of entries) {
@@ -240,8 +254,8 @@ export class RaftLog {
   }
 
   /**
-   * The state machine was replaced by a snapshot taken after entry `state`. If the log holds that entry, the entries after it stay;
-   * otherwise the whole log is dropped, because it conflicts with a committed entry (§5.3).
+   * The state machine was replaced by a snapshot taken after entry `state`. If the log holds that entry, the entries
+   * after it stay; otherwise the whole log is dropped, because it conflicts with a committed entry (§5.3).
    */
   restore(state: SnapshotMeta): void {
     const isHeld = this.termAt(state.index) === state.term

@@ -1,5 +1,5 @@
-// Checks that the numbers in a message are consistent. The transport has checked the types. A message that fails is dropped as
-// `malformed`.
+// Checks that the numbers in a message are consistent. The transport has checked the types. A message that fails is
+// dropped as `malformed`.
 import { DecodeError } from '../lib/bytes.ts'
 import { openConfiguration } from './conf-state-codec.ts'
 import type { AppendEntries, AppendEntriesResponse, Heartbeat } from './messages.ts'

@@ -1,5 +1,5 @@
-// The messages between nodes: one tagged type each. Every message has its sender, its recipient and the sender's term. The
-// transport checks the types of the fields, `step` their consistency.
+// The messages between nodes: one tagged type each. Every message has its sender, its recipient and the sender's term.
+// The transport checks the types of the fields, `step` their consistency.
 import type { Boot, ConfState, Entry, EntryId, LogIndex, NodeId, ReadId, SnapshotMeta, Term } from './types.ts'
 
 interface Envelope {
@@ -26,12 +26,16 @@ export interface AppendEntriesResponse extends Envelope {
   readonly result:
     | { readonly kind: 'accepted'; readonly matchIndex: LogIndex }
     /**
-     * `index`: the refused prev index; 0 = no append was refused, and the follower asks for a probe, because this process has not
-     * seen its log match the leader's. `hint`: where the follower suggests to continue; never evidence of a match.
+     * `index` is the rejected prev index. It is 0 if no append was rejected and the follower is asking for a probe,
+     * because this process has not yet seen its log match the leader's. `hint` suggests where to continue, and is never
+     * evidence of a match.
      */
     | { readonly kind: 'rejected'; readonly index: LogIndex; readonly hint: EntryId }
   readonly isSpaceLow: boolean
-  /** A client at this node waits for an entry to be applied: the leader shall send a new commit index at once. */
+  /**
+   * A client on this node is waiting for an entry to be applied, so the leader should send a new commit index
+   * immediately.
+   */
   readonly isCommitAwaited: boolean
 }
 
@@ -47,17 +51,20 @@ export interface Heartbeat extends Envelope {
 export interface HeartbeatResponse extends Envelope {
   readonly type: 'heartbeat-response'
   readonly readRound: number
-  /** Free disk space is below the reserve. The leader refuses writes that add data when too few voters have space. */
+  /** Free disk space is below the reserve. The leader rejects writes that add data when too few voters have space. */
   readonly isSpaceLow: boolean
 }
 
-/** Asks whether the recipient would vote for the sender in `term`, the term it would campaign in. Changes no term (§9.6). */
+/**
+ * Asks whether the recipient would vote for the sender in `term`, the term it would campaign in. Changes no term
+ * (§9.6).
+ */
 export interface RequestPreVote extends Envelope {
   readonly type: 'request-pre-vote'
   readonly last: EntryId
 }
 
-/** `term` of a grant is the proposed term, of a refusal the sender's own. */
+/** In a grant, `term` is the proposed term. In a rejection, it is the sender's current term. */
 export interface RequestPreVoteResponse extends Envelope {
   readonly type: 'request-pre-vote-response'
   readonly isGranted: boolean
@@ -67,7 +74,7 @@ export interface RequestPreVoteResponse extends Envelope {
 export interface RequestVote extends Envelope {
   readonly type: 'request-vote'
   readonly last: EntryId
-  /** The leader handed over to this candidate (§3.10): leader stickiness does not apply. */
+  /** The leader transferred leadership to this candidate (§3.10), so leader stickiness does not apply. */
   readonly isTransfer: boolean
 }
 
@@ -82,12 +89,12 @@ export interface InstallSnapshot extends Envelope {
   readonly snapshot: SnapshotMeta
 }
 
-/** A node without usable state asks the leader for a snapshot, whatever its match index is. */
+/** A node without usable state asks the leader for a snapshot, regardless of its match index. */
 export interface RequestSnapshot extends Envelope {
   readonly type: 'request-snapshot'
 }
 
-/** Campaign at once (§3.10). */
+/** Tells the recipient to campaign immediately (§3.10). */
 export interface TimeoutNow extends Envelope {
   readonly type: 'timeout-now'
 }

@@ -1,4 +1,5 @@
-// The leader's view of one peer: its match index, the next index to send, and one of three states (as in etcd's Progress):
+// The leader's view of one peer: its match index, the next index to send, and one of three states (as in etcd's
+// Progress):
 //
 //   probe      one append at a time, to find where the logs agree
 //   replicate  appends are pipelined; `nextIndex` runs ahead of the acknowledgements, inside a window
@@ -10,7 +11,7 @@ import type { LogIndex } from './types.ts'
 export type ProgressState =
   | {
       readonly kind: 'probe'
-      /** An append was sent. The next one waits for its response or a heartbeat's. */
+      /** An append is outstanding. The next one waits for a response to it or to a heartbeat. */
       isSent: boolean
       /** Ticks without appends after a failed snapshot. */
       pausedTicks: number
@@ -18,7 +19,9 @@ export type ProgressState =
   | {
       readonly kind: 'replicate'
       readonly inflights: Inflights
-      /** No progress for a whole heartbeat: send an append, even an empty one, so that the peer reports lost entries. */
+      /**
+       * No progress for a whole heartbeat: send an append, even an empty one, so that the peer reports lost entries.
+       */
       isAppendForced: boolean
       /** The match index at the last heartbeat response. */
       matchAtHeartbeat: LogIndex
@@ -37,11 +40,14 @@ export class Progress {
   #matchIndex: LogIndex = 0
   #nextIndex: LogIndex
 
-  /** Heard from since the last check of the quorum (§6.2). Each check clears it, so it does not tell who could take over: see `isActive`. */
+  /**
+   * True if the peer has responded since the last quorum check (§6.2). Each check clears it, so use `isActive` to
+   * choose a transfer target.
+   */
   isHeard = false
   /** Ticks since the last response. */
   silentTicks = Infinity
-  /** Ticks until it counts as having a state again, after its last request for one. */
+  /** Ticks until the peer is assumed to have a state again, counted from its last snapshot request. */
   #statelessTicks = 0
   /** The entry that removed this peer from the configuration, and the ticks since it was committed. */
   #leaving: { readonly atIndex: LogIndex; ticks: number } | undefined
@@ -64,7 +70,7 @@ export class Progress {
     return this.#state
   }
 
-  /** It has answered within the last election timeout. */
+  /** True if the peer has responded within the last election timeout. */
   get isActive(): boolean {
     return this.silentTicks <= this.#limits.electionTimeoutTicks
   }
@@ -96,7 +102,7 @@ export class Progress {
     this.loadFrom = undefined
   }
 
-  /** Notes a sent append of `count` entries up to `lastIndex`. */
+  /** Records a sent append of `count` entries up to `lastIndex`. */
   sent(lastIndex: LogIndex, count: number, bytes: number): void {
     const state = this.#state
     if (state.kind === 'probe') {
@@ -122,11 +128,11 @@ export class Progress {
   }
 
   /**
-   * The peer refused to append after `index`; its log may agree at `hintIndex`. Returns whether the response changed anything.
+   * The peer rejected an append after `index`; its log may match at `hintIndex`. Returns whether anything changed.
    *
-   * The match index decreases in one case only: the peer refuses the entry that it had acknowledged, so it has lost it. A lost entry
-   * must not be counted as a copy, and the peer needs it again. A late duplicate of an old refusal has the same effect, which costs
-   * one probe. It is safe, because the commit index never decreases.
+   * The match index decreases in only one case: the peer rejects an entry that it had acknowledged, so it has lost it.
+   * A lost entry must not count as a replica, and the peer needs it again. A late duplicate of an old rejection has the
+   * same effect and costs one probe. This is safe, because the commit index never decreases.
    */
   rejected(index: LogIndex, hintIndex: LogIndex): boolean {
     const state = this.#state
@@ -135,7 +141,7 @@ export class Progress {
       this.becomeProbe()
       return true
     }
-    if (index !== this.#nextIndex - 1) return false // An answer to an earlier probe.
+    if (index !== this.#nextIndex - 1) return false // A response to an earlier probe.
     const isLoss = index > 0 && index === this.#matchIndex
     const nextIndex = Math.max(1, Math.min(index, hintIndex + 1))
     if (isLoss) this.#matchIndex = nextIndex - 1
@@ -144,7 +150,7 @@ export class Progress {
     return true
   }
 
-  /** The peer answered a heartbeat: appends sent before it have arrived or are lost. */
+  /** The peer responded to a heartbeat, so all appends sent before it have either arrived or been lost. */
   heartbeatAcked(lastIndex: LogIndex): void {
     const state = this.#state
     if (state.kind === 'probe') {
@@ -155,12 +161,12 @@ export class Progress {
     }
   }
 
-  /** It has the log at most: it cannot lead, and no other member can get the state from it. */
+  /** True if the peer has no usable state. It can neither lead nor send a snapshot. */
   get isStateless(): boolean {
     return this.#statelessTicks > 0
   }
 
-  /** The peer asks for a state. It repeats that once per election timeout until it has one. */
+  /** The peer requested a snapshot. It repeats the request once per election timeout until it has one. */
   lacksState(): void {
     this.#statelessTicks = 2 * this.#limits.electionTimeoutTicks
   }
@@ -175,7 +181,7 @@ export class Progress {
     this.#leaving = undefined
   }
 
-  /** Counts a tick if the removal is committed. Returns the ticks since then. */
+  /** Advances the removal timer once the removal is committed. Returns the ticks since the commit. */
   tickLeaving(commitIndex: LogIndex): number {
     if (this.#leaving === undefined || this.#leaving.atIndex > commitIndex) return 0
     return ++this.#leaving.ticks

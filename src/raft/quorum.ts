@@ -31,7 +31,7 @@ export function memberIds(conf: ConfState): readonly NodeId[] {
   return [...new Set([...conf.voters, ...conf.votersOutgoing, ...conf.learners, ...conf.learnersNext])].sort()
 }
 
-/** Whether a quorum satisfies `claim`. A configuration without voters has no quorum. */
+/** Whether a quorum satisfies `predicate`. A configuration without voters has no quorum. */
 export function hasQuorum(conf: ConfState, claim: (id: NodeId) => boolean): boolean {
   return (
     holdsMajority(conf.voters, claim) && (conf.votersOutgoing.length === 0 || holdsMajority(conf.votersOutgoing, claim))
@@ -63,7 +63,9 @@ function majorityIndex(voters: readonly NodeId[], indexOf: (id: NodeId) => LogIn
   return best
 }
 
-/** Won with grants from a quorum, lost when they cannot become a quorum. Only votes of voters count. */
+/**
+ * An election is won when a quorum has granted its vote, and lost when that is no longer possible. Only voters count.
+ */
 export function voteResult(conf: ConfState, votes: ReadonlyMap<NodeId, boolean>): VoteResult {
   const incoming = majorityVote(conf.voters, votes)
   if (conf.votersOutgoing.length === 0) return incoming

@@ -1,6 +1,6 @@
-// The interface of the consensus core: the driver calls inputs, takes the resulting work with `takeReady`, and acknowledges it.
-// This class only dispatches; the rules are in the other modules. It uses no clock, randomness, disk, network or callback: the same
-// inputs in the same order give the same outputs (README.md).
+// The interface of the consensus core: the driver calls inputs, takes the resulting work with `takeReady`, and
+// acknowledges it. This class only dispatches; the rules are in the other modules. It uses no clock, randomness, disk,
+// network or callback: the same inputs in the same order give the same outputs (README.md).
 import { unreachable } from '../lib/assert.ts'
 import { handleAppendEntriesResponse, handleHeartbeatResponse, handleRequestSnapshot } from './acknowledgements.ts'
 import type { RaftConfig, RaftInit } from './config.ts'
@@ -79,7 +79,7 @@ export class RaftNode {
     this.#invariants.check(this.#core)
   }
 
-  // ------------------------------------------------------------------------------------------------------------- inputs
+  // --------------------------------------------------------------------------------------------------------- inputs
 
   /** One tick of the clock. A late tick counts once. */
   tick(): void {
@@ -102,7 +102,10 @@ export class RaftNode {
     return outcome
   }
 
-  /** Appends to the leader's log. The entry is committed when `committed` contains it with the returned id; until then it may be lost. */
+  /**
+   * Appends to the leader's log. The entry is committed when `committed` contains it with the returned id; until then
+   * it may be lost.
+   */
   propose(data: Uint8Array): ProposeOutcome {
     const outcome = propose(this.#core, data)
     this.#finish()
@@ -110,8 +113,8 @@ export class RaftNode {
   }
 
   /**
-   * Changes the members. `data` is a whole configuration (conf-state-codec.ts), derived from the state after entry `basedOn`. It counts from now
-   * on, and may be lost until it is committed.
+   * Proposes a membership change. `data` is a complete configuration (conf-state-codec.ts), derived from the state
+   * after entry `basedOn`. It takes effect immediately, and may be lost until it is committed.
    */
   proposeConfiguration(data: Uint8Array, basedOn: LogIndex): ConfigurationOutcome {
     const outcome = proposeConfiguration(this.#core, data, basedOn)
@@ -119,7 +122,10 @@ export class RaftNode {
     return outcome
   }
 
-  /** Requests an index at which a read that begins now is linearizable. `confirmedReads` or `abortedReads` answers. */
+  /**
+   * Requests an index at which a read that starts now is linearizable. The result appears in `confirmedReads` or
+   * `abortedReads`.
+   */
   readIndex(id: ReadId): ReadIndexOutcome {
     const outcome = readIndex(this.#core, id)
     this.#finish()
@@ -127,8 +133,8 @@ export class RaftNode {
   }
 
   /**
-   * On the leader: asks all members for a sign of life. Returns the number of the round; a member has answered when its `ackedRound` in the status
-   * has reached it.
+   * On the leader, starts a liveness probe of all members and returns its round number. A member has responded once its
+   * `ackedRound` in the status has reached that number.
    */
   callRoll(): number | undefined {
     const { role } = this.#core
@@ -137,7 +143,7 @@ export class RaftNode {
     return role.reads.ask()
   }
 
-  /** Hands leadership to a voter; undefined: the active one with the highest match index. */
+  /** Transfers leadership to a voter, by default the active one with the highest match index. */
   transferLeadership(to: NodeId | undefined): TransferOutcome {
     const outcome = transferLeadership(this.#core, to)
     this.#finish()
@@ -151,8 +157,8 @@ export class RaftNode {
   }
 
   /**
-   * The process of the peer has probably ended. Returns whether this starts a fast election: only if the peer is this follower's leader.
-   * A false report causes at most one needless election.
+   * The process of the peer has probably ended. Returns whether this starts a fast election: only if the peer is this
+   * follower's leader. A false report causes at most one needless election.
    */
   reportGone(peer: NodeId): boolean {
     const isNews = reportGone(this.#core, peer)
@@ -160,7 +166,7 @@ export class RaftNode {
     return isNews
   }
 
-  /** The result of one of `snapshotsWanted`. */
+  /** Reports the result of a transfer requested in `snapshotsWanted`. */
   reportSnapshot(peer: NodeId, outcome: 'installed' | 'failed'): void {
     reportSnapshot(this.#core, peer, outcome)
     this.#finish()
@@ -176,9 +182,9 @@ export class RaftNode {
     this.#core.isCommitAwaited = isAwaited
   }
 
-  // ------------------------------------------------------------------------------------------------- output and answers
+  // ----------------------------------------------------------------------------------------- output and completions
 
-  /** The work that is due; undefined when there is none. Call it until then. */
+  /** Returns the pending work, or undefined if there is none. Call it until it returns undefined. */
   takeReady(): Ready | undefined {
     const core = this.#core
     if (core.role.kind === 'leader') flush(core, core.role)
@@ -194,7 +200,7 @@ export class RaftNode {
     this.#finish()
   }
 
-  /** The result of one of `loads`; undefined when the entries are compacted. */
+  /** Reports the result of a request in `loads`. Pass undefined if the entries are compacted. */
   loaded(peer: NodeId, slice: LogSlice | undefined): void {
     loaded(this.#core, peer, slice)
     this.#finish()
@@ -206,7 +212,7 @@ export class RaftNode {
     this.#finish()
   }
 
-  // -------------------------------------------------------------------------------------------------------------- views
+  // ---------------------------------------------------------------------------------------------------------- views
 
   get id(): NodeId {
     return this.#core.id
@@ -262,7 +268,9 @@ export class RaftNode {
     return this.#core.confState
   }
 
-  /** The entry of the latest configuration, or an earlier one after which it already held. */
+  /**
+   * The index of the latest configuration entry, or an earlier index at which that configuration was already in effect.
+   */
   get configurationIndex(): LogIndex {
     return this.#core.log.configurations.latestIndex
   }
@@ -272,13 +280,13 @@ export class RaftNode {
     return this.#core.log.configurations.isFromEntry
   }
 
-  /** The latest configuration is joint, and the leader that proposed it may still go back to the old voters. */
+  /** True if the latest configuration is joint and the leader that proposed it may still revert to the old voters. */
   get mayWithdraw(): boolean {
     const { role } = this.#core
     return role.kind === 'leader' && mayWithdraw(this.#core, role)
   }
 
-  /** The configuration after an applied entry, for a marker of the log. */
+  /** Returns the configuration after an applied entry, for a snapshot marker. */
   confStateAt(index: LogIndex): ConfState {
     return this.#core.log.configurations.at(index)
   }
@@ -291,7 +299,10 @@ export class RaftNode {
     return this.#core.role.kind === 'leader' && this.#core.role.transfer !== undefined
   }
 
-  /** On a leader: a quorum of voters, itself included, has free disk space above the reserve. Elsewhere: this node has. */
+  /**
+   * On the leader, true if a quorum of voters including itself has free disk space above the reserve. On other nodes,
+   * true if this node has.
+   */
   get hasQuorumSpace(): boolean {
     const core = this.#core
     const { role } = core
@@ -337,7 +348,7 @@ export class RaftNode {
     }
   }
 
-  // ----------------------------------------------------------------------------------------------------------- internals
+  // ------------------------------------------------------------------------------------------------------ internals
 
   /** Called after every input: sends messages that have become due, and checks the invariants. */
   #finish(): void {

@@ -1,8 +1,10 @@
-// Linearizable reads without log entries (§6.4), in rounds. A read joins the next round. When the round opens, its read index is
-// the current commit index. Appends and heartbeats carry the round number, and their responses return it. Responses from a quorum
-// prove that this node was still the leader when the round opened, so its index is safe to read at.
+// Linearizable reads without log entries (§6.4), in rounds. A read joins the next round. When the round opens, its read
+// index is the current commit index. Appends and heartbeats carry the round number, and their responses return it.
+// Responses from a quorum prove that this node was still the leader when the round opened, so its index is safe to read
+// at.
 //
-// A leader opens no round before it has committed an entry of its own term: until then its commit index may be too low (§6.4).
+// A leader opens no round before it has committed an entry of its own term: until then its commit index may be too low
+// (§6.4).
 import type { Core } from './core.ts'
 import { askForProbe } from './following.ts'
 import type { ReadIndexRequest, ReadIndexResponse } from './messages.ts'
@@ -12,7 +14,10 @@ import { ACCEPTED, dropped } from './ready.ts'
 import type { FollowerRole, LeaderRole } from './roles.ts'
 import type { Boot, LogIndex, NodeId, ReadId } from './types.ts'
 
-/** Bound of the followers' requests at a leader, and of the pending requests at a follower. One request covers many client reads. */
+/**
+ * Maximum number of follower requests pending on a leader, and of requests pending on a follower. One request covers
+ * many client reads.
+ */
 const REQUESTS_MAX = 4_096
 
 type Read =
@@ -38,13 +43,13 @@ export class LeaderReads {
     return this.#isAsked || this.#waiting.length > 0
   }
 
-  /** Opens the next round also without a read. Returns its number. */
+  /** Opens the next round even if no read is waiting. Returns its number. */
   ask(): number {
     this.#isAsked = true
     return this.number + 1
   }
 
-  /** False when too many requests of followers are pending. */
+  /** Returns false if too many follower requests are pending. */
   add(read: Read): boolean {
     if (read.kind === 'remote') {
       if (this.#remoteCount >= REQUESTS_MAX) return false
@@ -128,12 +133,15 @@ export function handleReadIndexResponse(core: Core, message: ReadIndexResponse):
   return ACCEPTED
 }
 
-/** The leader's log holds all entries that are committed here, so this node's applied state belongs to the same history. */
+/**
+ * The leader's log holds all entries that are committed here, so this node's applied state belongs to the same history.
+ */
 const isStateProven = ({ log }: Core, { matchedIndex }: FollowerRole): boolean => matchedIndex >= log.commitIndex
 
 /**
- * Confirms reads that the leader has answered, once this node's history is known to match the leader's. The leader's index alone is
- * not enough: a node with a different history may already have applied more entries than that (divergence.ts).
+ * Confirms reads for which the leader has sent an index, once this node's history is known to match the leader's. The
+ * index alone is not enough, because a node with a divergent history may already have applied more entries than that
+ * (divergence.ts).
  */
 export function confirmAnsweredReads(core: Core): void {
   const { role } = core
@@ -149,7 +157,7 @@ export function openRound(core: Core, leader: LeaderRole): boolean {
   return true
 }
 
-/** Answers the reads of all rounds that a quorum of voters has acknowledged. */
+/** Confirms the reads of all rounds that a quorum of voters has acknowledged. */
 export function confirmRounds(core: Core, leader: LeaderRole): void {
   const confirmed = quorumIndex(core.confState, (id) =>
     id === core.id ? leader.reads.number : (leader.peers.get(id)?.ackedRound ?? 0),

@@ -1,4 +1,5 @@
-// The outputs of the core: the Ready, the outcomes of inputs, and the status; and the outbox that collects the next Ready.
+// The outputs of the core: the Ready, the outcomes of inputs, and the status; and the outbox that collects the next
+// Ready.
 import type { Divergence } from './divergence.ts'
 import type { Message } from './messages.ts'
 import type {
@@ -16,7 +17,10 @@ import type {
   Write,
 } from './types.ts'
 
-/** The work that is due. Messages may be sent in parallel with the write: messages that depend on it are in a later Ready. */
+/**
+ * The work that is due. Messages may be sent in parallel with the write: messages that depend on it are in a later
+ * Ready.
+ */
 export interface Ready {
   readonly messages: readonly Message[]
   /** The write of the log. At most one is outstanding: the next one comes after `persisted`. */
@@ -24,7 +28,7 @@ export interface Ready {
   /** The entries to apply, in order. All of them are durable on this node. */
   readonly committed: readonly Entry[]
   readonly confirmedReads: readonly ConfirmedRead[]
-  /** Reads without an answer: the leader changed, or too many are pending. The driver may repeat them. */
+  /** Reads that failed because the leader changed or too many are pending. The driver may retry them. */
   readonly abortedReads: readonly ReadId[]
   readonly loads: readonly Load[]
   /** Peers that need a snapshot. Call `reportSnapshot` after each transfer. */
@@ -48,7 +52,7 @@ export type DropReason =
   | 'contradiction'
   /** Too many entries are not applied, or too many reads are pending. */
   | 'overloaded'
-  /** The node may not campaign: it is no voter, its state or log is incomplete, or its disk is stalled. */
+  /** The node may not campaign: it is not a voter, its state or log is incomplete, or its disk is stalled. */
   | 'not-promotable'
   /** The log already covers the snapshot. The driver deletes the received state. */
   | 'snapshot-needless'
@@ -63,7 +67,10 @@ export type StepOutcome =
   | {
       readonly kind: 'dropped'
       readonly reason: DropReason
-      /** The sender's log excludes committed entries of this node. `isLasting`: a majority follows the sender, so this node must stop. */
+      /**
+       * The sender's log conflicts with this node's committed entries. If `isLasting` is set, a majority follows the
+       * sender, so this node must stop.
+       */
       readonly divergence?: Divergence & { readonly isLasting: boolean }
     }
 
@@ -76,9 +83,10 @@ export type ConfigurationOutcome =
   | {
       readonly kind: 'dropped'
       /**
-       * `change-in-flight`: the latest configuration is not committed. `outdated`: it is newer than the one that the proposal was derived
-       * from. `no-commit-in-term`: the leader has not committed an entry of its term. `unsafe`: voters may only change through a joint
-       * configuration.
+       * - `change-in-flight`: the latest configuration is not committed.
+       * - `outdated`: the proposal was derived from an older configuration.
+       * - `no-commit-in-term`: the leader has not committed an entry in its term.
+       * - `unsafe`: voters may change only through a joint configuration.
        */
       readonly reason: 'not-leader' | 'transferring' | 'change-in-flight' | 'outdated' | 'no-commit-in-term' | 'unsafe'
     }
@@ -100,14 +108,14 @@ export interface PeerStatus {
   readonly kind: 'probe' | 'replicate' | 'snapshot'
   readonly matchIndex: LogIndex
   readonly nextIndex: LogIndex
-  /** It has answered within the last election timeout. */
+  /** True if the peer has responded within the last election timeout. */
   readonly isActive: boolean
   readonly isSpaceLow: boolean
   /** Ticks since its last response; Infinity if there was none. */
   readonly silentTicks: number
-  /** It has asked for a state lately. It may hold the whole log, and still cannot lead. */
+  /** True if the peer recently requested a snapshot. It cannot lead, even if it holds the whole log. */
   readonly isStateless: boolean
-  /** The latest round that it has answered (`callRoll`). */
+  /** The latest round that the peer has acknowledged, for liveness probes. */
   readonly ackedRound: number
 }
 
@@ -123,7 +131,7 @@ export interface RaftStatus {
   readonly appliedIndex: LogIndex
   readonly lastIndex: LogIndex
   readonly isTransferring: boolean
-  /** On the leader: the other members, sorted by id, and for a while those that were removed. Elsewhere empty. */
+  /** On the leader, the other members sorted by id, including recently removed ones. Empty on other nodes. */
   readonly peers: readonly PeerStatus[]
 }
 

@@ -1,5 +1,6 @@
-// Changes of the members, by the leader (§4.3). Voters change in two steps: a joint configuration, in which the old and the new majority
-// decide, and then the new one. The driver proposes both; the core refuses what could make two majorities that do not overlap.
+// Membership changes on the leader (§4.3). Voters change in two steps: a joint configuration, which needs both the old
+// and the new majority, and then the new configuration. The driver proposes both, and the core rejects any step that
+// could create two disjoint majorities.
 import { openConfiguration } from './conf-state-codec.ts'
 import type { Core } from './core.ts'
 import { Progress } from './progress.ts'
@@ -16,8 +17,8 @@ type Refusal = Extract<ConfigurationOutcome, { kind: 'dropped' }>['reason']
 const refused = (reason: Refusal): ConfigurationOutcome => ({ kind: 'dropped', reason })
 
 /**
- * Appends a configuration that was derived from the state after entry `basedOn`. It counts at once. While a joint one is not committed, the
- * leader that proposed it may go back to the old voters (withdrawal.ts).
+ * Appends a configuration derived from the state after entry `basedOn`. It takes effect immediately. Until a joint
+ * configuration is committed, the leader that proposed it may revert to the old voters (withdrawal.ts).
  */
 export function proposeConfiguration(core: Core, data: Uint8Array, basedOn: LogIndex): ConfigurationOutcome {
   const { log, role: leader } = core
@@ -28,8 +29,9 @@ export function proposeConfiguration(core: Core, data: Uint8Array, basedOn: LogI
   const { latestIndex } = log.configurations
   if (latestIndex > log.commitIndex) return refused('change-in-flight')
   if (latestIndex > basedOn) return refused('outdated')
-  // A joint configuration may be known as committed by its old voters alone, with a withdrawal that was lost. This leader leaves it only after
-  // both majorities have an entry of its term: from then on nobody can be elected who has that withdrawal.
+  // A joint configuration may have been committed by its old voters alone, together with a withdrawal that this leader
+  // never received. It therefore leaves the configuration only after both majorities hold an entry of its term, after
+  // which no node with that withdrawal can be elected.
   if (log.commitIndex < leader.termStartIndex) return refused('no-commit-in-term')
   if (!isSafeStep(core.confState, confState)) return refused('unsafe')
   return append(core, leader, data)
@@ -44,7 +46,10 @@ function append(core: Core, leader: LeaderRole, data: Uint8Array): Configuration
   return { kind: 'accepted', id }
 }
 
-/** Whether each majority of `to` shares a member with each majority of `from`. A joint configuration ends with its new voters. */
+/**
+ * Whether each majority of `to` shares a member with each majority of `from`. A joint configuration ends with its new
+ * voters.
+ */
 function isSafeStep(from: ConfState, to: ConfState): boolean {
   if (to.voters.length === 0) return false
   const isSameIncoming = isSameVoters(from.voters, to.voters)
@@ -53,7 +58,10 @@ function isSafeStep(from: ConfState, to: ConfState): boolean {
   return isSameIncoming && (to.votersOutgoing.length === 0 || isSameVoters(from.votersOutgoing, to.votersOutgoing))
 }
 
-/** Replicates to new members. Those that left are served until they can know of it (`tickLeaving`). */
+/**
+ * Starts replicating to new members. Removed members are served until they can have learned of their removal
+ * (`tickLeaving`).
+ */
 function followConfiguration(core: Core, leader: LeaderRole): void {
   const ids = memberIds(core.confState)
   const peers = new Map(leader.peers)
@@ -73,7 +81,10 @@ export function tickLeaving(core: Core, leader: LeaderRole): void {
   }
 }
 
-/** A leader that is no voter serves until that is committed (§4.2.2). Then the voter with the longest log takes over. */
+/**
+ * A leader that is no longer a voter serves until its removal is committed (§4.2.2). Then the voter with the longest
+ * log takes over.
+ */
 export function resignIfLeft(core: Core, leader: LeaderRole): void {
   const { confState, log } = core
   if (confState.voters.includes(core.id) || confState.votersOutgoing.length > 0) return

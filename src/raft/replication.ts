@@ -1,5 +1,5 @@
-// The leader's appends and heartbeats (§3.5). They are created when the driver takes the Ready: all proposals of one turn of the
-// event loop are sent in one append per peer, which also carries the read round.
+// The leader's appends and heartbeats (§3.5). They are created when the driver takes the Ready: all proposals of one
+// turn of the event loop are sent in one append per peer, which also carries the read round.
 import type { Core } from './core.ts'
 import { checkQuorum } from './election.ts'
 import { entryBytes } from './log.ts'
@@ -45,13 +45,13 @@ export function flush(core: Core, leader: LeaderRole): void {
   const { isHeartbeatDue, isNewsDue } = leader
   leader.isHeartbeatDue = false
   leader.isNewsDue = false
-  // A write younger than a tick will be followed by an append that carries the commit index. Under load this saves every second
-  // message.
+  // A write younger than a tick will be followed by an append that carries the commit index. Under load this saves
+  // every second message.
   const isAppendNear = core.write?.ticks === 0
   for (const [peer, progress] of leader.peers) {
     const hasAppended = sendAppends(core, leader, peer, progress)
-    // A heartbeat carries a new commit index to a peer with waiting clients, and a new read round, if no append does. Regular
-    // heartbeats are always sent: their responses do not wait for the peer's disk.
+    // A heartbeat carries a new commit index to a peer with waiting clients, and a new read round, if no append does.
+    // Regular heartbeats are always sent: their responses do not wait for the peer's disk.
     const isNews = progress.state.kind === 'replicate' && committedAt(core, progress) > progress.sentCommitIndex
     const isTold = isNews && !isAppendNear && (isNewsDue || progress.isCommitAwaited)
     const isRoundDue = isRoundNew && isVoter(core.confState, peer)
@@ -161,8 +161,8 @@ export function reportSnapshot(core: Core, peer: NodeId, outcome: 'installed' | 
   if (core.role.kind !== 'leader') return
   const progress = core.role.peers.get(peer)
   if (progress?.state.kind !== 'snapshot') return
-  // After an installed snapshot, a probe at the end of the log makes the peer report its last index, even if its acknowledgement of
-  // the snapshot is late. After a failure, appends pause for an election timeout.
+  // After an installed snapshot, a probe at the end of the log makes the peer report its last index, even if its
+  // acknowledgement of the snapshot is late. After a failure, appends pause for an election timeout.
   if (outcome === 'installed') progress.becomeProbe(core.log.lastIndex + 1)
   else progress.becomeProbe(undefined, core.config.electionTimeoutTicks)
 }

@@ -1,5 +1,5 @@
-// The roles of a node (§3.3, §9.6) as tagged variants, each with the state that only this role needs. Each change of role creates a
-// new object, so no state of an earlier term remains.
+// The roles of a node (§3.3, §9.6) as tagged variants, each with the state that only this role needs. Each change of
+// role creates a new object, so no state of an earlier term remains.
 import type { LeaderReads } from './reads.ts'
 import type { Progress } from './progress.ts'
 import type { LogIndex, NodeId, ReadId } from './types.ts'
@@ -13,8 +13,8 @@ export interface PendingAck {
 }
 
 /**
- * Set when the leader's process is reported gone: the node campaigns before its election timeout, a few times. After that it waits
- * for the timeout.
+ * Set when the leader's process is reported gone: the node campaigns before its election timeout, a few times. After
+ * that it waits for the timeout.
  */
 export interface FastElection {
   /** Ticks until the next attempt. */
@@ -28,7 +28,10 @@ export interface FollowerRole {
   leaderId: NodeId | undefined
   /** The log is known to equal the leader's up to this index. */
   matchedIndex: LogIndex
-  /** The first `lastIndex` that this leader reported. A node that lost entries has them all again when it holds this index. */
+  /**
+   * The first `lastIndex` that this leader reported. A node that lost entries has them all again when it holds this
+   * index.
+   */
   reportedLastIndex: LogIndex | undefined
   pendingAck: PendingAck | undefined
   /** The read round in the leader's last heartbeat. */
@@ -37,7 +40,7 @@ export interface FollowerRole {
   isGrantPending: boolean
   /** Read requests sent to the leader and not confirmed. */
   readonly reads: Set<ReadId>
-  /** The leader's answers to some of `reads`, kept until its log is known to hold all entries that are committed here. */
+  /** The leader's responses to some of `reads`, held until its log is known to contain all entries committed here. */
   readonly answeredReads: Map<ReadId, LogIndex>
   /** On a node without usable state: ticks until it requests a snapshot again. */
   snapshotRequestTicks: number
@@ -68,7 +71,7 @@ export interface Transfer {
 
 export interface LeaderRole {
   readonly kind: 'leader'
-  /** All members but this node, in the order of their ids. A member that was removed stays for a while (reconfiguration.ts). */
+  /** All other members, sorted by id. A removed member stays for a while (reconfiguration.ts). */
   peers: Map<NodeId, Progress>
   /** The index of this term's no-op. Only entries from this index on are committed by counting copies (§3.6.2). */
   readonly termStartIndex: LogIndex

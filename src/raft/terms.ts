@@ -1,5 +1,5 @@
-// Compares the term of a message with the current one (§3.3): a higher term makes this node a follower, a message with a lower term
-// is dropped. Pre-votes and leader stickiness need exceptions; all of them are in this module.
+// Compares the term of a message with the current one (§3.3): a higher term makes this node a follower, a message with
+// a lower term is dropped. Pre-votes and leader stickiness need exceptions; all of them are in this module.
 import type { Core } from './core.ts'
 import { isLeaderLeaseActive } from './election.ts'
 import type { Message } from './messages.ts'
@@ -48,8 +48,8 @@ function receiveNewTerm(core: Core, message: Message): StepOutcome | undefined {
 }
 
 /**
- * A sender with an old term gets a response with the new one. Otherwise a node that returns with a higher term would ignore the
- * leader for ever, and stickiness would keep it from being elected itself.
+ * A sender with an old term is told the new one. Otherwise a node that returns with a higher term would ignore the
+ * leader forever, while stickiness would prevent its own election.
  */
 function receiveOldTerm(core: Core, message: Message): StepOutcome | undefined {
   const { from: to } = message
@@ -81,7 +81,7 @@ function receiveOldTerm(core: Core, message: Message): StepOutcome | undefined {
       core.out.send({ type: 'request-pre-vote-response', from, to, term, isGranted: false })
       break
     case 'install-snapshot':
-      // A state holds committed entries only, so a sender with an old term is accepted.
+      // A snapshot holds only committed entries, so it is accepted even from an old term.
       return undefined
     case 'append-entries-response':
     case 'heartbeat-response':

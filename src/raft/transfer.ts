@@ -10,7 +10,10 @@ import type { NodeId } from './types.ts'
 type Refusal = Extract<TransferOutcome, { kind: 'dropped' }>['reason']
 const refused = (reason: Refusal): TransferOutcome => ({ kind: 'dropped', reason })
 
-/** Starts a transfer. Proposals are refused meanwhile, so that the target can catch up. It is given up after an election timeout. */
+/**
+ * Starts a transfer. Proposals are rejected during it, so that the target can catch up. It is aborted after an election
+ * timeout.
+ */
 export function transferLeadership(core: Core, wanted: NodeId | undefined): TransferOutcome {
   const leader = core.role
   if (leader.kind !== 'leader') return refused('not-leader')
@@ -26,11 +29,17 @@ export function transferLeadership(core: Core, wanted: NodeId | undefined): Tran
 
 type Successor = Pick<PeerStatus, 'matchIndex' | 'silentTicks'>
 
-/** The order of successors: the longest log first. Of equal ones, that which answered last, because a peer that has just died is still active. */
+/**
+ * Orders transfer targets by log length, then by most recent response, because a peer that has just crashed still
+ * counts as active.
+ */
 export const bySuccession = (a: Successor, b: Successor): number =>
   b.matchIndex - a.matchIndex || a.silentTicks - b.silentTicks
 
-/** The first successor among the active voters that can lead; of equal ones the lowest id. During a joint change, one that stays. */
+/**
+ * Returns the best target among the active voters that can lead. Ties go to the lowest id. During a joint change, only
+ * voters that remain are considered.
+ */
 export function bestMatched(core: Core, leader: LeaderRole): NodeId | undefined {
   const fit = [...leader.peers].filter(
     ([id, { isActive, isStateless }]) => isActive && !isStateless && core.confState.voters.includes(id),
@@ -54,8 +63,8 @@ export function tickTransfer(core: Core, leader: LeaderRole): void {
 }
 
 /**
- * A leader whose disk is stalled, while another voter has the same entries on disk, slows down the cluster. It starts a transfer to
- * the best peer, and steps down if that fails. If no other voter has the entries, the leader stays.
+ * A leader whose disk is stalled, while another voter has the same entries on disk, slows down the cluster. It starts a
+ * transfer to the best peer, and steps down if that fails. If no other voter has the entries, the leader stays.
  */
 export function checkDisk(core: Core, leader: LeaderRole): void {
   if (!isDiskStalled(core)) {

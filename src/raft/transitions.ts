@@ -23,16 +23,16 @@ export function followLeader(core: Core, leaderId: NodeId): void {
 }
 
 /**
- * The leader is silent, and this node may not campaign, such as a learner. Its reads are aborted. The election timer keeps running: the node
- * campaigns as soon as it may.
+ * Called when the leader is silent and this node may not campaign, for example as a learner. Its reads are aborted. The
+ * election timer keeps running, so the node campaigns as soon as it may.
  */
 export function forgetLeader(core: Core): void {
   if (core.role.kind === 'follower' && core.role.leaderId !== undefined) leaveRole(core, newFollower(undefined))
 }
 
 /**
- * Begins a pre-vote, which changes no term (§9.6). In a fast election the election timer keeps running, so that a failed attempt does
- * not delay the regular one.
+ * Begins a pre-vote, which changes no term (§9.6). In a fast election the election timer keeps running, so that a
+ * failed attempt does not delay the regular one.
  */
 export function becomePreCandidate(core: Core, fastElection: FastElection | undefined): void {
   assert(core.role.kind !== 'leader', 'a leader does not campaign')
@@ -46,7 +46,10 @@ export function abandonPreVote(core: Core, { fastElection }: PreCandidateRole): 
   if (fastElection === undefined) core.restartElectionTimer()
 }
 
-/** Begins an election in the next term (§3.4). Votes are requested, and the own vote is counted, once term and vote are durable. */
+/**
+ * Starts an election in the next term (§3.4). The node requests votes and counts its own once term and vote are
+ * durable.
+ */
 export function becomeCandidate(core: Core, isTransfer: boolean): void {
   assert(core.role.kind !== 'leader', 'a leader does not campaign')
   setVote(core, core.term + 1, core.id)

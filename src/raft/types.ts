@@ -1,4 +1,5 @@
-// Data types of the consensus core: terms, entries, configurations, writes. The core never changes a value after it has returned it.
+// Data types of the consensus core: terms, entries, configurations, writes. The core never changes a value after it has
+// returned it.
 
 /** A period with at most one leader (§3.3). From 1; 0 = before the first election. */
 export type Term = number
@@ -9,7 +10,7 @@ export type LogIndex = number
 /** A member: a uint64 as 16 lower-case hex digits, never reused. Sorts as its number. */
 export type NodeId = string
 
-/** A random number of 48 bits, drawn at each process start. It distinguishes a process from the ones before a restart. */
+/** A random 48-bit number generated at each process start, which distinguishes a process from its predecessors. */
 export type Boot = number
 
 /** Identifies an entry: two different entries never have the same term and index (Log Matching, §3.5). */
@@ -61,10 +62,10 @@ export type Role = 'follower' | 'pre-candidate' | 'candidate' | 'leader' | 'lear
 /**
  * What this node may do, decided at recovery.
  * - `full`: everything.
- * - `amnesiac`: the log has lost acknowledged entries. The node acknowledges appends, but grants no vote or pre-vote and does
- *   not campaign until it holds the last index that a leader of its term or later reported to this boot.
- * - `stateless`: there is no usable state. The node acknowledges appends and votes, but does not campaign, and requests a
- *   snapshot (`request-snapshot`) until one is installed.
+ * - `amnesiac`: the log has lost acknowledged entries. The node acknowledges appends, but grants no vote or pre-vote
+ *   and does not campaign until it holds the last index that a leader of its term or later reported to this boot.
+ * - `stateless`: there is no usable state. The node acknowledges appends and votes, but does not campaign, and requests
+ *   a snapshot (`request-snapshot`) until one is installed.
  */
 export type Standing = 'full' | 'amnesiac' | 'stateless'
 
@@ -72,8 +73,8 @@ export type WriteId = number
 export type ReadId = number
 
 /**
- * One durable append to the log. At most one is outstanding. Messages that depend on it are in the Ready after `persisted(id)`.
- * Its entries are bounded like those of one append message.
+ * One durable append to the log. At most one is outstanding. Messages that depend on it are in the Ready after
+ * `persisted(id)`. Its entries are bounded like those of one append message.
  */
 export interface Write {
   readonly id: WriteId
@@ -93,7 +94,7 @@ export interface ConfirmedRead {
   readonly index: LogIndex
 }
 
-/** A request for entries of the log on disk that a slow peer needs. Answer with `loaded()`. */
+/** A request to read entries that a slow peer needs from the on-disk log. Complete it with `loaded()`. */
 export interface Load {
   readonly peer: NodeId
   readonly first: LogIndex

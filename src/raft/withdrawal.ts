@@ -1,14 +1,14 @@
-// The way back from a joint configuration that is not committed: the leader that proposed it appends the old voters again. Without it, a
-// change that counts on a member which has just died would leave a healthy majority without a leader. docs/decisions/withdrawn-changes.md
-// has the safety argument.
+// Withdraws an uncommitted joint configuration: the leader that proposed it appends the old voters again. Without this,
+// a change that depends on a member that has just crashed would leave a healthy majority without a leader.
+// docs/decisions/withdrawn-changes.md has the safety argument.
 import type { Core } from './core.ts'
 import { hasQuorum, isSameVoters } from './quorum.ts'
 import type { LeaderRole } from './roles.ts'
 import type { ConfState, NodeId } from './types.ts'
 
 /**
- * Whether this leader may go back to the old voters. It must have committed an entry in its term: then it has proposed the joint
- * configuration itself, and no earlier leader can have left it for the new voters.
+ * Whether this leader may revert to the old voters. It must have committed an entry in its term. That proves that it
+ * proposed the joint configuration itself, so no earlier leader can have moved on to the new voters.
  */
 export function mayWithdraw({ confState, log }: Core, leader: LeaderRole): boolean {
   const { latestIndex } = log.configurations
@@ -22,8 +22,8 @@ export const isReturn = (from: ConfState, to: ConfState): boolean =>
   to.votersOutgoing.length === 0 && isSameVoters(from.votersOutgoing, to.voters)
 
 /**
- * Whether this leader may go on leading. While it can withdraw a change the old voters are enough, because no other node can be elected
- * without a majority of them.
+ * Whether this leader may remain in office. While it can withdraw a change, the old voters are enough, because no other
+ * node can be elected without a majority of them.
  */
 export function hasFollowing(core: Core, leader: LeaderRole, isHeard: (id: NodeId) => boolean): boolean {
   const { confState } = core

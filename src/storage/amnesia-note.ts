@@ -1,5 +1,5 @@
-// The file `amnesia`: its presence means that the log has lost acknowledged entries. While it exists, the node must not vote,
-// also after another restart.
+// The `amnesia` file marks a log that has lost acknowledged entries. The node must not vote while the file exists, even
+// after another restart.
 import type { AmnesiaNote } from '../node/ports.ts'
 import type { FileSystem } from './file-system.ts'
 import { directoryOf } from './file-system.ts'

@@ -1,5 +1,5 @@
-// Pacing of background work that runs in slices: each slice is followed by a rest in proportion to its duration, so that the work
-// takes a bounded share of the event loop and of the disk.
+// Throttles background work that runs in slices. Each slice is followed by a pause proportional to its duration, which
+// bounds the work's share of the event loop and the disk.
 import type { Clock, Timer } from '../node/ports.ts'
 
 export class BackgroundWork {
@@ -8,18 +8,21 @@ export class BackgroundWork {
   #rest: { readonly timer: Timer; readonly end: () => void } | undefined
   #isStopped = false
 
-  /** A rest takes `restFactor` times as long as the slice before it. */
+  /** Each pause lasts `pauseFactor` times as long as the preceding slice. */
   constructor(clock: Clock, restFactor: number) {
     this.#clock = clock
     this.#restFactor = restFactor
   }
 
-  /** The owner checks this before each slice. */
+  /** Callers check this before each slice. */
   get isStopped(): boolean {
     return this.#isStopped
   }
 
-  /** Rests after a slice that took `sliceMs`, within the bounds; `msMin` wins over `msMax`. Returns at once when the work is stopped. */
+  /**
+   * Pauses after a slice that took `sliceMs`. The pause is clamped to the bounds, and `msMin` takes precedence. Returns
+   * immediately after `stop`.
+   */
   async restAfter(sliceMs: number, msMin = 1, msMax = Infinity): Promise<void> {
     if (this.#isStopped) return
     const ms = Math.max(msMin, Math.min(this.#restFactor * sliceMs, msMax))
@@ -29,7 +32,7 @@ export class BackgroundWork {
     this.#rest = undefined
   }
 
-  /** Ends the current rest; there are no later ones. */
+  /** Ends the current pause and disables later ones. */
   stop(): void {
     this.#isStopped = true
     this.#rest?.timer.cancel()

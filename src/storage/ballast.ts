@@ -1,11 +1,14 @@
-// A file that reserves disk space, deleted when the disk is full. LevelDB cannot open on a full disk, and a node that cannot
-// start cannot serve reads or delete data. The file is created again when there is enough free space.
+// The ballast is a file that reserves disk space and is deleted when the disk fills up. LevelDB cannot open on a full
+// disk, and a node that cannot start can neither serve reads nor delete data. The file is recreated when enough space
+// is free.
 import type { DiskSpace, Logger } from '../node/ports.ts'
 import { asError } from './errors.ts'
 import { createZeroFilled } from './file-system.ts'
 import type { FileSystem } from './file-system.ts'
 
-/** Below this the disk counts as full at a start: there is no room for the next log segment and a few tables. */
+/**
+ * At startup, the disk counts as full below this much free space, which the next log segment and a few SSTables need.
+ */
 const FULL_BELOW_BYTES = 32 * 1024 * 1024
 
 /** The ballast is created only if several times its size is free, so that it never fills the disk itself. */
@@ -14,7 +17,7 @@ const ROOM_FACTOR = 4
 export interface Ballast {
   readonly sizeBytes: number
   isThere(): Promise<boolean>
-  /** Creates the file unless it exists or there is too little space. Failures are only logged. */
+  /** Creates the file unless it exists or space is low. Failures are logged, not thrown. */
   ensure(): Promise<void>
   /** Deletes the file. Returns whether it existed. */
   release(): Promise<boolean>
@@ -39,7 +42,7 @@ export class BallastFile implements Ballast, DiskSpace {
     return `${this.#directory}/ballast`
   }
 
-  /** Also creates the ballast again when there is enough space. */
+  /** Also recreates the ballast if enough space is free. */
   async freeBytes(): Promise<number> {
     const free = await this.#fileSystem.freeBytes(this.#directory)
     if (this.#hasRoom(free)) void this.ensure()
@@ -63,7 +66,7 @@ export class BallastFile implements Ballast, DiskSpace {
     return isThere
   }
 
-  /** Deletes the ballast if the disk is full. Called at a start. */
+  /** Deletes the ballast if the disk is full. Called at startup. */
   async releaseIfFull(): Promise<boolean> {
     const free = await this.#fileSystem.freeBytes(this.#directory)
     if (free >= FULL_BELOW_BYTES || !(await this.release())) return false

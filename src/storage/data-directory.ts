@@ -1,5 +1,4 @@
-// The data directory: takes its lock, checks its owner, completeness and format, and initialises a new one. Each refusal names
-// both sides of the conflict and the remedy.
+// Opens the data directory: takes its lock, checks its owner, completeness and format, and initialises it if it is new.
 import fs from 'node:fs'
 
 import type { DiskSpace, IncarnationRegistry, Logger, MemberInfo, StartRegistry } from '../node/ports.ts'
@@ -24,19 +23,21 @@ export type { Ballast } from './ballast.ts'
 
 export interface DataDirectoryOptions {
   readonly path: string
-  /** Default: the file system of this machine. The lock is always taken on this machine. */
+  /** Defaults to the local file system. The lock is always taken on the local file system. */
   readonly fileSystem?: FileSystem
-  /** The identity of this process. The members are stored at the first start and ignored later: see `updateMembers`. */
+  /**
+   * The identity of this process. `members` is stored at the first start and ignored afterwards; see `updateMembers`.
+   */
   readonly identity: Omit<Identity, 'formatVersion' | 'founders'> & { readonly formatVersion?: number }
   /**
-   * Whether a directory with another cluster id belongs to this cluster, because only the addresses of its members have changed.
-   * Default: no.
+   * Returns true if a stored identity with a different cluster id still belongs to this cluster, because only member
+   * addresses have changed. Defaults to false.
    */
   readonly isSameCluster?: (remembered: Identity) => boolean
-  /** Size of the ballast file. 0 for none; default: 64 MiB. */
+  /** Size of the ballast file; 0 disables it. Defaults to 64 MiB. */
   readonly ballastBytes?: number
   readonly logger: Logger
-  /** Random bytes, for this node's incarnation and the token of its start. */
+  /** Source of random bytes for this node's incarnation and start token. */
   readonly random?: (bytes: number) => Uint8Array
 }
 
@@ -44,7 +45,7 @@ export interface DataDirectory {
   readonly path: string
   /** Directory of the Raft group: log, vote, state and pointer. */
   readonly groupPath: string
-  /** The stored identity, with the members of the first start or of the latest update. */
+  /** The stored identity, including the latest member addresses. */
   readonly identity: Identity
   readonly isNew: boolean
   readonly incarnations: IncarnationRegistry
@@ -53,17 +54,19 @@ export interface DataDirectory {
   readonly ballast: Ballast
   /** Stores new addresses. Resolves when they are durable. */
   readonly updateMembers: (members: readonly MemberInfo[]) => Promise<void>
-  /** Notes that this node must not run again, because it was removed from the cluster or for another reason. Resolves when it is durable. */
+  /** Durably records that this node must not run again. Without a `reason`, an operator removed it from the cluster. */
   readonly markRemoved: (reason?: string) => Promise<void>
   close(): Promise<void>
 }
 
-/** The latest version of the layout. The directories of founding members have version 1. */
+/** The latest layout version. Directories of initial members use version 1. */
 export const DATA_FORMAT_VERSION = 2
 
 const BALLAST_BYTES = 64 * 1024 * 1024
 
-/** Names that may exist after an interrupted initialisation, besides the files of the lock. (`lost+found`: a mount point.) */
+/**
+ * Files that an interrupted initialisation may leave, in addition to the lock files. Mount points have `lost+found`.
+ */
 const BEGINNINGS = new Set([
   'incarnations',
   'incarnations.tmp',
@@ -176,8 +179,8 @@ async function initialise(places: Places, self: Identity, random: (bytes: number
 }
 
 /**
- * Other members have registered this one, so it has been in operation and must have its log and vote. The state of a single member must be there,
- * too; others can send one.
+ * Checks that no required file is missing. A registered member has been in operation, so it must have its log and vote
+ * file. The only member of a cluster must also have its state, because no peer can send one.
  */
 async function refuseIncomplete(
   { fileSystem, path, groupPath }: Places,
@@ -194,7 +197,7 @@ async function refuseIncomplete(
   }
 }
 
-/** Refuses a directory with other content, for example after a typing error in `--data-dir`. */
+/** Rejects a directory with unrelated content, for example after a typo in `--data-dir`. */
 async function refuseForeignContent(fileSystem: FileSystem, path: string): Promise<void> {
   if ((await fileSystem.stat(`${path}/identity`)) !== undefined) return
   const foreign = await foreignContent(fileSystem, path, (name) => BEGINNINGS.has(name) || RETIRED.test(name))
@@ -215,7 +218,7 @@ async function ensureDirectory(path: string): Promise<void> {
   }
 }
 
-/** Translates common errors of the operating system. */
+/** Translates common operating system errors into a DataDirectoryError. */
 function explained(path: string, error: unknown): Error {
   const { code } = error as { code?: string }
   const { message } = asError(error)

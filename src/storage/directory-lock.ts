@@ -1,5 +1,6 @@
-// Ensures that one process uses a data directory. Node has no flock, but LevelDB locks its databases: an empty one in the
-// directory is kept open. The operating system releases the lock when the process ends, for whatever reason.
+// Ensures that only one process uses a data directory. Node.js has no flock, but LevelDB locks its databases, so an
+// empty database in the directory is kept open. The operating system releases the lock when the process exits or
+// crashes.
 import { statSync } from 'node:fs'
 import { symlink } from 'node:fs/promises'
 import { resolve } from 'node:path'
@@ -11,12 +12,12 @@ import type { FileSystem } from './file-system.ts'
 /** File names of an empty LevelDB database. */
 export const LOCK_FILES = /^(?:CURRENT|LOCK|LOG|LOG\.old|MANIFEST-\d+|\d+\.(?:log|dbtmp))$/
 
-/** Lock files that this process has locked. The system does not refuse a lock twice to one process. */
+/** Lock files held by this process. POSIX locks do not exclude the process that already holds them. */
 const ownLocks = new Set<string>()
 
 /**
- * The name of something in a directory without `identity` that no node has left there. `isKnown`: names besides those of the lock. Nothing is
- * ever written to the database of the lock, so one with content belongs to another program.
+ * Returns the name of a file that Quorate did not create, in a directory without `identity`. `isKnown` accepts names in
+ * addition to the lock files. The lock database is never written to, so a non-empty one belongs to another application.
  */
 export async function foreignContent(
   fileSystem: FileSystem,
@@ -36,8 +37,8 @@ export interface DirectoryLock {
 }
 
 /**
- * Takes the lock. Calls `makeRoom` if the database cannot be opened although the lock is free, as on a full disk; it returns
- * whether another attempt makes sense.
+ * Takes the lock. If the lock is free but the database cannot be opened, as on a full disk, calls `freeSpace`, which
+ * returns whether to retry.
  */
 export async function lockDirectory(
   fileSystem: FileSystem,
@@ -47,7 +48,7 @@ export async function lockDirectory(
   let failure = await attempt(path)
   if (failure instanceof Error && (await makeRoom())) failure = await attempt(path)
   if (failure instanceof Error) {
-    // The database is empty. If it is damaged, a new one serves as well.
+    // The database holds no data, so a corrupt one can be recreated.
     await removeDatabase(fileSystem, path)
     failure = await attempt(path)
   }
@@ -88,13 +89,14 @@ function fileId(path: string): string {
 }
 
 /**
- * Takes the lock of a directory that is only looked at, and writes nothing there: the database is in the empty folder `scratch`, where the name
- * of the lock file leads to that of the directory. Undefined if no node can run there, because it has no lock file or cannot be written.
+ * Locks a directory for inspection without writing to it. The lock database is created in the empty directory
+ * `scratch`, with a symlink to the real lock file. Returns undefined if no node can run in `path`, because it has no
+ * lock file or is read-only.
  */
 export async function lockUntouched(path: string, scratch: string): Promise<DirectoryLock | undefined> {
   const file = resolve(path, 'LOCK')
   if (statSync(file, { throwIfNoEntry: false }) === undefined) return undefined
-  // Closing any descriptor of the file would also end the other lock of this process.
+  // Closing any descriptor of the file would release the lock that this process already holds.
   if (ownLocks.has(fileId(file))) throw locked(path)
   await symlink(file, `${scratch}/LOCK`)
   try {

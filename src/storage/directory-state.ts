@@ -1,4 +1,5 @@
-// What a data directory holds, before a node opens it: that decides whether the node founds a cluster, joins one, or goes on.
+// Inspects a data directory before it is opened, to decide whether the node bootstraps a cluster, joins one, or
+// restarts.
 import type { FileSystem } from './file-system.ts'
 import { lockDirectory } from './directory-lock.ts'
 import type { Identity } from './identity-file.ts'
@@ -9,19 +10,19 @@ import { readSmallFile } from './small-file.ts'
 export type DirectoryState =
   /** No node has used it. */
   | { readonly kind: 'new' }
-  /** Of a founding member that never took part, because too few of the others have registered it. */
+  /** Belongs to an initial member that never took part, because too few peers registered it. */
   | { readonly kind: 'unused'; readonly founders: Founders; readonly incarnation: string | undefined }
   | { readonly kind: 'used'; readonly founders: Founders }
-  /** `reason`: unless an operator removed it. */
+  /** `reason` is undefined if an operator removed the member. */
   | { readonly kind: 'removed'; readonly atMs: number; readonly reason: string | undefined }
 
-/** Names of the founding members. Empty for a member that joined later. */
+/** Names of the initial members. Empty if this member joined later. */
 type Founders = readonly string[]
 
-/** Reads without the lock. A damaged directory counts as used: opening it tells what is wrong. */
+/** Reads without taking the lock. A corrupt directory counts as used, so that opening it reports the error. */
 export async function inspectDirectory(path: string, fileSystem: FileSystem = nodeFileSystem): Promise<DirectoryState> {
   if ((await fileSystem.stat(path)) === undefined) return { kind: 'new' }
-  // An unfinished retirement ends when the directory is opened.
+  // Opening the directory completes an interrupted retirement.
   if ((await fileSystem.stat(`${path}/retiring`)) !== undefined) return { kind: 'new' }
   try {
     const identity = (await readSmallFile(fileSystem, `${path}/identity`)) as Partial<Identity> | undefined
@@ -38,7 +39,9 @@ export async function inspectDirectory(path: string, fileSystem: FileSystem = no
   }
 }
 
-/** Sets the content aside, so that the directory can be used by a new member. Resolves with the folder that has it now. */
+/**
+ * Moves the contents to a subdirectory, so that a new member can use the directory. Returns the subdirectory's path.
+ */
 export async function retireDirectory(path: string, fileSystem: FileSystem = nodeFileSystem): Promise<string> {
   const lock = await lockDirectory(fileSystem, path, () => Promise.resolve(false))
   try {

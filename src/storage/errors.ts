@@ -1,6 +1,6 @@
-// Errors of the disk and the data directory, with codes. None is retried: the composition root stops the process.
+// Errors of the disk and the data directory. None is retried: the server exits.
 
-/** Advice in messages about lost or damaged data that a member cannot do without. An older copy is not a remedy. */
+/** The remedy appended to errors about lost or corrupt data that a member needs. Restoring an older copy is unsafe. */
 export const DAMAGE_ADVICE =
   'Keep the data directory for analysis, and do not delete single files. In a cluster, this machine can come back as a new member: order ' +
   '"quorate member replace NAME" on any machine and start it with an empty --data-dir, or start it with --when-lost rejoin. ' +
@@ -23,10 +23,10 @@ export class CorruptionError extends Error {
   }
 }
 
-/** The operating system refused or shortened a read, write or sync. */
+/** A read, write or sync failed or was incomplete. */
 export class FileSystemError extends Error {
   override readonly name = 'FileSystemError'
-  /** Such as EIO, ENOSPC, ENOENT, or SHORT_WRITE. */
+  /** For example EIO, ENOSPC, ENOENT or SHORT_WRITE. */
   readonly code: string
   readonly path: string
 
@@ -37,7 +37,7 @@ export class FileSystemError extends Error {
   }
 }
 
-/** The log failed earlier. Writes that were in progress may or may not exist after a restart. */
+/** The log has failed. Writes that were in progress may or may not survive a restart. */
 export class LogFailedError extends Error {
   override readonly name = 'LogFailedError'
   readonly code = 'LOG_FAILED'

@@ -1,14 +1,14 @@
-// The port to files, for the log, the vote file and the small files. Implementations: the operating system's
-// (node-file-system.ts), and a simulated disk that loses, tears and damages data (simulated-file-system.ts).
+// The file system interface used by the log, the vote file and the small files. It has a real implementation
+// (node-file-system.ts) and a simulated one that loses, tears and corrupts data (testing/simulated-file-system.ts).
 //
-// The guarantees are the weakest that POSIX allows. Data is durable after `sync`, or at once through a handle opened with
-// `isDurable`. A new, renamed or removed name is durable after `syncDirectory`. Until then any part may survive a crash, in any
-// order, sector by sector. Each failure rejects with a FileSystemError.
+// It gives the weakest guarantees that POSIX allows. Data is durable after `sync`, or immediately if the handle was
+// opened with `isDurable`. Creating, renaming or removing a file is durable after `syncDirectory`. Until then, any
+// subset of the sectors may survive a crash. All failures reject with a FileSystemError.
 
 export interface OpenOptions {
-  /** `create` refuses an existing file. */
+  /** `create` fails if the file exists. */
   readonly mode: 'read' | 'update' | 'create'
-  /** Each write resolves when its bytes are on disk (O_DSYNC): one hop to the thread pool instead of two. */
+  /** Each write resolves once it is on disk (O_DSYNC), which takes one thread pool round trip instead of two. */
   readonly isDurable: boolean
 }
 
@@ -16,7 +16,7 @@ export interface FileHandle {
   readonly path: string
   /** Fills `target` from `position`. Returns the number of bytes read, which is smaller only at the end of the file. */
   read(target: Uint8Array, position: number): Promise<number>
-  /** Writes all of `bytes` or rejects: a short write is a failure. `bytes` must not change before it resolves. */
+  /** Writes all of `bytes`; a short write rejects. `bytes` must not change until the promise resolves. */
   write(bytes: Uint8Array, position: number): Promise<void>
   /** Makes everything written so far durable. */
   sync(): Promise<void>
@@ -27,15 +27,14 @@ export interface FileHandle {
 
 export interface FileSystem {
   open(path: string, options: OpenOptions): Promise<FileHandle>
-  /** Undefined if nothing has this name. */
+  /** Returns undefined if the path does not exist. */
   stat(path: string): Promise<{ readonly isDirectory: boolean; readonly sizeBytes: number } | undefined>
   /** The names in a directory, sorted. */
   readDirectory(path: string): Promise<readonly string[]>
-  /** Creates one level. Does nothing if the directory exists. */
+  /** Not recursive. Does nothing if the directory exists. */
   makeDirectory(path: string): Promise<void>
   /** Atomic; replaces the target. Durable after `syncDirectory`. */
   rename(from: string, to: string): Promise<void>
-  /** Removes a file. */
   remove(path: string): Promise<void>
   syncDirectory(path: string): Promise<void>
   freeBytes(path: string): Promise<number>
@@ -44,7 +43,7 @@ export interface FileSystem {
 /** The directory part of a path that contains a slash. */
 export const directoryOf = (path: string): string => path.slice(0, Math.max(path.lastIndexOf('/'), 1))
 
-/** The whole file; undefined if it does not exist. For small files and segments. */
+/** Reads a whole file into memory. Returns undefined if it does not exist. */
 export async function readWholeFile(fileSystem: FileSystem, path: string): Promise<Buffer | undefined> {
   if ((await fileSystem.stat(path)) === undefined) return undefined
   const handle = await fileSystem.open(path, { mode: 'read', isDurable: false })
@@ -57,12 +56,12 @@ export async function readWholeFile(fileSystem: FileSystem, path: string): Promi
 }
 
 /**
- * The page cache keeps the bytes of one call as a unit, and later writes cost more with its size
+ * The page cache keeps the bytes of one write call as a unit, and later writes into a larger unit are slower
  * (docs/decisions/own-log-file.md).
  */
 const ZERO_CHUNK_BYTES = 64 * 1024
 
-/** Creates a file of zeros. Its content and length are durable; its name is durable after `syncDirectory`. */
+/** Creates a zero-filled file. Its content and length are durable on return, its name only after `syncDirectory`. */
 export async function createZeroFilled(fileSystem: FileSystem, path: string, sizeBytes: number): Promise<void> {
   const handle = await fileSystem.open(path, { mode: 'create', isDurable: false })
   try {

@@ -1,5 +1,5 @@
-// The file `identity`: the cluster and node that own a data directory, and the founding members with their addresses. It is
-// written last when a directory is initialised, so its presence means that everything else is there.
+// The `identity` file records the cluster and node that own a data directory, and the initial members with their
+// addresses. It is written last during initialisation, so its presence implies that all other files exist.
 import type { LostCluster, MemberInfo } from '../node/ports.ts'
 import type { NodeId } from '../raft/index.ts'
 import { DAMAGE_ADVICE, DataDirectoryError } from './errors.ts'
@@ -11,27 +11,29 @@ export interface Identity {
   readonly clusterId: string
   readonly nodeId: NodeId
   readonly name: string
-  /** Format of the whole directory: 2 for a member that has joined a running cluster, otherwise 1. */
+  /** Format of the directory: 2 if the member joined a running cluster, otherwise 1. */
   readonly formatVersion: number
-  /** The members at the first start, including this node. The cluster id is derived from them. Never changed. */
+  /** The initial members, including this node. The cluster id is derived from them. Never changes. */
   readonly founders: readonly MemberInfo[]
   /** The same members with their latest addresses. */
   readonly members: readonly MemberInfo[]
-  /** The highest cluster version of the release that made the directory. Absent: 1. */
+  /** The highest cluster version supported by the release that created the directory. Defaults to 1. */
   readonly foundedVersion?: number
-  /** The node has joined a running cluster: its id and the cluster's do not follow from settings. */
+  /**
+   * Set if the node joined a running cluster, in which case its node id and cluster id are not derived from settings.
+   */
   readonly joined?: { readonly isRejoining: boolean }
-  /** The time when this node learned that it was removed from the cluster. Milliseconds since 1970. */
+  /** When this node learned of its removal from the cluster, as Unix time in milliseconds. */
   readonly removedAtMs?: number
-  /** Why this node must not run again, unless an operator removed it: its cluster was declared lost. Release 0.2.0 ignores it. */
+  /** Set if the node must not run again because its cluster was declared lost. Release 0.2.0 ignores this field. */
   readonly removedBecause?: string
-  /** Lost clusters that this one continues, the oldest first. Release 0.2.0 keeps them, and ignores them. */
+  /** The lost clusters that this cluster succeeds, oldest first. Release 0.2.0 preserves but ignores this field. */
   readonly lostClusters?: readonly LostCluster[]
 }
 
 /**
- * The identity that this process claims. `isSameCluster` tells whether a stored identity belongs to the same cluster with changed
- * addresses.
+ * The identity that this process expects to find. `isSameCluster` returns true if a stored identity belongs to the same
+ * cluster and only addresses have changed.
  */
 export interface Claim extends Identity {
   isSameCluster(remembered: Identity): boolean
@@ -40,7 +42,7 @@ export interface Claim extends Identity {
 export const writeIdentity = (fileSystem: FileSystem, path: string, identity: Identity): Promise<void> =>
   replaceSmallFile(fileSystem, path, identity)
 
-/** Reads the identity and compares it with the expected one. Undefined if there is none yet. */
+/** Reads the identity and checks it against the expected one. Returns undefined if the file does not exist. */
 export async function readIdentity(
   fileSystem: FileSystem,
   path: string,

@@ -1,5 +1,6 @@
-// The file `incarnations`: the incarnation of each founding member that this node has registered. It is outside the state because
-// snapshots replace the state. A member that lost its data returns with another incarnation and is refused.
+// The `incarnations` file stores the incarnation of each initial member that this node has registered. A member that
+// lost its data returns with a different incarnation and is rejected. The file is kept outside the state, because
+// snapshots replace the state.
 import type { IncarnationRegistry } from '../node/ports.ts'
 import type { NodeId } from '../raft/index.ts'
 import { DAMAGE_ADVICE, DataDirectoryError } from './errors.ts'
@@ -17,7 +18,7 @@ interface Content {
   readonly members: readonly (readonly [NodeId, string])[]
 }
 
-/** Draws this node's own incarnation and writes the file. */
+/** Generates this node's incarnation and writes the file. */
 export async function createIncarnations(
   fileSystem: FileSystem,
   path: string,
@@ -28,7 +29,7 @@ export async function createIncarnations(
   await replaceSmallFile(fileSystem, path, content)
 }
 
-/** Rejects when the file is missing, damaged, or of another version. */
+/** Rejects if the file is missing, corrupt, or in an unknown format. */
 export async function openIncarnations(fileSystem: FileSystem, path: string): Promise<IncarnationRegistry> {
   const content = await readSmallFile(fileSystem, path)
   if (content === undefined) {

@@ -1,11 +1,11 @@
-// Creates a directory with its parents. Node's recursive mkdir never returns where the system reports ENOENT for a directory
-// whose parent exists, as in /proc.
+// Creates a directory and its parents. Recursive mkdir in Node.js never returns if the system reports ENOENT for a
+// directory whose parent exists, as it does under /proc.
 import { mkdirSync, statSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 
 /**
- * Leaves existing directories as they are, and returns the missing ones, the outermost first. Throws the error of the system. Synchronous, for
- * use at the start of a process.
+ * Returns the directories that it created, outermost first. System errors are passed on. Synchronous, for use at
+ * startup.
  */
 export function makeDirectories(path: string, mode: number): readonly string[] {
   const missing: string[] = []
@@ -15,12 +15,12 @@ export function makeDirectories(path: string, mode: number): readonly string[] {
     at = dirname(at)
   }
   for (const directory of missing.reverse()) makeOne(directory, mode)
-  // A file has the name of the directory: mkdir reports the error.
+  // The path is a file. Let mkdir report the error.
   if (!statSync(path).isDirectory()) mkdirSync(path, { mode })
   return missing
 }
 
-/** Ignores the error if another process has created the directory at the same time. */
+/** Tolerates another process creating the directory concurrently. */
 function makeOne(directory: string, mode: number): void {
   try {
     mkdirSync(directory, { mode })

@@ -1,10 +1,10 @@
-// The FileSystem port on node:fs, with callbacks: one hop to the thread pool per operation.
+// Implements FileSystem with the callback API of node:fs, at one thread pool round trip per operation.
 import fs from 'node:fs'
 
 import { FileSystemError } from './errors.ts'
 import type { FileHandle, FileSystem, OpenOptions } from './file-system.ts'
 
-// On Linux, O_DSYNC reaches the device. On macOS it does not, but libuv's fdatasync does.
+// O_DSYNC flushes to the device on Linux. On macOS it does not, but libuv's fdatasync does.
 const DURABLE_FLAG = process.platform === 'linux' ? fs.constants.O_DSYNC : undefined
 
 /** Runs one callback-style operation. Errors become a FileSystemError with the path. */
@@ -49,7 +49,7 @@ class NodeFileHandle implements FileHandle {
     const written = await call<number>('write', this.path, (done) => {
       fs.write(this.#fd, bytes, 0, bytes.length, position, done)
     })
-    // Not continued after a short write: that would be a retry, and would hide the reason (a full or failing disk).
+    // A short write is not resumed, because that would hide its cause: a full or failing disk.
     if (written !== bytes.length) throw new FileSystemError('SHORT_WRITE', 'write', this.path)
     if (this.#syncsEachWrite) await this.sync()
   }
@@ -114,7 +114,7 @@ export class NodeFileSystem implements FileSystem {
   }
 
   async syncDirectory(path: string): Promise<void> {
-    // Windows cannot sync directories; its file systems log a change of names before the call returns.
+    // Windows cannot sync directories. Its file systems journal directory changes before the call returns.
     if (process.platform === 'win32') return
     const fd = await call<number>('open', path, (done) => fs.open(path, fs.constants.O_RDONLY, done))
     try {
@@ -130,5 +130,5 @@ export class NodeFileSystem implements FileSystem {
   }
 }
 
-/** The file system of this machine. */
+/** The local file system. */
 export const nodeFileSystem: FileSystem = new NodeFileSystem()

@@ -1,15 +1,15 @@
-// Sets the content of a data directory aside, when its node starts anew as another member. Nothing is deleted. A note names the target first,
-// so that a crash between two moves leaves no mixture: the next start finishes them.
+// Moves the contents of a data directory to a subdirectory when its node rejoins as a new member. Nothing is deleted.
+// The `retiring` file records the target first, so that the next start can complete an interrupted move.
 import type { FileSystem } from './file-system.ts'
 import { readSmallFile, replaceSmallFile } from './small-file.ts'
 
-/** Folders with earlier content, and the files of an unfinished move. */
+/** Matches directories of retired contents and the files of an unfinished move. */
 export const RETIRED = /^retir(?:ed-\d+|ing(?:\.tmp)?)$/
 
-/** The files in the order of moving. Without `identity`, a directory counts as new. */
+/** Moved in this order. `identity` goes first, because a directory without it counts as new. */
 const CONTENT = ['identity', 'groups', 'incarnations', 'starts'] as const
 
-/** Resolves with the folder that has the content now. The caller holds the lock of the directory. */
+/** Returns the path of the subdirectory that received the contents. The caller must hold the directory lock. */
 export async function retireContent(fileSystem: FileSystem, path: string): Promise<string> {
   const names = await fileSystem.readDirectory(path)
   const numbers = names.map((name) => Number(/^retired-(\d+)$/.exec(name)?.[1] ?? 0))
@@ -19,7 +19,7 @@ export async function retireContent(fileSystem: FileSystem, path: string): Promi
   return `${path}/${folder}`
 }
 
-/** Continues an interrupted move. */
+/** Completes an interrupted move. */
 export async function finishRetirement(fileSystem: FileSystem, path: string): Promise<void> {
   const note = (await readSmallFile(fileSystem, `${path}/retiring`)) as { readonly folder: string } | undefined
   if (note === undefined) return

@@ -1,11 +1,14 @@
-// Small files that are replaced as a whole: one line of JSON, one line with its checksum. The new version is written to a
-// temporary file, synced and renamed; then the directory is synced. After a crash there is either the old or the new version.
+// Small files that are replaced atomically. Each has one line of JSON and one line with its checksum. The new version
+// is written to a temporary file, synced and renamed, and then the directory is synced. A crash leaves either the old
+// or the new version.
 import { crc32 } from '../lib/checksum.ts'
 import { CorruptionError } from './errors.ts'
 import { directoryOf, readWholeFile } from './file-system.ts'
 import type { FileSystem } from './file-system.ts'
 
-/** The parsed content; undefined if there is no such file. Throws {@link CorruptionError} if the file is damaged. */
+/**
+ * Returns the parsed content, or undefined if the file does not exist. Throws {@link CorruptionError} if it is corrupt.
+ */
 export async function readSmallFile(fileSystem: FileSystem, path: string): Promise<unknown> {
   const bytes = await readWholeFile(fileSystem, path)
   if (bytes === undefined) return undefined

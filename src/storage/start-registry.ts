@@ -1,5 +1,6 @@
-// The file `starts`: the number of this node's latest start, and of each other member's. A node that starts from an older copy of
-// its directory draws a number that the others have already seen, and is refused. Releases that do not know the file ignore it.
+// The `starts` file stores the latest start number of this node and of each peer. A node that starts from an older copy
+// of its directory reuses a number that its peers have already seen, and they reject it. Release 0.1.0 ignores the
+// file.
 import type { ProcessStart, StartRegistry } from '../node/ports.ts'
 import type { NodeId } from '../raft/index.ts'
 import { DAMAGE_ADVICE, DataDirectoryError } from './errors.ts'
@@ -10,9 +11,12 @@ import { readSmallFile, replaceSmallFile } from './small-file.ts'
 const FORMAT = 1
 
 interface OwnStart extends ProcessStart {
-  /** A peer has accepted this start, so it may have acknowledged writes: the next start needs a new number. */
+  /**
+   * True once a peer has accepted this start. The node may then have acknowledged writes, so its next start needs a new
+   * number.
+   */
   readonly isAdmitted: boolean
-  /** Set when the directory must not be used again; the reason. */
+  /** The reason why the directory must not be used again, if any. */
   readonly setBack?: string
 }
 
@@ -22,7 +26,7 @@ interface Content {
   readonly members: Readonly<Record<NodeId, ProcessStart>>
 }
 
-/** Draws a number and a token for this start, unless the last one was never admitted. Durable when it resolves. */
+/** Durably assigns a new number and token to this start. Reuses the previous ones if no peer accepted them. */
 export async function openStarts(
   fileSystem: FileSystem,
   path: string,
@@ -74,7 +78,7 @@ class FileStarts implements StartRegistry {
     return this.#changeOwn({ setBack: reason })
   }
 
-  /** Checks again, because a later start of the member may have been recorded while this call waited for the disk. */
+  /** Repeats the check, because a later start of the member may have been recorded while this call was queued. */
   async #note(member: NodeId, start: ProcessStart): Promise<boolean> {
     let isAdmitted = false
     await this.#changes.run(async () => {
@@ -97,7 +101,10 @@ class FileStarts implements StartRegistry {
   }
 }
 
-/** A process keeps its token, so its hello messages may arrive out of order. Another process needs a higher number. */
+/**
+ * The same process (same token) is always allowed, because its hello messages may arrive out of order. Any other
+ * process needs a higher number.
+ */
 const isAllowed = (known: ProcessStart | undefined, start: ProcessStart): boolean =>
   known === undefined || known.token === start.token || start.number > known.number
 

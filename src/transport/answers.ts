@@ -1,4 +1,5 @@
-// Server side of a forward connection, and of an introduction: passes forwarded commands and control requests to the driver, and sends its responses.
+// The server side of forward and discovery connections. It passes forwarded commands and control requests to the
+// driver, and sends back the responses.
 import { assert, AssertionError } from '../lib/assert.ts'
 import type { ForwardAnswer, PeerHello } from '../node/ports.ts'
 import type { Connection, FrameHandler } from './connection.ts'
@@ -23,10 +24,10 @@ export class Answers implements FrameHandler {
   readonly #connection: Connection
   readonly #peer: PeerHello
   readonly #isIntroduction: boolean
-  /** Pending control requests. */
+  /** The number of pending control requests. */
   #controls = 0
 
-  /** A peer that introduces itself was not admitted: it may ask only who this node is. */
+  /** A peer on a discovery connection has not been admitted, so it may send only the `introduce` request. */
   constructor(environment: Environment, connection: Connection, peer: PeerHello, isIntroduction = false) {
     this.#environment = environment
     this.#connection = connection
@@ -40,7 +41,7 @@ export class Answers implements FrameHandler {
     else refuseFrame(frame, 'forward')
   }
 
-  /** Requests that the driver has received go on. Their responses are dropped. */
+  /** Requests that the driver has already received continue, but their responses are dropped. */
   onClose(): void {}
 
   #onForward(frame: Frame): void {
@@ -91,7 +92,10 @@ export class Answers implements FrameHandler {
     return json
   }
 
-  /** Responses are small, and their number is bounded by the peer's pending requests. A peer that does not read them is disconnected. */
+  /**
+   * Responses are small and bounded by the peer's pending requests, so a full queue means that the peer is not reading.
+   * It is then disconnected.
+   */
   #reply(frame: OutgoingFrame): void {
     const connection = this.#connection
     const { limits, counters } = this.#environment

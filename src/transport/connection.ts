@@ -1,5 +1,5 @@
-// One connection between two nodes: handshake, frames in both directions, alive frames, close. Used by caller and callee and for all
-// channels; a `FrameHandler` handles the frames.
+// One connection between two nodes: handshake, framing, keepalives and closing. Both caller and callee use it, on all
+// channels. A `FrameHandler` interprets the frames.
 import type { Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
 import { assert, AssertionError } from '../lib/assert.ts'
@@ -16,7 +16,7 @@ import { OutgoingQueue } from './outgoing-queue.ts'
 export type Accepted = Extract<HandshakeOutcome, { kind: 'accepted' }>
 export type Refused = Extract<HandshakeOutcome, { kind: 'refused' }>
 
-/** Handles the frames and the end of an open connection. */
+/** Receives the frames and the close event of an established connection. */
 export interface FrameHandler {
   /** Throws a DecodeError for invalid data, which closes the connection. */
   onFrame(frame: Frame): void
@@ -29,11 +29,11 @@ export interface ConnectionOptions {
   readonly counters: Counters
   makeHandshake(send: (frame: OutgoingFrame) => void): Handshake
   onAccepted(accepted: Accepted): FrameHandler
-  /** Called instead of onAccepted. The connection is closed. */
+  /** Called instead of `onAccepted` if the handshake is rejected. The connection then closes. */
   onRefused(refused: Refused): void
-  /** Called instead of both: the connection was lost, received invalid data, or the handshake took too long. */
+  /** Called instead of both if the connection is lost, receives invalid data, or times out during the handshake. */
   onFailed(reason: string): void
-  /** Invalid data was received. Followed by onFailed, or by the handler's onClose. */
+  /** Called when invalid data is received, before `onFailed` or the handler's `onClose`. */
   onCorrupt(reason: string): void
 }
 
@@ -47,10 +47,13 @@ export class Connection {
   #handshake: Handshake | undefined
   #handler: FrameHandler | undefined
   #isOpen = true
-  /** Closing after a refusal. Received data is read and dropped: unread data would reset the connection and lose the last frame. */
+  /**
+   * True while closing after a rejection. Incoming data is read and discarded, because unread data would reset the
+   * connection and lose the last frame.
+   */
   #isClosing = false
   #isPaused = false
-  /** The peer's admission is being made durable. */
+  /** True while the peer's admission is being written to disk. */
   #isAdmitting = false
   #receivedAtMs: number
   #error: string | undefined
@@ -101,7 +104,7 @@ export class Connection {
     return this.#queue.bytes
   }
 
-  /** The caller must bound the queue, with `queuedBytes` or `room`. */
+  /** The caller must bound the queue, using `queuedBytes` or `room`. */
   send(frame: OutgoingFrame): void {
     assert(frame.bytes <= this.#options.limits.frameBytesMax, `a frame of ${frame.bytes} bytes is too large to send`)
     if (!this.isOpen) return
@@ -109,12 +112,14 @@ export class Connection {
     this.#queue.push(frame)
   }
 
-  /** Undefined when fewer than `bytes` are queued. Otherwise resolves when this is so, or the connection is closed. */
+  /**
+   * Returns undefined if fewer than `bytes` are queued. Otherwise resolves once that holds or the connection closes.
+   */
   room(bytes: number): Promise<void> | undefined {
     return this.#queue.room(bytes)
   }
 
-  /** Stops reading, so that TCP slows the sender down. The silence timeout is suspended. */
+  /** Stops reading, so that TCP applies backpressure to the sender. Suspends the silence timeout. */
   pause(): void {
     this.#isPaused = true
     this.#socket.pause()
@@ -126,7 +131,7 @@ export class Connection {
     this.#socket.resume()
   }
 
-  /** Closes at once and drops the queue. Later calls have no effect. */
+  /** Closes immediately and discards queued frames. Idempotent. */
   close(reason: string): void {
     if (!this.#isOpen) return
     this.#isOpen = false
@@ -143,7 +148,7 @@ export class Connection {
     }
   }
 
-  /** An unexpected exception closes only this connection. A failed assertion stays fatal. */
+  /** An unexpected exception closes only this connection. Failed assertions remain fatal. */
   readonly #onFault = (error: unknown): void => {
     if (error instanceof AssertionError) throw error
     const reason = `internal error: ${error instanceof Error ? error.stack : String(error)}`
@@ -212,7 +217,7 @@ export class Connection {
     if (!this.#isOpen) this.#handler.onClose('closed')
   }
 
-  /** Closes after the last frame was sent. */
+  /** Closes the connection once the queued frames have been sent. */
   #closeAfterLastFrame(): void {
     const { limits, clock } = this.#options
     this.#isClosing = true
@@ -225,7 +230,7 @@ export class Connection {
     this.#timer = clock.after(limits.lastFrameMsMax, () => this.close('the handshake was refused'))
   }
 
-  /** Only received data proves that the peer is alive: the kernel accepts writes to a dead machine, too. */
+  /** Only received data proves that the peer is alive, because the kernel also accepts writes to a dead host. */
   #noteReceived(): void {
     this.#receivedAtMs = this.#options.clock.now()
   }
@@ -235,9 +240,9 @@ export class Connection {
     const dueAt = clock.now() + limits.aliveMs
     this.#aliveTimer = clock.after(limits.aliveMs, () => {
       if (this.#queue.bytes === 0) this.#queue.push({ ...ALIVE })
-      // A late timer means that this process was stalled: the silence timeout starts again.
+      // A late timer means that this process was stalled, so restart the silence timeout.
       if (clock.now() - dueAt > limits.aliveMs) this.#noteReceived()
-      // The socket may hold unread data from the peer: it is read before the check.
+      // Defer the check, so that any unread data in the socket is processed first.
       if (this.#isSilent()) clock.soon(() => this.#closeIfSilent())
       if (this.#isOpen) this.#scheduleAlive()
     })

@@ -1,4 +1,4 @@
-// Counters of the transport. The names are part of the metrics; each counter exists from the start with the value 0.
+// Transport counters. Their names appear in metrics, and each one is reported from startup with the value 0.
 
 const NAMES = [
   'sent_messages',
@@ -11,7 +11,7 @@ const NAMES = [
   'dropped_too_large',
   'dropped_not_for_the_wire',
   'dropped_unknown_peer',
-  /** Raft messages received and not delivered, by reason. */
+  /** Raft messages received but not delivered, by reason. */
   'dropped_wrong_sender',
   'dropped_wrong_addressee',
   'connections_opened',
@@ -23,7 +23,7 @@ const NAMES = [
   /** Connections closed because of invalid data. */
   'corrupt_streams',
   'silent_connections',
-  /** Reports that the process of a peer has ended. */
+  /** Reports that a peer's process has exited. */
   'peers_gone',
   'forwards_sent',
   'forwards_unsent',

@@ -1,5 +1,5 @@
-// One attempt to reach a peer: address, TCP connection, encryption, handshake. It ends in exactly one of accepted, refused and failed, and
-// may need several connections to find a way that the peer takes.
+// One attempt to reach a peer: TCP connection, encryption and handshake. An attempt is accepted, is rejected, or fails,
+// and reports exactly one of these. It may open several connections to find options that the peer accepts.
 import { connect } from 'node:net'
 import type { Socket } from 'node:net'
 import type { MemberInfo, PeerHello } from '../node/ports.ts'
@@ -17,7 +17,7 @@ import type { Way } from './ways.ts'
 export interface DialEvents {
   onAccepted(connection: Connection, peer: PeerHello): FrameHandler
   onRefused(refused: Refused): void
-  /** `isGone`: the peer's process has probably ended. */
+  /** `isGone` is true if the peer's process has probably exited. */
   onFailed(reason: string, isGone: boolean): void
 }
 
@@ -34,7 +34,7 @@ export function dial(environment: Environment, member: MemberInfo, channel: Chan
     counters.add('connections_failed')
     events.onFailed(reason, isGone)
   }
-  /** False if there is nothing left to try. */
+  /** Returns false if there are no options left to try. */
   const goOn = (next: Way | undefined): boolean => {
     if (next === undefined || isClosed) return false
     open(next)
@@ -80,11 +80,11 @@ interface Destination {
 }
 
 interface OpeningEvents extends DialEvents {
-  /** Called instead of onFailed: the peer's process has accepted the connection, but TLS failed. */
+  /** Called instead of `onFailed` if the peer accepted the TCP connection but TLS failed. */
   onNotEncrypted(reason: string): void
 }
 
-/** Opens one connection in one way. */
+/** Opens one connection with the given options. */
 function openConnection(destination: Destination, events: OpeningEvents): DialAttempt {
   const { environment, member, way } = destination
   const { limits, clock } = environment
@@ -108,8 +108,8 @@ function openConnection(destination: Destination, events: OpeningEvents): DialAt
   }
   const startedAt = clock.now()
   let timer = clock.after(limits.connectMsMax, () => fail(`no connection within ${limits.connectMsMax} ms`))
-  // ECONNREFUSED comes from the peer's machine, so it counts even if this process reads it late. A process that has accepted the connection
-  // is not gone.
+  // ECONNREFUSED comes from the peer's host, so it indicates an exited process even if it is seen late. A process that
+  // accepted the connection is still running.
   socket.on('error', (error: NodeJS.ErrnoException) => {
     if (!isConnected) fail(error.message, error.code === 'ECONNREFUSED' || clock.now() - startedAt <= limits.goneMsMax)
   })
@@ -153,7 +153,7 @@ function shakeHands(
     makeHandshake: (send) => new CallerHandshake(handshake, member, channel, send),
     onAccepted: ({ peer }) => events.onAccepted(self(), peer),
     onRefused: (refused) => events.onRefused(refused),
-    // A process accepted the connection, so it is not gone.
+    // The TCP connection was accepted, so the process is running.
     onFailed: (reason) => events.onFailed(reason, false),
     onCorrupt: (reason) =>
       log.warn(
@@ -177,11 +177,11 @@ function reportRefusal(environment: Environment, member: MemberInfo, refused: Re
   const cause = `refused/${member.name}/${isPeerRefusal(code) ? code : 'unknown code'}`
   const isNews = log.warn(cause, fields, `${member.name} at ${member.peer} refused this node: ${detail}`)
   if (!isPeerRefusal(code)) return
-  // A fatal refusal stops this node, so it counts only from a peer that proved the secret.
+  // A fatal rejection stops this node, so it is honoured only if the peer has proved that it knows the secret.
   if (isFatalRefusal(code) ? isProven : isNews) handlers.onRefused(member.id, code, detail)
 }
 
-/** Reads `host:port`, with brackets around an IPv6 address. */
+/** Parses `host:port`. An IPv6 address must be in brackets. */
 export function parseAddress(address: string): { host: string; port: number } {
   const match = /^(?:\[([^\]]+)\]|([^:]+)):(\d{1,5})$/.exec(address)
   const host = match?.[1] ?? match?.[2]

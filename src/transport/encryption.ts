@@ -1,5 +1,5 @@
-// Encrypts connections between members: TLS with a key that both ends derive from the peer secret. There are no certificates. The
-// handshake of the peer protocol follows inside.
+// Encrypts peer connections with TLS, using a pre-shared key that both ends derive from the peer secret. No
+// certificates are involved. The peer protocol's own handshake runs inside the TLS connection.
 import { constants, hkdfSync } from 'node:crypto'
 import type { Socket } from 'node:net'
 import { connect, createServer } from 'node:tls'
@@ -9,21 +9,24 @@ import { containEvents } from '../lib/contain.ts'
 import type { Clock } from '../node/ports.ts'
 
 const PROTOCOL: SecureContextOptions = {
-  /** With TLS 1.3, a caller would accept a trusted certificate in place of the key. */
+  /** With TLS 1.3, the caller would accept a trusted certificate instead of the pre-shared key. */
   minVersion: 'TLSv1.2',
   maxVersion: 'TLSv1.2',
-  /** Both need the key and have forward secrecy. The second one is for builds of Node.js without the first. */
+  /** Both suites require the key and provide forward secrecy. The second is for Node.js builds that lack the first. */
   ciphers: 'ECDHE-PSK-CHACHA20-POLY1305:ECDHE-PSK-AES128-CBC-SHA256',
-  // No authority is trusted. This also saves loading those of Node.js.
+  // Trust no certificate authority. This also avoids loading the bundled ones.
   ca: [],
 }
 
-/** The first byte of a TLS connection. A plain one begins with the magic of the peer protocol. */
+/** The first byte of a TLS connection. A plaintext connection starts with the protocol magic instead. */
 const TLS_HANDSHAKE = 0x16
 const KEY_BYTES = 32
 const IDENTITY_BYTES = 8
 
-/** Never a key, never part of one. Tells the callee which of its secrets the caller uses. */
+/**
+ * A pre-shared key. `identity` tells the callee which of its secrets the caller uses, and reveals nothing about the
+ * key.
+ */
 interface Key {
   readonly identity: string
   readonly psk: Buffer
@@ -37,12 +40,12 @@ function keyOf(secret: string): Key {
 
 export interface EncryptionFailure {
   readonly reason: string
-  /** The callee does not know the caller's secret. */
+  /** True if the callee does not know the caller's secret. */
   readonly isOtherSecret: boolean
 }
 
 const failureOf = (error: NodeJS.ErrnoException): EncryptionFailure => ({
-  // The message of an error of OpenSSL is a line of its source; `reason` is readable.
+  // OpenSSL's `message` contains source locations, whereas `reason` is readable.
   reason: (error as { reason?: string }).reason ?? error.message,
   isOtherSecret: error.code?.includes('PSK_IDENTITY') === true,
 })
@@ -50,11 +53,11 @@ const failureOf = (error: NodeJS.ErrnoException): EncryptionFailure => ({
 export const callerOptions = (secret: string): ConnectionOptions => ({
   ...PROTOCOL,
   pskCallback: () => keyOf(secret),
-  // A certificate is not involved.
+  // There is no certificate to check.
   checkServerIdentity: () => undefined,
 })
 
-/** The caller's side. Calls back once, unless the socket is destroyed before. */
+/** Starts TLS as the caller. Calls back once, unless the socket is destroyed first. */
 export function encryptCall(
   socket: Socket,
   secret: string,
@@ -70,17 +73,17 @@ export function encryptCall(
 }
 
 export interface ReceptionOptions {
-  /** All that callers may use. */
+  /** All secrets that callers may use. */
   readonly secrets: readonly string[]
   readonly clock: Clock
   readonly timeoutMs: number
-  /** Must start to read the socket. */
+  /** Must start reading from the socket. */
   onReady(socket: Socket, isEncrypted: boolean): void
-  /** Called instead of onReady. The socket is closed. */
+  /** Called instead of `onReady`, after the socket has been closed. */
   onFailed(failure: EncryptionFailure): void
 }
 
-/** The callee's side. The first byte, which the caller sends, tells whether it encrypts. */
+/** Accepts a socket as the callee. The caller's first byte shows whether it uses TLS. */
 export function receiveCall(socket: Socket, options: ReceptionOptions): void {
   const { clock, timeoutMs } = options
   let isOver = false
@@ -110,7 +113,7 @@ export function receiveCall(socket: Socket, options: ReceptionOptions): void {
     socket.pause()
     socket.unshift(piece)
     if (piece[0] === TLS_HANDSHAKE) {
-      // Not resumed: the TLS server reads it.
+      // The socket stays paused, because the TLS server reads from it.
       const server = createServer(calleeOptions(options))
       containEvents(server, onFault)
       server.once('secureConnection', (encrypted) => end(() => options.onReady(encrypted, true)))

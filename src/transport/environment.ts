@@ -1,4 +1,4 @@
-// Objects shared by all parts of one transport: limits, clock, counters, log, and the driver's handlers.
+// The objects shared by all parts of one transport: limits, clock, counters, logging and the driver's handlers.
 import type { Clock, Logger, PeerHandlers } from '../node/ports.ts'
 import type { Connection } from './connection.ts'
 import type { Counters } from './counters.ts'
@@ -10,14 +10,14 @@ export interface Environment {
   readonly limits: TransportLimits
   readonly clock: Clock
   readonly logger: Logger
-  /** For messages that repeat. */
+  /** For messages that may repeat. */
   readonly log: RateLimitedLog
   readonly counters: Counters
   readonly handlers: PeerHandlers
   readonly handshake: HandshakeContext
-  /** Connections whose sockets are not closed. */
+  /** All connections whose sockets are still open. */
   readonly connections: Set<Connection>
-  /** Addresses that encrypted their latest connection. */
+  /** Addresses whose latest connection was encrypted. */
   readonly encrypting: Set<string>
 }
 

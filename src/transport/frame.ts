@@ -1,8 +1,8 @@
-// Encodes and reads frames. FORMAT.md has their layout and an example. The reader checks each length before it allocates memory,
-// and throws a DecodeError for invalid data.
+// Encodes and decodes frames. FORMAT.md has their layout and an example. The reader checks each length before
+// allocating memory, and throws a DecodeError for invalid data.
 import { asBuffer, DecodeError } from '../lib/bytes.ts'
 
-/** The first bytes of each direction: they tell another protocol, such as HTTP, at once. */
+/** The first bytes in each direction. They expose another protocol, such as HTTP, immediately. */
 export const MAGIC: Uint8Array = Buffer.from('QPL\n', 'latin1')
 
 /** Frame types. A number is never reused for another meaning. */
@@ -46,13 +46,13 @@ export type FrameType = number
 /** A received frame. */
 export interface Frame {
   readonly type: FrameType
-  /** Valid during the callback only: it may be a view of the socket's read buffer. */
+  /** Valid only during the callback, because it may be a view of the socket's read buffer. */
   readonly header: Uint8Array
-  /** In memory of its own: a reference to it, or to a part of it, retains at most this frame. */
+  /** Has its own memory, so a reference to any part of it retains at most this frame. */
   readonly body: Uint8Array
 }
 
-/** A frame to send. `isStarted` is true once a byte of it may have reached the socket. */
+/** A frame to send. `isStarted` is true once any of its bytes may have reached the socket. */
 export interface OutgoingFrame {
   readonly chunks: readonly Uint8Array[]
   readonly bytes: number
@@ -62,7 +62,10 @@ export interface OutgoingFrame {
 const PREFIX_BYTES = 12
 const LENGTH_BYTES = 4
 const REST_OF_PREFIX = PREFIX_BYTES - LENGTH_BYTES
-/** Smaller pieces are copied into one buffer; larger ones are sent by reference, shared by the frames to all followers. */
+/**
+ * Smaller pieces are copied into one buffer. Larger ones are sent by reference and shared among the frames to all
+ * followers.
+ */
 const COPY_BYTES_MAX = 4_096
 
 export function encodeFrame(type: FrameType, header: Uint8Array, body: readonly Uint8Array[] = []): OutgoingFrame {
@@ -108,7 +111,7 @@ export class FrameReader {
     this.#bytesMax = bytesMax
   }
 
-  /** Applies from the next frame on. */
+  /** Takes effect with the next frame. */
   setBytesMax(bytesMax: number): void {
     this.#bytesMax = bytesMax
   }
@@ -142,7 +145,7 @@ export class FrameReader {
       const length = checkPrefix(rest, this.#bytesMax)
       const end = LENGTH_BYTES + length
       if (rest.length < end) {
-        // Not from the shared pool: log entries reference this memory for a long time.
+        // Not allocated from the shared pool, because log entries reference this memory for a long time.
         this.#partial = Buffer.allocUnsafeSlow(end)
         this.#filled = 0
         this.#fill(this.#partial, rest)
@@ -193,13 +196,13 @@ const headerEnd = (frame: Buffer): number => PREFIX_BYTES + frame.readUInt32LE(8
 
 const NO_BYTES = Buffer.alloc(0)
 
-/** Parses a frame that has memory of its own. */
+/** Parses a frame that has its own buffer, without copying. */
 function parseWhole(frame: Buffer): Frame {
   const end = headerEnd(frame)
   return { type: frame[4]!, header: frame.subarray(PREFIX_BYTES, end), body: frame.subarray(end) }
 }
 
-/** Parses a frame inside a read buffer; copies the body. */
+/** Parses a frame inside a read buffer, and copies its body. */
 function parseWithin(frame: Buffer): Frame {
   const end = headerEnd(frame)
   const body = end === frame.length ? NO_BYTES : copyOf(frame.subarray(end))

@@ -1,5 +1,5 @@
-// Encodes and decodes the messages of the handshake. Not with msgpack: the sender is not authenticated yet. Every later version must
-// be able to read this layout, to refuse with a reason, so new fields go at the end.
+// Encodes and decodes handshake messages. They do not use msgpack, because the sender is not authenticated yet. Every
+// future version must be able to read this layout in order to reject a peer with a reason, so new fields go at the end.
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import { ByteReader, ByteWriter, DecodeError, varintLength } from '../lib/bytes.ts'
 import type { PeerHello, PeerRefusal, ProcessStart } from '../node/ports.ts'
@@ -7,13 +7,14 @@ import type { NodeId } from '../raft/types.ts'
 import { isNodeId } from './header.ts'
 
 /**
- * The purpose of a connection. Separate connections keep large transfers from delaying heartbeats. The position is the number on the wire.
- * `introduction`: the caller knows only the address, neither the callee nor the cluster.
+ * The purpose of a connection. Separate connections keep large transfers from delaying heartbeats. A channel's position
+ * is its number on the wire. `introduction` is the discovery channel, on which the caller knows only the address, not
+ * the callee or its cluster.
  */
 export const CHANNELS = ['raft', 'forward', 'snapshot', 'introduction'] as const
 export type Channel = (typeof CHANNELS)[number]
 
-/** Supported protocol versions, `min` and `max` included. */
+/** An inclusive range of supported protocol versions. */
 export interface VersionRange {
   readonly min: number
   readonly max: number
@@ -24,7 +25,7 @@ const MAC_BYTES = 32
 const START_TOKEN_BYTES = 8
 const BOOT_MAX = 2 ** 48 - 1
 
-/** Caller to callee. */
+/** The first message, from caller to callee. */
 export interface Hello {
   readonly versions: VersionRange
   readonly clusterId: string
@@ -35,7 +36,7 @@ export interface Hello {
   readonly callee: { readonly id: NodeId; readonly name: string }
 }
 
-/** Callee to caller. Asks for a proof of the secret. */
+/** The callee's response to a hello. It asks the caller to prove that it knows the secret. */
 export interface Challenge {
   readonly versions: VersionRange
   readonly clusterId: string
@@ -62,7 +63,9 @@ const REFUSALS: readonly string[] = [
   'declared-lost',
 ] satisfies PeerRefusal[]
 
-/** A node that receives one of these must stop. They count only from a peer that proved the secret. */
+/**
+ * A node that receives one of these must stop. They are honoured only if the peer has proved that it knows the secret.
+ */
 const FATAL_REFUSALS: ReadonlySet<PeerRefusal> = new Set(['incarnation', 'set-back', 'removed', 'declared-lost'])
 
 export const isFatalRefusal = (code: PeerRefusal): boolean => FATAL_REFUSALS.has(code)
@@ -98,7 +101,7 @@ export function decodeHello(bytes: Uint8Array): Hello {
   return { ...opening, caller: { ...caller, ...readTail(reader) }, channel, callee }
 }
 
-/** Reads the versions of a hello or challenge of any protocol version. */
+/** Reads the version range from a hello or challenge of any protocol version. */
 export function decodeVersions(bytes: Uint8Array): VersionRange {
   return readVersions(new ByteReader(bytes))
 }
@@ -122,7 +125,7 @@ export function decodeProof(bytes: Uint8Array): Buffer {
   return new ByteReader(bytes).bytes(MAC_BYTES)
 }
 
-/** The part of a verdict that follows its MAC and is covered by it. Undefined accepts the caller. */
+/** Encodes the part of a verdict that follows its MAC and is covered by it. Pass undefined to accept the caller. */
 export function encodeAnswer(refusal: Refusal | undefined): Buffer {
   return refusal === undefined ? Buffer.of(1) : Buffer.concat([Buffer.of(0), encodeRefusal(refusal)])
 }
@@ -154,8 +157,9 @@ export function decodeRefusal(bytes: Uint8Array): Refusal {
 export type Side = 'caller' | 'callee'
 
 /**
- * An HMAC over the handshake messages so far, which contain fresh nonces of both sides. It also covers the side, so that a proof cannot be
- * reflected. Without a secret the key is empty, and the HMAC detects mistakes only.
+ * Computes an HMAC over the handshake messages so far, which contain fresh nonces from both sides. It also covers
+ * `side`, so that a proof cannot be reflected. Without a secret the key is empty, and the HMAC detects only accidental
+ * errors.
  */
 export function proofOf(secret: string | undefined, side: Side, transcript: readonly Uint8Array[]): Buffer {
   const hmac = createHmac('sha256', secret ?? '').update(`quorate peer protocol, ${side}\0`)
@@ -179,7 +183,7 @@ export function checkIdentity(identity: PeerHello): void {
       throw new RangeError(`the ${field} "${identity[field]}" cannot be sent to peers`)
 }
 
-// ------------------------------------------------------------------------------------------------------------- helpers
+// ----------------------------------------------------------------------------------------------------------- helpers
 
 type Opening = Pick<Hello, 'versions' | 'clusterId' | 'hasSecret' | 'nonce'>
 
@@ -228,10 +232,10 @@ function readIdentity(reader: ByteReader): PeerHello {
   }
 }
 
-/** Fields behind the start: a tag, the length in bytes, and the value. Unknown tags are skipped. */
+/** Optional fields follow the process start, each as tag, length in bytes and value. Unknown tags are skipped. */
 const TAG = { clusterVersionMax: 1, foundedVersion: 2, peer: 3 } as const
 
-/** Comes after the fields of release 0.1.0, which ignores it. */
+/** Writes the fields added after release 0.1.0, which ignores them. */
 function writeTail(writer: ByteWriter, identity: PeerHello): void {
   writeStart(writer, identity.start)
   for (const name of ['clusterVersionMax', 'foundedVersion'] as const) {
@@ -264,7 +268,7 @@ function peerAddress(text: string): string {
   return text
 }
 
-/** Number 0: none. */
+/** Start number 0 means that there is none. */
 function writeStart(writer: ByteWriter, start: ProcessStart | undefined): void {
   writer.varint(start?.number ?? 0)
   if (start !== undefined) writer.bytes(Buffer.from(start.token, 'hex'))
@@ -298,5 +302,5 @@ function length(reader: ByteReader, max: number, what: string): number {
   return value
 }
 
-/** The text for logs: without control characters, and with a bounded length. */
+/** Sanitises text for logging: truncates it and replaces everything but printable ASCII. */
 const printable = (text: string): string => text.slice(0, DETAIL_LENGTH_MAX).replace(/[^\x20-\x7e]/g, '?')

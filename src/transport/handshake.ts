@@ -1,13 +1,13 @@
-// The handshake agrees on a protocol version, identifies both nodes, and proves that both know the secret.
+// The handshake negotiates a protocol version, identifies both nodes, and proves that both know the secret.
 //
 //   caller  hello      ->           versions, cluster, caller, callee, nonce
-//           <- challenge   callee   versions, cluster, callee, nonce; or a refusal
+//           <- challenge   callee   versions, cluster, callee, nonce; or a rejection
 //           proof      ->           HMAC over hello and challenge
-//           <- verdict     callee   HMAC over all messages and the answer: accepted, or refused with a reason
-//           ready      ->           or a refusal by the caller
+//           <- verdict     callee   HMAC over all messages and the decision: accepted, or rejected with a reason
+//           ready      ->           or a rejection by the caller
 //
-// Both ends are state machines without a socket. A refusal in the verdict is authenticated. An earlier one is not, so it never
-// stops a node.
+// Both ends are state machines without I/O. A rejection in the verdict is authenticated. An earlier rejection is not,
+// so it never stops a node.
 import { SECURITY_VERSION } from '../api/cluster-version.ts'
 import { unreachable } from '../lib/assert.ts'
 import { DecodeError } from '../lib/bytes.ts'
@@ -32,7 +32,7 @@ import {
 } from './handshake-codec.ts'
 import type { Challenge, Channel, Hello, Refusal, VersionRange } from './handshake-codec.ts'
 
-/** Callers that support this cluster version know the refusal `declared-lost`. */
+/** Callers that support this cluster version understand the rejection code `declared-lost`. */
 const DECLARED_LOST_SINCE = 5
 
 export const PROTOCOL_VERSIONS: VersionRange = { min: 1, max: 1 }
@@ -40,14 +40,17 @@ export const PROTOCOL_VERSIONS: VersionRange = { min: 1, max: 1 }
 export interface HandshakeContext {
   readonly clusterId: string
   readonly self: PeerHello
-  /** The first one is proved to callees, all are accepted from callers. Empty: connections are not authenticated. */
+  /**
+   * The first secret is used for outgoing connections, and all are accepted on incoming ones. If there are none,
+   * connections are not authenticated.
+   */
   readonly secrets: readonly string[]
-  /** Only for callees. Otherwise this connection is plain, and refused if the caller can encrypt. */
+  /** Used by the callee only. A plaintext connection is rejected if the caller supports encryption. */
   readonly isEncrypted?: boolean
   readonly versions: VersionRange
-  /** The other members that this node knows. */
+  /** The other members known to this node. */
   readonly members: ReadonlyMap<NodeId, MemberInfo>
-  /** Ids of lost clusters that this one continues, with the reason why their members must stop. */
+  /** Maps the ids of lost clusters that this cluster succeeds to the reason why their members must stop. */
   readonly lostClusters?: ReadonlyMap<string, string> | undefined
   random(bytes: number): Uint8Array
   admit(peer: PeerHello): Admission | Promise<Admission>
@@ -55,7 +58,7 @@ export interface HandshakeContext {
 
 export type HandshakeOutcome =
   | { readonly kind: 'accepted'; readonly peer: PeerHello; readonly channel: Channel; readonly version: number }
-  /** `by`: the side that refused. `isProven`: the refusal is authenticated with the secret. */
+  /** `by` is the side that rejected. `isAuthenticated` is true if the rejection is signed with the secret. */
   | {
       readonly kind: 'refused'
       readonly by: 'us' | 'peer'
@@ -69,15 +72,15 @@ export type HandshakeProgress = HandshakeOutcome | undefined
 
 export interface Handshake {
   /**
-   * Throws a DecodeError for an invalid frame; then the connection must be closed. Returns a promise while the admission of the peer is
-   * made durable. The peer must not send anything until it resolves.
+   * Throws a DecodeError for an invalid frame, after which the connection must be closed. Returns a promise while the
+   * peer's admission is written to disk; the peer must not send anything until it resolves.
    */
   receive(frame: Frame): HandshakeProgress | Promise<HandshakeProgress>
 }
 
 type Send = (frame: OutgoingFrame) => void
 
-/** The caller's side. The constructor sends the hello. On the channel `introduction` the callee may be any node. */
+/** The caller's side. The constructor sends the hello. On the discovery channel, the callee may be any node. */
 export class CallerHandshake implements Handshake {
   readonly #context: HandshakeContext
   readonly #callee: MemberInfo
@@ -209,8 +212,8 @@ export class CalleeHandshake implements Handshake {
   }
 
   /**
-   * A member of a lost cluster believes only a proven refusal, and proves itself only to the member that it has called. So this node answers in
-   * its place.
+   * A member of a lost cluster honours only an authenticated rejection, and authenticates only with the member that it
+   * dialled. This node therefore responds with that member's identity.
    */
   #faceFor({ clusterId, callee }: Hello): Challenge {
     const { self, lostClusters } = this.#context
@@ -227,7 +230,7 @@ export class CalleeHandshake implements Handshake {
     if (hello.clusterId !== clusterId) return clusterRefusal(this.#context, hello.clusterId)
     if (hello.callee.id !== self.id || hello.callee.name !== self.name) return wrongNode(hello.callee, self)
     const { caller } = hello
-    // A member that has joined may be unknown here, and may need this node's vote (§4.1).
+    // Accept an unknown member that joined later, because it may need this node's vote (Raft thesis, §4.1).
     const known = members.get(caller.id)?.name ?? (caller.peer === undefined ? undefined : caller.name)
     if (known !== caller.name)
       return {
@@ -237,7 +240,7 @@ export class CalleeHandshake implements Handshake {
     return secretRefusal(this.#context, hello.hasSecret)
   }
 
-  /** Release 0.1.0 cannot, and does not know introductions. */
+  /** Only release 0.1.0 cannot encrypt, and it never uses the discovery channel. */
   #canEncrypt({ hasSecret, channel, caller }: Hello): boolean {
     if (!hasSecret || this.#context.secrets.length === 0) return false
     return channel === 'introduction' || (caller.clusterVersionMax ?? 1) >= SECURITY_VERSION
@@ -279,9 +282,9 @@ export class CalleeHandshake implements Handshake {
   }
 }
 
-// ------------------------------------------------------------------------------------------------------------- helpers
+// ----------------------------------------------------------------------------------------------------------- helpers
 
-/** Calls `proceed` at once, or after a pending admission. */
+/** Calls `proceed` synchronously, or once a pending admission resolves. */
 function afterAdmission(
   admission: Admission | Promise<Admission>,
   proceed: (code: Admission) => HandshakeProgress,
@@ -296,7 +299,7 @@ const opening = (context: HandshakeContext): Pick<Hello, 'versions' | 'clusterId
   nonce: context.random(NONCE_BYTES),
 })
 
-/** The highest version that both support. */
+/** Returns the highest version that both ranges include. */
 export function commonVersion(a: VersionRange, b: VersionRange): number | undefined {
   const version = Math.min(a.max, b.max)
   return version >= Math.max(a.min, b.min) ? version : undefined
@@ -318,7 +321,7 @@ const refusedByPeer = (refusal: Refusal, isProven: boolean): HandshakeOutcome =>
 
 export const ONE_SECRET = 'all members need the same one (--peer-secret-file or QUORATE_PEER_SECRET)'
 
-/** The caller uses another secret, or this node has none. */
+/** The rejection for a caller that uses a different secret, or a secret while this node has none. */
 export const unknownSecret = (context: HandshakeContext): Refusal =>
   secretRefusal(context, true) ?? {
     code: 'secret',
@@ -357,7 +360,7 @@ function secretRefusal(context: HandshakeContext, otherHasSecret: boolean): Refu
   return { code: 'secret', detail }
 }
 
-/** Release 0.2.0 stops for good as well when it hears that it was removed. */
+/** Release 0.2.0 does not know `declared-lost`, but `removed` also stops it permanently. */
 const lostRefusal = ({ clusterVersionMax = 1 }: PeerHello, detail: string): Refusal => ({
   code: clusterVersionMax < DECLARED_LOST_SINCE ? 'removed' : 'declared-lost',
   detail,

@@ -1,10 +1,11 @@
-// Headers of frames: msgpack arrays with positional fields. msgpackr cannot be configured to refuse extensions, so the reader
-// checks the type of every field. Used only after the handshake: data of unauthenticated senders never reaches msgpackr.
+// Frame headers are msgpack arrays with positional fields. msgpackr cannot be configured to reject extensions, so the
+// reader checks the type of every field. Headers are used only after the handshake, so unauthenticated data never
+// reaches msgpackr.
 import { Packr } from 'msgpackr'
 import { DecodeError } from '../lib/bytes.ts'
 import type { EntryId, NodeId } from '../raft/types.ts'
 
-/** `useRecords: false`: the encoding must not depend on earlier headers. */
+/** Records are disabled, because the encoding must not depend on earlier headers. */
 const packr = new Packr({ useRecords: false, int64AsType: 'number' })
 
 type HeaderValue = string | number | boolean | readonly number[]
@@ -31,7 +32,7 @@ export class HeaderReader {
     this.#fields = value as readonly unknown[]
   }
 
-  /** A whole number in [0, max]. */
+  /** Reads an integer in [0, max]. */
   integer(name: string, max: number = Number.MAX_SAFE_INTEGER): number {
     const value = this.#next(name)
     if (!isWhole(value, max)) return this.#refuse(name, `a whole number from 0 to ${max}`, value)
@@ -60,7 +61,7 @@ export class HeaderReader {
     return { term: this.integer(`${name}.term`), index: this.integer(`${name}.index`) }
   }
 
-  /** Whole numbers from 0. */
+  /** Reads an array of non-negative integers. */
   integers(name: string): readonly number[] {
     const value = this.#next(name)
     if (!Array.isArray(value)) return this.#refuse(name, 'an array', value)
@@ -69,7 +70,7 @@ export class HeaderReader {
     return value as readonly number[]
   }
 
-  /** Whether no field is left, where later releases have more. */
+  /** True when all fields have been read. Used to detect optional trailing fields, which older releases omit. */
   get isAtEnd(): boolean {
     return this.#at === this.#fields.length
   }
@@ -93,7 +94,7 @@ function isWhole(value: unknown, max: number): value is number {
   return Number.isSafeInteger(value) && (value as number) >= 0 && (value as number) <= max
 }
 
-/** A short description of any received value. */
+/** Describes an arbitrary received value briefly, for error messages. */
 function describe(value: unknown): string {
   if (typeof value === 'number' || typeof value === 'bigint') return String(value)
   if (typeof value === 'string') return `a text of ${value.length}`

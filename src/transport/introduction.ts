@@ -1,4 +1,5 @@
-// Asks a node of which only the address is known: who it is, and which members it knows. One connection for one question.
+// Discovery: asks a node known only by its address for its identity and its members. Each request uses its own
+// connection.
 import { deferred } from '../lib/deferred.ts'
 import type { Clock, Logger, MemberInfo, PeerHandlers, PeerHello } from '../node/ports.ts'
 import { Counters } from './counters.ts'
@@ -12,15 +13,15 @@ import { decodeControlAnswer, encodeControl, encodeJson, refuseFrame } from './l
 import { RateLimitedLog } from './rate-limited-log.ts'
 
 const REQUEST = 1
-/** Stands for an id and a name that the caller does not know. */
+/** A placeholder for the id and name that the caller does not know. */
 const ANYBODY = { id: '0'.repeat(16), name: '-' }
 
-/** There was no answer: the question may not have arrived. */
+/** No response was received. The request may or may not have arrived. */
 export class Unanswered extends Error {
   override readonly name = 'Unanswered'
 }
 
-/** Resolves with the answer to the control request `introduce`. */
+/** Sends the control request `introduce` and resolves with the response. */
 export async function introduce(
   environment: Environment,
   address: string,
@@ -56,8 +57,9 @@ export async function introduce(
 }
 
 /**
- * Calls a member of a lost cluster in the name of that cluster, so that it calls back. Only the callee can refuse with proof (handshake.ts), and
- * nothing else stops a node of release 0.2.0.
+ * Fences a member of a lost cluster by dialling it with that cluster's id, which prompts it to dial back and be
+ * rejected. Only a callee can send an authenticated rejection (handshake.ts), and nothing else stops a node of release
+ * 0.2.0.
  */
 export function summon(environment: Environment, clusterId: string, member: MemberInfo, timeoutMs: number): void {
   const handshake = { ...environment.handshake, clusterId, admit: () => undefined }
@@ -72,14 +74,14 @@ export function summon(environment: Environment, clusterId: string, member: Memb
 export interface Stranger {
   readonly name: string
   readonly version: string
-  /** As in the handshake: the first one is proved. */
+  /** The peer secrets. The first one is tried first. */
   readonly secrets: readonly string[]
   readonly clock: Clock
   readonly logger: Logger
   random(bytes: number): Uint8Array
 }
 
-/** The same for a process that is not yet a node. */
+/** Like {@link introduce}, for a process that is not a node yet. */
 export function introduceStranger(
   stranger: Stranger,
   address: string,
@@ -94,7 +96,7 @@ export function introduceStranger(
     limits: TRANSPORT_LIMITS,
     clock,
     logger,
-    // Most addresses do not answer while a cluster starts. The caller reports what matters.
+    // Most addresses do not respond while a cluster is starting. The caller logs what matters.
     log: new RateLimitedLog(SILENT, clock, TRANSPORT_LIMITS.logMs),
     counters: new Counters(),
     handlers: NO_HANDLERS,
@@ -116,7 +118,7 @@ export function introduceStranger(
 const nothing = (): void => {}
 const SILENT: Logger = { debug: nothing, info: nothing, warn: nothing, error: nothing }
 
-/** Nobody can call this process. */
+/** This process does not listen, so it receives no requests. */
 const NO_HANDLERS: PeerHandlers = {
   admit: () => undefined,
   mustEncrypt: () => false,

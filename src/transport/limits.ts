@@ -1,57 +1,65 @@
-// All limits of the transport. A full queue drops or refuses messages, so memory is bounded.
+// The limits and timeouts of the transport. A full queue drops or rejects messages, so memory use is bounded.
 import { LIMITS } from '../node/limits.ts'
 
 const KiB = 1024
 
 export const TRANSPORT_LIMITS = {
-  /** One frame without its length field. */
+  /** Maximum size of a frame, excluding its length field. */
   frameBytesMax: LIMITS.peerFrameBytesMax,
-  /** One frame during the handshake, when the sender is not authenticated. */
+  /** Maximum size of a frame during the handshake, when the sender is not yet authenticated. */
   handshakeBytesMax: 8 * KiB,
-  /** The queue to one peer. Above it, Raft messages are dropped and counted; Raft repeats them. */
+  /**
+   * Maximum size of the send queue to one peer. Further Raft messages are dropped and counted, and Raft resends them.
+   */
   queueBytesMax: LIMITS.peerQueueBytesMax,
-  /** One write to a socket. Frames that are still in the queue have certainly not been sent. */
+  /** Maximum size of one socket write. Frames still in the queue are guaranteed not to have been sent. */
   writeBytesMax: 256 * KiB,
 
-  /** Unanswered forwards to one peer. */
+  /** Maximum number of pending forwards to one peer. */
   forwardsMax: 4_096,
-  /** Bytes of unanswered forwards to one peer. */
+  /** Maximum total size of pending forwards to one peer. */
   forwardBytesMax: LIMITS.inflightBytesMax,
-  /** Pending control requests to one peer, and on one connection from a peer. */
+  /** Maximum number of pending control requests to one peer, and per incoming connection. */
   controlsMax: 64,
-  /** Body of a control request or response. */
+  /** Maximum body size of a control request or response. */
   controlBytesMax: 64 * KiB,
 
-  /** Received and not consumed; above it, the socket is not read. Also the bound of a sender's queue. */
+  /**
+   * The receiver stops reading the socket when this many snapshot bytes are unconsumed. Also bounds the sender's queue.
+   */
   snapshotQueueBytesMax: 1024 * KiB,
-  /** A snapshot transfer without progress for this long is given up. */
+  /** A snapshot transfer is aborted after this long without progress. */
   snapshotIdleMsMax: 60_000,
 
   /** Timeout of a TCP connection attempt. */
   connectMsMax: 2_000,
   /** Timeout of a handshake. */
   handshakeMsMax: 5_000,
-  /** Accepted connections in their handshake. Further ones are closed at once. */
+  /** Maximum number of incoming connections in the handshake. Further ones are closed immediately. */
   handshakesMax: 64,
-  /** Interval of alive frames on an idle connection. */
+  /** Interval between keepalive frames on an idle connection. */
   aliveMs: 1_000,
-  /** A connection that receives nothing for this long is closed: a dead machine sends no reset. */
+  /** A connection that receives nothing for this long is closed, because a dead host sends no reset. */
   silenceMsMax: 5_000,
-  /** Time to send the last frame before a close. */
+  /** Time allowed for sending the last frame before closing. */
   lastFrameMsMax: 1_000,
-  /** Pause before an attempt to reconnect, with jitter. Each failure doubles it. */
+  /** Reconnect backoff. It starts at the minimum, doubles after each failure, and is jittered. */
   backoffMsMin: 50,
   backoffMsMax: 1_000,
   /**
-   * If an attempt to reconnect fails within this time, the peer's process has probably ended. Its machine refuses the port within a round
-   * trip; after a network failure or a hanging process, the attempt takes longer.
+   * A reconnect attempt that fails within this time suggests that the peer's process has exited, because its host
+   * refuses the connection within one round trip. After a network failure or with a hung process, the attempt takes
+   * longer.
    */
   goneMsMax: 30,
-  /** An unreachable peer is logged as a warning after this time, so that members can start and stop together without warnings. */
+  /**
+   * An unreachable peer is logged as a warning only after this time, so that members can start and stop together
+   * without warnings.
+   */
   quietMs: 5_000,
-  /** Interval of log messages with the same cause. The next one has the number of skipped ones. */
+  /** Minimum interval between log messages with the same cause. The next message reports how many were suppressed. */
   logMs: 30_000,
 } as const
 
-/** Limits with replaceable values, for tests. */
+/** The same limits with arbitrary values, so that tests can override them. */
 export type TransportLimits = { readonly [Name in keyof typeof TRANSPORT_LIMITS]: number }

@@ -27,15 +27,15 @@ const CONTROL_KINDS: readonly string[] = [
 
 export const isControlKind = (kind: string): kind is ControlKind => CONTROL_KINDS.includes(kind)
 
-/** The answers that a leader sends. The other two kinds are set by the sender of the forward. */
+/** The responses that a leader sends. The forwarding node generates the other two kinds locally. */
 export type SentAnswer = Extract<ForwardAnswer, { kind: 'proposed' | 'not-proposed' }>
 
-/** What a forward frame says. */
+/** A decoded forward frame. */
 interface Forward {
   readonly request: number
   readonly number: number
   readonly commands: Uint8Array
-  /** Undefined from older releases. */
+  /** Omitted below cluster version 5. */
   readonly term: Term | undefined
 }
 
@@ -84,7 +84,7 @@ export function decodeControl(frame: Frame, bytesMax: number): { request: number
   return { request, kind, body: decodeJson(frame.body, bytesMax, 'control') }
 }
 
-/** `body`: the result, or the reason of the failure as text. */
+/** `body` is the result, or the error message if `isOk` is false. */
 export const encodeControlAnswer = (request: number, isOk: boolean, body: Uint8Array): OutgoingFrame =>
   encodeFrame(FRAME.controlAnswer, packHeader([request, isOk]), [body])
 
@@ -103,13 +103,13 @@ export function decodeSnapshotBegin(frame: Frame): Term {
   return onlyInteger(frame, 'snapshot begin', 'term')
 }
 
-/** `sequence` counts from 0. */
+/** `sequence` starts at 0. */
 export const encodeSnapshotChunk = (sequence: number, chunk: Uint8Array): OutgoingFrame =>
   encodeFrame(FRAME.snapshotChunk, packHeader([sequence]), [chunk])
 
 export const decodeSnapshotChunk = (frame: Frame): number => onlyInteger(frame, 'snapshot chunk', 'sequence')
 
-/** `chunks`: the number of chunks sent. */
+/** `chunks` is the number of chunks sent. */
 export const encodeSnapshotEnd = (chunks: number): OutgoingFrame => encodeFrame(FRAME.snapshotEnd, packHeader([chunks]))
 
 export function decodeSnapshotEnd(frame: Frame): number {
@@ -117,7 +117,7 @@ export function decodeSnapshotEnd(frame: Frame): number {
   return onlyInteger(frame, 'snapshot end', 'chunks')
 }
 
-/** The sender gives up. */
+/** Tells the receiver that the sender has aborted the transfer. */
 export const encodeSnapshotAbort = (reason: string): OutgoingFrame =>
   encodeFrame(FRAME.snapshotAbort, packHeader([clip(reason, DETAIL_LENGTH_MAX)]))
 
@@ -129,7 +129,7 @@ export function decodeSnapshotAbort(frame: Frame): string {
   return reason
 }
 
-/** The receiver's result. Undefined: success. */
+/** Encodes the receiver's result. `failure` is undefined on success. */
 export const encodeSnapshotDone = (failure: string | undefined): OutgoingFrame =>
   encodeFrame(FRAME.snapshotDone, packHeader([failure === undefined, clip(failure ?? '', DETAIL_LENGTH_MAX)]))
 

@@ -1,4 +1,5 @@
-// Keeps one outgoing connection to a peer open. Reconnects at once, then with growing, jittered pauses.
+// Maintains one outgoing connection to a peer. It reconnects immediately after a loss, then with jittered exponential
+// backoff.
 import type { MemberInfo, PeerHello, Timer } from '../node/ports.ts'
 import type { Connection, FrameHandler } from './connection.ts'
 import { dial } from './dial.ts'
@@ -14,7 +15,7 @@ export interface LiveLink {
 export interface LinkEvents {
   /** Returns the handler of a new connection. */
   onUp(live: LiveLink): FrameHandler
-  /** The peer's process has probably ended. Called at most once for each lost connection. */
+  /** Called when the peer's process has probably exited, at most once per lost connection. */
   onGone?(): void
 }
 
@@ -27,11 +28,11 @@ export class Link {
   #attempt: DialAttempt | undefined
   #timer: Timer | undefined
   #backoffMs: number
-  /** The time when the last connection was lost, or this link was created. */
+  /** When the last connection was lost, or when this link was created. */
   #downAtMs: number
-  /** Immediate attempts after a loss are limited to one per `backoffMsMax`. */
+  /** The earliest time for an immediate reconnect. These are limited to one per `backoffMsMax`. */
   #soonestDialMs: number
-  /** A connection was lost and not replaced, and `onGone` was not called for it. */
+  /** True if a connection was lost and has been neither replaced nor reported through `onGone`. */
   #isLossUnreported = false
   #isRefused = false
   #isClosed = false
@@ -55,7 +56,10 @@ export class Link {
     this.#dial()
   }
 
-  /** Ends the pause between attempts, because the peer has just connected to this node. Not if it refused this node. */
+  /**
+   * Skips the remaining backoff, because the peer is probably reachable now. Does nothing if the peer rejected this
+   * node.
+   */
   retryNow(): void {
     if (this.#timer === undefined || this.#isRefused || this.#isClosed) return
     this.#timer.cancel()
@@ -71,8 +75,8 @@ export class Link {
   }
 
   /**
-   * Reconnects without a pause: if the peer's process has ended, its machine refuses the port, which is the evidence for `onGone`. Limited
-   * in rate, because two processes with the same identity replace each other's connections.
+   * Reconnects without delay: if the peer's process has exited, its host refuses the connection, which triggers
+   * `onGone`. Rate-limited, because two processes with the same identity keep replacing each other's connections.
    */
   #redial(): void {
     const { clock, limits } = this.#environment
@@ -115,21 +119,21 @@ export class Link {
         this.#downAtMs = this.#environment.clock.now()
         const { name } = this.#member
         this.#environment.log.info(`${this.#cause}lost`, this.#fields, `lost the connection to ${name}: ${reason}`)
-        // Before the handler, which may use this link and must find it closed.
+        // Redial before calling the handler, which may use this link and must find it closed.
         this.#redial()
         handler.onClose(reason)
       },
     }
   }
 
-  /** A later attempt may be the first to fail: an ending process can lose its connections before its port. */
+  /** Any attempt may be the first to fail, because an exiting process can close its connections before its listener. */
   #reportGone(): void {
     if (!this.#isLossUnreported || this.#isClosed) return
     this.#isLossUnreported = false
     this.#events.onGone?.()
   }
 
-  /** Half of the pause is random, so that nodes do not reconnect at the same moment. */
+  /** Half of the delay is random, so that nodes do not reconnect simultaneously. */
   #retry(): void {
     if (this.#isClosed) return
     const { limits, clock, handshake } = this.#environment
@@ -142,7 +146,7 @@ export class Link {
     })
   }
 
-  /** The same for all channels, so that an unreachable peer is logged once. */
+  /** Shared by all channels, so that an unreachable peer is logged only once. */
   get #cause(): string {
     return `unreachable/${this.#member.name}/`
   }
@@ -151,7 +155,7 @@ export class Link {
     return { peer: this.#member.name, channel: this.#channel }
   }
 
-  /** Logs a warning only after `quietMs`: members that start or stop together cannot reach each other for a moment. */
+  /** Warns only after `quietMs`, because members that start or stop together are briefly unreachable. */
   #reportFailure(reason: string): void {
     const { clock, limits, log, logger } = this.#environment
     const { name, peer } = this.#member

@@ -1,5 +1,5 @@
-// Encodes and decodes Raft messages. The types of the fields are checked here, their consistency in the core's `step`.
-// Each header begins with sender, recipient and term. The data of entries follow the header as raw bytes.
+// Encodes and decodes Raft messages. Field types are checked here, and their consistency in the core's `step`. Every
+// header starts with sender, recipient and term. Entry data follows the header as raw bytes.
 import { unreachable } from '../lib/assert.ts'
 import { DecodeError } from '../lib/bytes.ts'
 import type { AppendEntries, AppendEntriesResponse, InstallSnapshot, Message } from '../raft/messages.ts'
@@ -8,10 +8,10 @@ import { encodeFrame, FRAME } from './frame.ts'
 import type { Frame, OutgoingFrame } from './frame.ts'
 import { HeaderReader, packHeader } from './header.ts'
 
-/** Messages that are sent between nodes. `install-snapshot` is created by its receiver. */
+/** The messages sent between nodes. `install-snapshot` is generated locally by the receiver of a snapshot. */
 export type WireMessage = Exclude<Message, InstallSnapshot>
 
-/** Their positions are the numbers on the wire. */
+/** A kind's position is its number on the wire. */
 const ENTRY_KINDS: readonly EntryKind[] = ['normal', 'no-op', 'configuration']
 const FIELDS_PER_ENTRY = 3
 const BOOT_MAX = 2 ** 48 - 1
@@ -81,7 +81,7 @@ type Decoder = (header: HeaderReader, envelope: Envelope, body: Uint8Array) => W
 type Envelope = Pick<Message, 'from' | 'to' | 'term'>
 
 /**
- * By frame type. The messages sent for each entry list their fields, because a spread is slow
+ * Decoders by frame type. Those on the hot path list their fields explicitly, because a spread is slow
  * (docs/decisions/callbacks-on-the-hot-path.md).
  */
 const DECODERS = new Map<number, readonly [WireMessage['type'], Decoder]>([

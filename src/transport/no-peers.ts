@@ -1,4 +1,4 @@
-// The transport of a node that is alone and has no port for peers.
+// The transport of a single node that has no peer port.
 import { microtask } from '../lib/microtask.ts'
 import type { ForwardAnswer, PeerTransport } from '../node/ports.ts'
 

@@ -1,5 +1,5 @@
-// The send queue of one socket, with its size in bytes. It writes a bounded amount at a time: frames that are still in the queue have
-// certainly not been sent.
+// The send queue of one socket. It writes a bounded amount at a time, so frames still in the queue are guaranteed not
+// to have been sent.
 import type { Socket } from 'node:net'
 import type { OutgoingFrame } from './frame.ts'
 
@@ -8,14 +8,14 @@ export interface OutgoingQueueOptions {
   readonly writeBytesMax: number
 }
 
-/** Added to the size of each frame, so that the bound also limits the number of small frames. */
+/** Added to the size of each frame, so that the byte limit also bounds the number of small frames. */
 const FRAME_COST_BYTES = 256
 const costOf = (frame: OutgoingFrame): number => frame.bytes + FRAME_COST_BYTES
 
 export class OutgoingQueue {
   readonly #options: OutgoingQueueOptions
   #frames: OutgoingFrame[] = []
-  /** The cost of all frames that the kernel has not accepted. */
+  /** The total cost of the frames that the kernel has not accepted yet. */
   #bytes = 0
   #isScheduled = false
   #isWriting = false
@@ -31,7 +31,7 @@ export class OutgoingQueue {
     return this.#bytes
   }
 
-  /** Frames of one turn of the event loop are written together, in one system call. */
+  /** Frames queued in the same tick are written with one system call. */
   push(frame: OutgoingFrame): void {
     if (this.#isClosed) return
     this.#frames.push(frame)
@@ -44,7 +44,7 @@ export class OutgoingQueue {
     })
   }
 
-  /** Undefined when fewer than `bytes` are queued. Otherwise resolves when this is so, or the queue is closed. */
+  /** Returns undefined if fewer than `bytes` are queued. Otherwise resolves once that holds or the queue closes. */
   room(bytes: number): Promise<void> | undefined {
     if (this.#isClosed || this.#bytes < bytes) return undefined
     this.#roomBelow = bytes
@@ -81,7 +81,7 @@ export class OutgoingQueue {
     socket.uncork()
   }
 
-  /** The next frames up to `bytesMax`, but at least one. */
+  /** Dequeues frames up to `bytesMax`, but at least one. */
   #take(bytesMax: number): OutgoingFrame[] {
     let count = 1
     let bytes = this.#frames[0]!.bytes
@@ -92,7 +92,7 @@ export class OutgoingQueue {
     return this.#frames.splice(0, count)
   }
 
-  /** After an error nothing more is written: the socket is about to close, and queued frames stay unsent. */
+  /** Nothing is written after an error. The socket is about to close, and queued frames remain unsent. */
   #written(bytes: number, error: Error | null | undefined): void {
     if (this.#isClosed || (error !== null && error !== undefined)) return
     this.#isWriting = false

@@ -1,4 +1,4 @@
-// Accepts connections from peers, and keeps one per peer and channel after its handshake.
+// Accepts connections from peers, and keeps one established connection per peer and channel.
 import { createServer } from 'node:net'
 import type { Server, Socket } from 'node:net'
 import type { PeerHello } from '../node/ports.ts'
@@ -26,9 +26,9 @@ export class PeerServer {
   readonly #environment: Environment
   readonly #onUp: (accepted: Accepted) => FrameHandler
   readonly #server: Server
-  /** The connections by channel and peer. A new connection replaces the old one, which its caller has given up. */
+  /** Keyed by channel and peer. A new connection replaces the old one, which the peer has abandoned. */
   readonly #current = new Map<string, Accepted>()
-  /** Sockets without a connection: it is not known yet whether the caller encrypts, or TLS is not established. */
+  /** Sockets that have not sent their first byte or are still in the TLS handshake. */
   readonly #receiving = new Set<Socket>()
   #handshakes = 0
 
@@ -38,7 +38,7 @@ export class PeerServer {
     this.#server = createServer({ noDelay: true }, (socket) => this.#accept(socket))
   }
 
-  /** The address it listens on, with the real port if 0 was configured. */
+  /** The listening address, with the assigned port if port 0 was configured. */
   get address(): ListenAddress | undefined {
     const address = this.#server.address()
     return address === null || typeof address === 'string' ? undefined : { host: address.address, port: address.port }
@@ -53,7 +53,7 @@ export class PeerServer {
       this.#server.once('error', onError)
       this.#server.listen(address.port, address.host, () => {
         this.#server.off('error', onError)
-        // For example too many open files. The server continues.
+        // An accept error, such as too many open files, does not stop the server.
         this.#server.on('error', (error) =>
           this.#environment.log.warn(
             'accept',
@@ -66,7 +66,7 @@ export class PeerServer {
     })
   }
 
-  /** Whether the peer has an open connection of this channel to this node. */
+  /** True if the peer has an open connection to this node on this channel. */
   isCalledBy(peer: NodeId, channel: Channel): boolean {
     return this.#current.has(keyOf(peer, channel))
   }
@@ -80,7 +80,7 @@ export class PeerServer {
     for (const { connection, peer: known } of this.#current.values()) if (known.id === peer) connection.close(reason)
   }
 
-  /** Closes the connections of earlier processes of a peer. */
+  /** Closes connections from earlier processes of a peer. */
   closeOtherBoots(peer: PeerHello): void {
     for (const { connection, peer: known } of this.#current.values())
       if (known.id === peer.id && known.boot !== peer.boot) connection.close(`${peer.name} has restarted`)
@@ -174,11 +174,11 @@ export class PeerServer {
   #refused(refused: Pick<Refused, 'by' | 'code' | 'detail'>, remote: string): void {
     const { counters, log } = this.#environment
     this.#handshakes--
-    // The caller calls again and encrypts.
+    // Not an error: the caller reconnects with TLS.
     if (refused.code === 'encryption') return
     counters.add(refused.by === 'us' ? 'handshakes_refused_by_us' : 'handshakes_refused_by_peer')
     const who = refused.by === 'us' ? `refused the connection from ${remote}` : `${remote} refused this node`
-    // The code of a refusal by the peer is not checked: as a cause it could make the map of causes grow without bound.
+    // A peer's rejection code is not validated, so using it as a cause could grow the log's map without bound.
     const cause = refused.by === 'us' ? refused.code : 'peer'
     log.warn(`refused/in/${cause}`, { remote, refusal: refused.code }, `${who}: ${refused.detail}`)
   }

@@ -1,4 +1,4 @@
-// Logs messages with the same cause at most once per interval, and counts the skipped ones.
+// Logs messages with the same cause at most once per interval, and counts the suppressed ones.
 import type { Clock, Logger } from '../node/ports.ts'
 
 type Fields = Readonly<Record<string, unknown>>
@@ -12,7 +12,7 @@ export class RateLimitedLog {
   readonly #logger: Logger
   readonly #clock: Clock
   readonly #intervalMs: number
-  /** What was logged last, by cause. Causes consist of constants and names of members, so their number is bounded. */
+  /** The last message per cause. Causes consist of constants and member names, so their number is bounded. */
   readonly #logged = new Map<string, Logged>()
   #isMute = false
 
@@ -31,12 +31,12 @@ export class RateLimitedLog {
     return this.#write('info', cause, fields, message)
   }
 
-  /** Stops logging, for an orderly shutdown. */
+  /** Disables logging during a graceful shutdown. */
   mute(): void {
     this.#isMute = true
   }
 
-  /** Forgets causes with this prefix, so that their next message is logged at once. */
+  /** Resets all causes with this prefix, so that their next message is logged immediately. */
   forget(prefix: string): void {
     for (const cause of this.#logged.keys()) if (cause.startsWith(prefix)) this.#logged.delete(cause)
   }

@@ -1,5 +1,5 @@
-// Client side of a forward connection: sends forwarded commands and control requests, and reports their results.
-// A forward is sent at most once. `unsent` means that no byte of it has reached a socket.
+// The client side of a forward connection. It sends forwarded commands and control requests, and reports their results.
+// A forward is sent at most once. The result `unsent` guarantees that none of its bytes reached a socket.
 import { deferred } from '../lib/deferred.ts'
 import type { Deferred } from '../lib/deferred.ts'
 import { TransientMap } from '../lib/transient.ts'
@@ -33,7 +33,7 @@ export class Requests {
   readonly #environment: Environment
   readonly #member: MemberInfo
   readonly #link: Link
-  /** The open requests by number. Numbers are not reused, so late responses are recognised. */
+  /** Pending requests by number. Numbers are never reused, so late responses are recognised. */
   readonly #forwards = new TransientMap<PendingForward>()
   readonly #controls = new TransientMap<PendingControl>()
   #forwardBytes = 0
@@ -105,7 +105,7 @@ export class Requests {
     return this.#lastRequest
   }
 
-  /** Why the frame is not sent. Undefined: it may be sent. */
+  /** Returns the reason why the frame cannot be sent, or undefined if it can. */
   #refusalOf(frame: OutgoingFrame, live: LiveLink): ForwardAnswer | undefined {
     const { limits } = this.#environment
     const name = this.#member.name

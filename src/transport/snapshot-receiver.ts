@@ -1,5 +1,5 @@
-// Receives a snapshot: the driver consumes its chunks as an async iterable. Unconsumed chunks are bounded: above the limit the socket
-// is not read, and TCP slows the sender down.
+// Receives a snapshot and passes its chunks to the driver as an async iterable. When too many chunks are unconsumed, it
+// stops reading the socket, so that TCP applies backpressure to the sender.
 import { AssertionError } from '../lib/assert.ts'
 import { DecodeError } from '../lib/bytes.ts'
 import type { PeerHello, Timer } from '../node/ports.ts'
@@ -18,7 +18,7 @@ import {
   refuseFrame,
 } from './link-codec.ts'
 
-/** Received chunks for one consumer. */
+/** Buffers received chunks for a single consumer. */
 class ChunkQueue implements AsyncIterable<Uint8Array> {
   readonly #connection: Connection
   readonly #bytesMax: number
@@ -45,13 +45,13 @@ class ChunkQueue implements AsyncIterable<Uint8Array> {
     this.#wakeConsumer()
   }
 
-  /** Without an error, the snapshot is complete. Only the first call counts. */
+  /** Ends the stream, successfully unless `error` is given. Only the first call has an effect. */
   end(error?: Error): void {
     if (this.#end === 'none') this.#end = error ?? 'complete'
     this.#wakeConsumer()
   }
 
-  /** Drops this and all further chunks. */
+  /** Discards all buffered and future chunks. */
   discard(): void {
     this.#isDiscarding = true
     this.#chunks = []

@@ -1,4 +1,4 @@
-// Sends a pinned state to a peer on a separate connection, as fast as the peer consumes it.
+// Sends a snapshot to a peer on a dedicated connection, as fast as the peer consumes it.
 import { AssertionError } from '../lib/assert.ts'
 import { deferred } from '../lib/deferred.ts'
 import type { Deferred } from '../lib/deferred.ts'
@@ -39,7 +39,7 @@ export class SnapshotSender {
       throw new Error(`a snapshot transfer to ${this.#member.name} is already in progress`)
     const outcome = deferred<void>()
     this.#outcome = outcome
-    // Avoids an unhandled rejection: it may be rejected before it is awaited.
+    // Avoids an unhandled rejection if the promise is rejected before it is awaited.
     outcome.promise.catch(() => {})
     try {
       const connection = await this.#connect(outcome)
@@ -89,7 +89,7 @@ export class SnapshotSender {
     }
   }
 
-  /** The peer's response may arrive before the end: it does not need the state, or it failed. */
+  /** The peer may respond before the stream ends, if it has failed or no longer needs the snapshot. */
   async #stream(connection: Connection, term: Term, snapshot: StateSnapshot, outcome: Deferred<void>): Promise<void> {
     let isSettled = false
     const settled = outcome.promise.then(
@@ -135,7 +135,10 @@ export class SnapshotSender {
     timer.cancel()
   }
 
-  /** Closes the connection if the peer consumes nothing: the pinned state needs resources. Stopped after the last chunk. */
+  /**
+   * Closes the connection if the peer stops consuming, because an open snapshot holds resources. Stopped after the last
+   * chunk.
+   */
   #watchIdle(connection: Connection): { moved(): void; stop(): void } {
     const { limits, clock } = this.#environment
     const watch = (): { cancel(): void } =>

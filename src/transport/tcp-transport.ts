@@ -1,5 +1,6 @@
-// `PeerTransport` over TCP. Keeps two outgoing connections to each member that the node names, one for Raft messages and one for forwarded commands and
-// control requests, and opens a third one for a snapshot. Requests from a member arrive on its own connections.
+// Implements PeerTransport over TCP. It keeps two outgoing connections to each member: one for Raft messages, and one
+// for forwarded commands and control requests. A snapshot uses a third. Requests from a member arrive on the
+// connections that the member opened.
 import { assert, unreachable } from '../lib/assert.ts'
 import type {
   Clock,
@@ -41,22 +42,25 @@ export interface TcpTransportOptions {
   readonly clusterId: string
   readonly self: PeerHello
   readonly listen: ListenAddress
-  /** The members at the start. This node itself is ignored. */
+  /** The members at startup. An entry for this node is ignored. */
   readonly members: readonly MemberInfo[]
-  /** Secrets of all members: the first one is used, the others are accepted as well. Empty: connections are neither authenticated nor encrypted. */
+  /**
+   * The peer secrets. The first is used, and the others are also accepted. If there are none, connections are neither
+   * authenticated nor encrypted.
+   */
   readonly secrets: readonly string[]
-  /** Ids of lost clusters that this one continues, with the reason why their members must stop. */
+  /** Maps the ids of lost clusters that this cluster succeeds to the reason why their members must stop. */
   readonly lostClusters?: ReadonlyMap<string, string>
   readonly logger: Logger
   readonly clock: Clock
-  /** Cryptographically random bytes, for nonces. */
+  /** Source of cryptographically secure random bytes, for nonces. */
   random(bytes: number): Uint8Array
   readonly limits?: Partial<TransportLimits>
   readonly versions?: VersionRange
 }
 
 interface Peer {
-  /** Its address changes when the member moves. Each connection uses the latest one. */
+  /** Mutable, so that each new connection uses the member's latest address. */
   readonly member: { -readonly [Name in keyof MemberInfo]: MemberInfo[Name] }
   readonly raft: Link
   readonly requests: Requests
@@ -73,7 +77,7 @@ export class TcpTransport implements PeerTransport {
   readonly #options: TcpTransportOptions
   readonly #members: Map<NodeId, MemberInfo>
   readonly #counters = new Counters()
-  /** Peers whose port refuses connections while their own connection to this node is still open. */
+  /** Peers that refuse new connections while their own connection to this node is still open. */
   readonly #refusingPeers = new Set<NodeId>()
   #started: Started | undefined
   #isClosed = false
@@ -90,21 +94,21 @@ export class TcpTransport implements PeerTransport {
     this.#members = new Map(others.map((member) => [member.id, member]))
   }
 
-  /** The address it listens on. Only after the start. */
+  /** The listening address. Available only after `start`. */
   get address(): ListenAddress {
     const address = this.#started?.server.address
     assert(address !== undefined, 'the transport does not listen')
     return address
   }
 
-  /** Resolves when it listens. Connections to the peers follow in the background. */
+  /** Resolves once the transport is listening. It connects to peers in the background. */
   async start(handlers: PeerHandlers): Promise<void> {
     assert(this.#started === undefined && !this.#isClosed, 'a transport is started once')
     const environment = this.#makeEnvironment(handlers)
     const server = new PeerServer(environment, (accepted) => this.#accepted(accepted))
     this.#started = { environment, server, peers: new Map() }
     await server.listen(this.#options.listen)
-    // `close` was called while `listen` resolved the host name, and could not close the server.
+    // `close` was called while `listen` was resolving the host name, so it could not close the server.
     if (this.#isClosed) return server.close()
     this.setMembers([...this.#members.values()])
   }
@@ -135,7 +139,7 @@ export class TcpTransport implements PeerTransport {
     const { environment, server, peers } = this.#started
     const callees = [...peers.values()].flatMap(({ raft }) => (raft.live === undefined ? [] : [raft.live.peer]))
     for (const peer of [...server.callers, ...callees]) {
-      // A promise stands for a peer that is admitted and noted.
+      // A promise means that the peer is admitted and its admission is being recorded.
       const refusal = environment.handlers.admit(peer)
       if (typeof refusal !== 'string') continue
       const reason = `${peer.name} is not admitted any more: ${refusal}`
@@ -195,7 +199,7 @@ export class TcpTransport implements PeerTransport {
     return { ...this.#counters.snapshot(), connected_peers: live, encrypted_peers: encrypted, queued_bytes: queued }
   }
 
-  /** Closes all connections and fails all pending requests. Leaves no timer and no socket. */
+  /** Closes all connections and fails all pending requests. Leaves no timers or sockets behind. */
   async close(): Promise<void> {
     if (this.#isClosed) return
     this.#isClosed = true
@@ -211,7 +215,7 @@ export class TcpTransport implements PeerTransport {
     await stopped
   }
 
-  /** Undefined for an unknown id, before the start and after the close. */
+  /** Returns undefined for an unknown id, before `start` and after `close`. */
   #peer(id: NodeId): Peer | undefined {
     return this.#isClosed ? undefined : this.#started?.peers.get(id)
   }
@@ -267,7 +271,7 @@ export class TcpTransport implements PeerTransport {
 
   #sendOn(connection: Connection, message: Exclude<Message, { type: 'install-snapshot' }>): void {
     const { limits, log } = this.#started!.environment
-    // Before encoding, to save its cost when the queue is full.
+    // Checked before encoding, to save that cost when the queue is full.
     if (connection.queuedBytes >= limits.queueBytesMax) return this.#counters.add('dropped_queue_full')
     const frame = encodeMessage(message)
     if (frame.bytes > limits.frameBytesMax) {
@@ -286,8 +290,8 @@ export class TcpTransport implements PeerTransport {
   }
 
   /**
-   * The peer's port refuses connections. Reports the process as gone only when its own connection to this node is closed, too: while it is
-   * open, the process is alive, or its last messages are not read.
+   * Called when the peer refuses connections. Its process is reported as exited only once its own connection to this
+   * node has closed too. Until then, either the process is alive or its last messages have not been read.
    */
   #portRefused(id: NodeId): void {
     const { environment, server } = this.#started!
@@ -348,7 +352,7 @@ export class TcpTransport implements PeerTransport {
     }
   }
 
-  /** Closes all connections to earlier processes of a restarted peer. TCP may not have reported them as closed. */
+  /** Closes all connections to earlier processes of a restarted peer, which TCP may not have reported as closed. */
   #noteBoot(peer: PeerHello): void {
     const { server, peers } = this.#started!
     server.closeOtherBoots(peer)
@@ -366,7 +370,7 @@ function closePeer({ raft, requests, snapshots }: Peer, reason: string): void {
   snapshots.close(reason)
 }
 
-/** The peer can probably be reached now. */
+/** Skips the reconnect backoff, because the peer is probably reachable now. */
 function retryNow({ raft, requests }: Peer): void {
   raft.retryNow()
   requests.link.retryNow()

@@ -1,4 +1,4 @@
-// The public part of the state database, for the composition root and the simulator. README.md explains how it works.
+// The entry point of the state database, used by the server and the simulator. README.md explains the design.
 import type { KvMeta } from '../../kv/types.ts'
 import type { Clock, ClusterConfiguration, Logger, StateStorage } from '../../node/ports.ts'
 import type { FileSystem } from '../file-system.ts'
@@ -28,30 +28,33 @@ const STATE_DEFAULTS: StateDbLimits = {
 }
 
 export interface OpenStateOptions extends Partial<StateDbLimits> {
-  /** `groups/0` of a data directory; must exist. Contains the file `pointer` and the folder `state`. */
+  /** `groups/0` of a data directory, which must exist. It contains the `pointer` file and the `state` directory. */
   readonly directory: string
   /** The initial state of a new store; ignored if a state exists. */
   readonly initial: { readonly configuration: ClusterConfiguration; readonly meta: KvMeta }
-  /** A live record's share of the digest, defined by the state machine. Used to verify received states. */
+  /** Computes a live record's contribution to the digest, as the state machine defines it. Used to verify states. */
   readonly recordDigest: RecordDigest
-  /** A row's share of the digest, likewise. */
+  /** Computes a row's contribution to the digest. */
   readonly rowDigest: RowDigest
   readonly clock: Clock
   readonly logger: Logger
   readonly leveldb?: Partial<LevelDbOptions>
-  /** A damaged state is replaced by an empty one, which waits for a state from the leader. Default: it is refused. */
+  /**
+   * Replace a corrupt state with an empty one and wait for a snapshot from the leader. By default, opening fails
+   * instead.
+   */
   readonly mayWait?: boolean
-  /** Called at the end of a purge, with its entry, to remove earlier contents of the data directory. */
+  /** Called with the index of a purge when it finishes, to remove retired contents of the data directory. */
   readonly eraseRetired?: (index: number) => Promise<void>
-  /** For the pointer file. Default: the operating system's. */
+  /** The file system for the pointer file. Defaults to the local one. */
   readonly fileSystem?: FileSystem
-  /** The databases. Default: LevelDB in `directory`. The simulator uses a {@link MemoryStore}. */
+  /** Defaults to LevelDB in `directory`. The simulator passes an in-memory store. */
   readonly store?: EngineStore
 }
 
 /**
- * Makes LevelDB read the files of all states opened later, instead of mapping them into memory. If that is impossible, the
- * returned options limit the number of open files. Creates and removes the folder `maps` in `directory`.
+ * Makes LevelDB read the files of all states opened later instead of mapping them into memory. If that fails, the
+ * returned options limit the number of open files. Temporarily creates `maps` in `directory`.
  */
 export async function prepareLevelDb(directory: string, logger: Logger): Promise<Partial<LevelDbOptions>> {
   try {

@@ -1,10 +1,9 @@
-// Scans the pointers of all keys once after opening, for three purposes. It fills the key filter, and tells how many keys are where
-// (reads/key-counts.ts). And it finds damage that LevelDB does not report: a flipped bit in a key's name, a lost pointer, or an old
-// version of one. The sum over all keys must match the digest and the number of keys in the last batch; otherwise the state is
-// damaged.
+// Scans the pointers of all keys once after a state is opened. The scan fills the key filter and the range counts
+// (reads/key-counts.ts). It also detects corruption that LevelDB does not report: a flipped bit in a key, a lost
+// pointer, or an outdated pointer. The key count and the digest must match those stored by the last batch.
 //
-// The first keys are scanned before the state is used, which covers a small state completely. The others are scanned in the
-// background, in small slices with longer rests, as they were at opening.
+// The first keys are scanned before the state is used, which covers a small state completely. The rest are scanned in
+// the background, in small slices with longer pauses, as of the time of opening.
 import { ALL_KEYS } from '../../api/ranges.ts'
 import { equalHash, HashSum, hashToHex } from '../../lib/hash.ts'
 import type { Hash64 } from '../../lib/hash.ts'
@@ -21,18 +20,18 @@ import type { PinnedState } from './reads/pinned-state.ts'
 import type { RecordDigest } from './snapshots/state-check.ts'
 import type { StoredState } from './disk/stored-state.ts'
 
-/** About half a millisecond of the event loop. */
+/** A slice occupies the event loop for about half a millisecond. */
 const KEYS_PER_SLICE = 256
-/** Scanned without rests before the state is used; takes about 50 ms. */
+/** This many keys are scanned without pauses before the state is used, which takes about 50 ms. */
 const KEYS_FIRST = 20_000
 const REST_FACTOR = 4
 
 export interface KeyCensusOptions {
-  /** The state as of opening. */
+  /** The state as of the time of opening. */
   readonly state: PinnedState
   readonly stored: StoredState
   readonly views: OpenViews
-  /** As of the last committed entry. */
+  /** Returns the compact revision as of the last committed entry. */
   readonly compactRevision: () => Revision
   readonly recordDigest: RecordDigest
   readonly where: string
@@ -45,7 +44,7 @@ export class KeyCensus {
   readonly #options: KeyCensusOptions
   readonly #running: Promise<void>
   #endFirst!: () => void
-  /** Resolves when the first keys were scanned, with or without success. */
+  /** Resolves when the first keys have been scanned, whether or not the scan succeeded. */
   readonly first = new Promise<void>((resolve) => void (this.#endFirst = resolve))
   readonly #live: HashSum
   readonly #survey: Survey
@@ -59,7 +58,7 @@ export class KeyCensus {
     const { stored, views } = options
     this.#live = new HashSum(stored.rowsDigest)
     this.#survey = views.counts.survey()
-    // Registered as a view, so that history that the scan may need is not removed.
+    // Register as a view, so that the history the scan may need is not removed.
     const { compactRevision } = stored.meta
     const view = { compactRevision, forgottenBelow: compactRevision, close: async (): Promise<void> => {} }
     views.add(view)
@@ -72,7 +71,7 @@ export class KeyCensus {
       })
   }
 
-  /** No slice runs once this has resolved. */
+  /** Resolves when no further slice will run. */
   async stop(): Promise<void> {
     this.#work.stop()
     await this.#running
@@ -123,7 +122,7 @@ export class KeyCensus {
   #compare(): void {
     const { stored, views, where, compactRevision } = this.#options
     const { meta } = stored
-    // The state as of opening cannot be read completely. The next start compares again.
+    // Compaction has hidden part of the state as of opening. The next start repeats the comparison.
     if (views.buried.isFull && meta.revision < compactRevision()) return
     if (this.#keys === meta.liveKeys && equalHash(this.#live.value, meta.digest.live)) return
     throw new StateCorruptionError(

@@ -1,11 +1,11 @@
-// Limits of a state's memory and of its batches.
+// Memory and batch limits of a state.
 import type { PartitionLimits } from './history/partition-rule.ts'
 
 export interface StateDbLimits {
   readonly cacheBytesMax: number
-  /** Beyond this size `room` waits. */
+  /** Apply waits while the write-behind table is larger than this. */
   readonly tableBytesMax: number
-  /** A batch is written when it has reached this size, or when its oldest change has waited this long. */
+  /** A batch is written when it reaches `batchBytes`, or when its oldest change has waited for `batchDelayMs`. */
   readonly batchBytes: number
   readonly batchDelayMs: number
   readonly partitions: PartitionLimits

@@ -1,6 +1,6 @@
-// The reads and writes of the entry that is being applied. Apply is synchronous, so its reads are fetched in advance and held
-// here until the commit, because the cache might evict them. Later commands of the entry see its writes at once; everybody else
-// sees them after the commit.
+// Holds the reads and writes of the entry being applied. Apply is synchronous, so its reads are prefetched and held
+// here until the commit, because the cache might evict them. Later commands in the entry see its writes immediately;
+// all other readers see them after the commit.
 import { singleKeyOf } from '../../api/ranges.ts'
 import { assert } from '../../lib/assert.ts'
 import type { KeyString } from '../../lib/bytes.ts'
@@ -18,21 +18,21 @@ import type { KnownKey } from './format/known-key.ts'
 import type { RowChange } from './disk/rows.ts'
 import type { EntryChanges, Table } from './table/table.ts'
 
-/** Buffers up to this size are kept for the next entry. */
+/** Buffers up to this size are reused for the next entry. */
 const KEPT_BYTES_MAX = 2 * 1024 * 1024
 /**
- * Changes are encoded as they are made, which spreads the work over the steps of a long entry, until their values
- * exceed this size. The table encodes the rest directly, to avoid a second copy of large values.
+ * Changes are encoded as they are staged, which spreads the work over the steps of a long entry, until their values
+ * exceed this size. The write-behind table encodes the rest directly, which avoids a second copy of large values.
  */
 const ENCODED_VALUE_BYTES_MAX = 2 * 1024 * 1024
-/** Keys of a range that are scanned before other events get their turn. */
+/** A range scan yields to the event loop after this many keys. */
 const KEYS_PER_TURN = 512
 
 export interface StagingOptions {
   readonly table: Table
   readonly cache: Cache
   readonly keys: KeyReader
-  /** Pins the committed state, with the staged changes on top. */
+  /** Pins the committed state with the staged changes layered over it. */
   readonly pin: (staged: Overlay) => PinnedState
   readonly views: OpenViews
   readonly onReadEnded: () => void
@@ -44,7 +44,10 @@ export class Staging implements EntryChanges {
   readonly encoded = new EncodedChanges()
   rows: RowChange[] = []
   #valueBytes = 0
-  /** The keys that the entry's commands can see: fetched ones, and those it has written, whose records are always present. */
+  /**
+   * The keys visible to the entry's commands: those that were prefetched, and those it has written. Written keys always
+   * have their record.
+   */
   #known = new Map<KeyString, KnownKey>()
   #ranges = new Map<RangeRead, readonly KeyString[]>()
 
@@ -71,7 +74,7 @@ export class Staging implements EntryChanges {
   put(change: Change): void {
     const { pointer } = change
     const { at } = change.record
-    // On the path of each put: messages are built only for failed assertions.
+    // This runs for every put, so assertion messages are built only on failure.
     if (pointer.at.revision !== at.revision || pointer.at.sub !== at.sub)
       assert(false, `a pointer at revision ${pointer.at.revision} came with a record of revision ${at.revision}`)
     const last = this.changes.at(-1)?.record.at
@@ -110,7 +113,7 @@ export class Staging implements EntryChanges {
     this.#ranges = new Map()
   }
 
-  /** Whether all of the read set is in memory. If so, it is held until the commit. */
+  /** Returns whether the whole read set is in memory. If so, it is held until the commit. */
   isKnown({ pointers, records, ranges }: ReadSet): boolean {
     return (
       pointers.every((key) => this.#hold(key, this.#inMemory(key))) &&
@@ -119,12 +122,12 @@ export class Staging implements EntryChanges {
     )
   }
 
-  /** Fetches the read set. Also loads the keys `ahead`, which later entries need, into the cache with the same call. */
+  /** Fetches the read set. The same engine call also caches the keys in `ahead`, which later entries need. */
   async fetch({ pointers, records, ranges }: ReadSet, ahead: readonly KeyString[] = []): Promise<void> {
     const { table, keys, onReadEnded } = this.#options
     const mark = table.mark()
     try {
-      // Started together, so that one call fetches all missing pointers and a second one the records.
+      // Started together, so that one engine call fetches all missing pointers and a second one the records.
       const [known, whole] = await Promise.all([keys.lookUp(pointers), keys.whole(records), keys.lookUp(ahead)])
       for (const [index, key] of pointers.entries()) this.#pin(mark, key, known[index]!)
       for (const [index, key] of records.entries()) this.#pin(mark, key, whole[index]!)
@@ -135,7 +138,7 @@ export class Staging implements EntryChanges {
     for (const read of ranges) if (!this.#settleSingle(read)) await this.#fetchRange(read)
   }
 
-  /** A range of a single key needs no scan if the key is in memory. */
+  /** Resolves a single-key range without a scan if the key is in memory. */
   #settleSingle(read: RangeRead): boolean {
     const key = singleKeyOf(read.range)
     if (key === undefined) return false
@@ -147,7 +150,7 @@ export class Staging implements EntryChanges {
     return true
   }
 
-  /** The entry waits for this scan, so nothing is staged or committed meanwhile. */
+  /** Apply waits for this scan, so nothing is staged or committed during it. */
   async #fetchRange(read: RangeRead): Promise<void> {
     const state = this.#options.pin(overlayWith(EMPTY_OVERLAY, this.#changed()))
     const found = await this.#walk(state, read)
@@ -182,8 +185,8 @@ export class Staging implements EntryChanges {
   }
 
   /**
-   * Holds a key until the commit. It could leave memory before apply reads it: a written batch leaves the table, and the cache
-   * evicts keys.
+   * Holds a key until the commit. Otherwise it could leave memory before apply reads it, because the table drops
+   * written batches and the cache evicts keys.
    */
   #hold(key: KeyString, known: KnownKey | undefined): boolean {
     if (known === undefined) return false
@@ -191,13 +194,16 @@ export class Staging implements EntryChanges {
     return true
   }
 
-  /** Keeps a key with its record even if a later step asks for the pointer alone: nothing is committed in between. */
+  /**
+   * Holds a fetched key. A held record is kept even if a later step asks only for the pointer, because nothing is
+   * committed in between.
+   */
   #pin(mark: number, key: KeyString, known: KnownKey): void {
     const held = this.#known.get(key)
     if (held === undefined || !isWhole(held)) this.#known.set(key, this.#options.table.find(key, mark) ?? known)
   }
 
-  /** The entry's own change, or the fetched one: nothing newer can have been committed since. */
+  /** Prefers the staged or held state, because nothing newer can have been committed since. */
   #inMemory(key: KeyString): KnownKey | undefined {
     return this.#known.get(key) ?? this.#options.keys.known(key, false)
   }

@@ -1,5 +1,5 @@
-// The state machine's state on disk: implements the driver's StateStore. This class connects the parts: the entry being applied
-// (staging), the table of committed changes that are not yet on disk, the cache, and the databases.
+// Implements StateStore, the on-disk state of the state machine. This class connects the staging area, the write-behind
+// table, the cache and the databases.
 import { assert, present } from '../../lib/assert.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import { PurgeIndex } from '../../kv/purges.ts'
@@ -60,18 +60,18 @@ import type { Generation, HistoryRemoval } from './table/table.ts'
 import { PinnedView } from './reads/view.ts'
 import { WriteBehind } from './table/write-behind.ts'
 
-/** Interval of entries between stored digests, which members compare. */
+/** The number of entries between digest checkpoints, which members compare. */
 export const CHECKPOINT_INTERVAL = 1_024
 export const CHECKPOINTS_KEPT = 16
-/** While others use the state, a rewrite rests after each step as long as the step took, up to this. Milliseconds. */
+/** While the store is busy, a rewrite pauses after each step for as long as the step took, up to this limit. */
 const REWRITE_REST_MS_MAX = 200
-/** Size of the key filter as a share of the cache's limit, in addition to it. */
+/** The size of the key filter as a fraction of the cache limit. It does not count towards that limit. */
 const FILTER_SHARE = 1 / 16
 
 export interface StateDbOptions extends DigestShares {
   readonly engine: StateEngine
   readonly stored: StoredState
-  /** Location of this state, for messages. */
+  /** The location of the state, for use in messages. */
   readonly where: string
   readonly gate: CallGate
   readonly clock: Clock
@@ -106,11 +106,11 @@ export class StateDb implements StateStore {
   readonly #views = new OpenViews(() => this.#history.goOn())
   readonly #size: SizeMeter
   #changesMade = 0
-  /** Reads of keys and of changes, and views. */
+  /** Counts key reads, change reads and opened views. */
   #readsBegun = 0
   readonly #persistedCallbacks: ((persisted: EntryId) => void)[] = []
   readonly #failureCallbacks: ((error: Error) => void)[] = []
-  /** Calls in progress. The engine is closed after they have ended. */
+  /** The engine is closed only after these calls have finished. */
   readonly #calls = new CallsUnderWay()
   readonly #uses = (): number => this.#readsBegun + this.#meta.index
 
@@ -191,7 +191,7 @@ export class StateDb implements StateStore {
     return this.#checkpoints
   }
 
-  // ------------------------------------------------------------------------------------------------ for the state machine
+  // ------------------------------------------------------------------------------------------ for the state machine
 
   takeRows(): ReadonlyMap<RowKey, Uint8Array> {
     const rows = present(this.#rows, 'the list of rows, which can be taken only once,')
@@ -248,7 +248,7 @@ export class StateDb implements StateStore {
     return this.#failure === undefined ? this.#writeBehind.room() : Promise.reject(this.#failure)
   }
 
-  // ---------------------------------------------------------------------------------------------------- for other readers
+  // ---------------------------------------------------------------------------------------------- for other readers
 
   read(key: KeyString, done: (outcome: Found | Error) => void): void {
     const refusal = this.#refusal
@@ -298,7 +298,7 @@ export class StateDb implements StateStore {
     return this.#snapshots.scrub()
   }
 
-  // --------------------------------------------------------------------------------------------------------- housekeeping
+  // ---------------------------------------------------------------------------------------------------- maintenance
 
   onPersisted(callback: (persisted: EntryId) => void): void {
     this.#persistedCallbacks.push(callback)
@@ -323,17 +323,17 @@ export class StateDb implements StateStore {
   }
 
   /**
-   * Moves this store to the databases of a new state, without the values that are purged so far. `commit` makes that
-   * state the current one on disk, and calls `fail` if it cannot tell which one is current. Other errors, except
-   * damage, leave the store usable.
+   * Migrates this store to the databases of a new state, omitting all values purged so far. `commit` makes the new
+   * state current on disk, and calls `fail` if the outcome is unknown. Other errors, except corruption, leave the store
+   * usable.
    */
   async rewrite(
     open: () => Promise<StateEngine>,
     commit: (fail: (error: unknown) => void) => Promise<void>,
   ): Promise<void> {
     const { engine, gate, clock } = this.#options
-    // Only these purges are durable before the copy starts. Until a later one is, the values that it erases may be the
-    // current ones on disk, and the entries that are applied again after a crash need them.
+    // Only these purges are durable before the copy starts. Values erased by a later purge may still be current on
+    // disk, and replaying entries after a crash would need them.
     const purges = this.purges.copy()
     const bystanders = new Bystanders(clock, this.#uses)
     const step = async <T>(copy: () => Promise<T>): Promise<T> => {
@@ -348,7 +348,7 @@ export class StateDb implements StateStore {
     this.#calls.begin()
     try {
       await step(() => Promise.resolve())
-      // The table may hold purged values: in changes, and in records that are copied by the batch after the next one.
+      // Drain twice: the table may hold purged values both in changes and in records that the second batch copies.
       await this.drain()
       await this.drain()
       await engine.rewrite(await open(), {
@@ -375,7 +375,10 @@ export class StateDb implements StateStore {
     }
   }
 
-  /** Writes all committed changes unless the store has failed, ends views and snapshots, waits for running calls, then closes. */
+  /**
+   * Flushes committed changes unless the store has failed, waits for in-flight calls, and closes views, snapshots and
+   * the engine.
+   */
   close(): Promise<void> {
     this.#closing ??= this.#close()
     return this.#closing
@@ -400,7 +403,7 @@ export class StateDb implements StateStore {
   }
 
   #removed(removal: HistoryRemoval): void {
-    // Records that were read before a rewrite may be written after it.
+    // Records read before a rewrite may be written after it, so purged values must be erased here too.
     const kept = removal.kept?.map((row): EngineRow => [row[0], this.#withoutPurgedValue(this.purges, row)])
     this.#table.remove(kept === undefined ? removal : { ...removal, kept })
     for (const key of removal.keys ?? []) this.#cache.set(key)
@@ -411,7 +414,7 @@ export class StateDb implements StateStore {
     return decodeStored(this.#options.where, key, stored, () => withoutPurgedValue(purges, key, stored))
   }
 
-  /** The state as of the last committed entry, with `staged` on top. */
+  /** Pins the state as of the last committed entry, with `staged` layered over it. */
   #pin(run: <T>(call: () => Promise<T>) => Promise<T>, staged?: Overlay): PinnedState {
     const { engine, where, clock } = this.#options
     const pause = (): Promise<void> => new Promise((resolve) => clock.soon(resolve))
@@ -423,7 +426,7 @@ export class StateDb implements StateStore {
     return await this.#run(() => this.#options.gate.run(call))
   }
 
-  /** Runs a call that may access the disk. Any error is final for this store. */
+  /** Runs a call that may access the disk. Any error fails the store permanently. */
   async #run<T>(call: () => Promise<T>): Promise<T> {
     const refusal = this.#refusal
     if (refusal !== undefined) throw refusal

@@ -1,10 +1,10 @@
-// The directory of states: opens the current one, receives new ones beside it, and replaces it.
+// Manages the states of a node: opens the current state, receives new ones alongside it, and switches between them.
 //
-//   groups/0/pointer     names the current state, and the marker that the log still lacks, if any
-//   groups/0/state/<n>/  one state each
+//   groups/0/pointer     names the current state and any snapshot marker that the log still lacks
+//   groups/0/state/<n>/  one state per directory
 //
-// The replacement is safe at each step, because the pointer file changes atomically: the old state is current before, the new one
-// after. The other one is a leftover, removed when the directory is opened.
+// The switch is crash-safe because the pointer file is replaced atomically. Whichever state it does not name is removed
+// at the next start.
 import { assert } from '../../lib/assert.ts'
 import type { KvMeta } from '../../kv/types.ts'
 import type {
@@ -36,11 +36,11 @@ import { StateDb } from './state-db.ts'
 import type { StateDbLimits } from './limits.ts'
 import { decode, initialiseState, openStoredState } from './disk/stored-state.ts'
 
-/** Concurrent streams: one from the leader, and one from a former leader that has not noticed its replacement. */
+/** Allows one snapshot from the leader and one from a deposed leader that has not noticed yet. */
 const RECEIVERS_MAX = 2
 
 export interface StateStorageOptions {
-  /** Contains the pointer file; must exist. */
+  /** The directory of the pointer file. It must exist. */
   readonly directory: string
   readonly fileSystem: FileSystem
   readonly store: EngineStore
@@ -51,9 +51,9 @@ export interface StateStorageOptions {
   readonly clock: Clock
   readonly logger: Logger
   readonly limits: StateDbLimits
-  /** A damaged state is replaced by an empty one, which waits for a state from the leader. For clusters of several members. */
+  /** Replace a corrupt state with an empty one and wait for a snapshot from the leader. Requires other members. */
   readonly mayWait: boolean
-  /** Removes the earlier contents of the data directory that may have values which a purge up to this entry has erased. */
+  /** Removes retired contents of the data directory that may hold values erased by a purge up to `index`. */
   readonly eraseRetired?: ((index: LogIndex) => Promise<void>) | undefined
 }
 
@@ -93,7 +93,7 @@ async function findPointer({ options, pointerFile }: Opening): Promise<StatePoin
   return first
 }
 
-/** Notes that the state cannot be opened. `pointer` is undefined if the pointer file is damaged or missing. */
+/** Records that the state cannot be opened. `pointer` is undefined if the pointer file is corrupt or missing. */
 async function giveUp(
   { options, pointerFile }: Opening,
   pointer: StatePointer | undefined,
@@ -113,7 +113,10 @@ async function giveUp(
   return next
 }
 
-/** Puts an empty state in place of one that was given up. A release that does not know `isWaiting` makes it whole from the log, or asks for one. */
+/**
+ * Replaces a distrusted state with an empty one. A release that does not know `isWaiting` rebuilds it from the log or
+ * requests a snapshot.
+ */
 async function replace({ options, pointerFile }: Opening, given: StatePointer): Promise<StatePointer> {
   const state = given.state + 1
   if ((await options.store.list()).includes(state)) await options.store.remove(state)
@@ -212,7 +215,7 @@ class Numbers {
   }
 }
 
-/** An open state, and the number of its directory. A rewrite changes the number. */
+/** An open state and its directory number, which a rewrite changes. */
 interface OpenState {
   readonly db: StateDb
   number: number
@@ -240,9 +243,7 @@ async function openState(
   }
 }
 
-/**
- * Copies a state for a snapshot. A crash leaves the copy as a state that is not the current one, which the next start removes.
- */
+/** Copies a state for a snapshot. If a crash leaves the copy behind, the next start removes it. */
 async function copyState(store: EngineStore, engine: StateEngine, from: OpenState, to: number): Promise<CopiedState> {
   try {
     await engine.withoutWrites(() => store.copy(from.number, to))
@@ -274,9 +275,9 @@ class StateDirectory implements StateStorage {
   #pointer: StatePointer
   readonly #changes = new OneAtATime()
   #isDistrusted = false
-  /** The previous state, until the log's marker is durable. */
+  /** The previous state, kept until the log's snapshot marker is durable. */
   #previous: OpenState | undefined
-  /** States up to this number, except the current one, are from before the last rewrite or installation. */
+  /** States up to this number, except the current one, predate the last rewrite or snapshot installation. */
   #outdatedNumber = 0
   readonly #numbers: Numbers
   readonly #receivers = new Set<StateReceiver>()
@@ -375,7 +376,7 @@ class StateDirectory implements StateStorage {
     const { store } = this.#options
     const state = this.#current
     const [from, to] = [state.number, this.#numbers.next()]
-    /** The pointer file may name the new state. */
+    /** True once the pointer file may name the new state. */
     let mayBeCurrent = false
     const commit = async (fail: (error: unknown) => void): Promise<void> => {
       await store.sync(to)
@@ -395,7 +396,7 @@ class StateDirectory implements StateStorage {
     try {
       await state.db.rewrite(() => store.open(to, 'new'), commit)
     } finally {
-      // If the outcome of the commit is unknown, the next start removes the state that is not the current one.
+      // If the outcome of the commit is unknown, both states stay, and the next start removes the unused one.
       if (state.number === to) await store.remove(from)
       else if (!mayBeCurrent) await store.remove(to)
     }

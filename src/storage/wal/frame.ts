@@ -1,8 +1,8 @@
-// The frame: the unit that one write puts on disk (FORMAT.md). The header of 40 bytes has a checksum of its own. The checksum of
-// the body is chained to the previous frame, so that an intact frame from another place does not fit.
+// A frame is the unit that one write puts on disk (FORMAT.md). Its 40-byte header has its own checksum. The body
+// checksum is chained to the previous frame, so an intact frame from another position is detected.
 import { crc32 } from '../../lib/checksum.ts'
 
-/** Frames start at sector boundaries: a torn write of one never damages the previous one. */
+/** Frames start at sector boundaries, so a torn write never corrupts the previous frame. */
 export const SECTOR_BYTES = 512
 export const FRAME_HEADER_BYTES = 40
 
@@ -10,8 +10,9 @@ export const FRAME_HEADER_BYTES = 40
 const MAGIC = 0x474f4c51
 
 /**
- * Both formats have the same layout. Frames with entries that change the members have format 2, so that a release that would ignore these
- * entries refuses the log. Bit 7 is reserved for *sealed* bodies (encrypted, with key id and nonce before the body).
+ * Both formats have the same layout. Frames that contain configuration entries use format 2, so that a release that
+ * would ignore those entries rejects the log. Bit 7 is reserved for sealed (encrypted) bodies, which would start with a
+ * key id and a nonce.
  */
 export const FRAME_FORMAT = { plain: 1, reconfiguring: 2 } as const
 const FORMAT_MAX = 2
@@ -21,13 +22,16 @@ const SEALED_BIT = 0x80
 export type FrameKind = 'segment' | 'write'
 const KIND_CODES = { segment: 1, write: 2 } as const
 
-/** 64 random bits as 16 hex digits, drawn for each use of a segment file: they tell its frames from those of earlier uses. */
+/**
+ * 64 random bits as 16 hex digits, generated each time a segment file is used. The epoch distinguishes current frames
+ * from those left by earlier uses.
+ */
 export type Epoch = string
 
 export interface FrameHeader {
   readonly kind: FrameKind
   readonly epoch: Epoch
-  /** Counts appends from 1. The first frame of a segment has the number of the write that it precedes. */
+  /** Numbers appends from 1. A segment's first frame has the number of the write that follows it. */
   readonly writeNumber: number
   readonly bodyBytes: number
   readonly bodyChecksum: number
@@ -40,8 +44,8 @@ export const paddedFrameBytes = (bodyBytes: number): number =>
 export const chainedChecksum = (body: Uint8Array, previous: number): number => crc32(body, previous)
 
 /**
- * Writes the header before a body that is already in place, and zeros up to the end of the last sector. Returns the body
- * checksum.
+ * Writes the header before a body that is already in place, and zeros up to the end of the last sector. Returns the
+ * body checksum.
  */
 export function sealFrame(
   target: Buffer,
@@ -76,12 +80,12 @@ export function sealFrame(
 
 export type HeaderReading =
   | { readonly kind: 'valid'; readonly header: FrameHeader }
-  /** The bytes are no header: zeros, part of a body, or damaged. */
+  /** Not a header: zeros, part of a body, or corrupt bytes. */
   | { readonly kind: 'none' }
   /** Intact, but in a layout that this version does not know. */
   | { readonly kind: 'unknown-format'; readonly format: number; readonly epoch: Epoch }
 
-/** Reads the header at `at`. Its position field must say the same, which finds misdirected writes. */
+/** Reads the header at offset `at`. Its position field must match the offset, which detects misdirected writes. */
 export function readFrameHeader(segment: Buffer, at: number): HeaderReading {
   if (at + FRAME_HEADER_BYTES > segment.length || segment.readUInt32LE(at) !== MAGIC) return { kind: 'none' }
   if (segment.readUInt32LE(at + 36) !== crc32(segment, 0, at, at + 36)) return { kind: 'none' }
@@ -110,7 +114,7 @@ export const describeFormat = (format: number): string =>
     : 'an encrypted (sealed) format, which this version cannot open; use the version that wrote it'
 
 /**
- * Whether an invalid header looks like a damaged header of the expected write: it has the segment's epoch or the write number.
+ * True if an invalid header looks like a torn header of the expected write, because its epoch or write number matches.
  */
 export function resemblesHeader(segment: Buffer, at: number, expected: { epoch: Epoch; writeNumber: number }): boolean {
   if (at + FRAME_HEADER_BYTES > segment.length) return false
@@ -119,7 +123,7 @@ export function resemblesHeader(segment: Buffer, at: number, expected: { epoch: 
   return segment.readUInt32LE(at) === MAGIC && number === expected.writeNumber
 }
 
-/** The body of a frame; undefined if it exceeds the segment or its chained checksum does not match. */
+/** Returns the body of a frame, or undefined if it extends past the segment or its chained checksum does not match. */
 export function readFrameBody(segment: Buffer, at: number, header: FrameHeader, chain: number): Buffer | undefined {
   const start = at + FRAME_HEADER_BYTES
   if (start + header.bodyBytes > segment.length) return undefined

@@ -1,3 +1,3 @@
-// The public part of the log: opening it on disk.
+// The entry point of the on-disk Raft log.
 export { openRaftLog } from './open-raft-log.ts'
 export type { RaftLogOptions } from './open-raft-log.ts'

@@ -1,5 +1,5 @@
-// Maps log entries to their frames on disk: extents (runs of entries in one frame) and runs of equal terms. Memory grows with the
-// number of frames, not of entries. Used both to replay the log at recovery and to follow it afterwards.
+// Maps log entries to their frames on disk, using extents (runs of entries in one frame) and runs of equal terms.
+// Memory use grows with the number of frames, not of entries. Recovery builds the map, and appends keep it current.
 import { assert } from '../../lib/assert.ts'
 import type { Entry, EntryId, LogIndex, SnapshotMeta, Term } from '../../raft/index.ts'
 import type { Segment } from './segment-files.ts'
@@ -16,11 +16,17 @@ export interface FrameLocation {
 export interface Extent {
   readonly first: LogIndex
   readonly last: LogIndex
-  /** Undefined for entries that a segment's start mentions but that were not found: lost, unless they are not needed. */
+  /**
+   * Undefined for entries that a segment start mentions but recovery did not find. They are lost unless a later
+   * compaction covers them.
+   */
   readonly frame: FrameLocation | undefined
 }
 
-/** The position before the first entry of a new cluster's log. (Only types may be imported from the core.) */
+/**
+ * The position before the first entry of a new cluster's log. Duplicated because storage may import only types from the
+ * Raft core.
+ */
 export const ORIGIN: EntryId = { term: 0, index: 0 }
 
 const UNKNOWN_TERM = -1
@@ -28,7 +34,10 @@ const UNKNOWN_TERM = -1
 export class LogPositions {
   #marker: SnapshotMeta | undefined
   #extents: Extent[] = []
-  /** Ascending; each run extends to the index of the next. The first starts at the marker or right after it. */
+  /**
+   * In ascending order. Each run extends to the start of the next, and the first starts at or immediately after the
+   * marker.
+   */
   #terms: { readonly index: LogIndex; readonly term: Term }[] = []
   #last: EntryId = ORIGIN
 
@@ -77,7 +86,7 @@ export class LogPositions {
     this.#terms.push({ index: this.base.index + 1, term: UNKNOWN_TERM }, { index: last.index, term: last.term })
   }
 
-  /** Adds entries, which replace any suffix from the index of the first on (Raft paper, §3.5). */
+  /** Appends entries, replacing any existing entries from the first new index onwards (Raft thesis, §3.5). */
   append(entries: readonly Entry[], frame: FrameLocation): void {
     const first = entries[0]!.index
     this.#supersedeFrom(first)
@@ -112,12 +121,15 @@ export class LogPositions {
     this.#last = { term: marker.term, index: marker.index }
   }
 
-  /** Needed entries that were not found; undefined if the log is complete. */
+  /** Returns the first needed entries that were not found, or undefined if the log is complete. */
   missing(): Extent | undefined {
     return this.#extents.find((extent) => extent.frame === undefined)
   }
 
-  /** The extents that overlap [first, last], in order: at least one, and more until their frames exceed `bytesMax`. */
+  /**
+   * Returns the extents that overlap [first, last], in order. It stops once their frames exceed `bytesMax`, but returns
+   * at least one.
+   */
   overlapping(first: LogIndex, last: LogIndex, bytesMax: number): Extent[] {
     const start = this.#at(first)
     let end = start
@@ -127,7 +139,7 @@ export class LogPositions {
     return this.#extents.slice(start, end)
   }
 
-  /** Position of the extent that contains an entry; the number of extents if none does. */
+  /** Returns the position of the extent that contains an entry, or the number of extents if none does. */
   #at(index: LogIndex): number {
     let low = 0
     for (let high = this.#extents.length; low < high;) {

@@ -1,5 +1,5 @@
-// Reads entries from the log on disk: for followers that lag behind the entries in memory, and for the tail at a start. Each
-// frame is verified again, so damage since the write is never sent on.
+// Reads entries from the on-disk log, for followers that lag behind the in-memory log and to load the tail at startup.
+// Every frame is verified again, so corruption since the write never reaches a peer.
 import { DecodeError } from '../../lib/bytes.ts'
 import type { Entry, LogIndex, LogSlice } from '../../raft/index.ts'
 import { CorruptionError } from '../errors.ts'
@@ -13,12 +13,12 @@ export interface ReadRange {
   readonly bytesMax: number
 }
 
-/** One read covers adjacent frames up to this size, because many entries have small frames of their own. */
+/** One read covers adjacent frames up to this size, because entries often have small frames of their own. */
 const READ_BYTES = 256 * 1024
 
 /**
- * The entries in [first, last] up to `bytesMax`, at least one. Undefined if `first` is not after the marker, or beyond the end.
- * Uses the positions at the time of the call; `pin` keeps their segments from being recycled.
+ * Reads the entries in [first, last] up to `bytesMax`, but at least one. Returns undefined if `first` is compacted or
+ * beyond the end. Positions are taken at the time of the call, and `pin` keeps their segments from being recycled.
  */
 export async function readEntries(positions: LogPositions, range: ReadRange): Promise<LogSlice | undefined> {
   const prevIndex = range.first - 1
@@ -53,7 +53,7 @@ function pin(extents: readonly Extent[]): () => void {
   }
 }
 
-/** The extent at `at` and the following ones that fit into the same read. */
+/** Returns the extent at `at` and those following it that fit into the same read. */
 function neighboursFrom(extents: readonly Extent[], at: number): readonly Extent[] {
   const { segment, offset } = extents[at]!.frame!
   let end = at + 1
@@ -72,7 +72,7 @@ interface SegmentPart {
   readonly bytes: Buffer
 }
 
-/** Uses a separate buffer: entries are views of it and may live long. */
+/** Allocates an unpooled buffer, because entries are views of it and may be long-lived. */
 async function readFrames(extents: readonly Extent[]): Promise<SegmentPart> {
   const { segment, offset } = extents[0]!.frame!
   const bytes = Buffer.allocUnsafeSlow(endOf(extents.at(-1)!.frame!) - offset)
@@ -111,8 +111,8 @@ function readRecordsOf(frame: FrameLocation, body: Buffer): ReturnType<typeof re
 }
 
 /**
- * The entries to keep in memory at a start: all from `keepFrom` on, and earlier ones as far as they fit into `bytesMax`. Frames
- * are loaded whole.
+ * Reads the entries to keep in memory at startup: all from `keepFrom` onwards, and as many earlier frames as fit into
+ * `bytesMax`.
  */
 export async function readTail(
   positions: LogPositions,

@@ -14,13 +14,13 @@ import { laterVote, VoteFile } from './vote-file.ts'
 
 export interface RaftLogOptions {
   readonly fileSystem: FileSystem
-  /** The folder of the segments, such as groups/0/log. Its parent must exist. */
+  /** The segment directory, such as groups/0/log. Its parent must exist. */
   readonly directory: string
   /** The file with the second copy of term and vote, such as groups/0/vote. */
   readonly votePath: string
-  /** `recovered.tail` contains all entries from this index on, or those that are not known to be committed. */
+  /** `recovered.tail` contains all entries from this index onwards, or all that are not known to be committed. */
   readonly keepFrom: LogIndex | 'uncommitted'
-  /** Bytes of older entries that `recovered.tail` may contain in addition. */
+  /** `recovered.tail` also includes older entries, up to this total size. */
   readonly memoryBytesMax: number
   /** Default: 16 MiB. A larger write gets a larger segment of its own. */
   readonly segmentBytes?: number
@@ -30,7 +30,7 @@ export interface RaftLogOptions {
 }
 
 const SEGMENT_BYTES = 16 * 1024 * 1024
-/** Smaller segments would have no room for entries after their start. */
+/** Smaller segments would leave no space for entries after the start frame. */
 const SEGMENT_BYTES_MIN = 8 * 1024
 
 export async function openRaftLog(options: RaftLogOptions): Promise<RaftStorage> {
@@ -39,7 +39,7 @@ export async function openRaftLog(options: RaftLogOptions): Promise<RaftStorage>
   assert(segmentBytes >= SEGMENT_BYTES_MIN, `segments of ${segmentBytes} bytes are too small`)
   assert(segmentBytes % 4096 === 0, `segments of ${segmentBytes} bytes are not whole pages`)
   if ((await fileSystem.stat(directory)) === undefined) await fileSystem.makeDirectory(directory)
-  await fileSystem.syncDirectory(directoryOf(directory)) // An earlier process may have stopped before this.
+  await fileSystem.syncDirectory(directoryOf(directory)) // An earlier process may have crashed before this sync.
   const files = await recoverSegments(fileSystem, directory)
   if (files.tornTail !== undefined)
     logger.warn({ ...files.tornTail }, 'removed an incomplete write from the end of the Raft log')
@@ -64,7 +64,7 @@ async function assemble(
   const hardState = reconcile(files, voteFile, options)
   const keepFrom = options.keepFrom === 'uncommitted' ? hardState.commitIndex + 1 : options.keepFrom
   const isUsable = (spare: { sizeBytes: number }): boolean => spare.sizeBytes === segmentBytes
-  const spares = files.spares.filter(isUsable).slice(0, SPARES_MAX + 1) // One more than the limit: the prepared next segment.
+  const spares = files.spares.filter(isUsable).slice(0, SPARES_MAX + 1) // The extra file becomes the next segment.
   for (const { path } of files.spares.filter((spare) => !spares.includes(spare))) await fileSystem.remove(path)
   const log: RaftLog = new RaftLog({
     positions: files.positions,
@@ -90,7 +90,7 @@ async function assemble(
   return log
 }
 
-/** Takes term and vote from both copies, and the commit index from the log, limited to its end. */
+/** Takes the later term and vote of the two copies, and the log's commit index capped at its last entry. */
 function reconcile(files: RecoveredFiles, voteFile: VoteFile, options: RaftLogOptions): HardState {
   const { directory, votePath, logger } = options
   const inLog = files.hardState
@@ -117,8 +117,8 @@ function reconcile(files: RecoveredFiles, voteFile: VoteFile, options: RaftLogOp
 }
 
 /**
- * Makes both copies of term and vote equal, after a crash between the two writes or damage to one. Writes the first frame of a
- * new log.
+ * Makes both copies of term and vote equal after a crash between the two writes or corruption of one. Also writes the
+ * first frame of a new log.
  */
 async function heal(opened: {
   log: RaftLog

@@ -1,5 +1,5 @@
-// Plans an append before anything is written: which records, in which order, and whether a restart keeps the suffix. Shared by
-// the log on disk and the log in memory, so that they behave alike.
+// Plans an append before anything is written: which records it needs, in which order, and whether a restart keeps the
+// log suffix. The on-disk and in-memory logs share this code, so that they behave identically.
 import { assert } from '../../lib/assert.ts'
 import type { LogWrite } from '../../node/ports.ts'
 import type { EntryId, LogIndex, SnapshotMeta, Term } from '../../raft/index.ts'
@@ -12,8 +12,8 @@ interface LogView {
 }
 
 /**
- * The records of a write, in the order in which they take effect. A snapshot takes effect before entries that continue it, but
- * after entries that start at or below its index, because it is compared with them.
+ * Returns the records of a write in the order in which they take effect. A snapshot precedes entries that continue it,
+ * but follows entries that start at or below its index, because it is compared with them.
  */
 export function planWrite(log: LogView, write: LogWrite, compaction: SnapshotMeta | undefined): LogRecord[] {
   const { hardState, entries, snapshot } = write
@@ -43,7 +43,7 @@ export function planWrite(log: LogView, write: LogWrite, compaction: SnapshotMet
   return records
 }
 
-/** The term at an index once the entries are in the log. */
+/** Returns the term at `index` once `entries` have been appended. */
 function termAfter(log: LogView, entries: LogWrite['entries'], index: LogIndex): Term | undefined {
   const first = entries[0]?.index
   return first === undefined || index < first ? log.termAt(index) : entries[index - first]?.term
@@ -62,7 +62,7 @@ function checkContinues(last: LogIndex, base: LogIndex, first: LogIndex): void {
   assert(first <= last + 1, `entries from ${first} leave a gap after ${last}`)
 }
 
-/** The marker to write; undefined if the log is already compacted that far. */
+/** Validates a compaction. Returns the marker to write, or undefined if the log is already compacted that far. */
 export function checkCompaction(log: LogView, marker: SnapshotMeta): SnapshotMeta | undefined {
   if (marker.index <= log.base.index) return undefined
   assert(marker.index <= log.last.index, `compaction to ${marker.index} beyond the end of the log at ${log.last.index}`)

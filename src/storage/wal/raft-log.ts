@@ -1,5 +1,5 @@
-// The Raft log on disk (README.md, FORMAT.md): each append is one frame and one durable write. Implements the RaftStorage port.
-// Any failure is final, because the content of the disk is unknown after it.
+// The on-disk Raft log, which implements RaftStorage (see README.md and FORMAT.md). Each append is one frame and one
+// durable write. Any failure is permanent, because it leaves the disk content unknown.
 import { assert, present } from '../../lib/assert.ts'
 import type { Logger, LogWrite, RaftStorage, RecoveredLog } from '../../node/ports.ts'
 import type { HardState, LogIndex, LogSlice, SnapshotMeta } from '../../raft/index.ts'
@@ -20,7 +20,7 @@ const KEPT_BUFFER_BYTES_MAX = 4 * 1024 * 1024
 
 export interface RaftLogParts {
   readonly positions: LogPositions
-  /** Empty in a new log. Otherwise the next frame goes to the last one. */
+  /** Empty in a new log. Otherwise the next frame goes to the last segment. */
   readonly segments: Segment[]
   readonly files: SegmentFiles
   readonly voteFile: VoteFile
@@ -34,7 +34,7 @@ export interface RaftLogParts {
 const changesMembers = (record: LogRecord): boolean =>
   record.kind === 'entries' && record.entries.some(({ kind }) => kind === 'configuration')
 
-/** The position of the next frame. In a new segment, the segment's start is part of the same write. */
+/** The destination of the next frame. A new segment's start frame is part of the same write. */
 interface Placement {
   readonly segment: Segment
   readonly isNew: boolean
@@ -54,12 +54,12 @@ export class RaftLog implements RaftStorage {
   #writeNumber: number
   #chain: number
   #buffer = Buffer.alloc(64 * 1024)
-  /** Requested; becomes durable with the next append. */
+  /** A requested compaction, which becomes durable with the next append. */
   #compaction: SnapshotMeta | undefined
   #outstanding: Promise<void> | undefined
-  /** A write of an erasure, which does not come from `append`. An append waits for it. */
+  /** An internal write made by an erasure. Appends wait for it. */
   #ownWrite: Promise<void> | undefined
-  /** The next write starts a new segment. */
+  /** Forces the next write to start a new segment. */
   #mustRotate = false
   #reads = 0
   #readsDone: (() => void) | undefined
@@ -161,7 +161,7 @@ export class RaftLog implements RaftStorage {
     return this.#failure
   }
 
-  /** Prepares the next segment in advance, so that the first switch does not wait for it. */
+  /** Prepares the next segment in advance, so that the first rotation does not wait for it. */
   prepareNextSegment(): void {
     this.#files.prepareNext(this.#segments.at(-1)!.sequence + 1)
   }
@@ -187,7 +187,7 @@ export class RaftLog implements RaftStorage {
     if (this.#failure !== undefined) throw this.#failure
   }
 
-  /** Undefined if there is nothing to write. */
+  /** Starts a write. Returns undefined if there is nothing to write. */
   #start(write: LogWrite): Promise<void> | undefined {
     const records = planWrite(this.#positions, write, this.#compaction)
     if (records.length === 0) return undefined
@@ -195,7 +195,7 @@ export class RaftLog implements RaftStorage {
     return this.#persist(records)
   }
 
-  /** Between two appends, calls `prepare` and writes the hard state again, with a requested compaction. */
+  /** Between appends, calls `prepare` and rewrites the hard state together with any requested compaction. */
   async #writeOwn(prepare: () => void): Promise<void> {
     const write = async (after: Promise<void> | undefined): Promise<void> => {
       await after
@@ -222,7 +222,7 @@ export class RaftLog implements RaftStorage {
     let bodyBytesMax = 0
     for (const record of records) bodyBytesMax += recordBytesMax(record)
     const frameBytes = paddedFrameBytes(bodyBytesMax)
-    // Without an await where the segment has room: the write must start before the messages of this turn are sent.
+    // Avoid an await if the segment has space: the write must start before this turn's messages are sent.
     const { segment, isNew, position } = this.#currentSegment(frameBytes) ?? (await this.#nextSegment(frameBytes))
 
     const target = this.#bufferOf(frameBytes + (isNew ? this.#startBytesMax() : 0))
@@ -267,13 +267,13 @@ export class RaftLog implements RaftStorage {
           break
         case 'restart':
           this.#positions.restart(record.marker, record.keepsSuffix)
-          this.#compaction = undefined // A request that concerned the old log.
+          this.#compaction = undefined // A pending compaction applied to the old log.
           break
       }
     }
   }
 
-  /** Undefined if the current segment has no room for the frame. */
+  /** Returns undefined if the frame needs a new segment. */
   #currentSegment(frameBytes: number): Placement | undefined {
     const current = this.#segments.at(-1)
     if (current === undefined || this.#mustRotate || current.usedBytes + frameBytes > current.sizeBytes)
@@ -295,7 +295,7 @@ export class RaftLog implements RaftStorage {
     return paddedFrameBytes(segmentStartBytesMax(this.#positions.marker))
   }
 
-  /** Encodes the first frame of a segment and returns its length on disk. It has the number of the write that it precedes. */
+  /** Encodes a segment's start frame and returns its length on disk. It has the number of the write that follows it. */
   #encodeStart(target: Buffer, segment: Segment): number {
     const writer = new RecordWriter(target, FRAME_HEADER_BYTES)
     writer.segmentStart({
@@ -322,7 +322,7 @@ export class RaftLog implements RaftStorage {
   }
 
   /**
-   * Recycles the oldest segments whose entries are not needed and that have no readers. The durable marker is in a later segment.
+   * Recycles the oldest segments that have no needed entries and no readers. A later segment holds the durable marker.
    */
   #recycle(): void {
     const needed = this.#positions.extents[0]?.frame?.segment ?? this.#segments.at(-1)

@@ -1,5 +1,5 @@
-// The content of a frame's body (FORMAT.md): the records of one write in the order in which they take effect, and the data that
-// the first frame of a segment repeats. Reading validates all bytes; the data of entries are views of the frame.
+// Encodes frame bodies (FORMAT.md): the records of one write in the order in which they take effect, and the start
+// frame of a segment. Decoding validates every byte. Decoded entry data is a view of the frame.
 import { unreachable } from '../../lib/assert.ts'
 import { DecodeError, ByteReader, varintLength } from '../../lib/bytes.ts'
 import type { ConfState, Entry, EntryId, EntryKind, HardState, NodeId, SnapshotMeta } from '../../raft/index.ts'
@@ -13,23 +13,26 @@ export type LogRecord =
   /** The log restarts from the marker. `keepsSuffix` records whether the entries after it were kept. */
   | { readonly kind: 'restart'; readonly marker: SnapshotMeta; readonly keepsSuffix: boolean }
 
-/** The first frame of a segment: all that recovery needs to start here without the earlier segments. */
+/** The first frame of a segment. It holds everything that recovery needs to start here without earlier segments. */
 export interface SegmentStart {
   readonly sequence: number
-  /** The epoch of the next segment. Frames with it prove that the next segment existed, even if its start is lost. */
+  /**
+   * The epoch of the next segment. Frames with this epoch prove that the segment existed, even if its start frame is
+   * lost.
+   */
   readonly nextEpoch: Epoch
   /** The body checksum of the last frame in the previous segment; 0 in the first one. */
   readonly chain: number
   readonly hardState: HardState
   readonly marker: SnapshotMeta | undefined
-  /** The last entry of the log; without entries the marker, or 0/0 in a new log. */
+  /** The last entry of the log. Without entries it is the marker, or term 0 and index 0 in a new log. */
   readonly last: EntryId
 }
 
 const TAGS = { 'hard-state': 1, entries: 2, compaction: 3, restart: 4 } as const
 const ENTRY_KINDS: readonly EntryKind[] = ['normal', 'no-op', 'configuration']
 
-/** Writes into a buffer of sufficient size, so that the data of each entry is copied once. */
+/** Writes into a preallocated buffer of sufficient size, so that entry data is copied only once. */
 export class RecordWriter {
   readonly #target: Buffer
   #at: number
@@ -104,7 +107,7 @@ export class RecordWriter {
     this.#target[this.#at++] = value
   }
 
-  /** A node's id or an epoch: 16 hex digits. */
+  /** Writes a node id or an epoch, given as 16 hex digits. */
   #hex(id: string): void {
     this.#at += this.#target.write(id, this.#at, 8, 'hex')
   }
@@ -121,7 +124,7 @@ export class RecordWriter {
 
 const HARD_STATE_BYTES_MAX = 8 + 1 + 8 + 8
 
-/** An upper bound of what {@link RecordWriter.record} writes; exact for entries, where it matters. */
+/** Returns an upper bound on the bytes that {@link RecordWriter.record} writes. The bound is exact per entry. */
 export function recordBytesMax(record: LogRecord): number {
   switch (record.kind) {
     case 'hard-state':
@@ -150,7 +153,7 @@ function markerBytesMax({ confState }: SnapshotMeta): number {
   return 16 + 4 * 8 + 1 + 8 * (voters.length + votersOutgoing.length + learners.length + learnersNext.length)
 }
 
-/** All records of a write. Throws {@link DecodeError} for anything that the writer cannot have written. */
+/** Decodes all records of a write. Throws {@link DecodeError} for anything that the writer could not have produced. */
 export function readRecords(body: Uint8Array): LogRecord[] {
   const reader = new ByteReader(body)
   const records: LogRecord[] = []

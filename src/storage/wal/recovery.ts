@@ -1,10 +1,10 @@
-// Recovers the log: finds the live segments, replays their frames, and determines the end of the log. The main question is
-// whether a bad frame is the incomplete last write, which was never acknowledged, or damage to an acknowledged one. A write
-// starts only after the previous one is durable. So a bad frame with a later write anywhere after it is damage.
+// Recovers the log: finds the live segments, replays their frames, and determines where the log ends. A bad frame is
+// either a torn last write, which was never acknowledged, or corruption of an acknowledged write. A write starts only
+// after the previous one is durable, so a bad frame followed by any later write is corruption.
 //
-// After a failed or interrupted sync, Linux keeps the data in the page cache and treats it as written. A read may therefore
-// return data that is not on the disk. So recovery writes the last write again, durably, before it counts. Earlier writes were
-// durable before the last one started.
+// After a failed or interrupted sync, Linux keeps the data in the page cache and marks it clean, so a read may return
+// data that is not on disk. Recovery therefore rewrites the last write durably before relying on it. All earlier writes
+// were durable before it started.
 import { DecodeError } from '../../lib/bytes.ts'
 import type { HardState } from '../../raft/index.ts'
 import { asError, CorruptionError, DataDirectoryError } from '../errors.ts'
@@ -25,7 +25,7 @@ import type { LogRecord, SegmentStart } from './records.ts'
 import { usualPathOf } from './segment-files.ts'
 import type { Segment } from './segment-files.ts'
 
-/** An incomplete write at the end, which was removed. */
+/** A torn write at the end of the log, which recovery removed. */
 export interface TornTail {
   readonly file: string
   readonly offset: number
@@ -33,7 +33,7 @@ export interface TornTail {
 }
 
 export interface RecoveredFiles {
-  /** The segments in order; the next frame goes to the last one. Empty if there is no log yet. */
+  /** The segments in order. The next frame goes to the last one. Empty for a new log. */
   readonly segments: Segment[]
   readonly spares: { readonly path: string; readonly sizeBytes: number }[]
   readonly positions: LogPositions
@@ -44,14 +44,14 @@ export interface RecoveredFiles {
   readonly tornTail: TornTail | undefined
 }
 
-/** The end of the log, as a copy of the verified bytes: another read of the file might return different data. */
+/** A copy of the verified bytes at the end of the log. Reading the file again might return different data. */
 interface LastWrite {
   readonly handle: FileHandle
   readonly offset: number
   readonly bytes: Buffer
 }
 
-/** A file that starts with an intact segment start. */
+/** A file that begins with an intact start frame. */
 interface Candidate {
   readonly path: string
   readonly sizeBytes: number
@@ -61,10 +61,10 @@ interface Candidate {
 
 export const INITIAL_HARD_STATE: HardState = { term: 0, votedFor: undefined, commitIndex: 0 }
 
-/** Enough for the largest configuration; usually a segment start fits into one sector. */
+/** Enough for the largest configuration. A start frame usually fits into one sector. */
 const START_BYTES_MAX = 64 * 1024
 
-/** The page size of the system's cache: a failed write of the last frame may have damaged the whole page on disk. */
+/** The page size of the page cache. A failed write of the last frame may have corrupted the whole page on disk. */
 const PAGE_BYTES = 4096
 
 export async function recoverSegments(fileSystem: FileSystem, directory: string): Promise<RecoveredFiles> {
@@ -118,7 +118,7 @@ class Replay {
     }
   }
 
-  /** Refuses a log whose oldest segment refers to needed entries in an earlier segment. */
+  /** Throws if the oldest segment refers to needed entries in an earlier segment. */
   #refuseMissing(directory: string, others: readonly string[]): void {
     const missing = this.#positions.missing()
     if (missing === undefined) return
@@ -134,7 +134,9 @@ class Replay {
     for (const handle of this.#handles) await handle.close()
   }
 
-  /** Reads a file's first frame. Without an intact segment start, the file is a spare, or its start was torn or lost. */
+  /**
+   * Reads a file's first frame. A file without an intact start frame is a spare, or its start frame was torn or lost.
+   */
   async #examine(path: string): Promise<Candidate | undefined> {
     const handle = await this.#fileSystem.open(path, { mode: 'read', isDurable: false })
     try {
@@ -179,14 +181,14 @@ class Replay {
     for (let offset = segment.usedBytes; this.#replayFrame(segment, content); offset = segment.usedBytes)
       lastOffset = offset
     this.#checkEnd(segment, content, next)
-    // The start of a segment and the first frame after it are one write.
+    // A segment's start frame and the frame after it are one write.
     const isFirstWrite = this.#writeNumber <= header.writeNumber
     const from = isFirstWrite ? 0 : lastOffset - (lastOffset % PAGE_BYTES)
     if (next === undefined)
       this.#lastWrite = { handle, offset: from, bytes: Buffer.from(content.subarray(from, segment.usedBytes)) }
   }
 
-  /** Replays the frame at the end of the segment. Returns false if there is none. */
+  /** Replays the segment's next frame. Returns false if there is none. */
   #replayFrame(segment: Segment, content: Buffer): boolean {
     const offset = segment.usedBytes
     const reading = readFrameHeader(content, offset)
@@ -223,7 +225,7 @@ class Replay {
     }
   }
 
-  /** No valid frame follows in this segment. Decides whether a frame was lost. */
+  /** Called after the last valid frame of a segment. Throws if a durable frame was lost, and detects a torn tail. */
   #checkEnd(segment: Segment, content: Buffer, next: Candidate | undefined): void {
     const expected = this.#writeNumber + 1
     const highest = highestWrite(content, segment.usedBytes, segment.epoch)
@@ -242,7 +244,7 @@ class Replay {
     }
   }
 
-  /** Looks for a new segment whose start was lost. The epoch announced by the last segment identifies its frames. */
+  /** Looks for a new segment whose start frame was lost. Its frames carry the epoch that the last segment announced. */
   async #examineOthers(paths: readonly string[]): Promise<void> {
     const last = this.#segments.at(-1)
     if (last === undefined) return
@@ -270,13 +272,13 @@ class Replay {
     }
   }
 
-  /** One shared buffer for the content of one file at a time. Nothing that is kept may refer to it. */
+  /** Returns a shared buffer that holds one file at a time. Nothing may keep a reference to it. */
   #bufferOf(bytes: number): Buffer {
     if (this.#memory.length < bytes) this.#memory = Buffer.allocUnsafeSlow(bytes)
     return this.#memory.subarray(0, bytes)
   }
 
-  /** Removes the header of an incomplete write, so that no later write can complete it by accident. */
+  /** Zeroes the header of a torn write, so that no later write can accidentally complete it. */
   async #cut(tail: TornTail): Promise<void> {
     const handle = await this.#fileSystem.open(tail.file, { mode: 'update', isDurable: true })
     try {
@@ -287,8 +289,8 @@ class Replay {
   }
 
   /**
-   * Turns files without a live segment into spares. The first sector is zeroed, so that it cannot be taken for a segment start.
-   * This happens even if it reads as zeros, because that may be true of the page cache only.
+   * Turns files that are not live segments into spares by zeroing their first sector, so that it cannot be mistaken for
+   * a start frame. The sector is written even if it reads as zeros, because that may hold only for the page cache.
    */
   async #makeSpares(paths: readonly string[]): Promise<{ path: string; sizeBytes: number }[]> {
     const spares: { path: string; sizeBytes: number }[] = []
@@ -296,7 +298,7 @@ class Replay {
       const handle = await this.#fileSystem.open(path, { mode: 'update', isDurable: false })
       try {
         await handle.write(Buffer.alloc(SECTOR_BYTES), 0)
-        await handle.sync() // Also makes the file's length durable: the process that created it may have stopped before that.
+        await handle.sync() // Also makes the file length durable, in case its creator crashed first.
         spares.push({ path, sizeBytes: await handle.sizeBytes() })
       } finally {
         await handle.close()
@@ -306,7 +308,7 @@ class Replay {
   }
 }
 
-/** The contiguous run of segments that ends with the newest. The replay checks whether it reaches back far enough. */
+/** Returns the contiguous run of segments that ends with the newest. Replay checks that it reaches back far enough. */
 function liveCandidates(candidates: readonly Candidate[]): Candidate[] {
   const sorted = [...candidates].sort((a, b) => a.start.sequence - b.start.sequence)
   let begin = Math.max(0, sorted.length - 1)
@@ -323,7 +325,10 @@ function liveCandidates(candidates: readonly Candidate[]): Candidate[] {
   return sorted.slice(begin)
 }
 
-/** The highest write number of an intact frame with this epoch, at any sector from `from` on; 0 if there is none. */
+/**
+ * Returns the highest write number of any intact frame header with this epoch at or after `from`, or 0 if there is
+ * none.
+ */
 function highestWrite(content: Buffer, from: number, epoch: Epoch): number {
   let highest = 0
   for (let at = from; at < content.length; at += SECTOR_BYTES) {
@@ -343,7 +348,7 @@ const damagedWrite = (segment: Segment, writeNumber: number, evidence: string): 
 const unknownFormat = (path: string, offset: number, format: number): DataDirectoryError =>
   new DataDirectoryError('NEWER_FORMAT', `${path} has at offset ${offset} a frame in ${describeFormat(format)}`)
 
-/** Invalid content with a correct checksum was written by faulty or foreign software: it is treated as damage. */
+/** Reports invalid content with a valid checksum as corruption. Only faulty or foreign software can have written it. */
 function decoded<T>(file: string, offset: number, decode: () => T): T {
   try {
     return decode()

@@ -1,6 +1,6 @@
-// The segment files: fixed in size, zero-filled once, and reused. The next one is prepared in the background, and a few spares
-// are kept. Recovery reads a file's first frame and ignores its name; so the first sector of a spare is zeroed durably before the
-// file may be reused.
+// Manages segment files, which have a fixed size, are zero-filled once, and are reused. The next file is prepared in
+// the background, and a few spares are kept. Recovery identifies a file by its first frame rather than its name, so the
+// first sector of a spare is durably zeroed before reuse.
 import { asError } from '../errors.ts'
 import { createZeroFilled } from '../file-system.ts'
 import type { FileHandle, FileSystem } from '../file-system.ts'
@@ -18,7 +18,7 @@ export interface Segment {
   readonly nextEpoch: Epoch
   /** Offset of the next frame. */
   usedBytes: number
-  /** Reads in progress. A segment with readers is not recycled. */
+  /** The number of in-flight reads. A segment with readers is not recycled. */
   readers: number
 }
 
@@ -40,7 +40,7 @@ export const SPARES_MAX = 4
 const stemOf = (directory: string, sequence: number): string =>
   `${directory}/${sequence.toString(16).padStart(16, '0')}`
 
-/** The usual file name of a segment, for messages only: recovery uses the first frame. */
+/** Returns the usual file name of a segment. For messages only: recovery ignores file names. */
 export const usualPathOf = (directory: string, sequence: number): string => `${stemOf(directory, sequence)}.log`
 
 export class SegmentFiles {
@@ -51,10 +51,10 @@ export class SegmentFiles {
   readonly #spares: SpareFile[]
   readonly #namesTaken: Set<string>
   #next: Promise<ReadyFile> | undefined
-  /** Background tasks run one at a time. After a failure none is started. */
+  /** Background tasks run one at a time, and none starts after a failure. */
   #work: Promise<void> = Promise.resolve()
   #hasFailed = false
-  /** Segments below this sequence may contain purged values: their files are removed instead of reused. */
+  /** Segments below this sequence number may contain purged values, so their files are removed instead of reused. */
   reusedFrom = 0
 
   constructor(options: {
@@ -63,7 +63,7 @@ export class SegmentFiles {
     segmentBytes: number
     spares: readonly SpareFile[]
     namesTaken: Iterable<string>
-    /** A background task failed. Called at most once. Callers that wait for the next file get the error too. */
+    /** Called at most once, when a background task fails. Callers waiting for the next file also receive the error. */
     onFailure: (error: Error) => void
   }) {
     this.#fileSystem = options.fileSystem
@@ -81,7 +81,10 @@ export class SegmentFiles {
     this.#next.catch(() => {}) // Reported through onFailure and by `take`.
   }
 
-  /** Returns a file with room for `bytes`, whose name is durable. A write larger than a segment gets a file of its own size. */
+  /**
+   * Returns a file with a durable name and space for `bytes`. A write larger than a segment gets a file of its own
+   * size.
+   */
   async take(sequence: number, bytes: number): Promise<ReadyFile> {
     if (bytes > this.#segmentBytes) return this.#enqueue(() => this.#create(this.#freeName(sequence), bytes))
     this.prepareNext(sequence)
@@ -91,8 +94,8 @@ export class SegmentFiles {
   }
 
   /**
-   * Removes the spares and the prepared file, which contain remains of earlier segments, and prepares a new file.
-   * Resolves when that is ready.
+   * Removes the spares and the prepared file, which contain data from earlier segments. Resolves when a new file has
+   * been prepared.
    */
   async discardSpares(sequence: number): Promise<void> {
     const prepared = this.#next
@@ -112,7 +115,9 @@ export class SegmentFiles {
     return this.#enqueue(() => this.#fileSystem.syncDirectory(this.#directory))
   }
 
-  /** Call this once it is durable that the segment's entries are not needed. The file becomes a spare or is removed. */
+  /**
+   * Turns the segment into a spare or removes it. Call only after the compaction that covers its entries is durable.
+   */
   recycle(segment: Segment): void {
     const recycled = this.#enqueue(async () => {
       const isReusable = segment.sequence >= this.reusedFrom
@@ -160,8 +165,8 @@ export class SegmentFiles {
   }
 
   /**
-   * A file name that shows the order to people. After an oversized segment or a crash the name may be taken; then it gets a
-   * suffix.
+   * Returns a file name that shows the sequence number to operators. It gets a suffix if the name is taken, which can
+   * happen after an oversized segment or a crash.
    */
   #freeName(sequence: number, own?: string): string {
     const stem = stemOf(this.#directory, sequence)
@@ -180,7 +185,7 @@ export class SegmentFiles {
     return result
   }
 
-  /** Resolves when the task has ended. The first failure is reported and stops all background tasks. */
+  /** Resolves when the task has settled. The first failure is reported and stops all background tasks. */
   async #settled(task: Promise<unknown>): Promise<void> {
     try {
       await task

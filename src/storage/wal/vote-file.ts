@@ -1,5 +1,6 @@
-// The second copy of term and vote (README.md): a file with two slots, written alternately, so that a torn write leaves the other
-// intact. It does not contain the commit index. A node that forgets its vote could vote twice in a term (Raft paper, §3.4).
+// Stores a second copy of term and vote, because a node that forgets its vote could vote twice in a term (Raft thesis,
+// §3.4). The file has two slots that are written alternately, so a torn write leaves the other intact. It does not
+// contain the commit index.
 import { crc32 } from '../../lib/checksum.ts'
 import type { NodeId, Term } from '../../raft/index.ts'
 import { CorruptionError, DataDirectoryError } from '../errors.ts'
@@ -10,7 +11,7 @@ import type { FileHandle, FileSystem } from '../file-system.ts'
 const MAGIC = 0x544f5651
 const FORMAT = 1
 const SLOT_BYTES = 48
-/** The two copies are on separate pages, so that one damaged page cannot affect both. */
+/** The slots are on separate pages, so that one corrupt page cannot affect both. */
 const SLOT_DISTANCE = 4096
 const FILE_BYTES = 2 * SLOT_DISTANCE
 const SECTOR_BYTES = 512
@@ -31,7 +32,7 @@ export class VoteFile {
   #sequence: number
   /** The latest vote in the file; undefined if no slot is intact. */
   readonly recovered: Vote | undefined
-  /** Neither slot was ever written. */
+  /** True if neither slot has ever been written. */
   readonly isBlank: boolean
 
   private constructor(handle: FileHandle, slots: readonly SlotReading[]) {
@@ -57,8 +58,8 @@ export class VoteFile {
   }
 
   /**
-   * Writes the latest slot again: it may have been read from the page cache without being on the disk. Safe in place, because the
-   * other slot is older.
+   * Rewrites the latest slot, which may have been read from the page cache without being on disk. Writing in place is
+   * safe, because the other slot is not touched.
    */
   async #rewrite(bytes: Buffer): Promise<void> {
     const at = (this.#sequence % 2) * SLOT_DISTANCE
@@ -78,7 +79,10 @@ export class VoteFile {
   }
 }
 
-/** The vote with the higher term; at equal terms the one that names a candidate. Two different votes in one term mean damage. */
+/**
+ * Returns the vote with the higher term or, for equal terms, the one that names a candidate. Two different votes in one
+ * term are corruption.
+ */
 export function laterVote<T extends Vote>(file: string, a: T, b: T): T {
   if (a.term !== b.term) return a.term > b.term ? a : b
   if (a.votedFor === undefined) return b

@@ -1,13 +1,13 @@
-// Recently used keys, limited in bytes: copies of their database rows in a ring buffer outside of JavaScript's heap. Commits add
-// the bytes that they have just encoded, reads add the bytes from disk. The cache is as of the last commit. A key that it does
-// not contain may still be in the table.
+// A size-limited cache of recently used keys. It holds their stored bytes in a ring buffer outside the JavaScript heap,
+// and is filled by commits and by disk reads. It reflects the last commit. A key that is not cached may still be in the
+// write-behind table.
 //
-// An entry consists of a header, the key, the payload of its pointer (empty if the key does not exist) and optionally the stored
-// record. Writes need the pointer, reads need both, and a record is several times as large. So once the cache is full, it keeps
-// records only for keys that are read, and entries lose their records first (docs/decisions/memory.md).
+// An entry consists of a header, the key, the pointer payload (empty if the key does not exist) and optionally the
+// stored record. Writes need only the pointer, reads need both, and a record is several times larger. A full cache
+// therefore keeps records only for keys that are read, and evicts records before pointers (docs/decisions/memory.md).
 //
-// New entries go to the head of the ring. The entry at the tail is evicted, unless it was used since it was written or last
-// passed: then it moves to the head once (second chance, as in the CLOCK algorithm, Corbató 1968).
+// New entries are written at the head of the ring. The entry at the tail is evicted, unless it was used since it was
+// last written or moved, in which case it moves to the head (second chance, as in the CLOCK algorithm, Corbató 1968).
 import { ByteReader, putLatin1 } from '../../../lib/bytes.ts'
 import type { KeyString } from '../../../lib/bytes.ts'
 import type { KeyRecord, RevisionId } from '../../../kv/types.ts'
@@ -18,29 +18,29 @@ import { ABSENT, isSameChange } from '../format/known-key.ts'
 import type { KnownKey } from '../format/known-key.ts'
 import { payloadOf } from '../format/stored-value.ts'
 
-/** Memory for a short key without its record: its entry and its part of the index. */
+/** Bytes needed to cache a short key without its record, including its share of the index. */
 export const KEY_BYTES = 62
 /**
- * Bytes of the limit per slot of the index, including the slot's own four. This gives enough slots for entries with short keys
+ * The index gets one 4-byte slot per this many bytes of the cache limit, which is enough for entries with short keys
  * and no records.
  */
 const BYTES_PER_SLOT = 40
 const SLOTS_MIN = 4
-/** Maximum size of an entry as a share of the ring, so that a single one cannot evict all others. */
+/** Maximum size of an entry as a fraction of the ring, so that one entry cannot evict all others. */
 const ENTRY_SHARE_MAX = 1 / 8
-/** Sizes are multiples of this, so that a rewritten key that has grown by a byte still fits in its place. */
+/** Entry sizes are rounded up to this, so that an entry that grows by a byte can usually be updated in place. */
 const GRAIN_BYTES = PLACE_GRAIN
-/** Minimum room for a pointer: a key that was looked up and does not exist is usually written next. */
+/**
+ * Space reserved for a pointer even if the key does not exist, because a failed lookup is usually followed by a write.
+ */
 const POINTER_ROOM_BYTES = 24
 /** Maximum number of second chances per insertion, which bounds its cost. */
 const CHANCES_MAX = 8
-/**
- * Once the cache is full, it keeps one of this many records that reads load from disk: frequently read ones are soon among them.
- */
+/** A full cache keeps only one in this many records loaded from disk. Frequently read records are soon sampled. */
 const RECORDS_PER_KEPT = 16
 
-// The header: the size of the entry, with flags in its low bits; then the lengths of key and pointer, two bytes each. A record is
-// preceded by its length.
+// The header holds the entry size, with flags in its low bits, followed by the key length and the pointer length (two
+// bytes each). A record is prefixed with its length.
 const HEADER_BYTES = 8
 const LENGTH_BYTES = 4
 const FLAGS = GRAIN_BYTES - 1
@@ -49,7 +49,7 @@ const HAS_RECORD = 2
 /** The record was read, not only the pointer. */
 const IS_READ = 4
 
-/** Location of the bytes to be cached: the payload of a key's pointer and optionally its stored record. */
+/** The bytes to cache for a key: the pointer payload and optionally the stored record. */
 export interface KeyBytes {
   readonly bytes: Buffer
   readonly pointerAt: number
@@ -59,26 +59,26 @@ export interface KeyBytes {
   readonly recordEnd: number
 }
 
-/** A key that does not exist. */
+/** Represents a key that does not exist. */
 const NOTHING: KeyBytes = { bytes: Buffer.alloc(0), pointerAt: 0, pointerEnd: 0, recordAt: 0, recordEnd: 0 }
 
 export class Cache implements IndexedEntries {
-  /** Gets all keys that have a pointer. */
+  /** Every key that has a pointer is added to the filter. */
   readonly #filter: KeyFilter
   readonly #index: KeyIndex
-  /** Allocated at full size: unused pages take no physical memory, while growing would block the node for the copy. */
+  /**
+   * Allocated at full size. Untouched pages use no physical memory, whereas growing would block the event loop for the
+   * copy.
+   */
   readonly #ring: Buffer
-  /** Two more views of the ring: headers are read as words, keys as words at any offset. */
+  /** Typed views of the ring: aligned words for headers, unaligned words for hashing keys. */
   readonly #words: Int32Array
   readonly #view: DataView
-  /**
-   * Entries are between tail and head. If the ring has wrapped around, they are from the tail to the end of the lap and from 0 to
-   * the head.
-   */
+  /** Entries lie between tail and head. Once the ring has wrapped, they lie in [tail, wrapAt) and [0, head). */
   #tail = 0
   #head = 0
   #lapEnd: number | undefined
-  /** The cache is full: entries have been evicted. */
+  /** True once the first entry has been evicted. */
   #isShort = false
   #recordsBrought = 0
 
@@ -90,12 +90,12 @@ export class Cache implements IndexedEntries {
     this.#view = new DataView(this.#ring.buffer)
   }
 
-  /** In the first lap the ring counts up to its head. */
+  /** Until the cache is full, only the ring up to its head counts. */
   get sizeBytes(): number {
     return (this.#isShort ? this.#ring.length : this.#head) + this.#index.sizeBytes
   }
 
-  /** Returns a copy of a cached key. With `wantsRecord` it includes the record if it is cached. */
+  /** Returns a copy of the cached state of a key. The record is included if `wantsRecord` is set and it is cached. */
   get(key: KeyString, wantsRecord: boolean): KnownKey | undefined {
     const hash = hashOf(key)
     const at = this.#index.find(key, hash)
@@ -112,8 +112,8 @@ export class Cache implements IndexedEntries {
   }
 
   /**
-   * Returns a copy of the record of a change if it is cached. Does not count as a use: a listing must not evict what single reads
-   * need.
+   * Returns a copy of a change's record if it is cached. This does not count as a use, so that listings do not evict
+   * what point reads need.
    */
   recordOf(key: KeyString, change: RevisionId): KeyRecord | undefined {
     const at = this.#index.find(key, hashOf(key))
@@ -124,7 +124,7 @@ export class Cache implements IndexedEntries {
     return this.#recordAfter(pointerEnd, change)
   }
 
-  /** Copied, because the value is a view and this part of the ring will be overwritten. */
+  /** Copies the record, because its value would otherwise be a view of memory that the ring overwrites. */
   #recordAfter(pointerEnd: number, change: RevisionId): KeyRecord {
     const recordAt = pointerEnd + LENGTH_BYTES
     const stored = Buffer.allocUnsafe(this.#ring.readUInt32LE(pointerEnd))
@@ -133,8 +133,8 @@ export class Cache implements IndexedEntries {
   }
 
   /**
-   * Caches a copy of a key's pointer, and of its record if there is room or the key is read. Without `found` the key does not
-   * exist.
+   * Caches a key's pointer, and its record if the cache is not full or already holds the key's record. Omit `found` to
+   * cache that the key does not exist.
    */
   set(key: KeyString, found = NOTHING): void {
     const hash = hashOf(key)
@@ -146,8 +146,8 @@ export class Cache implements IndexedEntries {
   }
 
   /**
-   * Adds a stored record to its cached pointer. Once the cache is full, most calls do nothing: reads of many different keys would
-   * otherwise evict pointers for records that are not read again.
+   * Adds a stored record to its cached pointer. A full cache samples these calls, because reads of many different keys
+   * would otherwise evict pointers in favour of records that are never read again.
    */
   attach(key: KeyString, change: RevisionId, record: Buffer): void {
     if (this.#isShort && ++this.#recordsBrought % RECORDS_PER_KEPT > 0) return
@@ -157,7 +157,7 @@ export class Cache implements IndexedEntries {
     const [pointerAt, pointerEnd] = [this.#pointerAt(at), this.#pointerEnd(at)]
     if (pointerEnd === pointerAt || this.#has(at, HAS_RECORD)) return
     if (!isSameChange(readPointerPlace(new ByteReader(this.#ring, pointerAt, pointerEnd)), change)) return
-    // Copied, because making room may move data in the ring.
+    // Copied, because reserving space may move entries within the ring.
     const bytes = Buffer.concat([this.#ring.subarray(pointerAt, pointerEnd), record])
     const recordAt = pointerEnd - pointerAt
     this.#keep(key, hash, at, { bytes, pointerAt: 0, pointerEnd: recordAt, recordAt, recordEnd: bytes.length }, true)
@@ -192,7 +192,7 @@ export class Cache implements IndexedEntries {
     bytes.copy(ring, to + LENGTH_BYTES, recordAt, recordAt + recordBytes)
   }
 
-  // ---------------------------------------------------------------------------------------------------------- the entries
+  // -------------------------------------------------------------------------------------------------------- entries
 
   hashAt(at: number): number {
     return hashOfBytes(this.#view, at + HEADER_BYTES, this.#pointerAt(at))
@@ -222,9 +222,9 @@ export class Cache implements IndexedEntries {
     return this.#pointerAt(at) + (this.#words[at / 4 + 1]! >>> 16)
   }
 
-  // ------------------------------------------------------------------------------------------------------------- the ring
+  // ---------------------------------------------------------------------------------------------------- ring buffer
 
-  /** Makes room at the head and in the index. Returns the position. */
+  /** Reserves space at the head and a slot in the index, evicting entries if necessary. Returns the offset. */
   #reserve(bytes: number): number {
     for (let chances = CHANCES_MAX; ;) {
       const isRoom = this.#head + bytes <= (this.#lapEnd === undefined ? this.#ring.length : this.#tail)
@@ -258,8 +258,8 @@ export class Cache implements IndexedEntries {
   }
 
   /**
-   * The number of bytes to keep: the whole entry if its record was read; without its record if it has one or was used; otherwise
-   * none.
+   * Returns how many bytes of the tail entry survive: all if its record was read, all but the record if it has a record
+   * or was used, and otherwise none.
    */
   #keptOf(at: number): number {
     if (this.#has(at, IS_READ)) return this.#sizeAt(at)

@@ -1,8 +1,8 @@
-// A Bloom filter (Bloom 1970) of the keys in the database, outside of JavaScript's heap. All bits of a key are in one cache line
-// (Putze, Sanders, Singler 2007). A key that is not in the filter does not exist, so no look-up on disk is needed. Keys are never
-// removed from the filter.
+// A blocked Bloom filter (Bloom 1970; Putze, Sanders and Singler 2007) of the keys in the database, outside the
+// JavaScript heap. All bits of a key are in one cache line. A key that is not in the filter does not exist, which saves
+// a disk lookup. Keys are never removed.
 
-/** 256 bits: one byte of the hash selects each bit. */
+/** A block has 256 bits, so one byte of the hash selects one bit. */
 const BLOCK_WORDS = 8
 const BITS_PER_KEY = 4
 
@@ -26,7 +26,7 @@ export class KeyFilter {
       words[block + ((bits >>> 5) & 7)]! |= 1 << (bits & 31)
   }
 
-  /** All keys on disk have been added; new ones are added as they are written. */
+  /** Call once all keys on disk have been added. New keys must be added as they are written. */
   complete(): void {
     this.#isPartial = false
   }
@@ -45,7 +45,7 @@ export class KeyFilter {
   }
 }
 
-/** The hash itself selects the block, so the bits within it come from another hash. */
+/** Derives a second hash for the bits within a block, because the first hash selects the block. */
 function mixed(hash: number): number {
   const once = Math.imul(hash ^ (hash >>> 15), 0x2c1b3c6d)
   return once ^ (once >>> 12)

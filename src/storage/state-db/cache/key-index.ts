@@ -1,9 +1,9 @@
-// Finds the cache's entries by key: a hash table of numbers outside of JavaScript's heap, with open addressing and linear
-// probing. A Map of strings would take three times the memory, and the garbage collector would visit every string.
+// Maps keys to cache entries. It is a hash table with open addressing and linear probing, stored outside the JavaScript
+// heap. A Map of strings would take three times the memory, and the garbage collector would visit every string.
 import type { KeyString } from '../../../lib/bytes.ts'
 import { scramble } from '../../../lib/hash.ts'
 
-/** The entries that the index refers to by place. A place is a multiple of {@link PLACE_GRAIN} below 2^31 - 8. */
+/** The indexed entries, addressed by offset. An offset is a multiple of {@link ENTRY_ALIGNMENT} below 2^31 - 8. */
 export interface IndexedEntries {
   hashAt(place: number): number
   isKeyAt(place: number, key: KeyString): boolean
@@ -11,21 +11,24 @@ export interface IndexedEntries {
 
 export const PLACE_GRAIN = 8
 /**
- * A slot contains a place plus the grain, so that 0 means free. Its low bits are the distance from the home slot; this value
- * means this distance or more.
+ * A slot holds the entry's offset plus the alignment, so that 0 means free. Its low bits hold the probe distance from
+ * the home slot, saturating at this value.
  */
 const FAR = PLACE_GRAIN - 1
 
-/** Maximum share of used slots: probing gets slow beyond it. */
+/** Maximum load factor. Probing becomes slow above it. */
 const LOAD_MAX = 3 / 4
 
 /**
- * Slots of a new index. The slots of few keys then lie close together, where the processor's caches hold them; spread over the final size
- * they cost a put about 5 % more CPU time. The index grows once, within milliseconds.
+ * Initial number of slots. A small table keeps the slots of a few keys in the CPU cache; spreading them over the final
+ * size costs about 5% more CPU time per put. The index grows once, which takes milliseconds.
  */
 const SLOTS_FIRST = 64 * 1024
 
-/** MurmurHash3 with 32 bits (Appleby 2011), written for speed: each read and write of a key calls it. It is never stored. */
+/**
+ * 32-bit MurmurHash3 (Appleby 2011), optimised because every read and write of a key calls it. The hash is never
+ * stored.
+ */
 export function hashOf(key: KeyString): number {
   const { length } = key
   let hash = length
@@ -39,7 +42,7 @@ export function hashOf(key: KeyString): number {
   return scramble(mixed(hash, word))
 }
 
-/** The same hash for a key in a buffer, read by words. */
+/** Computes the same hash as {@link hashOf} for a key in a buffer. */
 export function hashOfBytes(bytes: DataView, from: number, to: number): number {
   let hash = to - from
   let at = from
@@ -67,7 +70,7 @@ export class KeyIndex {
     this.#entries = entries
   }
 
-  /** The size after the growth. */
+  /** The final size, even before the index has grown. */
   get sizeBytes(): number {
     return this.#slotsMax * Int32Array.BYTES_PER_ELEMENT
   }
@@ -98,8 +101,8 @@ export class KeyIndex {
   }
 
   /**
-   * The slot of the entry at a place; undefined if the index does not refer to it. It may refer to another entry with the same
-   * key.
+   * Returns the slot of the entry at `offset`, or undefined if the index does not refer to it. The index may refer to a
+   * newer entry with the same key.
    */
   slotOf(place: number, hash = this.#entries.hashAt(place)): number | undefined {
     let slot = this.#home(hash)
@@ -111,13 +114,14 @@ export class KeyIndex {
     }
   }
 
-  /** The entry of this slot was moved to another place. */
+  /** Updates a slot after its entry has moved. */
   move(slot: number, to: number): void {
     this.#slots[slot] = wordOf(to, this.#slots[slot]! & FAR)
   }
 
   /**
-   * Closes the gap by moving up later entries that probed past it, instead of leaving a mark (Knuth, volume 3, algorithm 6.4R).
+   * Deletes by shifting back later entries that probed past the slot, so no tombstones are needed (Knuth, volume 3,
+   * algorithm 6.4R).
    */
   delete(slot: number): void {
     let hole = slot
@@ -136,7 +140,7 @@ export class KeyIndex {
     this.#count--
   }
 
-  /** Slots that are never written to take no physical memory. */
+  /** Grows to the final size in one step. Untouched slots use no physical memory. */
   #grow(): void {
     const words = this.#slots
     this.#slots = new Int32Array(this.#slotsMax)

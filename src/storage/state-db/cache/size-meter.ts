@@ -1,4 +1,4 @@
-// Measures the size of a state on disk periodically, and advises once if the cache is too small for its keys.
+// Periodically measures the size of a state on disk, and logs advice once if the cache is too small for its keys.
 import type { Clock, Logger } from '../../../node/ports.ts'
 import { KEY_BYTES } from './cache.ts'
 import type { Engine } from '../disk/engine.ts'
@@ -11,7 +11,7 @@ export interface SizeMeterOptions {
   readonly clock: Clock
   readonly logger: Logger
   readonly cacheBytesMax: number
-  /** Runs a call of the engine within the limit of concurrent calls. */
+  /** Runs an engine call under the concurrency limit. */
   readonly run: <T>(call: () => Promise<T>) => Promise<T>
   readonly onFailure: (error: unknown) => void
 }
@@ -39,7 +39,6 @@ export class SizeMeter {
     run(() => engine.approximateSize()).then((bytes) => void (this.#dbBytes = bytes), onFailure)
   }
 
-  /** Logged once. */
   #adviseOnCache(liveKeys: number): void {
     const { cacheBytesMax, logger } = this.#options
     const wantedBytes = liveKeys * KEY_BYTES

@@ -1,24 +1,24 @@
-// Tells a long scan whether anybody would notice it: it rests only while others use the state.
+// Detects foreground activity, so that a long scan pauses only while it would delay other operations.
 import type { Clock } from '../../../node/ports.ts'
 
-/** Who has used the state so recently may do so again at any time. */
+/** The store counts as busy for this long after a foreground operation. */
 const BESIDE_MS = 1_000
 
-/** Those who have used the state since one scan began. */
+/** Tracks the foreground operations since one scan started. */
 export class Bystanders {
   readonly #clock: Clock
   readonly #uses: () => number
   #usesSeen: number
   #untilMs = -Infinity
 
-  /** `uses` grows with each entry, each read of a key, and each scan that begins. */
+  /** `operationCount` increases with each applied entry, each key read and each new scan. */
   constructor(clock: Clock, uses: () => number) {
     this.#clock = clock
     this.#uses = uses
     this.#usesSeen = uses()
   }
 
-  /** Ask before each turn. */
+  /** Call before each step of the scan. */
   areThere(): boolean {
     const [seen, nowMs] = [this.#uses(), this.#clock.now()]
     if (seen !== this.#usesSeen) this.#untilMs = nowMs + BESIDE_MS

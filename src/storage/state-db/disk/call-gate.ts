@@ -1,10 +1,10 @@
-// Limits concurrent LevelDB calls to three, shared by all states of a node. They run on the process's pool of eight threads: four may be
-// taken by DNS look-ups, and the Raft log must always find a free one.
+// Limits concurrent LevelDB calls to three across all states of a node. They share the process's pool of eight threads:
+// DNS lookups may occupy four, and one must always be free for the Raft log.
 import { Semaphore } from '../../../lib/semaphore.ts'
 
 export const ENGINE_CALLS_MAX = 3
 
-/** What runs calls: this limit, or one that also slows them down. */
+/** Runs engine calls. Implemented by the limiter and by wrappers that also throttle. */
 export type Gate = Pick<CallGate, 'run'>
 
 export class CallGate extends Semaphore {

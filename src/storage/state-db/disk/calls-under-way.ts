@@ -1,4 +1,4 @@
-// Counts calls in progress, so that others can wait until there are none.
+// Counts in-flight calls, so that a caller can wait until there are none.
 import { deferred } from '../../../lib/deferred.ts'
 import type { Deferred } from '../../../lib/deferred.ts'
 

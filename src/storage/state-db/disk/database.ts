@@ -1,12 +1,12 @@
-// One database of a state. It applies the ordering rule of the read fence, and can move to another engine while it is
-// in use: writes go to both engines while the existing rows are copied.
+// One database of a state. It enforces the read fence, and can migrate to another engine while in use: writes go to
+// both engines while the existing rows are copied.
 import { present } from '../../../lib/assert.ts'
 import { CallsUnderWay } from './calls-under-way.ts'
 import { keyAfter } from './engine.ts'
 import type { Engine, EngineBatch, EngineRow, RangeOptions, RewriteTask } from './engine.ts'
 import { ReadFence } from './read-fence.ts'
 
-/** Writes to the database wait while one step copies this many rows. */
+/** Rows copied per migration step. Writes wait during a step. */
 const ROWS_PER_STEP = 1_024
 const FIRST_KEY = Buffer.of(0)
 const KEYS_END = Buffer.of(255)
@@ -14,11 +14,11 @@ const KEYS_END = Buffer.of(255)
 /** The engine that is about to replace the current one. */
 interface Mirror {
   readonly engine: Engine
-  /** Set when a write failed, so that the mirror is incomplete. */
+  /** Set if a write to the mirror failed, which leaves it incomplete. */
   failure?: { readonly error: unknown }
 }
 
-/** It is closed only after its users have released it. */
+/** Reference-counted: `close` waits until every `hold` has been released. */
 export class Database implements Omit<Engine, 'close'> {
   #engine: Engine
   #mirror: Mirror | undefined
@@ -55,7 +55,7 @@ export class Database implements Omit<Engine, 'close'> {
     return await this.#engine.approximateSize()
   }
 
-  /** Treated as a write, because LevelDB writes its buffer to a file. */
+  /** Counts as a write for the read fence, because LevelDB writes its memtable to a file. */
   async flushMemtable(): Promise<void> {
     await this.#fence.write(() => this.#engine.flushMemtable())
   }
@@ -68,13 +68,13 @@ export class Database implements Omit<Engine, 'close'> {
     this.#uses.end()
   }
 
-  /** No new calls may start. */
+  /** The caller must not start new calls. */
   async close(): Promise<void> {
     await this.#uses.over()
     await this.#engine.close()
   }
 
-  /** Batches that are created from now on also write to this engine, which must be empty. */
+  /** Mirrors all batches created from now on to `engine`, which must be empty. */
   beginMirror(engine: Engine): void {
     this.#mirror = { engine }
   }
@@ -106,7 +106,7 @@ export class Database implements Omit<Engine, 'close'> {
     if (failure !== undefined) throw failure.error
   }
 
-  /** Continues with the mirror, and returns the previous engine. */
+  /** Replaces the current engine with the mirror. Returns the previous engine. */
   switchToMirror(): Engine {
     const previous = this.#engine
     this.#engine = present(this.#mirror, 'the mirror').engine
@@ -118,9 +118,9 @@ export class Database implements Omit<Engine, 'close'> {
     this.#mirror = undefined
   }
 
-  /** Closes an engine that this database no longer uses, after the calls that may still use it. */
+  /** Closes an engine that this database no longer uses, after the calls that may still be using it have finished. */
   async closeUnused(engine: Engine): Promise<void> {
-    // The fence lets the second write start only when all reads that began before the first one have ended.
+    // The fence starts the second write only after all reads that began before the first write have finished.
     await this.#fence.write(() => Promise.resolve())
     await this.#fence.write(() => engine.close())
   }
@@ -130,7 +130,7 @@ export class Database implements Omit<Engine, 'close'> {
     const writeBoth = async (): Promise<void> => {
       await batch.write()
       await copy.write().catch((error: unknown) => {
-        // Until the switch, a failed mirror only ends the rewrite.
+        // Before the switch, a mirror failure only aborts the rewrite.
         if (this.#engine === mirror.engine) throw error
         mirror.failure ??= { error }
       })

@@ -1,16 +1,16 @@
-// The note about a state that was given up: it is damaged, or differs from that of most members. The node goes on without it, and receives
-// another one. A second one within a day means that memory or disk is at fault: then the node stops.
+// Records that a state was distrusted because it is corrupt or differs from the majority's. The node discards it and
+// receives a snapshot. A second occurrence within a day suggests faulty memory or a faulty disk, so the node stops.
 import { StateDirectoryError } from '../format/errors.ts'
 
 const DAY_MS = 86_400_000
 
 export interface Distrusted {
-  /** Its number. If it is still the current one, the next start replaces it. */
+  /** The number of the state. If it is still current, the next start replaces it. */
   readonly state: number
   readonly reason: string
   /** Unix time in milliseconds. */
   readonly atMs: number
-  /** The time when the state before it was given up. */
+  /** When the previous state was distrusted. */
   readonly earlierAtMs?: number | undefined
 }
 
@@ -21,11 +21,11 @@ export const distrusted = (state: number, reason: string, earlier: Distrusted | 
   earlierAtMs: earlier?.atMs,
 })
 
-/** The second one within a day. */
+/** True for the second occurrence within a day. */
 export const isRepeated = ({ atMs, earlierAtMs }: Distrusted): boolean =>
   earlierAtMs !== undefined && atMs - earlierAtMs < DAY_MS
 
-/** Refuses to go on after a second one, for a day. */
+/** Throws for one day after a repeated occurrence. */
 export function refuseRepeated(found: Distrusted): void {
   if (isRepeated(found) && Date.now() - found.atMs < DAY_MS) throw repeated(found)
 }

@@ -1,128 +1,137 @@
-// The port to the databases under the state. An `Engine` is one ordered map of bytes: a LevelDB database (leveldb-engine.ts), or
-// a map in memory for tests and the simulator (memory-engine.ts). A `StateEngine` combines the databases of one state: the main
-// database, and those with the records of changes (partitioned-engine.ts). An `EngineStore` contains numbered states.
+// The storage engine interfaces beneath the state.
+//
+// - `Engine` is one ordered map of bytes: a LevelDB database (leveldb-engine.ts), or an in-memory map for tests and the
+//   simulator (testing/memory-engine.ts).
+// - `StateEngine` combines the main database of a state with its record databases (partitioned-engine.ts).
+// - `EngineStore` holds numbered states.
 import type { Revision } from '../../../kv/types.ts'
 import type { Gate } from './call-gate.ts'
 
-/** Operations that take effect together. `put` copies the bytes. */
+/** An atomic group of writes. `put` copies the bytes. */
 export interface EngineBatch {
   put(key: Uint8Array, value: Uint8Array): void
   delete(key: Uint8Array): void
-  /** Resolves when durable. Only one write at a time: engines do not order concurrent ones. The batch cannot be reused. */
+  /**
+   * Resolves when the batch is durable. Writes must not overlap, because engines do not order them. A batch cannot be
+   * reused.
+   */
   write(): Promise<void>
 }
 
 export type EngineRow = readonly [key: Buffer, value: Buffer]
 
-/** A range of keys: either of records or of the main database. */
+/** A key range. It lies either entirely in the records or entirely in the main database. */
 export interface RangeOptions {
   readonly gte: Buffer
   readonly lt: Buffer
-  /** In descending order. */
+  /** Scan in descending order. */
   readonly isReverse?: boolean
 }
 
 /**
- * An ordered map of bytes. There are no snapshots: each call is short and sees the state at one time between its start and its
- * end (read-fence.ts explains why). To read everything as of one time, copy the state ({@link EngineStore.copy}).
+ * An ordered map of bytes, without snapshots: each call is short and observes one point in time between its start and
+ * its end (read-fence.ts explains why). For a consistent view of everything, copy the state with
+ * {@link EngineStore.copy}.
  */
 export interface Engine {
   /**
-   * Values in the order of the keys; undefined for missing ones. Records are consistent with each other, and so are values of the
-   * main database. The caller owns the returned buffers.
+   * Returns the values in the order of `keys`, with undefined for missing keys. Records are mutually consistent, and so
+   * are values from the main database. The caller owns the returned buffers.
    */
   getMany(keys: readonly Buffer[]): Promise<readonly (Buffer | undefined)[]>
   batch(): EngineBatch
-  /** The first rows of a range: at most `rowsMax`, fewer if they are large, none only if the range is empty. */
+  /**
+   * Returns the first rows of a range: at most `rowsMax`, fewer if they are large, and none only if the range is empty.
+   */
   rows(range: RangeOptions, rowsMax: number): Promise<readonly EngineRow[]>
   /** A cheap estimate of the bytes on disk. */
   approximateSize(): Promise<number>
-  /** Releases write buffers, for a database that gets few writes from now on. */
+  /** Frees the memtable of a database that will receive few further writes. */
   flushMemtable(): Promise<void>
-  /** No call may be in progress. */
+  /** Must not be called while other calls are in progress. */
   close(): Promise<void>
 }
 
-/** A partition of the records: those from revision `from` up to the start of the next partition. */
+/** Identifies a partition, which holds the records from revision `from` up to the start of the next partition. */
 export interface PartitionName {
-  /** From 0. The oldest partitions after the first may have been dropped; there are no other gaps. */
+  /** Numbered from 0. The only possible gap follows the first partition, where old partitions have been dropped. */
   readonly number: number
   readonly from: Revision
-  /** Whether it has its own database. Otherwise its records are in the database of the first partition. */
+  /** If false, its records are stored in the first partition's database. */
   readonly hasOwnDatabase: boolean
 }
 
 /**
- * A batch for a whole state. Records become durable before the main database: after a crash there may be records without a
- * reference, but never a reference without its record.
+ * A batch across all databases of a state. Records become durable before the main database, so a crash may leave
+ * unreferenced records but never a dangling reference.
  */
 export interface StateBatch extends EngineBatch {
-  /** Puts a record into the database of the first partition, where it is found after its own partition is dropped. */
+  /** Writes a record to the first partition's database, where it is found after its own partition has been dropped. */
   keep(key: Uint8Array, value: Uint8Array): void
 }
 
-/** All databases of one state. Its records are partitioned by revision, so that old history can be dropped as a whole. */
+/** All databases of one state. Records are partitioned by revision, so that old history can be dropped in bulk. */
 export interface StateEngine extends Engine {
   batch(): StateBatch
   /** In ascending order. The first one starts at 0 and is never dropped. */
   readonly partitions: readonly PartitionName[]
-  /** Starts a new partition at a revision that has no records yet. Call it between two writes. */
+  /** Starts a new partition at a revision that has no records yet. Call it between writes. */
   beginPartition(from: Revision, hasOwnDatabase: boolean): Promise<void>
   /**
-   * Drops all partitions that end at or below a revision, except the first. From then on their records are looked up in the
-   * database of the first partition. Resolves when running reads have ended and the files are removed.
+   * Drops all partitions that end at or below `revision`, except the first. Their records are then looked up in the
+   * first partition's database. Resolves when in-flight reads have finished and the files are removed.
    */
   dropPartitionsBelow(revision: Revision): Promise<void>
   /** Runs `work` while no write is in progress and no partition is created or dropped. */
   withoutWrites<T>(work: () => Promise<T>): Promise<T>
   /**
-   * Copies all rows into a new, empty state while reads and writes continue, then continues with the databases of that
-   * state and closes its own. Takes ownership of `target`. If it rejects before the commit, nothing has changed.
+   * Copies all rows into a new, empty state while reads and writes continue, then switches to that state's databases
+   * and closes the old ones. Takes ownership of `target`. If it rejects before the commit, nothing has changed.
    */
   rewrite(target: StateEngine, task: RewriteTask): Promise<void>
 }
 
-/** What the owner of a state contributes to its rewrite. */
+/** Callbacks that control a rewrite. */
 export interface RewriteTask {
-  /** The value to store for an existing row. */
+  /** Returns the value to store for an existing row. */
   readonly transform: (row: EngineRow) => Buffer
-  /** Runs one step of the copy. Rejects to cancel the rewrite. */
+  /** Runs one step of the copy. A rejection cancels the rewrite. */
   readonly step: <T>(copy: () => Promise<T>) => Promise<T>
-  /** Resolves when all batches that have been created are written. */
+  /** Resolves when all batches created so far have been written. */
   readonly settle: () => Promise<void>
-  /** Makes the new state the current one on disk. No write is in progress during the call. */
+  /** Makes the new state current on disk. No write is in progress during the call. */
   readonly commit: () => Promise<void>
 }
 
-/** Numbered states: the current one, received ones, and copies for snapshots. */
+/** Holds numbered states: the current state, received states, and copies for snapshots. */
 export interface EngineStore {
-  /** Location of a state, for messages. */
+  /** Returns the location of a state, for use in messages. */
   describe(number: number): string
   /** The numbers of all states, complete or not, ascending. */
   list(): Promise<readonly number[]>
   /** Whether the state is empty because its creation was interrupted. */
   isBlank(number: number): Promise<boolean>
-  /** `existing` fails if the state is missing, `new` if it exists. */
+  /** Mode `existing` fails if the state is missing; mode `new` fails if it exists. */
   open(number: number, mode: 'existing' | 'new'): Promise<StateEngine>
   /**
-   * Creates state `to` as a copy of what state `from` has on disk. Call it within {@link StateEngine.withoutWrites}. With hard
-   * links it takes little time and space, regardless of the size. Not durable.
+   * Creates state `to` as a copy of the files of state `from`. Call it inside {@link StateEngine.withoutWrites}. With
+   * hard links, it takes little time and space regardless of size. The copy is not durable.
    */
   copy(from: number, to: number): Promise<void>
-  /** Makes the file names of a closed, complete state durable. */
+  /** Syncs the directories of a complete, closed state. */
   sync(number: number): Promise<void>
   /**
-   * Keeps a state that was given up for analysis, in place of an earlier one, if there is room. Otherwise removes it. Returns its
-   * location, or undefined.
+   * Keeps a distrusted state for analysis, replacing any earlier one, and returns its new location. If disk space is
+   * low, removes the state and returns undefined.
    */
   setAside(number: number): Promise<string | undefined>
-  /** Removes the state that `setAside` has kept, if there is one. */
+  /** Removes the state kept by `setAside`, if any. */
   removeSetAside(): Promise<void>
   /** Removes a state. Does nothing if it does not exist. */
   remove(number: number): Promise<void>
 }
 
-/** Reads all rows of a range in pieces. Each piece is consistent in itself only. */
+/** Reads all rows of a range in chunks. Each chunk is consistent, but different chunks may reflect different times. */
 export async function* scanRows(
   engine: Engine,
   gate: Gate,
@@ -138,5 +147,5 @@ export async function* scanRows(
   }
 }
 
-/** The next possible key. */
+/** Returns the smallest key greater than `key`. */
 export const keyAfter = (key: Buffer): Buffer => Buffer.concat([key, Buffer.of(0)])

@@ -1,13 +1,13 @@
-// Copies a LevelDB database that is open but not written to; LevelDB may merge tables meanwhile. Complete tables never change, so
-// the copy gets hard links to them. Logs may change, so they are copied.
+// Copies an open LevelDB database that is not being written to, although LevelDB may be compacting it. Finished
+// SSTables are immutable, so they are hard-linked. Log files may change, so they are copied.
 //
-// Links only the tables in the manifest. A link to an incomplete table would destroy the original: the copy would assign the same
-// number again and truncate the file.
+// Only SSTables listed in the manifest are linked. Linking an unfinished one would destroy the original, because the
+// copy would reuse its file number and truncate it.
 import { constants, promises as fs } from 'node:fs'
 import { FileSystemError } from '../../errors.ts'
 import { readVersion } from './leveldb-manifest.ts'
 
-/** The copy starts again whenever LevelDB finishes a merge meanwhile, which is rare without writes. */
+/** The copy restarts whenever a LevelDB compaction finishes during it, which is rare without writes. */
 const ATTEMPTS_MAX = 100
 
 export async function copyDatabase(from: string, to: string): Promise<void> {
@@ -19,7 +19,7 @@ export async function copyDatabase(from: string, to: string): Promise<void> {
   throw new FileSystemError('EBUSY', 'copy', from)
 }
 
-/** Returns false if LevelDB switched to another version meanwhile; the incomplete copy is removed. */
+/** Returns false, and removes the partial copy, if LevelDB switched to a new version during the copy. */
 async function copyOnce(from: string, to: string): Promise<boolean> {
   const { manifest, edits, tables } = await readVersion(from)
   const logs = (await fs.readdir(from)).filter((name) => name.endsWith('.log'))
@@ -40,7 +40,7 @@ async function copyOnce(from: string, to: string): Promise<boolean> {
   return false
 }
 
-/** Copies the table if the file system has no hard links. */
+/** Falls back to copying if the file system does not support hard links. */
 async function link(from: string, to: string): Promise<void> {
   try {
     await fs.link(from, to)

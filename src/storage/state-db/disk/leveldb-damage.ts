@@ -1,12 +1,12 @@
-// Finds the damaged file when LevelDB reports damage without naming it.
+// Identifies the corrupt file when LevelDB reports corruption without naming it.
 import { promises as fs } from 'node:fs'
 import { StateCorruptionError } from '../format/errors.ts'
 import { readVersion } from './leveldb-manifest.ts'
 
-/** The last bytes of a table (`kTableMagicNumber` in LevelDB's table/format.h). */
+/** The last bytes of an SSTable (`kTableMagicNumber` in LevelDB's table/format.h). */
 const MAGIC = Buffer.from('57fb808b247547db', 'hex')
 
-/** Returns an error that names the damaged file if LevelDB reports damage, and any other error unchanged. */
+/** Converts a LevelDB corruption error into one that names the corrupt file. Returns other errors unchanged. */
 export async function explained(where: string, error: unknown): Promise<unknown> {
   const { code, message } = error as { code?: string; message?: string }
   if (code !== 'LEVEL_CORRUPTION') return error

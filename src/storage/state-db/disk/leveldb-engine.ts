@@ -1,5 +1,5 @@
-// The engine on LevelDB, and the folder of numbered states. Keys and values are always byte arrays: with text keys, the
-// synchronous read of this binding may return another key's value if a multi-byte character crosses the end of its buffer.
+// Implements Engine and EngineStore on LevelDB. Keys and values are always byte arrays: with string keys, the binding's
+// synchronous read may return another key's value if a multi-byte character crosses the end of its buffer.
 import { promises as fs } from 'node:fs'
 import type { ClassicLevel } from 'classic-level'
 import { Level } from 'level'
@@ -18,17 +18,19 @@ const MiB = 1024 * KiB
 
 export interface LevelDbOptions {
   /**
-   * Sizes of LevelDB's write buffers, for the databases of records and for the main one. Two of each may exist at a time, and the
-   * logs grow to the same size.
+   * Memtable sizes for the record databases and the main database. Each database may hold two memtables at a time, and
+   * its log files grow to the same size.
    */
   readonly recordsBufferSize: number
   readonly mainBufferSize: number
   /**
-   * Cache for blocks of LevelDB's tables. It serves listings of adjacent records; single keys are in the cache of the state
+   * Size of LevelDB's block cache, which serves listings of adjacent records. Point reads use the state's own cache
    * (cache.ts).
    */
   readonly cacheSize: number
-  /** LevelDB keeps the index and the filter of each open file in memory; for a mapped file, all pages that were read. */
+  /**
+   * LevelDB keeps the index and filter of each open file in memory, and for a mapped file also every page it has read.
+   */
   readonly maxOpenFiles: number
   readonly maxFileSize: number
   readonly blockSize: number
@@ -43,37 +45,38 @@ export const LEVELDB_DEFAULTS: LevelDbOptions = {
   blockSize: 4 * KiB,
 }
 
-/** Maximum difference between the replicas' write buffers, as a share of the largest. */
+/** Maximum difference between the memtable sizes of replicas, as a fraction of the largest. */
 const TABLE_SPREAD = 0.35
 const GOLDEN_RATIO = (1 + Math.sqrt(5)) / 2
 
 /**
- * Replicas get the same changes at the same time. With equal write buffers they would also merge files at the same time, which
- * would slow down the majority. Sizes in simple ratios such as 5:4:3 would coincide regularly
- * (docs/decisions/staggered-merges.md). Multiples of the golden ratio are as far from each other and from small fractions as
- * possible. `place` is the node's position among the members, from 0.
+ * Gives each replica a different memtable size. Replicas receive the same changes at the same time, so with equal sizes
+ * their LevelDB compactions would coincide and slow down the majority. Simple ratios such as 5:4:3 would still coincide
+ * regularly; multiples of the golden ratio avoid that (docs/decisions/staggered-merges.md). `memberIndex` is the node's
+ * zero-based position among the members.
  */
 export const staggered = (place: number): Pick<LevelDbOptions, 'mainBufferSize'> => ({
   mainBufferSize: Math.round(LEVELDB_DEFAULTS.mainBufferSize * (1 - TABLE_SPREAD * ((place * GOLDEN_RATIO) % 1))),
 })
 
 /**
- * Databases that are usually open at a time: two of the current state, one partition, two of a copy, and two of a received state.
+ * The number of databases usually open at once: two each for the current state, a copy and a received state, plus
+ * partitions.
  */
 const DATABASES = 8
 
-/** `filesMax` is the limit of open files for all databases of the process. */
+/** Divides `filesMax`, the process-wide limit of open database files, among the databases. */
 export const sharing = (filesMax: number): Pick<LevelDbOptions, 'maxOpenFiles'> => ({
   maxOpenFiles: Math.min(LEVELDB_DEFAULTS.maxOpenFiles, Math.max(MAPPED_FILES_MAX, Math.floor(filesMax / DATABASES))),
 })
 
-/** The minimum that LevelDB accepts; used if LevelDB maps its files. */
+/** The open file limit used when LevelDB maps its files. It is the minimum that LevelDB accepts. */
 export const MAPPED_FILES_MAX = 64
 
-/** Memory limit for one call for rows. */
+/** Memory limit for one call of `rows`. */
 const RANGE_BYTES = 256 * KiB
 
-/** Stays free beside a state that is kept for analysis. */
+/** Disk space that must remain free if a distrusted state is kept for analysis. */
 const FREE_BYTES_MIN = 1024 * MiB
 
 type Database = ClassicLevel<Buffer, Buffer>
@@ -147,7 +150,7 @@ class LevelDbEngine implements Engine {
     return await this.#db.approximateSize(Buffer.of(0), Buffer.of(255))
   }
 
-  /** Compacting a range without keys only writes the write buffer to a file. */
+  /** Compacting an empty key range only flushes the memtable. */
   async flushMemtable(): Promise<void> {
     await this.#db.compactRange(Buffer.of(255), Buffer.of(255))
   }
@@ -163,8 +166,9 @@ interface DatabaseOptions extends LevelDbOptions {
 }
 
 /**
- * The partitions of a state, in the folder `records`. Folder names are number and first revision: `0-0`, `1-260000`, ... A
- * partition whose records are in the first one's database is an empty folder with the suffix `.first`.
+ * The partitions of a state, in its `records` directory. Each subdirectory is named after the partition's number and
+ * first revision: `0-0`, `1-260000`, and so on. A partition stored in the first partition's database is an empty
+ * directory with the suffix `.first`.
  */
 class LevelDbPartitions implements PartitionStore {
   readonly where: string
@@ -174,11 +178,11 @@ class LevelDbPartitions implements PartitionStore {
   constructor(where: string, fileSystem: FileSystem, options: LevelDbOptions) {
     this.where = where
     this.#fileSystem = fileSystem
-    // Compression of values rarely pays off (docs/decisions/leveldb-settings.md).
+    // Compressing values rarely pays off (docs/decisions/leveldb-settings.md).
     this.#options = { ...options, writeBufferSize: options.recordsBufferSize, compression: false }
   }
 
-  /** Also removes folders left by a crash. */
+  /** Also removes directories left by a crash. */
   async list(): Promise<readonly PartitionName[]> {
     const partitions: PartitionName[] = []
     for (const folder of await this.#fileSystem.readDirectory(this.#folder)) {
@@ -195,7 +199,7 @@ class LevelDbPartitions implements PartitionStore {
     return partitions
   }
 
-  /** Creates the folder under a temporary name, which `list` ignores and removes. */
+  /** Creates the directory under a temporary name first, so that `list` removes it after a crash. */
   async make(name: PartitionName): Promise<void> {
     const unfinished = `${this.#folder}/${name.number}-${name.from}.new`
     await this.#fileSystem.makeDirectory(this.#folder)
@@ -217,7 +221,7 @@ class LevelDbPartitions implements PartitionStore {
     await removeFolder(unwanted)
   }
 
-  /** Copies all partitions into the folder `records` of another state. */
+  /** Copies all partitions into the `records` directory of another state. */
   async copy(where: string): Promise<void> {
     const folder = `${where}/records`
     await this.#fileSystem.makeDirectory(folder)
@@ -248,7 +252,8 @@ const hasDatabase = ({ number, hasOwnDatabase }: PartitionName): boolean =>
   hasOwnDatabase || number === FIRST_PARTITION.number
 
 /**
- * States in the folders `1`, `2`, ... of a directory. Each has its main database, and in `records` the databases of its records.
+ * Stores states in the subdirectories `1`, `2`, and so on. Each contains a main database and, under `records`, the
+ * record databases.
  */
 export class LevelDbStore implements EngineStore {
   readonly #directory: string
@@ -274,7 +279,7 @@ export class LevelDbStore implements EngineStore {
       .sort((a, b) => a - b)
   }
 
-  /** The main database is created last. */
+  /** The main database is created last, so a state without it is incomplete. */
   async isBlank(number: number): Promise<boolean> {
     return (await this.#fileSystem.stat(`${this.describe(number)}/CURRENT`)) === undefined
   }
@@ -310,7 +315,7 @@ export class LevelDbStore implements EngineStore {
     const kept = this.#setAsidePath
     await removeFolder(kept)
     const size = await sizeOf(this.describe(number))
-    // The state that replaces it needs about the same space.
+    // The replacement state needs about as much space again.
     if ((await this.#fileSystem.freeBytes(this.#directory)) < 2 * size + FREE_BYTES_MIN) {
       await this.remove(number)
       return undefined
@@ -340,7 +345,7 @@ export class LevelDbStore implements EngineStore {
 }
 
 export async function openDatabase(where: string, mode: 'existing' | 'new', options: DatabaseOptions): Promise<Engine> {
-  // The type of `level` hides methods of its object, which is a ClassicLevel.
+  // The object is a ClassicLevel, but the types of `level` omit some of its methods.
   const db = new Level<Buffer, Buffer>(where, {
     keyEncoding: 'buffer',
     valueEncoding: 'buffer',

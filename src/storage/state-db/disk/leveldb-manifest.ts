@@ -1,14 +1,14 @@
-// Reads the list of a LevelDB database's tables from its manifest.
+// Reads the list of SSTables from a LevelDB manifest.
 //
-// Formats: LevelDB's doc/log_format.md; the tags of a manifest are in its db/version_edit.cc.
+// The log format is described in LevelDB's doc/log_format.md, and the manifest tags in its db/version_edit.cc.
 import { promises as fs } from 'node:fs'
 import { ByteReader } from '../../../lib/bytes.ts'
 
 export interface Version {
-  /** Name and content of the manifest. */
+  /** The manifest's file name. `edits` is its content. */
   readonly manifest: string
   readonly edits: Buffer
-  /** Names of the tables, with their sizes in bytes. */
+  /** Maps SSTable names to their sizes in bytes. */
   readonly tables: ReadonlyMap<string, number>
 }
 
@@ -26,7 +26,7 @@ const HEADER_BYTES = 7
 const WHOLE = 1
 const LAST = 4
 
-/** Assembles the records of a log from their fragments. Ignores an incomplete one at the end. */
+/** Reassembles log records from their fragments. Ignores an incomplete record at the end. */
 function* logRecords(bytes: Buffer): Generator<Buffer> {
   let parts: Buffer[] = []
   for (let at = 0; at + HEADER_BYTES <= bytes.length;) {
@@ -58,7 +58,7 @@ const TAG = {
   lastLog: 9,
 } as const
 
-/** The tables of the latest version, with their sizes in bytes. */
+/** Returns the SSTables of the latest version, with their sizes in bytes. */
 function tablesOf(manifest: Buffer): ReadonlyMap<string, number> {
   const tables = new Map<string, number>()
   for (const edit of logRecords(manifest)) {

@@ -1,7 +1,9 @@
-// Combines the databases of one state into one engine: the main database, and partitions with the records of changes, each for a
-// range of revisions. Records are written in the order of their keys. In databases of their own, LevelDB moves them to a deep
-// level at once and rarely merges them again (docs/decisions/two-databases.md). When the history of a partition with its own
-// database ends, the records that are still needed are copied to the first one, and its files are removed without deleting single
+// Combines the databases of one state into one engine: the main database, and record partitions that each cover a range
+// of revisions.
+//
+// Records are written in key order. In a separate database, LevelDB moves them directly to a deep level and rarely
+// compacts them again (docs/decisions/two-databases.md). Once history is compacted past a partition that has its own
+// database, its live records are copied to the first partition and its files are removed, without deleting individual
 // records (docs/decisions/partitions.md).
 import { assert } from '../../../lib/assert.ts'
 import type { Revision } from '../../../kv/types.ts'
@@ -13,15 +15,15 @@ import { isRecordKey, recordKey, revisionOfKey } from '../format/keys.ts'
 
 export const FIRST_PARTITION: PartitionName = { number: 0, from: 0, hasOwnDatabase: false }
 
-/** The storage of a state's partitions. */
+/** Stores the partitions of a state. */
 export interface PartitionStore {
-  /** Location, for messages. */
+  /** The location, for use in messages. */
   readonly where: string
   /** All partitions, in any order. */
   list(): Promise<readonly PartitionName[]>
   /** Atomic and durable. */
   make(name: PartitionName): Promise<void>
-  /** Opens the database of the first partition, or of one with its own. */
+  /** Opens the database of the first partition, or of a partition that has its own. */
   open(name: PartitionName): Promise<Engine>
   /** Atomic. The database must be closed. */
   remove(name: PartitionName): Promise<void>
@@ -29,7 +31,7 @@ export interface PartitionStore {
 
 interface Partition {
   readonly name: PartitionName
-  /** The lowest possible key in it. */
+  /** The lowest key that the partition can contain. */
   readonly firstKey: Buffer
   readonly database: Database
 }
@@ -49,7 +51,7 @@ async function using<T>(databases: Iterable<Database>, work: () => Promise<T>): 
   }
 }
 
-/** An immutable list of a state's databases, which maps keys to them. */
+/** An immutable list of a state's databases that routes each key to its database. */
 class Layout {
   readonly main: Database
   /** In ascending order. */
@@ -62,7 +64,7 @@ class Layout {
     this.#last = partitions.at(-1)!
   }
 
-  /** The first partition's database first, the main database last: the order of writes. */
+  /** The databases in write order: the first partition's first, the main database last. */
   get databases(): ReadonlySet<Database> {
     return new Set([...this.partitions.map(({ database }) => database), this.main])
   }
@@ -77,7 +79,6 @@ class Layout {
     return this.partitions.findLast(({ name }) => name.from <= revision)!
   }
 
-  /** The one after it. */
   next(partition: Partition): Partition | undefined {
     return this.partitions[this.partitions.indexOf(partition) + 1]
   }
@@ -124,14 +125,17 @@ class PartitionedBatch implements StateBatch {
 export class PartitionedEngine implements StateEngine {
   #store: PartitionStore
   #layout: Layout
-  /** The partitions on disk: those of the layout, and dropped ones that are not removed yet. */
+  /** All partitions on disk, including dropped ones that have not been removed yet. */
   readonly #stored: Set<Partition>
-  /** Partitions are removed one at a time, in order: a gap after a crash would look like damage. A rewrite delays removals. */
+  /**
+   * Partitions are removed one at a time and in order, because a gap after a crash would look like corruption. Removals
+   * wait for a rewrite.
+   */
   #removing: Promise<void> = Promise.resolve()
   /** The database of the previous partition. */
   #previous: Database
   #flushing: Promise<void> = Promise.resolve()
-  /** The last write or other exclusive task. */
+  /** The tail of the queue of writes and other exclusive tasks. */
   #lastTask: Promise<unknown> = Promise.resolve()
 
   private constructor(store: PartitionStore, layout: Layout) {
@@ -186,7 +190,7 @@ export class PartitionedEngine implements StateEngine {
     this.#previous = last.database
   }
 
-  /** Flushes the database of the previous partition, which gets no more records. */
+  /** Flushes the previous partition's database, which receives no more records. */
   async flushMemtable(): Promise<void> {
     const previous = this.#previous
     this.#flushing = using([previous], async () => await previous.flushMemtable())
@@ -213,7 +217,7 @@ export class PartitionedEngine implements StateEngine {
     return await using(asked, async () => {
       if (asked.size === 1) return await databases[0]!.getMany(keys)
       const values = Array.from<Buffer | undefined>({ length: keys.length })
-      // Sequentially, so that one call uses one thread of the pool.
+      // Sequential, so that one call occupies only one pool thread.
       for (const database of asked) {
         const places = [...databases.keys()].filter((nth) => databases[nth] === database)
         const found = await database.getMany(places.map((nth) => keys[nth]!))
@@ -277,7 +281,7 @@ export class PartitionedEngine implements StateEngine {
   async #rewrite(target: PartitionedEngine, task: RewriteTask): Promise<void> {
     const { main, partitions } = this.#layout
     const first = partitions[0]!
-    /** For each database, the engine that it does not use: its mirror, and after the switch its previous engine. */
+    /** Maps each database to its inactive engine: the mirror before the switch, the old engine after it. */
     const unused = new Map([
       [main, target.#layout.main.engine],
       [first.database, target.#layout.partitions[0]!.database.engine],
@@ -285,7 +289,7 @@ export class PartitionedEngine implements StateEngine {
     const made = new Set([first])
     const filled = new Set<Database>()
     const trySwitch = async (): Promise<boolean> => {
-      if (made.size < this.#stored.size) return false // A partition was begun during the copy.
+      if (made.size < this.#stored.size) return false // A partition was added during the copy.
       for (const database of filled) database.checkMirror()
       await task.commit()
       for (const database of filled) unused.set(database, database.switchToMirror())
@@ -327,7 +331,7 @@ export class PartitionedEngine implements StateEngine {
   }
 }
 
-/** Sorts the partitions and checks them. The oldest ones after the first may be missing, but none in between. */
+/** Sorts the partitions and checks for gaps. Only the oldest ones after the first may be missing. */
 function inOrder(where: string, names: readonly PartitionName[]): readonly PartitionName[] {
   const [first, ...others] = names.toSorted((a, b) => a.number - b.number)
   const isWhole = others.every(({ number }, nth) => number === others[0]!.number + nth)

@@ -1,4 +1,5 @@
-// Reads the metadata of a state that no node uses, without a change to it: opening a database writes, so a copy is opened.
+// Reads the metadata of an offline state without modifying it. Opening a LevelDB database writes to it, so a copy is
+// opened instead.
 import { promises as fs } from 'node:fs'
 import type { KvMeta } from '../../../kv/types.ts'
 import { nodeFileSystem } from '../../node-file-system.ts'
@@ -8,7 +9,7 @@ import { PointerFile } from './pointer-file.ts'
 import { readStoredMeta } from './stored-state.ts'
 import { StateDirectoryError } from '../format/errors.ts'
 
-/** `directory`: `groups/0` of a data directory. `scratch`: a folder that does not exist yet. */
+/** `directory` is `groups/0` of a data directory. `scratch` is a directory that does not exist yet. */
 export async function peekState(directory: string, scratch: string): Promise<KvMeta> {
   const pointer = await new PointerFile(nodeFileSystem, directory).read()
   if (pointer === undefined) throw new StateDirectoryError('INCOMPLETE', `there is no state in ${directory}`)

@@ -1,18 +1,19 @@
-// Batches reads of single keys. A hop to the thread pool costs ten times the look-up, so requests that arrive while earlier calls
-// run share one `getMany`. A single read starts at the end of the current synchronous code, without waiting for others.
+// Batches point reads. A thread pool round trip costs ten times as much as the lookup, so requests that arrive while
+// earlier calls are running share one `getMany`. An isolated read starts in the next microtask, without waiting for
+// others.
 import { asError } from '../../errors.ts'
 import type { CallGate } from './call-gate.ts'
 import type { Engine } from './engine.ts'
 import { microtask } from '../../../lib/microtask.ts'
 
-/** Maximum number of keys per call: enough to share the cost of the hop, and few enough to release the thread soon. */
+/** Maximum number of keys per call: enough to amortise the round trip, but few enough to free the thread quickly. */
 const KEYS_PER_CALL = 256
 
 type Values = readonly (Buffer | undefined)[]
 
 interface Request {
   readonly keys: readonly Buffer[]
-  /** Gets the values of a whole call; those of this request start at `from`. */
+  /** Receives the values of the whole call. This request's values start at `from`. */
   done(outcome: Values | Error, from: number): void
 }
 
@@ -27,12 +28,12 @@ export class PointReader {
     this.#gate = gate
   }
 
-  /** Calls back once, asynchronously. A promise per read would cost as much as the look-up. */
+  /** Calls back once, asynchronously. A promise per read would cost as much as the lookup. */
   get(key: Buffer, done: (outcome: Buffer | Error | undefined) => void): void {
     this.#ask({ keys: [key], done: (outcome, from) => done(outcome instanceof Error ? outcome : outcome[from]) })
   }
 
-  /** All values are as of the same time between call and result. */
+  /** All values reflect the same point in time between the call and its result. */
   getMany(keys: readonly Buffer[]): Promise<Values> {
     return new Promise((resolve, reject) => {
       const done = (outcome: Values | Error, from: number): void => {
@@ -50,7 +51,10 @@ export class PointReader {
     microtask(() => this.#dispatch())
   }
 
-  /** Queues at the gate first, and collects the requests when its turn comes, so that the call includes all that wait by then. */
+  /**
+   * Takes requests from the queue only after the limiter admits the call, so that the call includes as many as
+   * possible.
+   */
   #dispatch(): void {
     void this.#gate.run(async () => {
       const requests = this.#take()

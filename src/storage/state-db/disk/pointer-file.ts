@@ -1,5 +1,6 @@
-// The pointer file: the number of the current state, and whether the log still lacks the marker for it. One line of JSON, one
-// line with its checksum. Replaced atomically: write a temporary file, sync it, rename it, sync the directory.
+// The pointer file names the current state and any snapshot marker that the log still lacks. It has one line of JSON
+// and one line with its checksum. It is replaced atomically: write a temporary file, sync it, rename it, sync the
+// directory.
 import { crc32 } from '../../../lib/checksum.ts'
 import type { ConfState, LogIndex, SnapshotMeta } from '../../../raft/types.ts'
 import { readWholeFile } from '../../file-system.ts'
@@ -11,15 +12,18 @@ const POINTER_FORMAT = 3
 
 export interface StatePointer {
   readonly state: number
-  /** Set if the state was installed and the log has no marker for it yet. */
+  /** Set if the state was installed from a snapshot and the log has no marker for it yet. */
   readonly pendingMarker: SnapshotMeta | undefined
-  /** The entry after which another member sent this state; 0 if this node computed all of it. Releases before 0.2.0 do not write it. */
+  /**
+   * The index of the snapshot that this state started from, or 0 if this node applied every entry itself. Release 0.1.0
+   * does not write it.
+   */
   readonly receivedIndex: LogIndex
-  /** The state is empty: its node waits for one from the leader. */
+  /** True if the state is empty and the node is waiting for a snapshot from the leader. */
   readonly isWaiting?: boolean | undefined
-  /** The last state that was given up. */
+  /** The most recently distrusted state. */
   readonly distrusted?: Distrusted | undefined
-  /** No file of this node has a value that a purge up to this entry has erased. Undefined before the first purge. */
+  /** No file on this node contains a value erased by a purge up to this index. Undefined before the first purge. */
   readonly erasedIndex?: LogIndex | undefined
 }
 
@@ -44,7 +48,7 @@ export class PointerFile {
     return parse(this.path, bytes.toString('utf8'))
   }
 
-  /** Durable when it resolves. After a crash before that, the file has the old or the new content. */
+  /** Resolves when the file is durable. An earlier crash leaves either the old or the new content. */
   async write(pointer: StatePointer): Promise<void> {
     const temporary = `${this.path}.new`
     if ((await this.#fileSystem.stat(temporary)) !== undefined) await this.#fileSystem.remove(temporary)
@@ -60,7 +64,7 @@ export class PointerFile {
   }
 }
 
-/** Releases before 0.2.0 ignore the fields after `pendingMarker`. */
+/** Release 0.1.0 ignores the fields after `pendingMarker`. */
 function print({ state, pendingMarker, ...rest }: StatePointer): string {
   const line = JSON.stringify({ format: POINTER_FORMAT, state, pendingMarker: pendingMarker ?? null, ...rest })
   return `${line}\n${checksum(line)}\n`
@@ -69,7 +73,7 @@ function print({ state, pendingMarker, ...rest }: StatePointer): string {
 function parse(path: string, text: string): StatePointer {
   const [line = '', sum, rest] = text.split('\n')
   if (rest !== '' || sum !== checksum(line)) throw new StateCorruptionError(path, 'its checksum does not match')
-  // The checksum is correct, so a release of this program wrote the content.
+  // The checksum matches, so some Quorate release wrote the content.
   const content = JSON.parse(line) as {
     format: number
     state: number

@@ -1,7 +1,6 @@
-// Purge lists: the data that the removal of history needs about each change, written in the same batch as the change. Without
-// them it would have to read every record with its value again (docs/decisions/purge-lists.md). A list covers consecutive changes
-// and is stored under the revision of its last one. So the first list at or above a revision is the one that continues from
-// there.
+// A purge list holds what history removal needs to know about each change, and is written in the same batch as the
+// changes. Without it, removal would have to read every record with its value (docs/decisions/purge-lists.md). A list
+// covers consecutive changes and is keyed by the last one, so a seek to any revision finds the list that contains it.
 import { type ByteReader, ByteWriter, DecodeError } from '../../../lib/bytes.ts'
 import type { KeyString } from '../../../lib/bytes.ts'
 import { isRetainedDeletion } from '../../../kv/past.ts'
@@ -10,18 +9,18 @@ import type { EngineRow } from './engine.ts'
 import { isRevisionBefore, purgeListKey } from '../format/keys.ts'
 import { beginValue, sealValue } from '../format/stored-value.ts'
 
-/** This makes a list about one kilobyte long. */
+/** A full list takes about one kilobyte. */
 const CHANGES_PER_LIST = 128
 
-/** The data to remove for one change, once history is compacted beyond it. */
+/** Describes what to remove for one change once history is compacted past it. */
 export interface PurgeItem {
   readonly at: RevisionId
   /**
-   * The record that the change replaced. Undefined if there was none, if it was a tombstone, which is removed for its own item, or if it entered
-   * the past of the key.
+   * The record that the change replaced. Undefined if there was none, if it became a retained version, or if it was a
+   * tombstone, which its own item removes.
    */
   readonly replaced: RevisionId | undefined
-  /** Records that left the past of the key with this change. Undefined if there are none. */
+  /** The retained versions that this change evicted, if any. */
   readonly left?: readonly RevisionId[] | undefined
   /** The key, if the change is a tombstone that is not retained. */
   readonly tombstoneOf: KeyString | undefined
@@ -37,7 +36,7 @@ export function purgeItemOf(record: KeyRecord): PurgeItem {
 const FLAG = { replaced: 1, tombstone: 2, left: 4 } as const
 const FLAGS_KNOWN = 7
 
-/** Collects items into lists. Add them in order. */
+/** Collects items into lists. Items must be added in revision order. */
 export class PurgeListWriter {
   readonly #writer = new ByteWriter(2_048)
   #count = 0
@@ -84,7 +83,7 @@ export class PurgeListWriter {
   }
 }
 
-/** Reads the items of one list, at least one. */
+/** Reads the items of one list. A list is never empty. */
 export function readPurgeList(reader: ByteReader): readonly PurgeItem[] {
   const items: PurgeItem[] = []
   let last: RevisionId | undefined

@@ -1,10 +1,10 @@
-// Prevents reads of a database from overlapping two writes. Each read of LevelDB holds a snapshot while it runs. If a compaction
-// meets two versions of a key that a snapshot separates, LevelDB 1.20 may place the old version above the latest one
-// (google/leveldb issue 320): later reads then return the old one.
+// Prevents a read of a database from overlapping two writes. Each LevelDB read holds a snapshot while it runs. If a
+// compaction sees two versions of a key that a snapshot separates, LevelDB 1.20 may place the old version above the new
+// one (google/leveldb issue 320), and later reads return the old version.
 //
-// Rule: a write starts only after all reads have ended that started before the end of the previous write. This is sufficient
-// because the data of a write stays in LevelDB's memory until a later write starts, and compactions see only files. So all data
-// in files is older than every snapshot at that time, and only the latest version of each key survives a compaction. Reads never
+// The rule: a write waits for all reads that started before the previous write finished. This is sufficient because a
+// write stays in the memtable until a later write starts, and compactions see only files. All data in files is
+// therefore older than every open snapshot, and only the latest version of each key survives a compaction. Reads never
 // wait.
 import { deferred } from '../../../lib/deferred.ts'
 import { CallsUnderWay } from './calls-under-way.ts'
@@ -26,7 +26,7 @@ export class ReadFence {
     }
   }
 
-  /** Writes run one at a time, in the order of the calls. */
+  /** Writes run one at a time, in call order. */
   async write<T>(call: () => Promise<T>): Promise<T> {
     const before = this.#writing
     const done = deferred<void>()

@@ -1,6 +1,6 @@
-// Rewrites all rows except records, once, in a state whose last batch came from a release without the read fence (read-fence.ts).
-// In such a state LevelDB may have two versions of a key that a later merge would put into the wrong order. A newer version hides
-// both until they are merged. Records are written once and have a single version.
+// Migrates a state last written by a release without the read fence (read-fence.ts) by rewriting all rows except
+// records. Such a state may contain two versions of a key that a later LevelDB compaction would reorder. Writing a
+// newer version hides both. Records are written only once, so they are not affected.
 import { ByteWriter } from '../../../lib/bytes.ts'
 import type { LogIndex } from '../../../raft/types.ts'
 import type { Logger } from '../../../node/ports.ts'
@@ -15,8 +15,8 @@ const BATCH_BYTES = 4 * 1024 * 1024
 const ROWS_PER_MESSAGE = 1_000_000
 
 /**
- * Stores the index of the last entry in each batch. If it differs from the applied index, an older release has written to the
- * state since.
+ * Adds the index of the batch's last entry to the batch. If the stored index later differs from the applied index, an
+ * older release has written to the state in between.
  */
 export function noteFenced(batch: EngineBatch, writer: ByteWriter, index: LogIndex): void {
   beginValue(writer.reset()).varint(index)

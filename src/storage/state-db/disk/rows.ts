@@ -1,5 +1,5 @@
-// The rows of the state machine besides keys: leases, sessions and locks. Their content is opaque here. The state machine keeps
-// all of them in memory, so they are read once at opening and only written afterwards.
+// Stores the state machine's rows: leases, sessions and locks. Their content is opaque here. The state machine keeps
+// all rows in memory, so they are read once when the state is opened and only written afterwards.
 import type { ByteWriter } from '../../../lib/bytes.ts'
 import type { Hash64 } from '../../../lib/hash.ts'
 import type { RowKey, StateRow } from '../../../kv/types.ts'
@@ -12,24 +12,24 @@ import { beginValue, openValue, sealValue } from '../format/stored-value.ts'
 
 const ROWS_PER_CALL = 512
 
-/** Memory of a waiting row, in addition to its bytes. The state machine holds it as well. */
+/** Memory overhead of a pending row, excluding its bytes. The state machine references the row as well. */
 const ROW_BYTES = 160
 
 export interface RowChange {
   readonly row: StateRow
   /** Undefined removes the row. */
   readonly value: Uint8Array | undefined
-  /** The row did not exist before the change. */
+  /** True if the row did not exist before the change. */
   readonly isNew: boolean
 }
 
 /**
- * The combined changes of rows for one batch. A row that was created and removed in between is not written: the results of a
- * session are removed once the client has acknowledged them, and rarely reach the disk. The changes are found through their rows
- * instead of a Map, which would keep removed ones alive (docs/decisions/short-lived-collections.md).
+ * Coalesces the row changes of one batch. A row that is created and removed within a batch is never written; most
+ * session results are, because they are removed as soon as the client acknowledges them. Each row stores the position
+ * of its change, because a Map would keep removed rows alive (docs/decisions/short-lived-collections.md).
  */
 export class RowChanges {
-  /** In order. Undefined where a later change of the same row replaced this one. */
+  /** In order. An element is undefined if a later change to the same row superseded it. */
   readonly #noted: (RowChange | undefined)[] = []
   #sizeBytes = 0
 
@@ -37,7 +37,7 @@ export class RowChanges {
     return this.#sizeBytes
   }
 
-  /** The changes in the order in which they must be made. */
+  /** Yields the changes in the order in which they must be applied. */
   *all(): Generator<RowChange> {
     for (const change of this.#noted) if (change !== undefined) yield change
   }
@@ -54,7 +54,7 @@ export class RowChanges {
   #take(row: StateRow): RowChange | undefined {
     // Reading index -1 of an array is slow: V8 looks for a property with that name.
     const change = row.notedAt < 0 ? undefined : this.#noted[row.notedAt]
-    // The position may refer to an earlier batch; then another row is here.
+    // The position may be left over from an earlier batch, in which case it holds another row.
     if (change?.row !== row) return undefined
     this.#noted[row.notedAt] = undefined
     this.#sizeBytes -= bytesOf(change)
@@ -64,7 +64,7 @@ export class RowChanges {
 
 const bytesOf = ({ row, value }: RowChange): number => ROW_BYTES + row.key.length + (value?.length ?? 0)
 
-/** A row's share of the digest, defined by the state machine. */
+/** Computes a row's contribution to the digest. Defined by the state machine. */
 export type RowDigest = (key: RowKey, value: Uint8Array) => Hash64
 
 export type Row = readonly [key: RowKey, value: Uint8Array]
@@ -80,7 +80,7 @@ export function decodeRow(key: Buffer, stored: Buffer): Uint8Array {
   return reader.bytes(reader.remaining)
 }
 
-/** Reads all rows in pieces. */
+/** Reads all rows in chunks. */
 export async function* readRows(engine: Engine, gate: Gate, where: string): AsyncGenerator<readonly Row[]> {
   for (const keyspace of ROW_KEYSPACES) {
     for await (const rows of scanRows(engine, gate, keyspaceRange(keyspace), ROWS_PER_CALL))

@@ -1,4 +1,4 @@
-// The metadata of a stored state: written when it is created, read and verified when it is opened.
+// Writes the metadata of a new state, and reads and verifies it when a state is opened.
 import { ByteWriter } from '../../../lib/bytes.ts'
 import type { ByteReader } from '../../../lib/bytes.ts'
 import { HashSum } from '../../../lib/hash.ts'
@@ -40,16 +40,16 @@ export interface StoredMeta {
 export interface TrustedMeta extends StoredMeta {
   /** History below this revision has been removed. */
   readonly historyProgress: Revision
-  /** The revision of the last order to forget values that was carried out (past-sweep.ts). */
+  /** The revision of the last explicit compaction whose sweep has completed (version-sweep.ts). */
   readonly sweptBelow: Revision
-  /** The last entry that was written with the read fence (renewal.ts). */
+  /** The index of the last entry written with the read fence (fence-migration.ts). */
   readonly fencedIndex: LogIndex | undefined
   readonly witnesses: Witnesses
 }
 
 export interface StoredState extends TrustedMeta {
   readonly rows: ReadonlyMap<RowKey, Uint8Array>
-  /** The rows' share of the digest. */
+  /** The rows' contribution to the digest. */
   readonly rowsDigest: Hash64
 }
 
@@ -78,8 +78,8 @@ export interface StoredStateOptions extends RenewalOptions {
 }
 
 /**
- * Reads everything that opening needs, and refuses a damaged state. Removes the records of an incomplete batch after a crash: the
- * log contains its entries, or others in their place.
+ * Loads a state, and throws if it is corrupt. Removes records left by a batch that a crash interrupted; the Raft log
+ * contains those entries or their replacements.
  */
 export async function openStoredState(options: StoredStateOptions): Promise<StoredState> {
   const { engine, gate, where, rowDigest } = options
@@ -105,7 +105,7 @@ async function removeRecordsAfter(engine: Engine, gate: CallGate, revision: Revi
   await gate.run(() => batch.write())
 }
 
-/** The data of {@link openStoredState}, without the rows. */
+/** Reads and verifies the metadata like {@link openStoredState}, but does not load the rows. */
 export async function readTrustedMeta(engine: Engine, gate: CallGate, where: string): Promise<TrustedMeta> {
   const stored = await readStoredMeta(engine, where)
   const witnesses = await readWitnesses(engine, gate, where, stored.meta.compactRevision)
@@ -117,7 +117,7 @@ export async function readTrustedMeta(engine: Engine, gate: CallGate, where: str
   return { ...stored, historyProgress, fencedIndex, sweptBelow, witnesses }
 }
 
-/** The replicated metadata. */
+/** Reads the replicated metadata. */
 export async function readStoredMeta(engine: Engine, where: string): Promise<StoredMeta> {
   const keys = [META_KEY.format, META_KEY.applied, META_KEY.configuration, META_KEY.digests]
   const [format, applied, configuration, digests] = await engine.getMany(keys)

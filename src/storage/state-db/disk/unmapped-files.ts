@@ -1,31 +1,32 @@
 // Makes LevelDB read its files instead of mapping them into memory.
 //
-// LevelDB maps the first thousand tables that a process opens and reads all others with `pread`; there is no option for it. The
-// pages of mapped tables count as memory of the process, and mapping and unmapping a table costs more than reading from it. So
-// only a few could be open, and most reads would have to open one (docs/decisions/unmapped-files.md). This module uses up the
-// thousand mappings with a database of a thousand empty tables, which stays open. Its files are removed as soon as they are
-// mapped.
+// LevelDB maps the first thousand SSTables that a process opens and reads all others with `pread`; this is not
+// configurable. Mapped pages count towards the memory of the process, and mapping and unmapping a file costs more than
+// reading from it. Only a few files could stay open, so most reads would have to open one
+// (docs/decisions/unmapped-files.md). This module exhausts the thousand mappings with a database of empty SSTables,
+// which stays open. Its files are removed as soon as they are mapped.
 //
-// Formats: LevelDB's doc/table_format.md and doc/log_format.md; the tags of a MANIFEST are in its db/version_edit.cc.
+// The formats are described in LevelDB's doc/table_format.md and doc/log_format.md, and the manifest tags in its
+// db/version_edit.cc.
 import { linkSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { Level } from 'level'
 import { ByteWriter } from '../../../lib/bytes.ts'
 import { FileSystemError } from '../../errors.ts'
 
-/** The number of tables that LevelDB maps (`MaxMmaps` in its util/env_posix.cc). */
+/** The number of SSTables that LevelDB maps (`MaxMmaps` in its util/env_posix.cc). */
 const MAPS = 1000
 /** Twice as many, because LevelDB distributes open files over sixteen cache shards, which fill unevenly. */
 const OPEN_FILES = 2 * MAPS
 const MANIFEST = 'MANIFEST-000001'
 const TABLE_NUMBER_FIRST = 2
-/** Tables of the last level are not merged with others. */
+/** LevelDB never compacts SSTables of the last level on their own. */
 const LEVEL_LAST = 6
 
 let held: Promise<unknown> | undefined
 
 /**
- * After this call LevelDB maps no further files in this process. `directory` is created and removed; its file system must support
- * hard links.
+ * After this call LevelDB maps no further files in this process. `directory` is created and removed; its file system
+ * must support hard links.
  * @throws FileSystemError if LevelDB still maps files.
  */
 export async function keepFilesUnmapped(directory: string): Promise<void> {
@@ -44,7 +45,7 @@ async function openEmptyTables(directory: string): Promise<unknown> {
     mkdirSync(directory)
     const tables = Array.from({ length: MAPS }, (_, nth) => `${directory}/${tableName(TABLE_NUMBER_FIRST + nth)}`)
     writeFileSync(tables[0]!, emptyTable())
-    // Hard links: creating a thousand files would take twenty times as long.
+    // Creating a thousand files would take twenty times as long as linking them.
     for (const table of tables.slice(1)) linkSync(tables[0]!, table)
     writeFileSync(`${directory}/${MANIFEST}`, logRecord(manifest()))
     writeFileSync(`${directory}/CURRENT`, `${MANIFEST}\n`)
@@ -60,14 +61,14 @@ async function openEmptyTables(directory: string): Promise<unknown> {
 
 const tableName = (number: number): string => `${String(number).padStart(6, '0')}.ldb`
 
-/** The only key in the range of the nth table: looking it up forces LevelDB to open the table. */
+/** Returns the only key in the range of the nth SSTable. Looking it up forces LevelDB to open the file. */
 const keyOf = (nth: number): Buffer =>
   new ByteWriter(2)
     .uint8(nth >> 8)
     .uint8(nth & 0xff)
     .finish()
 
-/** An empty block, which serves as index and as meta index, and the footer. */
+/** Builds an SSTable from a footer and one empty block, which serves as both index and meta index. */
 function emptyTable(): Buffer {
   const block = new ByteWriter().uint32(0).uint32(1).finish()
   const handle = Buffer.of(0, block.length)
@@ -80,7 +81,7 @@ function emptyTable(): Buffer {
   return Buffer.concat([block, trailer, handles, magic])
 }
 
-/** A manifest with tables of the last level only, each with a range of one key. */
+/** Builds a manifest whose SSTables are all in the last level and each cover one key. */
 function manifest(): Buffer {
   const comparator = 'leveldb.BytewiseComparator'
   const edit = new ByteWriter()
@@ -101,7 +102,7 @@ function manifest(): Buffer {
   return edit.finish()
 }
 
-/** A log with a single record in its first block of 32 KiB. */
+/** Wraps `body` in a single log record, which must fit into the first 32 KiB block. */
 function logRecord(body: Buffer): Buffer {
   const type = Buffer.of(1)
   const checksum = masked(crc32c(Buffer.concat([type, body])))
@@ -113,7 +114,7 @@ function logRecord(body: Buffer): Buffer {
   return Buffer.concat([header.finish(), body])
 }
 
-/** The checksum of LevelDB's files (RFC 3720, appendix B.4). */
+/** CRC-32C, the checksum that LevelDB uses (RFC 3720, appendix B.4). */
 function crc32c(bytes: Uint8Array): number {
   let crc = ~0
   for (const byte of bytes) {
@@ -123,5 +124,5 @@ function crc32c(bytes: Uint8Array): number {
   return ~crc >>> 0
 }
 
-/** The form in which LevelDB stores checksums. */
+/** Masks a checksum as LevelDB does before storing it. */
 const masked = (crc: number): number => (((crc >>> 15) | (crc << 17)) + 0xa282ead8) >>> 0

@@ -1,15 +1,15 @@
-// Witnesses: numbered notes that reveal lost batches. After a flipped bit in its log, LevelDB opens without an error and drops
-// the batches that it cannot read. The result is a gap, not a shorter prefix. So each batch writes a small key with its number,
-// and opening checks that none is missing between the oldest and the newest. A lost end is not a gap: it looks like batches that
-// were never written, and the Raft log replays them.
+// Batch markers detect lost batches. After a bit flip in its log, LevelDB opens without an error and skips the batches
+// that it cannot read, which leaves a gap rather than a shorter prefix. Each batch therefore writes a small key with
+// its sequence number, and opening checks that the numbers are contiguous. Losing the last batches is harmless: they
+// appear never to have been written, and the Raft log replays them.
 //
-// Later batches remove the oldest witnesses. LevelDB's log contains at most two write buffers of batches. A busy node fills them
-// with far fewer batches than the witnesses cover; an almost idle one could in theory exceed them.
+// Later batches delete the oldest markers. LevelDB's log holds at most two memtables' worth of batches. A busy node
+// fills them with far fewer batches than the markers cover; a nearly idle node could in theory exceed that.
 //
-// Records are in other databases, whose logs may have gaps too, or lack their end. An extra key per batch there would make
-// LevelDB's files overlap and merge again and again (docs/decisions/two-databases.md), so the witness names the last record of
-// its batch instead. Opening looks for the last records of all batches that may still be in that log, except for those below the
-// compact revision, which may have been removed.
+// Records are in separate databases, whose logs may also have gaps or be truncated. An extra key per batch there would
+// make SSTables overlap and be compacted repeatedly (docs/decisions/two-databases.md), so each marker names the last
+// record of its batch instead. Opening looks up that record for every batch that may still be in the log, except below
+// the compact revision, where it may have been removed.
 import { ByteReader, ByteWriter, DecodeError } from '../../../lib/bytes.ts'
 import type { Revision, RevisionId } from '../../../kv/types.ts'
 import type { CallGate } from './call-gate.ts'
@@ -24,13 +24,13 @@ import { beginValue, openValue, sealValue } from '../format/stored-value.ts'
 export const WITNESSES_KEPT = 4_096
 const ROWS_PER_CALL = 2_048
 const RECORDS_PER_CALL = 64
-/** Twice the size of LevelDB's log for records. */
+/** Twice the maximum size of LevelDB's logs for records. */
 const RECORD_BYTES_CHECKED = 32 * 1024 * 1024
 
 export interface Witnesses {
   /** The number of the next batch. */
   readonly next: number
-  /** The oldest witness on disk. */
+  /** The number of the oldest marker on disk. */
   readonly oldest: number
   /** Total bytes of all records so far. */
   readonly recordBytes: number
@@ -38,7 +38,7 @@ export interface Witnesses {
 
 export const NO_WITNESSES: Witnesses = { next: 1, oldest: 1, recordBytes: 0 }
 
-/** The records of a batch. */
+/** Summarises the records of a batch. */
 export interface BatchRecords {
   readonly last: RevisionId
   readonly bytes: number
@@ -53,7 +53,7 @@ interface Witness {
   readonly recordBytes: number
 }
 
-/** Adds the batch's witness and removes up to two old ones. Returns the state after the batch. */
+/** Adds a marker to the batch and deletes up to two old ones. Returns the counters as of after the batch. */
 export function addWitness(
   batch: EngineBatch,
   writer: ByteWriter,
@@ -71,7 +71,7 @@ export function addWitness(
   return { next: next + 1, oldest, recordBytes }
 }
 
-/** Reads all witnesses. Throws if one is missing. */
+/** Reads all markers. Throws if one is missing. */
 export async function readWitnesses(
   engine: Engine,
   gate: CallGate,

@@ -1,4 +1,4 @@
-// Decodes stored values. Invalid bytes mean damage; the error includes their location.
+// Decodes stored values, and reports invalid bytes as corruption with their location.
 import type { KeyString } from '../../../lib/bytes.ts'
 import { DecodeError } from '../../../lib/bytes.ts'
 import type { KeyRecord, RevisionId } from '../../../kv/types.ts'
@@ -22,7 +22,7 @@ export function decodeStored<T>(
 export const damagedAt = (where: string, key: Buffer, what: string, cause?: unknown): StateCorruptionError =>
   new StateCorruptionError(where, `${describeKey(key)}: ${what}`, cause)
 
-/** Checks that a record to which a key's history refers exists and belongs to the key. */
+/** Checks that a record referenced by a key's history exists and belongs to that key. */
 export function checkRecord(where: string, key: KeyString, at: RevisionId, record: KeyRecord | undefined): KeyRecord {
   if (record === undefined) throw damagedAt(where, recordKey(at), 'a record in the history of a key is missing')
   if (record.key !== key) throw damagedAt(where, recordKey(at), 'the record belongs to another key')

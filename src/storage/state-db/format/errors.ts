@@ -1,7 +1,7 @@
-// Errors of opening, reading or receiving a state. Each has a code, and names the location and the remedy. None is retried.
+// Errors from opening, reading or receiving a state. None is retried.
 import { DAMAGE_ADVICE } from '../../errors.ts'
 
-/** A stored state is damaged: a checksum, an order or a reference is wrong. The node must stop. */
+/** A stored state is corrupt: a checksum, an ordering or a reference is wrong. The node must stop using it. */
 export class StateCorruptionError extends Error {
   override readonly name = 'StateCorruptionError'
   readonly code = 'STATE_CORRUPTION'
@@ -26,7 +26,7 @@ export class StateDirectoryError extends Error {
   }
 }
 
-/** A streamed state was damaged on the way. It is discarded; another stream may succeed. */
+/** A snapshot was corrupted in transit and is discarded. Another transfer may succeed. */
 export class SnapshotStreamError extends Error {
   override readonly name = 'SnapshotStreamError'
   readonly code = 'SNAPSHOT_STREAM'

@@ -1,14 +1,14 @@
-// The keyspaces of the state. Each has a one-byte prefix; the byte order of keys is the order in which they are needed.
+// The keyspaces of the state. Each has a one-byte prefix, and keys are encoded to sort in the order in which they are
+// read.
 //
-//   k  user key                           the pointer to the key's latest change
-//   m  name                               replicated metadata: what a snapshot carries
-//   n  name                               this node's own notes: never replicated, never in a snapshot
-//   l, q, s  the state machine's own      its rows: leases, locks and elections, sessions and idempotency keys
-//   z  revision (8, big endian), sub (4)  the whole record of one change
+//   k        user key                           pointer to the key's latest change
+//   m        name                               replicated metadata, included in snapshots
+//   n        name                               node-local metadata, never replicated or included in snapshots
+//   l, q, s  defined by the state machine       rows: leases; locks and elections; sessions and idempotency keys
+//   z        revision (8, big endian), sub (4)  the record of one change
 //
-// Records are in separate databases by revision (partitioned-engine.ts), everything else in the main database.
-//
-// a is reserved for users and roles.
+// Records are partitioned by revision into separate databases (partitioned-engine.ts). Everything else is in the main
+// database. The prefix `a` is reserved for users and roles.
 import type { KeyRange } from '../../../api/commands.ts'
 import { DecodeError } from '../../../lib/bytes.ts'
 import type { ByteWriter, KeyString } from '../../../lib/bytes.ts'
@@ -88,7 +88,7 @@ export function revisionOf(recordKey: Buffer): RevisionId {
   return revisionAt(recordKey, 0)
 }
 
-/** The revision in a record's key; 0 for the lower bound of all records. */
+/** Returns the revision in a record key, or 0 for the lower bound of the keyspace. */
 export const revisionOfKey = (key: Uint8Array): Revision => (key.length < RECORD_KEY_BYTES ? 0 : revisionIn(key, 0))
 
 const revisionIn = (bytes: Uint8Array, keyAt: number): Revision =>
@@ -97,14 +97,14 @@ const revisionIn = (bytes: Uint8Array, keyAt: number): Revision =>
 const wordAt = (key: Uint8Array, at: number): number =>
   ((key[at]! << 24) | (key[at + 1]! << 16) | (key[at + 2]! << 8) | key[at + 3]!) >>> 0
 
-/** The revision and sub in the record's key at `keyAt`. */
+/** Decodes the revision and sub of the record key at offset `keyAt`. */
 export function revisionAt(bytes: Buffer, keyAt: number): RevisionId {
   const revision = revisionIn(bytes, keyAt)
   if (!Number.isSafeInteger(revision)) throw new DecodeError('a revision is above 2^53 - 1')
   return { revision, sub: bytes.readUInt32BE(keyAt + 9) }
 }
 
-/** Compares in the order of records' keys. */
+/** Compares in the order of record keys. */
 export const isRevisionBefore = (a: RevisionId, b: RevisionId): boolean =>
   a.revision < b.revision || (a.revision === b.revision && a.sub < b.sub)
 
@@ -113,20 +113,20 @@ export const META_KEY = {
   applied: Buffer.from('mapplied'),
   configuration: Buffer.from('mconfiguration'),
   digests: Buffer.from('mdigests'),
-  /** The revision of the last order to forget values whose records are gone from this state (past-sweep.ts). */
+  /** The revision of the last explicit compaction whose sweep has completed (version-sweep.ts). */
   swept: Buffer.from('mswept'),
 } as const
 
 export const NODE_KEY = {
-  /** Progress of the removal of history. */
+  /** Progress of history removal. */
   history: Buffer.from('nhistory'),
-  /** The last entry that was written with the read fence (renewal.ts). */
+  /** The index of the last entry written with the read fence (fence-migration.ts). */
   fenced: Buffer.from('nfenced'),
 } as const
 
 const PURGE_PREFIX = 'npurge/'
 
-/** Key of the purge list (purge-list.ts) with this last change. */
+/** Returns the key of the purge list that ends with the change `last` (purge-list.ts). */
 export function purgeListKey(last: RevisionId): Buffer {
   const key = Buffer.allocUnsafe(PURGE_PREFIX.length + REVISION_ID_BYTES)
   key.write(PURGE_PREFIX, 'latin1')
@@ -134,7 +134,7 @@ export function purgeListKey(last: RevisionId): Buffer {
   return key
 }
 
-/** The purge lists for the changes from `from` on. */
+/** Returns the bounds of the purge lists that cover the changes from `from` onwards. */
 export const purgeListsFrom = (from: RevisionId): { gte: Buffer; lt: Buffer } => ({
   gte: purgeListKey(from),
   lt: Buffer.from('npurge0', 'latin1'),
@@ -142,7 +142,7 @@ export const purgeListsFrom = (from: RevisionId): { gte: Buffer; lt: Buffer } =>
 
 const WITNESS_PREFIX = 'nbatch/'
 
-/** Key of a batch's witness (witness.ts), with the batch's number in big-endian order. */
+/** Returns the key of a batch marker (batch-markers.ts). The batch number is big-endian, so markers sort by number. */
 export function witnessKey(batch: number): Buffer {
   const key = Buffer.allocUnsafe(WITNESS_PREFIX.length + 8)
   key.write(WITNESS_PREFIX, 'latin1')

@@ -1,4 +1,4 @@
-// The state of one key as far as it is in memory.
+// The in-memory state of one key.
 import type { KeyPointer, KeyRecord, RevisionId } from '../../../kv/types.ts'
 
 export interface KnownKey {
@@ -10,7 +10,7 @@ export interface KnownKey {
 
 export const ABSENT: KnownKey = { pointer: undefined, record: undefined }
 
-/** Whether the record is known as well, or the key does not exist. */
+/** True if no disk read is needed: the record is in memory, or the key does not exist. */
 export const isWhole = ({ pointer, record }: KnownKey): boolean => pointer === undefined || record !== undefined
 
 export const isSameChange = (a: RevisionId, b: RevisionId): boolean => a.revision === b.revision && a.sub === b.sub

@@ -1,5 +1,4 @@
-// Encodes everything in the database except keys and the configuration: the applied metadata, the digests at checkpoints, and the node's own
-// notes.
+// Encodes the state's metadata: the applied metadata, digest checkpoints and node-local metadata.
 import {
   ADVANCE_VERSION,
   CLUSTER_VERSION_MAX,
@@ -15,7 +14,10 @@ import type { DigestCheckpoint } from '../../../node/ports.ts'
 import { readConfState, writeConfState } from '../../../raft/conf-state-codec.ts'
 import type { SnapshotMeta } from '../../../raft/types.ts'
 
-/** The format of cluster version 1. It goes up with the cluster version, so that an older release refuses a state that it does not know whole. */
+/**
+ * The state format of cluster version 1. The format increases with the cluster version, so that an older release
+ * rejects a state that it does not fully understand.
+ */
 export const STATE_FORMAT_MIN = 8
 export const stateFormatOf = (clusterVersion: number): number => STATE_FORMAT_MIN + clusterVersion - 1
 export const STATE_FORMAT_MAX = stateFormatOf(CLUSTER_VERSION_MAX)

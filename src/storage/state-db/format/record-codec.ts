@@ -1,5 +1,5 @@
-// Encodes pointers (keyspace k) and records (keyspace z); FORMAT.md describes the fields. A value does not repeat what is in its
-// key: the user key of a pointer, the revision and sub of a record.
+// Encodes pointers (keyspace k) and records (keyspace z). FORMAT.md describes the fields. A value does not repeat what
+// its key contains: the user key of a pointer, or the revision and sub of a record.
 import { type ByteReader, DecodeError } from '../../../lib/bytes.ts'
 import type { ByteWriter, KeyString } from '../../../lib/bytes.ts'
 import type { Origin } from '../../../api/origin.ts'
@@ -62,7 +62,7 @@ export function readPointer(reader: ByteReader): KeyPointer {
   return { at, createRevision, version, changes, isTombstone, isPlain, skips, digest, sinceS, weight, past }
 }
 
-/** The rest of a pointer to the change at `revision`. */
+/** Writes the retained versions, which end a pointer. `revision` is that of the pointer's change. */
 function writePast(writer: ByteWriter, { count, weight, from, end, bytes }: Past, revision: Revision): void {
   writer
     .varint(count)
@@ -77,11 +77,11 @@ function readPast(reader: ByteReader, revision: Revision): Past {
   const end = revision - sinceEnd
   const from = end - reader.varint()
   if (count === 0 || from < 0) throw new DecodeError('a past without values, or from before the first revision')
-  // Copied, because the pointer may outlive the bytes that it is read from.
+  // Copied, because the pointer may outlive the buffer that it is read from.
   return { count, weight, from, end, bytes: Buffer.from(reader.bytes(reader.remaining)) }
 }
 
-/** The change that a pointer names, without the rest of it. */
+/** Reads only the revision and sub that a pointer refers to. */
 export function readPointerPlace(reader: ByteReader): RevisionId {
   reader.skip(1)
   return revisionId(reader)
@@ -99,7 +99,7 @@ const RECORD_FLAG = {
 } as const
 const RECORD_FLAGS_KNOWN = 255
 
-/** The texts that an origin has. */
+/** Flags for the optional strings in change metadata. */
 const ORIGIN_FLAG = { account: 1, client: 2, note: 4 } as const
 const ORIGIN_FLAGS_KNOWN = 7
 
@@ -147,7 +147,10 @@ export function readRecord(reader: ByteReader, at: RevisionId): KeyRecord {
   return { at, key: userKey, value, contentType, createRevision, version, lease, predecessor, skip, origin, pastStep }
 }
 
-/** How many values leave the past, and whether the replaced one enters it; then the places of those that leave. */
+/**
+ * Writes the number of evicted versions and whether the replaced value is retained, followed by the ids of the evicted
+ * versions.
+ */
 function writePastStep(writer: ByteWriter, { keepsReplaced, left }: PastStep, revision: Revision): void {
   writer.varint(left.length * 2 + (keepsReplaced ? 1 : 0))
   for (const value of left) writer.varint(revision - value.revision).varint(value.sub)
@@ -204,7 +207,7 @@ function flagsOf(reader: ByteReader, known: number): number {
 
 const revisionId = (reader: ByteReader): RevisionId => ({ revision: reader.varint(), sub: reader.varint() })
 
-/** UTF-8 with a length prefix, for texts with any characters. */
+/** Writes a length-prefixed UTF-8 string. */
 export function writeText(writer: ByteWriter, text: string): void {
   const bytes = Buffer.from(text, 'utf8')
   writer.varint(bytes.length).bytes(bytes)

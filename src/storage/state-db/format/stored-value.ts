@@ -1,9 +1,9 @@
-// The envelope of every value in the database: a format byte, the payload, and a CRC-32 over key, format byte and payload.
-// LevelDB returns a value with a flipped bit without an error, so each read verifies the checksum. It includes the key, so a
-// value under the wrong key is detected too.
+// The envelope of every stored value: a format byte, the payload, and a CRC-32 over key, format byte and payload.
+// LevelDB returns a value with a flipped bit without an error, so every read verifies the checksum. Because it covers
+// the key, it also detects a value stored under the wrong key.
 //
-// In the format byte, the low seven bits are the version, 1. The high bit is reserved for sealed (encrypted) values, whose key id
-// and nonce would follow. All other formats are refused.
+// The low seven bits of the format byte are the version, 1. The high bit is reserved for sealed (encrypted) values,
+// whose key id and nonce would follow. All other formats are rejected.
 import { ByteReader, ByteWriter, DecodeError } from '../../../lib/bytes.ts'
 import { crc32 } from '../../../lib/checksum.ts'
 
@@ -38,14 +38,14 @@ export class StoredPairs {
     this.#writer.uint32(crc32(this.#writer.memory, 0, this.#keyAt, this.#writer.length))
   }
 
-  /** Appends copies of all other pairs. Returns their position. */
+  /** Appends copies of all pairs in `others`. Returns their offset. */
   append(others: StoredPairs): number {
     const start = this.#writer.length
     this.#writer.bytes(others.#writer.finish())
     return start
   }
 
-  /** Makes room for this many more bytes. */
+  /** Reserves space for `length` more bytes. */
   reserve(length: number): void {
     this.#writer.reserve(length)
   }
@@ -60,22 +60,24 @@ export class StoredPairs {
     return this.#writer.length
   }
 
-  /** Position of the latest pair's value. */
+  /** Offset of the latest pair's value. */
   get valueAt(): number {
     return this.#valueAt
   }
 
-  /** The underlying buffer, which is longer than the pairs. Growing replaces it; the old buffer stays unchanged. */
+  /**
+   * The underlying buffer, which may be longer than the pairs. Growth replaces it and leaves the old buffer unchanged.
+   */
   get bytes(): Buffer {
     return this.#writer.memory
   }
 
-  /** Of the latest pair, as a view. */
+  /** A view of the latest pair's key. */
   get key(): Buffer {
     return this.#writer.slice(this.#keyAt, this.#valueAt)
   }
 
-  /** Of the latest pair, as a view. */
+  /** A view of the latest pair's value. */
   get value(): Buffer {
     return this.#writer.slice(this.#valueAt)
   }
@@ -90,7 +92,10 @@ export function sealValue(writer: ByteWriter, key: Uint8Array): Buffer {
   return writer.finish()
 }
 
-/** Verifies checksum and format, and returns a reader of the payload. Throws {@link DecodeError} if one is wrong. */
+/**
+ * Verifies the checksum and format, and returns a reader for the payload. Throws {@link DecodeError} if either is
+ * wrong.
+ */
 export function openValue(key: Uint8Array, stored: Buffer): ByteReader {
   if (stored.length < ENVELOPE_BYTES) throw new DecodeError(`a stored value of ${stored.length} bytes is cut short`)
   const end = stored.length - CHECKSUM_BYTES
@@ -103,11 +108,11 @@ export function openValue(key: Uint8Array, stored: Buffer): ByteReader {
   return payloadOf(stored, 0, stored.length)
 }
 
-/** A reader of the payload of an already verified value. */
+/** Returns a reader for the payload of a value that has already been verified. */
 export const payloadOf = (bytes: Buffer, start: number, end: number): ByteReader =>
   new ByteReader(bytes, payloadAt(start), payloadEnd(end))
 
-/** Position of the payload in a value at `start`. */
+/** Returns the payload offset of a value that starts at `start`. */
 export const payloadAt = (start: number): number => start + 1
 
 export const payloadEnd = (end: number): number => end - CHECKSUM_BYTES

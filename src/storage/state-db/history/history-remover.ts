@@ -1,11 +1,13 @@
-// Removes history after a compaction: all records and tombstones that no read or watch at or above the compact revision C needs.
-// It works through history in parts (history-walk.ts). A partition with its own database is dropped as a whole once all its
-// changes are below C, after records that are still needed were copied. In the first database, records are deleted one by one,
-// which costs LevelDB more than writing them: so a long history is removed in few large portions (docs/decisions/partitions.md).
+// Removes history after a compaction: all records and tombstones that no read or watch at or above the compact revision
+// needs. It processes one revision range at a time (history-walk.ts). A partition with its own database is dropped once
+// all its changes are below the compact revision and its live records have been copied. In the first database, records
+// are deleted individually. That costs LevelDB more than writing them, so a long history is removed in a few large
+// portions (docs/decisions/partitions.md).
 //
-// Removal is local to the node. Apply treats a tombstone below C as absent whether it was removed or not, so nodes may differ.
-// The walk reads the disk and therefore ends before changes that are not yet durable. It works in small slices, rests longer than
-// it works, and pauses while the table is busy. Rests are shortened if history would otherwise grow faster than it is removed.
+// Removal is node-local. Apply treats a tombstone below the compact revision as absent whether or not it has been
+// removed, so nodes may progress differently. The walk reads from disk and therefore stops before changes that are not
+// yet durable. It runs in small slices with longer pauses, and waits while the write-behind table is busy. Pauses
+// shrink if history would otherwise grow faster than it is removed.
 import { valuesIn } from '../../../kv/past.ts'
 import { countWritten } from '../../../kv/revision-gaps.ts'
 import type { Revision } from '../../../kv/types.ts'
@@ -21,11 +23,11 @@ import type { SweepOptions } from './past-sweep.ts'
 import type { Generation } from '../table/table.ts'
 
 const REST_FACTOR = 4
-/** Under writes rests are shorter if necessary: the walk visits at least this many changes for each new one. */
+/** Under write load, pauses shrink so that the walk visits at least this many changes per new change. */
 const VISITS_PER_CHANGE = 5
 /**
- * Records are deleted one by one when the removable revisions reach this share of those that are kept. This bounds the extra disk
- * space.
+ * Individual deletion starts when the removable revisions reach this fraction of the retained ones, which bounds the
+ * extra disk space.
  */
 const PORTION_SHARE = 1 / 4
 /** Smaller portions are removed after this time. */
@@ -33,11 +35,11 @@ const SMALL_PORTION_DELAY_MS = 60_000
 
 export interface HistoryOptions extends WalkOptions, SweepOptions {
   readonly clock: Clock
-  /** No slice starts while the table is half full. */
+  /** No slice starts while the write-behind table is more than half full. */
   readonly limits: { readonly tableBytesMax: number; readonly partitions: PartitionLimits }
-  /** What was removed before the state was opened. */
+  /** The progress made before the state was opened. */
   readonly stored: Pick<TrustedMeta, 'historyProgress' | 'sweptBelow'>
-  /** Number of changes so far, counted from an arbitrary time. */
+  /** Returns a counter of committed changes. Only differences are meaningful. */
   readonly changesMade: () => number
   readonly onFailure: (error: unknown) => void
 }
@@ -45,9 +47,9 @@ export interface HistoryOptions extends WalkOptions, SweepOptions {
 export class HistoryRemover {
   readonly #options: HistoryOptions
   #progress: Revision
-  /** The progress that is on disk: partitions below it are dropped. */
+  /** The durable progress. Partitions below it are dropped. */
   #dropped: Revision
-  /** A sweep has begun, and not all of its removals are on disk. */
+  /** True from the start of a sweep until all its removals are on disk. */
   #isSweeping = false
   #target: Revision = 0
   #running: Promise<void> | undefined
@@ -72,13 +74,13 @@ export class HistoryRemover {
     this.#wake()
   }
 
-  /** Starts a new partition if it is due. Called between two batches. */
+  /** Starts a new partition if one is due. Called between batches. */
   async turnPartition({ meta, changes }: Generation): Promise<void> {
     const { engine, onFailure } = this.#options
     if (meta === undefined || changes.records === undefined) return
     const latest = engine.partitions.at(-1)!
     const revision = meta.revision + 1
-    // After LevelDB has lost the end of its log, entries from before the latest partition are applied again.
+    // If LevelDB lost the end of its log, entries older than the latest partition are applied again.
     if (revision <= latest.from) return
     this.#meter.add(changes.count, changes.records.bytes)
     const history = countWritten(meta.advance, this.#target, revision)
@@ -89,12 +91,12 @@ export class HistoryRemover {
     engine.flushMemtable().catch(onFailure)
   }
 
-  /** A view was closed, so more history may be removable. */
+  /** Called when a view closes, which may make more history removable. */
   goOn(): void {
     this.#wake()
   }
 
-  /** A batch is on disk. */
+  /** Called when a batch is on disk. */
   written({ removal }: Generation): void {
     if (removal.sweptBelow !== undefined) this.#isSweeping = false
     if (removal.progress !== undefined) {
@@ -126,7 +128,7 @@ export class HistoryRemover {
     this.#running = undefined
   }
 
-  /** No slice runs once this has resolved. */
+  /** Resolves when no further slice will run. */
   async stop(): Promise<void> {
     this.#work.stop()
     this.#smallPortionTimer?.cancel()
@@ -138,7 +140,7 @@ export class HistoryRemover {
     this.#wake()
   }
 
-  /** Removable revisions are below this: compacted, on disk, and not needed by any view. */
+  /** Revisions below this are removable: they are compacted, on disk, and not needed by any view. */
   get #limit(): Revision {
     const { persistedRevision, views } = this.#options
     return Math.min(this.#target, persistedRevision() + 1, views.oldestRevision)
@@ -148,12 +150,15 @@ export class HistoryRemover {
     return this.#progress < this.#limit
   }
 
-  /** A walk copies records out of the partition that it drops. So a sweep waits until that is on disk, and the next walk for what the sweep deletes. */
+  /**
+   * Sweeps and walks exclude each other until their results are durable, because a walk copies records out of the
+   * partition that it drops, and could restore a record that a sweep deletes.
+   */
   get #isSweepDue(): boolean {
     return !this.#isSweeping && this.#dropped === this.#progress && this.#sweep.isDue
   }
 
-  /** The next part to remove, if it is due and everything before it has been removed. */
+  /** The next range to remove, if it is due and everything before it has been removed. */
   get #next(): WalkBounds | undefined {
     const { partitions } = this.#options.engine
     const from = this.#progress
@@ -167,7 +172,7 @@ export class HistoryRemover {
     return isTime ? { from, end, isDropped: false } : undefined
   }
 
-  /** Any number of revisions is enough if the history that is kept is short. */
+  /** Any portion is large enough if the retained history is short. */
   #isLargePortion(revisions: number): boolean {
     const { persistedRevision, limits } = this.#options
     const kept = persistedRevision() - this.#target
@@ -217,7 +222,7 @@ interface Moment {
 
 const ratePerMs = (from: Moment, to: Moment): number => (to.changes - from.changes) / Math.max(1, to.atMs - from.atMs)
 
-/** The longest rest after a slice of `changes` with which the walk still goes faster than history grows. */
+/** Returns the longest pause after a slice of `changes` that still lets the walk outpace the growth of history. */
 export function restMsMax(changes: number, sliceMs: number, changesPerMs: number): number {
   return changesPerMs === 0 ? Infinity : changes / (VISITS_PER_CHANGE * changesPerMs) - sliceMs
 }

@@ -1,11 +1,12 @@
-// One pass over the changes in a range of revisions below the compact revision. Purge lists, written with the changes, name the
-// record that each change replaced. These records are removed, and so are tombstones, together with their pointers if no later
-// change of the key exists.
+// One pass over the changes in a revision range below the compact revision. The purge lists name the record that each
+// change replaced, and the walk removes those records. It also removes tombstones, together with their pointers if the
+// key has no later change.
 //
-// In a partition that will be dropped, nothing is deleted. The records that are still needed, the latest of their keys, are
-// copied to the first database, and deleted there individually when they become history. The removals are part of the table's
-// next batches, and the last one stores the progress; after a crash the pass is repeated with the same result. Removals are
-// collected into few batches, because LevelDB merges a file that contains a few deleted records with all data between them.
+// Nothing is deleted in a partition that will be dropped. Its live records are copied to the first database instead,
+// where they are deleted individually once they become obsolete. Removals are written with the next batches of the
+// write-behind table, and the last of them stores the progress; after a crash, the pass is repeated with the same
+// result. Removals are grouped into few batches, because LevelDB compacts a file that contains a few deletions with all
+// the data between them.
 import type { KeyString } from '../../../lib/bytes.ts'
 import { writtenAtOrAfter } from '../../../kv/revision-gaps.ts'
 import type { KvMeta, Revision, RevisionId } from '../../../kv/types.ts'
@@ -24,19 +25,19 @@ import type { HistoryRemoval, Table } from '../table/table.ts'
 /** Each list has up to 128 changes, usually of one batch. */
 const LISTS_PER_SLICE = 4
 const RECORDS_PER_SLICE = 128
-/** Removals are handed to the table in portions of this many records or copied bytes, and at the end. */
+/** Removals are passed to the write-behind table in portions of this many records or copied bytes, and at the end. */
 const RECORDS_PER_PORTION = 4_096
 const COPIED_BYTES_PER_PORTION = 512 * 1024
 
 export interface WalkOptions {
   readonly engine: StateEngine
-  /** Location of this state, for messages. */
+  /** The location of the state, for use in messages. */
   readonly where: string
   readonly gate: CallGate
   readonly table: Table
   readonly keys: KeyReader
   readonly remove: (removal: HistoryRemoval) => void
-  /** As of the last committed entry. */
+  /** Returns the metadata as of the last committed entry. */
   readonly meta: () => KvMeta
 }
 
@@ -45,8 +46,8 @@ export interface WalkBounds {
   /** Exclusive. */
   readonly end: Revision
   /**
-   * True if the range is a whole partition with its own database, which will be dropped. Otherwise records are deleted one by
-   * one.
+   * True if the range is an entire partition with its own database, which will be dropped. Otherwise records are
+   * deleted individually.
    */
   readonly isDropped: boolean
 }
@@ -59,15 +60,15 @@ export interface Tombstone {
 export class HistoryWalk {
   readonly #options: WalkOptions
   readonly #bounds: WalkBounds
-  /** The changes of the partition to be dropped, and which of them are replaced. */
+  /** The changes in the partition being dropped, with a flag for those that have been replaced. */
   readonly #dropped = new ChangeOrder()
   readonly #purgedLists: RevisionId[] = []
   /** Records to be deleted individually. */
   readonly #records: RevisionId[] = []
   #at: RevisionId
   /**
-   * The next revision expected. Each revision of a partition that was not skipped has a change; a missing purge list
-   * would drop records that are still needed.
+   * The next expected revision. Every revision that was not skipped has a change, so a gap means a missing purge list,
+   * which would cause live records to be dropped.
    */
   #expected: Revision
 
@@ -78,7 +79,7 @@ export class HistoryWalk {
     this.#expected = bounds.from
   }
 
-  /** Works one slice per iteration, and yields the number of changes in it. */
+  /** Processes one slice per iteration and yields its number of changes. */
   async *slices(): AsyncGenerator<number> {
     const { from, end, isDropped } = this.#bounds
     const { remove } = this.#options
@@ -88,7 +89,7 @@ export class HistoryWalk {
       const tombstones: Tombstone[] = []
       let changes = 0
       for (const items of lists) {
-        // A revision may be spread over two batches, so the second list can be read twice.
+        // A revision may span two batches, so a list can be read by two walks.
         const within = items.filter(({ at }) => at.revision >= from && at.revision < end)
         for (const item of within) this.#visit(item, tombstones)
         changes += within.length
@@ -104,7 +105,7 @@ export class HistoryWalk {
     remove({ records: this.#records, purgedLists: this.#purgedLists, progress: end })
   }
 
-  /** The next purge lists. */
+  /** Reads the next purge lists. */
   async #lists(): Promise<readonly (readonly PurgeItem[])[]> {
     const { engine, gate, where } = this.#options
     const rows = await gate.run(() => engine.rows(purgeListsFrom(this.#at), LISTS_PER_SLICE))
@@ -141,7 +142,7 @@ export class HistoryWalk {
   async *#keep(): AsyncGenerator<number> {
     const { engine, gate, where, remove, meta } = this.#options
     const { weighedFrom, forgottenBelow } = meta().past
-    // Below this revision, values may have been forgotten by order (past-sweep.ts).
+    // Below this revision, an explicit compaction may have removed records (version-sweep.ts).
     const sweptBelow = weighedFrom === 0 ? 0 : forgottenBelow
     const dropped = this.#dropped
     this.#checkRevision(this.#bounds.end)
@@ -170,7 +171,7 @@ export class HistoryWalk {
   }
 }
 
-/** Removes the pointers of tombstones, unless their keys have changed since. */
+/** Removes the pointers to tombstones, except for keys that have changed since. */
 export async function removePointers(
   { table, keys, remove }: Pick<WalkOptions, 'table' | 'keys' | 'remove'>,
   tombstones: readonly Tombstone[],
@@ -179,7 +180,7 @@ export async function removePointers(
   const mark = table.mark()
   try {
     const pointers = await keys.pointers(tombstones.map(({ key }) => key))
-    // Checked against the table without an await: no commit can happen between the check and the removal.
+    // There is no await from here on, so no commit can happen between the check and the removal.
     const gone = tombstones.filter(({ key, at }, index) => {
       const newer = table.find(key, mark)
       const pointer = newer === undefined ? pointers[index] : newer.pointer

@@ -1,7 +1,6 @@
-// Decides whether new records get a partition with its own database (partitioned-engine.ts). When the history of a partition
-// ends, its records that are still needed must be copied, at most one per key. So partitions pay off when few keys are written
-// repeatedly and a partition contains several changes of each. With many keys or a short history, deleting records individually
-// is cheaper.
+// Decides whether new records go to a partition with its own database (partitioned-engine.ts). Dropping a partition
+// requires copying its live records. Partitions therefore pay off when few keys are written repeatedly, so that each
+// partition holds several changes per key. With many keys or a short history, deleting records individually is cheaper.
 import type { Revision } from '../../../kv/types.ts'
 import type { PartitionName } from '../disk/engine.ts'
 import { FIRST_PARTITION } from '../disk/partitioned-engine.ts'
@@ -11,7 +10,7 @@ const MiB = 1024 * 1024
 export interface PartitionLimits {
   readonly bytesMax: number
   readonly revisionsMax: number
-  /** A shorter history is removed by deleting records individually. */
+  /** Histories with fewer revisions than this are removed by deleting records individually. */
   readonly historyMin: number
 }
 
@@ -20,7 +19,7 @@ export const PARTITION_LIMITS: PartitionLimits = { bytesMax: 128 * MiB, revision
 
 /** Minimum number of changes per key in a partition. */
 const CHANGES_PER_KEY = 4
-/** Half of the minimum is enough to continue, to avoid switching back and forth. */
+/** Once partitioning has started, it continues down to this fraction of the thresholds, to avoid flapping. */
 const TO_GO_ON = 1 / 2
 /** How often per partition the rule is evaluated. */
 const LOOKS_PER_PARTITION = 16
@@ -31,7 +30,7 @@ export interface PartitionUse {
   readonly revision: Revision
   /** Bytes in the latest partition so far. */
   readonly bytes: number
-  /** Records that stay when history passes them: those of the keys, and of their pasts. */
+  /** The number of records that survive compaction: current values and retained versions. */
   readonly liveKeys: number
   /** Number of new keys per recent change. */
   readonly growth: number
@@ -42,8 +41,8 @@ export interface PartitionUse {
 }
 
 /**
- * Where the next records go: to a new partition in its own database (`apart`) or in the first one. Undefined to continue with the
- * latest partition.
+ * Chooses the destination of the next records: a new partition with its own database (`apart`), a new partition in the
+ * first database (`first`), or the latest partition (undefined).
  */
 export function nextPartition(use: PartitionUse, limits: PartitionLimits): 'apart' | 'first' | undefined {
   const { latest, revision, bytes, liveKeys, growth, history, recordBytes } = use
@@ -52,16 +51,16 @@ export function nextPartition(use: PartitionUse, limits: PartitionLimits): 'apar
   const isWorth = (share: number): boolean =>
     history >= limits.historyMin * share && changes >= keysThen * CHANGES_PER_KEY * share
   if (!isWorth(latest.hasOwnDatabase ? TO_GO_ON : 1)) return latest.hasOwnDatabase ? 'first' : undefined
-  // A new partition starts only when the latest is full, because a fluctuating number of keys would otherwise create many small
+  // Wait until the latest partition is full, because a fluctuating key count would otherwise create many small
   // databases.
   const isFull = revision - latest.from >= limits.revisionsMax || bytes >= limits.bytesMax
   return isFull || latest.number === FIRST_PARTITION.number ? 'apart' : undefined
 }
 
-/** Collects the size of batches between evaluations of the rule. */
+/** Accumulates batch sizes between evaluations of the rule. */
 export class PartitionMeter {
   readonly #limits: PartitionLimits
-  /** Bytes in the latest partition since its start or the start of this process. */
+  /** Bytes written to the latest partition by this process. */
   #bytes = 0
   #recent = { changes: 0, bytes: 0 }
   /** Number of keys at the last evaluation. */

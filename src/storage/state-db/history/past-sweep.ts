@@ -1,6 +1,7 @@
-// Removes values that a compaction by order has forgotten, such as a secret that was written by mistake. Pasts may have them from any time, so this goes
-// through all records below the order's revision, and deletes those that no read can need. It does not ask who named them: a value that has just left a
-// past is found as well. A repetition after a crash deletes the same ones.
+// Removes the values discarded by an explicit compaction, such as a secret written by mistake. Retained versions can be
+// arbitrarily old, so the sweep scans all records below the compaction's revision and deletes those that no read can
+// need. It does not rely on references to a record, so it also finds a version that was just evicted. Repeating it
+// after a crash deletes the same records.
 import { isRetainedDeletion, valuesOf } from '../../../kv/past.ts'
 import { compareIds } from '../../../kv/skip-list.ts'
 import type { KeyString } from '../../../lib/bytes.ts'
@@ -18,7 +19,7 @@ import { removePointers } from './history-walk.ts'
 import type { WalkOptions } from './history-walk.ts'
 
 const RECORDS_PER_SLICE = 128
-/** Removals are handed to the table in portions of this many records, and at the end. */
+/** Removals are passed to the write-behind table in portions of this many records, and at the end. */
 const RECORDS_PER_PORTION = 4_096
 
 export interface SweepOptions extends Pick<WalkOptions, 'table' | 'keys'> {
@@ -26,9 +27,9 @@ export interface SweepOptions extends Pick<WalkOptions, 'table' | 'keys'> {
   readonly gate: CallGate
   readonly where: string
   readonly views: OpenViews
-  /** As of the last committed entry. */
+  /** Returns the metadata as of the last committed entry. */
   readonly meta: () => KvMeta
-  /** The state as of the last committed entry. */
+  /** Pins the state as of the last committed entry. */
   readonly pin: () => PinnedState
   /** The highest revision in a completed batch. */
   readonly persistedRevision: () => Revision
@@ -37,7 +38,7 @@ export interface SweepOptions extends Pick<WalkOptions, 'table' | 'keys'> {
 
 export class PastSweep {
   readonly #options: SweepOptions
-  /** The revision of the last order that was carried out. */
+  /** The revision of the last explicit compaction that has been swept. */
   #sweptBelow: Revision
 
   constructor(options: SweepOptions, sweptBelow: Revision) {
@@ -45,7 +46,7 @@ export class PastSweep {
     this.#sweptBelow = sweptBelow
   }
 
-  /** There is an order, all values that it may forget are on disk, and no view may still read them. */
+  /** True if an explicit compaction is pending, all affected values are on disk, and no open view can read them. */
   get isDue(): boolean {
     const { meta, views, persistedRevision } = this.#options
     const { weighedFrom, forgottenBelow } = meta().past
@@ -53,7 +54,10 @@ export class PastSweep {
     return isOrdered && persistedRevision() >= forgottenBelow && views.oldestPast >= forgottenBelow
   }
 
-  /** Works one slice per iteration. No history may be removed meanwhile: it tells what was current at the compact revision. */
+  /**
+   * Processes one slice per iteration. History removal must not run concurrently, because the sweep needs the history
+   * to find the value that was current at the compact revision.
+   */
   async *slices(): AsyncGenerator<void> {
     const { engine, gate, where, meta, remove } = this.#options
     const { compactRevision, past } = meta()
@@ -80,7 +84,7 @@ export class PastSweep {
     forgottenBelow: Revision,
   ): Promise<readonly RevisionId[]> {
     const state = this.#options.pin()
-    // Other tombstones are removed with the history.
+    // Tombstones that are not retained are left to history removal.
     const values = records.filter((record) => record.value !== undefined || isRetainedDeletion(record))
     const known = await state.findAll(values.map(({ key }) => key))
     const scanned = values.flatMap(({ key }, nth) => (known[nth] === undefined ? [] : [{ key, known: known[nth] }]))

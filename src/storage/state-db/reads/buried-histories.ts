@@ -1,33 +1,36 @@
-// Old histories that compaction would hide from open views. A key that was deleted below the compact revision counts as one that
-// never existed. If it is written again, its new history has no link to the old one. A view from before the deletion still needs
-// the old history, so the overwritten pointer is kept here while such a view is open.
+// Preserves key histories that compaction would hide from open views. A key deleted below the compact revision is
+// treated as if it had never existed, so writing it again starts a new history with no link to the old one. A view
+// opened before the deletion still needs the old history, so the overwritten pointer is kept here while such a view is
+// open.
 import type { KeyPointer, Revision, RevisionId } from '../../../kv/types.ts'
 
-/** About 200 bytes each. */
+/** Each pointer takes about 200 bytes. */
 export const BURIED_MAX = 50_000
 
 export class BuriedHistories {
-  /** The key is the change that replaced the pointer. */
+  /** Keyed by the change that replaced the pointer. */
   readonly #pointers = new Map<string, KeyPointer>()
   #isFull = false
 
-  /** Some pointers were not kept: views from before the compact revision are incomplete. */
+  /** True if pointers were discarded, which makes views from before the compact revision incomplete. */
   get isFull(): boolean {
     return this.#isFull
   }
 
-  /** The change at `at` starts a new history of a key with the pointer `tombstone`. */
+  /** Records that the change `at` starts a new history for a key whose previous pointer was `tombstone`. */
   bury(at: RevisionId, tombstone: KeyPointer): void {
     if (this.#pointers.size >= BURIED_MAX) this.#isFull = true
     else this.#pointers.set(nameOf(at), tombstone)
   }
 
-  /** The pointer to the history before the one that starts at `at`. */
+  /** Returns the pointer to the history that the change `at` shadows. */
   below(at: RevisionId): KeyPointer | undefined {
     return this.#pointers.get(nameOf(at))
   }
 
-  /** Drops pointers that no view needs. All open views start at `oldest` or later; it is infinite if none is open. */
+  /**
+   * Drops pointers that no view needs. `oldest` is the lowest revision of any open view, or Infinity if none is open.
+   */
   forget(oldest: Revision): void {
     for (const [name, { at }] of this.#pointers) if (at.revision <= oldest) this.#pointers.delete(name)
     if (oldest === Infinity) this.#isFull = false

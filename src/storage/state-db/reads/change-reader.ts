@@ -1,5 +1,5 @@
-// Reads past changes by revision, for watches. Recent ones that are not yet on disk are in the table; all others are on disk in
-// the order of their revisions.
+// Reads past changes in revision order, for watches. Recent changes come from the write-behind table, all others from
+// disk.
 import { assert } from '../../../lib/assert.ts'
 import type { KeyRecord, KvMeta, Revision, RevisionId } from '../../../kv/types.ts'
 import type { HistoryPage } from '../../../node/ports.ts'
@@ -21,7 +21,7 @@ export interface ChangeReaderOptions {
   readonly points: PointReader
   readonly table: Table
   readonly where: string
-  /** Metadata after the last committed entry. */
+  /** Returns the metadata as of the last committed entry. */
   readonly meta: () => KvMeta
   readonly gate: CallGate
 }
@@ -43,7 +43,7 @@ export class ChangeReader {
     const { revision, compactRevision } = meta()
     if (from < compactRevision) return undefined
     const page = new PageOfChanges(bounds)
-    // Taken before the read from disk, because these changes may leave the table meanwhile.
+    // Taken before the disk read, because these changes may leave the table during it.
     const recent = table.recordsFrom(from)
     const recentFrom = firstOf(recent)?.revision ?? revision + 1
     if (from < recentFrom) await this.#fromDisk(from, recentFrom, page)
@@ -76,7 +76,7 @@ export class ChangeReader {
     return undefined
   }
 
-  /** Reads the revisions from `from` up to `to`, exclusive, all of which are on disk. */
+  /** Reads the revisions in [from, to), all of which are on disk. */
   async #fromDisk(from: Revision, to: Revision, page: PageOfChanges): Promise<void> {
     const { engine, gate, where } = this.#options
     const lt = recordKey({ revision: to, sub: 0 })
@@ -95,7 +95,7 @@ function firstOf(parts: readonly ChangesPart[]): RevisionId | undefined {
   return part?.changes.at(part.from)
 }
 
-/** Collects whole revisions within the bounds, but at least one. */
+/** Collects complete revisions up to the bounds, but always at least one. */
 class PageOfChanges {
   readonly #bounds: HistoryBounds
   readonly #records: KeyRecord[] = []
@@ -108,13 +108,16 @@ class PageOfChanges {
     this.#bounds = bounds
   }
 
-  /** The number of records to fetch: one more than fits shows that the page is full. A single revision may exceed the limit. */
+  /**
+   * The number of records to fetch. One extra record reveals that the page is full. A single revision may exceed the
+   * limit.
+   */
   get room(): number {
     const room = this.#bounds.recordsMax + 1 - this.#records.length
     return room > 0 ? room : ROWS_PER_CALL
   }
 
-  /** Returns false if the page is full and does not include this record. */
+  /** Returns false if the page is full and the record was not added. */
   add(record: KeyRecord): boolean {
     if (this.#isFull) return false
     if (this.#records.at(-1)?.at.revision !== record.at.revision) this.#wholeUpTo = this.#records.length
@@ -130,7 +133,7 @@ class PageOfChanges {
     return true
   }
 
-  /** `latest` is the end of the page if it is not full. */
+  /** A page that is not full extends through revision `latest`. */
   finish(latest: Revision): HistoryPage {
     return { records: this.#records, through: this.#isFull ? this.#records.at(-1)!.at.revision : latest }
   }

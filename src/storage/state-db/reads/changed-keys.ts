@@ -6,7 +6,7 @@ import type { Walker } from './pace.ts'
 import type { PinnedState } from './pinned-state.ts'
 
 const KEYS_PER_TURN = 256
-/** A page ends after this many keys, changed or not: about 50 ms of work. */
+/** A page ends after scanning this many keys, changed or not, which takes about 50 ms. */
 const SCANNED_MAX = 16_384
 
 export async function changedKeys(

@@ -1,7 +1,7 @@
-// The history of a range, newest change first. Keys are found by their pointers, including deleted keys. Each record
-// then names its predecessor, and below the compact revision the pointer names the retained versions. The cost
-// therefore depends on the keys of the range, not on unrelated writes. Only the first page scans the range: later pages
-// continue from a saved cursor (history-cursors.ts).
+// Reads the history of a key range, newest change first. It starts from the pointers of all keys in the range,
+// including deleted keys, and follows each record to its predecessor. Below the compact revision, it uses the retained
+// versions listed in the pointer. The cost therefore depends on the keys in the range, not on unrelated writes. Only
+// the first page scans the range; later pages continue from a saved cursor (history-cursors.ts).
 import { compareIds } from '../../../kv/skip-list.ts'
 import type { Past } from '../../../kv/past.ts'
 import type { KeyString } from '../../../lib/bytes.ts'
@@ -14,12 +14,12 @@ import type { ScannedKey } from './key-scan.ts'
 import type { Walker } from './pace.ts'
 import type { LatestChange, PinnedState } from './pinned-state.ts'
 
-/** 0.3 s of CPU time. */
+/** Scanning this many keys takes 0.3 s of CPU time. */
 const KEYS_MAX = 100_000
 const KEYS_PER_TURN = 256
 const RECORDS_PER_TURN = 32
 
-/** The next change of a key, which has not been read yet. */
+/** The newest unread change of a key. */
 interface Head {
   readonly key: KeyString
   readonly at: RevisionId
@@ -80,8 +80,9 @@ async function readPage(
 }
 
 /**
- * The next change of each key. Positions saved by an earlier page come from another view, and their records may have
- * been removed since. They are only upper bounds, and are resolved in this view when their turn comes.
+ * Holds the newest unread change of each key. Positions saved by an earlier page come from another view, and their
+ * records may have been removed since. They are only upper bounds, and are resolved in this view when they reach the
+ * front.
  */
 class HeadQueue {
   /** Newest last. */
@@ -112,7 +113,7 @@ class HeadQueue {
     for (const head of await headsOf(this.#source, this.#query, keys)) insert(this.heads, head)
   }
 
-  /** The positions from which the next page continues, newest last. */
+  /** Returns the positions from which the next page continues, newest last. */
   remaining(): KeyPosition[] {
     const positions = this.heads.map(({ key, at }) => ({ key, at }))
     if (this.#unresolved.length === 0) return positions
@@ -121,7 +122,7 @@ class HeadQueue {
   }
 }
 
-/** The heads of all keys of the range, newest last. Undefined if there are too many keys. */
+/** Returns the heads of all keys in the range, newest last, or undefined if there are too many keys. */
 async function scanHeads(source: HistorySource, query: ChangesQuery): Promise<Head[] | undefined> {
   const { state, walker, cursors } = source
   const { range, keysMax = KEYS_MAX } = query
@@ -143,7 +144,7 @@ async function headsOf(
   { below, since }: ChangesQuery,
   keys: readonly ScannedKey[],
 ): Promise<Head[]> {
-  // Records lead back to the version that was current at the compact revision, and no further.
+  // Predecessor links reach back only to the version that was current at the compact revision.
   const changes = await state.changesAt(keys, Math.max(below.revision, reach.compactRevision))
   const heads: Head[] = []
   for (const [nth, { key, known }] of keys.entries()) {
@@ -154,7 +155,10 @@ async function headsOf(
   return heads
 }
 
-/** The change of a key from which a page starts. `change` is its latest one up to `below` or the compact revision. */
+/**
+ * Returns a key's first change for this page. `change` is its latest change up to `below` or the compact revision,
+ * whichever is higher.
+ */
 function startOf(
   change: LatestChange | undefined,
   past: Past | undefined,
@@ -170,7 +174,10 @@ function startOf(
   return isRetained ? valueBefore(past, below, reach) : change.at
 }
 
-/** The change before a record, if it is kept: in the history, as what was current at its beginning, or in the past of the key. */
+/**
+ * Returns the change that precedes a record if it is still readable: it is in the history, was current at the compact
+ * revision, or is a retained version.
+ */
 function before({ at, predecessor }: KeyRecord, past: Past | undefined, reach: Reach): RevisionId | undefined {
   const { compactRevision } = reach
   if (predecessor === undefined) return undefined

@@ -11,7 +11,7 @@ export interface KeyPosition {
 }
 
 const CURSORS_MAX = 16
-/** All cursors together. 100,000 keys of 100 bytes fit. */
+/** The limit for all cursors together, enough for 100,000 keys of 100 bytes. */
 const BYTES_MAX = 24 * 1_048_576
 /** Estimated size of a position, without the characters of its key. */
 const POSITION_BYTES = 128
@@ -26,7 +26,7 @@ type Query = Pick<ChangesQuery, 'range' | 'since' | 'below'>
 export class HistoryCursors {
   /** Oldest first. */
   readonly #cursors = new Map<string, Cursor>()
-  /** Ranges with too many keys to scan, each with the `below` revision of the page that found that out. */
+  /** Ranges with too many keys to scan, each with the `below` revision of the page that detected it. */
   readonly #tooLarge = new Map<string, number>()
   #bytes = 0
 

@@ -1,4 +1,5 @@
-// What a state has from before its compact revision: of each key the value that was current there, and the past in its pointer.
+// Reads values from before the compact revision. For each key, these are the value that was current at the compact
+// revision and the retained versions listed in its pointer.
 import { valuesOf } from '../../../kv/past.ts'
 import type { Past } from '../../../kv/past.ts'
 import { compareIds } from '../../../kv/skip-list.ts'
@@ -6,14 +7,17 @@ import type { KeyString } from '../../../lib/bytes.ts'
 import type { KeyRecord, Revision, RevisionId } from '../../../kv/types.ts'
 import type { PinnedState } from './pinned-state.ts'
 
-/** How far back a view reads. */
+/** How far back a view can read. */
 export interface Reach {
   readonly compactRevision: Revision
-  /** Values that were replaced up to this revision are forgotten. */
+  /** Versions replaced at or before this revision are no longer readable. */
   readonly forgottenBelow: Revision
 }
 
-/** The record that was current at a revision below the compact one. Undefined if that is not known: the key may have had another value, or none. */
+/**
+ * Returns the record that was current at a revision below the compact revision. Undefined means unknown: the key may
+ * have had another value, or none.
+ */
 export async function keptRecord(
   state: PinnedState,
   reach: Reach,
@@ -25,7 +29,7 @@ export async function keptRecord(
   if (known === undefined || revision < forgottenBelow) return undefined
   const [current] = await state.changesAt([{ key, known }], compactRevision)
   const past = known.pointer?.past
-  // Other nodes may have removed a tombstone that this one still has, unless it is retained.
+  // Ignore a tombstone that is not retained, because other nodes may already have removed it.
   const isReadable = current !== undefined && (!current.isTombstone || isRetainedTombstone(past, current.at, reach))
   const at = isReadable && current.at.revision <= revision ? current.at : valueAt(past, revision)
   if (at === undefined) return undefined
@@ -33,14 +37,14 @@ export async function keptRecord(
   return record
 }
 
-/** Whether the tombstone at `at` is the latest change of its key and is retained. `past`: that of the key's pointer. */
+/** True if the tombstone at `at` is the latest change of its key and is retained according to the key's pointer. */
 export const isRetainedTombstone = (past: Past | undefined, at: RevisionId, { forgottenBelow }: Reach): boolean =>
   past?.end === at.revision && at.revision >= forgottenBelow
 
 const valueAt = (past: Past | undefined, revision: Revision): RevisionId | undefined =>
   valuesOf(past).find(({ at, end }) => at.revision <= revision && revision < end)?.at
 
-/** The latest value in a past before `place`. */
+/** Returns the newest retained version before the given change. */
 export const valueBefore = (
   past: Past | undefined,
   place: RevisionId,

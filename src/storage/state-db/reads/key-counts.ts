@@ -1,32 +1,32 @@
-// How many keys exist in which range, so that a count need not scan them all. The keys are divided into groups. A scan tells how many keys
-// a group has, and each commit keeps that number right. Groups that no scan has passed are unknown, and a count scans them.
+// Caches the number of keys per range, so that a count need not scan them all. The keyspace is divided into groups. A
+// scan determines the size of a group, and each commit keeps it up to date. A count scans only groups of unknown size.
 import type { KeyRange } from '../../../api/commands.ts'
 import { isEmptyRange } from '../../../api/ranges.ts'
 import type { KeyString } from '../../../lib/bytes.ts'
 import type { KeyRecord } from '../../../kv/types.ts'
 import { lowerBound } from '../table/overlay.ts'
 
-/** Keys of a new group. A count scans at most two groups in part: those at the ends of its range. */
+/** Target size of a new group. A count partially scans at most two known groups, one at each end of its range. */
 const GROUP_KEYS = 256
-/** Memory limit of the groups: enough for ten million keys with short names. Beyond it all groups are forgotten. */
+/** Memory limit for the groups, enough for ten million short keys. All groups are discarded when it is exceeded. */
 const BYTES_MAX = 4 * 1024 * 1024
-/** Memory of a group, in addition to the name of its first key. */
+/** Memory overhead of a group, excluding its first key. */
 const GROUP_BYTES = 48
-/** A scan learns nothing more if so many keys in front of it were created or deleted meanwhile. */
+/** A scan stops recording sizes once this many keys ahead of it have been created or deleted. */
 const AHEAD_MAX = 4_096
 
-/** What is known of the number of keys in a range. */
+/** The part of a range count that is known without a scan. */
 export interface Tally {
-  /** Existing keys of the known groups. */
+  /** The number of keys in groups of known size. */
   readonly known: number
-  /** The rest of the range, in order. */
+  /** The subranges that must be scanned, in order. */
   readonly gaps: readonly KeyRange[]
 }
 
 export class KeyCounts {
-  /** Where each group begins. It ends where the next one begins. */
+  /** The first key of each group. A group ends where the next begins. */
   #firsts: KeyString[] = ['']
-  /** The existing keys of each group; NaN if unknown. */
+  /** The number of keys in each group, or NaN if unknown. */
   #sizes: number[] = [NaN]
   #bytes = 0
   #version = 0
@@ -37,7 +37,7 @@ export class KeyCounts {
     return this.#version
   }
 
-  /** A change was committed. On the path of each write. */
+  /** Updates the counts for a committed change. On the hot path of every write. */
   note({ key, version }: KeyRecord): void {
     if (version > 1) return
     const by = version === 1 ? 1 : -1
@@ -66,14 +66,14 @@ export class KeyCounts {
     return { known, gaps }
   }
 
-  /** Begins to learn from a scan of the present state. Call `end` after it. */
+  /** Starts recording group sizes from a scan of the current state. Call `end` on the result afterwards. */
   survey(): Survey {
     const survey = new Survey(this, () => this.#surveys.delete(survey))
     this.#surveys.add(survey)
     return survey
   }
 
-  /** The keys from `from` up to `to` are a group of this size. */
+  /** Records the range as one group with `size` keys. */
   learn({ from, to }: KeyRange, size: number): void {
     if (this.#bytes > BYTES_MAX) this.#forget()
     const low = this.#cut(from)
@@ -96,7 +96,7 @@ export class KeyCounts {
     return this.#firsts[at] === key ? at : at - 1
   }
 
-  /** Lets a group begin at `first`. The sizes of both parts of a group that is cut are unknown. */
+  /** Splits a group so that a new one begins at `first`. The sizes of both halves become unknown. */
   #cut(first: KeyString): number {
     const at = lowerBound(this.#firsts, first)
     if (this.#firsts[at] === first) return at
@@ -113,20 +113,20 @@ export class KeyCounts {
   }
 }
 
-/** A key that was created, with `by` 1, or deleted, with -1. */
+/** The creation (`by` is 1) or deletion (`by` is -1) of a key. */
 interface Change {
   readonly key: KeyString
   readonly by: number
 }
 
-/** Learns the sizes of groups from a scan in key order. The scan sees the state as of the beginning of the survey. */
+/** Derives group sizes from a scan in key order. The scan sees the state as of this object's creation. */
 export class Survey {
   readonly #counts: KeyCounts
   readonly #onEnd: () => void
-  /** Where the next group begins. */
+  /** The first key of the next group. */
   #from: KeyString = ''
   #size = 0
-  /** The keys from `#from` on that were created or deleted since the beginning. */
+  /** Keys at or after `#from` that have been created or deleted since the scan started. */
   #ahead: Change[] = []
   #isOver = false
 
@@ -140,19 +140,22 @@ export class Survey {
     if (this.#ahead.push({ key, by }) > AHEAD_MAX) this.end()
   }
 
-  /** The scan begins at `from`, or goes on there. */
+  /** Called when the scan starts or resumes at `from`. */
   begin(from: KeyString): void {
     this.#from = from
     this.#size = 0
   }
 
-  /** The scan has passed all keys up to `last`, and found so many more that exist. */
+  /** Called when the scan has advanced to `last` and found `found` more live keys. */
   pass(last: KeyString, found: number): void {
     this.#size += found
     if (this.#size >= GROUP_KEYS) this.#learn(`${last}\0`)
   }
 
-  /** The scan has come to the end of its range. A short range is no group of its own, unless it leaves the known ones as they are. */
+  /**
+   * Called at the end of the scanned range. The remaining keys form a group only if that does not invalidate a known
+   * group.
+   */
   finish(to: KeyString | undefined): void {
     const counts = this.#counts
     if (!counts.beginsAt(this.#from)) return

@@ -1,5 +1,5 @@
-// Reads keys from the cache, then the table, then the disk. A read from disk marks the table's state at its start. Its result is
-// used and cached only if no later commit wrote the same key.
+// Reads keys from the cache, then the write-behind table, then the disk. A disk read takes a mark in the table when it
+// starts. Its result is used and cached only if no later commit wrote the same key.
 import type { KeyString } from '../../../lib/bytes.ts'
 import type { KeyPointer, KeyRecord } from '../../../kv/types.ts'
 import { asError } from '../../errors.ts'
@@ -17,9 +17,9 @@ export interface KeyReaderOptions {
   readonly points: PointReader
   readonly table: Table
   readonly cache: Cache
-  /** Location of this state, for messages. */
+  /** The location of the state, for use in messages. */
   readonly where: string
-  /** A read has ended, which may have released generations of the table. */
+  /** Called after a disk read, which may have released generations of the table. */
   readonly onReadEnded: () => void
 }
 
@@ -31,19 +31,19 @@ export class KeyReader {
   }
 
   /**
-   * The last committed state of a key as far as it is in memory. With a mark of the table, commits since the mark are included
-   * even if they are on disk.
+   * Returns the last committed state of a key if it is in memory. Given a `mark`, it also finds commits since the mark
+   * that are already on disk.
    */
   known(key: KeyString, wantsRecord: boolean, mark?: number): KnownKey | undefined {
     const { table, cache } = this.#options
     const cached = cache.get(key, wantsRecord)
     if (cached === undefined) return table.find(key, mark)
     if (!wantsRecord || isWhole(cached)) return cached
-    // The cache keeps few records once it is full. Records that are not yet on disk are in the table.
+    // A full cache keeps few records. Records that are not yet on disk are in the table.
     return { pointer: cached.pointer, record: table.recordAt(cached.pointer!.at) }
   }
 
-  /** Returns at least the pointers, as of a time between call and result. */
+  /** Returns at least the pointers, as of some point between the call and its result. */
   async lookUp(keys: readonly KeyString[], wantsRecords = false): Promise<readonly KnownKey[]> {
     const known = keys.map((key) => this.known(key, wantsRecords))
     const missing = keys.filter((_key, index) => known[index] === undefined)
@@ -66,8 +66,8 @@ export class KeyReader {
   }
 
   /**
-   * Reads the latest record. Calls back at once if it is in memory. Otherwise the pointer usually is, and one read from disk is
-   * enough.
+   * Reads the latest record. Calls back synchronously if it is in memory. Otherwise the pointer is usually cached, so
+   * one disk read is enough.
    */
   read(key: KeyString, done: (outcome: KeyRecord | Error | undefined) => void): void {
     const known = this.known(key, true)
@@ -77,7 +77,7 @@ export class KeyReader {
     const place = recordKey(pointer.at)
     this.#options.points.get(place, (stored) => {
       if (stored instanceof Error) return done(stored)
-      // Removed as history in the meantime, or missing because of damage.
+      // Either history removal deleted the record in the meantime, or the state is corrupt.
       if (stored === undefined) return void this.#readInSteps(key, done)
       done(outcomeOf(() => this.#attach(key, pointer, this.decodeRecord(place, stored), stored).record))
     })
@@ -87,7 +87,7 @@ export class KeyReader {
     done(await this.whole([key]).then(([known]) => known!.record, asError))
   }
 
-  /** Adds the record, which is on disk. */
+  /** Loads the record from disk unless it is already in memory. */
   async #completed(key: KeyString, known: KnownKey): Promise<KnownKey> {
     for (let found = known; ;) {
       if (isWhole(found)) return found
@@ -130,8 +130,8 @@ export class KeyReader {
   }
 
   /**
-   * The record was not found. If it was removed as history in the meantime, the key must have a newer change or none; otherwise
-   * the record is lost.
+   * Reloads a key whose record was not found. If history removal deleted the record, the pointer must have changed.
+   * Otherwise the state is corrupt.
    */
   async #movedOn(key: KeyString, pointer: KeyPointer): Promise<KnownKey> {
     const [again] = await this.#load([key], true)

@@ -1,6 +1,6 @@
-// Scans the keys of a range in either direction: merges the database with the frozen parts of the table, each key once. A frozen
-// part has the keys as of its creation. The database is read in pieces, so its rows may be newer. The scan can skip a prefix, so
-// that a million keys below it need not be read.
+// Scans a key range in either direction by merging the database with frozen layers of the write-behind table. A layer
+// reflects the time it was frozen, whereas the database is read in chunks and may be newer. The scan can seek past a
+// prefix without reading the keys under it.
 import { isEmptyRange } from '../../../api/ranges.ts'
 import type { KeyRange } from '../../../api/commands.ts'
 import type { KeyString } from '../../../lib/bytes.ts'
@@ -13,35 +13,35 @@ import type { Overlay } from '../table/overlay.ts'
 import { decodePointer } from '../format/record-codec.ts'
 import type { KnownKey } from '../format/known-key.ts'
 
-/** Maximum number of rows per call of the engine: reading and decoding them takes almost a millisecond. */
+/** Maximum number of rows per engine call. Reading and decoding them takes almost a millisecond. */
 const ROWS_MAX = 256
-/** Rows of the first call after a skip, because the next group may be skipped as well. */
+/** The first call after a seek reads fewer rows, because the next prefix may be skipped as well. */
 const ROWS_AFTER_LEAP = 32
 
 export interface ScanSource {
   readonly engine: Engine
   /** Newest first. */
   readonly layers: readonly Overlay[]
-  /** Location of this state, for messages. */
+  /** The location of the state, for use in messages. */
   readonly where: string
-  /** Runs a call of the engine within the limit of concurrent calls. */
+  /** Runs an engine call under the concurrency limit. */
   readonly run: <T>(call: () => Promise<T>) => Promise<T>
-  /** Lets other events get their turn. */
+  /** Yields to the event loop. */
   readonly pause: () => Promise<void>
 }
 
-/** A key with a change, which may be a tombstone: the latest one when the table was frozen, or a later one. */
+/** A key with its latest change as of freezing the table, or a later one. The change may be a tombstone. */
 export interface ScannedKey {
   readonly key: KeyString
   readonly known: KnownKey
 }
 
-/** A part of a search. */
+/** The result of one step of a search. */
 export interface Searched {
   readonly found: readonly ScannedKey[]
-  /** Keys that were looked at. 0 only at the end. */
+  /** The number of keys examined. It is 0 only at the end of the range. */
   readonly count: number
-  /** The last of them. */
+  /** The last key examined. */
   readonly last: KeyString
 }
 
@@ -49,11 +49,11 @@ export class KeyScan {
   readonly #source: ScanSource
   readonly #isReverse: boolean
   readonly #disk: DiskCursor
-  /** Newest first; the disk is the last. */
+  /** Newest first; the disk cursor is last. */
   readonly #cursors: readonly Cursor[]
-  /** Taken back, in order. */
+  /** Keys pushed back by `unread`, in order. */
   #unread: ScannedKey[] = []
-  /** Whether more pages will follow, so that it reads ahead of them. */
+  /** True if more pages are expected, which enables read-ahead. */
   #isLong = false
 
   constructor(source: ScanSource, range: KeyRange, isReverse: boolean) {
@@ -64,14 +64,14 @@ export class KeyScan {
     this.#cursors = [...layers.map((layer) => new LayerCursor(layer, range, isReverse)), this.#disk]
   }
 
-  /** Returns the next keys, at most `keysMax`; none only at the end. Always lets other events get their turn. */
+  /** Returns at most `keysMax` keys, and none only at the end of the range. Always yields to the event loop. */
   async next(keysMax: number): Promise<readonly ScannedKey[]> {
     const found = this.#unread.splice(0, keysMax)
     const rowsWanted = this.#isLong ? ROWS_MAX : keysMax
     if (this.#disk.isDry) await this.#disk.fetch(rowsWanted)
     else await this.#source.pause()
     while (found.length < keysMax) {
-      // The next key of the disk is needed to decide which key comes first.
+      // The merge cannot continue without the next key from disk.
       if (this.#disk.isDry) {
         if (found.length > 0) break
         await this.#disk.fetch(rowsWanted)
@@ -84,13 +84,13 @@ export class KeyScan {
     return found
   }
 
-  /** Takes back the last keys of a page: the next one begins with them. */
+  /** Pushes back the last keys read, so that the next page starts with them. */
   unread(keys: readonly ScannedKey[]): void {
     this.#unread.unshift(...keys)
     this.#isLong = true
   }
 
-  /** The same for the keys that match. All others are passed without decoding what is known of them. */
+  /** Examines up to `keysMax` keys and returns those that match. The pointers of other keys are not decoded. */
   async search(keysMax: number, matches: (key: KeyString) => boolean): Promise<Searched> {
     if (this.#disk.isDry) await this.#disk.fetch(keysMax)
     else await this.#source.pause()
@@ -121,7 +121,7 @@ export class KeyScan {
     return key
   }
 
-  /** Passes the first key. Returns what is known of it, if that is wanted. */
+  /** Advances all cursors past `key`. Returns its state if `isWanted` is set. */
   #take(key: KeyString, isWanted = true): KnownKey | undefined {
     let known: KnownKey | undefined
     for (const cursor of this.#cursors) {
@@ -144,7 +144,7 @@ interface Cursor {
 class LayerCursor implements Cursor {
   readonly #layer: Overlay
   readonly #isReverse: boolean
-  /** The remaining keys: from `low` up to `high`, exclusive. */
+  /** The remaining keys are at positions [low, high). */
   #low: number
   #high: number
   head: KeyString | undefined
@@ -186,7 +186,7 @@ class LayerCursor implements Cursor {
 class DiskCursor implements Cursor {
   readonly #source: ScanSource
   readonly #isReverse: boolean
-  /** The range that was not fetched yet. */
+  /** The part of the range that has not been fetched yet. */
   #rest: { readonly gte: Buffer; readonly lt: Buffer }
   #rows: readonly EngineRow[] = []
   #at = 0
@@ -224,7 +224,7 @@ class DiskCursor implements Cursor {
     this.#rowsMax = ROWS_AFTER_LEAP
   }
 
-  /** Fetches at most the wanted number, because the scan of a page ends with it. */
+  /** Fetches no more than `rowsWanted`, because the scan may end with the current page. */
   async fetch(rowsWanted: number): Promise<void> {
     const { engine, run } = this.#source
     const range = { ...this.#rest, isReverse: this.#isReverse }

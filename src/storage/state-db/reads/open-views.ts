@@ -1,6 +1,6 @@
-// The open views of one state. The database has no snapshot for them, so the data that they may read must be preserved: history
-// is removed only up to the oldest view, and histories that compaction would hide are kept (buried-histories.ts). What their counts learn is
-// kept for the next ones (key-counts.ts).
+// Tracks the open views of one state. Views hold no LevelDB snapshot, so the data they may read must be preserved:
+// history is removed only up to the oldest view, and histories that compaction would hide are kept
+// (shadowed-histories.ts). Views also share range counts (key-counts.ts) and history cursors.
 import type { KeyPointer, Revision, RevisionId } from '../../../kv/types.ts'
 import { BuriedHistories } from './buried-histories.ts'
 import { HistoryCursors } from './history-cursors.ts'
@@ -8,7 +8,7 @@ import { KeyCounts } from './key-counts.ts'
 
 export interface OpenView {
   readonly compactRevision: Revision
-  /** It may read values that were replaced after this revision. */
+  /** The view may read versions that were replaced after this revision. */
   readonly forgottenBelow: Revision
   close(): Promise<void>
 }
@@ -25,14 +25,14 @@ export class OpenViews {
     this.#onClosed = onClosed
   }
 
-  /** The lowest revision that an open view may read; infinite without views. */
+  /** The lowest revision that an open view may read, or Infinity if none is open. */
   get oldestRevision(): Revision {
     let oldest = Infinity
     for (const { compactRevision } of this.#views) oldest = Math.min(oldest, compactRevision)
     return oldest
   }
 
-  /** No open view reads values that were replaced up to this revision; infinite without views. */
+  /** No open view reads versions replaced at or before this revision. Infinity if none is open. */
   get oldestPast(): Revision {
     let oldest = Infinity
     for (const { forgottenBelow } of this.#views) oldest = Math.min(oldest, forgottenBelow)
@@ -49,7 +49,7 @@ export class OpenViews {
     this.#onClosed()
   }
 
-  /** The change at `at` starts a new history of a key. `before` is its previous pointer, if any. */
+  /** Records that the change `at` starts a new history for a key. `before` is the key's previous pointer, if any. */
   noteNewHistory(at: RevisionId, before: KeyPointer | undefined): void {
     if (this.#views.size > 0 && before !== undefined) this.buried.bury(at, before)
   }

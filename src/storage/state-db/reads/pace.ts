@@ -1,14 +1,14 @@
-// Limits the speed of long scans. Listings and counts of many keys share the event loop with all other requests, so together they
-// rest about as long as they work. Their turns are short, but without rests every request would be delayed by several of them.
-// Short scans are not counted, nor are those that have the state to themselves.
+// Throttles long scans. Listings of many keys share the event loop with all other requests, so together they pause for
+// about as long as they work. Their steps are short, but without pauses every request would wait for several of them.
+// Short scans are not throttled, and neither are scans of an otherwise idle store.
 import type { Clock } from '../../../node/ports.ts'
 import { Bystanders } from '../disk/bystanders.ts'
 
-/** Working time after which a scan counts as long: several pages of a thousand keys. */
+/** A scan counts as long after working for this time, which covers several pages of a thousand keys. */
 const SHORT_WALK_MS = 30
-/** Maximum working time counted per turn: longer ones wait for the disk and do not block the event loop. */
+/** Maximum time charged per step. Longer steps are waiting for the disk and do not block the event loop. */
 const TURN_MS_MAX = 0.5
-/** The resolution of timers. */
+/** The minimum pause, which is the timer resolution. */
 const REST_MS = 1
 
 /** Shared by all scans of one state. */
@@ -18,13 +18,13 @@ export class Pace {
   #owedMs = 0
   #rest: Promise<void> | undefined
 
-  /** `uses`: see {@link Bystanders}. */
+  /** See {@link ForegroundActivity} for `operationCount`. */
   constructor(clock: Clock, uses: () => number) {
     this.#clock = clock
     this.#uses = uses
   }
 
-  /** For a scan that begins now. */
+  /** Creates an activity tracker for a scan that starts now. */
   bystanders(): Bystanders {
     return new Bystanders(this.#clock, this.#uses)
   }
@@ -33,7 +33,7 @@ export class Pace {
     return this.#clock.now()
   }
 
-  /** Set while long scans must rest. */
+  /** Pending while long scans must pause. */
   get rest(): Promise<void> | undefined {
     return this.#rest
   }
@@ -52,7 +52,7 @@ export class Pace {
   }
 }
 
-/** The turns of one scan, or of consecutive scans in the same view. */
+/** Runs the steps of one scan, or of consecutive scans in the same view. */
 export class Walker {
   readonly #pace: Pace
   readonly #bystanders: Bystanders
@@ -63,7 +63,7 @@ export class Walker {
     this.#bystanders = pace.bystanders()
   }
 
-  /** Runs one turn. Long scans rest first if necessary. */
+  /** Runs one step. A long scan first waits for any current pause. */
   async turn<T>(work: () => Promise<T>): Promise<T> {
     const pace = this.#pace
     const isPaced = this.#workedMs >= SHORT_WALK_MS && this.#bystanders.areThere()

@@ -1,7 +1,7 @@
-// An immutable state that can be read while writes continue: frozen copies of the table's parts that were not known to be on
-// disk, and the database as it is. The database may contain later changes of a key. Their history leads back to the requested
-// revision, because history is removed only up to the oldest open view. Where compaction has cut that link, the buried histories
-// replace it (buried-histories.ts).
+// An immutable state that can be read while writes continue. It consists of frozen layers of the write-behind table and
+// the live database. The database may contain later changes of a key, but their predecessors lead back to the requested
+// revision, because history is removed only up to the oldest open view. Where compaction has broken that chain,
+// shadowed-histories.ts supplies the missing link.
 import type { KeyRange } from '../../../api/commands.ts'
 import { assert } from '../../../lib/assert.ts'
 import { EMPTY_BYTES } from '../../../lib/bytes.ts'
@@ -23,8 +23,8 @@ import type { KnownKey } from '../format/known-key.ts'
 import type { FrozenTable } from '../table/table.ts'
 
 /**
- * Target size of one call for records. Sizes are unknown in advance, so the number of records follows from the last calls.
- * Reading and decoding this much takes about a third of a millisecond.
+ * Target bytes per engine call for records. Record sizes are not known in advance, so the number of records per call
+ * adapts to earlier calls. Reading and decoding this much takes about a third of a millisecond.
  */
 const CALL_BYTES = 256 * 1024
 const RECORDS_FIRST = 16
@@ -33,15 +33,15 @@ const RECORDS_MAX = 128
 export interface PinnedSource {
   readonly engine: Engine
   readonly where: string
-  /** Runs a call of the engine within the limit of concurrent calls, and handles errors. */
+  /** Runs an engine call under the concurrency limit, and handles its errors. */
   readonly run: <T>(call: () => Promise<T>) => Promise<T>
-  /** Lets other events get their turn. */
+  /** Yields to the event loop. */
   readonly pause: () => Promise<void>
   readonly buried: BuriedHistories
   readonly cache: Pick<Cache, 'recordOf'>
 }
 
-/** The position of a record, with the record itself if it is in memory. */
+/** The location of a record, with the record itself if it is in memory. */
 export interface RecordPlace {
   readonly key: KeyString
   readonly at: RevisionId
@@ -61,7 +61,7 @@ export class PinnedState {
   readonly #changes: FrozenTable['changes']
   #recordsPerCall = RECORDS_FIRST
 
-  /** `staged` is on top of the committed changes. */
+  /** `staged` is layered over the committed changes. */
   constructor(source: PinnedSource, table: FrozenTable, staged?: Overlay) {
     this.#source = source
     this.#layers = staged === undefined ? table.layers : [staged, ...table.layers]
@@ -78,7 +78,10 @@ export class PinnedState {
     return known
   }
 
-  /** In the order of the keys; undefined for those without a pointer. One call of the engine. */
+  /**
+   * Looks up keys with at most one engine call. Results are in the order of `keys`, with undefined for keys without a
+   * pointer.
+   */
   async findAll(keys: readonly KeyString[]): Promise<readonly (KnownKey | undefined)[]> {
     const found = keys.map((key) => this.#inLayers(key))
     const names = keys.filter((_key, nth) => found[nth] === undefined).map(pointerKey)
@@ -104,8 +107,9 @@ export class PinnedState {
   }
 
   /**
-   * Finds for each key the record that was current at `revision`; undefined if the key did not exist. With `keysOnly`, records
-   * without value and origin take the place of those that a pointer describes.
+   * Locates the record of each key that was current at `revision`, or undefined if the key did not exist. With
+   * `keysOnly`, a record that its pointer describes sufficiently is replaced by a stub without value and change
+   * metadata.
    */
   async placesAt(
     keys: readonly ScannedKey[],
@@ -116,7 +120,7 @@ export class PinnedState {
     return steps.map((step, nth) => placeOf(keys[nth]!, step, keysOnly))
   }
 
-  /** Finds for each key its latest change up to `revision`, which may be a deletion; undefined if there was none. */
+  /** Returns each key's latest change up to `revision`, which may be a deletion, or undefined if there was none. */
   async changesAt(keys: readonly ScannedKey[], revision: Revision): Promise<readonly (LatestChange | undefined)[]> {
     const steps = await this.#stepsTo(keys, revision)
     return steps.map((step) => {
@@ -146,15 +150,14 @@ export class PinnedState {
     return steps
   }
 
-  /** A record without a predecessor is the start of a key's history, unless an older history was buried. */
+  /** A record without a predecessor starts a key's history, unless it shadows an older history. */
   #stepBack(record: KeyRecord, revision: Revision): SeekStep {
     const older = record.predecessor === undefined ? this.#source.buried.below(record.at) : undefined
     return older === undefined ? seekFromRecord(record, revision) : seekFromPointer(older, revision)
   }
 
   /**
-   * Reads records, all of which must exist. The caller limits their number; each call of the engine reads about a quarter of a
-   * megabyte.
+   * Reads records, all of which must exist. The caller must limit their number. Each engine call reads about 256 KiB.
    */
   async records(places: readonly RecordPlace[]): Promise<readonly KeyRecord[]> {
     const records: KeyRecord[] = []
@@ -166,7 +169,7 @@ export class PinnedState {
     return records
   }
 
-  /** Reads the first records from `from` on: at least one, and as many as one call of the engine returns. */
+  /** Reads records starting at position `from`: at least one, and as many as one engine call returns. */
   async someRecords(places: readonly RecordPlace[], from: number): Promise<readonly KeyRecord[]> {
     const { where } = this.#source
     const found: (KeyRecord | undefined)[] = []
@@ -236,7 +239,7 @@ function placeOf({ key, known }: ScannedKey, step: LastStep, keysOnly: boolean):
   return { key, at: step.at, record: keysOnly && pointer.isPlain ? headOf(key, pointer) : known.record }
 }
 
-/** What a pointer says of its record. */
+/** Builds a record without a value from the fields of its pointer. */
 const headOf = (key: KeyString, { at, createRevision, version }: KeyPointer): KeyRecord => ({
   at,
   key,

@@ -1,6 +1,6 @@
-// A read-only view of the state for listings and past revisions. It covers the entry at which it was opened and all revisions
-// that were not compacted then, whatever is compacted later. A page is read in two steps: first the positions of its records,
-// from pointers alone; then the records, as many as fit.
+// A read-only view of the state, for listings and historical reads. It covers all revisions that were readable when it
+// was opened, regardless of later compactions. A page is read in two steps: first the locations of its records, from
+// the pointers, and then as many records as fit.
 import { ALL_KEYS, afterPrefix, isInRange } from '../../../api/ranges.ts'
 import type { KeyRange } from '../../../api/commands.ts'
 import { assert } from '../../../lib/assert.ts'
@@ -27,20 +27,20 @@ import type { OpenViews } from './open-views.ts'
 import { type Pace, Walker } from './pace.ts'
 import type { PinnedState, RecordPlace } from './pinned-state.ts'
 
-/** Keys of a page per turn; their records are read in the same number. */
+/** Keys scanned per step of a listing. */
 const KEYS_PER_TURN = 128
-/** Keys per turn of a count or a search, which read few records or none. */
+/** Keys scanned per step of a count or a search, which read few records or none. */
 const KEYS_PER_COUNT = 256
 /** Extra keys to request for a page, because some may be tombstones. */
 const KEYS_SPARE = 16
 
-/** Keys that a page looks through for those that match: some 30 ms of work. */
+/** A search page examines at most this many keys, which takes about 30 ms. */
 const KEYS_SEARCHED = 16_384
 
 type Place =
   | ({ readonly kind: 'record' } & RecordPlace)
   | { readonly kind: 'prefix'; readonly prefix: KeyString }
-  /** The search of a page ended after this key. */
+  /** The search reached its limit after this key. */
   | { readonly kind: 'end'; readonly key: KeyString }
 
 export class PinnedView implements StateView {
@@ -49,12 +49,12 @@ export class PinnedView implements StateView {
   readonly compactRevision: Revision
   readonly forgottenBelow: Revision
   readonly #liveKeys: number
-  /** Of the numbers of keys that are known. */
+  /** The version of the range counts when the view was opened. */
   readonly #countsVersion: number
   readonly #state: PinnedState
   readonly #views: OpenViews
   readonly #walker: Walker
-  /** The scan of the last page, which goes on where the next one begins. */
+  /** The scan of the previous page, which the next page can resume. */
   #last: { readonly rest: KeyRange; readonly reverse: boolean; readonly scan: KeyScan } | undefined
   readonly #calls = new Set<Promise<unknown>>()
   #closing: Promise<void> | undefined
@@ -117,7 +117,7 @@ export class PinnedView implements StateView {
     return this.#call(revision, async () => {
       if (revision === this.revision && range.from === ALL_KEYS.from && range.to === undefined) return this.#liveKeys
       const { counts } = this.#views
-      // Numbers of keys are known for the present only.
+      // Cached counts are valid only for the current revision.
       if (revision !== this.revision || counts.version !== this.#countsVersion)
         return await this.#scanned(range, revision)
       const { known, gaps } = counts.of(range)
@@ -141,7 +141,7 @@ export class PinnedView implements StateView {
     return this.#call(this.revision, () => changedKeys(this.#state, query, this.#walker))
   }
 
-  /** Waits for running calls, then releases the history that the view needs. */
+  /** Waits for in-flight calls, then releases the history that the view holds. */
   close(): Promise<void> {
     this.#closing ??= this.#close()
     return this.#closing
@@ -152,7 +152,10 @@ export class PinnedView implements StateView {
     this.#views.remove(this)
   }
 
-  /** The items of the page in order, and the next one if there is any: the next page starts there. Adds all keys of the scan to `seen`. */
+  /**
+   * Returns the page's items in order, plus the first item of the next page, if any. Appends all scanned keys to
+   * `seen`.
+   */
   async #places(query: ListQuery, scan: KeyScan, seen: ScannedKey[]): Promise<readonly Place[]> {
     const { itemsMax, revision, reverse, keysOnly, separator } = query
     const places: Place[] = []
@@ -165,14 +168,13 @@ export class PinnedView implements StateView {
       for (const place of await this.#placesAt(keys, revision, keysOnly)) {
         if (place === undefined || (rolledUp !== undefined && place.key.startsWith(rolledUp))) continue
         const prefix = separator && prefixOf(place.key, separator)
-        // Written out: a spread is slow.
+        // The fields are listed explicitly, because a spread is slow.
         if (prefix === undefined) places.push({ kind: 'record', key: place.key, at: place.at, record: place.record })
         else places.push({ kind: 'prefix', prefix })
         rolledUp = prefix
         if (places.length > itemsMax) return places
       }
-      // If half of the turn's keys were below one rolled-up prefix, the scan skips the rest of the prefix. Shorter groups end
-      // soon anyway.
+      // Seek past a rolled-up prefix if it covers at least half of this step's keys. A shorter run ends soon anyway.
       if (rolledUp === undefined || !isHalfBelow(keys, rolledUp)) continue
       const bound = reverse ? rolledUp : afterPrefix(rolledUp)
       if (bound === undefined) break
@@ -181,7 +183,7 @@ export class PinnedView implements StateView {
     return places
   }
 
-  /** The same for the keys that match. */
+  /** Like `#slots`, but returns only keys that match. */
   async #matching(
     { itemsMax, revision, keysOnly, separator }: ListQuery,
     matches: (key: KeyString) => boolean,
@@ -200,7 +202,7 @@ export class PinnedView implements StateView {
     }
   }
 
-  /** The items that fit, with their records. */
+  /** Builds a page from the items that fit, and loads their records. */
   async #pageOf({ range, reverse, itemsMax, bytesMax }: ListQuery, places: readonly Place[]): Promise<ListPage> {
     const wanted = places.slice(0, itemsMax).filter((place) => place.kind === 'record')
     const items: ListItem[] = []
@@ -228,7 +230,7 @@ export class PinnedView implements StateView {
     return { items, rest: undefined }
   }
 
-  /** Counts the keys of a range one by one. The survey learns from it. */
+  /** Counts the keys of a range by scanning them, and reports its progress to `countScan`. */
   async #scanned(range: KeyRange, revision: Revision, survey?: Survey): Promise<number> {
     const scan = this.#state.scan(range, false)
     survey?.begin(range.from)
@@ -246,7 +248,7 @@ export class PinnedView implements StateView {
     }
   }
 
-  /** Unchanged keys are counted by their pointers, without any allocation per key. */
+  /** Counts unchanged keys from their pointers, without allocating per key. */
   async #countAt(keys: readonly ScannedKey[], revision: Revision): Promise<number> {
     this.#assertOpen()
     let count = 0
@@ -298,7 +300,7 @@ function prefixOf(key: KeyString, { text, offset }: { text: KeyString; offset: n
 const isHalfBelow = (keys: readonly ScannedKey[], prefix: KeyString): boolean =>
   keys.at(-1)!.key.startsWith(prefix) && keys[keys.length >>> 1]!.key.startsWith(prefix)
 
-/** The range that remains when `place` is the next item. */
+/** Returns the range that remains when `slot` is the next item. */
 function restFrom(place: Place, { from, to }: KeyRange, reverse: boolean): KeyRange {
   if (place.kind === 'end') return reverse ? { from, to: place.key } : { from: `${place.key}\0`, to }
   if (place.kind === 'record') return reverse ? { from, to: `${place.key}\0` } : { from: place.key, to }

@@ -1,6 +1,6 @@
-// Compares the pointers of a state with its records while they pass in a stream: each pointer must name a record of its key with its digest.
-// Two sums of hashes show that, as for the digest of a state. Records that a later change has replaced do not count, so the places that pointers
-// name are kept, four bytes each.
+// Cross-checks pointers against records as a snapshot streams in: each pointer must refer to a record with the same key
+// and digest. It compares two sums of hashes, like the state digest does. Replaced records must be excluded, so the ids
+// of referenced records are kept, at four bytes each.
 import { Hasher64, HashSum, ZERO_HASH, equalHash, scramble } from '../../../lib/hash.ts'
 import type { Hash64 } from '../../../lib/hash.ts'
 import type { KeyPointer, KeyRecord, RevisionId } from '../../../kv/types.ts'
@@ -19,7 +19,7 @@ export class PassingCheck {
     this.#places = new PlaceSet(slotsMax)
   }
 
-  /** `key`: as in the database, with the prefix of its keyspace. Add all pointers before the first record. */
+  /** `key` includes the keyspace prefix. All pointers must be added before the first record. */
   addPointer(key: Buffer, { at, isTombstone, digest }: KeyPointer): void {
     this.#places.add(at)
     this.#pointers.add(
@@ -29,7 +29,7 @@ export class PassingCheck {
     )
   }
 
-  /** `share`: computes the record's share of the digest. */
+  /** `share` computes the record's contribution to the digest. */
   addRecord(record: KeyRecord, share: (record: KeyRecord) => Hash64): void {
     if (this.#places.isFull || !this.#places.has(record.at)) return
     const digest = record.value === undefined ? ZERO_HASH : share(record)
@@ -37,8 +37,8 @@ export class PassingCheck {
   }
 
   /**
-   * Whether everything has matched. False does not prove damage: there may have been too many keys, or a replaced record in a slot that looked like
-   * that of a named one.
+   * True if all pointers match their records. False does not prove corruption: there may have been too many keys, or a
+   * replaced record's fingerprint may have collided with a referenced one.
    */
   get hasMatched(): boolean {
     return !this.#places.isFull && equalHash(this.#pointers.value, this.#records.value)
@@ -48,12 +48,15 @@ export class PassingCheck {
 const hasherOf = ({ revision, sub }: RevisionId, { hi, lo }: Hash64): Hasher64 =>
   new Hasher64().number(revision).number(sub).number(hi).number(lo)
 
-/** Places in a table of 32-bit hashes with open addressing. Different places rarely look equal, and never those of 2^32 revisions in a row. */
+/**
+ * A set of 32-bit fingerprints of revision ids, with open addressing. Collisions are rare, and do not occur among 2^32
+ * consecutive revisions with the same sub.
+ */
 class PlaceSet {
   readonly #slotsMax: number
   #slots = new Int32Array(SLOTS_MIN)
   #count = 0
-  /** Not all places are in it. */
+  /** True once an id has been dropped for lack of space. */
   isFull = false
 
   constructor(slotsMax: number) {
@@ -71,7 +74,7 @@ class PlaceSet {
     return this.#slots[this.#slotOf(markOf(at))] !== 0
   }
 
-  /** The slot of a mark, or the free one where it belongs. */
+  /** Returns the slot that holds a fingerprint, or the free slot where it belongs. */
   #slotOf(mark: number): number {
     const slots = this.#slots
     const last = slots.length - 1
@@ -90,7 +93,7 @@ class PlaceSet {
   }
 }
 
-/** Zero marks a free slot. */
+/** Never returns 0, which marks a free slot. */
 function markOf({ revision, sub }: RevisionId): number {
   const rest = scramble(Math.floor(revision / 2 ** 32) ^ Math.imul(sub, 0x9e3779b9))
   return scramble((revision | 0) ^ rest) || 1

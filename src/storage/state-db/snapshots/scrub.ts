@@ -1,5 +1,5 @@
-// Reads a copy of the whole state slowly, to find damage that no request has met. LevelDB merges its files in the background, so damage may
-// also be written anew with a right checksum of its own.
+// Slowly reads a copy of the whole state to find corruption that no request has encountered. LevelDB's own checksums
+// are not enough, because a background compaction can rewrite corrupt data with a valid checksum.
 import { DecodeError } from '../../../lib/bytes.ts'
 import { BackgroundWork } from '../../background-work.ts'
 import { StateClosedError, StateCorruptionError } from '../format/errors.ts'
@@ -8,7 +8,7 @@ import type { SnapshotSource } from './snapshot-sender.ts'
 import { checkState } from './state-check.ts'
 
 const REST_FACTOR = 4
-/** A call reads about 256 KiB, so a scrub reads at most 5 MiB a second. Milliseconds. */
+/** Each call reads about 256 KiB, so this pause limits a scrub to 5 MiB per second. */
 const REST_MS_MIN = 50
 
 export class Scrub {
@@ -22,7 +22,7 @@ export class Scrub {
     this.#work = new BackgroundWork(source.clock, REST_FACTOR)
   }
 
-  /** Resolves when all of the state was read, or after `stop`. Damage stops the store, like that which a read meets. */
+  /** Resolves when the whole state has been read, or after `stop`. Corruption fails the store, as it does in a read. */
   run(): Promise<void> {
     this.#running ??= this.#runToEnd().finally(() => (this.#running = undefined))
     return this.#running

@@ -1,13 +1,13 @@
-// The stream of a state: frames of
+// The snapshot stream format. The stream is a sequence of frames:
 //
-//   length (4, of what follows)  format (1)  kind (1)  number (4, from 0)  payload  CRC-32 (4, of all before it)
+//   length (4, of the rest)  format (1)  kind (1)  number (4, from 0)  payload  CRC-32 (4, of all preceding bytes)
 //
-// header:  magic, stream version, applied metadata, configuration
-// rows:    key length, value length, key, value as stored, and so on: keyspaces k, z, l, q, s, m, each in byte order
-// trailer: how many there were in k, in z, in l, q and s together, and in m; and the live digest again
+// - header: magic, stream version, applied metadata, configuration
+// - rows: repeated key length, value length, key and stored value, for keyspaces k, z, l, q, s and m, each in key order
+// - trailer: the row counts of k, of z, of l, q and s together, and of m, followed by the live digest
 //
-// The format byte is 1; its high bit is reserved for sealed frames. The number finds lost, repeated and reordered frames.
-// A reader takes the stream in pieces of any size.
+// The format byte is 1; its high bit is reserved for sealed frames. The frame number detects lost, duplicated and
+// reordered frames. The reader accepts chunks of any size.
 import { ByteReader, ByteWriter, DecodeError } from '../../../lib/bytes.ts'
 import { crc32 } from '../../../lib/checksum.ts'
 import { equalHash } from '../../../lib/hash.ts'
@@ -33,7 +33,7 @@ const FRAME_FORMAT = 1
 const LENGTH_BYTES = 4
 const OVERHEAD_BYTES = 10
 
-/** In the order of the stream, each with the counter that it belongs to. */
+/** The keyspaces in stream order, each with its counter in the trailer. */
 export const STREAMED_KEYSPACES = [
   [KEYSPACE.pointers, 'pointers'],
   [KEYSPACE.records, 'records'],
@@ -82,7 +82,7 @@ export class FrameReader {
     if (this.#pending.length > 0) throw new SnapshotStreamError(`the stream ends within frame ${this.#number}`)
   }
 
-  /** The frames that `chunk` completes. Their payloads are views of a copy. */
+  /** Yields the frames that `chunk` completes. Their payloads do not reference `chunk`. */
   *push(chunk: Uint8Array): Generator<Frame> {
     const pending = this.#pending.length === 0 ? Buffer.from(chunk) : Buffer.concat([this.#pending, chunk])
     let at = 0

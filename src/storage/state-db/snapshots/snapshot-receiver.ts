@@ -1,6 +1,6 @@
-// Receives a streamed state into a new database that is not in use yet, and verifies all of it: the checksums of frames and
-// values, the order of keys, the counts, the record of each key and its share of the digest, and the sum of all shares. What does not match while
-// it passes is read back, which decides and names the fault.
+// Receives a snapshot into a new, unused state and verifies it: frame and value checksums, key order, row counts, each
+// key's record, and the digest. If the streaming check does not match, the state is read back, which gives a definite
+// result and identifies the fault.
 import { ByteWriter, DecodeError } from '../../../lib/bytes.ts'
 import type { ByteReader } from '../../../lib/bytes.ts'
 import type { KvMeta } from '../../../kv/types.ts'
@@ -78,7 +78,7 @@ export class StateReceiver implements SnapshotReceiver {
   #batch: EngineBatch
   #batchBytes = 0
   #batchRecords: BatchRecords | undefined
-  /** The last batch. The next one is filled meanwhile. */
+  /** The write of the previous batch, which overlaps with filling the next one. */
   #writing: Promise<void> = Promise.resolve()
   readonly #passing = new PassingCheck()
   readonly #live = new LiveSum()
@@ -180,7 +180,7 @@ export class StateReceiver implements SnapshotReceiver {
     this.#batchRecords = { last: at, bytes: (this.#batchRecords?.bytes ?? 0) + key.length + stored.length }
   }
 
-  /** Of metadata only the form is checked. */
+  /** Metadata values are checked only for a known key and a valid envelope. */
   #acceptValue(key: Buffer, stored: Buffer): void {
     if (key[0] === KEYSPACE.pointers) {
       const pointer = decodePointer(key, stored)
@@ -205,7 +205,7 @@ export class StateReceiver implements SnapshotReceiver {
     this.#counts[STREAMED_KEYSPACES[this.#keyspace]![1]]++
   }
 
-  /** Resolves when the batch before it is written. */
+  /** Starts writing the current batch. Resolves when the previous batch has been written. */
   async #writeBatch(): Promise<void> {
     await this.#writing
     const batch = this.#batch
@@ -215,7 +215,7 @@ export class StateReceiver implements SnapshotReceiver {
     this.#batch = this.#engine.batch()
     this.#batchBytes = 0
     this.#writing = this.#options.gate.run(() => batch.write())
-    // The next batch, or the end, reports a failure.
+    // The next `#writeBatch` or `finish` reports a failure.
     this.#writing.catch(() => {})
   }
 
@@ -231,7 +231,7 @@ export class StateReceiver implements SnapshotReceiver {
     return header
   }
 
-  /** Reads the metadata back as opening does, and compares the state with its digest. */
+  /** Reads the metadata back with the checks used for opening, and verifies the digest. */
   async #verify(meta: KvMeta): Promise<void> {
     const { store, number, gate } = this.#options
     const stored = await readTrustedMeta(this.#engine, gate, store.describe(number))

@@ -1,8 +1,9 @@
-// Streams a state as of a completed batch, from a copy of its databases: later writes do not affect it, and its index comes from
-// the metadata of the copy. The checksum of each value is verified, and the digest of all keys, so that damage is found here and not
-// sent on or kept in a backup. It reads one piece whenever the receiver asks for more. While others use the state it rests after each, because
-// their requests have priority over a follower that is far behind; otherwise it reads the next piece meanwhile.
-// Purged values are left out, also while the copy still has them.
+// Streams a snapshot from a copy of the state's databases as of a completed batch. Later writes do not affect it, and
+// its index comes from the copy's metadata. Value checksums and the digest are verified, so that corruption never
+// reaches a peer or a backup. Purged values are omitted even if the copy still contains them.
+//
+// Chunks are read on demand. While the store is busy, the sender pauses after each chunk, because client requests take
+// priority over a lagging follower. Otherwise it reads one chunk ahead.
 import { afterPrefix } from '../../../api/ranges.ts'
 import { ByteWriter, DecodeError } from '../../../lib/bytes.ts'
 import { PURGE_ROW_PREFIX, PurgeIndex } from '../../../kv/purges.ts'
@@ -34,29 +35,29 @@ import type { DigestShares } from './state-check.ts'
 import { readStoredMeta } from '../disk/stored-state.ts'
 import type { StoredMeta } from '../disk/stored-state.ts'
 
-/** Twice as many need fewer calls, but 70 MiB more memory. The receiver also takes so many at once. */
+/** Doubling this saves calls but uses 70 MiB more memory. It also sets the size of the receiver's chunks. */
 const ROWS_PER_CALL = 512
 const REST_FACTOR = 2
-/** After a read from a disk that hangs, a rest in proportion would exceed the timeout of the transfer. */
+/** Caps the pause, which after a stalled disk read could otherwise exceed the transfer timeout. */
 const REST_MS_MAX = 1_000
 
-/** A copy of a state, which does not change. */
+/** An immutable copy of a state. */
 export interface CopiedState {
   readonly engine: Engine
-  /** Location, for messages. */
+  /** The location of the copy, for use in messages. */
   readonly where: string
   /** Closes and removes the copy. */
   dispose(): Promise<void>
 }
 
 export interface SnapshotSource extends DigestShares {
-  /** Location of the state, for messages. */
+  /** The location of the state, for use in messages. */
   readonly where: string
-  /** Copies the state as of the last batch. A failure does not stop the store: the disk may be full. */
+  /** Copies the state as of the last batch. An error does not fail the store, because the disk may just be full. */
   readonly copy: () => Promise<CopiedState>
-  /** Runs a call of the engine. Any error stops the store. */
+  /** Runs an engine call. Any error fails the store. */
   readonly run: <T>(call: () => Promise<T>) => Promise<T>
-  /** See {@link Bystanders}. */
+  /** See {@link ForegroundActivity}. */
   readonly uses: () => number
   readonly clock: Clock
 }
@@ -128,7 +129,7 @@ class SnapshotSender implements StateSnapshot {
   readonly #work: BackgroundWork
   readonly #bystanders: Bystanders
   #closing: Promise<void> | undefined
-  /** The read in progress. The copy is closed after it. */
+  /** The read in progress, which must finish before the copy is closed. */
   #reading: Promise<unknown> | undefined
 
   constructor(source: SnapshotSource, copy: CopiedState, stored: CopyContent, onClosed: () => void) {
@@ -201,13 +202,13 @@ class SnapshotSender implements StateSnapshot {
   #read(gte: Buffer, lt: Buffer): Promise<readonly EngineRow[]> {
     if (this.#closing !== undefined) throw new StateClosedError()
     const reading = this.#source.run(() => this.#copy.engine.rows({ gte, lt }, ROWS_PER_CALL))
-    // Nobody waits for the next piece when the receiver leaves.
+    // If the receiver disconnects, nothing awaits the read-ahead.
     reading.catch(() => {})
     this.#reading = reading
     return reading
   }
 
-  /** Damage stops the store. */
+  /** Corruption fails the store. */
   async #verify(rows: readonly EngineRow[], live: LiveSum): Promise<void> {
     for (const [key, stored] of rows) {
       try {
@@ -227,7 +228,7 @@ class SnapshotSender implements StateSnapshot {
     else openValue(key, stored)
   }
 
-  /** A key that has vanished leaves nothing that could be verified by itself. */
+  /** Checks the digest, which is the only way to detect a missing key. */
   async #confirm(live: LiveSum): Promise<void> {
     try {
       live.confirm(this.#stored.meta)
@@ -242,7 +243,7 @@ class SnapshotSender implements StateSnapshot {
   }
 }
 
-/** Packs rows into payloads of about {@link FRAME_BYTES}. Each is valid until the next one is asked for. */
+/** Packs rows into payloads of about {@link FRAME_BYTES}. Each payload is valid until the next one is requested. */
 function* packRows(rows: readonly EngineRow[], writer: ByteWriter, purges: PurgeIndex): Generator<Uint8Array> {
   writer.reset()
   for (const [key, read] of rows) {

@@ -1,5 +1,5 @@
-// Reads a state that does not change, and compares everything in it with its digest: each key, the record of its latest change, and each row.
-// That finds all damage to names and values, also what no checksum covers: a flipped bit in a key's name makes the key vanish.
+// Verifies an immutable state against its digest by reading every key, its latest record, and every row. This also
+// detects corruption that no checksum reveals, such as a flipped bit in a key, which makes the key disappear.
 import { DecodeError } from '../../../lib/bytes.ts'
 import { HashSum, equalHash, hashToHex } from '../../../lib/hash.ts'
 import type { Hash64 } from '../../../lib/hash.ts'
@@ -14,10 +14,10 @@ import { decodePointer, decodeRecord } from '../format/record-codec.ts'
 
 const ROWS_PER_CALL = 256
 
-/** Computes the share of a live record. */
+/** Computes a live record's contribution to the digest. */
 export type RecordDigest = (record: KeyRecord) => Hash64
 
-/** The shares of the digest, defined by the state machine. */
+/** The digest functions, which the state machine defines. */
 export interface DigestShares {
   readonly recordDigest: RecordDigest
   readonly rowDigest: RowDigest
@@ -25,13 +25,13 @@ export interface DigestShares {
 
 export interface CheckedState extends DigestShares {
   readonly engine: Engine
-  /** Runs each call of the engine. */
+  /** Runs each engine call. */
   readonly gate: Gate
-  /** Location, for messages. */
+  /** The location of the state, for use in messages. */
   readonly where: string
 }
 
-/** Sums up what is live in a state: its keys and rows. */
+/** Accumulates the key count and digest of a state's live keys and rows. */
 export class LiveSum {
   readonly #sum = new HashSum()
   #keys = 0
@@ -45,7 +45,7 @@ export class LiveSum {
     this.#sum.add(share)
   }
 
-  /** Throws if the metadata has another digest. */
+  /** Throws if the count or digest differs from the metadata. */
   confirm({ liveKeys, digest }: KvMeta): void {
     if (this.#keys === liveKeys && equalHash(this.#sum.value, digest.live)) return
     throw new DecodeError(
@@ -67,7 +67,7 @@ export async function checkState(state: CheckedState, meta: KvMeta): Promise<voi
   live.confirm(meta)
 }
 
-/** The shares of live keys. */
+/** Verifies the pointers against their records, and returns the digest contributions of the live keys. */
 async function sharesOf(
   { engine, gate, recordDigest }: CheckedState,
   rows: readonly EngineRow[],

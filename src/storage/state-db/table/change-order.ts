@@ -1,5 +1,5 @@
-// The revisions of changes in order, and which changes were replaced by later ones. Compact typed arrays outside of JavaScript's
-// heap: looking up the replaced change does not touch its encoded bytes, which may be megabytes away.
+// An ordered list of change ids, with a flag for changes that later ones replaced. It uses compact typed arrays outside
+// the JavaScript heap, so looking up a replaced change does not touch its encoded bytes, which may be megabytes away.
 import { assert } from '../../../lib/assert.ts'
 import type { RevisionId } from '../../../kv/types.ts'
 
@@ -56,10 +56,10 @@ export class ChangeOrder {
     return change < this.#count && this.#isAt(change, at) ? change : undefined
   }
 
-  /** The first change at or after `at`; `count` if there is none. */
+  /** Returns the position of the first change at or after `at`, or `count` if there is none. */
   lowerBound(at: RevisionId): number {
     if (this.#count === 0) return 0
-    // Most revisions have one change. Then the distance from the first revision is the position.
+    // Most revisions have one change, in which case the position is the distance from the first revision.
     const likely = at.revision - this.#revisions[0]!
     if (likely >= 0 && likely < this.#count && this.#isAt(likely, at)) return likely
     let low = 0
@@ -73,7 +73,8 @@ export class ChangeOrder {
   }
 
   /**
-   * Marks the change at `at` as replaced by a later one of the same key. It may precede all changes here; then this does nothing.
+   * Marks the change `at` as replaced by a later change of the same key. Does nothing if it precedes all changes in
+   * this list.
    */
   replace(at: RevisionId): void {
     if (this.#count === 0 || (!this.#isAt(0, at) && !this.#isBefore(0, at))) return
@@ -82,7 +83,7 @@ export class ChangeOrder {
     this.#isReplaced[change] = 1
   }
 
-  /** Whether a later change here has the same key. */
+  /** True if a later change in this list replaced this one. */
   isReplaced(change: number): boolean {
     return this.#isReplaced[change] === 1
   }
@@ -96,7 +97,7 @@ export class ChangeOrder {
     return its < revision || (its === revision && this.#subs[change]! < sub)
   }
 
-  /** Adds places for more changes. Returns the number of the first. */
+  /** Reserves slots for more changes. Returns the position of the first. */
   #room(changes: number): number {
     const from = this.#count
     this.#count += changes

@@ -1,6 +1,6 @@
-// Changes in order, encoded as they will be stored: the record and the pointer of each, in one buffer outside of JavaScript's
-// heap. So each change is encoded once for the table, the batch and the cache, and waiting changes cost the garbage collector
-// nothing (docs/decisions/encoded-bytes.md).
+// An ordered list of changes in their stored encoding. The record and pointer of every change share one buffer outside
+// the JavaScript heap. Each change is therefore encoded only once for the table, the batch and the cache, and pending
+// changes add no garbage collection work (docs/decisions/encoded-bytes.md).
 import type { KeyString } from '../../../lib/bytes.ts'
 import type { Change, KeyPointer, KeyRecord, RevisionId } from '../../../kv/types.ts'
 import type { KeyBytes } from '../cache/cache.ts'
@@ -11,7 +11,7 @@ import type { KnownKey } from '../format/known-key.ts'
 import { payloadAt, payloadEnd, payloadOf, StoredPairs } from '../format/stored-value.ts'
 import type { BatchRecords } from '../disk/witness.ts'
 
-/** Offsets stored per change: of its record's key, its stored record, its pointer's key and its stored pointer. */
+/** Each change has four offsets: record key, stored record, pointer key and stored pointer. */
 const MARKS = 4
 const MARKS_BYTES = MARKS * Uint32Array.BYTES_PER_ELEMENT
 /** Extra capacity relative to a similar list, so that a slightly larger one need not grow. */
@@ -31,7 +31,7 @@ export class EncodedChanges {
   #order: ChangeOrder
   #recordBytes = 0
 
-  /** Allocates for about as many bytes as `similar` has. */
+  /** Preallocates about as much space as `similar` uses. */
   constructor(similar?: EncodedChanges) {
     const bytes = Math.ceil((similar?.encodedBytes ?? 0) * EXPECTED_GROWTH)
     this.#pairs = new StoredPairs(Math.min(Math.max(bytes, EXPECTED_BYTES_MIN), EXPECTED_BYTES_MAX))
@@ -48,7 +48,7 @@ export class EncodedChanges {
     return this.#pairs.length
   }
 
-  /** The records of these changes, for the batch's witness. */
+  /** Summarises the records for the batch marker. */
   get records(): BatchRecords | undefined {
     return this.count === 0 ? undefined : { last: this.at(this.count - 1), bytes: this.#recordBytes }
   }
@@ -72,13 +72,13 @@ export class EncodedChanges {
     this.#marks[at] = pairs.length
   }
 
-  /** Adds changes with large values. Allocates once, because repeated doubling would leave as much garbage again. */
+  /** Adds changes with large values. Allocates once, because repeated doubling would double the garbage. */
   addAll(changes: readonly Change[]): void {
     this.#pairs.reserve(changes.reduce((sum, change) => sum + bytesOf(change), 0))
     for (const change of changes) this.add(change)
   }
 
-  /** Adds copies of all the others. */
+  /** Appends copies of all changes in `others`. */
   append(others: EncodedChanges): void {
     const start = this.#pairs.append(others.#pairs)
     const at = this.#room(others.count)
@@ -88,7 +88,7 @@ export class EncodedChanges {
     this.#recordBytes += others.#recordBytes
   }
 
-  /** Removes all changes, which invalidates the views of them. Keeps the buffers unless they exceed `keptBytesMax`. */
+  /** Removes all changes and invalidates their views. Keeps the buffers unless they exceed `keptBytesMax`. */
   clear(keptBytesMax: number): void {
     if (this.#pairs.bytes.length <= keptBytesMax) this.#pairs.clear()
     else {
@@ -122,7 +122,7 @@ export class EncodedChanges {
     return this.#part(change, 3)
   }
 
-  /** The bytes for the cache. */
+  /** Returns the bytes that the cache stores for a change. */
   keyBytes(change: number): KeyBytes {
     const at = change * MARKS
     const marks = this.#marks
@@ -135,7 +135,7 @@ export class EncodedChanges {
     }
   }
 
-  /** The key's state after the change. Decoded on access. */
+  /** Returns the key's state after the change, decoded lazily. */
   knownKey(change: number): KnownKey {
     return new EncodedKey(this, change)
   }
@@ -145,7 +145,7 @@ export class EncodedChanges {
     return readPointer(payloadOf(this.#pairs.bytes, this.#marks[at]!, this.#marks[at + 1]!))
   }
 
-  /** The value is a copy: a view would keep the whole buffer in memory. */
+  /** Copies the value, because a view would keep the whole buffer alive. */
   record(change: number): KeyRecord {
     const stored = Buffer.from(this.storedRecord(change))
     return readRecord(payloadOf(stored, 0, stored.length), this.at(change))
@@ -160,25 +160,25 @@ export class EncodedChanges {
     return change === undefined ? undefined : this.record(change)
   }
 
-  /** The first change at or after `at`; `count` if there is none. */
+  /** Returns the position of the first change at or after `at`, or `count` if there is none. */
   lowerBound(at: RevisionId): number {
     return this.#order.lowerBound(at)
   }
 
-  /** Marks the change at `at` as replaced. It may precede all changes here; then this does nothing. */
+  /** Marks the change `at` as replaced. Does nothing if it precedes all changes in this list. */
   replace(at: RevisionId): void {
     this.#order.replace(at)
   }
 
   /**
-   * Whether a later change of the same key names this one as its predecessor. A key written again after the removal of its tombstone has no
-   * predecessor: then neither change is replaced, and the later one must be written last.
+   * True if a later change names this one as its predecessor. A key that is rewritten after its tombstone was compacted
+   * has no predecessor. Neither change then counts as replaced, so the later one must be written last.
    */
   isReplaced(change: number): boolean {
     return this.#order.isReplaced(change)
   }
 
-  /** Makes room for the offsets of more changes. Returns their position. */
+  /** Reserves space for the offsets of more changes. Returns the position of the first. */
   #room(changes: number): number {
     const needed = marksOf(this.count + changes)
     if (needed > this.#marks.length) {
@@ -217,14 +217,14 @@ class EncodedKey implements KnownKey {
   }
 }
 
-/** A part of the changes; `to` is exclusive. */
+/** The changes at positions [from, to). */
 export interface ChangesPart {
   readonly changes: EncodedChanges
   readonly from: number
   readonly to: number
 }
 
-/** Decodes the records one by one, on demand. */
+/** Decodes the records lazily. */
 export function* recordsOf(parts: readonly ChangesPart[]): Generator<KeyRecord> {
   for (const { changes, from, to } of parts) {
     for (let change = from; change < to; change++) yield changes.record(change)

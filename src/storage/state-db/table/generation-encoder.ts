@@ -1,4 +1,4 @@
-// Writes a generation of the table into a batch.
+// Encodes a generation of the write-behind table into a batch.
 import { ByteWriter } from '../../../lib/bytes.ts'
 import { writeConfiguration } from '../../../node/configuration-codec.ts'
 import type { EngineBatch, StateBatch } from '../disk/engine.ts'
@@ -9,10 +9,12 @@ import { encodeRow } from '../disk/rows.ts'
 import { beginValue, sealValue } from '../format/stored-value.ts'
 import type { Generation } from './table.ts'
 
-/** Operations between two turns of the event loop; takes about a millisecond. */
+/** Encoding yields to the event loop after this many operations, which take about a millisecond. */
 const OPERATIONS_PER_TURN = 512
 
-/** Adds the generation to the batch, which copies the bytes. Yields when other events should get their turn. */
+/**
+ * Adds the generation to the batch, which copies the bytes. The caller should let the event loop run at each `yield`.
+ */
 export function* encodeGeneration(generation: Generation, batch: StateBatch): Generator<void> {
   let operations = 0
   const { changes } = generation
@@ -65,6 +67,6 @@ function encodeNotes(generation: Generation, batch: EngineBatch, writer: ByteWri
   if (meta === undefined) return
   noteFenced(batch, writer, meta.index)
   put(META_KEY.applied, (into) => writeMeta(into, meta))
-  // Version 1 is what the state was made with.
+  // The format of cluster version 1 was written when the state was created.
   if (meta.clusterVersion > 1) put(META_KEY.format, (into) => into.varint(stateFormatOf(meta.clusterVersion)))
 }

@@ -1,12 +1,12 @@
-// An immutable part of the table, sorted by key, for range scans. A reader with a reference sees the table as it was. The next
-// version is made from the last by merging the changes since then.
+// An immutable, sorted layer of the write-behind table, for range scans. Each new version is built by merging recent
+// changes into the previous one, so existing readers are not affected.
 import type { KeyString } from '../../../lib/bytes.ts'
 import type { KnownKey } from '../format/known-key.ts'
 
 export interface Overlay {
   /** Ascending. */
   readonly keys: readonly KeyString[]
-  /** The state of each key. All have a pointer; that of a tombstone hides older layers. */
+  /** The state of each key. Every key has a pointer, and a tombstone hides the key in older layers. */
   readonly known: readonly KnownKey[]
 }
 

@@ -1,8 +1,9 @@
-// The write-behind table: committed changes that are not yet known to be on disk, in generations. A generation collects whole
-// entries and then becomes one batch. There are at most two: one being written and one being filled.
+// The write-behind table holds committed changes that are not yet known to be on disk, grouped into generations. A
+// generation collects whole entries and then becomes one batch. At most two are pending: one being written and one
+// being filled.
 //
-// A generation that is on disk is dropped, unless a read started before that: the read may return an older value from disk, and
-// is corrected with the generation.
+// A written generation is dropped unless a disk read started before the write finished. Such a read may return an
+// outdated value, and the generation is retained to correct it.
 import { assert } from '../../../lib/assert.ts'
 import type { KeyString } from '../../../lib/bytes.ts'
 import type { ClusterConfiguration, DigestCheckpoint } from '../../../node/ports.ts'
@@ -18,9 +19,9 @@ import type { RowChange } from '../disk/rows.ts'
 import { ABSENT } from '../format/known-key.ts'
 import type { KnownKey } from '../format/known-key.ts'
 
-/** Memory per removal, in addition to its bytes. */
+/** Memory overhead of a removal, excluding its bytes. */
 const REMOVAL_BYTES = 32
-/** A new generation reuses a buffer of at most this many times the size of the last generation. */
+/** A spare buffer is reused only if it is at most this many times as large as the last generation. */
 const SPARE_FACTOR_MAX = 4
 /** Memory per key in the map of latest changes, measured and rounded up. */
 const FOUND_KEY_BYTES = 120
@@ -29,24 +30,27 @@ export class Generation {
   readonly number: number
   /** All changes, in order. */
   readonly changes: EncodedChanges
-  /** A reader holds a reference to `changes`: the buffer must not be reused. */
+  /** True once a reader references `changes`, after which its buffer must not be reused. */
   isShared = false
   readonly rows = new RowChanges()
-  /** Lists for the later removal of the records that these changes replaced. */
+  /** The purge lists for these changes. */
   readonly purgeLists = new PurgeListWriter()
-  /** Removals for this batch, except those of pointers. The pointers to the removed records were deleted by an earlier batch. */
+  /**
+   * The removals that this batch writes, other than pointers. An earlier batch deleted the pointers to these records.
+   */
   readonly removal: PendingRemoval
-  /** Metadata after the last entry; undefined if there is none. */
+  /** The metadata after the last entry, or undefined if the generation has no entries. */
   meta: KvMeta | undefined
   checkpoints: readonly DigestCheckpoint[] | undefined
-  /** The last configuration that an entry of this generation has brought. */
+  /** The latest configuration applied in this generation, if any. */
   configuration: ClusterConfiguration | undefined
-  /** Removals for the next generation. Their pointers are deleted with this one. */
+  /** Removals deferred to the next generation, because this one deletes their pointers. */
   readonly nextRemoval = nothingRemoved()
-  /** Keys whose pointers are deleted, because their tombstones are not needed. */
+  /** Keys whose pointers are deleted because their tombstones are obsolete. */
   readonly #removed = new Set<KeyString>()
   /**
-   * The latest change per key, for the first `#foundCount` changes. Updated on demand, because the cache answers most look-ups.
+   * The latest change per key among the first `#foundCount` changes. Updated lazily, because the cache serves most
+   * lookups.
    */
   readonly #latest = new Map<KeyString, number>()
   #foundCount = 0
@@ -77,7 +81,7 @@ export class Generation {
     return this.changes.knownKey(change)
   }
 
-  /** Keys whose pointers are deleted. */
+  /** Returns the keys whose pointers this batch deletes. */
   removedKeys(): readonly KeyString[] {
     // Only tombstones on disk are removed, so a change of the key in this generation is newer than its removal.
     return [...this.#removed].filter((key) => this.#latestOf(key) === undefined)
@@ -116,7 +120,7 @@ export class Generation {
     for (const [key, value] of kept) next.bytes += key.length + value.length
   }
 
-  /** The changes so far, sorted by key. Updated only if there are new ones. */
+  /** Returns the changes so far as a sorted layer, which is rebuilt only if there are new changes. */
   freeze(): Overlay {
     this.isShared = true
     const { changes } = this
@@ -150,7 +154,7 @@ const nothingRemoved = (): PendingRemoval => ({
 export interface FrozenTable {
   /** Newest first. */
   readonly layers: readonly Overlay[]
-  /** All changes that are not known to be on disk, newest part first. Later changes may be added to them. */
+  /** The changes not known to be on disk, newest generation first. Later changes may be appended to them. */
   readonly changes: readonly EncodedChanges[]
 }
 
@@ -158,13 +162,16 @@ export interface FrozenTable {
 export interface EntryChanges {
   /** In order. */
   readonly changes: readonly Change[]
-  /** The first of these changes, usually all, encoded. */
+  /** The encoding of a prefix of `changes`, usually all of them. */
   readonly encoded: EncodedChanges
   /** In order. */
   readonly rows: readonly RowChange[]
 }
 
-/** Records, pointers and lists to be removed or moved because they are history. Local to the node, so not part of an entry. */
+/**
+ * Records, pointers and purge lists that history removal deletes or moves. Removal is node-local, so it is not part of
+ * an entry.
+ */
 export interface HistoryRemoval {
   /** Records to be copied to the first database, because their partition will be dropped. */
   readonly kept?: readonly EngineRow[]
@@ -175,7 +182,7 @@ export interface HistoryRemoval {
   readonly purgedLists?: readonly RevisionId[]
   /** History below this revision has been removed. */
   readonly progress?: Revision
-  /** All values are gone that were forgotten by an order up to this revision. */
+  /** All values discarded by explicit compactions up to this revision have been removed. */
   readonly sweptBelow?: Revision
 }
 
@@ -184,9 +191,9 @@ export class Table {
   #writing: Generation | undefined
   /** Buffer of a written generation, reused by the next one. */
   #spare: EncodedChanges | undefined
-  /** On disk, but newer than the start of a read in progress. Oldest first. */
+  /** Written generations that in-flight reads may still need, oldest first. */
   #retained: Generation[] = []
-  /** Number of reads in progress, by the oldest generation that was not on disk when they started. */
+  /** Counts in-flight reads by the oldest generation that was not on disk when they started. */
   readonly #marks = new Map<number, number>()
 
   get gathering(): Generation {
@@ -204,8 +211,8 @@ export class Table {
   }
 
   /**
-   * Finds a key among the changes that are not known to be on disk. With a mark, also among those that were not on disk when the
-   * mark was taken: they are newer than the result of a read from that time.
+   * Finds a key among the changes not known to be on disk. Given a mark in `since`, it also searches changes written
+   * after the mark was taken, because they are newer than the result of that read.
    */
   find(key: KeyString, since = Infinity): KnownKey | undefined {
     const live = this.#gathering.find(key) ?? this.#writing?.find(key)
@@ -219,18 +226,18 @@ export class Table {
     return undefined
   }
 
-  /** An immutable copy of all changes that are not known to be on disk. */
+  /** Returns an immutable copy of all changes not known to be on disk. */
   freeze(): FrozenTable {
     const parts = this.#newestFirst().filter(({ changes }) => changes.count > 0)
     return { layers: parts.map((part) => part.freeze()), changes: parts.map(({ changes }) => changes) }
   }
 
-  /** The record of one change, unless it is known to be on disk. */
+  /** Returns the record of a change, unless it is known to be on disk. */
   recordAt(at: RevisionId): KeyRecord | undefined {
     return this.#gathering.changes.find(at) ?? this.#writing?.changes.find(at)
   }
 
-  /** All changes from revision `from` on that are not known to be on disk, in order. */
+  /** Returns the changes from revision `from` onwards that are not known to be on disk, in order. */
   recordsFrom(from: Revision): readonly ChangesPart[] {
     const start = { revision: from, sub: 0 }
     const parts = this.#newestFirst().reverse()
@@ -260,7 +267,7 @@ export class Table {
     return generation
   }
 
-  /** The batch is on disk. */
+  /** Called when the batch is on disk. */
   written(): void {
     const generation = this.#writing
     assert(generation !== undefined, 'no generation is being written')
@@ -269,7 +276,7 @@ export class Table {
     else this.#forget(generation)
   }
 
-  /** Call at the start of a read from disk. All later commits are kept until {@link release}. */
+  /** Call at the start of a disk read. All later commits are retained until {@link release}. */
   mark(): number {
     const mark = (this.#writing ?? this.#gathering).number
     this.#marks.set(mark, (this.#marks.get(mark) ?? 0) + 1)
@@ -286,7 +293,7 @@ export class Table {
     while (this.#retained.length > 0 && this.#retained[0]!.number < oldest) this.#forget(this.#retained.shift()!)
   }
 
-  /** Generations that are not known to be on disk. */
+  /** Returns the generations not known to be on disk. */
   #newestFirst(): Generation[] {
     return this.#writing === undefined ? [this.#gathering] : [this.#gathering, this.#writing]
   }
@@ -295,7 +302,7 @@ export class Table {
     if (!generation.isShared) this.#spare = generation.changes
   }
 
-  /** An empty list with room for about as many changes. */
+  /** Returns an empty list with about the capacity that `before` used. */
   #changesLike(before: EncodedChanges): EncodedChanges {
     const spare = this.#spare
     if (spare === undefined) return new EncodedChanges(before)

@@ -1,6 +1,9 @@
-// Writes the table to disk in the background: one synced batch at a time, each a whole generation with the index of its last
-// entry. The next batch starts when enough changes have collected or the oldest has waited long enough. Batches must be synced:
-// after a power failure unsynced ones do not survive as a prefix, because LevelDB changes log files without syncing the old one.
+// Flushes the write-behind table in the background, one synced batch at a time. Each batch is a whole generation and
+// includes the index of its last entry. A batch starts when enough changes have accumulated or the oldest has waited
+// long enough.
+//
+// Batches must be synced. LevelDB switches log files without syncing the old one, so after a power failure the
+// surviving unsynced batches would not form a prefix.
 import { assert } from '../../../lib/assert.ts'
 import { ByteWriter } from '../../../lib/bytes.ts'
 import { deferred } from '../../../lib/deferred.ts'
@@ -18,7 +21,6 @@ export interface WriteBehindOptions {
   readonly gate: CallGate
   readonly clock: Clock
   readonly table: Table
-  /** Limits of size and delay for a batch, and of the table. */
   readonly limits: { readonly batchBytes: number; readonly batchDelayMs: number; readonly tableBytesMax: number }
   readonly witnesses: Witnesses
   /** Called after each batch, before the next one starts. */
@@ -60,7 +62,7 @@ export class WriteBehind {
     return waiter.promise
   }
 
-  /** Resolves the waiters for room if there is some. */
+  /** Wakes callers of `room` if the table is no longer full. */
   checkRoom(): void {
     if (this.#roomWaiters.length === 0 || this.#isFull) return
     const waiters = this.#roomWaiters
@@ -81,8 +83,8 @@ export class WriteBehind {
   }
 
   /**
-   * Starts no further batch, and resolves when the current one has ended, with or without success. Removals that are queued after
-   * a drain are dropped; the next walk over history finds them again.
+   * Stops starting batches, and resolves when the current one has succeeded or failed. Removals queued after a drain
+   * are dropped; the next history walk finds them again.
    */
   async close(): Promise<void> {
     this.#isClosed = true
