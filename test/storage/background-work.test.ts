@@ -1,9 +1,9 @@
-// BackgroundWork: the length of rests, and stopping.
+// Tests the pause lengths of BackgroundThrottle, and stopping it.
 import { expect, it } from 'vitest'
 import { BackgroundWork } from '../../src/storage/background-work.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
 
-/** The length of the rest in virtual milliseconds. */
+/** Returns the length of the pause in virtual milliseconds. */
 async function measure(clock: VirtualClock, rest: Promise<void>): Promise<number> {
   const beganMs = clock.now()
   const ended = rest.then(() => clock.now() - beganMs)
@@ -20,14 +20,14 @@ it.each([
   ['for at most the given time', 20, 1, 30, 30],
   ['for a millisecond after a slice that took no time', 0, undefined, undefined, 1],
   ['for the shortest time where the longest is shorter still', 20, 2, -5, 2],
-])('rests %s', async (_name, sliceMs, msMin, msMax, expected) => {
+])('pauses %s', async (_name, sliceMs, msMin, msMax, expected) => {
   const clock = new VirtualClock()
   const work = new BackgroundWork(clock, 4)
   expect(await measure(clock, work.restAfter(sliceMs, msMin, msMax))).toBe(expected)
   expect(work.isStopped).toBe(false)
 })
 
-it('ends its rest when it is stopped, and rests no more', async () => {
+it('ends the current pause when stopped, and skips later ones', async () => {
   const clock = new VirtualClock()
   const work = new BackgroundWork(clock, 4)
   const rest = work.restAfter(1_000)

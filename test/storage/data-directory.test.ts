@@ -1,4 +1,4 @@
-// The data directory: checks of owner and completeness, the lock, and starting on a full disk.
+// Tests the data directory: ownership and completeness checks, the lock, and starting on a full disk.
 import { spawn } from 'node:child_process'
 import fs from 'node:fs'
 import path from 'node:path'
@@ -39,7 +39,7 @@ async function close(directory: DataDirectory): Promise<void> {
 
 const file = (name: string): string => path.join(root, name)
 
-/** The file system of this machine, with a different amount of free space. */
+/** The local file system, with a configurable amount of free space. */
 const withFree = (freeBytes: () => number): FileSystem =>
   new Proxy(nodeFileSystem, {
     get: (target, name) =>
@@ -48,7 +48,7 @@ const withFree = (freeBytes: () => number): FileSystem =>
         : (Reflect.get(target, name) as (...parameters: unknown[]) => unknown).bind(target),
   })
 
-/** A separate process that opens the data directory given as argument, reports it, and keeps it open until it is killed. */
+/** A child process that opens the data directory given as its argument, reports that, and holds it until killed. */
 const HOLDER = `
   const { openDataDirectory } = await import('./src/storage/data-directory.ts')
   const logger = { debug() {}, info() {}, warn() {}, error() {} }
@@ -59,7 +59,7 @@ const HOLDER = `
 `
 
 describe('identity', () => {
-  test('a new directory is made, remembers whose it is, and opens again', async () => {
+  test('creates a new directory, stores its owner, and reopens it', async () => {
     const first = await open()
     expect(first.isNew).toBe(true)
     expect(first.groupPath).toBe(`${root}/groups/0`)
@@ -73,7 +73,7 @@ describe('identity', () => {
     expect(second.incarnations.own).toBe(own)
   })
 
-  test('a member that moved keeps its directory, under the ids of its first start', async () => {
+  test('keeps the original ids when a member changes its address', async () => {
     await close(await open())
     const moved = identity.members.map((member) => ({
       ...member,
@@ -89,7 +89,7 @@ describe('identity', () => {
     await expect(other).rejects.toMatchObject({ code: 'OTHER_NODE' })
   })
 
-  test('the directory of another cluster or another node is refused, naming both', async () => {
+  test('rejects the directory of another cluster or node, and names both owners', async () => {
     await close(await open())
     const otherCluster = open({ identity: { ...identity, clusterId: '2222222222222222' } })
     await expect(otherCluster).rejects.toMatchObject({ code: 'OTHER_CLUSTER' })
@@ -99,7 +99,7 @@ describe('identity', () => {
     await expect(otherNode).rejects.toThrow(/node n1 .*node n2/)
   })
 
-  test('a newer and an older format are refused', async () => {
+  test('rejects newer and older formats', async () => {
     await close(await open())
     for (const [formatVersion, code] of [
       [3, 'NEWER_FORMAT'],
@@ -110,7 +110,7 @@ describe('identity', () => {
     }
   })
 
-  test('new addresses of the members are remembered', async () => {
+  test('persists new member addresses', async () => {
     const directory = await open()
     const members = identity.members.map((member) => ({ ...member, peer: `moved-${member.peer}` }))
     await Promise.all([directory.updateMembers([]), directory.updateMembers(members)])
@@ -121,7 +121,7 @@ describe('identity', () => {
 })
 
 describe('completeness', () => {
-  test('data without an identity is refused; a beginning without data is finished', async () => {
+  test('rejects data without an identity, and completes an interrupted initialisation', async () => {
     await close(await open())
     fs.rmSync(file('identity'))
     fs.writeFileSync(file('identity.tmp'), 'half')
@@ -131,7 +131,7 @@ describe('completeness', () => {
     await expect(open()).rejects.toThrow(/holds data \(log in .*\) but no file named identity/)
   })
 
-  test('a missing or damaged incarnations file is refused', async () => {
+  test('rejects a missing or corrupt incarnations file', async () => {
     await close(await open())
     const text = fs.readFileSync(file('incarnations'), 'utf8')
     fs.writeFileSync(file('incarnations'), text.replace('false', 'true '))
@@ -140,7 +140,7 @@ describe('completeness', () => {
     await expect(open()).rejects.toMatchObject({ code: 'INCOMPLETE' })
   })
 
-  test('a member that was registered and whose log is gone is refused', async () => {
+  test('rejects a registered member whose log is missing', async () => {
     const directory = await open()
     await directory.incarnations.markRegistered()
     await close(directory)
@@ -149,24 +149,24 @@ describe('completeness', () => {
     expect((await open()).incarnations.isRegistered).toBe(true)
   })
 
-  test('a directory with foreign files is left alone', async () => {
+  test('leaves a directory with unrelated files untouched', async () => {
     fs.mkdirSync(root)
     fs.writeFileSync(file('holiday.jpg'), '')
     await expect(open()).rejects.toMatchObject({ code: 'NOT_EMPTY' })
     expect(fs.readdirSync(root)).toEqual(['holiday.jpg'])
   })
 
-  test('what is no directory, or cannot be made one, is refused as not writable', async () => {
+  test('reports a path that is not and cannot become a directory as not writable', async () => {
     fs.writeFileSync(root, '')
     await expect(open()).rejects.toMatchObject({ code: 'NOT_WRITABLE' })
     await expect(open({ path: path.join(root, 'below') })).rejects.toMatchObject({ code: 'NOT_WRITABLE' })
   })
 
-  test.skipIf(process.platform !== 'linux')('where no directory can be made, it is refused at once', async () => {
+  test.skipIf(process.platform !== 'linux')('fails immediately where no directory can be created', async () => {
     await expect(open({ path: '/proc/quorate/data' })).rejects.toMatchObject({ code: 'NOT_WRITABLE' })
   })
 
-  test('missing parents are made', async () => {
+  test('creates missing parent directories', async () => {
     const deep = path.join(root, 'one', 'two')
     await open({ path: deep })
     expect(fs.statSync(deep).isDirectory()).toBe(true)
@@ -174,14 +174,14 @@ describe('completeness', () => {
 })
 
 describe('the lock', () => {
-  test('one directory is opened once in a process', async () => {
+  test('allows only one open per process', async () => {
     const first = await open()
     await expect(open()).rejects.toMatchObject({ code: 'LOCKED' })
     await close(first)
     await open()
   })
 
-  test('a second process is refused until the first one is dead', async () => {
+  test('rejects a second process until the first has exited', async () => {
     const child = spawn(process.execPath, ['--import', 'tsx', '--input-type=module', '--eval', HOLDER, root], {
       cwd: path.join(import.meta.dirname, '../..'),
       stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
@@ -197,7 +197,7 @@ describe('the lock', () => {
     await open()
   })
 
-  test('a damaged lock database does not keep the node from starting', async () => {
+  test('recovers from a corrupt lock database', async () => {
     await close(await open())
     fs.writeFileSync(file('CURRENT'), 'nonsense')
     expect((await open()).isNew).toBe(false)
@@ -206,7 +206,7 @@ describe('the lock', () => {
 
 describe('the ballast', () => {
   const ballastBytes = 100_000
-  test('is made while there is room, and given up at a start on a full disk', async () => {
+  test('is created when space is free, and deleted at startup on a full disk', async () => {
     const first = await open({ ballastBytes })
     await first.ballast.ensure()
     expect(fs.statSync(file('ballast')).size).toBe(ballastBytes)
@@ -224,7 +224,7 @@ describe('the ballast', () => {
     await close(full)
   })
 
-  test('is given up by every start on a full disk, and comes back each time space is free, without being asked to', async () => {
+  test('is deleted at every start on a full disk, and recreated automatically when space is free', async () => {
     let free = 1e9
     for (let round = 0; round < 3; round++) {
       const directory = await open({ ballastBytes, fileSystem: withFree(() => free) })
@@ -241,7 +241,7 @@ describe('the ballast', () => {
     }
   })
 
-  test('none is kept when the size is zero', async () => {
+  test('is not created when its size is zero', async () => {
     const directory = await open({ ballastBytes: 0 })
     await directory.ballast.ensure()
     expect(await directory.ballast.isThere()).toBe(false)

@@ -1,4 +1,4 @@
-// The port to files: behaviour that both implementations share, and data loss on the simulated one.
+// Tests the behaviour that both FileSystem implementations share, and data loss on the simulated one.
 import path from 'node:path'
 
 import { describe, expect, test } from 'vitest'
@@ -47,7 +47,7 @@ describe.each(disks)('files on %s', (_, make) => {
     remove()
   })
 
-  test('that are missing, or there already, are refused by code', async () => {
+  test('that are missing or already exist fail with an error code', async () => {
     const { disk, root, remove } = make()
     const create = { mode: 'create', isDurable: false } as const
     await (await disk.open(`${root}/a`, create)).close()
@@ -77,7 +77,7 @@ const survivor = async (seed: string): Promise<string> => {
 }
 
 describe('the simulated disk', () => {
-  test('keeps what was synced, and of the rest what the crash says', async () => {
+  test('keeps synced data, and unsynced data as the crash specifies', async () => {
     expect(survivingBytes((await written(true)).crash({ keep: 'none' }))).toBe(2048)
     const disk = await written(false)
     expect(survivingBytes(disk.crash({ keep: 'none' }))).toBe(0)
@@ -87,7 +87,7 @@ describe('the simulated disk', () => {
     expect(kept % 512).toBe(0)
   })
 
-  test('forgets names whose directory was not synced', async () => {
+  test('loses files whose directory was not synced', async () => {
     const disk = await written(true)
     await disk.rename('/a', '/b')
     expect(disk.crash({ keep: 'none' }).paths()).toEqual(['/a'])
@@ -99,7 +99,7 @@ describe('the simulated disk', () => {
     expect(other.crash({ keep: 'none' }).paths()).toEqual(['/b'])
   })
 
-  test('fails as told: by code, by a short write, by a full disk, by the power', async () => {
+  test('injects error codes, short writes, a full disk and power failures', async () => {
     const disk = await written(false)
     const handle = await disk.open('/a', { mode: 'update', isDurable: true })
     disk.configure({ fault: ({ kind }) => (kind === 'sync' ? { kind: 'error', code: 'EIO' } : undefined) })
@@ -116,7 +116,7 @@ describe('the simulated disk', () => {
     await expect(short.readDirectory('/')).rejects.toMatchObject({ code: 'POWER_OFF' })
   })
 
-  test('is deterministic: equal seeds leave equal disks', async () => {
+  test('is deterministic for a given seed', async () => {
     expect(await survivor('same')).toBe(await survivor('same'))
   })
 })

@@ -1,4 +1,4 @@
-// Conformance tests for implementations of the RaftStorage port. Each one passes a factory.
+// Conformance tests for RaftStorage. Each implementation passes in a factory.
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 
 import { Prng } from '../../src/lib/prng.ts'
@@ -7,7 +7,7 @@ import type { Entry, LogIndex, SnapshotMeta } from '../../src/raft/index.ts'
 import { confState, contentOf, describeEntry, entries, hardState, marker, NODE_A, NODE_B, write } from './support.ts'
 
 export interface RaftStorageHarness {
-  /** Opens the content of the previous log, which was closed. */
+  /** Reopens the log after it has been closed. */
   open(keepFrom?: LogIndex): Promise<RaftStorage>
   dispose(): Promise<void>
 }
@@ -34,7 +34,7 @@ export function raftStorageSuite(name: string, makeHarness: () => Promise<RaftSt
   })
 
   describe(`${name}: appending and reading`, () => {
-    test('a new log is empty and begins at the origin', async () => {
+    test('starts empty at the origin', async () => {
       expect(log.recovered).toEqual({
         hardState: hardState(0),
         marker: undefined,
@@ -47,7 +47,7 @@ export function raftStorageSuite(name: string, makeHarness: () => Promise<RaftSt
       expect(log.recovered.hardState).toEqual(hardState(0))
     })
 
-    test('what was appended is there after reopening, byte for byte', async () => {
+    test('returns identical bytes after reopening', async () => {
       await log.append(write({ hardState: hardState(3, NODE_B, 2), entries: entries(1, 9, 3) }))
       await reopen()
       expect(log.recovered.hardState).toEqual(hardState(3, NODE_B, 2))
@@ -56,7 +56,7 @@ export function raftStorageSuite(name: string, makeHarness: () => Promise<RaftSt
       expect((await contentOf(log)).entries).toEqual(entries(1, 9, 3).map(describeEntry))
     })
 
-    test('an entry may be empty, or as large as a command can be', async () => {
+    test('stores empty entries and entries of the maximum command size', async () => {
       const empty: Entry = { index: 1, term: 1, kind: 'no-op', data: new Uint8Array(0) }
       const [large] = entries(2, 2, 1, { bytes: 2 * 1024 * 1024 + 100 })
       await log.append(write({ entries: [empty, large!] }))
@@ -66,7 +66,7 @@ export function raftStorageSuite(name: string, makeHarness: () => Promise<RaftSt
       expect((await contentOf(log)).entries).toEqual(expected)
     })
 
-    test('term, vote and commit index survive without entries', async () => {
+    test('persists term, vote and commit index without entries', async () => {
       await log.append(write({ hardState: hardState(1, NODE_A) }))
       await log.append(write({ hardState: hardState(2) }))
       await reopen()
@@ -76,7 +76,7 @@ export function raftStorageSuite(name: string, makeHarness: () => Promise<RaftSt
       expect(log.recovered.hardState).toEqual(hardState(2, NODE_B))
     })
 
-    test('a recovered commit index is the recorded one, and never beyond the log', async () => {
+    test('recovers the stored commit index, capped at the end of the log', async () => {
       await log.append(write({ hardState: hardState(1, undefined, 3), entries: entries(1, 4, 1) }))
       await reopen()
       expect(log.recovered.hardState.commitIndex).toBe(3)
@@ -85,7 +85,7 @@ export function raftStorageSuite(name: string, makeHarness: () => Promise<RaftSt
       expect(log.recovered.hardState.commitIndex).toBe(4)
     })
 
-    test('a read gives the range asked for, with the entry before it', async () => {
+    test('reads the requested range and the id of the preceding entry', async () => {
       await log.append(write({ entries: entries(1, 4, 1) }))
       await log.append(write({ entries: entries(5, 9, 2) }))
       const slice = await log.read({ first: 4, last: 6, bytesMax: Infinity })
@@ -93,7 +93,7 @@ export function raftStorageSuite(name: string, makeHarness: () => Promise<RaftSt
       expect(slice?.entries.map(describeEntry)).toEqual([...entries(4, 4, 1), ...entries(5, 6, 2)].map(describeEntry))
     })
 
-    test('a read stops at its bytes, but gives at least one entry', async () => {
+    test('stops a read at its byte limit, but returns at least one entry', async () => {
       await log.append(write({ entries: entries(1, 9, 1, { bytes: 100 }) }))
       const lengths = async (bytesMax: number): Promise<number | undefined> =>
         (await log.read({ first: 2, last: 9, bytesMax }))?.entries.length
@@ -103,13 +103,13 @@ export function raftStorageSuite(name: string, makeHarness: () => Promise<RaftSt
       expect(await lengths(1e6)).toBe(8)
     })
 
-    test('a read beyond the end gives nothing', async () => {
+    test('returns nothing for a read beyond the end', async () => {
       await log.append(write({ entries: entries(1, 3, 1) }))
       expect(await log.read({ first: 4, ...everything })).toEqual({ prev: { term: 1, index: 3 }, entries: [] })
       expect(await log.read({ first: 5, ...everything })).toBeUndefined()
     })
 
-    test('a second append before the first is durable throws, and harms nothing', async () => {
+    test('throws on an append while another is in flight, without side effects', async () => {
       const first = log.append(write({ entries: entries(1, 1, 1) }))
       expect(() => log.append(write({ entries: entries(2, 2, 1) }))).toThrow(/outstanding/)
       await first
@@ -118,7 +118,7 @@ export function raftStorageSuite(name: string, makeHarness: () => Promise<RaftSt
       expect((await contentOf(log)).entries).toHaveLength(2)
     })
 
-    test('a write that leaves a gap, or that is not contiguous, is refused', async () => {
+    test('rejects a write that leaves a gap or is not contiguous', async () => {
       expect(() => log.append(write({ entries: entries(2, 2, 1) }))).toThrow(/gap/)
       const torn = [...entries(1, 1, 1), ...entries(3, 3, 1)]
       expect(() => log.append(write({ entries: torn }))).toThrow(/place/)
@@ -127,7 +127,7 @@ export function raftStorageSuite(name: string, makeHarness: () => Promise<RaftSt
   })
 
   describe(`${name}: truncation`, () => {
-    test('entries with a lower index replace the suffix, in one write', async () => {
+    test('replaces the suffix with entries of a lower index in one write', async () => {
       await log.append(write({ entries: entries(1, 8, 1) }))
       await log.append(write({ hardState: hardState(2), entries: entries(5, 6, 2, { salt: 'new' }) }))
       const expected = [...entries(1, 4, 1), ...entries(5, 6, 2, { salt: 'new' })].map(describeEntry)
@@ -138,7 +138,7 @@ export function raftStorageSuite(name: string, makeHarness: () => Promise<RaftSt
       expect(log.recovered.tail.entries.at(-1)?.term).toBe(2)
     })
 
-    test('the whole log can be replaced, and replaced again', async () => {
+    test('replaces the whole log repeatedly', async () => {
       await log.append(write({ entries: entries(1, 5, 1) }))
       await log.append(write({ entries: entries(1, 2, 2) }))
       await log.append(write({ entries: entries(2, 3, 3) }))
@@ -151,7 +151,7 @@ export function raftStorageSuite(name: string, makeHarness: () => Promise<RaftSt
   describe(`${name}: compaction`, () => {
     beforeEach(() => log.append(write({ hardState: hardState(2, NODE_A, 9), entries: entries(1, 10, 2) })))
 
-    test('reads below the marker are refused at once, and the marker is durable with the next append', async () => {
+    test('stops reading below the marker immediately, and persists the marker with the next append', async () => {
       log.compactTo(marker(6, 2))
       expect(log.firstIndex).toBe(7)
       expect(await log.read({ first: 6, ...everything })).toBeUndefined()
@@ -163,14 +163,14 @@ export function raftStorageSuite(name: string, makeHarness: () => Promise<RaftSt
       expect((await contentOf(log)).entries).toEqual(entries(7, 11, 2).map(describeEntry))
     })
 
-    test('a marker that no append followed may be forgotten', async () => {
+    test('may lose a marker that no append followed', async () => {
       log.compactTo(marker(6, 2))
       await reopen()
       expect(log.recovered.marker).toBeUndefined()
       expect((await contentOf(log)).entries).toEqual(entries(1, 10, 2).map(describeEntry))
     })
 
-    test('everything may be compacted; the next entry follows the marker', async () => {
+    test('compacts the whole log and continues after the marker', async () => {
       log.compactTo(marker(10, 2))
       expect(log.firstIndex).toBe(11)
       await log.append(write({ hardState: hardState(2, NODE_A, 10) }))
@@ -183,7 +183,7 @@ export function raftStorageSuite(name: string, makeHarness: () => Promise<RaftSt
       expect(log.recovered.hardState).toEqual(hardState(2, NODE_A, 10))
     })
 
-    test('a marker at or below the one before changes nothing; one that the log contradicts is refused', async () => {
+    test('ignores an outdated marker and rejects one that contradicts the log', async () => {
       log.compactTo(marker(6, 2))
       log.compactTo(marker(4, 2))
       expect(log.firstIndex).toBe(7)
@@ -193,7 +193,7 @@ export function raftStorageSuite(name: string, makeHarness: () => Promise<RaftSt
       expect(log.firstIndex).toBe(9)
     })
 
-    test('entries at or below the marker cannot be superseded', async () => {
+    test('does not overwrite entries at or below the marker', async () => {
       log.compactTo(marker(6, 2))
       expect(() => log.append(write({ entries: entries(6, 6, 3) }))).toThrow(/compacted/)
       await log.append(write({ entries: entries(7, 7, 3) }))
@@ -203,7 +203,7 @@ export function raftStorageSuite(name: string, makeHarness: () => Promise<RaftSt
   })
 
   describe(`${name}: restart from a snapshot`, () => {
-    test('the suffix is kept when the log holds exactly (index, term)', async () => {
+    test('keeps the suffix if the log has an entry with the same index and term', async () => {
       await log.append(write({ entries: entries(1, 10, 2) }))
       await restart(marker(6, 2))
       expect(log.firstIndex).toBe(7)
@@ -212,7 +212,7 @@ export function raftStorageSuite(name: string, makeHarness: () => Promise<RaftSt
       expect((await contentOf(log)).entries).toEqual(entries(7, 10, 2).map(describeEntry))
     })
 
-    test('the log is dropped when it holds another term there, or nothing', async () => {
+    test('drops the log if it has a different term or no entry at that index', async () => {
       await log.append(write({ entries: entries(1, 10, 2) }))
       await restart(marker(6, 3))
       expect(await log.read({ first: 7, ...everything })).toEqual({ prev: { term: 3, index: 6 }, entries: [] })
@@ -225,7 +225,7 @@ export function raftStorageSuite(name: string, makeHarness: () => Promise<RaftSt
       expect((await contentOf(log)).entries).toEqual(entries(51, 52, 4).map(describeEntry))
     })
 
-    test('an empty log restarts from a snapshot', async () => {
+    test('restarts an empty log', async () => {
       await restart(marker(5, 1))
       await reopen()
       expect(log.firstIndex).toBe(6)
@@ -235,7 +235,7 @@ export function raftStorageSuite(name: string, makeHarness: () => Promise<RaftSt
       expect((await contentOf(log)).entries).toEqual(entries(6, 6, 1).map(describeEntry))
     })
 
-    test('a restart below the marker is accepted, as a node without state needs it', async () => {
+    test('accepts a restart below the marker, for a node without state', async () => {
       await log.append(write({ entries: entries(1, 10, 2) }))
       log.compactTo(marker(8, 2))
       await log.append(write({ entries: entries(11, 11, 2) }))
@@ -246,7 +246,7 @@ export function raftStorageSuite(name: string, makeHarness: () => Promise<RaftSt
       expect((await contentOf(log)).entries).toEqual(entries(5, 6, 3).map(describeEntry))
     })
 
-    test('entries of the same write continue the snapshot, or are what it is compared with', async () => {
+    test('orders entries in the same write before or after the snapshot by index', async () => {
       await log.append(write({ snapshot: marker(5, 1), entries: entries(6, 8, 1) }))
       await log.append(
         write({ hardState: hardState(4, NODE_A, 7), snapshot: marker(10, 1), entries: entries(9, 12, 1) }),
@@ -257,7 +257,7 @@ export function raftStorageSuite(name: string, makeHarness: () => Promise<RaftSt
       expect((await contentOf(log)).entries).toEqual(entries(11, 12, 1).map(describeEntry))
     })
 
-    test('a compaction asked for before the restart is forgotten', async () => {
+    test('discards a compaction requested before the restart', async () => {
       await log.append(write({ entries: entries(1, 10, 2) }))
       log.compactTo(marker(9, 2))
       await restart(marker(4, 3))
@@ -268,7 +268,7 @@ export function raftStorageSuite(name: string, makeHarness: () => Promise<RaftSt
     })
   })
 
-  test(`${name}: entries from the one asked for on are in the tail`, async () => {
+  test(`${name}: includes all entries from the requested index in the tail`, async () => {
     for (let index = 1; index <= 30; index++)
       await log.append(write({ entries: entries(index, index, 1, { bytes: 900 }) }))
     await reopen(12)
@@ -278,7 +278,7 @@ export function raftStorageSuite(name: string, makeHarness: () => Promise<RaftSt
     expect(kept.at(-1)!.index).toBe(30)
   })
 
-  test(`${name}: a random history reads as a model of it, before and after each reopening`, async () => {
+  test(`${name}: matches a model over a random history, before and after each reopening`, async () => {
     const seed = process.env['SEED'] ?? 'raft-storage'
     const prng = new Prng(seed)
     let base = { term: 0, index: 0 }

@@ -1,5 +1,5 @@
-// Small files and the incarnation registry on a disk that loses unsynced data: content is old or new, never mixed, and
-// acknowledged changes survive.
+// Tests small files and the incarnation registry on a disk that loses unsynced data. Content is either old or new,
+// never mixed, and acknowledged changes survive.
 import { describe, expect, test } from 'vitest'
 
 import { Prng } from '../../src/lib/prng.ts'
@@ -14,7 +14,7 @@ const one = '1'.repeat(32)
 const two = '2'.repeat(32)
 
 describe('a small file', () => {
-  test('is absent, or has the content last written', async () => {
+  test('is absent or has the last written content', async () => {
     const disk = new SimulatedFileSystem()
     expect(await readSmallFile(disk, '/note')).toBeUndefined()
     await replaceSmallFile(disk, '/note', { a: 1 })
@@ -42,7 +42,7 @@ describe('a small file', () => {
     }
   })
 
-  test('any flipped bit is detected', async () => {
+  test('detects any flipped bit', async () => {
     const disk = new SimulatedFileSystem()
     await replaceSmallFile(disk, '/note', { clusterId: '0123456789abcdef' })
     for (let byte = 0; byte < disk.content('/note').length; byte++) {
@@ -53,8 +53,8 @@ describe('a small file', () => {
   })
 })
 
-describe('the note that this node may not vote', () => {
-  test('is there after a power cut from when it was set until it was cleared, each time', async () => {
+describe('the amnesia flag', () => {
+  test('survives power failures from when it is set until it is cleared', async () => {
     let disk = new SimulatedFileSystem()
     for (let round = 0; round < 3; round++) {
       const note = await openAmnesiaNote(disk, '/amnesia')
@@ -69,7 +69,7 @@ describe('the note that this node may not vote', () => {
     }
   })
 
-  test('is set and cleared only once the disk has done it', async () => {
+  test('changes in memory only once the change is durable', async () => {
     const disk = new SimulatedFileSystem()
     const note = await openAmnesiaNote(disk, '/amnesia')
     const fail = (): void =>
@@ -86,7 +86,7 @@ describe('the note that this node may not vote', () => {
 })
 
 describe('the incarnation registry', () => {
-  test('what it has answered survives a crash that loses everything unsynced', async () => {
+  test('keeps acknowledged changes through a crash that loses all unsynced data', async () => {
     const disk = new SimulatedFileSystem()
     await createIncarnations(disk, '/incarnations', random)
     const registry = await openIncarnations(disk, '/incarnations')
@@ -98,7 +98,7 @@ describe('the incarnation registry', () => {
     expect([again.get(NODE_A), again.get(NODE_B), again.get('0'.repeat(16))]).toEqual([one, two, undefined])
   })
 
-  test('a member is registered with one incarnation only, also by two calls at once', async () => {
+  test('registers only one incarnation per member, even for concurrent calls', async () => {
     const disk = new SimulatedFileSystem()
     await createIncarnations(disk, '/incarnations', random)
     const registry = await openIncarnations(disk, '/incarnations')
@@ -108,7 +108,7 @@ describe('the incarnation registry', () => {
     expect(registry.get(NODE_A)).toBe(one)
   })
 
-  test('nothing is remembered before it is durable', async () => {
+  test('exposes nothing before it is durable', async () => {
     const disk = new SimulatedFileSystem()
     await createIncarnations(disk, '/incarnations', random)
     const registry = await openIncarnations(disk, '/incarnations')

@@ -1,4 +1,4 @@
-// The registry of starts: numbers only grow, records survive a power failure, and older copies are detected.
+// Tests the start registry: numbers only increase, records survive power failures, and older copies are detected.
 import { beforeEach, describe, expect, test } from 'vitest'
 import { openStarts } from '../../src/storage/start-registry.ts'
 import { SimulatedFileSystem } from '../../src/testing/simulated-file-system.ts'
@@ -15,8 +15,8 @@ beforeEach(() => {
   drawn = 0
 })
 
-describe('the own start', () => {
-  test('is durable before anybody can hear of it, and followed by the next number and another token', async () => {
+describe('the local start', () => {
+  test('is durable before it is used, and the next start gets a higher number and a new token', async () => {
     const first = await open()
     expect(first.own).toMatchObject({ number: 1, token: '01'.repeat(8) })
     await first.markAdmitted()
@@ -24,12 +24,12 @@ describe('the own start', () => {
     expect(second.own).toMatchObject({ number: 2, token: '02'.repeat(8) })
   })
 
-  test('is the same after a restart as long as no peer has accepted it: some may have noted it', async () => {
+  test('is reused after a restart until a peer has accepted it, because some may have recorded it', async () => {
     const { own } = await open()
     for (let restart = 0; restart < 3; restart++) expect((await open()).own).toEqual(own)
   })
 
-  test('cannot follow one that a member refused, however often the process is restarted', async () => {
+  test('fails permanently once a peer has rejected it as outdated', async () => {
     const starts = await open()
     await starts.markAdmitted()
     await starts.markSetBack('n2 has seen a later one')
@@ -38,8 +38,8 @@ describe('the own start', () => {
   })
 })
 
-describe('the starts of others', () => {
-  test('a later start takes the place of the one before; an older one, and an equal one of another process, are refused', async () => {
+describe('the starts of peers', () => {
+  test('accepts a later start, and rejects an older one or an equal one from another process', async () => {
     const starts = await open()
     expect(await starts.admit(NODE_A, run(5, 'a'))).toBe(true)
     expect(await starts.admit(NODE_A, run(4, 'b'))).toBe(false)
@@ -49,7 +49,7 @@ describe('the starts of others', () => {
     expect(await starts.admit(NODE_B, run(1, 'c'))).toBe(true)
   })
 
-  test('hellos of one process are welcome in any order, and cost one write', async () => {
+  test('accepts hellos from one process in any order, with one write', async () => {
     const starts = await open()
     await starts.admit(NODE_A, run(7, 'a'))
     const before = disk.count()
@@ -58,7 +58,7 @@ describe('the starts of others', () => {
     expect(await starts.admit(NODE_A, run(7, 'b'))).toBe(false)
   })
 
-  test('what was admitted is still known after a power cut, and after starts of this node', async () => {
+  test('keeps admitted starts through power failures and restarts', async () => {
     const starts = await open()
     await Promise.all([starts.admit(NODE_A, run(5, 'a')), starts.markAdmitted(), starts.admit(NODE_B, run(2, 'b'))])
     const again = await open(disk.crash({ keep: 'none' }))
@@ -66,7 +66,7 @@ describe('the starts of others', () => {
     expect([again.admit(NODE_A, run(4, 'c')), again.admit(NODE_B, run(2, 'c'))]).toEqual([false, false])
   })
 
-  test('of two processes that show one number at once, one is admitted', async () => {
+  test('admits only one of two concurrent processes with the same number', async () => {
     const starts = await open()
     expect(await Promise.all([starts.admit(NODE_A, run(3, 'a')), starts.admit(NODE_A, run(3, 'b'))])).toEqual([
       true,
@@ -74,7 +74,7 @@ describe('the starts of others', () => {
     ])
   })
 
-  test('one that cannot be noted is not remembered, and noted the next time', async () => {
+  test('forgets a start whose write failed, and records it on retry', async () => {
     const starts = await open()
     disk.configure({ fault: ({ kind }) => (kind === 'write' ? { kind: 'error', code: 'ENOSPC' } : undefined) })
     await expect(starts.admit(NODE_A, run(3, 'a'))).rejects.toThrow(/ENOSPC/)
@@ -84,25 +84,22 @@ describe('the starts of others', () => {
   })
 })
 
-describe('a directory that is set back', () => {
-  test.each([1, 2, 5])(
-    'to a copy from %i starts ago is refused by a member that heard of a later start',
-    async (ago) => {
-      const peer = await open(new SimulatedFileSystem())
-      const live = async (on: SimulatedFileSystem) => {
-        const starts = await open(on)
-        const isAdmitted = await peer.admit(NODE_A, starts.own)
-        if (isAdmitted) await starts.markAdmitted()
-        return isAdmitted
-      }
-      const copies: SimulatedFileSystem[] = []
-      for (let start = 0; start < 6; start++) {
-        copies.unshift(disk.clone())
-        expect(await live(disk)).toBe(true)
-      }
-      expect(await live(copies[ago - 1]!)).toBe(false)
-      expect(await live(copies[ago - 1]!)).toBe(false)
+describe('a restored directory', () => {
+  test.each([1, 2, 5])('from %i starts ago is rejected by a member that has seen a later start', async (ago) => {
+    const peer = await open(new SimulatedFileSystem())
+    const live = async (on: SimulatedFileSystem) => {
+      const starts = await open(on)
+      const isAdmitted = await peer.admit(NODE_A, starts.own)
+      if (isAdmitted) await starts.markAdmitted()
+      return isAdmitted
+    }
+    const copies: SimulatedFileSystem[] = []
+    for (let start = 0; start < 6; start++) {
+      copies.unshift(disk.clone())
       expect(await live(disk)).toBe(true)
-    },
-  )
+    }
+    expect(await live(copies[ago - 1]!)).toBe(false)
+    expect(await live(copies[ago - 1]!)).toBe(false)
+    expect(await live(disk)).toBe(true)
+  })
 })

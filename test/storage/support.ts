@@ -1,4 +1,4 @@
-// Shared helpers: entries, markers, loggers, and the whole content of a log as one comparable value.
+// Shared helpers for log tests: entries, markers, loggers, and the content of a log as one comparable value.
 import fs from 'node:fs'
 import os from 'node:os'
 import path from 'node:path'
@@ -26,7 +26,7 @@ export const confState: ConfState = {
 
 export const marker = (index: LogIndex, term: Term): SnapshotMeta => ({ index, term, confState })
 
-/** Entries with data from index, term and a salt, so that different entries never look alike. */
+/** Creates entries whose data derives from index, term and a salt, so that different entries never have equal data. */
 export function entries(
   first: LogIndex,
   last: LogIndex,
@@ -66,7 +66,7 @@ export interface Content {
 export const describeEntry = ({ index, term, kind, data }: Entry): string =>
   `${index} ${term} ${kind} ${Buffer.from(data).toString('hex')}`
 
-/** The content of a newly opened log. Reads the entries from disk, and compares them with the tail. */
+/** Returns the content of a newly opened log. Reads the entries from disk and checks them against the tail. */
 export async function contentOf(log: RaftStorage): Promise<Content> {
   const { hardState, marker, tail } = log.recovered
   const slice = await log.read({ first: log.firstIndex, last: Number.MAX_SAFE_INTEGER, bytesMax: Infinity })
@@ -88,7 +88,7 @@ export interface OpenDiskOptions {
   readonly at?: { readonly directory: string; readonly votePath: string }
 }
 
-/** Number of opened logs. It gives each log different epochs, which are equal in each run. */
+/** Counts opened logs, which gives each log distinct but reproducible epochs. */
 let opened = 0
 
 export function openOn(fileSystem: FileSystem, options: OpenDiskOptions = {}): Promise<RaftStorage> {
@@ -104,7 +104,7 @@ export function openOn(fileSystem: FileSystem, options: OpenDiskOptions = {}): P
   })
 }
 
-/** A temporary directory of this machine; `remove` deletes it. */
+/** Creates a local temporary directory; `remove` deletes it. */
 export function temporaryDirectory(): { readonly path: string; remove(): void } {
   const made = fs.mkdtempSync(path.join(os.tmpdir(), 'quorate-storage-'))
   return { path: made, remove: () => fs.rmSync(made, { recursive: true, force: true }) }

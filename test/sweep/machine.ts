@@ -1,5 +1,5 @@
-// One member on simulated hardware: the production node on its production log, state and small files, over a disk whose power can
-// go off at any operation. A machine is started, lives, loses its power, and is started again on what the disk has kept.
+// One member on simulated hardware. It runs the production node, log, state and small files on a disk that can lose
+// power at any operation, and then restarts from whatever the disk kept.
 import type { CommandResult } from '../../src/api/command-results.ts'
 import { NO_CONDITION } from '../../src/api/commands.ts'
 import { QuorateError } from '../../src/api/errors.ts'
@@ -34,7 +34,7 @@ import { LogMirror } from '../sim/log-mirror.ts'
 const nothing = (): void => {}
 const quiet: Logger = { debug: nothing, info: nothing, warn: nothing, error: nothing }
 
-/** Small, so that a short life switches segments, compacts, and leaves followers behind. */
+/** Small enough that a short scenario rotates segments, compacts, and leaves followers behind. */
 const SEGMENT_BYTES = 8 * 1024
 const CACHE_BYTES = 64 * 1024
 /** 2026-12-01. */
@@ -48,7 +48,7 @@ export interface MachineOptions {
   readonly network: MemoryNetwork
 }
 
-/** A clock that stops for a process when its power goes off. */
+/** A clock that stops when its process loses power. */
 class LifeClock implements Clock {
   readonly #clock: Clock
   isOver = false
@@ -87,16 +87,16 @@ export class Machine {
   #store: MemoryStore
   #life: Life | undefined
   #boots = 0
-  /** Operations on files and on the state's database together. */
+  /** Counts file and state database operations together. */
   operations = 0
-  /** The operation at which the power goes off; whether a database batch at that moment still gets through. */
+  /** The operation at which power fails, and whether a database batch in progress still completes. */
   powerOffAt = Infinity
   isBatchKept = false
   isOff = false
   failure: Error | undefined
-  /** States taken over from a leader. */
+  /** The number of snapshots installed. */
   installs = 0
-  /** Entries of the log that others superseded. */
+  /** The number of log entries that were overwritten. */
   superseded = 0
   readonly #logger: Logger = {
     ...quiet,
@@ -119,7 +119,7 @@ export class Machine {
     return this.isOff ? undefined : this.#life?.node
   }
 
-  /** What the state is after the last entry that was applied to it. */
+  /** The state after the last applied entry. */
   get state(): { readonly index: number; readonly digest: string } | undefined {
     const meta = this.isOff ? undefined : this.#life?.states.current.meta
     if (meta === undefined) return undefined
@@ -128,7 +128,7 @@ export class Machine {
     return { index: meta.index, digest: parts.join('/') }
   }
 
-  /** Starts the node on what the disk holds. Rejects when the node refuses, or when the power goes off meanwhile. */
+  /** Starts the node from the disk's content. Rejects if the node fails to start or power fails during startup. */
   async start(): Promise<void> {
     const { self, members, network } = this.#options
     const clock = new LifeClock(this.#options.clock)
@@ -218,7 +218,7 @@ export class Machine {
     return { states, log }
   }
 
-  /** Counts what is truncated. */
+  /** Counts truncated entries. */
   #watched(log: RaftStorage): RaftStorage {
     const mirror = new LogMirror()
     mirror.recover(log.recovered)
@@ -231,8 +231,8 @@ export class Machine {
   }
 
   /**
-   * The power goes off, if it is not, and comes back: the disk has kept what `survival` says of what was not synced. After so many
-   * more operations it goes off again.
+   * Power-cycles the machine. `survival` decides which unsynced data the disk keeps. Power fails again after the given
+   * number of operations.
    */
   async restart(survival: Survival, operations = Infinity): Promise<void> {
     this.#cut()
@@ -244,7 +244,7 @@ export class Machine {
     await this.start()
   }
 
-  /** Ends the process in good order; the disk stays as it is. */
+  /** Shuts the process down gracefully and leaves the disk as it is. */
   async close(): Promise<void> {
     const life = this.#life
     this.#life = undefined
@@ -271,7 +271,7 @@ export class Machine {
       ...(from === undefined ? {} : { from }),
       schedule: async (kind, work) => {
         await Promise.resolve()
-        // The database of an earlier life writes no more.
+        // The database of a previous process must not write any more.
         if (this.isOff || store !== this.#store) throw new Error('the power is off')
         const isLast = kind === 'write' && this.#isLastOperation()
         if (isLast && this.isBatchKept) work()
@@ -282,7 +282,7 @@ export class Machine {
     return store
   }
 
-  /** Counts an operation; at the fatal one, everything of this machine ends. */
+  /** Counts an operation, and cuts the power at the chosen one. */
   #isLastOperation(): boolean {
     this.operations++
     if (this.operations !== this.powerOffAt) return false

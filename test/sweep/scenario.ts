@@ -1,5 +1,6 @@
-// A short life of one or three machines, and what was promised to its clients. Each write goes to a key of its own, so that what a
-// crash left behind can be read off: an acknowledged key is there, a refused one is not, an unknown one may be either.
+// A short scenario on one or three machines, which records the outcome that each client saw. Each write uses its own
+// key, so the state after a crash can be checked: an acknowledged key must exist, a rejected one must not, and one with
+// an unknown outcome may.
 import { QuorateError } from '../../src/api/errors.ts'
 import { assert } from '../../src/lib/assert.ts'
 import type { Survival } from '../../src/testing/simulated-file-system.ts'
@@ -45,13 +46,13 @@ export class Scenario {
     return this.machines.find(({ node }) => node?.status().role === 'leader' && node.vitals().leaderName !== undefined)
   }
 
-  /** Once the machine under test has lost its power, the rest of the life does not happen. */
+  /** The rest of the scenario is skipped once the machine under test has lost power. */
   haltWhenOff(machine: Machine): void {
     this.#watched = machine
   }
   #watched: Machine | undefined
 
-  /** Lets time pass until the claim holds, or the power goes off. False in the second case, and when it takes too long. */
+  /** Advances time until the condition holds. Returns false on a power failure or timeout. */
   async until(claim: () => boolean, withinMs = 20_000): Promise<boolean> {
     const endMs = this.#clock.now() + withinMs
     while (!claim()) {
@@ -73,7 +74,7 @@ export class Scenario {
     await this.until(() => this.#clock.now() >= endMs)
   }
 
-  /** Starts a machine. Rejects when the node refuses to start; a start that the power cuts short is no refusal. */
+  /** Starts a machine. Rejects if the node fails to start for any reason other than a power failure. */
   async start(machine: Machine): Promise<void> {
     await this.settled(machine.start(), machine)
   }
@@ -89,7 +90,7 @@ export class Scenario {
     if (typeof end === 'object' && !machine.isOff) throw end.error
   }
 
-  /** Writes through a node, and waits for the answer at most so long. */
+  /** Writes through a node and waits a limited time for the result. */
   async write(machine: Machine | undefined, count = 1, withinMs = 3_000): Promise<void> {
     const keys = Array.from({ length: count }, () => `key${++this.#keys}`)
     for (const key of keys) {
@@ -101,7 +102,7 @@ export class Scenario {
     }
   }
 
-  /** Hands leadership over to a machine, if it does not lead already. */
+  /** Transfers leadership to a machine unless it is already the leader. */
   async makeLeader(machine: Machine): Promise<void> {
     const { leader } = this
     if (leader !== undefined && leader !== machine)
@@ -116,7 +117,10 @@ export class Scenario {
     }
   }
 
-  /** The power comes back, and goes off again after so many operations of the recovery. False when that many did not happen. */
+  /**
+   * Restores power and cuts it again after the given number of recovery operations. Returns false if recovery needed
+   * fewer.
+   */
   async crashAgain(machine: Machine, survival: Survival, operations: number): Promise<boolean> {
     this.#watched = machine
     await this.settled(machine.restart(survival, operations), machine)
@@ -124,7 +128,10 @@ export class Scenario {
     return machine.isOff
   }
 
-  /** The power comes back. The node must start, the cluster must lead and write, and every promise must hold. */
+  /**
+   * Restores power. The node must start, the cluster must elect a leader and accept writes, and all guarantees must
+   * hold.
+   */
   async recoverAndCheck(machine: Machine, survival: Survival): Promise<void> {
     this.#watched = undefined
     await this.settled(machine.restart(survival), machine)
@@ -140,7 +147,7 @@ export class Scenario {
     await this.#checkStates()
   }
 
-  /** Replicas that have applied the same entries hold the same. */
+  /** Replicas that have applied the same entries must have the same state. */
   async #checkStates(): Promise<void> {
     const states = (): string[] =>
       this.machines.map(({ state }) => (state === undefined ? 'none' : String(state.index)))

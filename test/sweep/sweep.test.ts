@@ -1,7 +1,9 @@
-// The crash sweep: for every durable step of a few fixed lives, the power goes off right there; the disk keeps all, nothing, a random
-// part or a torn end of what was not synced; the node starts again and every promise to a client is checked. For a sample of them
-// the power goes off once more while the node recovers.
-// `npm test` has every third operation. SWEEP_STRIDE=n takes only every n-th, SWEEP_AT=n only that one; SEED=s other random parts.
+// The crash sweep cuts the power at every disk operation of a few fixed scenarios. The disk keeps all, none, a random
+// part or a torn prefix of the unsynced data. The node then restarts, and every client guarantee is checked. For a
+// sample of operations, power fails again during recovery.
+//
+// `npm test` covers every third operation. SWEEP_STRIDE=n covers every nth, SWEEP_AT=n only operation n, and SEED=s
+// changes the random parts.
 import { env } from 'node:process'
 import { describe, expect, test } from 'vitest'
 import { Prng } from '../../src/lib/prng.ts'
@@ -13,11 +15,11 @@ import { Scenario } from './scenario.ts'
 interface Life {
   readonly name: string
   readonly size: number
-  /** A state must have come from a leader meanwhile, or the life has missed its point. */
+  /** The scenario must install a snapshot, or it does not test what it is meant to. */
   readonly isInstalling?: boolean
-  /** Entries of the victim must have been superseded meanwhile. */
+  /** The scenario must overwrite entries on the victim. */
   readonly isTruncating?: boolean
-  /** Returns early when the power goes off: each step does nothing then. */
+  /** After a power failure, the remaining steps do nothing. */
   readonly live: (scenario: Scenario, victim: Machine) => Promise<void>
 }
 
@@ -89,14 +91,14 @@ const SURVIVALS: readonly [string, (at: number) => Survival, isBatchKept: boolea
   ['a torn last write', () => ({ keep: 'torn', bytesOfLastWrite: 700 }), true],
 ]
 
-/** The first leader is the first to start; the victim of the third life is that one. */
+/** The first machine to start becomes the first leader, and is the victim in the third scenario. */
 const victimOf = (scenario: Scenario): Machine => scenario.machine(scenario.machines.length === 1 ? 'n1' : 'n2')
 
 interface Crash {
   readonly at: number
   readonly survival: Survival
   readonly isBatchKept: boolean
-  /** Another one, after so many operations of the recovery. */
+  /** A second crash, after this many recovery operations. */
   readonly again?: number
 }
 
@@ -129,10 +131,10 @@ async function operationsOf(life: Life): Promise<number> {
 
 /** One in this many operations gets a second crash. */
 const AGAIN_EVERY = 5
-/** Operations of a recovery, roughly. */
+/** The approximate number of operations in a recovery. */
 const RECOVERY_OPERATIONS = 25
 
-/** The crashes at one operation. */
+/** Returns the crashes to try at one operation. */
 function crashesAt(at: number): [string, Crash][] {
   const crashes = SURVIVALS.map(([kept, survival, isBatchKept]): [string, Crash] => [
     `${kept} kept`,
@@ -145,7 +147,7 @@ function crashesAt(at: number): [string, Crash][] {
   return [...crashes, [`a random part kept, and again ${again} operations later`, twice]]
 }
 
-/** The operations of this run: one of three in `npm test`. */
+/** The operations covered by this run: every third in `npm test`. */
 function chosen(operations: number): readonly number[] {
   const only = env['SWEEP_AT']
   if (only !== undefined) return [Number(only)]
@@ -154,7 +156,7 @@ function chosen(operations: number): readonly number[] {
   return all.filter((at) => (stride === undefined ? isWanted(at % 3 === 0) : (at - 1) % Number(stride) === 0))
 }
 
-describe('a crash at any operation keeps every promise', () => {
+describe('a crash at any operation preserves all guarantees', () => {
   test.each(LIVES.map((life) => [life.name, life] as const))(
     '%s',
     async (_, life) => {

@@ -1,4 +1,5 @@
-// Encrypted connections between members: who is refused, what can be read on the wire, older releases, and a change of the secret.
+// Tests encrypted peer connections: which peers are rejected, what is visible on the wire, older releases, and secret
+// rotation.
 import { mkdtemp, rm } from 'node:fs/promises'
 import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
@@ -13,7 +14,7 @@ import { CERTIFICATE, CERTIFICATE_KEY } from './support/certificate.ts'
 import { askUntilAnswered, ENCRYPTED, heartbeat, RecordingHandlers, TestCluster, until } from './support/network.ts'
 import type { NodeOptions, TestNode } from './support/network.ts'
 
-/** Resolves with the error, or with undefined when the caller takes the connection. */
+/** Resolves with the error, or with undefined if the caller accepts the connection. */
 async function callServer(options: TlsOptions, caller: ConnectionOptions): Promise<string | undefined> {
   const server = createServer(options)
   server.on('tlsClientError', () => {})
@@ -35,13 +36,13 @@ describe('a server without the key', () => {
   const caller = { ...callerOptions('the secret'), ca: CERTIFICATE, servername: 'localhost' }
   const trusted = { key: CERTIFICATE_KEY, cert: CERTIFICATE }
 
-  test('is refused, although its certificate is trusted', async () => {
+  test('is rejected even if its certificate is trusted', async () => {
     expect(await callServer(trusted, caller)).toMatch(/handshake failure|disconnected/)
     // This is why TLS 1.3 is not allowed.
     expect(await callServer(trusted, { ...caller, maxVersion: 'TLSv1.3' })).toBeUndefined()
   })
 
-  test('is refused, although it says that it knows the key', async () => {
+  test('is rejected even if it claims to know the key', async () => {
     const { ciphers, pskCallback } = callerOptions('a guess')
     const { psk } = pskCallback!(null)!
     const guessing = { ciphers, maxVersion: 'TLSv1.2', pskCallback: () => psk } as const
@@ -101,7 +102,7 @@ describe('between nodes', () => {
     return cluster.start(number, options)
   }
 
-  test('nothing is readable when all members encrypt, not even who calls', async () => {
+  test('nothing is readable on the wire when all members encrypt, not even identities', async () => {
     let isReadable = false
     for (const number of [1, 2, 3])
       listen(number, (piece) => {
@@ -125,7 +126,7 @@ describe('between nodes', () => {
     }
   })
 
-  test('a member of release 0.1.0 is called in plain text, until its upgrade and after its return', async () => {
+  test('a member of release 0.1.0 is dialled in plaintext, before its upgrade and after a downgrade', async () => {
     const make = await olderTransport()
     for (const number of [1, 2]) listen(number)
     const one = await cluster.start(1)
@@ -146,7 +147,7 @@ describe('between nodes', () => {
   test.each([
     ['encrypted', 4],
     ['plain, as with release 0.1.0', undefined],
-  ])('the secret changes while the nodes run, one after another: %s', async (_kind, clusterVersionMax) => {
+  ])('the secret changes while the nodes run, one node at a time: %s', async (_kind, clusterVersionMax) => {
     const start = { secrets: ['the earlier secret'], self: { clusterVersionMax } }
     const nodes = await cluster.startAll(start)
     let boot = 0

@@ -1,4 +1,4 @@
-// The frame format: whatever way a stream is cut into pieces the same frames come out, and nonsense is refused early.
+// Tests the frame format: any chunking of a stream yields the same frames, and invalid data is rejected early.
 import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { DecodeError } from '../../src/lib/bytes.ts'
@@ -22,7 +22,7 @@ function read(pieces: readonly Uint8Array[], bytesMax = BYTES_MAX): Copy[] {
   return frames
 }
 
-/** A prefix as FORMAT.md has it. */
+/** Builds a frame prefix as FORMAT.md describes it. */
 function prefix(fields: { length: number; type?: number; flags?: number; group?: number; header?: number }): Buffer {
   const bytes = Buffer.alloc(12)
   bytes.writeUInt32LE(fields.length, 0)
@@ -34,7 +34,7 @@ function prefix(fields: { length: number; type?: number; flags?: number; group?:
 }
 
 describe('reading', () => {
-  test('the same frames come out however the stream is cut', () => {
+  test('yields the same frames for any chunking', () => {
     const part = fc.tuple(
       fc.integer({ min: 0, max: 255 }),
       fc.uint8Array({ maxLength: 30 }),
@@ -64,7 +64,7 @@ describe('reading', () => {
     expect(read([...stream].map((byte) => Buffer.of(byte)))).toEqual(read([stream]))
   })
 
-  test('stops where it is told to', () => {
+  test('stops when the callback returns false', () => {
     const stream = Buffer.concat([
       MAGIC,
       ...encodeFrame(1, Buffer.alloc(0)).chunks,
@@ -78,7 +78,7 @@ describe('reading', () => {
     expect(types).toEqual([1])
   })
 
-  test('a frame of exactly the limit is read, and a limit may be raised later', () => {
+  test('accepts a frame of exactly the limit, and allows the limit to be raised', () => {
     const frame = encodeFrame(1, Buffer.alloc(0), [Buffer.alloc(92)])
     expect(read([MAGIC, ...frame.chunks], 100)).toHaveLength(1)
     expect(() => read([MAGIC, ...frame.chunks], 99)).toThrow('above the limit of 99')
@@ -91,7 +91,7 @@ describe('reading', () => {
   })
 })
 
-describe('refusing', () => {
+describe('invalid input', () => {
   test.each([
     ['another protocol', [Buffer.from('GET / HTTP/1.1\r\n')], 'not the peer protocol'],
     ['one wrong byte of the magic', [Buffer.from('QX')], 'not the peer protocol'],
@@ -102,12 +102,12 @@ describe('refusing', () => {
     ['another group', [MAGIC, prefix({ length: 8, group: 1 })], 'group 1'],
     ['a header longer than its frame', [MAGIC, prefix({ length: 8, header: 1 })], 'does not fit'],
     ['a header of four gibibytes', [MAGIC, prefix({ length: 8, header: 0xffffffff })], 'does not fit'],
-  ])('%s is refused', (_what, pieces, message) => {
+  ])('%s is rejected', (_what, pieces, message) => {
     expect(() => read(pieces)).toThrow(DecodeError)
     expect(() => read(pieces)).toThrow(message)
   })
 
-  test('random bytes are refused or wait for more, never anything else', () => {
+  test('random bytes are either rejected or treated as incomplete', () => {
     fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 300 })), fc.boolean(), (pieces, hasMagic) => {
         try {

@@ -1,4 +1,4 @@
-// When a lost connection is evidence that the peer's process is gone, and when not. Over real sockets.
+// Tests, over real sockets, when a lost connection indicates that the peer's process has exited.
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import type { TestNode } from './support/network.ts'
 import { ENCRYPTED, heartbeat, realClock, TestCluster, until } from './support/network.ts'
@@ -18,19 +18,19 @@ const pair = async (limits: Parameters<TestCluster['startAll']>[0] = {}): Promis
 
 const failed = ({ transport }: TestNode): number => transport.stats()['connections_failed']!
 
-/** As when its process is killed: its connections break in both directions, and nobody listens any more. */
+/** Simulates a killed process: its connections break in both directions and its listener closes. */
 const kill = async ({ transport, proxy }: TestNode): Promise<void> => {
   await Promise.all([proxy.close(), transport.close()])
 }
 
-/** So many attempts have failed since. */
+/** Waits for this many further failed attempts. */
 const attempts = async (node: TestNode, count: number): Promise<void> => {
   const before = failed(node)
   await until(`${count} attempts fail`, () => failed(node) >= before + count)
 }
 
-describe('evidence that a process is gone', () => {
-  test('the port is refused: told once, however often it is tried again', async () => {
+describe('a peer is reported gone', () => {
+  test('once when its port refuses connections, regardless of retries', async () => {
     const [a, b] = await pair()
     await kill(b)
     await until('it is told', () => a.handlers.gone.length > 0)
@@ -40,7 +40,7 @@ describe('evidence that a process is gone', () => {
     expect(a.transport.stats()['peers_gone']).toBe(1)
   })
 
-  test('it is told again each time the process has come back', async () => {
+  test('again after each restart and exit', async () => {
     let [a, b] = await pair()
     const listen = { host: '127.0.0.1', port: b.proxy.port }
     for (let life = 1; life <= 3; life++) {
@@ -53,7 +53,7 @@ describe('evidence that a process is gone', () => {
     }
   })
 
-  test('the port is refused a moment later only: it is told then', async () => {
+  test('when its port starts refusing connections slightly later', async () => {
     const [a, b] = await pair()
     b.proxy.target = 0
     await b.transport.close()
@@ -65,7 +65,7 @@ describe('evidence that a process is gone', () => {
     expect(a.handlers.gone).toEqual([b.id])
   })
 
-  test('the system knows at once that there is no way to it, whatever it calls that', async () => {
+  test('when connecting fails immediately with any error', async () => {
     const [a, b] = await pair({ limits: { goneMsMax: 5_000 } })
     // No node has connections to all others.
     const moved = { ...cluster.members[1], peer: '255.255.255.255:1' }
@@ -75,7 +75,7 @@ describe('evidence that a process is gone', () => {
     expect(a.handlers.gone).toEqual([b.id])
   })
 
-  test('what it said last is heard first', async () => {
+  test('only after its last messages have been delivered', async () => {
     const [a, b] = await pair()
     a.proxy.hold(true)
     b.transport.send([heartbeat(b.id, a.id, 7)])
@@ -91,9 +91,9 @@ describe('evidence that a process is gone', () => {
   })
 })
 
-describe('no evidence', () => {
-  test('somebody listens, and hangs', async () => {
-    // The limit of a handshake passes when nobody answers any more, however fast the machine is.
+describe('a peer is not reported gone', () => {
+  test('if it accepts connections but hangs', async () => {
+    // The handshake times out once the peer stops responding, regardless of machine speed.
     const handshakeMsMax = 100_000
     let isHung = false
     const after = (delayMs, callback) => realClock.after(isHung && delayMs === handshakeMsMax ? 0 : delayMs, callback)
@@ -106,7 +106,7 @@ describe('no evidence', () => {
     b.proxy.hold(false)
   })
 
-  test('somebody listens, and hangs up', async () => {
+  test('if it accepts connections and closes them', async () => {
     const [a, b] = await pair()
     b.proxy.target = 0
     b.proxy.cutAll()
@@ -114,7 +114,7 @@ describe('no evidence', () => {
     expect(a.handlers.gone).toEqual([])
   })
 
-  test('the port refuses, but the peer itself goes on calling', async () => {
+  test('if its port refuses connections but its own connection stays open', async () => {
     const [a, b] = await pair()
     await b.proxy.close()
     await attempts(a, 6)
@@ -123,7 +123,7 @@ describe('no evidence', () => {
     expect(a.handlers.gone).toEqual([])
   })
 
-  test('the connection comes back', async () => {
+  test('if the connection is re-established', async () => {
     const [a, b] = await pair()
     for (let round = 1; round <= 3; round++) {
       b.proxy.cutAll()
@@ -133,7 +133,7 @@ describe('no evidence', () => {
     expect(a.handlers.gone).toEqual([])
   })
 
-  test('the handshake is refused', async () => {
+  test('if it rejects the handshake', async () => {
     const [a, b] = await pair()
     b.handlers.admit = () => 'incarnation'
     b.proxy.cutAll()
@@ -141,7 +141,7 @@ describe('no evidence', () => {
     expect(a.handlers.gone).toEqual([])
   })
 
-  test('nobody has ever been there', async () => {
+  test('if it was never connected', async () => {
     const lonely = await TestCluster.open(2, ENCRYPTED)
     const a = await lonely.start(1)
     await lonely.proxyOf(2).close()
@@ -150,7 +150,7 @@ describe('no evidence', () => {
     await lonely.close()
   })
 
-  test('this node itself closes', async () => {
+  test('if this node is closing', async () => {
     const [a, b] = await pair()
     await Promise.all([a.transport.close(), b.proxy.close()])
     await until('the other one has noticed', () => !b.handlers.up.has(a.id))
@@ -158,8 +158,8 @@ describe('no evidence', () => {
   })
 })
 
-describe('the first attempt after a loss', () => {
-  test('makes no pause, but two that push each other out do not do so as fast as they can', async () => {
+describe('the first reconnect attempt', () => {
+  test('is immediate, but rate-limited when two processes keep replacing each other', async () => {
     const [a, b] = await pair({ limits: { backoffMsMin: 120_000, backoffMsMax: 120_000 } })
     const downs = (): number => a.handlers.connections.filter((event) => event === '2 down').length
     b.proxy.cutAll()
@@ -167,7 +167,7 @@ describe('the first attempt after a loss', () => {
     await until('it is back', () => a.handlers.up.has(b.id))
     b.proxy.cutAll()
     await until('it is down again', () => downs() === 2)
-    // Longer than the first attempt takes: some messages the other way round.
+    // Exchange some messages in the other direction, which takes longer than the first attempt.
     for (let term = 1; term <= 20; term++) {
       b.transport.send([heartbeat(b.id, a.id, term)])
       await until(

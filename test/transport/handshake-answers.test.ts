@@ -1,4 +1,4 @@
-// Answers to a hello: a refusal stops a node only with proof, and an answer may be late because a disk is slow.
+// Tests responses to a hello. Only an authenticated rejection stops a node, and a slow disk may delay the response.
 import { randomBytes } from 'node:crypto'
 import { createServer } from 'node:net'
 import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
@@ -21,7 +21,7 @@ afterEach(() => cluster.close())
 
 const refusal = (code: PeerRefusal): Refusal => ({ code, detail: 'you must stop' })
 
-/** Answers the hello of n1 with one refusal after the other: alone, and in a verdict without the right proof. */
+/** Responds to the hellos of n1 with each rejection in turn, either on its own or in a verdict with an invalid MAC. */
 async function refusedBy(answer: (code: PeerRefusal, frame: Frame) => OutgoingFrame): Promise<TestNode> {
   const node = await cluster.start(1, { secrets: ['known to members'] })
   let calls = 0
@@ -45,14 +45,14 @@ async function refusedBy(answer: (code: PeerRefusal, frame: Frame) => OutgoingFr
   return node
 }
 
-describe('a stranger on the address of a member', () => {
-  test('cannot stop a node with a refusal before the proofs', async () => {
+describe("an impostor at a member's address", () => {
+  test('cannot stop a node with a rejection before authentication', async () => {
     const node = await refusedBy((code) => encodeFrame(FRAME.refusal, encodeRefusal(refusal(code))))
     await until('it was refused', () => node.transport.stats()['handshakes_refused_by_peer']! > 2)
     expect(node.handlers.refusals).toEqual([])
   })
 
-  test('cannot stop a node with a verdict that was made with another secret', async () => {
+  test('cannot stop a node with a verdict signed with another secret', async () => {
     const transcript: Uint8Array[] = []
     const node = await refusedBy((code, { type, header }) => {
       if (type === FRAME.hello) {
@@ -76,8 +76,8 @@ describe('a stranger on the address of a member', () => {
   })
 })
 
-describe('an admission that has to be made durable', () => {
-  test('is answered when it is, and nothing arrives before', async () => {
+describe('an admission that must be written to disk', () => {
+  test('is confirmed once durable, and nothing is delivered before that', async () => {
     const noted = deferred<undefined>()
     const handlers = new RecordingHandlers()
     const asked = new Set<string>()
@@ -92,7 +92,7 @@ describe('an admission that has to be made durable', () => {
     await until('they are connected', () => one.handlers.up.has(two.id) && two.handlers.up.has(one.id))
   })
 
-  test('that takes too long ends the connection, and the next attempt succeeds', async () => {
+  test('closes the connection if it takes too long, and the next attempt succeeds', async () => {
     const handlers = new RecordingHandlers()
     const limits = { handshakeMsMax: 200 }
     const stuck = deferred<undefined>()

@@ -1,4 +1,4 @@
-// The two ends of the handshake as state machines: no sockets, every byte in the test's hands.
+// Tests both ends of the handshake as state machines, without sockets.
 import { randomBytes } from 'node:crypto'
 import { describe, expect, test } from 'vitest'
 import { encodeFrame, FRAME, FrameReader, MAGIC } from '../../src/transport/frame.ts'
@@ -19,10 +19,10 @@ const context = (number: number, extra: Partial<HandshakeContext> = {}): Handsha
   ...extra,
 })
 
-/** Of a frame, before its header. */
+/** The length of a frame's prefix. */
 const PREFIX_BYTES = 12
 
-/** Lets both talk until one is done with the other; `tamper` may change the frames, `extra` the context. */
+/** Runs the handshake until one side finishes. `tamper` may modify frames, and `extra` overrides the context. */
 function talk(
   tamper: (frame: OutgoingFrame, number: number) => OutgoingFrame,
   extra: Partial<HandshakeContext> = {},
@@ -54,7 +54,7 @@ function talk(
   return outcomes
 }
 
-/** Changes the hello, as if the caller could not encrypt. */
+/** Modifies the hello to claim that the caller cannot encrypt. */
 const hide = (frame: OutgoingFrame, number: number): OutgoingFrame => {
   if (number > 0) return frame
   const hello = decodeHello(Buffer.concat(frame.chunks).subarray(PREFIX_BYTES))
@@ -62,19 +62,19 @@ const hide = (frame: OutgoingFrame, number: number): OutgoingFrame => {
 }
 
 describe('without sockets', () => {
-  test('both accept, and know each other', () => {
+  test('both sides accept and identify each other', () => {
     expect(talk((frame) => frame)).toEqual([
       { kind: 'accepted', peer: helloOf(2), channel: 'raft', version: 1 },
       { kind: 'accepted', peer: helloOf(1), channel: 'raft', version: 1 },
     ])
   })
 
-  test('a node of another cluster is refused, and told why', () => {
+  test('a node of another cluster is rejected with a reason', () => {
     const outcomes = talk((frame) => frame, { clusterId: '00000000000000c2' })
     for (const outcome of outcomes) expect(outcome).toMatchObject({ kind: 'refused', code: 'cluster-id' })
   })
 
-  test('a plain connection is refused if both can encrypt, also when somebody hides it from the callee', () => {
+  test('plaintext is rejected if both sides can encrypt, even if the hello is altered to hide that', () => {
     const modern = { self: helloOf(1, { clusterVersionMax: 4 }) }
     const refused = { kind: 'refused', by: 'peer', code: 'encryption' }
     expect(talk((frame) => frame, { isEncrypted: false }, modern)[0]).toMatchObject(refused)
@@ -82,7 +82,7 @@ describe('without sockets', () => {
     expect(talk(hide, { isEncrypted: false }, modern)[0]).toMatchObject({ kind: 'refused', by: 'peer', code: 'secret' })
   })
 
-  test('a refusal inside a verdict is proven only as long as no byte of the verdict has changed', () => {
+  test('a rejection in a verdict is authenticated only if the verdict is unmodified', () => {
     const refused: Partial<HandshakeContext> = { admit: () => 'incarnation' }
     expect(talk((frame) => frame, refused)[0]).toMatchObject({ by: 'peer', code: 'incarnation', isProven: true })
     const MAC_BYTES = 32
@@ -100,14 +100,14 @@ describe('without sockets', () => {
     }
   })
 
-  test('both learn which start of the other they talk to', () => {
+  test("both sides learn the other's process start", () => {
     const start = { number: 300, token: '0123456789abcdef' }
     const outcomes = talk((frame) => frame, { self: helloOf(2, { start }) })
     expect(outcomes[0]).toMatchObject({ kind: 'accepted', peer: { name: 'n2', start } })
     expect(outcomes[1]).toMatchObject({ kind: 'accepted', peer: { name: 'n1', start: undefined } })
   })
 
-  test('every changed byte of the first four messages is noticed by one of them', () => {
+  test('any modified byte in the first four messages is detected', () => {
     for (let message = 0; message < 4; message++)
       for (let at = 12; at < 200; at += 3) {
         let isChanged = false

@@ -1,4 +1,5 @@
-// Who may talk to whom: every reason to refuse, told to both, and nothing delivered before the handshake is over.
+// Tests peer admission over TCP: every rejection is reported to both sides, and nothing is delivered before the
+// handshake completes.
 import { randomBytes } from 'node:crypto'
 import { connect } from 'node:net'
 import type { Socket } from 'node:net'
@@ -36,7 +37,7 @@ async function expectRefusal(
   expect(told?.detail).toMatch(detail)
 }
 
-describe('refusals between two nodes', () => {
+describe('rejections between two nodes', () => {
   test.each<[string, NodeOptions, NodeOptions, PeerRefusal, RegExp]>([
     ['another cluster', { clusterId: '00000000000000c2' }, {}, 'cluster-id', /need the same --initial-cluster/],
     ['another secret', { secrets: ['one'] }, { secrets: ['two'] }, 'secret', /does not know the peer secret/],
@@ -49,7 +50,7 @@ describe('refusals between two nodes', () => {
       'protocol-version',
       /versions? .* of the peer protocol/,
     ],
-  ])('%s is refused, and both are told', async (_what, a, b, refusal, detail) => {
+  ])('%s is rejected, and both sides report it', async (_what, a, b, refusal, detail) => {
     const [one, two] = await pair(a, b)
     await expectRefusal(one, two.id, refusal, detail)
     await expectRefusal(two, one.id, refusal, detail)
@@ -57,7 +58,7 @@ describe('refusals between two nodes', () => {
     expect(two.handlers.connections).toEqual([])
     expect(one.logger.lines.join('\n')).toMatch(/refused this node/)
     expect(two.logger.lines.join('\n')).toMatch(/refused the connection from/)
-    // The operator sees it a few times, not with each attempt.
+    // The rejection is logged a few times, not once per attempt.
     expect(one.transport.stats()['handshakes_refused_by_peer']).toBeGreaterThan(0)
     expect(one.handlers.refusals.length).toBeLessThanOrEqual(2)
   })
@@ -66,7 +67,7 @@ describe('refusals between two nodes', () => {
     ['0.2.0', 4, 'removed'],
     ['this', 5, 'declared-lost'],
   ] as const)(
-    'a member of a lost cluster hears with proof that it must stop (release %s)',
+    'a member of a lost cluster receives an authenticated rejection (release %s)',
     async (_, version, refusal) => {
       const secrets = ['of both clusters']
       const lostClusters = new Map([[CLUSTER, 'it was declared lost']])
@@ -74,13 +75,13 @@ describe('refusals between two nodes', () => {
         { clusterId: '00000000000000c2', secrets, lostClusters, self: { clusterVersionMax: 5 } },
         { secrets, self: { clusterVersionMax: version } },
       )
-      // Only proven refusals of this kind are told.
+      // This code is reported only if the rejection is authenticated.
       await expectRefusal(old, idOf(1), refusal, 'it was declared lost')
       expect(old.handlers.connections).toEqual([])
     },
   )
 
-  test('a member of a lost cluster that is summoned learns who calls, and the caller admits nobody', async () => {
+  test("a fenced member of a lost cluster learns the caller's identity, and the caller admits no peer", async () => {
     const [one, old] = await pair(
       { clusterId: '00000000000000c2', members: [], self: { peer: cluster.members[0]!.peer } },
       { members: [] },
@@ -95,7 +96,7 @@ describe('refusals between two nodes', () => {
     expect(seen[0]).toMatchObject({ id: one.id, name: 'n1' })
   })
 
-  test('the same secret on both sides is accepted, and never crosses the wire', async () => {
+  test('a shared secret is accepted and never sent', async () => {
     const secret = 'correct horse battery staple'
     let isSeen = false
     const one = await cluster.start(1, { secrets: [secret] })
@@ -108,18 +109,18 @@ describe('refusals between two nodes', () => {
     expect(isSeen).toBe(false)
   })
 
-  test('a node that is not a member is refused', async () => {
+  test('a non-member is rejected', async () => {
     const members: MemberInfo[] = cluster.members.filter(({ name }) => name === 'n3')
     const [one, two] = await pair({}, { members })
     await expectRefusal(one, two.id, 'not-a-member', /n1 .* is not among the other members/)
   })
 
-  test('a member under another name is refused', async () => {
+  test('a member with the wrong name is rejected', async () => {
     const [one, two] = await pair({ self: { name: 'impostor' } }, {})
     await expectRefusal(one, two.id, 'not-a-member', /impostor/)
   })
 
-  test('an address that leads to another member is refused', async () => {
+  test('an address that belongs to another member is rejected', async () => {
     const one = await cluster.start(1)
     const three = await cluster.start(3)
     one.proxy.target = 0
@@ -129,7 +130,7 @@ describe('refusals between two nodes', () => {
     await expectRefusal(one, two.id, 'wrong-node', /leads to n3 .* not to n2/)
   })
 
-  test('an incarnation that the driver refuses is told, with proof, and tried again later', async () => {
+  test('an incarnation that the driver rejects gets an authenticated rejection, and is retried later', async () => {
     const handlers = new RecordingHandlers()
     handlers.admit = (peer) => (peer.name === 'n1' ? 'incarnation' : undefined)
     const [one, two] = await pair({ secrets: ['same'] }, { secrets: ['same'], handlers })
@@ -140,7 +141,7 @@ describe('refusals between two nodes', () => {
     await until('an operator has mended it', () => one.handlers.up.has(two.id) && two.handlers.up.has(one.id))
   })
 
-  test('the caller admits, too', async () => {
+  test('the caller also checks admission', async () => {
     const handlers = new RecordingHandlers()
     handlers.admit = (peer) => (peer.name === 'n2' ? 'incarnation' : undefined)
     const [one, two] = await pair({ handlers }, {})
@@ -151,16 +152,17 @@ describe('refusals between two nodes', () => {
   })
 })
 
-// ------------------------------------------------------------------------------------------------- strangers on the port
+// ---------------------------------------------------------------------------------------------------------- raw
+// clients
 
-/** A caller made of bytes. Collects what comes back, by frame type. */
+/** A raw TCP caller that collects the responses by frame type. */
 class Stranger {
   readonly frames: { type: number; header: Buffer }[] = []
   readonly #socket: Socket
   isClosed = false
 
   constructor(port: number) {
-    // Otherwise a second frame waits for the acknowledgement of the first, which the kernel puts off.
+    // Otherwise a second frame waits for the kernel's delayed ACK of the first.
     this.#socket = connect({ host: '127.0.0.1', port, noDelay: true })
     const reader = new FrameReader(2 ** 20)
     this.#socket.on('error', () => {})
@@ -191,7 +193,7 @@ const helloBytes = (extra: Partial<Parameters<typeof encodeHello>[0]> = {}): Buf
     ...extra,
   })
 
-describe('strangers', () => {
+describe('raw clients', () => {
   let callee: TestNode
   let stranger: Stranger
 
@@ -202,20 +204,20 @@ describe('strangers', () => {
 
   afterEach(() => stranger.close())
 
-  /** Makes the callee one that soon loses patience. */
+  /** Gives the callee a short handshake timeout. */
   const makeImpatient = async (handshakeMsMax = 200): Promise<void> => {
     await callee.transport.close()
     callee = await cluster.start(2, { limits: { handshakeMsMax } })
   }
 
-  test('one that says nothing is closed after a while', async () => {
+  test('a silent client is disconnected after the timeout', async () => {
     await makeImpatient()
     const silent = new Stranger(callee.transport.address.port)
     await until('it is closed', () => silent.isClosed)
     expect(callee.logger.lines.join('\n')).toMatch(/no handshake within 200 ms/)
   })
 
-  test('one that skips the handshake delivers nothing', async () => {
+  test('a client that skips the handshake delivers nothing', async () => {
     const header = Buffer.from([0x93])
     stranger.write(MAGIC, ...encodeFrame(FRAME.heartbeat, header).chunks)
     await until('it is closed', () => stranger.isClosed)
@@ -223,7 +225,7 @@ describe('strangers', () => {
     expect(callee.transport.stats()['corrupt_streams']).toBe(1)
   })
 
-  test('one that sends frames together with its hello delivers nothing', async () => {
+  test('frames sent together with the hello are not delivered', async () => {
     const hello = helloBytes()
     stranger.write(
       MAGIC,
@@ -234,13 +236,13 @@ describe('strangers', () => {
     expect(callee.handlers.messages).toEqual([])
   })
 
-  test('a frame larger than a handshake needs is refused', async () => {
+  test('an oversized handshake frame is rejected', async () => {
     stranger.write(MAGIC, ...encodeFrame(FRAME.hello, Buffer.alloc(9_000)).chunks)
     await until('it is closed', () => stranger.isClosed)
     expect(callee.logger.lines.join('\n')).toMatch(/above the limit/)
   })
 
-  test('a recorded handshake does not work a second time', async () => {
+  test('a recorded handshake cannot be replayed', async () => {
     const hello = helloBytes()
     const answer = new Stranger(callee.transport.address.port)
     answer.write(MAGIC, ...encodeFrame(FRAME.hello, hello).chunks)
@@ -254,7 +256,7 @@ describe('strangers', () => {
     answer.close()
   })
 
-  test('a hello of release 0.1.0 tells nothing of versions, and unknown fields behind those of this release are skipped', () => {
+  test('a hello of release 0.1.0 has no cluster versions, and unknown trailing fields are skipped', () => {
     const versions = { clusterVersionMax: 2, foundedVersion: 1 }
     const hello = helloBytes({ caller: helloOf(1, versions) })
     const oldHello = hello.subarray(0, helloBytes().length - 1)
@@ -268,7 +270,7 @@ describe('strangers', () => {
     expect(() => decodeHello(Buffer.concat([hello, Buffer.of(9, 3, 1)]))).toThrow()
   })
 
-  test('a hello of release 0.1.0, which ends before the start, is accepted', async () => {
+  test('a hello of release 0.1.0, which has no process start, is accepted', async () => {
     const isOfRelease = helloBytes().subarray(0, -1)
     const one = await introduced('raft', isOfRelease)
     expect(one.frames.at(-1)?.header.at(-1)).toBe(1)
@@ -284,7 +286,7 @@ describe('strangers', () => {
   })
 
   test.each(['raft', 'forward', 'snapshot'] as const)(
-    'one that knows how to shake hands and then talks nonsense on a %s connection is cut off, each time',
+    'a client that sends invalid data after the handshake on a %s connection is always disconnected',
     async (channel) => {
       for (let round = 0; round < 60; round++) {
         const one = await introduced(channel)
@@ -299,7 +301,7 @@ describe('strangers', () => {
         const type = types[round % types.length]!
         const noise = randomBytes(1 + round)
         one.write(...encodeFrame(type, noise, [randomBytes(round)]).chunks)
-        // Whatever it was taken for, this is not part of the protocol.
+        // This frame is invalid however the random bytes before it were parsed.
         one.write(...encodeFrame(0xee, noise).chunks)
         await until(`round ${round}, type ${type} (${noise.toString('hex')}) is closed`, () => one.isClosed)
       }
@@ -322,8 +324,8 @@ describe('strangers', () => {
     return one
   }
 
-  test('no more than a bounded number may be in their handshake at once', async () => {
-    // Long enough that a busy machine lets all of the crowd in before the first of it runs out of time.
+  test('the number of concurrent handshakes is bounded', async () => {
+    // Long enough for a busy machine to accept all connections before the first one times out.
     await makeImpatient(1_500)
     const crowd = Array.from({ length: 80 }, () => new Stranger(callee.transport.address.port))
     await until('some are turned away', () => callee.transport.stats()['connections_overloaded']! >= 10)
@@ -334,7 +336,7 @@ describe('strangers', () => {
     late.close()
   })
 
-  test('those that must call again encrypted leave room for others', async () => {
+  test('callers that must reconnect with TLS release their handshake slot', async () => {
     await callee.transport.close()
     callee = await cluster.start(2, { ...encrypting('one'), limits: { handshakesMax: 3 } })
     const caller = helloOf(1, { clusterVersionMax: 4 })
@@ -348,7 +350,7 @@ describe('strangers', () => {
     await until('an encrypted call is accepted', () => peer.handlers.up.has(callee.id))
   })
 
-  test('random bytes at every stage close the connection and nothing else', async () => {
+  test('random bytes at any stage close only that connection', async () => {
     await makeImpatient()
     const stages: Uint8Array[][] = [
       [],
@@ -371,7 +373,7 @@ describe('strangers', () => {
   })
 })
 
-test('messages after an accepted handshake go through', async () => {
+test('messages are delivered after an accepted handshake', async () => {
   const [one, two] = await cluster.startAll({ secrets: ['shared'] })
   one!.transport.send([heartbeat(one!.id, two!.id, 4)])
   await until('it arrives', () => two!.handlers.messages.length === 1)

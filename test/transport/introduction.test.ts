@@ -1,11 +1,11 @@
-// A question to a node of which only the address is known takes a connection for as long as the answer takes.
+// Tests that a discovery request holds its connection only until the response arrives.
 import { afterEach, expect, it } from 'vitest'
 import { TestCluster, until } from './support/network.ts'
 
 let cluster: TestCluster
 afterEach(() => cluster?.close())
 
-it('the connection of an introduction is closed when the question is answered, or was refused', async () => {
+it('a discovery connection is closed after a response or a rejection', async () => {
   cluster = await TestCluster.open(2)
   const [one, two] = [await cluster.start(1), await cluster.start(2)]
   await until('both are connected', () => one.handlers.up.size + two.handlers.up.size === 2)

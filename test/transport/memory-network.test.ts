@@ -1,4 +1,4 @@
-// The twin in memory keeps the same promises as the transport over TCP, one delivery at a time.
+// Tests that the in-memory network gives the same guarantees as the TCP transport, one delivery at a time.
 import { beforeEach, describe, expect, test } from 'vitest'
 import type { ForwardAnswer, PeerTransport } from '../../src/node/ports.ts'
 import { MemoryNetwork } from '../../src/testing/memory-network.ts'
@@ -34,7 +34,7 @@ beforeEach(() => {
 })
 
 describe('the memory network', () => {
-  test('connects nodes as they start, and delivers messages when it is told to', async () => {
+  test('connects nodes as they start, and delivers messages on request', async () => {
     const [one, two] = [await start(1), await start(2)]
     expect(one.transport.hello(idOf(2))).toBeUndefined()
     await deliverAll()
@@ -46,7 +46,7 @@ describe('the memory network', () => {
     expect(two.handlers.messages).toHaveLength(1)
   })
 
-  test('what is on its way over a link that is cut never arrives, and open forwards are lost', async () => {
+  test('drops messages in flight on a cut link, and reports pending forwards as lost', async () => {
     const [one, two] = [await start(1), await start(2)]
     await deliverAll()
     const answers: ForwardAnswer[] = []
@@ -62,7 +62,7 @@ describe('the memory network', () => {
     expect(one.handlers.connections).toEqual(['2 up', '2 down', '2 up'])
   })
 
-  test('forwards and questions are answered, late ones run into their time limit', async () => {
+  test('delivers responses to forwards and control requests, and times out late ones', async () => {
     const [one, two] = [await start(1), await start(2)]
     await deliverAll()
     const answers: ForwardAnswer[] = []
@@ -77,7 +77,7 @@ describe('the memory network', () => {
     await late
   })
 
-  test('a node that stops and starts again is another life', async () => {
+  test('treats a restarted node as a new process', async () => {
     const [one, two] = [await start(1), await start(2)]
     await deliverAll()
     one.transport.send([heartbeat(idOf(1), idOf(2), 4)])
@@ -92,7 +92,7 @@ describe('the memory network', () => {
     expect(answers).toEqual([{ kind: 'unsent' }])
   })
 
-  test('a node that ends is gone for those it was connected to, unless it is back by then; one that is cut off is not', async () => {
+  test('reports an exited node as gone unless it has restarted, but not a partitioned one', async () => {
     const [one, two] = [await start(1), await start(2)]
     await deliverAll()
     network.setLink(idOf(1), idOf(2), false)
@@ -111,7 +111,7 @@ describe('the memory network', () => {
     expect([...two.handlers.gone, ...reborn.handlers.gone]).toEqual([])
   })
 
-  test('a refusal keeps two nodes apart, and the refused one is told', async () => {
+  test('keeps a rejected node disconnected, and reports the rejection to it', async () => {
     const one = await start(1)
     one.handlers.admit = () => 'incarnation'
     const two = await start(2)
@@ -120,7 +120,7 @@ describe('the memory network', () => {
     expect(one.handlers.connections).toEqual([])
   })
 
-  test('a snapshot streams through', async () => {
+  test('streams a snapshot', async () => {
     const [one, two] = [await start(1), await start(2)]
     await deliverAll()
     const received: Uint8Array[] = []

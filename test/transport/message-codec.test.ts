@@ -1,4 +1,5 @@
-// Raft messages on the wire: each type survives with its extremes, and a header with any field wrong is refused.
+// Tests the encoding of Raft messages. Every type round-trips with extreme values, and any invalid header field is
+// rejected.
 import { readFile } from 'node:fs/promises'
 import * as fc from 'fast-check'
 import { Packr } from 'msgpackr'
@@ -16,7 +17,7 @@ const BOOT_MAX = 2 ** 48 - 1
 const from = '0000000000000001'
 const to = 'ffffffffffffffff'
 
-/** Through the frame format, as a socket would deliver it. */
+/** Round-trips a message through the frame format, as a socket would deliver it. */
 function received(frame: OutgoingFrame): Frame {
   const frames: Frame[] = []
   new FrameReader(64 * 2 ** 20).push(Buffer.concat([MAGIC, ...frame.chunks]), (one) => frames.push(one) > 0)
@@ -80,15 +81,15 @@ const append: WireMessage = {
 }
 
 describe('round trips', () => {
-  test('every message survives, with the smallest and the largest numbers', () => {
+  test('every message round-trips with minimum and maximum values', () => {
     for (const message of EXAMPLES) expect(roundTrip(message)).toEqual(message)
   })
 
-  test('entries of all kinds and sizes survive', () => {
+  test('entries of all kinds and sizes round-trip', () => {
     expect(roundTrip(append)).toEqual(append)
   })
 
-  test('the worked example of FORMAT.md is what is sent', async () => {
+  test('the encoder produces the example in FORMAT.md', async () => {
     const page = await readFile(new URL('../../src/transport/FORMAT.md', import.meta.url), 'utf8')
     const example = /```\n([^`]*)```/.exec(page)?.[1] ?? ''
     const bytes = example.split('\n').flatMap(
@@ -115,7 +116,7 @@ describe('round trips', () => {
     expect(Buffer.concat(encodeMessage(message).chunks).toString('hex')).toBe(bytes.join(''))
   })
 
-  test('random entries survive byte for byte', () => {
+  test('random entries round-trip byte for byte', () => {
     const entries = fc.array(
       fc.tuple(fc.constantFrom('normal', 'no-op', 'configuration'), fc.uint8Array({ maxLength: 9_000 })),
       {
@@ -135,14 +136,14 @@ describe('round trips', () => {
     )
   })
 
-  test('the data of large entries is not copied when it is sent to several followers', () => {
+  test('large entry data is not copied when it is sent to several followers', () => {
     const data = Buffer.alloc(50_000)
     const message: WireMessage = { ...append, entries: [{ term: 7, index: 42, kind: 'normal', data }] }
     for (const peer of ['000000000000000a', '000000000000000b'])
       expect(encodeMessage({ ...message, to: peer }).chunks).toContain(data)
   })
 
-  test('a received entry keeps no more memory alive than its own frame', () => {
+  test('a received entry retains only its own frame', () => {
     const small: WireMessage = {
       ...append,
       entries: [{ term: 7, index: 42, kind: 'normal', data: Buffer.from('tiny') }],
@@ -163,9 +164,10 @@ describe('round trips', () => {
   })
 })
 
-// ---------------------------------------------------------------------------------------------------- malformed headers
+// ---------------------------------------------------------------------------------------------------- malformed
+// headers
 
-/** Good fields of each type, by position. */
+/** Valid fields for each type, by position. */
 const GOOD: Readonly<Record<string, readonly [number, readonly unknown[]]>> = {
   append: [FRAME.appendEntries, [from, to, 7, 6, 41, 40, 9, 50, [7, 0, 5]]],
   accepted: [FRAME.appendEntriesResponse, [from, to, 7, 9, false, true, true, 41]],
@@ -239,7 +241,7 @@ function badValues(good: unknown): readonly unknown[] {
 }
 
 describe.each(Object.entries(GOOD))('a malformed %s', (name, [type, good]) => {
-  test('the good one is accepted', () => {
+  test('the valid header is accepted', () => {
     expect(decode(type, good, bodyOf(name))).toMatchObject({ from, to, term: 7 })
   })
 
@@ -248,35 +250,35 @@ describe.each(Object.entries(GOOD))('a malformed %s', (name, [type, good]) => {
       expect(() => decode(type, good.with(at, bad), bodyOf(name)), String(bad)).toThrow(DecodeError)
   })
 
-  test('a field too few or too many is refused', () => {
+  test('a missing or extra field is rejected', () => {
     expect(() => decode(type, good.slice(0, -1), bodyOf(name))).toThrow(DecodeError)
     expect(() => decode(type, [...good, 1], bodyOf(name))).toThrow(DecodeError)
   })
 
-  test('bytes after the header that nothing accounts for are refused', () => {
+  test('unexpected bytes after the header are rejected', () => {
     expect(() => decode(type, good, Buffer.concat([bodyOf(name), Buffer.of(0)]))).toThrow(DecodeError)
   })
 })
 
-describe('what is no message', () => {
+describe('invalid frames', () => {
   test.each([[null], [7], ['text'], [{ from }], [new Map([['from', from]])], [new Date(0)], [[]], [[[from, to, 7]]]])(
-    'the header %j is refused',
+    'the header %j is rejected',
     (header) => {
       expect(() => decode(FRAME.timeoutNow, header, Buffer.alloc(0))).toThrow(DecodeError)
     },
   )
 
-  test('install-snapshot and unknown types are refused', () => {
+  test('install-snapshot and unknown types are rejected', () => {
     for (const type of [0x18, 0x00, 0x1d, 0x30, 0xff])
       expect(() => decode(type, [from, to, 7], Buffer.alloc(0))).toThrow('no Raft message')
   })
 
-  test('an index above 2^53 - 1 is refused', () => {
+  test('an index above 2^53 - 1 is rejected', () => {
     const header = [from, to, 7, 6, MAX, 40, 9, 50, [7, 0, 5]]
     expect(() => decode(FRAME.appendEntries, header, Buffer.from('hello'))).toThrow('above 2^53')
   })
 
-  test('minus zero is zero', () => {
+  test('negative zero is decoded as zero', () => {
     const message = decode(FRAME.heartbeat, [from, to, 7, -0, 9, 50], Buffer.alloc(0))
     expect(Object.is((message as { commitIndex: number }).commitIndex, 0)).toBe(true)
   })
@@ -288,14 +290,14 @@ describe('what is no message', () => {
     ])
     const frame = { type: FRAME.heartbeat, header: evil, body: Buffer.alloc(0) }
     expect(() => decodeMessage(frame)).toThrow(DecodeError)
-    // 0x40 names the record that was just defined, if anything remembers it.
+    // 0x40 would refer to the record just defined if the decoder kept state.
     expect(decode(FRAME.heartbeat, [from, to, 0x40, 0x41, 0x42, 0x43], Buffer.alloc(0))).toMatchObject({
       term: 0x40,
       lastIndex: 0x43,
     })
   })
 
-  test('random headers are refused or decoded, never anything else', () => {
+  test('random headers are either rejected or decoded', () => {
     fc.assert(
       fc.property(
         fc.integer({ min: 0, max: 255 }),

@@ -1,4 +1,4 @@
-// Greetings of release 0.1.0, byte for byte: they can be read, and ours can be read by the same rules.
+// Tests byte-level compatibility with the hello and challenge of release 0.1.0, in both directions.
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { decodeChallenge, decodeHello, encodeChallenge, encodeHello } from '../../src/transport/handshake-codec.ts'
@@ -7,7 +7,7 @@ const file = new URL('../released/0.1.0/handshake.json', import.meta.url)
 const kept: { hello: string; challenge: string } = JSON.parse(readFileSync(file, 'utf8'))
 const [hello, challenge] = [kept.hello, kept.challenge].map((hex) => Buffer.from(hex, 'hex'))
 
-test('a hello and a challenge of 0.1.0 tell who calls, and nothing of cluster versions', () => {
+test('a hello and a challenge of 0.1.0 identify the sender and have no cluster versions', () => {
   const silent = { start: undefined, clusterVersionMax: undefined, foundedVersion: undefined }
   const { caller, channel, callee } = decodeHello(hello)
   expect({ caller, channel, callee }).toMatchObject({
@@ -18,7 +18,7 @@ test('a hello and a challenge of 0.1.0 tell who calls, and nothing of cluster ve
   expect(decodeChallenge(challenge).callee).toMatchObject({ name: 'n2', version: '0.1.0', ...silent })
 })
 
-test('ours begin with the same bytes, so that 0.1.0 can read them', () => {
+test('current messages start with the same bytes, so that 0.1.0 can read them', () => {
   const ours = encodeHello(decodeHello(hello))
   expect(ours.subarray(0, hello.length).equals(hello)).toBe(true)
   const answer = encodeChallenge(decodeChallenge(challenge))

@@ -1,10 +1,10 @@
-// A trouble is told once, then now and then with what was left out in between.
+// Tests that a recurring problem is logged once per interval, with the number of suppressed messages.
 import { expect, test } from 'vitest'
 import { RateLimitedLog } from '../../src/transport/rate-limited-log.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
 import { RecordingLogger } from './support/network.ts'
 
-test('the same cause is told once in an interval, other causes are not held back', () => {
+test('logs each cause once per interval, independently of other causes', () => {
   const clock = new VirtualClock()
   const logger = new RecordingLogger()
   const log = new RateLimitedLog(logger, clock, 1_000)
@@ -20,7 +20,7 @@ test('the same cause is told once in an interval, other causes are not held back
   expect(logger.fields.at(-1)).toEqual({})
 })
 
-test('a trouble that was over is news again', () => {
+test('logs a forgotten cause again immediately', () => {
   const logger = new RecordingLogger()
   const log = new RateLimitedLog(logger, new VirtualClock(), 1_000)
   log.warn('n1/x', {}, 'first')
@@ -31,7 +31,7 @@ test('a trouble that was over is news again', () => {
   expect(logger.lines).toEqual(['first', 'another member', 'again'])
 })
 
-test('a muted log says nothing', () => {
+test('logs nothing when muted', () => {
   const logger = new RecordingLogger()
   const log = new RateLimitedLog(logger, new VirtualClock(), 1_000)
   log.mute()

@@ -1,4 +1,5 @@
-// A node renews its start number while it runs. Peers that are away then hear the new one from its hello, and so can refuse an older copy.
+// A running node can increment its start number. Peers that were unavailable learn the new number from its hello, and
+// can then reject an older copy.
 import { afterEach, expect, it } from 'vitest'
 import { introduce } from '../../src/start-node.ts'
 import { openStarts } from '../../src/storage/start-registry.ts'
@@ -9,7 +10,7 @@ import { RecordingHandlers, TestCluster, until } from './support/network.ts'
 let cluster: TestCluster
 afterEach(() => cluster?.close())
 
-it('a peer that was away hears the renewed start number in the hello', async () => {
+it('a peer that was unavailable receives the renewed start number in the hello', async () => {
   cluster = await TestCluster.open(2)
   const starts = await openStarts(new SimulatedFileSystem(), '/starts', (bytes) => new Uint8Array(bytes))
   const directory = { starts, incarnations: { own: '1'.repeat(32) }, identity: { foundedVersion: 1 } }

@@ -1,4 +1,5 @@
-// Forwarded commands are sent at most once and every one gets exactly one honest answer; control questions get theirs in time.
+// Tests that forwards are sent at most once and get exactly one accurate result, and that control requests complete or
+// time out.
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import type { ForwardAnswer } from '../../src/node/ports.ts'
 import { ENCRYPTED, askUntilAnswered, forward, TestCluster, until } from './support/network.ts'
@@ -18,7 +19,7 @@ const startBoth = async (options: NodeOptions = {}): Promise<[TestNode, TestNode
 }
 
 describe('forward', () => {
-  test('arrives whole, with its number and sender, and the answer comes back', async () => {
+  test('arrives intact with its number and sender, and gets a response', async () => {
     const [one, two] = await startBoth()
     const seen: unknown[] = []
     two.handlers.onForward = (from, number, commands, answer) => {
@@ -30,7 +31,7 @@ describe('forward', () => {
     expect(seen).toEqual([['n1', 1_001, 2 ** 53 - 1, 'commands']])
   })
 
-  test('says in which term alone it may be proposed, unless it goes to an older release', async () => {
+  test('carries the term in which it may be proposed, except to an older release', async () => {
     const [one, two] = await startBoth()
     const terms: unknown[] = []
     two.handlers.onForward = (_from, number, _commands, answer, term) => {
@@ -45,7 +46,7 @@ describe('forward', () => {
     expect(terms).toEqual([undefined, 2 ** 53 - 1, undefined])
   })
 
-  test('not-proposed comes with its code and detail', async () => {
+  test('returns not-proposed with its code and detail', async () => {
     const [one, two] = await startBoth()
     two.handlers.onForward = (_from, _number, _commands, answer) =>
       answer({ kind: 'not-proposed', code: 'NO_LEADER', detail: 'ask n3' })
@@ -53,7 +54,7 @@ describe('forward', () => {
     expect(answer).toEqual({ kind: 'not-proposed', code: 'NO_LEADER', detail: 'ask n3' })
   })
 
-  test('answers that come out of order find their questions', async () => {
+  test('matches out-of-order responses to their requests', async () => {
     const [one, two] = await startBoth()
     const held: { number: number; answer: (answer: ForwardAnswer) => void }[] = []
     two.handlers.onForward = (_from, number, _commands, answer) => void held.push({ number, answer })
@@ -65,7 +66,7 @@ describe('forward', () => {
     )
   })
 
-  test('without a connection the answer is unsent, and never before forward returned', async () => {
+  test('reports unsent asynchronously if there is no connection', async () => {
     const one = await cluster.start(1)
     let isReturned = false
     const answer = new Promise<ForwardAnswer>((resolve) => {
@@ -79,7 +80,7 @@ describe('forward', () => {
     expect(await forward(one.transport, 'ffffffffffffffff', 1, Buffer.from('x'))).toEqual({ kind: 'unsent' })
   })
 
-  test('what was proposed but not answered when the link broke is lost, and what comes after is unsent', async () => {
+  test('reports pending forwards as lost when the link breaks, and later ones as unsent', async () => {
     const [one, two] = await startBoth()
     two.handlers.onForward = () => two.proxy.cutAll()
     expect(await forward(one.transport, two.id, 1, Buffer.from('x'))).toEqual({ kind: 'lost' })
@@ -88,7 +89,7 @@ describe('forward', () => {
     expect(await forward(one.transport, two.id, 2, Buffer.from('x'))).toEqual({ kind: 'unsent' })
   })
 
-  test('a link cut before a byte passes the proxy is lost as well: the socket had it', async () => {
+  test('reports lost if the link breaks after the socket write but before delivery', async () => {
     const [one, two] = await startBoth()
     let received = 0
     two.handlers.onForward = () => received++
@@ -97,7 +98,7 @@ describe('forward', () => {
     expect(received).toBe(0)
   })
 
-  test('a link cut in the middle of a large batch is lost, and the part that arrived is not delivered', async () => {
+  test('reports lost if the link breaks within a large batch, and delivers no part of it', async () => {
     const [one, two] = await startBoth()
     let received = 0
     two.handlers.onForward = () => received++
@@ -107,7 +108,7 @@ describe('forward', () => {
     expect(received).toBe(0)
   })
 
-  test('a link cut before the answer passes is lost, although it was proposed', async () => {
+  test('reports lost if the link breaks before the response, even though it was proposed', async () => {
     const [one, two] = await startBoth()
     let received = 0
     two.handlers.onForward = (_from, _number, _commands, answer) => {
@@ -119,7 +120,7 @@ describe('forward', () => {
     expect(received).toBe(1)
   })
 
-  test('what never left the queue when the link broke is unsent, what had begun to leave is lost', async () => {
+  test('reports queued forwards as unsent and started ones as lost when the link breaks', async () => {
     const [one, two] = await startBoth({ limits: { silenceMsMax: 60_000 } })
     const received = new Set<number>()
     two.handlers.onForward = (_from, number) => received.add(number)
@@ -135,7 +136,7 @@ describe('forward', () => {
     two.proxy.hold(false)
   })
 
-  test('too many unanswered, or too many bytes, are refused before a byte is sent', async () => {
+  test('is rejected before sending if too many requests or bytes are pending', async () => {
     const [one, two] = await startBoth({ limits: { forwardsMax: 3, forwardBytesMax: 10_000 } })
     two.handlers.onForward = () => {}
     for (let number = 0; number < 3; number++) void forward(one.transport, two.id, number, Buffer.from('x'))
@@ -151,7 +152,7 @@ describe('forward', () => {
   test.each([
     ['number', { forwardsMax: 2 }, 10],
     ['bytes', { forwardBytesMax: 2_500 }, 1_000],
-  ])('answers, and a link that breaks, make room again for the full %s, each time', async (_what, limits, size) => {
+  ])('regains its full limit of %s after responses and after a broken link', async (_what, limits, size) => {
     const [one, two] = await startBoth({ limits })
     const answers: ((answer: ForwardAnswer) => void)[] = []
     two.handlers.onForward = (_from, _number, _commands, answer) => answers.push(answer)
@@ -168,7 +169,7 @@ describe('forward', () => {
     }
   })
 
-  test('an answer that comes after the link broke is counted and goes nowhere', async () => {
+  test('counts and drops a response that arrives after the link broke', async () => {
     const [one, two] = await startBoth()
     let late: ((answer: ForwardAnswer) => void) | undefined
     two.handlers.onForward = (_from, _number, _commands, answer) => (late = answer)
@@ -183,7 +184,7 @@ describe('forward', () => {
 })
 
 describe('control', () => {
-  test('questions and answers travel as JSON, several at once', async () => {
+  test('sends concurrent requests and responses as JSON', async () => {
     const [one, two] = await startBoth()
     two.handlers.onControl = async (from, kind, body) => ({ from: from.name, kind, body, nothing: null })
     const asked = [1, 2, 3].map((at) => one.transport.control(two.id, 'transfer', { to: `n${at}`, ключ: [at] }, 5_000))
@@ -192,13 +193,13 @@ describe('control', () => {
     )
   })
 
-  test('a handler that has nothing to say answers null', async () => {
+  test('responds with null if the handler returns nothing', async () => {
     const [one, two] = await startBoth()
     two.handlers.onControl = async () => undefined
     expect(await one.transport.control(two.id, 'register', {}, 5_000)).toBeNull()
   })
 
-  test('an error of the handler reaches the asker as text', async () => {
+  test('passes a handler error to the caller as text', async () => {
     const [one, two] = await startBoth()
     two.handlers.onControl = async () => {
       throw new Error('this member holds another incarnation')
@@ -208,7 +209,7 @@ describe('control', () => {
     )
   })
 
-  test('no answer in time rejects, and the late answer meets nothing', async () => {
+  test('rejects on timeout and drops the late response', async () => {
     const [one, two] = await startBoth()
     let answer: (() => void) | undefined
     two.handlers.onControl = () =>
@@ -221,14 +222,14 @@ describe('control', () => {
     await until('it is counted', () => one.transport.stats()['late_answers'] === 1)
   })
 
-  test('without a connection it rejects at once', async () => {
+  test('rejects immediately if there is no connection', async () => {
     const one = await cluster.start(1)
     await expect(one.transport.control(cluster.members[1]!.id, 'cluster', null, 5_000)).rejects.toThrow(
       'no connection to n2',
     )
   })
 
-  test('what is too large is refused where it is made', async () => {
+  test('rejects an oversized body on the sending side', async () => {
     const [one, two] = await startBoth()
     const large = 'x'.repeat(70_000)
     await expect(one.transport.control(two.id, 'cluster', large, 5_000)).rejects.toThrow('the limit is 65536')
@@ -236,7 +237,7 @@ describe('control', () => {
     await expect(one.transport.control(two.id, 'cluster', null, 5_000)).rejects.toThrow('the response has 70002 bytes')
   })
 
-  test('unanswered questions are bounded on both sides', async () => {
+  test('bounds pending requests on both sides', async () => {
     const [one, two] = await startBoth({ limits: { controlsMax: 2 } })
     two.handlers.onControl = () => new Promise(() => {})
     const open = [1, 2].map(() => one.transport.control(two.id, 'cluster', null, 60_000))
@@ -248,7 +249,7 @@ describe('control', () => {
     expect((await broken).map(({ status }) => status)).toEqual(['rejected', 'rejected'])
   })
 
-  test('questions that ran out of time make room for others; the peer refuses more than it can answer until it has answered', async () => {
+  test('frees the slots of timed-out requests, while the peer rejects new ones until it has responded', async () => {
     const [one, two] = await startBoth({ limits: { controlsMax: 2 } })
     const answers: (() => void)[] = []
     two.handlers.onControl = () => new Promise((resolve) => answers.push(() => resolve('answered')))

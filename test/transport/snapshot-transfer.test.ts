@@ -1,4 +1,4 @@
-// A state streams to a peer no faster than it is taken in, errors are told in both directions, and nothing else waits for it.
+// Tests snapshot transfer: backpressure, error reporting in both directions, and isolation from other traffic.
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import type { StateSnapshot } from '../../src/node/ports.ts'
 import { deferred } from '../../src/lib/deferred.ts'
@@ -21,7 +21,7 @@ afterEach(() => cluster.close())
 const confState = { voters: [], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false }
 
 interface Source extends StateSnapshot {
-  /** How many chunks were asked for. */
+  /** The number of chunks requested so far. */
   readonly taken: { count: number; isReturned: boolean }
 }
 
@@ -48,7 +48,7 @@ function* numbered(count: number, size: number): Generator<Uint8Array> {
   for (let at = 0; at < count; at++) yield Buffer.alloc(size, at)
 }
 
-/** Takes everything in. */
+/** Consumes the whole stream. */
 async function total(chunks: AsyncIterable<Uint8Array>): Promise<number> {
   let bytes = 0
   for await (const chunk of chunks) bytes += chunk.length
@@ -56,7 +56,7 @@ async function total(chunks: AsyncIterable<Uint8Array>): Promise<number> {
 }
 
 describe('a transfer', () => {
-  test('brings all chunks in order, and resolves when the receiver has finished', async () => {
+  test('delivers all chunks in order, and resolves when the receiver has finished', async () => {
     const received: Buffer[] = []
     const installed = deferred<void>()
     two.handlers.onSnapshot = async (from, term, chunks) => {
@@ -75,14 +75,14 @@ describe('a transfer', () => {
     expect(two.transport.stats()['snapshots_received']).toBe(1)
   })
 
-  test('an empty state is a state', async () => {
+  test('supports an empty state', async () => {
     let bytes = -1
     two.handlers.onSnapshot = async (_from, _term, chunks) => void (bytes = await total(chunks))
     await one.transport.sendSnapshot(two.id, 1, snapshotOf([]))
     expect(bytes).toBe(0)
   })
 
-  test('a slow reader holds the sender up instead of filling memory, and is not taken for dead', async () => {
+  test('applies backpressure for a slow reader, without treating it as dead', async () => {
     const gate = deferred<void>()
     let bytes = 0
     two.handlers.onSnapshot = async (_from, _term, chunks) => {
@@ -98,14 +98,14 @@ describe('a transfer', () => {
       last = source.taken.count
       return last > 0 && same > 200
     })
-    // What is in flight: two bounded queues and the buffers of two sockets and a proxy, not fifty megabytes.
+    // Only two bounded queues and the buffers of two sockets and a proxy are in flight, far less than 50 MB.
     expect(source.taken.count).toBeLessThan(300)
     gate.resolve()
     await sending
     expect(bytes).toBe(50_000_000)
   })
 
-  test('messages go on while a snapshot is stuck', async () => {
+  test('does not block messages while it is stalled', async () => {
     const gate = deferred<void>()
     two.handlers.onSnapshot = async (_from, _term, chunks) => {
       await gate.promise
@@ -119,7 +119,7 @@ describe('a transfer', () => {
     await sending
   })
 
-  test('one that finds the state needless may say so before the end', async () => {
+  test('can be completed early by a receiver that does not need it', async () => {
     two.handlers.onSnapshot = async () => {}
     const source = snapshotOf(numbered(100_000, 100_000))
     await one.transport.sendSnapshot(two.id, 1, source)
@@ -127,7 +127,7 @@ describe('a transfer', () => {
     expect(source.taken.count).toBeLessThan(100_000)
   })
 
-  test('one at a time to each peer; the next may follow', async () => {
+  test('runs one at a time per peer', async () => {
     const first = one.transport.sendSnapshot(two.id, 1, snapshotOf(numbered(3, 10)))
     await expect(one.transport.sendSnapshot(two.id, 1, snapshotOf([]))).rejects.toThrow('already in progress')
     await first
@@ -136,7 +136,7 @@ describe('a transfer', () => {
 })
 
 describe('a failed transfer', () => {
-  test('an error of the receiver reaches the sender, and its source is released', async () => {
+  test('reports a receiver error to the sender, and releases the source', async () => {
     two.handlers.onSnapshot = async (_from, _term, chunks) => {
       for await (const chunk of chunks) throw new Error(`the digest of ${chunk.length} bytes is wrong`)
     }
@@ -145,7 +145,7 @@ describe('a failed transfer', () => {
     expect(source.taken.isReturned).toBe(true)
   })
 
-  test('an error of the source reaches both', async () => {
+  test('reports a source error to both sides', async () => {
     const told = deferred<string>()
     two.handlers.onSnapshot = async (_from, _term, chunks) => {
       await total(chunks).catch((error: Error) => {
@@ -163,7 +163,7 @@ describe('a failed transfer', () => {
     expect(await told.promise).toMatch(/n1 cannot continue .* the disk is on fire/)
   })
 
-  test('a connection that breaks ends both, and a new attempt starts from the beginning', async () => {
+  test('fails both sides if the connection breaks, and a retry starts from the beginning', async () => {
     const told = deferred<string>()
     two.handlers.onSnapshot = async (_from, _term, chunks) => {
       await total(chunks).catch((error: Error) => {
@@ -188,7 +188,7 @@ describe('a failed transfer', () => {
     expect(bytes).toBe(300)
   })
 
-  test('a peer that cannot be reached rejects, and so does a stranger', async () => {
+  test('rejects for an unreachable or unknown peer', async () => {
     await two.transport.close()
     two.proxy.target = 0
     await expect(one.transport.sendSnapshot(two.id, 1, snapshotOf([]))).rejects.toThrow('cannot reach n2')
@@ -197,13 +197,13 @@ describe('a failed transfer', () => {
     )
   })
 
-  test('a chunk too large for a frame is refused', async () => {
+  test('rejects a chunk that is too large for a frame', async () => {
     two.handlers.onSnapshot = async (_from, _term, chunks) => void (await total(chunks))
     const source = snapshotOf([Buffer.alloc(5_000_000)])
     await expect(one.transport.sendSnapshot(two.id, 1, source)).rejects.toThrow('does not fit into a frame')
   })
 
-  test('closing the sender in the middle ends it on both sides', async () => {
+  test('fails both sides if the sender closes', async () => {
     const told = deferred<string>()
     two.handlers.onSnapshot = async (_from, _term, chunks) => {
       await total(chunks).catch((error: Error) => told.resolve(error.message))

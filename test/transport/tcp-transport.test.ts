@@ -1,4 +1,4 @@
-// Real transports on loopback: messages, their order and bounds, connections that come back, and an end that leaves nothing.
+// Tests real transports on loopback: message order and limits, reconnects, and clean shutdown.
 import { createHash } from 'node:crypto'
 import { createServer } from 'node:net'
 import type { AddressInfo } from 'node:net'
@@ -17,7 +17,7 @@ afterEach(() => cluster.close())
 
 const termsOf = (messages: readonly Message[]): number[] => messages.map(({ term }) => term)
 
-/** Comparing megabytes item by item takes seconds. */
+/** Comparing megabytes element by element takes seconds. */
 const fingerprint = (message: Message): unknown => ({
   ...message,
   entries:
@@ -26,7 +26,7 @@ const fingerprint = (message: Message): unknown => ({
 
 const sha256 = (bytes: Uint8Array): string => createHash('sha256').update(bytes).digest('hex')
 
-/** Knows which timers neither fired nor were cancelled. */
+/** Tracks timers that have neither fired nor been cancelled. */
 class CountingClock implements Clock {
   readonly timers = new Set<number>()
   #last = 0
@@ -56,7 +56,7 @@ class CountingClock implements Clock {
 }
 
 describe('messages', () => {
-  test('three nodes reach each other, and messages arrive in order', async () => {
+  test('three nodes connect, and messages arrive in order', async () => {
     const nodes = await cluster.startAll()
     const terms = Array.from({ length: 500 }, (_, at) => at + 1)
     for (const from of nodes)
@@ -70,7 +70,7 @@ describe('messages', () => {
       }
   })
 
-  test('an append with a mebibyte of entries and one with a larger single entry arrive whole', async () => {
+  test('an append with 1 MiB of entries and one with a larger single entry arrive intact', async () => {
     const [a, b] = await cluster.startAll()
     const append = (sizes: readonly number[]): Message => ({
       type: 'append-entries',
@@ -89,7 +89,7 @@ describe('messages', () => {
     expect(b!.handlers.messages.map(fingerprint)).toEqual(sent.map(fingerprint))
   })
 
-  test('a message that names another sender than the connection does is dropped and counted', async () => {
+  test('a message whose sender does not match the connection is dropped and counted', async () => {
     const [a, b] = await cluster.startAll()
     a!.transport.send([heartbeat(idOf(3), b!.id, 1), heartbeat(a!.id, b!.id, 2)])
     await until('the honest one arrives', () => b!.handlers.messages.length === 1)
@@ -97,13 +97,13 @@ describe('messages', () => {
     expect(b!.transport.stats()['dropped_wrong_sender']).toBe(1)
   })
 
-  test('a message to oneself or to a stranger is dropped and counted', async () => {
+  test('a message to the node itself or to an unknown node is dropped and counted', async () => {
     const [a] = await cluster.startAll()
     a!.transport.send([heartbeat(a!.id, a!.id, 1), heartbeat(a!.id, idOf(9), 1)])
     expect(a!.transport.stats()['dropped_unknown_peer']).toBe(2)
   })
 
-  test('install-snapshot never travels', async () => {
+  test('install-snapshot is never sent', async () => {
     const [a, b] = await cluster.startAll()
     const confState = { voters: [], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false }
     const snapshot = { term: 1, index: 1, confState }
@@ -111,7 +111,7 @@ describe('messages', () => {
     expect(a!.transport.stats()['dropped_not_for_the_wire']).toBe(1)
   })
 
-  test('a peer that does not read costs bounded memory; what does not fit is dropped and counted', async () => {
+  test('a peer that does not read uses bounded memory, and the excess is dropped and counted', async () => {
     const limits = { queueBytesMax: 1_000_000, silenceMsMax: 60_000 }
     const [a, b] = await cluster.startAll({ limits })
     b!.proxy.hold(true)
@@ -149,7 +149,7 @@ describe('messages', () => {
 })
 
 describe('connections', () => {
-  test('a cut connection comes back, and nothing that was queued for the old one arrives on the new', async () => {
+  test('a cut connection is re-established, without the frames queued for the old one', async () => {
     const [a, b] = await cluster.startAll()
     b!.proxy.hold(true)
     for (let term = 1; term <= 100; term++) a!.transport.send([heartbeat(a!.id, b!.id, term)])
@@ -165,7 +165,7 @@ describe('connections', () => {
     expect(termsOf(b!.handlers.messages)).toEqual([1_000])
   })
 
-  test('hello tells who is there, and what changed after a restart', async () => {
+  test('hello identifies the peer and is updated after a restart', async () => {
     const [a, b] = await cluster.startAll()
     expect(a!.transport.hello(b!.id)).toMatchObject({ name: 'n2', boot: 1_002, url: 'http://127.0.0.1:7720' })
     await b!.transport.close()
@@ -175,10 +175,10 @@ describe('connections', () => {
     expect(a!.handlers.connections.filter((event) => event.startsWith('2'))).toEqual(['2 up', '2 down', '2 up'])
   })
 
-  test('a connection to an earlier life of a peer is closed as soon as the new life calls', async () => {
+  test("a connection to a peer's previous process is closed when the new process connects", async () => {
     const limits = { silenceMsMax: 60_000 }
     const [a, b] = await cluster.startAll({ limits })
-    // The earlier life freezes: its connections stay open and say nothing.
+    // The old process freezes, so its connections stay open but silent.
     b!.proxy.hold(true)
     const held = [...b!.proxy.pairs]
     expect(held.length).toBeGreaterThan(0)
@@ -191,7 +191,7 @@ describe('connections', () => {
     await until('it is spoken to', () => reborn.handlers.messages.length === 1)
   })
 
-  test('a network that swallows everything is noticed by its silence', async () => {
+  test('a network black hole is detected by the silence timeout', async () => {
     const [a, b] = await cluster.startAll({ limits: { silenceMsMax: 300 } })
     b!.proxy.hold(true)
     await until('it is noticed', () => !a!.handlers.up.has(b!.id))
@@ -203,14 +203,14 @@ describe('connections', () => {
   test('an idle connection stays up', async () => {
     const [a, b] = await cluster.startAll({ limits: { aliveMs: 20, silenceMsMax: 500 } })
     const before = a!.transport.stats()['received_bytes']!
-    // Eight connections, a sign of twelve bytes each: forty rounds take longer than the allowed silence.
+    // Eight connections send 12-byte keepalives, and forty rounds take longer than the silence timeout.
     await until('forty signs of life on each', () => a!.transport.stats()['received_bytes']! - before >= 8 * 12 * 40)
     expect(a!.handlers.connections).toEqual(expect.arrayContaining(['2 up', '3 up']))
     expect(a!.handlers.connections).toHaveLength(2)
     expect(b!.transport.stats()['silent_connections']).toBe(0)
   })
 
-  test('a taken port is an error that names the address', async () => {
+  test('a port in use produces an error that names the address', async () => {
     const server = createServer()
     await new Promise<void>((resolve) => {
       server.listen(0, '127.0.0.1', resolve)
@@ -221,7 +221,7 @@ describe('connections', () => {
     server.close()
   })
 
-  test('what cannot be said to a peer is refused at once', async () => {
+  test('options that cannot be encoded are rejected immediately', async () => {
     await expect(cluster.start(1, { self: { url: 'http://中' } })).rejects.toThrow()
     await expect(cluster.start(1, { self: { name: 'a b' } })).rejects.toThrow('name')
     await expect(cluster.start(1, { clusterId: 'x' })).rejects.toThrow('16 hex digits')
@@ -231,8 +231,8 @@ describe('connections', () => {
   })
 })
 
-describe('the end', () => {
-  test('after close there is no connection, and every question has its answer', async () => {
+describe('closing', () => {
+  test('leaves no connection and no pending request', async () => {
     const [a, b] = await cluster.startAll()
     b!.handlers.onForward = () => {}
     b!.handlers.onControl = () => new Promise(() => {})
@@ -252,7 +252,7 @@ describe('the end', () => {
     await a!.transport.close()
   })
 
-  test('after close no timer is left', async () => {
+  test('leaves no timer', async () => {
     const clock = new CountingClock()
     const [a, b, c] = await cluster.startAll({ clock })
     b!.handlers.onControl = () => new Promise(() => {})
@@ -263,7 +263,7 @@ describe('the end', () => {
     expect([...clock.timers]).toEqual([])
   })
 
-  test('close in the middle of connecting is as good as any other', async () => {
+  test('works while connections are being established', async () => {
     const a = await cluster.start(1)
     await cluster.start(2)
     await a.transport.close()
@@ -272,14 +272,14 @@ describe('the end', () => {
 })
 
 describe('the log', () => {
-  test('a member that is away is a warning only when that lasts', async () => {
+  test('warns about an unreachable member only after a delay', async () => {
     const a = await cluster.start(1, { limits: { quietMs: 200 } })
     await until('the first attempts fail', () => a.logger.lines.some((line) => line.startsWith('cannot reach n2')))
     expect(a.logger.warnings).toEqual([])
     await until('it is a warning', () => a.logger.warnings.some((line) => /^cannot reach n2 at .* for /.test(line)))
   })
 
-  test('a connection that is lost and comes back at once is no warning', async () => {
+  test('does not warn about a connection that is re-established immediately', async () => {
     const [a, b] = await cluster.startAll()
     await until('connected', () => a!.handlers.up.has(b!.id))
     b!.proxy.cutAll()

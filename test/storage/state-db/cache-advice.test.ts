@@ -1,4 +1,4 @@
-// The log contains advice if the cache is too small for the keys.
+// Tests the advice that is logged when the cache is too small for all keys.
 import { describe, expect, it } from 'vitest'
 import { Writer, memoryHome, realClock } from './support.ts'
 
@@ -22,12 +22,12 @@ async function adviceWith(cacheBytesMax: number): Promise<string[]> {
   return said.filter((message) => message.includes('--cache-size'))
 }
 
-describe('a state with more keys than its cache has room for', () => {
-  it('says once which cache would hold them', async () => {
+describe('the cache size advice', () => {
+  it('is logged once and names a sufficient size', async () => {
     expect(await adviceWith(40_000)).toEqual([expect.stringContaining('--cache-size 1MiB is enough')])
   })
 
-  it('says nothing where they fit', async () => {
+  it('is not logged if the keys fit', async () => {
     expect(await adviceWith(1_000_000)).toEqual([])
   })
 })

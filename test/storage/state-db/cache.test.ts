@@ -1,4 +1,4 @@
-// The cache: it may evict any key, but returns only the latest data, and its memory is limited.
+// Tests the cache. It may evict any key, but returns only the latest data and stays within its memory limit.
 import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import type { KeyPointer, KeyRecord } from '../../../src/kv/types.ts'
@@ -26,7 +26,7 @@ function recordOf(key: string, revision: number, value: Buffer): KeyRecord {
   return { at, key, value, createRevision, version, ...rest }
 }
 
-/** The bytes of the pointer and optionally a record. */
+/** Encodes a pointer and optionally a record. */
 function keyBytes(key: string, revision: number, record: Buffer = Buffer.alloc(0)): KeyBytes {
   encodePointer(row, key, pointerOf(revision))
   const recordAt = row.value.length
@@ -43,7 +43,7 @@ function put(cache: Cache, key: string, revision: number, value: Buffer): void {
   cache.set(key, keyBytes(key, revision, storedRecord(key, revision, value)))
 }
 
-/** Several attempts, because a full cache keeps few of the records. */
+/** Retries, because a full cache samples records. */
 function attachOften(cache: Cache, key: string, revision: number, value: Buffer): void {
   for (let times = 0; times < 16; times++) cache.attach(key, { revision, sub: 0 }, storedRecord(key, revision, value))
 }
@@ -58,7 +58,7 @@ const operation = fc.record({
 })
 
 describe('the cache', () => {
-  it('never says anything but what was put into it last, in its bound', () => {
+  it('returns only the latest data, and stays within its limit', () => {
     fc.assert(
       fc.property(fc.integer({ min: 0, max: 20_000 }), fc.array(operation, { maxLength: 300 }), (bytesMax, steps) => {
         const filter = new KeyFilter(64)
@@ -94,7 +94,7 @@ describe('the cache', () => {
     )
   })
 
-  it('gives out copies: what was read stays what it was when the ring has gone round', () => {
+  it('returns copies that stay valid after the ring wraps', () => {
     const cache = cacheOf(10_000)
     put(cache, 'a', 2, Buffer.from('first'))
     const read = cache.get('a', true)
@@ -102,7 +102,7 @@ describe('the cache', () => {
     expect(text(read)).toBe('first')
   })
 
-  it('keeps what is used, and lets go what is not', () => {
+  it('keeps used keys and evicts unused ones', () => {
     const cache = cacheOf(40_000)
     for (let nth = 0; nth < 2_000; nth++) {
       put(cache, `key-${nth}`, nth + 2, Buffer.alloc(50))
@@ -113,14 +113,14 @@ describe('the cache', () => {
     expect(cache.get('key-1999', false)).toBeDefined()
   })
 
-  it('writes a key that is put again where it was: one hot key pushes nothing else out', () => {
+  it('updates a key in place, so one hot key evicts nothing', () => {
     const cache = cacheOf(8_000)
     put(cache, 'quiet', 2, Buffer.from('still here'))
     for (let nth = 0; nth < 5_000; nth++) put(cache, 'hot', nth + 3, Buffer.alloc(100))
     expect(text(cache.get('quiet', true))).toBe('still here')
   })
 
-  it('keeps the pointer alone of a record that is too large, and forgets what it knew of a key that is', () => {
+  it('keeps only the pointer of an oversized record, and drops an oversized key', () => {
     const cache = cacheOf(8_000)
     put(cache, 'a', 2, Buffer.from('small'))
     put(cache, 'a', 3, Buffer.alloc(5_000))
@@ -130,7 +130,7 @@ describe('the cache', () => {
     expect(cache.get(long, true)).toBeUndefined()
   })
 
-  it('gives up records before pointers when there is not room for all, but for those that are read', () => {
+  it('evicts records before pointers, except for records that are read', () => {
     const cache = cacheOf(100_000)
     const keys = Array.from({ length: 1_000 }, (_, nth) => `key-${nth}`)
     put(cache, 'read', 2, Buffer.alloc(200, 'r'))
@@ -144,7 +144,7 @@ describe('the cache', () => {
     expect(all.filter((found) => found?.record !== undefined).length).toBeLessThan(300)
   })
 
-  it('has room for the pointers of 19,000 keys of 16 bytes in a mebibyte, also when each was looked up before it was there', () => {
+  it('fits the pointers of 19,000 keys of 16 bytes in 1 MiB, even if each was first cached as absent', () => {
     const cache = cacheOf(1024 * 1024)
     const keys = Array.from({ length: 19_000 }, (_, nth) => `key/${String(nth).padStart(12, '0')}`)
     for (const [nth, key] of keys.entries()) {
@@ -154,7 +154,7 @@ describe('the cache', () => {
     expect(keys.filter((key) => cache.get(key, false) === undefined)).toEqual([])
   })
 
-  it('takes memory as keys come, and not before', () => {
+  it('grows its memory use only as keys are added', () => {
     const bytesMax = 2 ** 30
     const before = process.memoryUsage.rss()
     const cache = cacheOf(bytesMax)
@@ -162,7 +162,7 @@ describe('the cache', () => {
     expect(process.memoryUsage.rss() - before).toBeLessThan(bytesMax / 4)
   })
 
-  it('keeps the pointers of most keys while records all over them are read', () => {
+  it('keeps most pointers while many different records are read', () => {
     const cache = cacheOf(1024 * 1024)
     const keys = Array.from({ length: 19_000 }, (_, nth) => `key/${String(nth).padStart(12, '0')}`)
     for (const [nth, key] of keys.entries()) put(cache, key, nth + 2, Buffer.alloc(128))
@@ -172,7 +172,7 @@ describe('the cache', () => {
     expect(keys.filter((key) => cache.get(key, false) !== undefined).length).toBeGreaterThan(14_000)
   })
 
-  it('keeps both of a key that is put again while its record is read', () => {
+  it('keeps pointer and record of a key that is both read and rewritten', () => {
     const cache = cacheOf(20_000)
     for (let nth = 0; nth < 1_000; nth++) put(cache, `key-${nth}`, nth + 2, Buffer.alloc(100))
     cache.set('a', keyBytes('a', 2_000))
@@ -183,7 +183,7 @@ describe('the cache', () => {
     expect(text(cache.get('a', true))).toBe('and the next')
   })
 
-  it('attaches a record to the pointer that names it, and to no other', () => {
+  it('attaches a record only to the pointer that refers to it', () => {
     const cache = cacheOf(8_000)
     cache.set('a', keyBytes('a', 5))
     cache.attach('a', { revision: 4, sub: 0 }, storedRecord('a', 4, Buffer.from('older')))

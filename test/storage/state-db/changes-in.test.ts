@@ -1,4 +1,5 @@
-// The history of a range is the list of its changes, newest first: whatever the pages, with deletions, transactions, compactions and later writes.
+// Tests that the history of a range lists its changes newest first, for any page size and with deletions, transactions,
+// compactions and later writes.
 import { afterEach, describe, expect, it } from 'vitest'
 import { isInRange, rangeOfKey, rangeOfPrefix } from '../../../src/api/ranges.ts'
 import { Prng } from '../../../src/lib/prng.ts'
@@ -27,7 +28,7 @@ async function allChanges(view, query) {
 }
 
 describe.each(HOMES)('the history of a range, %s', (_name, makeHome) => {
-  it(`has all of its changes, seed ${SEED}`, async () => {
+  it(`contains all its changes, seed ${SEED}`, async () => {
     const prng = new Prng(SEED)
     const home = await makeHome()
     homes.push(home)
@@ -71,7 +72,7 @@ describe.each(HOMES)('the history of a range, %s', (_name, makeHome) => {
       }
       const wanted = [rangeOfKey('a'), rangeOfPrefix('a'), rangeOfPrefix(''), { from: 'ab', to: 'ca' }]
       const before = wanted.map((range) => expected(range))
-      // Writes go on while the view is read.
+      // Writes continue while the view is read.
       await write()
       for (const [nth, range] of wanted.entries()) {
         const recordsMax = prng.pick([1, 3, 100])

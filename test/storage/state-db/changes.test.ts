@@ -1,4 +1,4 @@
-// Reading changes by revision: whole revisions in order, from table and disk, and after compaction.
+// Tests reading changes by revision: complete revisions in order, from the table and from disk, and after compaction.
 import { afterEach, describe, expect, it } from 'vitest'
 import { Prng } from '../../../src/lib/prng.ts'
 import type { KeyRecord } from '../../../src/kv/types.ts'
@@ -25,7 +25,7 @@ const LARGE = { recordsMax: 100_000, bytesMax: 100_000_000 }
 const shown = (records: readonly KeyRecord[]): string[] =>
   records.map((record) => `${record.at.revision}/${record.at.sub} ${record.key}=${textOf(record)}`)
 
-/** All pages in order. */
+/** Reads all pages in order. */
 async function readAll(store: StateStore, from: number, bounds: typeof LARGE): Promise<string[]> {
   const all: string[] = []
   const { revision } = store.meta
@@ -45,7 +45,7 @@ async function readAll(store: StateStore, from: number, bounds: typeof LARGE): P
 }
 
 describe.each(HOMES)('the changes over %s', (_name, makeHome) => {
-  it(`come whole and in order from any revision, from disk and table alike (SEED=${SEED})`, async () => {
+  it(`are complete and ordered from any revision, across disk and table (SEED=${SEED})`, async () => {
     const prng = new Prng(`${SEED}/changes/${_name}`)
     const home = await fresh(makeHome)
     const { current: store } = await home.open({ batchBytes: 3_000, batchDelayMs: 1 })
@@ -75,7 +75,7 @@ describe.each(HOMES)('the changes over %s', (_name, makeHome) => {
     await store.close()
   })
 
-  it('are refused below the compact revision, and complete from it on', async () => {
+  it('are unavailable below the compact revision, and complete from it onwards', async () => {
     const home = await fresh(makeHome)
     const { current: store } = await home.open({ batchDelayMs: 1 })
     const writer = new Writer(store)
@@ -107,8 +107,8 @@ describe.each(HOMES)('the changes over %s', (_name, makeHome) => {
   })
 })
 
-describe('a revision of many more changes than a page has', () => {
-  it('is read many at a time', async () => {
+describe('a revision with many more changes than the page limit', () => {
+  it('is read in large chunks', async () => {
     let reads = 0
     const home = await memoryHome(async (kind, work) => {
       if (kind === 'read') reads++
@@ -129,7 +129,7 @@ describe('a revision of many more changes than a page has', () => {
 })
 
 describe('changes that are compacted while they are read', () => {
-  it('are refused rather than given with a hole', async () => {
+  it('are reported as compacted rather than returned with a gap', async () => {
     let whileReading: (() => void) | undefined
     const home = await memoryHome(async (kind, work) => {
       await Promise.resolve()

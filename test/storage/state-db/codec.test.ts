@@ -1,4 +1,4 @@
-// Encoding of pointers, records and metadata: round trips, and invalid input.
+// Tests the encoding of pointers, records and metadata with round trips and invalid input.
 import * as fc from 'fast-check'
 import { readConfiguration, writeConfiguration } from '../../../src/node/configuration-codec.ts'
 import { describe, expect, it } from 'vitest'
@@ -41,7 +41,7 @@ const pointer: fc.Arbitrary<KeyPointer> = fc.record({
   digest: hash,
 })
 
-/** The state machine reads the values of a past, and not the codec. */
+/** The codec treats retained versions as opaque bytes; the state machine decodes them. */
 const weighed = fc
   .record({
     pointer,
@@ -120,8 +120,8 @@ function storedRecord(value: KeyRecord): Buffer {
   return row.value
 }
 
-describe('stored bytes', () => {
-  it('give back every pointer and every record', () => {
+describe('the codecs', () => {
+  it('round-trip every pointer and record', () => {
     fc.assert(
       fc.property(key, fc.oneof(pointer, weighed), (name, value) => {
         const stored = storedPointer(name, value)
@@ -136,7 +136,7 @@ describe('stored bytes', () => {
     )
   })
 
-  it('give back the items of purge lists, each list under its last change', () => {
+  it('round-trip purge lists, each keyed by its last change', () => {
     fc.assert(
       fc.property(fc.array(step, { minLength: 1, maxLength: 400 }), (steps) => {
         const items = itemsOf(steps)
@@ -151,7 +151,7 @@ describe('stored bytes', () => {
     )
   })
 
-  it('are refused as a purge list when they are out of order, or name what cannot be', () => {
+  it('reject purge lists that are out of order or refer to impossible records', () => {
     expect(list(1, 9, 0, 2, 0)()).toEqual([{ at: id(9), replaced: id(7), tombstoneOf: undefined }])
     expect(list()).toThrow(/cut short/)
     expect(list(4, 9, 0, 2, 3, 0, 2, 0)()).toEqual([{ at: id(9), left: [id(6), id(7)] }])
@@ -166,7 +166,7 @@ describe('stored bytes', () => {
     expect(list(2, 9, 0, 3, 0x61)).toThrow(/cut short/)
   })
 
-  it('are refused when cut, changed, or read under another key', () => {
+  it('reject values that are truncated, modified, or read under another key', () => {
     fc.assert(
       fc.property(record, fc.nat(), fc.integer({ min: 1, max: 255 }), (value, at, change) => {
         const at13 = recordKey(value.at)
@@ -181,7 +181,7 @@ describe('stored bytes', () => {
     )
   })
 
-  it('are those of the example in FORMAT.md', () => {
+  it('produce the example in FORMAT.md', () => {
     const example: KeyPointer = {
       at: { revision: 2, sub: 0 },
       createRevision: 2,
@@ -200,7 +200,7 @@ describe('stored bytes', () => {
   it.each([
     [1, { forgottenBelow: 9, deletionsFrom: 9, lastDeletion: 0, weight: 0, weighedFrom: 0 }],
     [5, { forgottenBelow: 3, deletionsFrom: 4, lastDeletion: 7, weight: 500, weighedFrom: 1 }],
-  ])('give back metadata and configuration of cluster version %i', (clusterVersion, past) => {
+  ])('round-trip metadata and configuration of cluster version %i', (clusterVersion, past) => {
     const meta = { ...INITIAL_META, clusterVersion, past, index: 2 ** 40, revision: 2 ** 52, compactRevision: 9 }
     const bytes = new ByteWriter()
     writeMeta(bytes, meta)
@@ -211,7 +211,7 @@ describe('stored bytes', () => {
     reader.end()
   })
 
-  it('sort keys as users do: bytes for keys, numbers for revisions', () => {
+  it('sort user keys by bytes and records by revision', () => {
     fc.assert(
       fc.property(revisionId, revisionId, (a, b) => {
         const order = Math.sign(a.revision - b.revision) || Math.sign(a.sub - b.sub)

@@ -1,4 +1,4 @@
-// Damage to a stored state: all detectable damage stops the store, and none reaches a reader.
+// Tests corruption of a stored state. All detectable corruption fails the store, and none reaches a reader.
 import { promises as fs } from 'node:fs'
 import { afterEach, describe, expect, it } from 'vitest'
 import { ByteWriter } from '../../../src/lib/bytes.ts'
@@ -34,8 +34,8 @@ async function written(): Promise<MemoryHome> {
   return home
 }
 
-describe('a damaged state', () => {
-  it('stops the store at each byte of a stored value, with an error that names the key and what to do', async () => {
+describe('a corrupt state', () => {
+  it('fails the store for any corrupt byte of a value, with an error that names the key and the remedy', async () => {
     const home = await written()
     const cells: { key: Buffer; length: number }[] = []
     home.store.damage(1, (key, value) => {
@@ -69,7 +69,7 @@ describe('a damaged state', () => {
     }
   })
 
-  it('stops the store when a value turns up under another key', async () => {
+  it('fails the store when a value is stored under the wrong key', async () => {
     const home = await written()
     let other: Buffer | undefined
     home.store.damage(1, (key, value) => {
@@ -84,7 +84,7 @@ describe('a damaged state', () => {
     await current.close()
   })
 
-  it('stops the store when a record is missing, and is refused at opening when it is the last one of a batch', async () => {
+  it('fails the store when a record is missing, or fails to open if it was the last of a batch', async () => {
     const home = await memoryHome()
     const { current: store } = await home.open()
     await new Writer(store).entry(['a', 'b', 'c'].map((key) => [key, bytes(`value of ${key}`)]))
@@ -105,7 +105,7 @@ describe('a damaged state', () => {
   it.each([
     ['at the first damaged value', recordKey({ revision: 3, sub: 0 }), flipped],
     ['before its end if a key has vanished', pointerKey('b'), (): undefined => undefined],
-  ])('is not handed on: a stream fails %s', async (_where, damaged, change) => {
+  ])('is not propagated: a snapshot fails %s', async (_where, damaged, change) => {
     const home = await memoryHome()
     const { current } = await home.open()
     for (const key of ['a', 'b', 'c']) await new Writer(current).entry([[key, bytes(`value of ${key}`)]])
@@ -121,7 +121,7 @@ describe('a damaged state', () => {
     await current.close()
   })
 
-  it('is refused at opening where its metadata is damaged or a batch in the middle is lost', async () => {
+  it('fails to open if its metadata is corrupt or a batch in the middle is lost', async () => {
     for (const [name, key] of [...Object.entries(META_KEY), ['batch 2', witnessKey(2)] as const]) {
       // These come later.
       if (name === 'digests' || name === 'swept') continue
@@ -138,7 +138,7 @@ describe('a damaged state', () => {
     }
   })
 
-  it('is refused with a clear message when its format is newer or older', async () => {
+  it('fails to open with a clear message if its format is newer or older', async () => {
     for (const [format, message] of [
       [STATE_FORMAT_MAX + 1, /written by a newer release/],
       [STATE_FORMAT_MIN - 1, /written by an older release/],
@@ -163,7 +163,7 @@ describe('a damaged state', () => {
   it.each([
     ['state/1/records/0-0', /the records of batch \d+ are missing, but the other part of the batch exists/],
     ['state/1', /batches \d+ to \d+ are missing, but later ones exist/],
-  ])('is found out when LevelDB silently drops a batch in the middle of its log in %s', async (folder, message) => {
+  ])('is detected when LevelDB silently drops a batch in the middle of its log in %s', async (folder, message) => {
     const home = await levelHome()
     homes.push(home)
     const { current: store } = await home.open()
@@ -181,7 +181,7 @@ describe('a damaged state', () => {
     await expect(crashed.open()).rejects.toThrow(message)
   })
 
-  it('a flipped bit in a table file of LevelDB, which LevelDB itself returns without an error, is found out', async () => {
+  it('is detected when LevelDB returns a flipped bit from an SSTable without an error', async () => {
     const home = await levelHome()
     homes.push(home)
     const leveldb = { recordsBufferSize: 64 * 1024 }
@@ -220,8 +220,8 @@ describe('a damaged state', () => {
   })
 })
 
-describe('a write that fails', () => {
-  it('is final: nothing is written after it, everyone who waits learns of it, and what was durable stays', async () => {
+describe('a failed write', () => {
+  it('stops all later writes, rejects all waiters, and preserves durable data', async () => {
     let writes = 0
     const home = await memoryHome(async (kind, work) => {
       await Promise.resolve()
@@ -249,7 +249,7 @@ describe('a write that fails', () => {
     expect(textOf(await latestOf(again, 'a'))).toBe('1')
   })
 
-  it('a read that fails is final too', async () => {
+  it('a failed read also fails the store permanently', async () => {
     let isBroken = false
     const home = await memoryHome(async (kind, work) => {
       await Promise.resolve()

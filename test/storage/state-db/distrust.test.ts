@@ -1,4 +1,5 @@
-// A state on disk that is damaged or was given up: a member of a cluster goes on without it, and no reader gets a wrong value.
+// Tests corrupt and distrusted states on disk. A cluster member continues without the state, and no reader gets a wrong
+// value.
 import { promises as fs } from 'node:fs'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { Prng } from '../../../src/lib/prng.ts'
@@ -18,7 +19,7 @@ beforeEach(async () => {
   for (let at = 0; at < KEYS; at++) await writer.entry([[`key ${at}`, Buffer.from(valueOf(at))]])
   await current.drain()
   await current.close()
-  // LevelDB moves its log into tables when it opens.
+  // LevelDB converts its log to SSTables when it opens.
   await (await home.open()).current.close()
 })
 
@@ -36,7 +37,7 @@ async function close() {
   open = undefined
 }
 
-/** Whether all values are right. Throws if one is wrong: an error is fine, and stops the store. */
+/** Returns whether all values could be read. A read error is acceptable and fails the store; a wrong value throws. */
 async function isWhole(store) {
   for (let at = 0; at < KEYS; at++) {
     const found = await latestOf(store, `key ${at}`).catch(() => undefined)
@@ -47,8 +48,8 @@ async function isWhole(store) {
 }
 
 /**
- * Elsewhere in a table, a damaged length can end the process: LevelDB asserts it. test/cluster/corruption.test.ts damages whole tables of nodes
- * that can be started again.
+ * A corrupt length elsewhere in an SSTable can abort the process with a LevelDB assertion.
+ * test/cluster/corruption.test.ts corrupts whole files in processes that can be restarted.
  */
 const insideValues = (bytes) =>
   [...bytes.keys()].filter((at) => at > 0 && bytes[at - 1] === X && bytes[at] === X && bytes[at + 1] === X)
@@ -76,7 +77,7 @@ describe('flipped bits', () => {
     ['the current manifest', /^state\/1\/(CURRENT|MANIFEST.*)$/],
     ['tables of records', /^state\/1\/records\/.*\.ldb$/],
     ['logs', /^state\/1\/.*\.log$/],
-  ])('in %s are found, or change nothing', async (_what, pattern) => {
+  ])('in %s are detected or harmless', async (_what, pattern) => {
     for (let seed = 0; seed < 5; seed++) {
       const kept = `${home.directory}-kept`
       await fs.cp(home.directory, kept, { recursive: true })
@@ -97,15 +98,15 @@ describe('flipped bits', () => {
   })
 })
 
-describe('a state that was given up', () => {
-  it.each(['pointer', 'state', 'state/1/CURRENT', 'state/1/records'])('may lack %s', async (name) => {
+describe('a distrusted state', () => {
+  it.each(['pointer', 'state', 'state/1/CURRENT', 'state/1/records'])('may be missing %s', async (name) => {
     await fs.rm(`${home.directory}/${name}`, { recursive: true })
     const states = await reopen()
     expect(states.isWaiting).toBe(true)
     expect(states.current.meta.index).toBe(0)
   })
 
-  it('is replaced by a received one, and kept for analysis', async () => {
+  it('is replaced by a snapshot and kept for analysis', async () => {
     const source = await levelHome()
     const other = await source.open()
     await new Writer(other.current).entry([['key', Buffer.from('right')]])
@@ -127,7 +128,7 @@ describe('a state that was given up', () => {
     await source.dispose()
   })
 
-  it('stops the member the second time within a day, and not later', async () => {
+  it('stops the member on a second occurrence within a day, but not after that', async () => {
     await (await reopen()).distrust('first')
     await close()
     await expect((await reopen()).distrust('second')).rejects.toMatchObject({ code: 'DISTRUSTED' })
@@ -137,7 +138,7 @@ describe('a state that was given up', () => {
     expect((await reopen()).isWaiting).toBe(true)
   })
 
-  it('is refused where no other member can send one', async () => {
+  it('fails to open if no other member can send a snapshot', async () => {
     await fs.rm(`${home.directory}/state/1/CURRENT`)
     await expect(home.open()).rejects.toThrow(/continue only from what .*or from a backup/)
   })

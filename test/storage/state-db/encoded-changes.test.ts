@@ -1,4 +1,4 @@
-// Encoded changes: decoding returns the same changes, in the order of their revisions.
+// Tests that encoded changes decode to the same changes, in revision order.
 import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import type { Change } from '../../../src/kv/types.ts'
@@ -54,7 +54,7 @@ function encoded(changes: readonly Change[], own: number): EncodedChanges {
 const steps = fc.array(written, { minLength: 1, maxLength: 40 })
 
 describe('encoded changes', () => {
-  it('give back every change, decoded and as it will be stored', () => {
+  it('return every change, both decoded and in stored form', () => {
     fc.assert(
       fc.property(steps, fc.nat({ max: 40 }), (all, own) => {
         const changes = changesOf(all)
@@ -77,7 +77,7 @@ describe('encoded changes', () => {
     )
   })
 
-  it('find a change by its revision, and where those from a revision on begin', () => {
+  it('find a change by revision, and the first change at or after a revision', () => {
     fc.assert(
       fc.property(steps, fc.nat({ max: 40 }), fc.nat({ max: 120 }), fc.nat({ max: 3 }), (all, own, ahead, sub) => {
         const changes = changesOf(all)
@@ -92,7 +92,7 @@ describe('encoded changes', () => {
     )
   })
 
-  it('tell which of them a later one replaced', () => {
+  it('track which changes were replaced', () => {
     const keys = ['a', 'b', 'a']
     const changes = changesOf(keys.map((key) => ({ key, value: undefined, step: 1, isSameRevision: false })))
     const list = new EncodedChanges()
@@ -103,7 +103,7 @@ describe('encoded changes', () => {
     expect(keys.map((_key, nth) => list.isReplaced(nth))).toEqual([true, false, false])
   })
 
-  it('give records that do not change when the list begins anew', () => {
+  it('return records that stay valid after the list is cleared', () => {
     const [change] = changesOf([{ key: 'a', value: Buffer.from('before'), step: 1, isSameRevision: false }])
     const list = new EncodedChanges()
     list.add(change!)
@@ -114,7 +114,7 @@ describe('encoded changes', () => {
     expect(record).toEqual(change!.record)
   })
 
-  it('count the bytes of what they hold', () => {
+  it('report their size in bytes', () => {
     const list = new EncodedChanges()
     const before = list.sizeBytes
     for (const change of changesOf([{ key: 'a', value: Buffer.alloc(5_000), step: 1, isSameRevision: false }]))

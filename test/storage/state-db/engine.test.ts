@@ -1,4 +1,4 @@
-// Conformance tests for the engine port, on LevelDB and in memory.
+// Conformance tests for Engine, on LevelDB and in memory.
 import { promises as fs } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { afterEach, describe, expect, it } from 'vitest'
@@ -55,7 +55,7 @@ describe.each(STORES)('the engine %s', (_name, makeStore) => {
     await engine.close()
   })
 
-  it('walks a range against its order, with the same bounds', async () => {
+  it('scans a range in reverse with the same bounds', async () => {
     const engine = await (await makeStore()).open(1, 'new')
     await write(engine, { a: '1', b: '2', c: '3', d: '4', e: '5' })
     expect(await all(engine, 'b', 'e', true)).toEqual(['d=4', 'c=3', 'b=2'])
@@ -69,7 +69,7 @@ describe.each(STORES)('the engine %s', (_name, makeStore) => {
     await engine.close()
   })
 
-  it('copies what it is given, and gives what is the caller\u2019s own', async () => {
+  it('copies its input and returns buffers that the caller owns', async () => {
     const engine = await (await makeStore()).open(1, 'new')
     const scratch = b('one')
     const batch = engine.batch()
@@ -83,7 +83,7 @@ describe.each(STORES)('the engine %s', (_name, makeStore) => {
     await engine.close()
   })
 
-  it('is copied while it is open: neither sees what is written to the other', async () => {
+  it('can be copied while open, and the copy is independent', async () => {
     const store = await makeStore()
     const engine = await store.open(1, 'new')
     await engine.beginPartition(5, true)
@@ -115,7 +115,7 @@ describe.each(STORES)('the engine %s', (_name, makeStore) => {
     await again.close()
   })
 
-  it('opens only what is there, makes only what is not, and removes', async () => {
+  it('opens only existing states, creates only new ones, and removes them', async () => {
     const store = await makeStore()
     await expect(store.open(1, 'existing')).rejects.toThrow(/cannot be opened|missing/)
     const engine = await store.open(1, 'new')
@@ -144,7 +144,7 @@ describe.each(STORES)('the engine %s', (_name, makeStore) => {
     await engine.close()
   })
 
-  it('tells apart keys whose last character straddles 64 bytes, where text keys return another key\u2019s value', async () => {
+  it('distinguishes keys whose last character straddles 64 bytes, which string keys would confuse', async () => {
     const engine = await (await makeStore()).open(1, 'new')
     const short = 'a'.repeat(64)
     await write(engine, { [short]: 'WRONG', [`${short}\u20ac`]: 'right', a: 'short' })
@@ -158,17 +158,17 @@ describe.each(STORES)('the engine %s', (_name, makeStore) => {
 const tableSizes = (count: number): number[] =>
   Array.from({ length: count }, (_, place) => staggered(place).mainBufferSize)
 
-describe('the tables of replicas', () => {
-  it('differ, and none is larger than that of a single node', () => {
+describe('the memtable sizes of replicas', () => {
+  it('differ, and none exceeds that of a single node', () => {
     expect(new Set(tableSizes(7)).size).toBe(7)
     expect(tableSizes(7)[0]).toBe(LEVELDB_DEFAULTS.mainBufferSize)
     expect(Math.min(...tableSizes(7))).toBeGreaterThan(LEVELDB_DEFAULTS.mainBufferSize / 2)
   })
 
-  it('are full at about the same time in less than a third of the rounds', () => {
+  it('make flushes coincide in less than a third of the rounds', () => {
     const [largest = 0, ...others] = tableSizes(3)
     const rounds = Array.from({ length: 100 }, (_, round) => (round + 1) * largest)
-    // All get the same bytes, and merge for a fifth of each cycle.
+    // All replicas receive the same bytes, and compact for a fifth of each cycle.
     const isNear = (at: number, size: number): boolean => Math.abs(at - Math.round(at / size) * size) < 0.22 * largest
     const shared = rounds.filter((at) => others.every((size) => isNear(at, size)))
     expect(shared.length).toBeLessThan(rounds.length / 3)

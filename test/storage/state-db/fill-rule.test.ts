@@ -1,5 +1,5 @@
-// The race between a read from disk and a commit: a late result must never hide a newer commit, neither in the answer nor in the
-// cache. The engine here answers on request.
+// Tests the race between a disk read and a commit. A late read result must never hide a newer commit, either in the
+// result or in the cache. The engine used here completes reads on request.
 import { describe, expect, it } from 'vitest'
 import { deferred } from '../../../src/lib/deferred.ts'
 import type { StateStore } from '../../../src/node/ports.ts'
@@ -10,7 +10,7 @@ import type { MemoryHome } from './support.ts'
 
 interface Held {
   readonly home: MemoryHome
-  /** Reads take their data at once, but answer only when this is called. */
+  /** Reads take their data immediately, but complete only when this is called. */
   release(): void
   hold(): void
   readonly waiting: () => number
@@ -57,11 +57,11 @@ async function storeOf(
   return store
 }
 
-describe('a read of the disk that a commit overtakes', () => {
+describe('a disk read overtaken by a commit', () => {
   it.each([
     ['while the commit is in the table', false],
     ['when the commit has been written and has left the table', true],
-  ])('answers with, and caches, what was committed: %s', async (_name, isWritten) => {
+  ])('returns and caches the committed value: %s', async (_name, isWritten) => {
     const held = await heldHome()
     // The cache is so small that a committed key is soon evicted.
     const options = { cacheBytesMax: 2_000, batchDelayMs: 0 }
@@ -85,7 +85,7 @@ describe('a read of the disk that a commit overtakes', () => {
     await store.close()
   })
 
-  it('is remembered in the bound of the table: applying waits rather than remember without end', async () => {
+  it('counts towards the table limit, so apply waits instead of retaining unbounded data', async () => {
     const held = await heldHome()
     const store = await storeOf(held, ['z'], { tableBytesMax: 20_000, batchDelayMs: 0 })
     const writer = new Writer(store)
@@ -106,7 +106,7 @@ describe('a read of the disk that a commit overtakes', () => {
     await store.close()
   })
 
-  it('shares calls: many reads of one turn are one call, and never more than three run', async () => {
+  it('batches the reads of one turn into one call, with at most three calls at a time', async () => {
     const held = await heldHome()
     const waves = Array.from({ length: 6 }, (_, wave) =>
       Array.from({ length: 20 }, (_key, key) => `key-${wave}-${key}`),

@@ -1,4 +1,5 @@
-// The format of a state follows the cluster version, so that an older release refuses what it does not know.
+// Tests that the state format follows the cluster version, so that an older release rejects a state it does not
+// understand.
 import { readFileSync } from 'node:fs'
 import { expect, it } from 'vitest'
 import { META_KEY } from '../../../src/storage/state-db/format/keys.ts'
@@ -16,7 +17,7 @@ const stored = ({ store }: MemoryHome): Buffer | undefined => {
   return found
 }
 
-/** The payloads by their kind. How many rows are in a frame means nothing. */
+/** Groups payloads by frame kind, because the split of rows into frames is not significant. */
 function contentOf(stream: Buffer): readonly string[] {
   const content = ['', '', '']
   for (const { kind, payload } of new FrameReader().push(stream))
@@ -24,7 +25,7 @@ function contentOf(stream: Buffer): readonly string[] {
   return content
 }
 
-it('is 8 with cluster version 1 and 9 with version 2; both open again', async () => {
+it('is 8 for cluster version 1 and 9 for version 2, and both reopen', async () => {
   const home = await memoryHome()
   for (const clusterVersion of [1, 2]) {
     const { current: store } = await home.open()
@@ -41,7 +42,7 @@ it('is 8 with cluster version 1 and 9 with version 2; both open again', async ()
   }
 })
 
-it('a state that release 0.1.0 streams is installed, and streams with the same content again', async () => {
+it('installs a snapshot from release 0.1.0 and streams the same content again', async () => {
   const stream = readFileSync(new URL('../../released/0.1.0/state.stream', import.meta.url))
   const home = await memoryHome()
   const states = await home.open()

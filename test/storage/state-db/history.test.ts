@@ -1,4 +1,4 @@
-// Removal of history after compaction: which records are removed and which remain, and that disk usage is limited.
+// Tests history removal after compaction: which records are removed, which remain, and that disk usage stays bounded.
 import { afterEach, describe, expect, it } from 'vitest'
 import { Prng } from '../../../src/lib/prng.ts'
 import type { StateStore } from '../../../src/node/ports.ts'
@@ -47,8 +47,8 @@ async function settled(store: StateStore, records: number): Promise<void> {
 /** Small limits, so that few revisions already count as a long history. */
 const partitions: PartitionLimits = { bytesMax: 1_000_000, revisionsMax: 100, historyMin: 5 }
 
-describe.each(HOMES)('removal of history over %s', (_name, makeHome) => {
-  it('keeps the disk bounded: after heavy overwriting about one record a live key is left', async () => {
+describe.each(HOMES)('history removal over %s', (_name, makeHome) => {
+  it('leaves about one record per live key after heavy overwriting', async () => {
     const home = await fresh(makeHome)
     const { current: store } = await home.open({ batchBytes: 20_000, batchDelayMs: 1 })
     const writer = new Writer(store)
@@ -84,7 +84,7 @@ describe.each(HOMES)('removal of history over %s', (_name, makeHome) => {
     await again.close()
   })
 
-  it('decides against the table: a key written again before the removal keeps its pointer', async () => {
+  it('keeps the pointer of a key that is rewritten in the table before the removal', async () => {
     const home = await fresh(makeHome)
     const { current: store } = await home.open({ batchDelayMs: 1 })
     const writer = new Writer(store)
@@ -93,7 +93,7 @@ describe.each(HOMES)('removal of history over %s', (_name, makeHome) => {
     await writer.entry([['b', bytes('1')]])
     await store.drain()
     writer.compact(4)
-    // Only in the table when the walk finds the tombstone on disk.
+    // The new value is only in the table when the walk finds the tombstone on disk.
     writer.entryNow([['a', bytes('2')]])
     await settled(store, 2)
     expect(textOf(await latestOf(store, 'a'))).toBe('2')
@@ -104,7 +104,7 @@ describe.each(HOMES)('removal of history over %s', (_name, makeHome) => {
     await again.close()
   })
 
-  it('removes a part of what one batch left, and the rest when history is compacted further', async () => {
+  it('removes part of a batch, and the rest after a further compaction', async () => {
     const home = await fresh(makeHome)
     const { current: store } = await home.open({ batchDelayMs: 1_000 })
     const writer = new Writer(store)
@@ -131,7 +131,7 @@ describe.each(HOMES)('removal of history over %s', (_name, makeHome) => {
     await again.close()
   })
 
-  it('keeps the disk bounded where history lies in partitions, and loses nothing of them that is needed', async () => {
+  it('bounds disk usage with partitions, and keeps their live records', async () => {
     const home = await fresh(makeHome)
     const { current: store } = await home.open({ batchDelayMs: 1, partitions })
     const writer = new Writer(store)
@@ -157,7 +157,7 @@ describe.each(HOMES)('removal of history over %s', (_name, makeHome) => {
     await again.close()
   })
 
-  it('removes the history of a state that came by stream', async () => {
+  it('removes the history of a state received as a snapshot', async () => {
     const home = await fresh(makeHome)
     const { current: source } = await (await fresh(makeHome)).open({ batchDelayMs: 1 })
     const target = await home.open({ batchDelayMs: 1 })
@@ -175,7 +175,7 @@ describe.each(HOMES)('removal of history over %s', (_name, makeHome) => {
     await store.close()
   })
 
-  it('goes on after a restart where a crash stopped it', async () => {
+  it('resumes after a crash', async () => {
     const home = await fresh(makeHome)
     const { current: store } = await home.open({ batchDelayMs: 1 })
     const writer = new Writer(store)
@@ -190,7 +190,7 @@ describe.each(HOMES)('removal of history over %s', (_name, makeHome) => {
     await again.close()
   })
 
-  it('refuses to remove what the store is not compacted to', async () => {
+  it('rejects removal beyond the compact revision', async () => {
     const home = await fresh(makeHome)
     const { current: store } = await home.open()
     expect(() => store.removeHistory(1)).toThrow(/compacted to 0 only/)
@@ -198,12 +198,12 @@ describe.each(HOMES)('removal of history over %s', (_name, makeHome) => {
   })
 })
 
-it('rests so briefly that it goes faster than history grows', () => {
+it('shortens its pauses to outpace the growth of history', () => {
   for (const changes of [1, 30, 512]) {
     for (const sliceMs of [1, 5, 20, 100]) {
       expect(restMsMax(changes, sliceMs, 0)).toBe(Infinity)
       for (const changesPerMs of [0.01, 1, 7, 20, 100]) {
-        // Negative if the slice alone took longer; then the shortest rest follows.
+        // Negative if the slice alone took too long, in which case the minimum pause applies.
         const restMs = restMsMax(changes, sliceMs, changesPerMs)
         expect(changes / (sliceMs + restMs)).toBeGreaterThan(changesPerMs)
       }
@@ -211,7 +211,7 @@ it('rests so briefly that it goes faster than history grows', () => {
   }
 })
 
-it('lets go of the lists that it has gone through', async () => {
+it('deletes the purge lists that it has processed', async () => {
   const home = await memoryHome()
   const { current: store } = await home.open({ batchDelayMs: 1 })
   const writer = new Writer(store)
@@ -227,7 +227,7 @@ it('lets go of the lists that it has gone through', async () => {
   expect(await lists()).toBe(1)
 })
 
-it('begins to remove little of a long history after a minute, and much at once', async () => {
+it('removes a small portion of a long history after a minute, and a large one immediately', async () => {
   const clock = new VirtualClock()
   const engine = await new MemoryStore().open(1, 'new')
   const lists = new PurgeListWriter()
@@ -278,7 +278,8 @@ it('begins to remove little of a long history after a minute, and much at once',
     while ((await removedAfter(1)) < count) expect(clock.now() - beganMs).toBeLessThan(100)
   }
   await removeUpTo(998)
-  // All in one portion, regardless of the number of slices: each batch with old records costs LevelDB a merge.
+  // One portion regardless of the number of slices, because each batch that deletes old records causes a LevelDB
+  // compaction.
   expect(portions).toEqual([998])
   remover.removeBelow(2_000)
   expect(await removedAfter(59_000)).toBe(998)

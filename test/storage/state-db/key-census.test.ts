@@ -1,4 +1,4 @@
-// The scan of keys after opening: no existing key is ever hidden, missing keys cost no read from disk, and damage is found.
+// Tests the startup scan: it never hides an existing key, saves disk reads for missing keys, and detects corruption.
 import { describe, expect, it } from 'vitest'
 import { KEYSPACE } from '../../../src/storage/state-db/format/keys.ts'
 import { HOMES, Writer, censusOver, latestOf, memoryHome, textOf, until } from './support.ts'
@@ -9,8 +9,8 @@ const bytes = (text: string): Buffer => Buffer.from(text)
 const writes = (prefix: string): Write[] =>
   Array.from({ length: KEYS }, (_, nth) => [`${prefix}/${nth}`, bytes(`${nth}`)])
 
-describe.each(HOMES)('the census of keys (%s)', (_name, makeHome) => {
-  it('hides no key that is on disk or comes to it, while it is taken and afterwards', async () => {
+describe.each(HOMES)('the startup scan (%s)', (_name, makeHome) => {
+  it('hides no existing or new key, during or after the scan', async () => {
     const home = await makeHome()
     // The cache is small, so most keys are read from disk.
     const options = { cacheBytesMax: 40_000, batchDelayMs: 0 }
@@ -29,14 +29,14 @@ describe.each(HOMES)('the census of keys (%s)', (_name, makeHome) => {
     await expectAll()
     await censusOver(store)
     await expectAll()
-    // Overwrites all keys: a hidden one would be created again.
+    // Overwrite all keys. A hidden key would be created instead of updated.
     await writer.entry(writes('old'))
     expect(store.meta.liveKeys).toBe(2 * KEYS)
     await store.close()
     await home.dispose()
   })
 
-  it('is left off when the state is closed', async () => {
+  it('stops when the state is closed', async () => {
     const home = await makeHome()
     const first = await home.open()
     await new Writer(first.current).entry(writes('old'))
@@ -54,7 +54,7 @@ describe.each(HOMES)('the census of keys (%s)', (_name, makeHome) => {
   })
 })
 
-/** A closed state in which each key was written twice, and the pointers after the first write. */
+/** Returns a closed state in which each key was written twice, and the pointers after the first write. */
 const twiceWritten = async (): Promise<{ home: MemoryHome; before: ReadonlyMap<string, Buffer> }> => {
   const home = await memoryHome()
   const { current: store } = await home.open()
@@ -71,14 +71,14 @@ const twiceWritten = async (): Promise<{ home: MemoryHome; before: ReadonlyMap<s
   return { home, before }
 }
 
-describe('the census of keys compares them with the digest', () => {
+describe('the digest check of the startup scan', () => {
   it.each([
     [
       'an old version of a pointer',
       (key: string, _stored: Buffer, before: Buffer | undefined) => key === 'kb' && before,
     ],
     ['a lost pointer', (key: string) => key === 'kb' && undefined],
-  ])('finds %s before the state is used', async (_name, damage) => {
+  ])('detects %s before the state is used', async (_name, damage) => {
     const { home, before } = await twiceWritten()
     home.store.damage(1, (key, stored) => {
       const changed = damage(key.toString(), stored, before.get(key.toString()))
@@ -96,7 +96,7 @@ describe('the census of keys compares them with the digest', () => {
     await store.close()
   })
 
-  it('finds one in a large state while it is used, and none that is not there, whatever is written meanwhile', async () => {
+  it('detects corruption in a large state while it is in use, without false positives from concurrent writes', async () => {
     const home = await memoryHome()
     const options = { cacheBytesMax: 100_000, batchDelayMs: 0 }
     const many = Array.from({ length: 25_000 }, (_, nth): Write => [`many/${nth}`, bytes('1')])
@@ -109,7 +109,7 @@ describe('the census of keys compares them with the digest', () => {
       store.onFailure((error) => failures.push(error))
       expect(failures).toEqual([])
       const writer = new Writer(store)
-      // Keys that the scan has passed and others: overwritten, deleted, compacted, and written again.
+      // Overwrite, delete, compact and rewrite keys both behind and ahead of the scan.
       const some = many.filter((_write, nth) => nth % 50 === 0)
       await writer.entry(some.map(([key]) => [key, bytes('2')]))
       await writer.entry(some.map(([key]) => [key, undefined]))
@@ -125,8 +125,8 @@ describe('the census of keys compares them with the digest', () => {
   })
 })
 
-describe('a key that is not there', () => {
-  it('costs no read of the disk, whether it is read or written', async () => {
+describe('a missing key', () => {
+  it('needs no disk read, whether it is read or written', async () => {
     let reads = 0
     const home = await memoryHome(async (kind, work) => {
       await Promise.resolve()

@@ -1,4 +1,4 @@
-// Counts of existing keys: always as a scan would tell, and without a scan where an earlier one has passed.
+// Tests key counts. They always match a full scan, and need no scan for ranges that were scanned before.
 import { describe, expect, it } from 'vitest'
 import type { KeyRange } from '../../../src/api/commands.ts'
 import { ALL_KEYS, isInRange, rangeOfPrefix } from '../../../src/api/ranges.ts'
@@ -14,7 +14,7 @@ const nameOf = (nth: number): string => `k/${String(nth).padStart(5, '0')}`
 const keys = (from: number, to: number): Write[] =>
   Array.from({ length: to - from }, (_, nth) => [nameOf(from + nth), VALUE])
 
-/** A store, and the number of its calls that read from disk. */
+/** Returns a store and a counter of its disk reads. */
 async function counted() {
   const calls = { reads: 0 }
   const home = await memoryHome(async (kind, work) => {
@@ -34,8 +34,8 @@ async function countOf(store: StateStore, range: KeyRange): Promise<number> {
   }
 }
 
-describe('a count of keys', () => {
-  it('reads a range once, and then knows its keys whatever is written', async () => {
+describe('a key count', () => {
+  it('scans a range once, and stays correct through later writes', async () => {
     const { calls, open } = await counted()
     const store = await open()
     const writer = new Writer(store)
@@ -54,7 +54,7 @@ describe('a count of keys', () => {
     await store.close()
   })
 
-  it('knows the keys of a store that was opened, once they were compared with its digest', async () => {
+  it('needs no scan once the startup scan has finished', async () => {
     const { calls, open } = await counted()
     const first = await open()
     await new Writer(first).entry(keys(0, 3_000))
@@ -68,7 +68,7 @@ describe('a count of keys', () => {
     await store.close()
   })
 
-  it(`is right while keys come and go during other counts (SEED=${SEED})`, async () => {
+  it(`is correct while keys are created and deleted during other counts (SEED=${SEED})`, async () => {
     const prng = new Prng(`${SEED}/counts`)
     const { open } = await counted()
     const store = await open()
@@ -100,8 +100,8 @@ describe('a count of keys', () => {
   })
 })
 
-describe('what is known of the number of keys', () => {
-  it('stays bounded, whatever the names of the keys are', () => {
+describe('the memory used for key counts', () => {
+  it('stays bounded for any key names', () => {
     const counts = new KeyCounts()
     const long = 'x'.repeat(4_000)
     let groupsMax = 0

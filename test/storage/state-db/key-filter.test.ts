@@ -1,4 +1,4 @@
-// The key filter: it contains every added key, and few others.
+// Tests that the key filter contains every added key and has few false positives.
 import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { KeyFilter } from '../../../src/storage/state-db/cache/key-filter.ts'
@@ -13,8 +13,8 @@ function filterOf(bytes: number, keys: readonly string[]): KeyFilter {
 
 const names = (prefix: string): string[] => Array.from({ length: 10_000 }, (_, nth) => `${prefix}/${nth}`)
 
-describe('the filter of keys', () => {
-  it('knows every key that was added, in any number of bytes', () => {
+describe('the key filter', () => {
+  it('contains every added key, at any filter size', () => {
     fc.assert(
       fc.property(fc.integer({ min: 1, max: 500 }), fc.array(fc.string(), { maxLength: 500 }), (bytes, keys) => {
         const filter = filterOf(bytes, keys)
@@ -23,12 +23,12 @@ describe('the filter of keys', () => {
     )
   })
 
-  it('takes one in fifty of the others for one of them, at ten bits a key', () => {
+  it('has a false positive rate of about 2% at ten bits per key', () => {
     const filter = filterOf(12_500, names('there'))
     expect(names('elsewhere').filter((key) => filter.mayHold(hashOf(key))).length).toBeLessThan(200)
   })
 
-  it('rules nothing out before it is complete', () => {
+  it('excludes nothing until it is complete', () => {
     const filter = new KeyFilter(1_000)
     expect(filter.mayHold(hashOf('a'))).toBe(true)
     filter.complete()

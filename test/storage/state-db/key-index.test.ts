@@ -1,4 +1,4 @@
-// The index of the cache: it finds all keys that were added and not deleted, with any collisions of hashes.
+// Tests that the cache index finds exactly the keys that were added and not deleted, despite hash collisions.
 import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { hashOf, hashOfBytes, KeyIndex, PLACE_GRAIN } from '../../../src/storage/state-db/cache/key-index.ts'
@@ -6,7 +6,7 @@ import { hashOf, hashOfBytes, KeyIndex, PLACE_GRAIN } from '../../../src/storage
 const SLOTS = 15
 const FULL = 12
 
-/** Keys by place. The first character determines the hash, so many keys share one, and one hash is negative. */
+/** Keys by offset. The first character determines the hash, so many keys collide, and one hash is negative. */
 class Shelf {
   readonly keys = new Map<number, string>()
   readonly index = new KeyIndex(SLOTS, {
@@ -29,8 +29,8 @@ const operation = fc.record({
   place: fc.nat({ max: 50 }).map((nth) => nth * PLACE_GRAIN),
 })
 
-describe('the index of keys', () => {
-  it('finds what was added, where it was last, and nothing else', () => {
+describe('the key index', () => {
+  it('finds each added key at its latest offset, and nothing else', () => {
     fc.assert(
       fc.property(fc.array(operation, { maxLength: 200 }), (steps) => {
         const shelf = new Shelf()
@@ -62,7 +62,7 @@ describe('the index of keys', () => {
     )
   })
 
-  it('knows whether it still finds an entry, once another one took its place', () => {
+  it('has no slot for an entry that another entry replaced', () => {
     const shelf = new Shelf()
     shelf.keys.set(24, 'a').set(32, 'a')
     shelf.index.add(24, shelf.hashOf('a'))
@@ -74,7 +74,7 @@ describe('the index of keys', () => {
     expect([shelf.index.slotOf(24), shelf.index.slotOf(32)]).toEqual([undefined, slot])
   })
 
-  it('keeps all it has when it grows', () => {
+  it('keeps all entries when it grows', () => {
     const keys = Array.from({ length: 60_000 }, (_, nth) => `key-${nth}`)
     const index = new KeyIndex(100_000, {
       hashAt: (place) => hashOf(keys[place / PLACE_GRAIN]!),
@@ -86,7 +86,7 @@ describe('the index of keys', () => {
     expect(index.isFull).toBe(false)
   })
 
-  it('hashes a key as text and as bytes alike, however long it is and wherever its bytes begin', () => {
+  it('hashes strings and bytes identically, at any length and offset', () => {
     const bytes = Buffer.from(Array.from({ length: 80 }, (_, at) => (at * 37 + 130) % 256))
     const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
     for (let from = 0; from < 9; from++)

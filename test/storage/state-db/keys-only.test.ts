@@ -1,15 +1,15 @@
-// Listings of keys alone: a pointer says what they show, unless the record has more than that.
+// Tests keys-only listings, which are served from pointers unless the record has additional fields.
 import { expect, it } from 'vitest'
 import { rangeOfPrefix } from '../../../src/api/ranges.ts'
 import type { KeyRecord } from '../../../src/kv/types.ts'
 import { Writer, memoryHome } from './support.ts'
 
-/** The facts of a record but its value, its origin and its place in the history. */
+/** The fields of a record, except for its value, change metadata and history links. */
 function shown({ key, at, createRevision, version, contentType, lease }: KeyRecord): object {
   return { key, at, createRevision, version, contentType, lease }
 }
 
-it('shows of keys alone what their records say, and reads those only where the pointer lacks something', async () => {
+it('a keys-only listing matches the records, and reads them only if the pointer is insufficient', async () => {
   let reads = 0
   const home = await memoryHome(async (kind, work) => {
     await Promise.resolve()
@@ -18,7 +18,7 @@ it('shows of keys alone what their records say, and reads those only where the p
   })
   const { current: store } = await home.open({ cacheBytesMax: 1_000 })
   const writer = new Writer(store)
-  // The writer gives records a content type, or no origin, by their revisions.
+  // Depending on the revision, the writer adds a content type or omits the change metadata.
   for (let nth = 0; nth < 1_800; nth++) {
     const isPlain = [1, 5].includes((store.meta.revision + 1) % 6)
     await writer.entry([[`${isPlain ? 'plain' : 'other'}/${nth % 500}`, Buffer.from(`${nth}`)]])

@@ -1,4 +1,4 @@
-// Copies of a LevelDB database that is written to between the copies and merges its tables continuously.
+// Tests copying a LevelDB database that is written to between copies and compacts continuously.
 import { existsSync, promises as fs } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { afterEach, expect, it } from 'vitest'
@@ -23,7 +23,7 @@ async function directoryIn(parent: string): Promise<string> {
   return directory
 }
 
-/** Small write buffers, so that files are merged after every few batches. */
+/** Small memtables cause a compaction every few batches. */
 const storeIn = (directory: string): LevelDbStore =>
   new LevelDbStore(directory, nodeFileSystem, {
     ...LEVELDB_DEFAULTS,
@@ -52,7 +52,7 @@ async function writeSome(engine: Engine, prng: Prng, latest: Map<string, string>
 
 const inOrder = (content: ReadonlyMap<string, string>) => [...content].toSorted(([a], [b]) => (a < b ? -1 : 1))
 
-it(`each copy holds what was written before it, and harms neither the original nor the next one (SEED=${SEED})`, async () => {
+it(`each copy contains all earlier writes, and affects neither the original nor later copies (SEED=${SEED})`, async () => {
   const prng = new Prng(SEED)
   const store = storeIn(await directoryIn(tmpdir()))
   const engine = await store.open(1, 'new')
@@ -62,7 +62,7 @@ it(`each copy holds what was written before it, and harms neither the original n
     const expected = inOrder(latest)
     await engine.withoutWrites(() => store.copy(1, 2))
     const copy = await store.open(2, 'existing')
-    // Both databases continue to create tables with the same numbers.
+    // Both databases go on to create SSTables with the same numbers.
     await Promise.all([writeSome(engine, prng, latest), writeSome(copy, prng, new Map(latest))])
     await copy.close()
     await store.remove(2)
@@ -79,7 +79,7 @@ it(`each copy holds what was written before it, and harms neither the original n
 
 const OTHER_FILE_SYSTEM = '/dev/shm'
 
-it.skipIf(!existsSync(OTHER_FILE_SYSTEM))('files are copied where they cannot be linked', async () => {
+it.skipIf(!existsSync(OTHER_FILE_SYSTEM))('copies files that cannot be hard-linked', async () => {
   const directory = await directoryIn(tmpdir())
   const store = storeIn(directory)
   const engine = await store.open(1, 'new')

@@ -1,4 +1,4 @@
-// Open views and compaction: the history that a view needs is kept.
+// Tests that compaction preserves the history that open views need.
 import { expect, it } from 'vitest'
 import { ALL_KEYS } from '../../../src/api/ranges.ts'
 import { ZERO_HASH } from '../../../src/lib/hash.ts'
@@ -10,7 +10,7 @@ import { HOMES, Writer, memoryHome, textOf } from './support.ts'
 const bytes = (text: string): Buffer => Buffer.from(text)
 
 it.each(HOMES)(
-  'a view over %s shows what a key had, however often it is deleted, compacted and written anew',
+  'a view over %s keeps the value of a key that is repeatedly deleted, compacted and recreated',
   async (_name, makeHome) => {
     const home = await makeHome()
     const { current: store } = await home.open({ cacheBytesMax: 0, batchDelayMs: 0 })
@@ -36,7 +36,7 @@ it.each(HOMES)(
   },
 )
 
-it('a view says so when compaction hides more keys from it than are noted', async () => {
+it('a view reports when compaction has hidden more keys than can be preserved', async () => {
   const home = await memoryHome()
   const { current: store } = await home.open({ batchDelayMs: 0 })
   const writer = new Writer(store)
@@ -63,7 +63,7 @@ const tombstoneAt = (revision: number): KeyPointer => ({
   digest: ZERO_HASH,
 })
 
-it('what is noted for views is forgotten with the last one that may ask for it, and there is room again', () => {
+it('shadowed histories are released with the last view that needs them', () => {
   let closed = 0
   const views = new OpenViews(() => void closed++)
   for (let round = 0; round < 3; round++) {

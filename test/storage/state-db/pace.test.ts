@@ -1,4 +1,5 @@
-// The pace of long scans: together they rest about as long as they work. Short ones never wait, nor do those that disturb nobody.
+// Tests scan throttling. Long scans together pause for about as long as they work. Short scans and scans of an idle
+// store never pause.
 import { describe, expect, it } from 'vitest'
 import { Pace, Walker } from '../../../src/storage/state-db/reads/pace.ts'
 import { VirtualClock } from '../../support/virtual-clock.ts'
@@ -6,11 +7,11 @@ import { VirtualClock } from '../../support/virtual-clock.ts'
 interface Road {
   readonly clock: VirtualClock
   readonly pace: Pace
-  /** Starts a turn of this length; `ended` records its end. */
+  /** Starts a step of the given length; `ended` records its end. */
   readonly turn: (walker: Walker, tookMs: number, ended?: string[], name?: string) => Promise<void>
 }
 
-/** By default somebody else uses the state all the time. */
+/** By default, the store is always busy. */
 function road(uses?: () => number): Road {
   let count = 0
   const clock = new VirtualClock()
@@ -21,22 +22,22 @@ function road(uses?: () => number): Road {
   return { clock, pace: new Pace(clock, uses ?? (() => count++)), turn }
 }
 
-/** A walker that has worked long enough to need rests. */
+/** Returns a scan that has worked long enough to be throttled. */
 async function longWalker({ pace, turn }: Road): Promise<Walker> {
   const walker = new Walker(pace)
   for (let turns = 0; turns < 60; turns++) await turn(walker, 0.5)
   return walker
 }
 
-describe('the pace of walks', () => {
-  it('lets a short walk go as fast as it can', async () => {
+describe('the scan throttle', () => {
+  it('does not throttle a short scan', async () => {
     const way = road()
     await longWalker(way)
     expect(way.clock.timerCount).toBe(0)
     expect(way.clock.now()).toBe(30)
   })
 
-  it('has a long walk rest for as long as it worked', async () => {
+  it('pauses a long scan for as long as it worked', async () => {
     const way = road()
     const walker = await longWalker(way)
     const ended: string[] = []
@@ -53,7 +54,7 @@ describe('the pace of walks', () => {
     expect(ended).toEqual(['next'])
   })
 
-  it('has all long walks rest at the same time, for what they did together, and no short one', async () => {
+  it('pauses all long scans together for their combined work, but no short scan', async () => {
     const way = road()
     const [one, other, short] = [await longWalker(way), await longWalker(way), new Walker(way.pace)]
     await way.turn(one, 0.5)
@@ -68,7 +69,7 @@ describe('the pace of walks', () => {
     expect(ended).toEqual(['short', 'one', 'other'])
   })
 
-  it('has a long walk rest only for a second after somebody else has used the state, each time', async () => {
+  it('throttles only for one second after each foreground operation', async () => {
     let uses = 7
     const way = road(() => uses)
     const walker = await longWalker(way)
@@ -86,7 +87,7 @@ describe('the pace of walks', () => {
     }
   })
 
-  it('does not count what a turn waited for the disk', async () => {
+  it('does not charge time spent waiting for the disk', async () => {
     const way = road()
     const walker = await longWalker(way)
     await way.turn(walker, 400)
@@ -97,7 +98,7 @@ describe('the pace of walks', () => {
     await next
   })
 
-  it('hands on what a turn fails with', async () => {
+  it('propagates the error of a step', async () => {
     const walker = await longWalker(road())
     await expect(walker.turn(async () => await Promise.reject(new Error('damaged')))).rejects.toThrow('damaged')
   })

@@ -1,4 +1,4 @@
-// Partitions of records by revision: where records are found, and that none is dropped too early.
+// Tests record partitions: where records are found, and that no partition is dropped too early.
 import { promises as fs } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { afterEach, describe, expect, it } from 'vitest'
@@ -42,7 +42,7 @@ const begins = (engine: StateEngine): readonly Revision[] => engine.partitions.m
 
 const keyOf = (revision: Revision): Buffer => recordKey({ revision, sub: 0 })
 
-/** The records 2 to 9, with three in each partition. */
+/** Writes the records 2 to 9, three per partition. */
 async function threePartitions(store: EngineStore): Promise<StateEngine> {
   const engine = await store.open(1, 'new')
   for (const from of [2, 5, 8]) {
@@ -56,7 +56,7 @@ async function threePartitions(store: EngineStore): Promise<StateEngine> {
   return engine
 }
 
-/** The records that individual look-ups find. */
+/** Returns the records that point lookups find. */
 async function found(engine: StateEngine): Promise<readonly Revision[]> {
   const revisions = [9, 2, 6, 3, 4, 5, 7, 8]
   const values = await engine.getMany(revisions.map(keyOf))
@@ -73,7 +73,7 @@ async function listed(engine: StateEngine, from: Revision): Promise<readonly Rev
 }
 
 describe.each(STORES)('partitions over %s', (_name, makeStore) => {
-  it('look like one list of records', async () => {
+  it('appear as one list of records', async () => {
     const engine = await threePartitions(await makeStore())
     expect(begins(engine)).toEqual([0, 2, 5, 8])
     expect(await found(engine)).toEqual([2, 3, 4, 5, 6, 7, 8, 9])
@@ -82,7 +82,7 @@ describe.each(STORES)('partitions over %s', (_name, makeStore) => {
     await engine.close()
   })
 
-  it('are dropped below a revision, but for what was kept of them, which nobody sees twice', async () => {
+  it('are dropped below a revision, except for copied records, which appear only once', async () => {
     const store = await makeStore()
     const engine = await threePartitions(store)
     const batch = engine.batch()
@@ -103,7 +103,7 @@ describe.each(STORES)('partitions over %s', (_name, makeStore) => {
     await again.close()
   })
 
-  it('may lie in the first database again, and be followed by others that do not', async () => {
+  it('can alternate between the first database and their own', async () => {
     const store = await makeStore()
     const engine = await store.open(1, 'new')
     for (const [from, hasOwnDatabase] of [
@@ -132,7 +132,7 @@ describe.each(STORES)('partitions over %s', (_name, makeStore) => {
     await again.close()
   })
 
-  it('answer a read that began before they were dropped', async () => {
+  it('serve a read that started before they were dropped', async () => {
     const engine = await threePartitions(await makeStore())
     const reading = engine.rows(recordsAfter(1), 2)
     const looking = found(engine)
@@ -145,7 +145,7 @@ describe.each(STORES)('partitions over %s', (_name, makeStore) => {
   })
 })
 
-it('partitions are removed in their order, however long a read of the oldest takes: a gap would look like a loss', async () => {
+it('partitions are removed in order even if a read delays the oldest, because a gap would look like corruption', async () => {
   const slow = deferred<void>()
   let isSlow = false
   const store = new MemoryStore({
@@ -170,7 +170,7 @@ it('partitions are removed in their order, however long a read of the oldest tak
 })
 
 describe('partitions on disk', () => {
-  it('are refused when one is missing, wherever', async () => {
+  it('fail to open if any one is missing', async () => {
     for (const missing of ['0-0', '1-2', '2-5']) {
       const directory = await levelDirectory()
       const engine = await threePartitions(levelStore(directory))
@@ -188,7 +188,7 @@ describe('partitions on disk', () => {
     }
   })
 
-  it('leave nothing behind that a crash cut short, and nothing else is touched', async () => {
+  it('are cleaned up after a crash, without touching other files', async () => {
     const directory = await levelDirectory()
     const engine = await threePartitions(levelStore(directory))
     await engine.close()
@@ -227,11 +227,11 @@ it.each([
   ['few keys for as long as a partition takes', { latest: BEHIND_IT, revision: 1_250_000 }, 'apart'],
   ['one where history is a little shorter', { latest: APART, history: 50_000 }, undefined],
   ['one where history has become short', { latest: APART, history: 49_999 }, 'first'],
-])('where there are %s, the next records go where they should', (_what, use, expected) => {
+])('chooses the right partition for %s', (_what, use, expected) => {
   expect(nextPartition({ ...OVERWRITES, ...use }, PARTITION_LIMITS)).toBe(expected)
 })
 
-it('a number of keys that goes up and down all the time leaves history in a few partitions', () => {
+it('a fluctuating key count creates only a few partitions', () => {
   const meter = new PartitionMeter(PARTITION_LIMITS)
   const partitions = [FIRST_PARTITION]
   for (let revision = 0; revision < 1_000_000; revision += 1_000) {
@@ -245,7 +245,7 @@ it('a number of keys that goes up and down all the time leaves history in a few 
   expect(partitions.length).toBeLessThanOrEqual(9)
 })
 
-it('partitions do not change with each batch, however different these are', () => {
+it('varying batch sizes do not cause a new partition per batch', () => {
   const meter = new PartitionMeter(PARTITION_LIMITS)
   let changes = 0
   let latest = FIRST_PARTITION

@@ -1,4 +1,4 @@
-// The check of a state that passes: pointers first, then records.
+// Tests the streaming check of a snapshot, which sees pointers first and then records.
 import { describe, expect, it } from 'vitest'
 import { ZERO_HASH } from '../../../src/lib/hash.ts'
 import { pointerKey } from '../../../src/storage/state-db/format/keys.ts'
@@ -28,17 +28,17 @@ function hasMatched(pointers, records, slotsMax) {
   return check.hasMatched
 }
 
-describe('a state that passes', () => {
+describe('the stream check', () => {
   const replaced = recordOf('a', 10)
   const latest = [recordOf('a', 12), deleted('b', 13), recordOf('c', 14), recordOf('d', 14, { sub: 1 })]
   const pointers = latest.map(pointerTo)
 
-  it('matches with replaced records, tombstones and several changes in a revision', () => {
+  it('matches with replaced records, tombstones and several changes per revision', () => {
     expect(hasMatched(pointers, [replaced, ...latest])).toBe(true)
     expect(hasMatched([], [])).toBe(true)
   })
 
-  it('does not match if a record is missing, is of another key or value, or if two keys have changed places', () => {
+  it('does not match if a record is missing or has another key or value, or if two keys are swapped', () => {
     expect(hasMatched(pointers, latest.slice(1))).toBe(false)
     expect(hasMatched(pointers, [...latest.slice(0, 3), recordOf('e', 14, { sub: 1 })])).toBe(false)
     expect(hasMatched(pointers, [...latest.slice(0, 3), recordOf('d', 14, { sub: 1, value: 'other' })])).toBe(false)
@@ -47,7 +47,7 @@ describe('a state that passes', () => {
     expect(hasMatched([[a, toB], [b, toA], ...others], latest)).toBe(false)
   })
 
-  it('matches with ten thousand keys from any revision on, of which half were replaced', () => {
+  it('matches with ten thousand keys, half of them replaced, starting at any revision', () => {
     for (const first of [1, 2 ** 32 - 5_000, 2 ** 52]) {
       const old = Array.from({ length: 10_000 }, (_, nth) => recordOf(`key-${nth}`, first + nth))
       const now = old.map((record, nth) => (nth % 2 === 0 ? record : recordOf(record.key, first + 10_000 + nth)))
@@ -55,7 +55,7 @@ describe('a state that passes', () => {
     }
   })
 
-  it('says that it does not know where there are more keys than it has room for', () => {
+  it('is inconclusive if there are more keys than it can track', () => {
     const records = Array.from({ length: 4_000 }, (_, nth) => recordOf(`key-${nth}`, nth + 1))
     expect(hasMatched(records.map(pointerTo), records, 4_096)).toBe(false)
     expect(hasMatched(records.slice(0, 3_000).map(pointerTo), records.slice(0, 3_000), 4_096)).toBe(true)

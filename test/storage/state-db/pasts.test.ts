@@ -1,5 +1,6 @@
-// The last values of each key, in whole states: the state machine over both engines, with partitions and without, through crashes, restarts and transfers.
-// Every value that a past names can be read, nothing else is left on disk, and an order to forget leaves nothing.
+// Tests retained versions with the real state machine on both engines, with and without partitions, through crashes,
+// restarts and snapshots. Every retained version is readable, nothing else stays on disk, and an explicit compaction
+// removes everything.
 import { readFileSync } from 'node:fs'
 import { afterEach, describe, expect, it } from 'vitest'
 import { CLUSTER_VERSION_MAX } from '../../../src/api/cluster-version.ts'
@@ -24,7 +25,7 @@ async function keep(makeHome) {
   return homes.at(-1)
 }
 
-/** The files of a closed state that contain a text, once LevelDB has merged them. */
+/** Returns the files of a closed state that contain a string after LevelDB has compacted them. */
 async function filesWith(directory, text) {
   const files = await mergedFiles(directory)
   return files.filter((name) => readFileSync(name).includes(text))
@@ -57,7 +58,7 @@ class Machine {
     this.kv = new KvStateMachine(store.meta, store.takeRows())
   }
 
-  /** `log`: all entries so far. After a crash the last ones are applied again. */
+  /** `log` holds all entries so far. After a crash, the last ones are applied again. */
   async catchUp(log) {
     while (this.store.meta.index < log.length) {
       const { commands, clusterTimeMs } = log[this.store.meta.index]
@@ -81,7 +82,7 @@ class Machine {
     await this.start()
   }
 
-  /** What the keys were at some revisions before the history; undefined where that is not known. */
+  /** Reads the keys at some revisions below the compact revision. Unknown values are undefined. */
   async known(places) {
     const view = this.store.openView()
     const found = {}
@@ -106,7 +107,7 @@ class Machine {
   }
 }
 
-/** The same in plain lists: all versions of each key as [from, end, value], deletions included. */
+/** The model: all versions of each key as [from, end, value], including deletions. */
 class Lives {
   revision = 1
   compactRevision = 0
@@ -143,14 +144,14 @@ class Lives {
     return found
   }
 
-  /** Of each key some revisions before the history. */
+  /** Samples some revisions below the compact revision for each key. */
   places(prng) {
     const count = this.compactRevision === 0 ? 0 : 15
     return KEYS.flatMap((key) => Array.from({ length: count }, () => [key, prng.below(this.compactRevision)]))
   }
 }
 
-/** A random log, with the lives of its keys. */
+/** Generates a random log and the versions of its keys. */
 function randomLog(prng) {
   const lives = new Lives()
   const log = [{ clusterTimeMs: 0, commands: [{ op: 'raise-version', version: CLUSTER_VERSION_MAX }] }]
@@ -183,7 +184,7 @@ function randomLog(prng) {
   return { lives, log, write, compact }
 }
 
-/** Records on disk: of each key the latest one, and those that its past names. */
+/** The expected records on disk: each key's latest record and its retained versions. */
 async function expectNothingElse(machine) {
   const { store } = machine
   const { forgottenBelow } = store.meta.past
@@ -205,11 +206,11 @@ async function expectNothingElse(machine) {
 
 const apart = { bytesMax: 1_000_000, revisionsMax: 60, historyMin: 5 }
 
-describe.each(HOMES)('the pasts in a state over %s', (_name, makeHome) => {
+describe.each(HOMES)('retained versions over %s', (_name, makeHome) => {
   it.each([
     ['one database', undefined],
     ['partitions', apart],
-  ])(`are equal and whole with %s, whatever crashes and transfers do, seed ${SEED}`, async (_kind, partitions) => {
+  ])(`stay identical and complete with %s through crashes and snapshots, seed ${SEED}`, async (_kind, partitions) => {
     const prng = new Prng(`${SEED} ${_kind}`)
     const { lives, log, write, compact } = randomLog(prng)
     const steady = await Machine.open(await keep(makeHome), partitions)
@@ -248,7 +249,7 @@ describe.each(HOMES)('the pasts in a state over %s', (_name, makeHome) => {
     }
   })
 
-  it('have nothing left of a value that was forgotten by order, in one database or in partitions', async () => {
+  it('leave no trace of a value after an explicit compaction, with or without partitions', async () => {
     for (const partitions of [undefined, apart]) {
       const machine = await Machine.open(await keep(makeHome), partitions)
       const { log, write } = randomLog(new Prng(SEED))
@@ -281,7 +282,7 @@ describe.each(HOMES)('the pasts in a state over %s', (_name, makeHome) => {
   })
 })
 
-it('a partition with skipped revisions is dropped without loss, also after a restart', async () => {
+it('a partition with skipped revisions is dropped without data loss, including after a restart', async () => {
   const { lives, log, write, compact } = randomLog(new Prng(`${SEED} gaps`))
   const machine = await Machine.open(await keep(HOMES[0][1]), { ...apart, revisionsMax: 4_000 })
   const writeRounds = async (rounds) => {
@@ -297,7 +298,7 @@ it('a partition with skipped revisions is dropped without loss, also after a res
   await writeRounds(7)
   log.push({ clusterTimeMs: 0, commands: [{ op: 'advance-revision', revision: 1e9 }] })
   lives.revision = 1e9
-  // No key keeps a value from before the gap.
+  // No key retains a value from before the gap.
   log.push({ clusterTimeMs: 0, commands: KEYS.map((key) => put(key, 'new')) })
   for (const key of KEYS) lives.put(key, 'new')
   await writeRounds(12)

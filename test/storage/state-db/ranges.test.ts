@@ -1,4 +1,4 @@
-// Range reads of apply: they include the entry's own changes so far.
+// Tests range reads during apply, which include the entry's own earlier changes.
 import { afterEach, describe, expect, it } from 'vitest'
 import { ALL_KEYS, isInRange, rangeOfKey } from '../../../src/api/ranges.ts'
 import { Prng } from '../../../src/lib/prng.ts'
@@ -25,8 +25,8 @@ const all: RangeRead = { range: ALL_KEYS, reverse: false, keysMax: 1_000, wantsR
 
 const wanted = (...ranges: RangeRead[]) => ({ pointers: [], records: [], ranges })
 
-describe.each(HOMES)('a range that apply reads over %s', (_name, makeHome) => {
-  it(`holds what exists on disk, in the table and in the entry itself (SEED=${SEED})`, async () => {
+describe.each(HOMES)('a range read during apply over %s', (_name, makeHome) => {
+  it(`includes keys on disk, in the table and in the current entry (SEED=${SEED})`, async () => {
     const prng = new Prng(`${SEED}/range/${_name}`)
     const home = await fresh(makeHome)
     const { current: store } = await home.open({ cacheBytesMax: 5_000, batchBytes: 5_000, batchDelayMs: 1 })
@@ -70,7 +70,7 @@ describe.each(HOMES)('a range that apply reads over %s', (_name, makeHome) => {
     await store.close()
   })
 
-  it('is fetched only where a walk is needed, and is known by the very object that was asked for', async () => {
+  it('is fetched only if it needs a scan, and is identified by the request object', async () => {
     const home = await fresh(makeHome)
     const { current: store } = await home.open()
     await new Writer(store).entry([['a', bytes('1')]])
@@ -86,7 +86,7 @@ describe.each(HOMES)('a range that apply reads over %s', (_name, makeHome) => {
     await store.close()
   })
 
-  it('keeps everything that it fetched until the commit, however small the cache', async () => {
+  it('holds everything it fetched until the commit, even with a tiny cache', async () => {
     const home = await fresh(makeHome)
     const { current: store } = await home.open({ cacheBytesMax: 1_000 })
     const writer = new Writer(store)

@@ -1,4 +1,4 @@
-// The read fence: a write starts only after all reads have ended that started before the end of the previous write.
+// Tests the read fence: a write waits for all reads that started before the previous write finished.
 import { describe, expect, it } from 'vitest'
 import { deferred } from '../../../src/lib/deferred.ts'
 import type { Deferred } from '../../../src/lib/deferred.ts'
@@ -10,8 +10,8 @@ import { Writer, latestOf, memoryHome } from './support.ts'
 const SEED = process.env['SEED'] ?? '20261221'
 const turn = () => new Promise((resolve) => setImmediate(resolve))
 
-describe('the fence between reads and writes', () => {
-  it('lets a read outlive one write, and makes the second one wait for it', async () => {
+describe('the read fence', () => {
+  it('lets a read overlap one write, and makes the second write wait', async () => {
     const fence = new ReadFence()
     const [old, young] = [deferred<void>(), deferred<void>()]
     const log: string[] = []
@@ -28,7 +28,7 @@ describe('the fence between reads and writes', () => {
     await Promise.all([reading, later])
   })
 
-  it('does not wait for reads that began since the last write, however many come', async () => {
+  it('does not wait for reads that started after the last write', async () => {
     const fence = new ReadFence()
     let reads: Deferred<void>[] = []
     for (let write = 0; write < 100; write++) {
@@ -40,7 +40,7 @@ describe('the fence between reads and writes', () => {
     }
   })
 
-  it('writes one after the other, also after one that failed', async () => {
+  it('serialises writes, even after a failure', async () => {
     const fence = new ReadFence()
     const log: string[] = []
     const write = (name: string) =>
@@ -56,7 +56,7 @@ describe('the fence between reads and writes', () => {
   })
 })
 
-it('the engine in memory refuses what would make LevelDB return old values', async () => {
+it('the in-memory engine rejects access patterns that make LevelDB return old values', async () => {
   const slow = deferred<void>()
   let isSlow = false
   const store = new MemoryStore({
@@ -81,8 +81,8 @@ it('the engine in memory refuses what would make LevelDB return old values', asy
   await engine.close()
 })
 
-it(`no read of a state outlives two of its batches, whatever is listed, streamed, watched and removed meanwhile (SEED=${SEED})`, async () => {
-  // The engine in memory asserts this rule.
+it(`no read overlaps two batches during listings, snapshots, watches and history removal (SEED=${SEED})`, async () => {
+  // The in-memory engine asserts this rule.
   const prng = new Prng(SEED)
   const home = await memoryHome(async (_kind, work) => {
     for (let turns = prng.below(6); turns > 0; turns--) await turn()

@@ -1,4 +1,5 @@
-// The keys of a state from an older release are rewritten once, and again only if that release has written to it since.
+// Tests that the keys of a state from an older release are rewritten once, and again only if that release has written
+// to it since.
 import { expect, it } from 'vitest'
 import type { Logger } from '../../../src/node/ports.ts'
 import { NODE_KEY } from '../../../src/storage/state-db/format/keys.ts'
@@ -12,13 +13,13 @@ function heard(): { readonly logger: Logger; readonly messages: string[] } {
   return { messages, logger: { ...quiet, info: (_fields: object, message: string) => void messages.push(message) } }
 }
 
-it('a state of an older release is prepared once, at its first start, and keeps all it has', async () => {
+it('a state from an older release is migrated once at startup, without data loss', async () => {
   const home = await memoryHome()
   const first = await home.open()
   await new Writer(first.current).entry(Array.from({ length: KEYS }, (_, nth) => [`key/${nth}`, bytes(`${nth}`)]))
   new Writer(first.current).rows([['lrow', undefined, bytes('a row')]])
   await first.current.close()
-  // The older release does not write this note.
+  // The older release does not write this key.
   home.store.damage(1, (key, value) => (key.equals(NODE_KEY.fenced) ? undefined : value))
   for (const isFirst of [true, false]) {
     const { logger, messages } = heard()
@@ -33,7 +34,7 @@ it('a state of an older release is prepared once, at its first start, and keeps 
   }
 })
 
-it.each(HOMES)('a state that came by stream needs no preparation (%s)', async (_name, makeHome) => {
+it.each(HOMES)('a state received as a snapshot needs no migration (%s)', async (_name, makeHome) => {
   const [source, target] = [await makeHome(), await makeHome()]
   const { current: store } = await source.open()
   await new Writer(store).entry([['a', bytes('1')]])

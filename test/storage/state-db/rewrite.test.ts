@@ -1,4 +1,5 @@
-// The rewrite of a state for a purge: purged values leave all files, everything else stays, and the store remains in use.
+// Tests rewriting a state for a purge: purged values are removed from all files, everything else is kept, and the store
+// stays available.
 import { createHash } from 'node:crypto'
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs'
 import { describe, expect, it, onTestFinished } from 'vitest'
@@ -44,7 +45,7 @@ async function historyOf(store) {
 }
 
 describe.each(HOMES)('a rewrite on %s', (_name, makeHome) => {
-  it('keeps all other data while writes, new partitions and the removal of history continue', async () => {
+  it('keeps all other data while writes, partitioning and history removal continue', async () => {
     const { home, storage, store, writer } = await open(makeHome, PARTITIONED)
     const prng = new Prng(`rewrite ${SEED}`)
     const expected = []
@@ -95,7 +96,7 @@ describe.each(HOMES)('a rewrite on %s', (_name, makeHome) => {
     await current.close()
   })
 
-  it('leaves purged values out of a snapshot, and waits for the copy that it is read from', async () => {
+  it("omits purged values from a snapshot, and waits for the snapshot's copy", async () => {
     const { storage, store, writer } = await open(makeHome)
     await write(writer, 'secret', SECRET)
     const index = await purge(writer)
@@ -130,7 +131,7 @@ describe.each(HOMES)('a rewrite on %s', (_name, makeHome) => {
   })
 })
 
-it('removes values that LevelDB still has although their records are deleted, and the state that was set aside', async () => {
+it('removes values that LevelDB still holds for deleted records, and the state that was set aside', async () => {
   const { home, storage, store, writer } = await open(levelHome)
   const { revision } = await write(writer, 'secret', SECRET)
   await write(writer, 'secret', 'replaced')
@@ -145,8 +146,8 @@ it('removes values that LevelDB still has although their records are deleted, an
   expect(filesWith(home.directory, SECRET)).toEqual([])
 })
 
-// Such a purge may not be durable at the switch. After a crash, its value would be the current one again, but empty.
-it('leaves the values of a purge that arrives during a rewrite to the next one', async () => {
+// Such a purge may not be durable at the switch. After a crash, its erased value would be current again.
+it('defers a purge that arrives during a rewrite to the next rewrite', async () => {
   const { home, storage, store, writer } = await open(levelHome)
   const later = createHash('sha256').update('later').digest('base64url')
   await write(writer, 'secret', SECRET)
@@ -217,7 +218,7 @@ it('survives a crash, or a failed write to the new state, at every write', async
   expect(points).toBeGreaterThan(5)
 })
 
-it('does not undo the decision to give the state up', async () => {
+it('does not undo a distrust decision', async () => {
   const { home, storage, writer } = await open(memoryHome, { mayWait: true })
   await purge(writer)
   const rejected = expect(storage.rewrite()).rejects.toThrow(/replaced/)
@@ -228,7 +229,7 @@ it('does not undo the decision to give the state up', async () => {
   await reopened.current.close()
 })
 
-it('removes retired data unless it had finished the purge', async () => {
+it('removes retired data unless it had completed the purge', async () => {
   const home = await levelHome()
   const { directory } = home
   onTestFinished(() => home.dispose())

@@ -1,4 +1,4 @@
-// The rows of the state machine: they are written with their entry, are part of snapshots, and are verified.
+// Tests the state machine's rows: they are written with their entry, included in snapshots, and verified.
 import { afterEach, describe, expect, it } from 'vitest'
 import { RowChanges } from '../../../src/storage/state-db/disk/rows.ts'
 import type { StateRow } from '../../../src/kv/types.ts'
@@ -25,7 +25,7 @@ const shown = (rows: ReadonlyMap<string, Uint8Array>): Record<string, string> =>
   Object.fromEntries([...rows].map(([key, value]) => [key, Buffer.from(value).toString()]))
 
 describe.each(HOMES)('the rows over %s', (_name, makeHome) => {
-  it('are there again after a restart, the latest of each, whatever their bytes', async () => {
+  it('keep their latest value across a restart, for any bytes', async () => {
     const home = await fresh(makeHome)
     const { current: store } = await home.open()
     expect([...store.takeRows()]).toEqual([])
@@ -56,7 +56,7 @@ describe.each(HOMES)('the rows over %s', (_name, makeHome) => {
     await again.close()
   })
 
-  it('survive a crash with the entry that wrote them, or not at all', async () => {
+  it('survive a crash only together with the entry that wrote them', async () => {
     const home = await fresh(makeHome)
     const { current: store } = await home.open({ batchBytes: 1_000, batchDelayMs: 0 })
     const writer = new Writer(store)
@@ -79,7 +79,7 @@ describe.each(HOMES)('the rows over %s', (_name, makeHome) => {
     await store.close()
   })
 
-  it('move with the state, counted and checked against its digest', async () => {
+  it('are included in snapshots, counted, and checked against the digest', async () => {
     const source = await (await fresh(makeHome)).open()
     const target = await (await fresh(makeHome)).open()
     const writer = new Writer(source.current)
@@ -114,8 +114,8 @@ const change = (row: StateRow, value: string | undefined, isNew: boolean): RowCh
 const shownChanges = (changes: RowChanges): (string | undefined)[][] =>
   [...changes.all()].map(({ row, value }) => [row.key, value && Buffer.from(value).toString()])
 
-describe('changes of rows, taken together', () => {
-  it('leave nothing of a row that came and went', () => {
+describe('coalesced row changes', () => {
+  it('omit a row that was created and removed', () => {
     const changes = new RowChanges()
     const [brief, other] = [rowOf('s1'), rowOf('s2')]
     changes.add(change(brief, 'a', true))
@@ -130,7 +130,7 @@ describe('changes of rows, taken together', () => {
     expect(shownChanges(changes)).toEqual([['s1', 'c']])
   })
 
-  it('remove a row that was there before, also when it came back meanwhile', () => {
+  it('remove an existing row, even if it was recreated in between', () => {
     const changes = new RowChanges()
     const row = rowOf('s1')
     changes.add(change(row, undefined, false))
@@ -152,7 +152,7 @@ describe('changes of rows, taken together', () => {
     ])
   })
 
-  it('end as the last change of a key says, whatever objects name it', () => {
+  it('follow the last change to a key, even through different row objects', () => {
     const changes = new RowChanges()
     const [first, second] = [rowOf('s1'), rowOf('s1')]
     changes.add(change(first, 'a', true))
@@ -164,8 +164,8 @@ describe('changes of rows, taken together', () => {
   })
 })
 
-describe('damaged rows', () => {
-  it('are refused at opening, at each byte', async () => {
+describe('corrupt rows', () => {
+  it('are detected at opening, for any corrupt byte', async () => {
     const home = await memoryHome()
     const { current: store } = await home.open()
     new Writer(store).rows([['lrow', undefined, bytes('value')]])
@@ -180,13 +180,13 @@ describe('damaged rows', () => {
     }
   })
 
-  it('are refused by a receiver when one is missing or not what the digest says', async () => {
+  it('are rejected by a snapshot receiver if one is missing or does not match the digest', async () => {
     for (const rows of [[['lrow', bytes('value'), undefined]], [['lrow', undefined, bytes('other')]]] as const) {
       const { current: store } = await (await memoryHome()).open()
       const writer = new Writer(store)
       writer.rows([['lrow', undefined, bytes('value')]])
       for (const [key, , after] of rows) store.putRow({ key, notedAt: -1 }, after, false)
-      // As if the state machine had not noticed the change.
+      // Simulates a change that the state machine's digest does not include.
       store.commitEntry({ ...store.meta, index: store.meta.index + 1 })
       await store.drain()
       const target = await (await memoryHome()).open()

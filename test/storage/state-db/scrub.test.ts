@@ -1,4 +1,4 @@
-// The slow check of a whole state finds damage that no request meets.
+// Tests that a scrub finds corruption that no request encounters.
 import { afterEach, describe, expect, it } from 'vitest'
 import { StateCorruptionError } from '../../../src/storage/state-db/index.ts'
 import { Writer, memoryHome, until } from './support.ts'
@@ -23,7 +23,7 @@ async function running() {
 afterEach(() => store?.close())
 
 describe('a scrub', () => {
-  it('finds nothing in an intact state, while it changes', async () => {
+  it('finds nothing in an intact state under concurrent writes', async () => {
     const { failures } = await running()
     const scrub = store.scrub()
     for (let at = 0; at < 20; at++) await new Writer(store).entry([[`k${at}`, bytes('new')]])
@@ -43,7 +43,7 @@ describe('a scrub', () => {
     expect(failures).toEqual([expect.any(StateCorruptionError)])
   })
 
-  it('ends when the store closes', async () => {
+  it('stops when the store closes', async () => {
     await running()
     let isOver = false
     void store.scrub().then(() => (isOver = true))

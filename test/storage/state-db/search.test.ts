@@ -1,4 +1,4 @@
-// The search for keys that match: each is found once, and no page looks through too many.
+// Tests key search: each match is found once, and each page examines a bounded number of keys.
 import { expect, it } from 'vitest'
 import type { KeyRange } from '../../../src/api/commands.ts'
 import { ALL_KEYS } from '../../../src/api/ranges.ts'
@@ -8,7 +8,7 @@ import { memoryHome, Writer } from './support.ts'
 const KEYS = 40_000
 const nameOf = (nth: number): string => `key/${String(nth).padStart(5, '0')}`
 
-/** The pages of a search, each as the names that it found. */
+/** Returns the matching keys of each page. */
 async function pagesOf(view: StateView, word: string, itemsMax: number, reverse = false): Promise<string[][]> {
   const pages: string[][] = []
   for (let range: KeyRange | undefined = ALL_KEYS; range !== undefined;) {
@@ -21,7 +21,7 @@ async function pagesOf(view: StateView, word: string, itemsMax: number, reverse 
   return pages
 }
 
-it('finds all keys that match in both directions, in pages that end after a number of keys', async () => {
+it('finds all matching keys in both directions, with a bounded scan per page', async () => {
   const { current: store } = await (await memoryHome()).open({ batchDelayMs: 0 })
   const writer = new Writer(store)
   const value = Buffer.from('x')
@@ -34,7 +34,7 @@ it('finds all keys that match in both directions, in pages that end after a numb
   const expected = [0, 1, 3].map((tens) => nameOf(tens * 10_000 + 777))
   const once = await pagesOf(view, '0777', 10)
   expect(once.flat()).toEqual(expected)
-  // 40,000 keys are three pages, whatever is found.
+  // 40,000 keys take three pages, regardless of the number of matches.
   expect(once).toHaveLength(3)
   expect(await pagesOf(view, 'nowhere', 10)).toEqual([[], [], []])
   expect((await pagesOf(view, '0777', 1, true)).flat()).toEqual(expected.toReversed())

@@ -1,8 +1,8 @@
-// A member that was given another state, because its own was wrong, remembers that: the second wrong one within a day ends it.
+// Tests that a member remembers a distrusted state after it has been replaced, and stops on a second one within a day.
 import { expect, it } from 'vitest'
 import { memoryHome, transfer, Writer } from './support.ts'
 
-it('a state that came in place of a wrong one is wrong as well: the member stops', async () => {
+it('the member stops if the replacement for a distrusted state is distrusted too', async () => {
   const other = (await (await memoryHome()).open()).current
   await new Writer(other).entry([['key', Buffer.from('right')]])
   await other.drain()

@@ -1,4 +1,4 @@
-// Snapshots: they are complete, and damage is detected.
+// Tests that snapshots are complete and that corruption in them is detected.
 import { afterEach, describe, expect, it } from 'vitest'
 import { Prng } from '../../../src/lib/prng.ts'
 import type { StateStorage, StateStore } from '../../../src/node/ports.ts'
@@ -21,8 +21,8 @@ async function fresh(makeHome: () => Promise<Home>): Promise<Home> {
 
 const bytes = (text: string): Buffer => Buffer.from(text)
 
-describe.each(HOMES)('a streamed state over %s', (_name, makeHome) => {
-  it('arrives whole: 20,000 keys with their history, tombstones, metadata and configuration', async () => {
+describe.each(HOMES)('a snapshot over %s', (_name, makeHome) => {
+  it('transfers 20,000 keys with their history, tombstones, metadata and configuration', async () => {
     const source = await (await fresh(makeHome)).open()
     const target = await (await fresh(makeHome)).open()
     const writer = new Writer(source.current)
@@ -53,7 +53,7 @@ describe.each(HOMES)('a streamed state over %s', (_name, makeHome) => {
     await source.current.close()
   })
 
-  it('shows nothing that was committed after it was pinned, however slowly it is read', async () => {
+  it('excludes later commits, however slowly it is read', async () => {
     const source = await (await fresh(makeHome)).open({ batchDelayMs: 0 })
     const target = await (await fresh(makeHome)).open()
     const store = source.current
@@ -82,7 +82,7 @@ describe.each(HOMES)('a streamed state over %s', (_name, makeHome) => {
     await store.close()
   })
 
-  it('ends its streams when it is closed, and says so to those who read them', async () => {
+  it('fails its readers when the store closes', async () => {
     const source = await (await fresh(makeHome)).open()
     await new Writer(source.current).entry([['a', bytes('1')]])
     await source.current.drain()
@@ -95,7 +95,7 @@ describe.each(HOMES)('a streamed state over %s', (_name, makeHome) => {
   })
 })
 
-/** Streams a key from a disk that takes `readMs` for each read. `restsFor` claims when it is read again. */
+/** Streams one key from a disk that takes `readMs` per read. `restsFor` asserts the pause before the next read. */
 async function slowStream(readMs: number, onRead: (store: StateStore) => void) {
   const clock = new VirtualClock()
   const disk = { readMs: 0, reads: 0, hasEnded: false }
@@ -136,7 +136,7 @@ async function slowStream(readMs: number, onRead: (store: StateStore) => void) {
 }
 
 describe('the sender', () => {
-  it('rests for twice as long as a piece took while others use the state, but never for long where the disk hangs', async () => {
+  it('pauses twice as long as a chunk took while the store is busy, with a cap for a stalled disk', async () => {
     const { disk, restsFor, close } = await slowStream(40, (store) => store.read('key', () => {}))
     disk.readMs = 30_000
     await restsFor(80)
@@ -144,7 +144,7 @@ describe('the sender', () => {
     await close()
   })
 
-  it('does not rest while nobody else uses the state', async () => {
+  it('does not pause while the store is idle', async () => {
     const { disk, close } = await slowStream(40, () => {})
     expect(disk.hasEnded).toBe(true)
     await close()
@@ -161,7 +161,7 @@ async function smallSource(): Promise<StateStorage> {
 }
 
 describe('a receiver', () => {
-  it('takes the stream in pieces of any size', async () => {
+  it('accepts chunks of any size', async () => {
     const source = await smallSource()
     const target = await (await memoryHome()).open()
     const received = await transfer(source.current, target, (chunks) => {
@@ -171,7 +171,7 @@ describe('a receiver', () => {
     expect((await target.install(received)).meta).toEqual(source.current.meta)
   })
 
-  it('refuses a stream with a flipped bit, whichever', async () => {
+  it('rejects a stream with any flipped bit', async () => {
     const source = await smallSource()
     const home = await memoryHome()
     const target = await home.open()
@@ -194,7 +194,7 @@ describe('a receiver', () => {
     expect(await home.store.list()).toEqual([1])
   })
 
-  it('refuses lost, repeated, reordered and missing chunks, and two streams mixed', async () => {
+  it('rejects lost, duplicated, reordered and missing chunks, and two interleaved streams', async () => {
     const source = await smallSource()
     const home = await memoryHome()
     const target = await home.open()
@@ -213,7 +213,7 @@ describe('a receiver', () => {
     expect(await home.store.list()).toEqual([1])
   })
 
-  it('refuses a state whose records do not add up to the digest of the replicated metadata', async () => {
+  it('rejects a state whose records do not add up to the digest in the metadata', async () => {
     const home = await memoryHome()
     const source = await home.open()
     await new Writer(source.current).entry([['a', bytes('1')]])
@@ -224,7 +224,7 @@ describe('a receiver', () => {
     await expect(transfer(source.current, target)).rejects.toThrow(/should have 2 keys .* but has 1 keys/)
   })
 
-  it('takes at most two streams at a time', async () => {
+  it('accepts at most two concurrent streams', async () => {
     const home = await memoryHome()
     const target = await home.open()
     const first = await target.receive()

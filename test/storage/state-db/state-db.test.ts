@@ -1,4 +1,4 @@
-// The store as seen by the applier and by readers, on both engines: visibility of writes, and recovery after crashes.
+// Tests the store on both engines, as the applier and readers see it: visibility of writes, and crash recovery.
 import { afterEach, describe, expect, it } from 'vitest'
 import { Prng } from '../../../src/lib/prng.ts'
 import type { StateStorage } from '../../../src/node/ports.ts'
@@ -21,14 +21,14 @@ async function fresh(makeHome: () => Promise<Home>): Promise<Home> {
 
 const bytes = (text: string): Buffer => Buffer.from(text)
 
-/** Passed as keys to load ahead: all of them must be in memory afterwards. */
+/** Passed as read-ahead keys, so all of them must be in memory afterwards. */
 const onlyFromMemory = (): never => expect.unreachable('the disk was read again')
 
-/** Unusual keys: bytes above ASCII, and names of properties that all objects have. */
+/** Unusual keys: non-ASCII bytes, and names of Object.prototype properties. */
 const keyOf = (n: number): string => (n % 7 === 0 ? `k\u00ff${n}` : `__proto__${n}`)
 
 describe.each(HOMES)('the state store over %s', (_name, makeHome) => {
-  it('shows an entry at its commit, not before', async () => {
+  it('exposes an entry only after its commit', async () => {
     const home = await fresh(makeHome)
     const { current: store } = await home.open()
     const writer = new Writer(store)
@@ -46,7 +46,7 @@ describe.each(HOMES)('the state store over %s', (_name, makeHome) => {
     await store.close()
   })
 
-  it('answers at once what is in memory, once asked for what is on disk', async () => {
+  it('reads cached keys synchronously, and other keys from disk only once', async () => {
     const home = await fresh(makeHome)
     const first = await home.open()
     await new Writer(first.current).entry([
@@ -66,7 +66,7 @@ describe.each(HOMES)('the state store over %s', (_name, makeHome) => {
     await store.close()
   })
 
-  it('keeps its own copy of values, and hands out records that later entries do not change', async () => {
+  it('copies values, and returns records that later entries do not modify', async () => {
     const home = await fresh(makeHome)
     const { current: store } = await home.open()
     const entry = bytes('xxxxvaluexxxx')
@@ -80,7 +80,7 @@ describe.each(HOMES)('the state store over %s', (_name, makeHome) => {
     await store.close()
   })
 
-  it('names in one batch with the changes the last entry that they belong to', async () => {
+  it('writes the index of the last entry in the same batch as its changes', async () => {
     const home = await fresh(makeHome)
     // Small batches, so that many are written while entries are applied.
     const { current: store } = await home.open({ batchBytes: 2_000, batchDelayMs: 0 })
@@ -105,7 +105,7 @@ describe.each(HOMES)('the state store over %s', (_name, makeHome) => {
     await store.close()
   })
 
-  it('says what is durable after each completed batch, and drains on demand', async () => {
+  it('reports durability after each batch, and drains on demand', async () => {
     const home = await fresh(makeHome)
     const { current: store } = await home.open({ batchDelayMs: 3_600_000 })
     const named: number[] = []
@@ -123,7 +123,7 @@ describe.each(HOMES)('the state store over %s', (_name, makeHome) => {
     await store.close()
   })
 
-  it('makes applying wait while the table is full, and lets it go on after a batch', async () => {
+  it('blocks apply while the table is full, and resumes it after a batch', async () => {
     const home = await fresh(makeHome)
     const { current: store } = await home.open({ tableBytesMax: 10_000, batchBytes: 5_000, batchDelayMs: 0 })
     const writer = new Writer(store)
@@ -137,7 +137,7 @@ describe.each(HOMES)('the state store over %s', (_name, makeHome) => {
     await store.close()
   })
 
-  it('keeps the last 16 digests at every 1,024th index, also over a restart', async () => {
+  it('keeps the last 16 digests, one per 1,024 entries, across a restart', async () => {
     const home = await fresh(makeHome)
     const storage = await home.open()
     const writer = new Writer(storage.current)
@@ -150,7 +150,7 @@ describe.each(HOMES)('the state store over %s', (_name, makeHome) => {
     await again.current.close()
   })
 
-  it('stays within the bound of its cache, and reads what it let go from disk', async () => {
+  it('stays within its cache limit, and reads evicted keys from disk', async () => {
     const home = await fresh(makeHome)
     const { current: store } = await home.open({ cacheBytesMax: 20_000 })
     const writer = new Writer(store)
@@ -158,7 +158,7 @@ describe.each(HOMES)('the state store over %s', (_name, makeHome) => {
     await store.drain()
     for (let key = 0; key < 200; key++) {
       expect(textOf(await latestOf(store, `key-${key}`))).toBe(`value-${key}`)
-      // The key filter has a sixteenth more.
+      // The key filter adds a sixteenth.
       expect(store.stats().cacheBytes).toBeLessThanOrEqual(21_250)
     }
     await store.prefetch({ pointers: [], records: Array.from({ length: 200 }, (_, key) => `key-${key}`), ranges: [] })
@@ -166,7 +166,7 @@ describe.each(HOMES)('the state store over %s', (_name, makeHome) => {
     await store.close()
   })
 
-  it('brings the keys of later entries along, when the disk must be read anyway', async () => {
+  it('prefetches the keys of later entries when it must read from disk anyway', async () => {
     const home = await fresh(makeHome)
     const first = await home.open()
     await new Writer(first.current).entry([
@@ -196,7 +196,7 @@ describe.each(HOMES)('the state store over %s', (_name, makeHome) => {
     await store.close()
   })
 
-  it('lets calls under way end before it closes, and refuses later ones', async () => {
+  it('finishes in-flight calls before closing, and rejects later ones', async () => {
     const home = await fresh(makeHome)
     const storage = await home.open()
     await new Writer(storage.current).entry([['a', bytes('1')]])
@@ -210,7 +210,7 @@ describe.each(HOMES)('the state store over %s', (_name, makeHome) => {
     await expect(latestOf(store, 'd')).rejects.toThrow(/closed/)
   })
 
-  it(`agrees with a naive model over writes, reads, reopenings, crashes and compactions (SEED=${SEED})`, async () => {
+  it(`matches a naive model through writes, reads, reopenings, crashes and compactions (SEED=${SEED})`, async () => {
     const prng = new Prng(`${SEED}/${_name}`)
     let home = await fresh(makeHome)
     let storage: StateStorage = await home.open({ cacheBytesMax: 30_000, batchBytes: 3_000 })

@@ -1,4 +1,4 @@
-// The directory of states: installing a received state, and crashes at each step of it.
+// Tests installing a received state, with a crash at each step.
 import { promises as fs } from 'node:fs'
 import { afterEach, describe, expect, it } from 'vitest'
 import type { StateStorage } from '../../../src/node/ports.ts'
@@ -29,7 +29,7 @@ async function sourceState(): Promise<StateStorage> {
 }
 
 describe.each(HOMES)('a crash during a swap over %s', (_name, makeHome) => {
-  it('before the install leaves the old state, and removes the received one', async () => {
+  it('before the install keeps the old state and removes the received one', async () => {
     const home = await fresh(makeHome)
     const target = await home.open()
     await new Writer(target.current).entry([['a', bytes('old')]])
@@ -51,7 +51,7 @@ describe.each(HOMES)('a crash during a swap over %s', (_name, makeHome) => {
     await later.current.close()
   })
 
-  it('between install and marker shows the new state and says that the marker is pending', async () => {
+  it('between install and marker opens the new state with a pending marker', async () => {
     const home = await fresh(makeHome)
     const target = await home.open()
     await new Writer(target.current).entry([['a', bytes('old')]])
@@ -77,7 +77,7 @@ describe.each(HOMES)('a crash during a swap over %s', (_name, makeHome) => {
 })
 
 describe('a swap', () => {
-  it('survives a power cut at each operation on the pointer file: one state or the other, never none', async () => {
+  it('leaves the old or the new state after a power failure at any pointer file operation', async () => {
     const source = await sourceState()
     let sawOld = 0
     let sawNew = 0
@@ -125,7 +125,7 @@ describe('a swap', () => {
     expect(sawNew).toBeGreaterThan(0)
   })
 
-  it('does not let the applied index of a state move backwards', async () => {
+  it('never moves the applied index backwards', async () => {
     const target = await (await memoryHome()).open()
     await new Writer(target.current).entry([['a', bytes('old')]])
     expect(() => target.current.commitEntry({ ...target.current.meta })).toThrow(/was committed after entry 1/)
@@ -134,7 +134,7 @@ describe('a swap', () => {
     expect(() => installed.commitEntry({ ...installed.meta, index: 5 })).toThrow(/was committed after entry 10/)
   })
 
-  it('closes and removes the old state, also while a stream of it is open', async () => {
+  it('closes and removes the old state, even while a snapshot of it is open', async () => {
     const home = await fresh(levelHome)
     const target = await home.open()
     await new Writer(target.current).entry([['a', bytes('old')]])
@@ -151,7 +151,7 @@ describe('a swap', () => {
 })
 
 describe('opening', () => {
-  it('makes the first state anew when its making was cut short', async () => {
+  it('recreates the first state if its creation was interrupted', async () => {
     const home = await fresh(levelHome)
     await fs.mkdir(`${home.directory}/state/1`, { recursive: true })
     const first = await home.open()
@@ -163,7 +163,7 @@ describe('opening', () => {
     await storage.current.close()
   })
 
-  it('refuses a state without its pointer file rather than start over', async () => {
+  it('rejects a state without a pointer file instead of starting empty', async () => {
     const home = await fresh(levelHome)
     const storage = await home.open()
     await new Writer(storage.current).entry([['a', bytes('1')]])
@@ -177,7 +177,7 @@ describe('opening', () => {
     await again.current.close()
   })
 
-  it('refuses a pointer file that is damaged, newer, or names a state that is not there', async () => {
+  it('rejects a pointer file that is corrupt, newer, or names a missing state', async () => {
     const home = await fresh(levelHome)
     await (await home.open()).current.close()
     const path = `${home.directory}/pointer`
@@ -190,7 +190,7 @@ describe('opening', () => {
     expect(await fs.readdir(`${home.directory}/state`)).toEqual(['2'])
   })
 
-  it('refuses a second process', async () => {
+  it('rejects a second process', async () => {
     const home = await fresh(levelHome)
     const storage = await home.open()
     await expect(home.open()).rejects.toThrow(/in use by another process/)

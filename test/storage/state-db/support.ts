@@ -1,5 +1,4 @@
-// Helpers for the tests of the state database: a small replacement for the state machine, stores on both engines, and a real
-// clock.
+// Helpers for state database tests: a minimal state machine, fixtures for both engines, and a real clock.
 import { cpSync, promises as fs, readdirSync, rmSync, statSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
@@ -61,7 +60,7 @@ export function recordDigest(record: KeyRecord): Hash64 {
 
 export const rowDigest = (key: string, value: Uint8Array): Hash64 => new Hasher64(8).latin1(key).bytes(value).finish()
 
-/** The writes of an entry; undefined deletes the key. */
+/** One write of an entry. An undefined value deletes the key. */
 export type Write = readonly [key: string, value: Uint8Array | undefined]
 
 /** Writes entries as the state machine does, with pointers fetched from the store. */
@@ -80,7 +79,7 @@ export class Writer {
     return this.entryNow(writes)
   }
 
-  /** The same for keys that are in memory. */
+  /** Applies one entry synchronously. Its keys must be in memory. */
   entryNow(writes: readonly Write[], compactRevision = this.#store.meta.compactRevision): KvMeta {
     const pointers = writes.map(([key]) => key)
     assert(this.#store.prefetch({ pointers, records: [], ranges: [] }) === undefined, 'a key is not in memory')
@@ -143,7 +142,7 @@ export class Writer {
     return { ...meta, revision, digest, liveKeys }
   }
 
-  /** Stages writes of an entry that {@link commit} ends. */
+  /** Stages writes for an entry that {@link commit} completes. */
   async stage(writes: readonly Write[]): Promise<void> {
     await this.#store.prefetch({ pointers: writes.map(([key]) => key), records: [], ranges: [] })
     let meta = this.#staged ?? this.#store.meta
@@ -158,7 +157,7 @@ export class Writer {
     return meta
   }
 
-  /** Compacts as a command does, and starts the removal of history. */
+  /** Compacts as the compact command does, and starts history removal. */
   compact(revision: number): KvMeta {
     const meta = this.entryNow([], revision)
     this.#store.removeHistory(revision)
@@ -197,11 +196,11 @@ function changeOf(at: RevisionId, key: string, value: Uint8Array | undefined, be
 
 const WITHOUT_PAST = { sinceS: undefined, weight: undefined, past: undefined }
 
-/** A location for states, which can be opened again after a crash. */
+/** Storage for states that can be reopened after a crash. */
 export interface Home {
   readonly name: string
   open(options?: Partial<OpenStateOptions>): Promise<StateStorage>
-  /** A copy of the current content of the disk, as after a kill. */
+  /** Copies the current disk content, as a kill would leave it. */
   crash(): Promise<Home>
   dispose(): Promise<void>
 }
@@ -235,7 +234,7 @@ const levelHomeIn = (root: string, directory: string): Home & { readonly directo
   dispose: async () => await fs.rm(root, { recursive: true, force: true }),
 })
 
-/** Lets LevelDB merge all databases of a closed state, which drops what was deleted. Returns its files. */
+/** Compacts all LevelDB databases of a closed state, which drops deleted data. Returns the remaining files. */
 export async function mergedFiles(directory: string): Promise<readonly string[]> {
   const files = (): string[] =>
     readdirSync(directory, { recursive: true, encoding: 'utf8' })
@@ -255,10 +254,10 @@ export async function mergedFiles(directory: string): Promise<readonly string[]>
 const isWanted = (source: string): boolean => !source.endsWith('/LOCK')
 
 /**
- * Copies a database in use, as a crash would leave it. The copy is synchronous, so that no further part of a batch starts
- * meanwhile. It is repeated if the list of files has changed, because LevelDB merges files in the background. A log that has
- * grown only gives the copy an incomplete end. LOCK belongs to another process. Records are copied last, because a batch writes
- * them first: so the copy has all records that others refer to.
+ * Copies an open database as a crash would leave it. The copy is synchronous, so that no further part of a batch can
+ * start. It is retried if the file list has changed, because LevelDB compacts in the background. A log that has grown
+ * only gives the copy a torn tail. LOCK is skipped. Records are copied last because a batch writes them first, so the
+ * copy has every referenced record.
  */
 async function copyDirectory(from: string, to: string): Promise<void> {
   for (;;) {
@@ -329,25 +328,25 @@ export async function transfer(from: StateStore, to: StateStorage, change: (chun
   return await receiver.finish()
 }
 
-/** Resolves when `holds` returns true. Checks after each turn of the event loop. */
+/** Polls `holds` after each turn of the event loop until it returns true. */
 export async function until(holds: () => boolean | Promise<boolean>): Promise<void> {
   while (!(await holds())) await new Promise((resolve) => setImmediate(resolve))
 }
 
-/** The latest record of a key, as a reader gets it. */
+/** Reads the latest record of a key. */
 export const latestOf = (store: StateStore, key: string): Promise<Found> =>
   new Promise((resolve, reject) => {
     store.read(key, (outcome) => (outcome instanceof Error ? reject(outcome) : resolve(outcome)))
   })
 
-/** Whether the store answers synchronously. */
+/** True if the store reads the key synchronously. */
 export function answersAtOnce(store: StateStore, key: string): boolean {
   let isAnswered = false
   store.read(key, () => void (isAnswered = true))
   return isAnswered
 }
 
-/** Waits until the store knows which keys are on disk. Then missing keys need no read from disk. */
+/** Waits for the startup scan to finish, after which missing keys need no disk read. */
 export async function censusOver(store: StateStore): Promise<void> {
   let asked = 0
   await until(() => answersAtOnce(store, `never/${asked++}`))
@@ -356,7 +355,7 @@ export async function censusOver(store: StateStore): Promise<void> {
 export const textOf = (record: KeyRecord | undefined): string | undefined =>
   record?.value === undefined ? undefined : Buffer.from(present(record.value, 'a value')).toString()
 
-/** The numbers of rows in a state, from the trailer of its snapshot. */
+/** Returns the row counts from the trailer of a snapshot of the state. */
 export async function countRows(store: StateStore): Promise<SnapshotTrailer> {
   const snapshot = await store.openSnapshot()
   const frames = new FrameReader()

@@ -1,4 +1,4 @@
-// The table: the content of its batches, and that readers keep an unchanged copy.
+// Tests the write-behind table: the content of its batches, and that readers keep an immutable copy.
 import { describe, expect, it } from 'vitest'
 import type { Change, KeyRecord, KvMeta } from '../../../src/kv/types.ts'
 import { EncodedChanges, recordsOf } from '../../../src/storage/state-db/table/encoded-changes.ts'
@@ -27,7 +27,7 @@ function commit(table: Table, changes: readonly Change[]): void {
   table.commit({ changes, encoded, rows: [] }, meta)
 }
 
-/** Writes the current generation. Returns its batch by key in hex; undefined deletes a key. */
+/** Writes the current generation and returns its batch by hex key. Undefined marks a deletion. */
 function write(table: Table): Map<string, Buffer | undefined> {
   const written = new Map<string, Buffer | undefined>()
   const put = (key: Uint8Array, value?: Uint8Array): void => {
@@ -44,8 +44,8 @@ function write(table: Table): Map<string, Buffer | undefined> {
 const values = (records: Iterable<KeyRecord>): string[] =>
   [...records].map(({ value }) => Buffer.from(value!).toString())
 
-describe('the table', () => {
-  it('gives a batch every record, and of each key the last pointer alone', () => {
+describe('the write-behind table', () => {
+  it('writes every record, but only the last pointer of each key', () => {
     const table = new Table()
     commit(table, [changeOf('a', 2), changeOf('b', 3), changeOf('a', 4, 2)])
     commit(table, [changeOf('a', 7, 4), changeOf('c', 9)])
@@ -65,7 +65,7 @@ describe('the table', () => {
     ])
   })
 
-  it('writes the latest pointer last where a key was written anew after its history was removed', () => {
+  it('writes the latest pointer last if a key was recreated after its history was removed', () => {
     const table = new Table()
     commit(table, [changeOf('a', 2), changeOf('a', 3)])
     const pointers: number[] = []
@@ -77,7 +77,7 @@ describe('the table', () => {
     expect(pointers).toEqual([2, 3])
   })
 
-  it('removes the pointer of a key, unless it was written anew since', () => {
+  it('removes the pointer of a key unless the key has been rewritten', () => {
     const table = new Table()
     const removal = { records: [at(1)], progress: 2 }
     commit(table, [changeOf('b', 2)])
@@ -92,7 +92,7 @@ describe('the table', () => {
     expect(batch.get(pointerKey('c').toString('hex'))).toBeUndefined()
   })
 
-  it('leaves what it gave away as it was, however many batches come after it', () => {
+  it('does not modify data that it has returned, however many batches follow', () => {
     const table = new Table()
     commit(table, [changeOf('a', 2), changeOf('b', 3)])
     const frozen = table.freeze()
@@ -112,7 +112,7 @@ describe('the table', () => {
     expect(values(recordsOf(page))).toEqual(['c@4'])
   })
 
-  it('tells what was written since a mark, also when it is on disk by now, and forgets it afterwards', () => {
+  it('finds changes since a mark even after they are written, and drops them on release', () => {
     const table = new Table()
     const mark = table.mark()
     commit(table, [changeOf('a', 2)])

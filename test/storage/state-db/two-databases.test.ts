@@ -1,4 +1,4 @@
-// Records have their own database, so a batch has two parts. A crash may happen between them.
+// Records have their own database, so a batch has two parts. These tests crash between them.
 import { describe, expect, it } from 'vitest'
 import { deferred } from '../../../src/lib/deferred.ts'
 import type { Clock } from '../../../src/node/ports.ts'
@@ -12,7 +12,7 @@ import type { MemoryHome } from './support.ts'
 
 const bytes = (text: string): Buffer => Buffer.from(text)
 
-/** A disk that stops writing after a number of writes, permanently or for a while. */
+/** A disk that stops after a given number of writes, permanently or temporarily. */
 class HaltingDisk {
   writes = 0
   writesMax = Infinity
@@ -38,7 +38,7 @@ function stored(home: MemoryHome, isWanted: (key: Buffer) => boolean): Buffer[] 
   return keys
 }
 
-/** Counted in turns of the event loop. */
+/** Measured in turns of the event loop. */
 const steppedBy = (time: VirtualClock): Clock => ({
   ...realClock,
   now: () => time.now(),
@@ -48,7 +48,7 @@ const steppedBy = (time: VirtualClock): Clock => ({
 const recordAt = (revision: number): Buffer => recordKey({ revision, sub: 0 })
 
 describe('a state in two databases', () => {
-  it('finds what is asked for in both, in the order in which it was asked for', async () => {
+  it('looks up keys in both databases and preserves their order', async () => {
     const engine = await new MemoryStore().open(1, 'new')
     const write = async (fill: (batch: EngineBatch) => void): Promise<void> => {
       const batch = engine.batch()
@@ -72,7 +72,7 @@ describe('a state in two databases', () => {
     ])
   })
 
-  it('is, after a crash between the parts of a batch, what it was before that batch, and holds nothing of it', async () => {
+  it('rolls back a batch completely after a crash between its parts', async () => {
     const disk = new HaltingDisk()
     const home = await memoryHome(disk.schedule)
     const { current: store } = await home.open()
@@ -93,7 +93,7 @@ describe('a state in two databases', () => {
     expect(stored(crashed, isRecordKey)).toEqual([recordAt(2)])
     expect(again.meta).toMatchObject({ index: store.meta.index - 1, revision: 2 })
     expect(textOf(await latestOf(again, 'a'))).toBe('1')
-    // Another entry in place of the incomplete one. It is smaller, so that remains of the old one would be visible.
+    // A different entry replaces the incomplete one. It is smaller, so any leftovers would be visible.
     await new Writer(again).txn([['b', bytes('3')]])
     await again.drain()
     const page = await again.changesFrom(2, { recordsMax: 10, bytesMax: 1_000 })
@@ -104,7 +104,7 @@ describe('a state in two databases', () => {
     await again.close()
   })
 
-  it('is streamed with whole batches only: the copy waits for one that is half on disk', async () => {
+  it('copies only complete batches for a snapshot, waiting for a half-written one', async () => {
     const halted = deferred<void>()
     const disk = new HaltingDisk(halted.promise)
     const home = await memoryHome(disk.schedule)
@@ -127,7 +127,7 @@ describe('a state in two databases', () => {
     await installed.close()
   })
 
-  it('removes a record only when nothing on disk leads to it, wherever a crash comes, and forgets none', async () => {
+  it('removes every obsolete record, but only once nothing on disk refers to it, at any crash point', async () => {
     for (let writes = 0; ; writes++) {
       const disk = new HaltingDisk()
       const home = await memoryHome(disk.schedule)
@@ -155,7 +155,7 @@ describe('a state in two databases', () => {
     }
   })
 
-  it('drops a partition only when what is kept of it is on disk, and the note of that, wherever a crash comes', async () => {
+  it('drops a partition only once its live records and the progress are durable, at any crash point', async () => {
     const partitions = { bytesMax: 1_000_000, revisionsMax: 8, historyMin: 0 }
     // The revisions 4 to 11 are in a partition with its own database.
     const batches = [['kept', 'a'], ['kept'], ...Array.from({ length: 10 }, () => ['a'])]
@@ -193,14 +193,14 @@ describe('a state in two databases', () => {
     }
   })
 
-  it('goes on where the latest partition begins behind the entries that come once more', async () => {
+  it('recovers when the latest partition starts after the entries that are replayed', async () => {
     const home = await memoryHome()
     await (await home.open()).current.close()
     const engine = await home.store.open(1, 'existing')
     await engine.beginPartition(5, true)
     await engine.close()
-    // The history is too short for another partition with its own database, so the next records should go to the first one as
-    // soon as possible.
+    // The history is too short for another partition with its own database, so records should return to the first
+    // database as soon as possible.
     const { current: store } = await home.open({
       partitions: { bytesMax: 1_000_000, revisionsMax: 16, historyMin: 1_000 },
     })
@@ -213,7 +213,7 @@ describe('a state in two databases', () => {
     await store.close()
   })
 
-  it('starts no batch once it is closed, though removals waited for the one before', async () => {
+  it('starts no batch after closing, even if removals are pending', async () => {
     const time = new VirtualClock()
     const clock = steppedBy(time)
     const home = await memoryHome()

@@ -1,4 +1,4 @@
-// LevelDB reads its files instead of mapping them, according to the kernel's list of mapped files.
+// Checks in the kernel's list of mappings that LevelDB reads its files instead of mapping them.
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -18,7 +18,9 @@ const mappedTables = (): readonly string[] =>
     .split('\n')
     .filter((line) => line.includes(directory) && line.includes('.ldb'))
 
-/** Writes one key, opens the database again so that LevelDB creates a table, and reads the key. Returns the mapped files. */
+/**
+ * Writes one key, reopens the database so that LevelDB creates an SSTable, and reads the key. Returns the mapped files.
+ */
 async function mappedByReading(name: string): Promise<readonly string[]> {
   const store = new LevelDbStore(join(directory, name), nodeFileSystem, LEVELDB_DEFAULTS)
   const first = await store.open(1, 'new')
@@ -33,8 +35,8 @@ async function mappedByReading(name: string): Promise<readonly string[]> {
   return mapped
 }
 
-describe.skipIf(!existsSync('/proc/self/maps'))('files of LevelDB', () => {
-  it('are mapped no more once the maps are used up, which can be tried again and is done once', async () => {
+describe.skipIf(!existsSync('/proc/self/maps'))('LevelDB files', () => {
+  it('are not mapped once the mappings are exhausted, which is retryable and idempotent', async () => {
     expect(await mappedByReading('before')).toHaveLength(1)
 
     await expect(keepFilesUnmapped(join(directory, 'missing', 'maps'))).rejects.toThrow(

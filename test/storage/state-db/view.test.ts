@@ -1,4 +1,4 @@
-// Views: a state and its earlier revisions, during writes, batches and compactions.
+// Tests views of the current and earlier revisions during writes, batches and compactions.
 import { afterEach, describe, expect, it } from 'vitest'
 import type { KeyRange } from '../../../src/api/commands.ts'
 import { ALL_KEYS, isInRange, rangeOfPrefix } from '../../../src/api/ranges.ts'
@@ -38,7 +38,7 @@ const shown = (items: readonly ListItem[]): string[] =>
 const keysOf = (items: readonly ListItem[]): string[] =>
   items.map((item) => (item.kind === 'record' ? item.record.key : item.prefix))
 
-/** All pages in order. */
+/** Reads all pages in order. */
 async function listAll(view: StateView, asked: ListQuery): Promise<string[]> {
   const all: string[] = []
   let range: KeyRange | undefined = asked.range
@@ -63,7 +63,7 @@ function listNaively(state: ReadonlyMap<string, string>, { range, reverse, separ
   return reverse ? all.toReversed() : all
 }
 
-/** Keys at the limits of byte order: zeros, 0xff, prefixes of each other, and folders. */
+/** Edge cases of byte order: zeros, 0xff, keys that are prefixes of each other, and separators. */
 function someKey(prng: Prng): string {
   const parts = ['a', 'b', '\0', '\xff', '/', '\xff\xff', 'a/', '__proto__'] as const
   return Array.from({ length: 1 + prng.below(4) }, () => prng.pick(parts)).join('')
@@ -90,7 +90,7 @@ interface Open {
 }
 
 describe.each(HOMES)('a view over %s', (_name, makeHome) => {
-  it(`agrees with a naive model under writes, batches, compactions and restarts (SEED=${SEED})`, async () => {
+  it(`matches a naive model through writes, batches, compactions and restarts (SEED=${SEED})`, async () => {
     const prng = new Prng(`${SEED}/view/${_name}`)
     const home = await fresh(makeHome)
     const options = { cacheBytesMax: 30_000, batchBytes: 4_000, batchDelayMs: 1 }
@@ -139,7 +139,7 @@ describe.each(HOMES)('a view over %s', (_name, makeHome) => {
     await storage.current.close()
   })
 
-  it('stays as it was while 10,000 overwrites, deletions and compactions go on', async () => {
+  it('is unaffected by 10,000 concurrent overwrites, deletions and compactions', async () => {
     const home = await fresh(makeHome)
     const { current: store } = await home.open({ batchBytes: 50_000, batchDelayMs: 1 })
     const writer = new Writer(store)
@@ -168,7 +168,7 @@ describe.each(HOMES)('a view over %s', (_name, makeHome) => {
     await store.close()
   })
 
-  it('shows a key that was deleted, compacted and written anew after it was opened, all before the next batch', async () => {
+  it('still shows a key that was deleted, compacted and recreated before the next batch', async () => {
     const home = await fresh(makeHome)
     const { current: store } = await home.open({ batchDelayMs: 3_600_000 })
     const writer = new Writer(store)
@@ -191,7 +191,7 @@ describe.each(HOMES)('a view over %s', (_name, makeHome) => {
     await store.close()
   })
 
-  it('orders keys as bytes, in both directions, and pages through those at the bounds', async () => {
+  it('orders keys by bytes in both directions, and pages correctly at the bounds', async () => {
     const home = await fresh(makeHome)
     const { current: store } = await home.open()
     const keys = ['\0', '\0\0', '\x7f', '\x80', '\xff', '\xff\0', '\xff'.repeat(4_096), 'a', 'a\0', 'a\xff']
@@ -211,7 +211,7 @@ describe.each(HOMES)('a view over %s', (_name, makeHome) => {
     await store.close()
   })
 
-  it('bounds a page in items and in bytes, and gives one item however large', async () => {
+  it('limits a page by items and bytes, but always returns one item', async () => {
     const home = await fresh(makeHome)
     const { current: store } = await home.open()
     const writer = new Writer(store)
@@ -232,7 +232,7 @@ describe.each(HOMES)('a view over %s', (_name, makeHome) => {
     await store.close()
   })
 
-  it('cannot be asked for revisions that it does not hold, nor after it was closed', async () => {
+  it('rejects revisions that it does not cover, and calls after closing', async () => {
     const home = await fresh(makeHome)
     const { current: store } = await home.open()
     const writer = new Writer(store)
@@ -251,7 +251,7 @@ describe.each(HOMES)('a view over %s', (_name, makeHome) => {
     await store.close()
   })
 
-  it('ends its walks when it or the store is closed, without harm to the store', async () => {
+  it('aborts its scans when it or the store closes, without failing the store', async () => {
     const home = await fresh(makeHome)
     const { current: store } = await home.open()
     const writer = new Writer(store)
@@ -289,7 +289,7 @@ function note(past: ReadonlyMap<string, string>[], meta: { readonly revision: nu
   expect(past.length).toBe(meta.revision + 1)
 }
 
-/** A home that counts reads from its disk. */
+/** A fixture that counts disk reads. */
 async function countingHome(): Promise<{ readonly home: Home; reads: number }> {
   const counted = { home: undefined as unknown as Home, reads: 0 }
   counted.home = await memoryHome(async (kind, work) => {
@@ -300,7 +300,7 @@ async function countingHome(): Promise<{ readonly home: Home; reads: number }> {
   return counted
 }
 
-/** How often a listing of a thousand keys reads from disk. */
+/** Counts the disk reads of a listing of a thousand keys. */
 async function readsOfListing({ cacheBytesMax }: { cacheBytesMax: number }): Promise<number> {
   const counted = await countingHome()
   const { current: store } = await counted.home.open({ cacheBytesMax })
@@ -314,7 +314,7 @@ async function readsOfListing({ cacheBytesMax }: { cacheBytesMax: number }): Pro
 }
 
 describe('a listing', () => {
-  it('leaps over what it rolled up, in both directions, on disk and in the table', async () => {
+  it('seeks past rolled-up prefixes in both directions, on disk and in the table', async () => {
     const counted = await countingHome()
     const { current: store } = await counted.home.open({ cacheBytesMax: 1_000, tableBytesMax: 100_000_000 })
     const writer = new Writer(store)
@@ -349,7 +349,7 @@ describe('a listing', () => {
     expect(await readsOfListing({ cacheBytesMax: 1_000 })).toBeGreaterThan(scans + 7)
   })
 
-  it('lets others have their turn, also where everything is in the table', async () => {
+  it('yields to the event loop even if all keys are in the table', async () => {
     const { current: store } = await (
       await memoryHome()
     ).open({ batchDelayMs: 3_600_000, batchBytes: 1e9, tableBytesMax: 1e9 })
@@ -369,7 +369,7 @@ describe('a listing', () => {
     await store.close()
   })
 
-  it('of a damaged record stops the store', async () => {
+  it('of a corrupt record fails the store', async () => {
     const home = await memoryHome()
     const first = await home.open()
     for (const key of ['a', 'b', 'c']) await new Writer(first.current).entry([[key, bytes(`value of ${key}`)]])

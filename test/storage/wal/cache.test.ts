@@ -1,5 +1,5 @@
-// After a failed or interrupted sync, a process may read data from the page cache that is not on the disk. Everything that an
-// opened log returns must survive a power failure at any later time.
+// After a failed or interrupted sync, a process may read data from the page cache that is not on disk. Everything that
+// an opened log returns must survive any later power failure.
 import { describe, expect, test } from 'vitest'
 import { Prng } from '../../../src/lib/prng.ts'
 import { readSmallFile, replaceSmallFile } from '../../../src/storage/small-file.ts'
@@ -31,13 +31,13 @@ function failNth(disk: SimulatedFileSystem, kind: FileOperationKind, nth: number
   })
 }
 
-/** Disks with a log whose nth operation of this kind failed, for each n. */
+/** Yields, for each n, a disk with a log whose nth operation of this kind failed. */
 async function* failedDisks(kind: FileOperationKind): AsyncGenerator<SimulatedFileSystem> {
   for (let nth = 1; ; nth++) {
     const disk = await newDisk()
     const before = disk.count(kind)
     failNth(disk, kind, nth)
-    await withLog(disk, live, options).catch(() => {}) // It may fail while it is opened.
+    await withLog(disk, live, options).catch(() => {}) // The failure may occur during opening.
     disk.configure({})
     if (disk.count(kind) - before < nth) return
     yield disk
@@ -46,8 +46,8 @@ async function* failedDisks(kind: FileOperationKind): AsyncGenerator<SimulatedFi
 
 const KINDS = ['durable-write', 'sync', 'sync-directory'] as const
 
-describe.each(KINDS)('after a %s that failed', (kind) => {
-  test('what the next process reads survives the loss of power', async () => {
+describe.each(KINDS)('after a failed %s', (kind) => {
+  test('data that the next process reads survives a power failure', async () => {
     let failures = 0
     for await (const disk of failedDisks(kind)) {
       failures++
@@ -58,7 +58,7 @@ describe.each(KINDS)('after a %s that failed', (kind) => {
     expect(failures).toBeGreaterThan(1)
   })
 
-  test('what the next process adds survives it, too, wherever the power is lost', async () => {
+  test('data that the next process appends survives a power failure at any point', async () => {
     const prng = new Prng(kind)
     let failures = 0
     for await (const disk of failedDisks(kind)) {
@@ -81,7 +81,7 @@ describe.each(KINDS)('after a %s that failed', (kind) => {
   })
 })
 
-test('a log whose last write cannot be made durable does not open, and is whole as soon as it can', async () => {
+test('a log whose last write cannot be made durable fails to open, and is intact once it can', async () => {
   const disk = await newDisk()
   await withLog(disk, (log) => log.append(write({ entries: entries(1, 3, 1) })), options)
   const log = await openOn(disk, options)
@@ -97,7 +97,7 @@ test('a log whose last write cannot be made durable does not open, and is whole 
   expect((await withLog(disk.crash({ keep: 'none' }), contentOf, options)).entries).toHaveLength(4)
 })
 
-test('a vote that the next process reads from the vote file survives the loss of power there', async () => {
+test('a vote that the next process reads from the vote file survives a power failure', async () => {
   const disk = await newDisk()
   const path = '/b/vote'
   const file = await VoteFile.open(disk, path)
@@ -110,8 +110,8 @@ test('a vote that the next process reads from the vote file survives the loss of
   expect((await VoteFile.open(disk.crash({ keep: 'none' }), path)).recovered).toEqual(recovered)
 })
 
-describe('files that are replaced as a whole', () => {
-  test('are durable once they were read, although the process that replaced them could not sync the directory', async () => {
+describe('atomically replaced files', () => {
+  test('are durable once read, even if the writer failed to sync the directory', async () => {
     const disk = new SimulatedFileSystem()
     const pointer = new PointerFile(disk, '/state')
     await disk.makeDirectory('/state')

@@ -1,4 +1,4 @@
-// The conformance tests of the port for the log on this machine's disk, on a simulated disk, and in memory.
+// Runs the RaftStorage conformance tests on a real disk, on a simulated disk, and in memory.
 import { nodeFileSystem } from '../../../src/storage/node-file-system.ts'
 import { SimulatedFileSystem } from '../../../src/testing/simulated-file-system.ts'
 import { MemoryLogDisk, openMemoryRaftLog } from '../../../src/testing/memory-raft-log.ts'

@@ -1,5 +1,5 @@
-// Flipped bits in durable data: every field of every kind of frame, and of the vote file. Either recovery refuses and names the
-// location, or nothing relevant was damaged, or it was the last write, which looks like an incomplete one.
+// Flips bits in every field of every kind of frame and of the vote file. Recovery must either fail and name the
+// location, or succeed because the bit is irrelevant or lies in the last write, which looks like a torn write.
 import { beforeAll, describe, expect, test } from 'vitest'
 
 import { CorruptionError, DataDirectoryError } from '../../../src/storage/errors.ts'
@@ -19,7 +19,7 @@ interface FrameOnDisk {
   readonly writeNumber: number
 }
 
-/** The live frames of a disk in the order of writes. */
+/** Returns the live frames of a disk in write order. */
 function framesOf(disk: SimulatedFileSystem): FrameOnDisk[] {
   const frames: FrameOnDisk[] = []
   for (const path of disk.paths().filter((name) => name.startsWith('/log/'))) {
@@ -83,31 +83,31 @@ describe('a flipped bit', () => {
     ['header checksum', 36],
     ['body', FRAME_HEADER_BYTES],
   ]
-  test.each(fields)('in the %s of a frame that another write follows is refused', async (_, at) => {
+  test.each(fields)('in the %s of a frame that another write follows fails recovery', async (_, at) => {
     const last = frames.at(-1)!
     for (const frame of frames.filter(({ writeNumber }) => writeNumber < last.writeNumber)) {
       const outcome = await flipped(frame.path, frame.offset + at, frame.offset % 8)
-      // If the only write of a segment is not needed, its start contains nothing that the next start lacks.
+      // If a segment's only write is not needed, its start frame holds nothing that the next one lacks.
       const isHarmless = outcome.kind === 'opened' && sameLog(outcome.content, whole)
       expect(isHarmless || outcome.kind === 'refused', `${frame.path} at ${frame.offset}`).toBe(true)
       if (!frame.isStart) expect(outcome.kind, `${frame.path} at ${frame.offset}`).toBe('refused')
     }
   })
 
-  test.each(fields)('in the %s of the very last frame cuts it off, and nothing else', async (_, at) => {
+  test.each(fields)('in the %s of the last frame truncates only that frame', async (_, at) => {
     const frame = frames.at(-1)!
     const outcome = await flipped(frame.path, frame.offset + at, 3)
     expect(outcome.kind).toBe('opened')
     if (outcome.kind === 'opened') expect(sameLog(outcome.content, beforeLast)).toBe(true)
   })
 
-  test('the vote of a last frame that is cut off is not forgotten: the vote file has it', async () => {
+  test('in the last frame does not lose its vote, which the vote file also has', async () => {
     const frame = frames.at(-1)!
     const outcome = await flipped(frame.path, frame.offset + 28, 0)
     if (outcome.kind === 'opened') expect(sameVote(outcome.content.hardState, whole.hardState)).toBe(true)
   })
 
-  test('anywhere in a live segment never gives wrong data', async () => {
+  test('anywhere in a live segment never yields wrong data', async () => {
     let refused = 0
     for (const path of new Set(frames.map((frame) => frame.path))) {
       for (let byte = 3; byte < SEGMENT_BYTES; byte += 41) {
@@ -120,7 +120,7 @@ describe('a flipped bit', () => {
     expect(refused).toBeGreaterThan(20)
   })
 
-  test('the refusal names the file, the offset, and what to do', async () => {
+  test('produces an error that names the file, the offset and the remedy', async () => {
     const frame = frames.find((candidate) => !candidate.isStart)!
     const outcome = await flipped(frame.path, frame.offset + FRAME_HEADER_BYTES, 0)
     expect(outcome.kind === 'refused' && outcome.error).toMatchObject({ file: frame.path, offset: frame.offset })
@@ -129,7 +129,7 @@ describe('a flipped bit', () => {
     )
   })
 
-  test('under a running log is noticed when the entries are read back, and fails the log', async () => {
+  test('in an open log is detected when the entries are read, and fails the log', async () => {
     const running = new SimulatedFileSystem()
     const log = await openOn(running, options)
     await log.append(write({ entries: entries(1, 3, 1) }))
@@ -141,8 +141,8 @@ describe('a flipped bit', () => {
   })
 })
 
-describe('damage to whole files', () => {
-  test('a missing, a duplicated and a foreign segment are refused', async () => {
+describe('corruption of whole files', () => {
+  test('rejects missing, duplicated and foreign segments', async () => {
     const paths = [...new Set(frames.map(({ path }) => path))]
     const duplicated = disk.clone()
     duplicated.plant('/log/copy', duplicated.content(paths.at(-1)!))
@@ -159,7 +159,7 @@ describe('damage to whole files', () => {
     )
   })
 
-  test('a needed segment whose start is damaged gets the blame, not the one after it', async () => {
+  test('names the needed segment whose start frame is corrupt, not its successor', async () => {
     const needed = new SimulatedFileSystem()
     await withLog(needed, (log) => live(log, HISTORY.slice(0, 7)), options)
     const first = framesOf(needed)[0]!.path
@@ -168,7 +168,7 @@ describe('damage to whole files', () => {
     expect(outcome.kind === 'refused' && outcome.error).toMatchObject({ file: first, offset: 0 })
   })
 
-  test('a log that is gone, while a vote is on record, is refused', async () => {
+  test('rejects a missing log if the vote file has a vote', async () => {
     const emptied = disk.clone()
     for (const path of emptied.paths().filter((name) => name.startsWith('/log/'))) await emptied.remove(path)
     const outcome = await outcomeOf(emptied)
@@ -178,7 +178,7 @@ describe('damage to whole files', () => {
   test.each([
     ['a newer format', 3, /format 3, which this version does not know/],
     ['a sealed frame', 0x81, /encrypted \(sealed\)/],
-  ])('%s is refused by name', async (_, format, message) => {
+  ])('%s is rejected by name', async (_, format, message) => {
     const { crc32 } = await import('../../../src/lib/checksum.ts')
     for (const frame of [frames[0]!, frames.at(-1)!]) {
       const changed = disk.clone()
@@ -199,7 +199,7 @@ const voted = async (vote: string): Promise<SimulatedFileSystem> => {
 }
 
 describe('the vote file', () => {
-  test('damage to either slot, or to both, loses no vote while the log is intact', async () => {
+  test('loses no vote when one or both slots are corrupt and the log is intact', async () => {
     for (const bytes of [[0], [4096], [0, 4096], [16], [4096 + 24], [4096 + 44], [8, 4096 + 8]]) {
       const damaged = disk.clone()
       for (const byte of bytes) damaged.flipBit('/vote', byte, 2)
@@ -211,7 +211,7 @@ describe('the vote file', () => {
     }
   })
 
-  test('both slots and the last write damaged: the vote may be forgotten, and the log is refused', async () => {
+  test('fails recovery if both slots and the last write are corrupt, because a vote may be lost', async () => {
     const damaged = disk.clone()
     for (const byte of [0, 4096]) damaged.flipBit('/vote', byte, 2)
     const last = frames.at(-1)!
@@ -220,14 +220,14 @@ describe('the vote file', () => {
     expect(outcome.kind === 'refused' && outcome.error.message).toMatch(/a vote may be lost/)
   })
 
-  test('two different votes in one term are corruption', async () => {
+  test('reports two different votes in one term as corruption', async () => {
     const mixed = await voted(NODE_A)
     mixed.plant('/vote', (await voted(NODE_B)).content('/vote'))
     const outcome = await outcomeOf(mixed)
     expect(outcome.kind === 'refused' && outcome.error.message).toMatch(/two different votes in term 3/)
   })
 
-  test('the higher term wins; at equal terms the copy that names a vote', async () => {
+  test('prefers the higher term, and then the copy that has a vote', async () => {
     const states = [hardState(3), hardState(3, NODE_A), hardState(4), hardState(2, NODE_B)]
     const disks = await Promise.all(
       states.map(async (state) => {

@@ -1,5 +1,5 @@
-// Crashes at every disk operation, after which all, none, a random part or all but the end of the unsynced data survives; and the
-// last write truncated at every byte. Acknowledged writes always survive. Others survive whole or not at all.
+// Crashes at every disk operation, keeping all, none, a random part or all but the end of the unsynced data. Also
+// truncates the last write at every byte. Acknowledged writes must always survive, and other writes must be atomic.
 import { beforeAll, describe, expect, test } from 'vitest'
 
 import { Prng } from '../../../src/lib/prng.ts'
@@ -25,7 +25,7 @@ async function crashAt(number: number): Promise<{ disk: SimulatedFileSystem; ack
   try {
     return { disk, acknowledged: await live(await openOn(disk, options)) }
   } catch {
-    return { disk, acknowledged: 0 } // It went off while the log was being opened.
+    return { disk, acknowledged: 0 } // Power failed while the log was being opened.
   }
 }
 
@@ -78,7 +78,7 @@ describe('a crash at any operation', () => {
     }
   })
 
-  test('and a second crash at any operation of the recovery does the same', async () => {
+  test('followed by a crash at any recovery operation has the same result', async () => {
     const prng = new Prng(`${seed}/double`)
     const operations = await operationsOfHistory()
     for (let number = 3; number <= operations; number += 7) {
@@ -96,9 +96,9 @@ describe('a crash at any operation', () => {
   })
 })
 
-describe('the last write cut at every byte', () => {
+describe('the last write truncated at any byte', () => {
   test.each(HISTORY.map((step, at) => [step.name, at] as const))(
-    '%s: before or after, never between',
+    '%s: is applied completely or not at all',
     async (_, at) => {
       const disk = new SimulatedFileSystem()
       const log = await openOn(disk, options)
@@ -129,7 +129,7 @@ describe('the last write cut at every byte', () => {
   )
 })
 
-/** Waits until background tasks have ended: no operation has started for many turns. */
+/** Waits for background tasks to finish, that is, until no operation has started for many turns. */
 async function settled(disk: SimulatedFileSystem): Promise<void> {
   for (let quiet = 0, count = disk.count(); quiet < 20; quiet = disk.count() === count ? quiet + 1 : 0) {
     count = disk.count()

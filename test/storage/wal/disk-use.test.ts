@@ -1,4 +1,4 @@
-// Disk usage of the log: one durable write per append, reused files, room for the largest write, and failures of the disk.
+// Tests the log's use of the disk: one durable write per append, file reuse, oversized writes, and disk failures.
 import { describe, expect, test } from 'vitest'
 
 import { SimulatedFileSystem } from '../../../src/testing/simulated-file-system.ts'
@@ -9,7 +9,7 @@ const options = { segmentBytes: 8 * 1024 }
 const logWrites = (disk: SimulatedFileSystem): number => disk.count('durable-write')
 
 describe('one append', () => {
-  test('is one durable write, however many entries it has', async () => {
+  test('is one durable write, regardless of the number of entries', async () => {
     const disk = new SimulatedFileSystem()
     await withLog(disk, async (log) => {
       const before = logWrites(disk)
@@ -20,7 +20,7 @@ describe('one append', () => {
     })
   })
 
-  test('takes one more, in the vote file, when term or vote changes', async () => {
+  test('also writes the vote file when term or vote changes', async () => {
     const disk = new SimulatedFileSystem()
     await withLog(disk, async (log) => {
       const before = logWrites(disk)
@@ -29,7 +29,7 @@ describe('one append', () => {
     })
   })
 
-  test('onto a new segment is one write as well, once the file is ready', async () => {
+  test('to a new segment is one write once the file is prepared', async () => {
     const disk = new SimulatedFileSystem()
     await withLog(
       disk,
@@ -44,7 +44,7 @@ describe('one append', () => {
     )
   })
 
-  test('with nothing to make durable touches no disk', async () => {
+  test('with nothing to persist does not touch the disk', async () => {
     const disk = new SimulatedFileSystem()
     await withLog(disk, async (log) => {
       const before = logWrites(disk)
@@ -55,7 +55,7 @@ describe('one append', () => {
 })
 
 describe('a read of entries', () => {
-  test('brings a thousand small writes with a few reads of the disk, one segment after the other', async () => {
+  test('loads a thousand small writes with a few disk reads, one segment at a time', async () => {
     const disk = new SimulatedFileSystem()
     await withLog(
       disk,
@@ -72,7 +72,7 @@ describe('a read of entries', () => {
 })
 
 describe('segments', () => {
-  test('are used again after compaction, so the disk stays bounded', async () => {
+  test('are reused after compaction, so disk usage stays bounded', async () => {
     const disk = new SimulatedFileSystem()
     await withLog(
       disk,
@@ -91,7 +91,7 @@ describe('segments', () => {
     expect(content.first).toBe(391)
   })
 
-  test('a write larger than a segment gets one of its own, which goes when it is compacted', async () => {
+  test('include a dedicated one for an oversized write, which is removed after compaction', async () => {
     const disk = new SimulatedFileSystem()
     const large = entries(2, 5, 1, { bytes: 20_000 })
     await withLog(
@@ -118,7 +118,7 @@ describe('segments', () => {
     }
   })
 
-  test('another segment size at the next start is fine, and old spares go', async () => {
+  test('can change size between starts, which discards old spares', async () => {
     const disk = new SimulatedFileSystem()
     await withLog(disk, (log) => log.append(write({ entries: entries(1, 9, 1, { bytes: 700 }) })), options)
     await withLog(disk, (log) => log.append(write({ entries: entries(10, 12, 1, { bytes: 9000 }) })), {
@@ -127,7 +127,7 @@ describe('segments', () => {
     expect((await withLog(disk, contentOf, options)).entries).toHaveLength(12)
   })
 
-  test('a read pins what it reads, while the log is compacted and written over beneath it', async () => {
+  test('are pinned by a read while the log is compacted and overwritten', async () => {
     const disk = new SimulatedFileSystem()
     const log = await openOn(disk, options)
     for (let index = 1; index <= 20; index++)
@@ -155,7 +155,7 @@ describe('a failing disk', () => {
     ['a full disk (ENOSPC)', { kind: 'error', code: 'ENOSPC' }],
     ['a short write', { kind: 'short', bytes: 100 }],
   ]
-  test.each(faults)('%s fails the append and everything after it; nothing is retried', async (_, fault) => {
+  test.each(faults)('%s fails the append and all later calls, without retries', async (_, fault) => {
     const disk = new SimulatedFileSystem()
     const log = await openOn(disk)
     await log.append(write({ entries: entries(1, 2, 1) }))
@@ -178,7 +178,7 @@ describe('a failing disk', () => {
     expect(content.entries.slice(0, 2)).toEqual(entries(1, 2, 1).map(describeEntry))
   })
 
-  test('a vote file that cannot be written fails the append, although the log has the vote', async () => {
+  test('a vote file write error fails the append, even though the log has the vote', async () => {
     const disk = new SimulatedFileSystem()
     const log = await openOn(disk)
     disk.configure({ fault: ({ path }) => (path === '/vote' ? { kind: 'error', code: 'EIO' } : undefined) })
@@ -186,7 +186,7 @@ describe('a failing disk', () => {
     await log.close()
   })
 
-  test('a segment that cannot be made ready fails the log at the next append', async () => {
+  test('a failure to prepare a segment fails the log at the next append', async () => {
     const disk = new SimulatedFileSystem()
     const log = await openOn(disk, options)
     disk.configure({ capacityBytes: 30_000 })

@@ -1,4 +1,5 @@
-// Erasure of the log for a purge: no file keeps old entries, appends continue, and a crash at any point loses nothing.
+// Tests erasing the log for a purge: no file keeps old entries, appends continue, and a crash at any point loses
+// nothing.
 import { expect, test } from 'vitest'
 import { Prng } from '../../../src/lib/prng.ts'
 import { SimulatedFileSystem } from '../../../src/testing/simulated-file-system.ts'
@@ -12,7 +13,10 @@ const LAST = 60
 const filesWithSecret = (disk) =>
   disk.paths().filter((path) => path.startsWith('/log/') && disk.content(path).includes(SECRET))
 
-/** Leaves the secret in spares, in remains behind new frames, in live entries, in an oversized segment and in a superseded entry. */
+/**
+ * Leaves the secret in spares, in stale data after new frames, in live entries, in an oversized segment and in an
+ * overwritten entry.
+ */
 async function fill(log) {
   await log.append(write({ hardState: hardState(2) }))
   for (let index = 1; index < LAST; index++) {
@@ -60,7 +64,7 @@ test('durably removes all files with old entries, keeps later ones, and reuses s
   )
 })
 
-test('runs beside continuous appends', async () => {
+test('runs concurrently with appends', async () => {
   const disk = new SimulatedFileSystem()
   let last = LAST
   await withLog(

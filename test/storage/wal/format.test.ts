@@ -1,4 +1,4 @@
-// Existing directories depend on the formats: the log writes exactly the bytes of the examples in FORMAT.md.
+// Checks that the log writes exactly the example bytes in FORMAT.md, because existing directories depend on the format.
 import fs from 'node:fs'
 import path from 'node:path'
 
@@ -15,7 +15,7 @@ const document = fs.readFileSync(path.join(import.meta.dirname, '../../../src/st
 const blocks = [...document.matchAll(/```\n([^`]*)```/g)].map((match) => match[1]!)
 const bytesOf = (text: string): string => text.replaceAll(/\s/g, '')
 
-test('the examples of FORMAT.md are what is written', async () => {
+test('writes the examples in FORMAT.md', async () => {
   const [smallFile, frames, slot] = blocks
   const disk = new SimulatedFileSystem()
   let draws = 0
@@ -49,7 +49,7 @@ test('the examples of FORMAT.md are what is written', async () => {
   expect(disk.content('/identity').toString()).toBe(smallFile)
 })
 
-test('records that nobody would write are refused, one by one', () => {
+test('rejects each kind of invalid record', () => {
   const bad: readonly [string, string][] = [
     ['an unknown tag', '09'],
     ['a cut hard state', '0105'],

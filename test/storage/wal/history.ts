@@ -1,5 +1,6 @@
-// A short history with all operations of a log: appends, truncation, switches of segments, compaction with recycling, a restart
-// from a snapshot, votes. The crash tests stop it at every step and compare the remaining log with the acknowledged steps.
+// A short history that uses every log operation: appends, truncation, segment rotation, compaction with recycling, a
+// restart from a snapshot, and votes. The crash tests interrupt it at every step and compare the surviving log with the
+// acknowledged steps.
 import { isDeepStrictEqual } from 'node:util'
 
 import type { LogWrite, RaftStorage } from '../../../src/node/ports.ts'
@@ -44,7 +45,7 @@ export const HISTORY: readonly Step[] = [
 
 export const SEGMENT_BYTES = 8 * 1024
 
-/** Runs the history. Returns the number of acknowledged steps when all are done or the disk fails. */
+/** Runs the history until it ends or the disk fails. Returns the number of acknowledged steps. */
 export async function live(log: RaftStorage, steps: readonly Step[] = HISTORY): Promise<number> {
   let acknowledged = 0
   for (const { compactTo, write } of steps) {

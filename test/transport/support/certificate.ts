@@ -1,4 +1,5 @@
-// A certificate for localhost that signs itself, with its private key. Valid from 2020 to 2120, and trusted by nobody.
+// A self-signed certificate for localhost, with its private key. It is valid from 2020 to 2120 and not trusted
+// anywhere.
 export const CERTIFICATE = `-----BEGIN CERTIFICATE-----
 MIIBYTCCAQegAwIBAgIBATAKBggqhkjOPQQDAjAUMRIwEAYDVQQDDAlsb2NhbGhv
 c3QwIBcNMjAwMTAxMDAwMDAwWhgPMjEyMDAxMDEwMDAwMDBaMBQxEjAQBgNVBAMM

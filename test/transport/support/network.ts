@@ -1,5 +1,5 @@
-// Transports on loopback for tests: each node is reached through a proxy of this process, whose port is known before the
-// node starts, and which can cut, hold and count what passes. Handlers record what they are told.
+// Loopback transports for tests. Each node is reached through an in-process proxy, whose port is known before the node
+// starts and which can cut, hold and count traffic. The handlers record all calls.
 import { randomBytes } from 'node:crypto'
 import type { Clock, ForwardAnswer, Logger, MemberInfo, PeerHandlers, PeerHello } from '../../../src/node/ports.ts'
 import type { PeerRefusal } from '../../../src/node/ports.ts'
@@ -60,7 +60,7 @@ export class RecordingLogger implements Logger {
   }
 }
 
-/** Resolves when the claim holds, looked at after each turn of the event loop; rejects, and says what, after twenty seconds. */
+/** Polls the condition after each turn of the event loop. Rejects with `what` after twenty seconds. */
 export async function until(what: string, claim: () => boolean): Promise<void> {
   const giveUpAt = performance.now() + 20_000
   while (!claim()) {
@@ -71,13 +71,13 @@ export async function until(what: string, claim: () => boolean): Promise<void> {
   }
 }
 
-/** A driver that only remembers. Single answers can be replaced. */
+/** A driver that only records calls. Individual handlers can be overridden. */
 export class RecordingHandlers implements PeerHandlers {
   readonly messages: Message[] = []
   readonly refusals: { peer: NodeId; refusal: PeerRefusal; detail: string }[] = []
   readonly connections: string[] = []
   readonly up = new Set<NodeId>()
-  /** Peers whose processes are evidently gone, as often as that was said. */
+  /** One element per report that a peer's process has exited. */
   readonly gone: NodeId[] = []
   admit: PeerHandlers['admit'] = () => undefined
   mustEncrypt: PeerHandlers['mustEncrypt'] = () => false
@@ -112,21 +112,21 @@ export interface TestNode {
   readonly transport: TcpTransport
   readonly handlers: RecordingHandlers
   readonly logger: RecordingLogger
-  /** What stands between this node and those that call it. */
+  /** The proxy through which peers reach this node. */
   readonly proxy: TcpProxy
 }
 
 export type NodeOptions = Partial<Omit<TcpTransportOptions, 'self'>> & {
   readonly self?: Partial<PeerHello>
   readonly handlers?: RecordingHandlers
-  /** Another release's transport. */
+  /** The transport of another release. */
   readonly make?: (options: TcpTransportOptions) => TcpTransport
 }
 
-/** Options of nodes that encrypt their connections, as all nodes with a secret do. */
+/** Options for nodes that encrypt their connections, as all nodes with a secret do. */
 export const ENCRYPTED: NodeOptions = { secrets: ['a secret of all members'], self: { clusterVersionMax: 4 } }
 
-/** Nodes numbered from 1 that know each other by the addresses of their proxies. */
+/** Nodes numbered from 1 that reach each other through their proxies. */
 export class TestCluster {
   readonly #defaults: NodeOptions
   readonly members: MemberInfo[] = []
@@ -180,7 +180,7 @@ export class TestCluster {
     return node
   }
 
-  /** Starts all of them and waits until each has reached each other. */
+  /** Starts all nodes and waits until they are fully connected. */
   async startAll(options: NodeOptions = {}): Promise<TestNode[]> {
     const nodes: TestNode[] = []
     for (const [at] of this.members.entries()) nodes.push(await this.start(at + 1, { ...options }))
@@ -196,7 +196,7 @@ export class TestCluster {
   }
 }
 
-/** The forward connection is up once a question is answered on it. */
+/** Waits until the forward connection is up, by retrying a control request. */
 export async function askUntilAnswered(transport: TcpTransport, to: NodeId): Promise<void> {
   let isAnswered = false
   await until('the forward connection is up', () => {

@@ -1,19 +1,19 @@
-// A TCP proxy inside the test: passes bytes on to one port, and on request cuts connections, holds them or refuses new ones.
+// An in-process TCP proxy to one port. On request, it cuts connections, holds their traffic or refuses new ones.
 import { connect, createServer } from 'node:net'
 import type { AddressInfo, Server, Socket } from 'node:net'
 
 interface Pair {
   readonly incoming: Socket
   readonly outgoing: Socket
-  /** What the caller sent, in order. */
+  /** The data sent by the caller, in order. */
   bytesForward: number
   bytesBack: number
 }
 
 export class TcpProxy {
-  /** 0 refuses. */
+  /** If 0, new connections are refused. */
   target = 0
-  /** Called for each piece before it is passed on; false cuts the connection instead. */
+  /** Called before each chunk is forwarded. Returning false cuts the connection. */
   filter: ((pair: Readonly<Pair>, direction: 'forward' | 'back', piece: Buffer) => boolean) | undefined
   readonly pairs = new Set<Pair>()
   readonly #server: Server
@@ -45,7 +45,7 @@ export class TcpProxy {
     }
   }
 
-  /** Nothing passes, and nobody is told: a network that swallows. */
+  /** Silently holds all traffic, like a network black hole. */
   hold(isHolding: boolean): void {
     this.#isHolding = isHolding
     for (const { incoming, outgoing } of this.pairs)
@@ -93,7 +93,7 @@ export class TcpProxy {
       })
     })
     from.on('close', () => {
-      // What was passed on already still leaves; a socket that cannot send it is not waited for.
+      // Data that was already forwarded is flushed, without waiting for a socket that cannot send.
       if (this.#isHolding) to.destroy()
       else to.destroySoon()
       this.pairs.delete(pair)
