@@ -1,4 +1,4 @@
-// The bytes of configuration entries: what the core reads of them, and what it refuses.
+// Tests the encoding of configuration entries, and the inputs that the decoder rejects.
 import { expect, test } from 'vitest'
 import { DecodeError } from '../../src/lib/bytes.ts'
 import { beginConfiguration, openConfiguration } from '../../src/raft/index.ts'
@@ -11,13 +11,13 @@ const confState = {
   autoLeave: true,
 }
 
-test('a configuration reads as it was written, and the rest is left to the driver', () => {
+test('a configuration round-trips, and the remainder is left to the driver', () => {
   const { confState: read, rest } = openConfiguration(beginConfiguration(confState).uint8(42).finish())
   expect(read).toEqual(confState)
   expect([rest.uint8(), rest.remaining]).toEqual([42, 0])
 })
 
-test('no part of it is a configuration', () => {
+test('every truncated encoding is rejected', () => {
   const data = beginConfiguration(confState).finish()
   for (let length = 0; length < data.length; length++)
     expect(() => openConfiguration(data.subarray(0, length)), `${length} bytes`).toThrow(DecodeError)
@@ -28,7 +28,7 @@ test.each([
   ['more ids than bytes', { at: 1, byte: 127 }, /127 ids in/],
   ['a character that no id has', { at: 3, byte: 0x2f }, /invalid id/],
   ['a flag that is neither set nor not', { at: -1, byte: 2 }, /a flag of 2/],
-])('%s is refused', (_, { at, byte }, message) => {
+])('%s is rejected', (_, { at, byte }, message) => {
   const data = Buffer.from(beginConfiguration(confState).finish())
   data[at < 0 ? data.length + at : at] = byte
   expect(() => openConfiguration(data)).toThrow(message)

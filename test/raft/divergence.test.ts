@@ -1,4 +1,5 @@
-// Leaders whose log excludes what is committed here, and everything that looks like one but happens among correct members.
+// Tests the detection of leaders whose log conflicts with committed entries, and similar cases that occur among correct
+// members.
 import { describe, expect, test } from 'vitest'
 import type { ConfirmedRead, StepOutcome } from '../../src/raft/index.ts'
 import { ORIGIN } from '../../src/raft/index.ts'
@@ -16,7 +17,7 @@ const heartbeat = (bench: Bench, term: number, lastIndex: number, commitIndex = 
 const offer = (bench: Bench, index: number, term: number): StepOutcome =>
   bench.step({ type: 'install-snapshot', term: 5, snapshot: { index, term, confState } })
 
-describe('a leader with another history', () => {
+describe('a leader with a divergent history', () => {
   const cases: readonly [string, () => Bench, (bench: Bench) => StepOutcome][] = [
     ['has another entry at our commit index', full, (bench) => bench.append({ term: 3, index: 4 }, [], 5)],
     ['has another entry below it', full, (bench) => bench.append({ term: 1, index: 2 }, [entry(3, 3)], 5)],
@@ -34,7 +35,7 @@ describe('a leader with another history', () => {
     ['offers a state below memory, after an entry of a later term', evicted, (bench) => offer(bench, 2, 3)],
   ]
 
-  test.each(cases)('that %s is neither followed nor answered', (_, begin, act) => {
+  test.each(cases)('that %s is neither followed nor responded to', (_, begin, act) => {
     const bench = begin()
     const { lastEntryId, commitIndex } = bench.raft
     expect(act(bench)).toMatchObject({ reason: 'contradiction', divergence: { leader: 'n2', isLasting: false } })
@@ -47,7 +48,7 @@ describe('a leader with another history', () => {
     expect(bench.sent.filter(({ to, type }) => to === 'n2' && type !== 'request-pre-vote')).toEqual([])
   })
 
-  test('must be obeyed by stopping once it has led longer than a leader without a quorum can', () => {
+  test('stops this node once it has led for longer than is possible without a quorum', () => {
     const bench = full()
     heartbeat(bench, 5, 3)
     bench.tick(29)
@@ -56,7 +57,7 @@ describe('a leader with another history', () => {
     expect(heartbeat(bench, 5, 3)).toMatchObject({ divergence: { isLasting: true } })
   })
 
-  test('is forgotten with its term, and found again in the next one', () => {
+  test('is forgotten when its term ends, and detected again in the next', () => {
     const bench = full()
     heartbeat(bench, 5, 3)
     bench.tick(30)
@@ -65,27 +66,27 @@ describe('a leader with another history', () => {
   })
 })
 
-describe('no other history', () => {
-  test('is a log that was shorter when a late message left', () => {
+describe('no divergence is reported for', () => {
+  test('a delayed message from when the log was shorter', () => {
     const bench = new Bench()
     bench.append(ORIGIN, logOf(1, 1, 1), 1, 3)
     expect(heartbeat(bench, 1, 1)).toEqual({ kind: 'accepted' })
     expect(bench.append(ORIGIN, logOf(1), 1)).toEqual({ kind: 'accepted' })
   })
 
-  test('are other entries where ours are not committed', () => {
+  test('entries that conflict only with uncommitted ones', () => {
     const bench = new Bench({ entries: logOf(1, 1, 2, 2), appliedIndex: 2 })
     bench.append({ term: 1, index: 1 }, [entry(2, 1, Buffer.from('2@1')), entry(3, 3)], 3, 3)
     expect([bench.raft.lastEntryId, bench.raft.commitIndex]).toEqual([{ term: 3, index: 3 }, 3])
   })
 
-  test('is a log that is longer than ours, whose end a crash has torn off', () => {
+  test('a longer log when a crash has truncated ours', () => {
     const bench = full()
     bench.append({ term: 2, index: 3 }, [...logOf(1, 1, 2, 2).slice(3), entry(5, 2), entry(6, 2)], 2, 6)
     expect(bench.raft.commitIndex).toBe(6)
   })
 
-  test('is a state below the commit index for a node without one', () => {
+  test('a snapshot below the commit index on a node without state', () => {
     const bench = new Bench({
       base: { term: 1, index: 5 },
       entries: [entry(6, 1), entry(7, 1)],
@@ -100,7 +101,7 @@ describe('no other history', () => {
 })
 
 describe('after a restart', () => {
-  test('a leader that must go back is asked once for a committed entry, to compare the content', () => {
+  test('a leader that must backtrack is asked once for a committed entry to compare', () => {
     const bench = full()
     const hints = [1, 2].map(() => {
       bench.append({ term: 4, index: 9 }, [entry(10, 5)], 5)
@@ -126,7 +127,7 @@ describe('after a restart', () => {
     ])
   })
 
-  test('reads that wait for that are given back when the leader turns out to have another history', () => {
+  test('waiting reads are aborted if the leader has a divergent history', () => {
     const bench = full()
     heartbeat(bench, 5, 9)
     bench.raft.readIndex(1)
@@ -152,8 +153,8 @@ function diverged(): Cluster {
   return cluster
 }
 
-describe('one member of three with another history', () => {
-  test('may win an election, but commits nothing, confirms no read, and is the one that must stop', () => {
+describe('one member of three with a divergent history', () => {
+  test('may win an election, but commits nothing, confirms no read, and must stop', () => {
     const cluster = diverged()
     const mustStop = new Set<string>()
     cluster.observers.push({

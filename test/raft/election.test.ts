@@ -1,4 +1,4 @@
-// Elections on one node: thesis §3.3, §3.4, §3.6.1, §3.8, §4.2.3, §6.2, §9.6, and the traps E*.
+// Tests elections on a single node (thesis §3.3, §3.4, §3.6.1, §3.8, §4.2.3, §6.2, §9.6).
 import { describe, expect, test } from 'vitest'
 import { Prng } from '../../src/lib/prng.ts'
 import type { Standing } from '../../src/raft/index.ts'
@@ -7,7 +7,7 @@ import { Bench, confOf, logOf } from './support/bench.ts'
 const voteRequest = (term: number, last = { term: 9, index: 9 }) =>
   ({ type: 'request-vote', term, last, isTransfer: false }) as const
 
-/** How long the first elections of a node took to begin, in ticks. */
+/** Returns the ticks before each of a node's first elections. */
 const timeouts = (seed: string): number[] => {
   const bench = new Bench({}, { prng: new Prng(seed) })
   return Array.from({ length: 20 }, () => {
@@ -49,7 +49,7 @@ describe('terms (§3.3)', () => {
     expect(bench.take('request-pre-vote-response')).toMatchObject([{ term: 5, isGranted: false }])
   })
 
-  test('a message for another node, or from itself, is refused', () => {
+  test('a message for another node, or from the node itself, is dropped', () => {
     const { raft } = new Bench()
     const body = { type: 'request-vote-response', term: 1, isGranted: true } as const
     expect(raft.step({ ...body, from: 'n2', to: 'n3' })).toEqual({ kind: 'dropped', reason: 'misaddressed' })
@@ -58,7 +58,7 @@ describe('terms (§3.3)', () => {
 })
 
 describe('votes (§3.4, §3.6.1, §3.8)', () => {
-  test('a vote leaves only when it is durable', () => {
+  test('a vote is sent only once it is durable', () => {
     const bench = new Bench()
     bench.isDiskHeld = true
     bench.step(voteRequest(1))
@@ -67,7 +67,7 @@ describe('votes (§3.4, §3.6.1, §3.8)', () => {
     expect(bench.take('request-vote-response')).toMatchObject([{ to: 'n2', term: 1, isGranted: true }])
   })
 
-  test('a candidate asks for no vote before its term and its own vote are durable', () => {
+  test('a candidate requests no votes until its term and own vote are durable', () => {
     const bench = new Bench()
     bench.isDiskHeld = true
     while (bench.raft.role === 'follower') bench.tick()
@@ -79,7 +79,7 @@ describe('votes (§3.4, §3.6.1, §3.8)', () => {
     expect(bench.take('request-vote').map(({ to }) => to)).toEqual(['n2', 'n3'])
   })
 
-  test('a second candidate of the same term is refused, the first may ask again', () => {
+  test('a second candidate in the same term is rejected, and the first may retry', () => {
     const bench = new Bench()
     bench.step(voteRequest(1))
     bench.take('request-vote-response')
@@ -101,7 +101,7 @@ describe('votes (§3.4, §3.6.1, §3.8)', () => {
     { last: { term: 3, index: 3 }, isGranted: true },
     { last: { term: 1, index: 3 }, isGranted: false },
     { last: { term: 0, index: 0 }, isGranted: false },
-  ])('a log ending 3@2 meets one ending $last.index@$last.term: $isGranted', ({ last, isGranted }) => {
+  ])('a log ending 3@2 votes for one ending $last.index@$last.term: $isGranted', ({ last, isGranted }) => {
     const bench = new Bench({ entries: logOf(1, 2, 2) })
     bench.step(voteRequest(5, last))
     expect(bench.take('request-vote-response')).toMatchObject([{ isGranted }])
@@ -121,7 +121,7 @@ describe('votes (§3.4, §3.6.1, §3.8)', () => {
     }
   })
 
-  test('duplicate votes, pre-votes and votes of strangers or learners elect nobody', () => {
+  test('duplicate votes, pre-votes and votes of non-members or learners do not count', () => {
     const bench = new Bench({ confState: confOf(['n1', 'n2', 'n3', 'n4', 'n5'], ['n6']) })
     while (bench.raft.role === 'follower') bench.tick()
     for (const from of ['n2', 'n2', 'n6', 'n9'])
@@ -145,7 +145,7 @@ describe('votes (§3.4, §3.6.1, §3.8)', () => {
   })
 })
 
-describe('pre-votes, stickiness and the check of the quorum (§9.6, §4.2.3, §6.2)', () => {
+describe('pre-votes, stickiness and the quorum check (§9.6, §4.2.3, §6.2)', () => {
   test('a pre-vote changes no term, and none is granted while the leader is alive', () => {
     const bench = new Bench()
     bench.step({ type: 'heartbeat', term: 1, commitIndex: 0, readRound: 0, lastIndex: 1 })
@@ -178,7 +178,7 @@ describe('pre-votes, stickiness and the check of the quorum (§9.6, §4.2.3, §6
     expect(bench.raft.role).not.toBe('leader')
   })
 
-  test('a transfer to itself, to a learner or to a stranger is refused', () => {
+  test('a transfer to itself, a learner or a non-member is rejected', () => {
     const bench = new Bench({ confState: confOf(['n1', 'n2', 'n3'], ['n4']) }).lead()
     const outcome = (to: string | undefined) => bench.raft.transferLeadership(to)
     expect(outcome('n1')).toEqual({ kind: 'dropped', reason: 'self' })
@@ -187,7 +187,7 @@ describe('pre-votes, stickiness and the check of the quorum (§9.6, §4.2.3, §6
     expect(outcome(undefined)).toEqual({ kind: 'dropped', reason: 'no-target' })
   })
 
-  test('proposals are refused during a transfer, and accepted again when it was given up (§3.10)', () => {
+  test('proposals are rejected during a transfer, and accepted again after it is aborted (§3.10)', () => {
     const bench = new Bench().lead()
     expect(bench.raft.transferLeadership('n3')).toEqual({ kind: 'accepted', to: 'n3' })
     expect(bench.raft.transferLeadership('n2')).toEqual({ kind: 'dropped', reason: 'transferring' })
@@ -208,7 +208,7 @@ describe('pre-votes, stickiness and the check of the quorum (§9.6, §4.2.3, §6
     expect(bench.take('timeout-now').map(({ to }) => to)).toEqual(['n2'])
   })
 
-  test('a leader whose disk stalls while nobody holds its entries stays: leaving would gain nothing', () => {
+  test('a leader with a stalled disk stays if no other voter holds its entries', () => {
     const bench = new Bench().lead()
     bench.accept(1)
     bench.isDiskHeld = true

@@ -1,5 +1,5 @@
-// Fast failover: evidence that the leader's process is gone shortens the wait for an election, and changes nothing else
-// (§3.4, §4.2.3, §9.6).
+// Tests fast failover. A report that the leader's process is gone shortens the wait for an election and changes nothing
+// else (§3.4, §4.2.3, §9.6).
 import { describe, expect, test } from 'vitest'
 import { Prng } from '../../src/lib/prng.ts'
 import { ORIGIN } from '../../src/raft/index.ts'
@@ -22,7 +22,7 @@ import { Bench, confOf, logOf } from './support/bench.ts'
 import { Cluster, TICKS } from './support/cluster.ts'
 import { Safety } from './support/safety.ts'
 
-/** It follows `leader` in term 1, and has just learnt that the leader's process is gone. */
+/** Returns a follower of `leader` in term 1 that has just been told that the leader is gone. */
 function bereaved(leader: NodeId, init: Partial<RaftInit> = {}, config: Partial<RaftConfig> = {}): Bench {
   const bench = new Bench(init, config)
   bench.raft.step({ ...heartbeat(1, leader), to: bench.raft.id })
@@ -32,7 +32,7 @@ function bereaved(leader: NodeId, init: Partial<RaftInit> = {}, config: Partial<
   return bench
 }
 
-/** The ticks, counted from 1, in which it asks for pre-votes. */
+/** Returns the ticks, counted from 1, in which the node requests pre-votes. */
 function attempts(bench: Bench, ticks: number): number[] {
   const found: number[] = []
   for (let tick = 1; tick <= ticks; tick++) {
@@ -46,7 +46,7 @@ const answersOf = (bench: Bench, type: 'request-pre-vote-response' | 'request-vo
   bench.take(type).map(({ isGranted }) => isGranted)
 
 describe('a follower whose leader is gone', () => {
-  test('does not wait for the timeout: the first of the survivors asks at its next tick', () => {
+  test('campaigns at its next tick if it is the first survivor', () => {
     const bench = bereaved('n2')
     bench.tick()
     expect(bench.raft.role).toBe('pre-candidate')
@@ -64,18 +64,18 @@ describe('a follower whose leader is gone', () => {
     ['n2', 5, 1],
     ['n3', 5, 4],
     ['n5', 5, 10],
-  ])('%s of five, with a heartbeat of %i ticks, asks in tick %i: not all at once', (id, heartbeatTicks, tick) => {
+  ])('%s of five, with a heartbeat of %i ticks, campaigns in tick %i', (id, heartbeatTicks, tick) => {
     const config = { id, heartbeatTicks, electionTimeoutTicks: 50 }
     expect(attempts(bereaved('n1', { confState: confOf(ids(5)) }, config), 30)[0]).toBe(tick)
   })
 
-  test('in a joint configuration the voters of both halves take their turns', () => {
+  test('takes turns with the voters of both halves of a joint configuration', () => {
     const confState = { ...confOf(['n2', 'n5']), votersOutgoing: ['n1', 'n2', 'n3'] }
     const firstOf = (id: NodeId): number | undefined => attempts(bereaved('n1', { confState }, { id }), 9)[0]
     expect(['n2', 'n3', 'n5'].map(firstOf)).toEqual([1, 2, 3])
   })
 
-  test('repeats an attempt that is not answered twice, and then waits for the timeout as if nothing had been', () => {
+  test('retries an unanswered attempt twice, and then waits for the normal timeout', () => {
     const hasty = attempts(bereaved('n2'), 19)
     const patient = attempts(follower(1), 19)
     expect(hasty.slice(0, 3)).toEqual([1, 2, 3])
@@ -83,7 +83,7 @@ describe('a follower whose leader is gone', () => {
     expect(patient).toHaveLength(1)
   })
 
-  test('repeats an attempt that is refused twice, and then waits for the timeout as if nothing had been', () => {
+  test('retries a rejected attempt twice, and then waits for the normal timeout', () => {
     const bench = bereaved('n2', { confState: confOf(ids(5)) })
     const asked: number[] = []
     for (let tick = 1; tick <= 19; tick++) {
@@ -96,7 +96,7 @@ describe('a follower whose leader is gone', () => {
     expect(asked).toEqual([1, 2, 3, ...attempts(follower(1), 19)])
   })
 
-  test('leads once the others have granted it as ever: pre-votes first, then votes, with its own on disk', () => {
+  test('wins through the normal steps: pre-votes, then votes once its own is durable', () => {
     const bench = bereaved('n2')
     bench.isDiskHeld = true
     bench.tick()
@@ -113,15 +113,15 @@ describe('a follower whose leader is gone', () => {
     ['a learner', { confState: confOf(['n2', 'n3'], ['n1']) }],
     ['one that lost entries', { standing: 'amnesiac' as const }],
     ['one without a state', { standing: 'stateless' as const }],
-  ])('does not campaign where it may not: %s', (_, init) => {
+  ])('does not campaign if it is not allowed to: %s', (_, init) => {
     const bench = bereaved('n2', init)
     expect(attempts(bench, 100)).toEqual([])
     expect(bench.raft.term).toBe(1)
   })
 })
 
-describe('who is asked for a vote', () => {
-  test('without the evidence it stays sticky, with it it grants (§4.2.3)', () => {
+describe('a node that is asked for a vote', () => {
+  test('stays sticky without a report, and grants with one (§4.2.3)', () => {
     for (const hasEvidence of [false, true]) {
       const bench = follower(1, { entries: logOf(1) })
       if (hasEvidence) bench.raft.reportGone('n2')
@@ -134,7 +134,7 @@ describe('who is asked for a vote', () => {
     }
   })
 
-  test('with the evidence logs are compared as ever (§3.6.1)', () => {
+  test('still compares logs after a report (§3.6.1)', () => {
     const bench = bereaved('n2', { entries: logOf(1, 1) })
     const short = { term: 1, index: 1 }
     bench.step(preVoteRequest(2, 'n3', short))
@@ -143,26 +143,26 @@ describe('who is asked for a vote', () => {
     expect(answersOf(bench, 'request-vote-response')).toEqual([false])
   })
 
-  test('a learner grants too: whom it votes for must not fail for that', () => {
+  test('grants even as a learner, because the candidate may need its vote', () => {
     const bench = bereaved('n2', { confState: confOf(['n2', 'n3'], ['n1']) })
     bench.step(voteRequest(2, 'n3'))
     expect(answersOf(bench, 'request-vote-response')).toEqual([true])
   })
 
-  test('one that lost entries grants nothing, even when the leader is gone', () => {
+  test('grants nothing if it has lost entries, even when the leader is gone', () => {
     const bench = bereaved('n2', { standing: 'amnesiac' })
     bench.step(preVoteRequest(2, 'n3'))
     bench.step(voteRequest(2, 'n3'))
     expect(bench.sent.filter((message) => 'isGranted' in message && message.isGranted)).toEqual([])
   })
 
-  test('a voter that grants a pre-vote gives that candidate time to win', () => {
+  test('delays its own attempt after granting a pre-vote', () => {
     const bench = bereaved('n1', {}, { id: 'n2', heartbeatTicks: 6, electionTimeoutTicks: 50 })
     bench.raft.step({ ...preVoteRequest(2, 'n3'), to: 'n2' })
     expect(attempts(bench, 10)[0]).toBe(3)
   })
 
-  test('of two that ask at once, the one with the lower id goes on, and the other one lets it', () => {
+  test('yields to a simultaneous candidate with a lower id', () => {
     const [first, second] = ['n2', 'n3'].map((id) => bereaved('n1', {}, { id, heartbeatTicks: 1 }))
     second!.tick()
     for (const bench of [first!, second!]) {
@@ -179,15 +179,15 @@ describe('who is asked for a vote', () => {
     expect([first!.raft.role, answersOf(first!, 'request-pre-vote-response')]).toEqual(['follower', [true]])
   })
 
-  test('a vote given ends the haste: its candidate is waited for', () => {
+  test('ends its fast election after granting a vote', () => {
     const bench = bereaved('n2')
     bench.step(voteRequest(2, 'n3'))
     expect(attempts(bench, TICKS.electionTimeoutTicks - 1)).toEqual([])
   })
 })
 
-describe('the evidence', () => {
-  test('about somebody else than the leader changes nothing', () => {
+describe('a report that a process is gone', () => {
+  test('is ignored unless it concerns the leader', () => {
     const bench = follower(1)
     expect(bench.raft.reportGone('n3')).toBe(false)
     expect(bench.raft.reportGone('n9')).toBe(false)
@@ -200,7 +200,7 @@ describe('the evidence', () => {
     ['a candidate', () => candidate()],
     ['a pre-candidate', () => preCandidate()],
     ['a follower of nobody', () => new Bench()],
-  ])('means nothing to %s', (_, make) => {
+  ])('is ignored by %s', (_, make) => {
     const bench = make()
     const before = bench.raft.status()
     expect(bench.raft.reportGone('n2')).toBe(false)
@@ -210,7 +210,7 @@ describe('the evidence', () => {
     expect(bench.sent.filter(({ type }) => type === 'request-pre-vote' && before.role === 'follower')).toEqual([])
   })
 
-  test('once is enough: what is said again does not begin the attempts anew', () => {
+  test('does not restart the attempts when it is repeated', () => {
     const bench = bereaved('n2')
     bench.raft.reportGone('n2')
     expect(attempts(bench, 3)).toEqual([1, 2, 3])
@@ -222,7 +222,7 @@ describe('the evidence', () => {
     ['a heartbeat', heartbeat(1)],
     ['an append', emptyAppend(1)],
     ['an answer', { type: 'read-index-response', term: 1, id: 1, boot: 7, index: 0 } as const],
-  ])('ends when the leader is heard: by %s', (_, message) => {
+  ])('is cleared by a message from the leader: %s', (_, message) => {
     const bench = bereaved('n2')
     bench.step(message)
     expect(bench.step(preVoteRequest(2, 'n3'))).toEqual({ kind: 'dropped', reason: 'leader-alive' })
@@ -230,7 +230,7 @@ describe('the evidence', () => {
     expect(bench.raft.reportGone('n2')).toBe(true)
   })
 
-  test('ends when the leader is heard in the middle of an attempt, or after a refused one', () => {
+  test('is cleared by a message from the leader during or after an attempt', () => {
     for (const isRefused of [false, true]) {
       const bench = bereaved('n2', { confState: confOf(ids(5)) })
       bench.tick()
@@ -243,14 +243,14 @@ describe('the evidence', () => {
     }
   })
 
-  test('ends with the term: the next leader is as good as any', () => {
+  test('is cleared when the term ends', () => {
     const bench = bereaved('n2')
     bench.step(heartbeat(2, 'n3'))
     expect(attempts(bench, 9)).toEqual([])
     expect(bench.step(preVoteRequest(3, 'n2'))).toEqual({ kind: 'dropped', reason: 'leader-alive' })
   })
 
-  test('that is false deposes nobody while one alone believes it', () => {
+  test('does not depose a live leader if only one follower receives it', () => {
     const cluster = new Cluster({ voters: ids(3) })
     const leader = cluster.elect('n1')
     const { term } = leader
@@ -264,7 +264,7 @@ describe('the evidence', () => {
 })
 
 describe('survivors', () => {
-  test.each([3, 4, 5, 7])('of %i do not split the vote, in whatever order they learn of it', (size) => {
+  test.each([3, 4, 5, 7])('of %i do not split the vote, whatever the order of the reports', (size) => {
     for (let seed = 1; seed <= 100; seed++) {
       const prng = new Prng(`failover ${size} ${seed}`)
       const config = { electionTimeoutTicks: 100 }
@@ -286,7 +286,7 @@ describe('survivors', () => {
     }
   })
 
-  test('whose turn is first but whose log is short are refused, and the next one leads', () => {
+  test('with a short log are rejected, and the next one leads', () => {
     const cluster = new Cluster({ voters: ids(3) })
     const { term } = cluster.elect('n1')
     live(cluster, 4)

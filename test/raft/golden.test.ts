@@ -1,4 +1,4 @@
-// Runs the golden scripts and compares. UPDATE=1 rewrites them: read the difference before you keep it.
+// Runs the golden scripts and compares their output. UPDATE=1 rewrites them; review the diff before committing it.
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { env } from 'node:process'
 import { describe, expect, test } from 'vitest'

@@ -1,4 +1,4 @@
-// Messages are input: whatever a peer sends, well meant or not, the core answers with an outcome and keeps its invariants.
+// Messages are untrusted input. Whatever a peer sends, the core must return an outcome and keep its invariants.
 // RAFT_SEED=n runs one seed.
 import { env } from 'node:process'
 import { describe, expect, test } from 'vitest'
@@ -17,7 +17,7 @@ function number(prng: Prng): number {
   return prng.below(8)
 }
 
-/** Any members at all, or nobody. */
+/** Returns an arbitrary, possibly empty, configuration. */
 function randomConfState(prng: Prng): ConfState {
   const some = (): string[] => ['n1', 'n2', 'n3', 'n4'].filter(() => prng.chance(1, 2))
   return prng.chance(1, 2) ? confOf(some(), some()) : jointOf(some(), some())
@@ -29,7 +29,7 @@ function randomEntry(prng: Prng, index: number, term: number): Entry {
   return prng.chance(1, 4) ? { ...change, data: change.data.subarray(prng.below(change.data.length)) } : change
 }
 
-/** The committed prefix is given: a peer that contradicts it is a different matter, tested elsewhere. */
+/** The committed prefix is fixed. Peers that contradict it are tested in divergence.test.ts. */
 function randomMessage(prng: Prng): Message {
   const id = (): EntryId => ({ term: number(prng), index: number(prng) })
   const from = prng.pick(['n2', 'n3', 'n9'])
@@ -69,7 +69,7 @@ function randomMessage(prng: Prng): Message {
   return prng.pick(bodies)
 }
 
-describe('hostile input', () => {
+describe('invalid messages', () => {
   test('no message makes the core throw or break an invariant', () => {
     for (const seed of seeds) {
       const prng = new Prng(seed)
@@ -91,8 +91,8 @@ describe('hostile input', () => {
   })
 })
 
-describe('the log against a list', () => {
-  test('entries, terms, configurations and every count of bytes agree after random appends, truncations, writes and evictions', () => {
+describe('the log compared with a model', () => {
+  test('entries, terms, configurations and byte counts match after random appends, truncations, writes and evictions', () => {
     for (const seed of seeds) {
       const prng = new Prng(seed)
       const log = new RaftLog({ term: 0, index: 0 }, [], 0, FOUNDED)
@@ -124,7 +124,7 @@ describe('the log against a list', () => {
 
 const FOUNDED = confOf(['n1', 'n2', 'n3'])
 
-/** Everything the log claims, recomputed. */
+/** Recomputes everything that the log reports. */
 function compare(log: RaftLog, model: readonly Entry[]): void {
   const sum = (above: number, through: number): number =>
     model.filter(({ index }) => index > above && index <= through).reduce((bytes, item) => bytes + entryBytes(item), 0)

@@ -1,4 +1,4 @@
-// Limits of the core that fill up, are emptied, and fill up again: a place that is not given back shows only the second time.
+// Fills each limit of the core, empties it and fills it again, because a leaked slot shows only the second time.
 import { describe, expect, test } from 'vitest'
 import { ORIGIN } from '../../src/raft/index.ts'
 import { Bench, confOf, entry, logOf } from './support/bench.ts'
@@ -6,10 +6,10 @@ import { Bench, confOf, entry, logOf } from './support/bench.ts'
 const OVERLOADED = { kind: 'dropped', reason: 'overloaded' }
 const ROUNDS = [1, 2, 3]
 
-describe('while applying lags behind', () => {
+describe('while apply lags behind', () => {
   const config = { unappliedBytesMax: 1_000 }
 
-  test('a follower takes no more entries, but heartbeats and empty appends, until it has applied some', () => {
+  test('a follower accepts only heartbeats and empty appends until it has applied more entries', () => {
     const bench = new Bench({}, config)
     let last = ORIGIN
     for (const round of ROUNDS) {
@@ -27,7 +27,7 @@ describe('while applying lags behind', () => {
     }
   })
 
-  test('a leader refuses proposals until it has applied some', () => {
+  test('a leader rejects proposals until it has applied more entries', () => {
     const bench = new Bench({ confState: confOf(['n1']) }, config)
     bench.tick(20)
     for (const round of ROUNDS) {
@@ -43,7 +43,7 @@ describe('while applying lags behind', () => {
   })
 })
 
-test('reads that wait for the leader’s log are bounded, and each new leader is waited for again', () => {
+test('reads that wait for the leader’s log are bounded, and wait again for each new leader', () => {
   const bench = new Bench({ entries: logOf(1, 1), appliedIndex: 2 })
   for (const round of ROUNDS) {
     const term = 1 + round
@@ -62,7 +62,7 @@ test('reads that wait for the leader’s log are bounded, and each new leader is
   }
 })
 
-test('a follower that falls behind again gets another state', () => {
+test('a follower that falls behind again gets another snapshot', () => {
   const bench = new Bench()
   const confState = confOf(['n1', 'n2', 'n3'])
   for (const round of ROUNDS) {

@@ -1,4 +1,4 @@
-// The log of the core as a user of memory. What it says of terms and indices is tested through the core.
+// Tests the memory use of the core's log. Its terms and indices are tested through the core.
 import { describe, expect, it } from 'vitest'
 import { entryBytes, RaftLog } from '../../src/raft/log.ts'
 import type { Entry } from '../../src/raft/types.ts'
@@ -24,7 +24,7 @@ function live(log: RaftLog, count: number, memoryBytesMax: number): WeakRef<obje
 }
 
 describe('the log in memory', () => {
-  it('lets go of the data of applied entries beyond its bound, at once and however few they are', async () => {
+  it('immediately releases the data of applied entries above its limit, even a few', async () => {
     const log = new RaftLog({ term: 0, index: 0 }, [], 0)
     const bytesMax = KEPT * entryBytes({ term: 1, index: 1, kind: 'normal', data: Buffer.alloc(DATA_BYTES) })
     const references = live(log, 100, bytesMax)
@@ -35,7 +35,7 @@ describe('the log in memory', () => {
     ])
   })
 
-  it('keeps its places apart from its entries when the places are given up', async () => {
+  it('keeps its entries intact when unused slots are removed', async () => {
     const log = new RaftLog({ term: 0, index: 0 }, [], 0)
     const bytesMax = KEPT * (DATA_BYTES + 64)
     const references: WeakRef<object>[] = []

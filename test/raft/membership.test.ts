@@ -1,4 +1,5 @@
-// Members that change (thesis chapter 4): which configuration counts, which changes a leader makes, and who may lead between two of them.
+// Tests membership changes (thesis chapter 4): which configuration is in effect, which changes a leader accepts, and
+// who may lead during a change.
 import { describe, expect, test } from 'vitest'
 import { ORIGIN } from '../../src/raft/index.ts'
 import { Bench, configuration, confOf, entry, jointOf, logOf } from './support/bench.ts'
@@ -8,7 +9,7 @@ import { Safety } from './support/safety.ts'
 const THREE = ['n1', 'n2', 'n3']
 const FIVE = ['n1', 'n2', 'n3', 'n4', 'n5']
 
-/** A cluster with a leader, whose safety is checked at its end. */
+/** A cluster with a leader. Its safety properties are checked at the end of the test. */
 function clusterOf(options, leader = 'n1') {
   const cluster = new Cluster(options)
   const safety = new Safety(cluster)
@@ -30,7 +31,7 @@ const campaigning = (bench) => {
 const grantPreVote = (bench, from) =>
   bench.step({ type: 'request-pre-vote-response', from, term: bench.raft.term + 1, isGranted: true })
 
-/** Of n1, when n2 led and is gone, and these voters are about to replace all five. */
+/** Sets up n1 after its leader n2 is gone, with these voters about to replace all five. */
 function ticksToFastElection(voters) {
   const bench = new Bench({ entries: [configuration(1, 1, confOf(voters))], confState: jointOf(voters, FIVE) })
   bench.append({ term: 1, index: 1 }, [], 1)
@@ -40,8 +41,8 @@ function ticksToFastElection(voters) {
   return ticks
 }
 
-describe('the configuration that counts is the latest one in the log (§4.1)', () => {
-  test('a restart moves the commit index back, and not the configuration', () => {
+describe('the latest configuration in the log is in effect (§4.1)', () => {
+  test('a restart resets the commit index but not the configuration', () => {
     const grown = [configuration(4, 1, jointOf(FIVE, THREE)), configuration(5, 1, confOf(FIVE))]
     const bench = campaigning(new Bench({ entries: [...logOf(1, 1, 1), ...grown], appliedIndex: 3 }))
     grantPreVote(bench, 'n2')
@@ -50,14 +51,14 @@ describe('the configuration that counts is the latest one in the log (§4.1)', (
     expect(bench.raft.role).toBe('candidate')
   })
 
-  test('it ends with its entry when another leader replaces that', () => {
+  test('it is reverted when another leader overwrites its entry', () => {
     const bench = new Bench({ entries: [...logOf(1), configuration(2, 1, jointOf(FIVE, THREE))], appliedIndex: 1 })
     expect(bench.raft.confState).toEqual(jointOf(FIVE, THREE))
     bench.append(logOf(1)[0], [entry(2, 2)], 2)
     expect([bench.raft.confState, bench.raft.configurationIndex]).toEqual([confOf(THREE), 1])
   })
 
-  test('a state replaces the configurations up to it, and not those of later entries', () => {
+  test('a snapshot replaces the configurations up to its index, but not later ones', () => {
     const later = [entry(7, 1), configuration(8, 1, confOf(FIVE)), entry(9, 1)]
     const bench = new Bench({ base: { term: 1, index: 5 }, entries: [entry(6, 1), ...later], standing: 'stateless' })
     const snapshot = { term: 1, index: 6, confState: confOf(THREE) }
@@ -65,7 +66,7 @@ describe('the configuration that counts is the latest one in the log (§4.1)', (
     expect([bench.raft.appliedIndex, bench.raft.lastIndex, bench.raft.confState]).toEqual([6, 9, confOf(FIVE)])
   })
 
-  test('a marker of the log has the configuration of its own entry', () => {
+  test('a snapshot marker has the configuration at its own index', () => {
     const bench = new Bench({
       entries: [entry(1, 1), configuration(2, 1, jointOf(FIVE, THREE)), entry(3, 1), configuration(4, 1, confOf(FIVE))],
     })
@@ -116,7 +117,7 @@ describe('a change by the leader (§4.3)', () => {
     expect(cluster.raft('n1').commitIndex).toBe(2)
   })
 
-  test('only a leader makes one, and not while it hands over', () => {
+  test('only a leader accepts one, and not during a transfer', () => {
     const bench = new Bench()
     expect(bench.reconfigure(confOf(THREE))).toEqual({ kind: 'dropped', reason: 'not-leader' })
     bench.lead().accept(1)
@@ -139,7 +140,7 @@ describe('a change by the leader (§4.3)', () => {
     expect(bench.reconfigure(joint).kind).toBe('accepted')
   })
 
-  test('not one that was made from an older configuration, though the latest is committed', () => {
+  test('not if it was derived from an older configuration, even though the latest is committed', () => {
     const bench = leading()
     const basedOn = bench.raft.appliedIndex
     bench.isApplyHeld = true
@@ -152,7 +153,7 @@ describe('a change by the leader (§4.3)', () => {
     expect(bench.reconfigure(confOf(THREE)).kind).toBe('accepted')
   })
 
-  test('reads that wait for a voter that leaves are answered by those that stay', () => {
+  test('reads that wait for a departing voter are confirmed by the remaining ones', () => {
     const { cluster, safety } = clusterOf({ voters: THREE })
     cluster.reconfigure('n1', confStateOf({ voters: ['n1'], votersOutgoing: THREE }))
     cluster.settle()
@@ -164,7 +165,7 @@ describe('a change by the leader (§4.3)', () => {
     expect(cluster.node('n1').reads).toEqual([{ id: 1, index: 2 }])
   })
 
-  test('writes that wait for a voter that leaves are committed by those that stay', () => {
+  test('writes that wait for a departing voter are committed by the remaining ones', () => {
     const { cluster } = clusterOf({ voters: THREE })
     cluster.reconfigure('n1', confStateOf({ voters: ['n1'], votersOutgoing: THREE }))
     cluster.settle()
@@ -176,8 +177,8 @@ describe('a change by the leader (§4.3)', () => {
   })
 })
 
-describe('members that leave (§4.2.2, §4.2.3)', () => {
-  test('a leader that removes itself does not count itself, and hands over once that is committed', () => {
+describe('removed members (§4.2.2, §4.2.3)', () => {
+  test('a leader that removes itself does not count itself, and transfers leadership after the commit', () => {
     const bench = leading()
     bench.reconfigure(jointOf(['n2', 'n3'], THREE))
     for (const id of ['n2', 'n3']) bench.accept(2, id)
@@ -192,7 +193,7 @@ describe('members that leave (§4.2.2, §4.2.3)', () => {
     expect(bench.raft.readIndex(2)).toEqual({ kind: 'dropped', reason: 'not-member' })
   })
 
-  test('they hear that their removal is committed, and then do not campaign', () => {
+  test('they learn that their removal is committed, and stop campaigning', () => {
     const { cluster, safety } = clusterOf({ voters: FIVE })
     cluster.changeVoters('n1', THREE)
     expect(cluster.raft('n5').commitIndex).toBe(cluster.raft('n1').commitIndex)
@@ -202,7 +203,7 @@ describe('members that leave (§4.2.2, §4.2.3)', () => {
     safety.check()
   })
 
-  test('the leader forgets them an election timeout after that; one that comes back in between stays', () => {
+  test('the leader forgets them an election timeout later, unless they are added again', () => {
     const { cluster } = clusterOf({ voters: THREE, learners: ['n4', 'n5'] })
     const tickTogether = (count) => {
       for (let at = 0; at < count; at++) {
@@ -241,7 +242,7 @@ describe('members that leave (§4.2.2, §4.2.3)', () => {
 })
 
 describe('elections between two configurations (§4.1, §4.2.2)', () => {
-  test('who is still a voter by the last committed configuration may lead: the only one that stays has lost the entry', () => {
+  test('a voter of the last committed configuration may lead if the only remaining voter has lost the entry', () => {
     const { cluster, safety } = clusterOf({ voters: THREE })
     cluster.reconfigure('n1', confStateOf({ voters: ['n1'], votersOutgoing: THREE }))
     cluster.settle()
@@ -257,7 +258,7 @@ describe('elections between two configurations (§4.1, §4.2.2)', () => {
       cluster.settle()
       safety.check()
     }
-    // One of those that leave led until the removal was committed.
+    // One of the removed voters led until the removal was committed.
     expect(cluster.leaders.map(({ id }) => id)).toEqual(['n1'])
     expect(cluster.raft('n1').confState).toEqual(confOf(['n1']))
     expect(cluster.propose('n1', 'a').kind).toBe('accepted')
@@ -308,7 +309,7 @@ describe('elections between two configurations (§4.1, §4.2.2)', () => {
     safety.check()
   })
 
-  test('a vote of a member that was removed does not count', () => {
+  test('the vote of a removed member does not count', () => {
     const bench = campaigning(new Bench({ entries: [configuration(1, 1, jointOf(['n1', 'n2', 'n4'], THREE))] }))
     grantPreVote(bench, 'n3')
     grantPreVote(bench, 'n9')
@@ -317,13 +318,13 @@ describe('elections between two configurations (§4.1, §4.2.2)', () => {
     expect(bench.raft.role).toBe('candidate')
   })
 
-  test('after a report that the leader is gone, a member that is about to leave campaigns last', () => {
+  test('a member that is being removed campaigns last in a fast election', () => {
     expect([THREE, ['n2', 'n3', 'n4']].map(ticksToFastElection)).toEqual([1, 3])
   })
 })
 
-describe('members that do not count', () => {
-  test('a learner commits nothing, confirms no read and elects nobody', () => {
+describe('non-voting members', () => {
+  test('a learner does not count for commits, reads or elections', () => {
     const { cluster, safety } = clusterOf({ voters: THREE, learners: ['n4', 'n5'] })
     cluster.partition(['n1', 'n4', 'n5'])
     cluster.propose('n1', 'a')
@@ -339,7 +340,7 @@ describe('members that do not count', () => {
     expect(candidate.raft.role).toBe('pre-candidate')
   })
 
-  test('a learner forgets a silent leader, and gives its reads back', () => {
+  test('a learner forgets a silent leader and aborts its reads', () => {
     const { cluster, safety } = clusterOf({ voters: THREE, learners: ['n4'] })
     cluster.partition(['n1', 'n2', 'n3'])
     safety.readBegins(cluster.node('n4'), 1)
@@ -348,7 +349,7 @@ describe('members that do not count', () => {
     expect([cluster.raft('n4').leaderId, cluster.node('n4').abortedReads]).toEqual([undefined, [1]])
   })
 
-  test('a learner whose disk hangs answers heartbeats, and acknowledges nothing', () => {
+  test('a learner with a stalled disk responds to heartbeats but acknowledges nothing', () => {
     const { cluster } = clusterOf({ voters: ['n1'], learners: ['n2'] })
     cluster.node('n2').isDiskHeld = true
     const { id } = cluster.reconfigure('n1', confStateOf({ voters: ['n1'], learners: ['n2'] }))
@@ -358,7 +359,7 @@ describe('members that do not count', () => {
     expect(peer).toMatchObject({ silentTicks: 0, matchIndex: id.index - 1 })
   })
 
-  test('a new member has the log before it has a state, and is not made the leader until it has both', () => {
+  test('a new member receives the log before a snapshot, and cannot be made leader until it has both', () => {
     const { cluster, safety } = clusterOf({ voters: ['n1'] })
     cluster.join('n2')
     expect([cluster.raft('n2').standing, cluster.raft('n2').confState]).toEqual(['stateless', confStateOf({})])
@@ -387,7 +388,7 @@ describe('members that do not count', () => {
     safety.check()
   })
 
-  test('an entry of the log must have a configuration that can be read', () => {
+  test('a configuration entry must be decodable', () => {
     const bench = new Bench()
     const broken = { ...configuration(1, 1, confOf(FIVE)), data: Buffer.from([9]) }
     expect(bench.append(ORIGIN, [broken], 1)).toEqual({ kind: 'dropped', reason: 'malformed' })

@@ -1,4 +1,4 @@
-// The leader's view of a peer, and its window, by themselves.
+// Unit tests for the leader's view of a peer and its window of in-flight appends.
 import { describe, expect, test } from 'vitest'
 import { Inflights } from '../../src/raft/inflights.ts'
 import { Progress } from '../../src/raft/progress.ts'
@@ -32,7 +32,7 @@ describe('inflights', () => {
     expect(window.bytes).toBe(0)
   })
 
-  test('no quota leaks over many turns of the ring', () => {
+  test('no quota leaks as the ring wraps around', () => {
     const window = new Inflights(5, 1_000)
     for (let index = 1; index <= 1_000; index++) {
       window.add(index, 7)
@@ -45,7 +45,7 @@ describe('inflights', () => {
 })
 
 describe('progress', () => {
-  test('a probe sends one append and waits; the answer to a heartbeat lets it try again', () => {
+  test('a probe sends one append and waits for a heartbeat response before retrying', () => {
     const progress = new Progress(LIMITS, 5)
     expect(progress.wantsAppend(9)).toBe(true)
     progress.sent(9, 5, 10)
@@ -79,13 +79,13 @@ describe('progress', () => {
     expect(progress.wantsAppend(5)).toBe(true)
   })
 
-  test('a refusal and its hint never raise the match', () => {
+  test('a rejection and its hint never raise the match index', () => {
     const progress = new Progress(LIMITS, 9)
     progress.rejected(8, 6)
     expect([progress.matchIndex, progress.nextIndex]).toEqual([0, 7])
   })
 
-  test('next stays above match, and late refusals do not undo a match', () => {
+  test('the next index stays above the match index, and late rejections do not undo a match', () => {
     const progress = replicating(6)
     progress.becomeProbe()
     expect(progress.rejected(3, 1)).toBe(false)
@@ -94,14 +94,14 @@ describe('progress', () => {
     expect(progress.matchIndex).toBe(6)
   })
 
-  test('a peer that refuses the very entry it acknowledged has lost it, and is helped again', () => {
+  test('a peer that rejects an entry it acknowledged has lost it, and receives it again', () => {
     const progress = replicating(6)
     progress.rejected(6, 3)
     progress.rejected(6, 3)
     expect([progress.matchIndex, progress.nextIndex]).toEqual([3, 4])
   })
 
-  test('after a failed snapshot the peer is left alone for a while', () => {
+  test('appends pause for a while after a failed snapshot', () => {
     const progress = new Progress(LIMITS, 1)
     progress.becomeSnapshot()
     expect(progress.wantsAppend(9)).toBe(false)

@@ -1,4 +1,5 @@
-// Quorum arithmetic against a definition too naive to be wrong: every configuration of up to five voters a half, every vote.
+// Compares the quorum arithmetic with a naive definition, for every configuration of up to five voters per half and
+// every set of votes.
 import { describe, expect, test } from 'vitest'
 import { hasQuorum, majority, memberIds, quorumIndex, voteResult } from '../../src/raft/quorum.ts'
 import type { ConfState } from '../../src/raft/index.ts'
@@ -53,7 +54,7 @@ describe('quorum (§3.3, §4.3)', () => {
     }
   })
 
-  test('an election is won, lost or open as the votes still out can decide', () => {
+  test('an election is won, lost or pending depending on the outstanding votes', () => {
     for (const state of configurations) {
       for (let code = 0; code < 3 ** 5; code++) {
         const kind = (id: string): number => Math.floor(code / 3 ** IDS.indexOf(id)) % 3
@@ -69,7 +70,7 @@ describe('quorum (§3.3, §4.3)', () => {
     }
   })
 
-  test('learners and strangers never count', () => {
+  test('learners and non-members never count', () => {
     const state = conf(['a', 'b', 'c'], [])
     expect(quorumIndex(state, (id) => (id === 'z' || id === 'a' ? 9 : 0))).toBe(0)
     expect(

@@ -1,6 +1,6 @@
-// Random schedules: a small cluster under loss, duplication, reordering, crashes, slow disks, compaction, transfers and changes of its
-// members, from one seed; the properties of thesis figure 3.2 after every step. Then the faults end, and the cluster must come together.
-// RAFT_SEED=n runs one seed; RAFT_SEEDS=n runs more of them.
+// Runs a small cluster on seeded random schedules with loss, duplication, reordering, crashes, slow disks, compaction,
+// transfers and membership changes. The properties of thesis figure 3.2 are checked after every step. Then the faults
+// stop, and the cluster must converge. RAFT_SEED=n runs one seed; RAFT_SEEDS=n sets the number of seeds.
 import { env } from 'node:process'
 import { describe, expect, test } from 'vitest'
 import { Prng } from '../../src/lib/prng.ts'
@@ -96,7 +96,7 @@ class Schedule {
     this.safety.check()
   }
 
-  /** All faults end; some time passes. */
+  /** Stops all faults and lets the cluster run for a while. */
   recover(): void {
     const { cluster } = this
     cluster.heal()
@@ -141,7 +141,7 @@ class Schedule {
     if (this.cluster.node(id).raft !== undefined) this.cluster.tick(id, count)
   }
 
-  /** Somebody begins to wait at a node for what is committed, or nobody does any more. */
+  /** Toggles whether a client on this node is waiting for a commit. */
   #wait(): void {
     const { raft } = this.cluster.node(this.#someone())
     raft?.reportCommitAwaited(this.#prng.chance(1, 2))
@@ -186,13 +186,13 @@ class Schedule {
     this.cluster.crash(this.#someone(), this.#prng.chance(1, 2))
   }
 
-  /** The message is out; what its sender had not made durable is gone. */
+  /** The message has been sent, and the sender loses everything that was not durable. */
   #crashAfterSending(): void {
     const packet = this.cluster.network.at(-1)
     if (packet !== undefined) this.cluster.crash(packet.message.from, this.#prng.chance(1, 4))
   }
 
-  /** A leader alone collects entries that the others will write over. */
+  /** An isolated leader accumulates entries that the others will overwrite. */
   #isolateLeader(): void {
     const [leader] = this.cluster.leaders
     if (leader === undefined) return
@@ -244,7 +244,10 @@ class Schedule {
     if (this.cluster.node(id).raft !== undefined) this.cluster.input(id, (raft) => raft.reportUnreachable(peer))
   }
 
-  /** A leader makes the next configuration from what it has applied. Sometimes from older or later entries, which is refused. */
+  /**
+   * The leader derives the next configuration from its applied state. Sometimes it uses another index, which is
+   * rejected.
+   */
   #changeMembers(): void {
     const { cluster } = this
     if (!cluster.nodes.has('n9') && this.#prng.chance(1, 10)) cluster.join(cluster.nodes.has('n8') ? 'n9' : 'n8')
@@ -252,7 +255,7 @@ class Schedule {
     if (leader === undefined) return
     const { votersOutgoing } = leader.confState
     if (votersOutgoing.length > 0 && this.#prng.chance(1, 3)) {
-      // Back to the old voters: mostly refused, because the change is committed or another leader's.
+      // A withdrawal. It is usually rejected, because the change is committed or belongs to another leader.
       const old = { voters: votersOutgoing, votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false }
       if (cluster.reconfigure(leader.id, old).kind === 'accepted') this.withdrawalCount++
       return
@@ -268,11 +271,11 @@ class Schedule {
     const someOf = (ids: readonly string[]): string[] => ids.filter(() => this.#prng.chance(1, 2))
     const { ids } = this.cluster
     if (this.#prng.chance(1, 3)) return { ...none, voters, learners: someOf(ids.filter((id) => !voters.includes(id))) }
-    // Without a state a member cannot lead: the driver promotes those that have one.
+    // A member without a state cannot lead, so the driver promotes only those that have one.
     const ready = ids.filter((id) => this.cluster.node(id).raft?.standing === 'full')
     const chosen = someOf(ready)
     const next = chosen.length === 0 ? voters : chosen
-    // A single step is refused, whatever the leader's driver believes.
+    // A change without a joint step is always rejected.
     if (this.#prng.chance(1, 4)) return { ...none, voters: next, learners: [] }
     const leaving = voters.filter((id) => !next.includes(id))
     return {
@@ -284,7 +287,7 @@ class Schedule {
     }
   }
 
-  /** Some are told that a process is gone, mostly the leader's, be it true or not. */
+  /** Tells some nodes that a process, usually the leader's, is gone, whether or not it is. */
   #gone(): void {
     const [leader] = this.cluster.leaders
     const id = leader !== undefined && this.#prng.chance(3, 4) ? leader.id : this.#someone()

@@ -1,4 +1,4 @@
-// Linearizable reads on one node: thesis §6.4 and the traps R*.
+// Tests linearizable reads on a single node (thesis §6.4).
 import { describe, expect, test } from 'vitest'
 import { Bench } from './support/bench.ts'
 
@@ -20,7 +20,7 @@ function following(): Bench {
 }
 
 describe('ReadIndex (§6.4)', () => {
-  test('a new leader answers no read before it has committed in its own term', () => {
+  test('a new leader confirms no read until it has committed in its own term', () => {
     const bench = new Bench().lead()
     bench.raft.readIndex(1)
     bench.pump()
@@ -57,7 +57,7 @@ describe('ReadIndex (§6.4)', () => {
     expect(confirmed(bench).map(({ id }) => id)).toEqual([1, 2])
   })
 
-  test('the round’s index is fixed when its first message leaves', () => {
+  test('a round’s index is fixed when its first message is sent', () => {
     const bench = leading()
     bench.raft.readIndex(1)
     bench.pump()
@@ -69,7 +69,7 @@ describe('ReadIndex (§6.4)', () => {
     expect(confirmed(bench)).toContainEqual({ id: 1, index: 1 })
   })
 
-  test('a read rides along with an append, and costs no heartbeat of its own', () => {
+  test('a read piggybacks on an append and needs no extra heartbeat', () => {
     const bench = leading()
     bench.accept(1, 'n3')
     bench.sent.length = 0
@@ -81,7 +81,7 @@ describe('ReadIndex (§6.4)', () => {
     expect(confirmed(bench)).toEqual([{ id: 1, index: 1 }])
   })
 
-  test('a read whose leader was deposed is aborted, and a late answer is dropped', () => {
+  test('a read is aborted when its leader is deposed, and a late response is dropped', () => {
     const bench = following()
     expect(bench.raft.readIndex(4).kind).toBe('accepted')
     bench.pump()
@@ -92,7 +92,7 @@ describe('ReadIndex (§6.4)', () => {
     expect(confirmed(bench)).toEqual([])
   })
 
-  test('a follower’s read is answered once, and only to the boot that asked', () => {
+  test('a follower’s read is confirmed once, and only for the boot that requested it', () => {
     const bench = following()
     bench.raft.readIndex(4)
     bench.pump()
@@ -112,7 +112,7 @@ describe('ReadIndex (§6.4)', () => {
     expect(bench.take('read-index-response')).toMatchObject([{ to: 'n3', id: 8, boot: 55, index: 1 }])
   })
 
-  test('the leader keeps a bounded number of followers’ reads, and an answer frees its place', () => {
+  test('the leader holds a bounded number of follower reads, and each response frees a slot', () => {
     const bench = leading()
     const ask = (id: number) => bench.raft.step({ type: 'read-index', term: 1, from: 'n3', to: 'n1', id, boot: 1 })
     for (let round = 1; round <= 3; round++) {
@@ -124,7 +124,7 @@ describe('ReadIndex (§6.4)', () => {
     }
   })
 
-  test('a follower waits for a bounded number of answers, and those that have come do not count', () => {
+  test('a follower has a bounded number of pending reads, excluding confirmed ones', () => {
     const bench = following()
     for (let id = 0; id < 3 * 4_096; id++) {
       bench.raft.readIndex(id)
@@ -133,7 +133,7 @@ describe('ReadIndex (§6.4)', () => {
     expect([confirmed(bench).length, aborted(bench)]).toEqual([3 * 4_096, []])
   })
 
-  test('a node without a leader, or outside the configuration, refuses', () => {
+  test('a node without a leader, or outside the configuration, rejects reads', () => {
     expect(new Bench().raft.readIndex(1)).toEqual({ kind: 'dropped', reason: 'no-leader' })
     const confState = { voters: ['n2'], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false }
     expect(new Bench({ confState }).raft.readIndex(1)).toEqual({ kind: 'dropped', reason: 'not-member' })

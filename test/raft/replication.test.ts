@@ -1,4 +1,4 @@
-// The log on one node: thesis §3.5, §3.6, §5, §10.2.1, and the traps L* and S*.
+// Tests the log on a single node (thesis §3.5, §3.6, §5, §10.2.1).
 import { describe, expect, test } from 'vitest'
 import { ORIGIN } from '../../src/raft/index.ts'
 import { Bench, confOf, entry, logOf } from './support/bench.ts'
@@ -27,7 +27,7 @@ describe('a follower’s log (§3.5)', () => {
     expect(acks(bench)).toEqual([{ kind: 'accepted', matchIndex: 2 }])
   })
 
-  test('an acknowledgement claims what the append proved, not the end of the log', () => {
+  test('an acknowledgement covers what the append proved, not the end of the log', () => {
     const bench = new Bench({ entries: logOf(1, 1, 1, 1) })
     bench.append(logOf(1, 1)[1]!, [], 3)
     expect(acks(bench)).toEqual([{ kind: 'accepted', matchIndex: 2 }])
@@ -62,7 +62,7 @@ describe('a follower’s log (§3.5)', () => {
     expect(acks(bench)).toEqual([{ kind: 'accepted', matchIndex: 8 }])
   })
 
-  test('other entries where ours are committed are refused, and nothing is truncated', () => {
+  test('entries that conflict with committed ones are rejected, and nothing is truncated', () => {
     const bench = new Bench({ entries: logOf(1, 1, 1), appliedIndex: 3 })
     expect(bench.append({ term: 2, index: 3 }, [entry(4, 2)], 2)).toMatchObject({ reason: 'contradiction' })
     expect(terms(bench)).toEqual([1, 1, 1])
@@ -81,7 +81,7 @@ describe('a follower’s log (§3.5)', () => {
     expect([raft.termAt(4), raft.termAt(5), raft.termAt(6)]).toEqual([undefined, 4, undefined])
   })
 
-  test('acknowledgements wait for the disk, also for an empty append; refusals and heartbeats do not (§10.2.1)', () => {
+  test('acknowledgements wait for the disk, even for an empty append; rejections and heartbeats do not (§10.2.1)', () => {
     const bench = new Bench()
     bench.isDiskHeld = true
     bench.append(ORIGIN, logOf(1, 1), 1)
@@ -95,7 +95,7 @@ describe('a follower’s log (§3.5)', () => {
     expect(acks(bench)).toEqual([{ kind: 'accepted', matchIndex: 2 }])
   })
 
-  test('a heartbeat that only tells of a commit is not answered; one without news or of a new round is', () => {
+  test('a heartbeat that only carries a new commit index gets no response; all others do', () => {
     const bench = new Bench()
     bench.append(ORIGIN, logOf(1, 1), 1)
     const answersTo = (commitIndex: number, readRound: number): number => {
@@ -105,7 +105,7 @@ describe('a follower’s log (§3.5)', () => {
     expect([answersTo(0, 3), answersTo(1, 3), answersTo(1, 3), answersTo(2, 4)]).toEqual([1, 0, 1, 1])
   })
 
-  test('a heartbeat whose commit this node cannot take on trust is answered each time', () => {
+  test('a heartbeat whose commit index this node cannot adopt always gets a response', () => {
     const bench = new Bench({ entries: logOf(1, 1) })
     for (let nth = 0; nth < 3; nth++)
       bench.step({ type: 'heartbeat', term: 1, commitIndex: 2, readRound: 0, lastIndex: 2 })
@@ -122,7 +122,7 @@ describe('a follower’s log (§3.5)', () => {
     expect(bench.applied).toHaveLength(1)
   })
 
-  test('a write does not vouch for entries that replaced its own while it was in flight', () => {
+  test('a write does not cover entries that replaced its own while it was in flight', () => {
     const bench = new Bench()
     bench.isDiskHeld = true
     bench.append(ORIGIN, logOf(1, 1, 1), 1)
@@ -137,7 +137,7 @@ describe('a follower’s log (§3.5)', () => {
     ['a hole', [entry(3, 1)]],
     ['a falling term', [entry(1, 1), entry(2, 0)]],
     ['a term beyond the leader’s', [entry(1, 9)]],
-  ])('nonsense is dropped: %s', (_, entries) => {
+  ])('a malformed message is dropped: %s', (_, entries) => {
     expect(new Bench().append(ORIGIN, entries, 1)).toEqual({ kind: 'dropped', reason: 'malformed' })
   })
 })
@@ -166,7 +166,7 @@ describe('a leader’s log (§3.5, §3.6.2, §10.2.1)', () => {
     expect(bench.applied).toHaveLength(2)
   })
 
-  test('a commit is told at once where somebody waits for it, and elsewhere at the next tick', () => {
+  test('a commit is sent immediately to followers with waiting clients, and to others at the next tick', () => {
     const bench = new Bench().lead()
     bench.raft.propose(Buffer.from('x'))
     bench.pump()
@@ -178,7 +178,7 @@ describe('a leader’s log (§3.5, §3.6.2, §10.2.1)', () => {
     expect(bench.take('heartbeat').map(({ to, commitIndex }) => [to, commitIndex])).toEqual([['n3', 2]])
   })
 
-  test('what is uncommitted is bounded, and room returns with each commit', () => {
+  test('uncommitted bytes are bounded, and each commit frees space', () => {
     const bench = new Bench({}, { uncommittedBytesMax: 400 }).lead()
     bench.accept(1)
     for (let round = 0; round < 20; round++) {
@@ -204,7 +204,7 @@ describe('a leader’s log (§3.5, §3.6.2, §10.2.1)', () => {
     expect(bench.take('append-entries').map(({ entries }) => entries.length)).toContain(1)
   })
 
-  test('logs that differ in more than 50 terms are brought together, each term costing at most one probe', () => {
+  test('logs that differ in more than 50 terms converge with at most one probe per term', () => {
     const theirs = Array.from({ length: 60 }, (_, at) => at * 2 + 1)
     const ours = Array.from({ length: 60 }, (_, at) => at * 2 + 2)
     const leader = new Bench({ entries: logOf(1, ...ours) }).lead()
@@ -225,7 +225,7 @@ describe('a leader’s log (§3.5, §3.6.2, §10.2.1)', () => {
     })
   })
 
-  test('an answer about entries that the leader does not have is dropped', () => {
+  test('a response about entries that the leader does not have is dropped', () => {
     const bench = new Bench().lead()
     expect(bench.accept(99)).toEqual({ kind: 'dropped', reason: 'malformed' })
     expect(bench.accept(1.5)).toEqual({ kind: 'dropped', reason: 'malformed' })
@@ -256,7 +256,7 @@ describe('a leader’s log (§3.5, §3.6.2, §10.2.1)', () => {
     expect(bench.readies.flatMap((ready) => ready.snapshotsWanted)).toEqual(['n3'])
   })
 
-  test('an acknowledgement that memory can go on from ends the wait for a snapshot', () => {
+  test('an acknowledgement that reaches the in-memory log cancels a pending snapshot', () => {
     const bench = new Bench().lead()
     bench.accept(1)
     bench.step({ type: 'request-snapshot', term: bench.raft.term, from: 'n3' })
@@ -265,7 +265,7 @@ describe('a leader’s log (§3.5, §3.6.2, §10.2.1)', () => {
     expect(bench.raft.status().peers[1]?.kind).toBe('replicate')
   })
 
-  test('space: growth needs a quorum of voters with room', () => {
+  test('writes that add data need a quorum of voters with free disk space', () => {
     const bench = new Bench().lead()
     const answer = (from: string, isSpaceLow: boolean) =>
       bench.step({ type: 'heartbeat-response', from, term: bench.raft.term, readRound: 0, isSpaceLow })
@@ -280,7 +280,7 @@ describe('a leader’s log (§3.5, §3.6.2, §10.2.1)', () => {
 })
 
 describe('snapshots (§5)', () => {
-  test('an installed state moves applied and commit, brings its configuration, and is acknowledged when durable', () => {
+  test('an installed snapshot advances applied and commit, sets the configuration, and is acknowledged when durable', () => {
     const bench = followed({ entries: logOf(1, 1) })
     bench.isDiskHeld = true
     expect(install(bench, 8, 4).kind).toBe('accepted')
@@ -293,25 +293,25 @@ describe('snapshots (§5)', () => {
     expect(acks(bench)).toEqual([{ kind: 'accepted', matchIndex: 8 }])
   })
 
-  test('a state at or below the commit index is ignored, and acknowledged as far as it goes', () => {
+  test('a snapshot at or below the commit index is ignored, but acknowledged up to its index', () => {
     const bench = followed({ entries: logOf(1, 1, 1), appliedIndex: 3 })
     expect(install(bench, 2, 1)).toEqual({ kind: 'dropped', reason: 'snapshot-needless' })
     expect(acks(bench)).toEqual([{ kind: 'accepted', matchIndex: 2 }])
   })
 
-  test('a log that holds the state’s entry commits it instead of being replaced', () => {
+  test('a log that holds the snapshot’s entry commits it instead of being replaced', () => {
     const bench = followed({ entries: logOf(1, 1, 1) })
     expect(install(bench, 2, 1)).toEqual({ kind: 'dropped', reason: 'snapshot-needless' })
     expect(bench.applied.map(({ index }) => index)).toEqual([1, 2])
   })
 
-  test('a log that disagrees with the state’s entry goes altogether', () => {
+  test('a log that conflicts with the snapshot’s entry is discarded', () => {
     const bench = followed({ entries: logOf(1, 1, 1, 1, 1) })
     install(bench, 3, 4)
     expect([bench.raft.lastIndex, bench.raft.persistedIndex]).toEqual([3, 3])
   })
 
-  test('nothing is handed out to be applied while a state is being swapped', () => {
+  test('no entries are applied while a snapshot is being installed', () => {
     const bench = followed({ entries: logOf(1, 1) })
     bench.isDiskHeld = true
     install(bench, 8, 4)
@@ -322,7 +322,7 @@ describe('snapshots (§5)', () => {
     expect(bench.raft.appliedIndex).toBe(8)
   })
 
-  test('a node without state takes an older one than it had, keeps its log, and replays it', () => {
+  test('a node without state accepts an older snapshot, keeps its log, and replays it', () => {
     const bench = followed({ entries: logOf(1, 1, 1, 1), appliedIndex: 3, standing: 'stateless' })
     expect(bench.raft.readIndex(1)).toEqual({ kind: 'dropped', reason: 'stateless' })
     bench.tick()
@@ -333,7 +333,7 @@ describe('snapshots (§5)', () => {
     expect(bench.raft.lastIndex).toBe(4)
   })
 
-  test('a state older than what memory holds of the log is refused by a node without state', () => {
+  test('a node without state rejects a snapshot older than its in-memory log', () => {
     const bench = followed({ base: { term: 1, index: 5 }, appliedIndex: 2, standing: 'stateless' })
     expect(install(bench, 4, 1)).toEqual({ kind: 'dropped', reason: 'snapshot-too-old' })
     expect(install(bench, 5, 1).kind).toBe('accepted')

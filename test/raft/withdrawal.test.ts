@@ -1,4 +1,4 @@
-// A change of voters that is not committed can be taken back by the leader that proposed it (docs/decisions/withdrawn-changes.md).
+// Tests that a leader can withdraw an uncommitted voter change that it proposed (docs/decisions/withdrawn-changes.md).
 import { describe, expect, test } from 'vitest'
 import { Bench, configuration, confOf, jointOf, logOf } from './support/bench.ts'
 import { Cluster, confStateOf } from './support/cluster.ts'
@@ -6,7 +6,7 @@ import { Safety } from './support/safety.ts'
 
 const THREE = ['n1', 'n2', 'n3']
 
-/** n1 leads, n2 is dead, and n3 is to leave: the change needs n1 and n2. */
+/** n1 leads, n2 has crashed, and n3 is being removed, so the change needs n1 and n2. */
 function stuck() {
   const cluster = new Cluster({ voters: THREE })
   const safety = new Safety(cluster)
@@ -25,7 +25,7 @@ const leading = (init = {}) => {
 
 const reasonOf = (outcome) => (outcome.kind === 'dropped' ? outcome.reason : outcome.kind)
 
-/** For so many election timeouts, everybody who can hears the leader. */
+/** Runs for this many election timeouts, delivering the leader's messages to all reachable nodes. */
 function pass(cluster, timeouts) {
   for (let tick = 0; tick < timeouts * 10; tick++) {
     cluster.tickAll()
@@ -34,7 +34,7 @@ function pass(cluster, timeouts) {
 }
 
 describe('a change whose new voters are gone', () => {
-  test('holds up writes, and the old majority commits them once it is withdrawn', () => {
+  test('blocks writes, which the old majority commits after the withdrawal', () => {
     const { cluster, safety, leader } = stuck()
     cluster.propose('n1', 'a')
     cluster.settle()
@@ -48,7 +48,7 @@ describe('a change whose new voters are gone', () => {
     safety.check()
   })
 
-  test('does not depose the leader while an old majority hears it', () => {
+  test('does not depose the leader while the old majority responds', () => {
     const { cluster, leader } = stuck()
     pass(cluster, 5)
     expect([leader.isLeader, leader.mayWithdraw]).toEqual([true, true])
@@ -57,7 +57,7 @@ describe('a change whose new voters are gone', () => {
     expect(leader.isLeader).toBe(false)
   })
 
-  test('answers no read before it is withdrawn', () => {
+  test('confirms no read until it is withdrawn', () => {
     const { cluster, safety, leader } = stuck()
     safety.readBegins(cluster.node('n1'), 1)
     cluster.input('n1', (raft) => raft.readIndex(1))
@@ -70,7 +70,7 @@ describe('a change whose new voters are gone', () => {
   })
 })
 
-describe('only the leader that proposed it goes back, only to the old voters, and only before it is committed', () => {
+describe('only the proposing leader can withdraw a change, only to the old voters, and only before the commit', () => {
   test('to the old voters', () => {
     const bench = leading()
     bench.reconfigure(jointOf(['n1', 'n4'], THREE))
@@ -87,7 +87,7 @@ describe('only the leader that proposed it goes back, only to the old voters, an
     expect(reasonOf(bench.reconfigure(confOf(THREE)))).toBe('unsafe')
   })
 
-  test('once: a second change begins when the withdrawal is committed', () => {
+  test('once: a second change can start when the withdrawal is committed', () => {
     const bench = leading()
     bench.reconfigure(jointOf(['n1', 'n4'], THREE))
     bench.reconfigure(confOf(THREE))
@@ -97,7 +97,7 @@ describe('only the leader that proposed it goes back, only to the old voters, an
     expect(reasonOf(bench.reconfigure(jointOf(['n1', 'n4'], THREE)))).toBe('accepted')
   })
 
-  test('not a later leader that finds it, before and after it has committed in its term', () => {
+  test('not a later leader, before or after it has committed in its term', () => {
     const entries = [...logOf(1), configuration(2, 1, jointOf(['n1', 'n2'], THREE))]
     const bench = new Bench({ entries, appliedIndex: 1 }).lead()
     expect([bench.raft.mayWithdraw, reasonOf(bench.reconfigure(confOf(THREE)))]).toEqual([false, 'change-in-flight'])
@@ -105,7 +105,7 @@ describe('only the leader that proposed it goes back, only to the old voters, an
     expect([bench.raft.mayWithdraw, reasonOf(bench.reconfigure(confOf(THREE)))]).toEqual([false, 'unsafe'])
   })
 
-  test('because an earlier one may have left it: then two majorities would decide side by side', () => {
+  test('because an earlier leader may have completed the change, which would create two majorities', () => {
     const cluster = new Cluster({ voters: THREE, learners: ['n4'] })
     const safety = new Safety(cluster)
     cluster.elect('n1')
@@ -113,13 +113,13 @@ describe('only the leader that proposed it goes back, only to the old voters, an
     cluster.reconfigure('n1', confStateOf({ voters: next, votersOutgoing: THREE }))
     for (let count = cluster.network.length; count > 0; count--) cluster.deliverAt(0)
     for (let count = cluster.network.length; count > 0; count--) cluster.deliverAt(0)
-    // Nobody else hears that it is committed, nor that n1 has left it.
+    // No other node learns that it is committed, or that n1 has completed the change.
     cluster.partition(['n1'], ['n2', 'n3', 'n4'])
     expect(cluster.reconfigure('n1', confOf(next)).kind).toBe('accepted')
     cluster.settle()
     for (const id of ['n3', 'n4']) cluster.forget(cluster.raft(id))
     cluster.expire('n2')
-    // n4 votes for n2, and hears no more of it.
+    // n4 votes for n2 and receives nothing further from it.
     const vote = () => cluster.network.findIndex(({ message }) => message.type.startsWith('request-'))
     while (vote() !== -1) cluster.deliverAt(vote())
     expect(cluster.raft('n2').isLeader).toBe(true)
@@ -138,13 +138,13 @@ describe('only the leader that proposed it goes back, only to the old voters, an
 })
 
 describe('the withdrawal may be lost', () => {
-  test('a later leader that has the change alone carries it out', () => {
+  test('a later leader that has only the change completes it', () => {
     const cluster = new Cluster({ voters: THREE, learners: ['n4'] })
     const safety = new Safety(cluster)
     const next = ['n1', 'n2', 'n4']
     cluster.elect('n1')
     cluster.reconfigure('n1', confStateOf({ voters: next, votersOutgoing: THREE }))
-    // It arrives everywhere, and the answers do not.
+    // The change reaches all nodes, but the responses are lost.
     for (let count = cluster.network.length; count > 0; count--) cluster.deliverAt(0)
     cluster.partition(['n2', 'n3', 'n4'])
     expect(cluster.reconfigure('n1', confOf(THREE, ['n4'])).kind).toBe('accepted')
@@ -158,10 +158,10 @@ describe('the withdrawal may be lost', () => {
     safety.check()
   })
 
-  test('such a leader leaves it only after both majorities have an entry of its term', () => {
+  test('such a leader completes it only after both majorities have an entry of its term', () => {
     const entries = [...logOf(1), configuration(2, 1, jointOf(['n1'], THREE))]
     const bench = new Bench({ entries, appliedIndex: 1 })
-    // The old voters alone have committed it, behind a withdrawal that this member has not seen.
+    // The old voters alone committed it, together with a withdrawal that this member has not seen.
     bench.append({ term: 1, index: 2 }, [], 1, 2)
     bench.lead()
     expect([bench.raft.commitIndex, reasonOf(bench.reconfigure(confOf(['n1'])))]).toEqual([2, 'no-commit-in-term'])
@@ -170,7 +170,7 @@ describe('the withdrawal may be lost', () => {
   })
 })
 
-test('a learner whose promotion was withdrawn may be elected in between, and hands over', () => {
+test('a learner whose promotion was withdrawn may still be elected, and then transfers leadership', () => {
   const cluster = new Cluster({ voters: ['n1', 'n2'], learners: ['n4', 'n5'] })
   const safety = new Safety(cluster)
   const led = new Set()
@@ -196,7 +196,7 @@ test('a learner whose promotion was withdrawn may be elected in between, and han
   safety.check()
 })
 
-test('a roll call is answered by messages that were sent after it alone', () => {
+test('a liveness probe counts only responses to messages sent after it started', () => {
   const bench = leading()
   const answered = (id) => bench.raft.status().peers.find((peer) => peer.id === id).ackedRound
   bench.take('heartbeat')

@@ -1,5 +1,5 @@
-// What must hold in every explored state: thesis figure 3.2 as far as it can be seen in one state, and durability.
-// (Leader Append-Only is asserted by the core itself at each input; what a message promises is checked when it leaves.)
+// The invariants of every explored state: durability, and the properties of thesis figure 3.2 that a single state can
+// show. The core asserts Leader Append-Only itself on each input, and messages are checked when they are sent.
 import type { Entry, Message, NodeId, Term } from '../../../src/raft/index.ts'
 import { hasQuorum } from '../../../src/raft/quorum.ts'
 import type { Committed } from './explorer.ts'
@@ -9,7 +9,7 @@ import { CONF_STATE } from './local.ts'
 export interface ClusterState {
   readonly nodes: readonly Local[]
   readonly committed: readonly Committed[]
-  /** Everything ever sent, in terms after `termFrom`. */
+  /** All messages ever sent in terms after `termFrom`. */
   readonly messages: readonly Message[]
   readonly termFrom: Term
 }
@@ -22,7 +22,10 @@ export function checkCluster(state: ClusterState): void {
   durability(state.nodes, state.committed)
 }
 
-/** No leader without the votes of a majority in its own term, by the latest configuration in the log with which it campaigned. */
+/**
+ * Every leader has a majority of votes in its term, according to the latest configuration in the log it campaigned
+ * with.
+ */
 function electedByMajority({ nodes, messages, termFrom }: ClusterState): void {
   for (const { raft, disk } of nodes) {
     if (!raft.isLeader || raft.term <= termFrom) continue
@@ -38,7 +41,7 @@ function electedByMajority({ nodes, messages, termFrom }: ClusterState): void {
   }
 }
 
-/** Everything ever sent is at hand, so all leaders there ever were have spoken here; and all votes there ever were. */
+/** The state contains all messages ever sent, and therefore every leader and every vote. */
 function electionSafety(messages: readonly Message[]): void {
   const leaders = new Map<number, NodeId>()
   const votes = new Map<string, NodeId>()
@@ -57,7 +60,7 @@ function electionSafety(messages: readonly Message[]): void {
   }
 }
 
-/** Of two logs on disk: from the highest common entry downwards, they are the same. */
+/** Two logs on disk are identical from their highest common entry downwards. */
 function logMatching(nodes: readonly Local[]): void {
   for (const [at, { disk: a }] of nodes.entries()) {
     for (const { disk: b } of nodes.slice(at + 1)) {
@@ -82,7 +85,7 @@ function leaderCompleteness(nodes: readonly Local[], committed: readonly Committ
     if (!raft.isLeader) continue
     for (const { index, term, by } of committed) {
       if (by >= raft.term || index <= disk.base.index) continue
-      // What memory has dropped is on disk.
+      // Entries evicted from memory are on disk.
       if ((raft.termAt(index) ?? disk.termAt(index)) !== term)
         throw new Error(`the leader ${raft.id} of term ${raft.term} lacks entry ${index}`)
     }
@@ -90,8 +93,8 @@ function leaderCompleteness(nodes: readonly Local[], committed: readonly Committ
 }
 
 /**
- * What is committed is on the disks of a majority, always. During a joint change one of both may be enough: that of the new voters once the last
- * configuration is in the leader's log, that of the old ones once a withdrawal is.
+ * Committed entries are always durable on a majority. During a joint change, one majority may be enough: the new voters
+ * once the final configuration is in the leader's log, or the old voters once a withdrawal is.
  */
 function durability(nodes: readonly Local[], committed: readonly Committed[]): void {
   const { voters, votersOutgoing } = committed.at(-1)?.confState ?? CONF_STATE

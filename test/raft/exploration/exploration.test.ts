@@ -1,5 +1,5 @@
-// Every schedule of three nodes within small bounds: no state breaks a property of thesis figure 3.2, or loses what is committed.
-// EXPLORE_STATES=n sets how many states are visited (npm run explore -- --states 1000000).
+// Explores every schedule of three nodes within small bounds. No state may violate thesis figure 3.2 or lose a
+// committed entry. EXPLORE_STATES=n sets the number of states (npm run explore -- --states 1000000).
 import { env, stdout } from 'node:process'
 import { describe, expect, test } from 'vitest'
 import { Explorer } from './explorer.ts'
@@ -14,7 +14,7 @@ describe('exhaustive exploration', () => {
   test.each(SCOPES.map((scope, at) => [scope.name, scope, at] as const))(
     '%s',
     (_, scope, at) => {
-      // What a small scope leaves of its share goes to the scopes after it.
+      // A scope that does not use its whole share passes the rest on to later scopes.
       const share = Math.ceil((statesMax - found) / (SCOPES.length - at))
       const startMs = performance.now()
       const result = new Explorer(scope).run(share)
@@ -27,7 +27,7 @@ describe('exhaustive exploration', () => {
     1_200_000,
   )
 
-  test('visits as many states as it was asked for', () => {
+  test('visits the requested number of states', () => {
     expect(found).toBeGreaterThanOrEqual(statesMax)
     if (isReporting) stdout.write(`${found} states\n`)
   })

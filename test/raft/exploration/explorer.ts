@@ -1,13 +1,14 @@
-// Breadth-first search over all schedules of a tiny cluster. A state is three nodes, everything ever sent, and what is committed;
-// a message may be delivered at any time, any number of times or never, so loss, duplication and reordering need no steps of
-// their own. Each state is kept as a short text of numbers: of each node's state, of each message, of the steps still allowed.
+// Breadth-first search over all schedules of a tiny cluster. A state consists of three nodes, all messages ever sent,
+// and the committed entries. A message may be delivered at any time, any number of times or never, so loss, duplication
+// and reordering need no separate steps. Each state is stored as a short string of numbers that identify the node
+// states, the messages and the remaining budget.
 import type { ConfState, Entry, LogIndex, Message, NodeId, Term } from '../../../src/raft/index.ts'
 import { confStateIn } from '../support/disk.ts'
 import { checkCluster } from './checks.ts'
 import type { Effect, Input, Local, Tuning } from './local.ts'
 import { CONF_STATE, copyLocal, describeLocal, describeMessage, IDS, isPossible, newLocal, perform } from './local.ts'
 
-/** How often each of these may happen within one schedule. The rest (deliveries, writes that complete) is not limited. */
+/** How often each event may occur in one schedule. Deliveries and write completions are unlimited. */
 export interface Budget {
   readonly campaign: number
   readonly tick: number
@@ -35,18 +36,18 @@ const LIMITED: readonly Limited[] = [
 export interface Scope {
   readonly name: string
   readonly budget: Budget
-  /** Terms beyond this are not entered. */
+  /** The highest term that is explored. */
   readonly termMax: Term
   readonly tuning: Tuning
-  /** Whom changes make the voters. */
+  /** The voter sets that membership changes may target. */
   readonly voters?: readonly NodeId[]
   readonly begin: (nodes: readonly Local[]) => Beginning
 }
 
 export interface Beginning {
-  /** Steps from three empty nodes to where the search begins. */
+  /** The steps from three empty nodes to the initial state. */
   readonly steps: readonly Step[]
-  /** What is still on its way there; all else that was sent is lost. */
+  /** The messages still in flight in the initial state. All other messages are lost. */
   readonly sent: readonly Message[]
 }
 
@@ -59,7 +60,7 @@ export interface Committed {
   readonly index: LogIndex
   readonly term: Term
   readonly text: string
-  /** The term of the node that first knew. */
+  /** The term of the first node that saw the commit. */
   readonly by: Term
   /** The latest configuration up to this entry. */
   readonly confState: ConfState
@@ -67,9 +68,9 @@ export interface Committed {
 
 export interface Exploration {
   readonly states: number
-  /** Steps of the longest of the shortest schedules. */
+  /** The depth of the search, in steps. */
   readonly depth: number
-  /** There is nothing more within the scope. */
+  /** True if the scope is exhausted. */
   readonly isExhausted: boolean
   readonly nodeStates: number
   readonly commits: number
@@ -89,7 +90,7 @@ interface State {
   readonly spent: readonly number[]
 }
 
-/** Gives equal things equal numbers. */
+/** Interns values: equal values get equal numbers. */
 class Names<T> {
   readonly items: T[] = []
   readonly #numbers = new Map<string, number>()
@@ -108,7 +109,7 @@ export class ExplorationError extends Error {
   override readonly name = 'ExplorationError'
 }
 
-/** Each number takes two units of a text, so that keys are short and compare fast. */
+/** Each number takes two UTF-16 code units, so that keys are short and compare quickly. */
 const encode = (numbers: readonly number[]): string => {
   let text = ''
   for (const number of numbers) text += String.fromCharCode(number >>> 15, number & 0x7fff)
@@ -118,14 +119,14 @@ const encode = (numbers: readonly number[]): string => {
 export class Explorer {
   readonly #scope: Scope
   readonly #beginning: Beginning
-  /** Leaders of later terms were elected under our eyes. */
+  /** Elections in later terms happen within the search. */
   readonly #termFrom: Term
   readonly #locals = new Names<Local>()
   readonly #messages = new Names<Message>()
   readonly #committed = new Names<readonly Committed[]>()
   readonly #outcomes = new Map<string, Outcome | undefined>()
   readonly #keys = new Set<string>()
-  /** The states of the search in the order they were found; those behind `#next` wait to be expanded. */
+  /** The states in order of discovery. Those from `#next` onwards have not been expanded yet. */
   readonly #queue: State[] = []
   readonly #parents: number[] = []
   readonly #steps: Step[] = []
@@ -144,7 +145,7 @@ export class Explorer {
       spent: LIMITED.map(() => 0),
     }
     for (const step of this.#beginning.steps) {
-      // A step without effect, such as a vote that is not needed any more, is no step.
+      // Steps without effect, such as a vote that is no longer needed, are skipped.
       state = { ...(this.#take(state, step) ?? state), spent: state.spent }
     }
     this.#termFrom = Math.max(...state.locals.map((local) => this.#locals.items[local]!.raft.term))
@@ -156,7 +157,7 @@ export class Explorer {
     return this.#queue.length
   }
 
-  /** Searches until so many states are known, or all. */
+  /** Searches until the given number of states is known or the scope is exhausted. */
   run(statesMax: number): Exploration {
     while (this.#next < this.#queue.length && this.#queue.length < statesMax) this.#expand(this.#next++)
     return {
@@ -183,7 +184,7 @@ export class Explorer {
         }
       }
     }
-    // What was expanded is never looked at again.
+    // Expanded states are not needed again.
     const { locals, committed } = state
     this.#queue[at] = { locals, committed, messages: [], spent: [] }
   }
@@ -210,7 +211,7 @@ export class Explorer {
     }
   }
 
-  /** The state after a step; undefined when the step is not possible or changes nothing. */
+  /** Returns the state after a step, or undefined if the step is impossible or changes nothing. */
   #take(state: State, step: Step): State | undefined {
     const { node, input } = step
     const outcome = this.#outcomeOf(state.locals[node]!, input)
@@ -246,7 +247,7 @@ export class Explorer {
     return { local: this.#nameLocal(copy), messages, committed: effect.committed }
   }
 
-  /** State Machine Safety (figure 3.2): what is committed at an index is so for good. */
+  /** State Machine Safety (figure 3.2): a committed entry never changes. */
   #commit(number: number, entries: readonly Entry[], by: Term): number {
     const committed = [...this.#committed.items[number]!]
     for (const entry of entries) {

@@ -1,6 +1,5 @@
-// One node of the explored cluster: the production core on a disk of its own, as a value. An input makes a new value out of an old
-// one; equal values get equal names, so the work of a node is done once for each of its states, however many states of the
-// cluster share it.
+// One node of the explored cluster, as a value: the production core and its disk. An input produces a new value. Equal
+// values get equal names, so each transition of a node is computed once, however many cluster states share it.
 import type { Entry, EntryId, Message, NodeId, RaftConfig, Ready, Write } from '../../../src/raft/index.ts'
 import { beginConfiguration, ORIGIN, RaftNode } from '../../../src/raft/index.ts'
 import type { Prng } from '../../../src/lib/prng.ts'
@@ -10,24 +9,26 @@ import { copyWhole, describeWhole } from './whole.ts'
 export const IDS: readonly NodeId[] = ['n1', 'n2', 'n3']
 
 export type Input =
-  /** Time until the leader is forgotten, then until an election begins; a leader's next heartbeat. */
+  /** Advances time to the next event: forgetting the leader, starting an election, or a leader's heartbeat. */
   | { readonly kind: 'tick' }
-  /** The election begins at once, as if the leader had asked for it: many schedules of ticks and pre-votes in one step. */
+  /**
+   * Starts an election immediately, as in a transfer. This one step stands for many schedules of ticks and pre-votes.
+   */
   | { readonly kind: 'campaign' }
   | { readonly kind: 'propose'; readonly text: string }
-  /** The leader takes the next step towards these voters: the joint configuration, or the last one. */
+  /** The leader proposes the next step towards these voters: the joint or the final configuration. */
   | { readonly kind: 'change'; readonly voters: readonly NodeId[] }
-  /** The leader goes back from a joint configuration to the old voters. */
+  /** The leader withdraws a joint configuration. */
   | { readonly kind: 'withdraw' }
   | { readonly kind: 'persist' }
-  /** The write in flight survives, or does not. The process starts again at once with what is on its disk. */
+  /** The in-flight write either survives or is lost. The process restarts immediately from its disk. */
   | { readonly kind: 'crash'; readonly isWriteKept: boolean }
   | { readonly kind: 'deliver'; readonly message: Message }
-  /** A read begins when so much is committed. */
+  /** Starts a read at the given commit index. */
   | { readonly kind: 'read'; readonly floor: number }
-  /** The state machine's disk catches up, and the log is compacted up to there. */
+  /** The state becomes durable up to the applied index, and the log is compacted to there. */
   | { readonly kind: 'compact' }
-  /** The process of its leader is said to be gone, be it true or not. */
+  /** Reports the leader's process as gone, whether or not it is. */
   | { readonly kind: 'gone' }
 
 export interface Local {
@@ -35,7 +36,7 @@ export interface Local {
   readonly disk: Disk
   write: Write | undefined
   readonly readFloors: number[]
-  /** Its term and applied index when the process began. */
+  /** The node's term and applied index at process start. */
   start: EntryId
 }
 
@@ -52,12 +53,15 @@ export const CONF_STATE = Object.freeze({
   autoLeave: false,
 })
 
-/** The longest timeout is always drawn: shorter ones are schedules in which this node ticks earlier than the others. */
+/**
+ * Always chooses the longest timeout. A shorter one is equivalent to a schedule in which this node ticks earlier than
+ * the others.
+ */
 const PRNG = { below: (limit: number) => limit - 1 } as unknown as Prng
 
 export const ELECTION_TICKS = 2
 
-/** All entries in one append or one in each; all of the log in memory, or only what was not applied. */
+/** Selects whether each append carries one entry or all, and whether applied entries stay in memory. */
 export type Tuning = 'plain' | 'entry-alone' | 'short-memory'
 const TUNINGS: readonly Tuning[] = ['plain', 'entry-alone', 'short-memory']
 
@@ -80,7 +84,9 @@ const CONFIGS: ReadonlyMap<string, RaftConfig> = new Map(
 )
 const SHARED: ReadonlySet<object> = new Set<object>([...CONFIGS.values(), CONF_STATE, PRNG])
 
-/** The core with its private fields opened: only what is counted without end is touched, to give equal states equal names. */
+/**
+ * The core with its private fields exposed. Only unbounded counters are modified, so that equal states get equal names.
+ */
 interface OpenNode {
   readonly $core: {
     readonly config: RaftConfig
@@ -101,7 +107,7 @@ const open = (raft: RaftNode): OpenNode['$core'] => {
   return core
 }
 
-/** Somebody waits at each node, so that news of commits travels by itself, too. */
+/** Every node has a waiting client, so that commit notifications are sent immediately. */
 function boot(config: RaftConfig, disk: Disk): RaftNode {
   const raft = new RaftNode(config, disk.recover())
   raft.reportCommitAwaited(true)
@@ -114,7 +120,7 @@ export function newLocal(id: NodeId, tuning: Tuning): Local {
   return { raft: boot(config, disk), disk, write: undefined, readFloors: [], start: ORIGIN }
 }
 
-/** A connection ends with the process, and so does what a leader sent there before it had all that this process began with. */
+/** Connections close with the process, which drops leader messages that predate what this process started with. */
 const isFromEarlierLife = ({ start }: Local, message: Message): boolean =>
   (message.type === 'append-entries' || message.type === 'heartbeat') &&
   message.term === start.term &&
@@ -124,7 +130,7 @@ export const copyLocal = (local: Local): Local => copyWhole(local, SHARED)
 export const describeLocal = (local: Local): string => describeWhole(local, SHARED)
 export const describeMessage = (message: Message): string => describeWhole(message, SHARED)
 
-/** False where the input would change nothing, or cannot happen. */
+/** Returns false if the input is impossible or would change nothing. */
 export function isPossible(local: Local, input: Input): boolean {
   const { raft } = local
   switch (input.kind) {
@@ -156,7 +162,9 @@ export function isPossible(local: Local, input: Input): boolean {
   }
 }
 
-/** Changes `local`, carries out what the core asks for, and returns the outcome. Throws when a claim is broken. */
+/**
+ * Applies an input to `local`, performs the resulting work, and returns the effect. Throws if an invariant is violated.
+ */
 export function perform(local: Local, input: Input): Effect {
   act(local, input)
   const effect = pump(local)
@@ -255,7 +263,7 @@ function pump(local: Local): Effect {
   return { messages, committed }
 }
 
-/** A streamed state lies in the network like a message, and its sender believes at once that it has arrived. */
+/** A snapshot is modelled as a message, and its sender immediately assumes that it has arrived. */
 function stream({ raft, disk }: Local, to: NodeId): readonly Message[] {
   const isThere = disk.state.index > 0
   raft.reportSnapshot(to, isThere ? 'installed' : 'failed')
@@ -269,7 +277,7 @@ function checkReads({ raft, readFloors }: Local, ready: Ready): void {
   }
 }
 
-/** What a message claims to be durable must be on the disk when it leaves (§3.8). */
+/** Anything that a message reports as durable must be on disk when it is sent (§3.8). */
 function checkPromise({ raft, disk }: Local, message: Message): void {
   const { term, votedFor } = disk.hardState
   const isVoteKept = (candidate: NodeId): boolean => term === message.term && votedFor === candidate
@@ -287,7 +295,7 @@ function checkPromise({ raft, disk }: Local, message: Message): void {
   }
 }
 
-/** Numbers that only grow, and are only compared for being equal, start again: the state is the same without them. */
+/** Resets counters that are compared only for equality, because they do not affect behaviour. */
 function settleNumbers(local: Local): void {
   const core = open(local.raft)
   const number = core.write === undefined ? 0 : 1

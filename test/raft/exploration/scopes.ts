@@ -1,5 +1,6 @@
-// Where the searches begin and how far they may go. Searches from nothing reach the first leader after a dozen steps; those that
-// begin with a leader, or with logs that disagree, spend their states on replication, recovery and truncation instead.
+// The initial states and bounds of the searches. A search from an empty cluster needs a dozen steps to elect a leader.
+// Searches that start with a leader or with conflicting logs spend their states on replication, recovery and truncation
+// instead.
 import type { Message, NodeId } from '../../../src/raft/index.ts'
 import type { Beginning, Budget, Scope, Step } from './explorer.ts'
 import type { Input, Local } from './local.ts'
@@ -17,7 +18,7 @@ const NOTHING: Budget = {
   withdraw: 0,
 }
 
-/** Plays a schedule on three nodes and writes down its steps. */
+/** Runs a schedule on three nodes and records its steps. */
 class Script implements Beginning {
   readonly steps: Step[] = []
   readonly sent: Message[] = []
@@ -33,7 +34,7 @@ class Script implements Beginning {
     return this
   }
 
-  /** Delivers all messages between these nodes, and completes their writes, until nothing is left to do. */
+  /** Delivers all messages between these nodes and completes their writes, until no work remains. */
   settle(nodes: readonly number[], isWanted: (message: Message) => boolean = () => true): this {
     const isAmong = (message: Message): boolean =>
       nodes.includes(IDS.indexOf(message.from)) && nodes.includes(IDS.indexOf(message.to)) && isWanted(message)
@@ -53,13 +54,13 @@ class Script implements Beginning {
     return this
   }
 
-  /** Makes one node the leader, as far as these are asked for their votes; they hear no more than that. */
+  /** Elects a node with the votes of the given peers, which receive no other messages. */
   elect(node: number, ...voters: readonly number[]): this {
     this.input(node, { kind: 'campaign' })
     return this.settle([node, ...voters], ({ type }) => type.startsWith('request-vote'))
   }
 
-  /** Everything that is on its way is lost. */
+  /** Drops all messages in flight. */
   quiet(): this {
     this.sent.length = 0
     return this
@@ -68,17 +69,17 @@ class Script implements Beginning {
 
 const nothing = (nodes: readonly Local[]): Beginning => new Script(nodes)
 
-/** One leads, and the others follow as far as they are named. */
+/** One node leads, and the given nodes follow it. */
 const leader =
   (...followers: readonly number[]) =>
   (nodes: readonly Local[]): Script =>
     new Script(nodes).input(0, { kind: 'campaign' }).settle([0, ...followers])
 
-/** Entries of two terms at one index, each on one node: the first steps of figure 8. */
+/** Two nodes have entries of different terms at the same index, as in the first steps of figure 8. */
 const divergence = (nodes: readonly Local[]): Script =>
   leader(1, 2)(nodes).input(0, { kind: 'propose', text: 'old' }).settle([0]).quiet().elect(1, 0, 2).quiet()
 
-/** The first of them leads again; the copy of its old entry is on its way. */
+/** The first node leads again, and an append with its old entry is in flight. */
 const figure8 = (nodes: readonly Local[]): Script =>
   divergence(nodes)
     .settle([1])
@@ -88,7 +89,7 @@ const figure8 = (nodes: readonly Local[]): Script =>
 
 const isState = ({ type }: Message): boolean => type === 'install-snapshot'
 
-/** A follower was given a state and goes on from there; the same state may arrive again. */
+/** A follower has installed a snapshot, and the same snapshot may arrive again. */
 const installed = (nodes: readonly Local[]): Script => {
   const script = leader(1)(nodes)
   script.input(0, { kind: 'propose', text: 'a' }).settle([0, 1]).quiet().input(0, { kind: 'compact' })
@@ -99,7 +100,7 @@ const installed = (nodes: readonly Local[]): Script => {
   return script
 }
 
-/** The first of two steps from three voters to this one is done. */
+/** The joint step of a change from three voters to this one is complete. */
 const joint =
   (voter: NodeId) =>
   (nodes: readonly Local[]): Script =>
@@ -111,8 +112,8 @@ const joint =
       .settle([0, 1, 2])
 
 /**
- * A change to one voter was withdrawn, and committed by the old voters behind the withdrawal. That voter has heard of the commit and not of the
- * withdrawal, and leads.
+ * A change to a single voter was withdrawn, and the old voters committed it together with the withdrawal. That voter
+ * knows of the commit but not of the withdrawal, and is the leader.
  */
 const withdrawn = (nodes: readonly Local[]): Script =>
   leader(
@@ -127,7 +128,7 @@ const withdrawn = (nodes: readonly Local[]): Script =>
     .elect(1, 2)
     .quiet()
 
-/** One voter is left of three; the others hold what was committed until then. */
+/** One of three voters remains. The others hold the entries committed before their removal. */
 const alone = (nodes: readonly Local[]): Script =>
   joint('n1')(nodes)
     .input(0, { kind: 'change', voters: ['n1'] })

@@ -1,10 +1,10 @@
-// Copies and compares object graphs as wholes: every field of every object, aliases included. It works on the core because the
-// exploration opens its private fields (test/support/open-privates.ts).
+// Deep-copies and compares object graphs, including aliases. This works on the core because the exploration exposes its
+// private fields (test/support/open-privates.ts).
 
 const isShared = (value: object, shared: ReadonlySet<object>): boolean =>
   shared.has(value) || value instanceof Uint8Array || Object.isFrozen(value)
 
-/** An independent copy. `shared` objects, frozen ones and bytes are immutable, and stay as they are. */
+/** Returns a deep copy. Objects in `shared`, frozen objects and byte arrays are immutable and are not copied. */
 export function copyWhole<T extends object>(root: T, shared: ReadonlySet<object>): T {
   const copies = new Map<object, object>()
   const copy = (value: unknown): unknown => {
@@ -32,7 +32,7 @@ export function copyWhole<T extends object>(root: T, shared: ReadonlySet<object>
   return copy(root) as T
 }
 
-/** A text that two graphs share exactly when no program could tell them apart. */
+/** Returns a string that is equal for two graphs exactly if they are indistinguishable. */
 export function describeWhole(root: unknown, shared: ReadonlySet<object>): string {
   const seen = new Map<object, number>()
   let text = ''

@@ -1,4 +1,4 @@
-// Ongaro's thesis, sentence by sentence: terms and roles (§3.3), leader election (§3.4).
+// Checks the statements of Ongaro's thesis on terms and roles (§3.3) and leader election (§3.4).
 import { describe, expect, test } from 'vitest'
 import { Prng } from '../../../src/lib/prng.ts'
 import type { Message } from '../../../src/raft/index.ts'
@@ -36,7 +36,7 @@ describe('terms and roles (§3.3)', () => {
     expect(new Set(cluster.ids.map((id) => cluster.raft(id).leaderId))).toEqual(new Set(['n4']))
   })
 
-  test('followers are passive: they ask nothing, and only respond', () => {
+  test('followers are passive: they issue no requests and only respond', () => {
     const bench = follower(1)
     bench.tick(9)
     expect(bench.sent).toEqual([])
@@ -55,7 +55,7 @@ describe('terms and roles (§3.3)', () => {
     expect(bench.raft.term).toBe(8)
   })
 
-  test('the current term never falls, whatever terms are heard', () => {
+  test('the current term never decreases', () => {
     const bench = new Bench()
     let highest = 0
     for (const term of [3, 1, 7, 2, 7, 4, 12, 0, 11]) {
@@ -84,13 +84,13 @@ describe('terms and roles (§3.3)', () => {
     { type: 'request-snapshot', term: 8 },
   ] as const
 
-  test.each(messages)('the term of a $type that is larger than the own one is adopted', (message) => {
+  test.each(messages)('a higher term in a $type is adopted', (message) => {
     const bench = new Bench()
     bench.step(message)
     expect(bench.raft.term).toBe(8)
   })
 
-  test.each(messages)('a candidate that sees a larger term in a $type is a follower at once', (message) => {
+  test.each(messages)('a candidate that sees a higher term in a $type immediately becomes a follower', (message) => {
     const bench = candidate()
     bench.step(message)
     expect([bench.raft.role, bench.raft.term]).toEqual(['follower', 8])
@@ -230,7 +230,7 @@ describe('elections (§3.4)', () => {
     expect(bench.raft.role).toBe('leader')
   })
 
-  test('(a) refusals are not votes: half of the cluster with the candidate does not win', () => {
+  test('(a) rejections are not votes: half of the cluster does not win', () => {
     const bench = candidate({ confState: confOf(ids(4)) })
     bench.step(vote(1, 'n2'))
     bench.step(vote(1, 'n3', false))
@@ -256,7 +256,7 @@ describe('elections (§3.4)', () => {
     ])
   })
 
-  test('a new leader tells all others at once, to establish its authority', () => {
+  test('a new leader immediately sends a message to all others to establish its authority', () => {
     const bench = candidate({ confState: confOf(ids(5)) })
     bench.step(vote(1, 'n2'))
     bench.sent.length = 0

@@ -1,4 +1,5 @@
-// Compares claims.json with the tests: each claim names a test that exists, and each test here has a claim.
+// Checks claims.json against the tests: each statement names an existing test, and each test in this directory has a
+// statement.
 import { readdirSync, readFileSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
 
@@ -14,13 +15,13 @@ const rows = Object.values(claims)
   })
 const files = readdirSync(directory).filter((name) => name.endsWith('.test.ts') && name !== 'claims.test.ts')
 
-describe('the claims of the paper', () => {
+describe('the statements of the thesis', () => {
   test('name tests that exist', () => {
     expect(rows.length).toBeGreaterThan(100)
     expect(rows.filter(({ title, file }) => !read(file).includes(title))).toEqual([])
   })
 
-  test.each(files)('have every test of %s', (file) => {
+  test.each(files)('cover every test in %s', (file) => {
     const listed = new Set(rows.filter((row) => row.file === file).map(({ title }) => title))
     const titles = [
       ...read(file).matchAll(/(?:^ +(?:test|\]\))\(|^ +test\.each.*\)\(|^ {4})'(?<title>.+)',(?: |$)/gm),

@@ -1,4 +1,4 @@
-// Ongaro's thesis, sentence by sentence: writing to the leader's disk in parallel (§10.2.1), batching and pipelining (§10.2.2).
+// Checks the statements of Ongaro's thesis on parallel disk writes (§10.2.1), and on batching and pipelining (§10.2.2).
 import { describe, expect, test } from 'vitest'
 import { ORIGIN } from '../../../src/raft/index.ts'
 import { Bench, entry, logOf } from '../support/bench.ts'
@@ -15,7 +15,7 @@ function propose(bench: Bench, count = 1): void {
 }
 
 describe('writing to the leader’s disk in parallel (§10.2.1)', () => {
-  test('appends leave together with the leader’s own write, not after it', () => {
+  test('appends are sent in parallel with the leader’s own write', () => {
     const bench = leading()
     bench.isDiskHeld = true
     propose(bench)
@@ -52,7 +52,7 @@ describe('writing to the leader’s disk in parallel (§10.2.1)', () => {
     expect(bench.raft.commitIndex).toBe(2)
   })
 
-  test('heartbeats do not wait for the leader’s disk, nor their answers for the follower’s', () => {
+  test('heartbeats and their responses do not wait for either disk', () => {
     const bench = leading()
     bench.isDiskHeld = true
     propose(bench)
@@ -70,7 +70,7 @@ describe('writing to the leader’s disk in parallel (§10.2.1)', () => {
 })
 
 describe('batching (§10.2.2)', () => {
-  test('commands that have gathered leave in one append a follower and one write', () => {
+  test('pending commands are sent in one append per follower and one write', () => {
     const bench = leading()
     propose(bench, 5)
     bench.pump()
@@ -79,7 +79,7 @@ describe('batching (§10.2.2)', () => {
     expect(indices(bench)).toEqual([[2, 3, 4, 5, 6]])
   })
 
-  test('what comes while a write is in flight shares the next one', () => {
+  test('entries that arrive during a write share the next one', () => {
     const bench = leading()
     bench.isDiskHeld = true
     for (let at = 0; at < 4; at++) {
@@ -104,7 +104,7 @@ describe('batching (§10.2.2)', () => {
     expect(acks).toEqual([1, 4].map((matchIndex) => ({ kind: 'accepted', matchIndex })))
   })
 
-  test('a lone command does not wait for company', () => {
+  test('a single command is not delayed', () => {
     const bench = leading()
     propose(bench)
     bench.pump()
@@ -121,7 +121,7 @@ describe('batching (§10.2.2)', () => {
 })
 
 describe('pipelining (§10.2.2)', () => {
-  test('the next append leaves before the one before it is acknowledged, and follows it', () => {
+  test('the next append is sent before the previous one is acknowledged', () => {
     const bench = leading()
     for (let at = 0; at < 3; at++) {
       propose(bench)
@@ -135,7 +135,7 @@ describe('pipelining (§10.2.2)', () => {
     expect(bench.raft.status().peers[0]).toMatchObject({ matchIndex: 1, nextIndex: 5 })
   })
 
-  test('the acknowledgement of a later append stands for those before it', () => {
+  test('acknowledging a later append also acknowledges earlier ones', () => {
     const bench = leading()
     for (let at = 0; at < 3; at++) {
       propose(bench)
@@ -158,7 +158,7 @@ describe('pipelining (§10.2.2)', () => {
     expect(indices(bench)).toEqual([[5, 6, 7]])
   })
 
-  test('how much is in flight to a follower is bounded, and acknowledgements make room', () => {
+  test('appends in flight to a follower are bounded, and acknowledgements free the window', () => {
     const bench = leading(3, { config: { inflightMessagesMax: 4 } })
     for (let at = 0; at < 7; at++) {
       propose(bench)
@@ -169,7 +169,7 @@ describe('pipelining (§10.2.2)', () => {
     expect(indices(bench)).toEqual([[6, 7, 8]])
   })
 
-  test('a follower that does not answer holds up no other, and no commit', () => {
+  test('an unresponsive follower delays neither other followers nor commits', () => {
     const bench = leading(3, { config: { inflightMessagesMax: 2 } })
     for (let index = 2; index <= 20; index++) {
       propose(bench)
@@ -180,7 +180,7 @@ describe('pipelining (§10.2.2)', () => {
     expect(bench.raft.status().peers[1]).toMatchObject({ id: 'n3', matchIndex: 1 })
   })
 
-  test('appends that arrive in the wrong order do no harm: the later one fails the consistency check', () => {
+  test('reordered appends are harmless: the later one fails the consistency check', () => {
     const bench = new Bench({ entries: logOf(1) })
     bench.append({ term: 1, index: 2 }, [entry(3, 1)], 1)
     expect(bench.raft.lastIndex).toBe(1)
@@ -206,7 +206,7 @@ describe('pipelining (§10.2.2)', () => {
     bench.sent.length = 0
     fail(bench)
     bench.pump()
-    // An empty append at the end of the log provokes the refusal that tells where to go on.
+    // An empty append at the end of the log triggers a rejection that says where to continue.
     if (appends(bench).some(({ entries, prev }) => entries.length === 0 && prev.index === 4)) {
       bench.reject(4, { term: 1, index: 1 })
     }

@@ -1,4 +1,5 @@
-// Ongaro's thesis, sentence by sentence: disruptive servers (§4.2.3), leaders that are cut off (§6.2), pre-votes (§9.6).
+// Checks the statements of Ongaro's thesis on disruptive servers (§4.2.3), partitioned leaders (§6.2) and pre-votes
+// (§9.6).
 import { describe, expect, test } from 'vitest'
 import { Bench, confOf, logOf } from '../support/bench.ts'
 import { Cluster } from '../support/cluster.ts'
@@ -45,7 +46,7 @@ describe('disruptive servers (§4.2.3)', () => {
     expect(cluster.raft('n2').term).toBe(term)
   })
 
-  test('normal elections are not affected: who has waited for a timeout finds that the others have, too', () => {
+  test('normal elections are unaffected, because stickiness has expired on all servers by then', () => {
     const cluster = new Cluster({ voters: ids(3) })
     const { term } = cluster.elect('n1')
     live(cluster, 10)
@@ -56,7 +57,7 @@ describe('disruptive servers (§4.2.3)', () => {
   })
 })
 
-describe('leaders that are cut off (§6.2)', () => {
+describe('partitioned leaders (§6.2)', () => {
   test.each([
     [3, 0, false],
     [3, 1, true],
@@ -81,7 +82,7 @@ describe('leaders that are cut off (§6.2)', () => {
     expect(bench.raft.term).toBe(1)
   })
 
-  test('clients of a leader that was cut off are told, and find the new one', () => {
+  test('clients of a partitioned leader get an error and find the new leader', () => {
     const cluster = new Cluster({ voters: ids(3) })
     cluster.elect('n1')
     cluster.partition(['n1'], ['n2', 'n3'])
@@ -107,26 +108,26 @@ describe('pre-votes (§9.6)', () => {
     expect([bench.raft.role, bench.raft.term]).toEqual(['candidate', 1])
   })
 
-  test('a server that is cut off never increments its term, however long it tries', () => {
+  test('a partitioned server never increments its term', () => {
     const bench = follower(3)
     bench.tick(1_000)
     expect(bench.take('request-pre-vote').length).toBeGreaterThan(50)
     expect([bench.raft.term, bench.raft.isLeader]).toEqual([3, false])
   })
 
-  test('pre-votes that are refused send the server back, in the term it had', () => {
+  test('rejected pre-votes return the server to follower in its old term', () => {
     const bench = preCandidate({ entries: logOf(2) })
     for (const from of ['n2', 'n3']) bench.step(preVote(2, from, false))
     expect([bench.raft.role, bench.raft.term]).toEqual(['follower', 2])
   })
 
-  test('a refusal tells of the larger term', () => {
+  test('a rejection reports the higher term', () => {
     const bench = preCandidate()
     bench.step(preVote(6, 'n3', false))
     expect([bench.raft.role, bench.raft.term]).toEqual(['follower', 6])
   })
 
-  test('to grant a pre-vote binds nobody: another may have one too, and nothing is written', () => {
+  test('granting a pre-vote is not binding: another candidate may get one too, and nothing is written', () => {
     const bench = new Bench({ entries: logOf(1) })
     for (const from of ['n2', 'n3']) bench.step(preVoteRequest(2, from))
     expect(bench.take('request-pre-vote-response')).toMatchObject([
@@ -143,7 +144,7 @@ describe('pre-votes (§9.6)', () => {
     expect(bench.raft.role).toBe('candidate')
   })
 
-  test('a pre-vote counts for the term that was asked about: a late one of an earlier attempt does not', () => {
+  test('a late pre-vote from an earlier attempt does not count', () => {
     const bench = preCandidate({ hardState: { term: 4, votedFor: undefined, commitIndex: 0 } })
     bench.step(voteRequest(5, 'n3'))
     expire(bench)
@@ -162,7 +163,7 @@ describe('pre-votes (§9.6)', () => {
     expect(bench.raft.role).toBe('follower')
   })
 
-  test('a server that was cut off and comes back disrupts nothing, and follows the leader', () => {
+  test('a server that rejoins after a partition follows the leader without disruption', () => {
     const cluster = new Cluster({ voters: ids(5) })
     const leader = cluster.elect('n1')
     const { term } = leader

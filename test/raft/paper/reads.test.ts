@@ -1,5 +1,6 @@
-// Ongaro's thesis, sentence by sentence: read-only queries without the log (§6.4). Its steps: (1) wait for a commit of the own
-// term, (2) take the commit index as the read index, (3) a round of heartbeats, (4) wait until that much is applied.
+// Checks the statements of Ongaro's thesis on read-only queries (§6.4). The steps are: (1) wait for a commit in the
+// current term, (2) take the commit index as the read index, (3) exchange a round of heartbeats, (4) wait until the
+// read index is applied.
 import { describe, expect, test } from 'vitest'
 import { Bench, logOf } from '../support/bench.ts'
 import { Cluster } from '../support/cluster.ts'
@@ -24,7 +25,7 @@ describe('steps of the leader (§6.4)', () => {
     expect(confirmed(bench)).toEqual([{ id: 1, index: 4 }])
   })
 
-  test('(2) the read index is at least what was committed when the read came', () => {
+  test('(2) the read index is at least the commit index when the read arrived', () => {
     const bench = leading()
     for (let index = 2; index <= 5; index++) {
       bench.raft.propose(Buffer.from('x'))
@@ -43,7 +44,7 @@ describe('steps of the leader (§6.4)', () => {
     [4, 2],
     [5, 2],
     [7, 3],
-  ])('(3) of %i servers, %i others must answer the heartbeats before a read is confirmed', (size, needed) => {
+  ])('(3) of %i servers, %i others must respond to the heartbeats before a read is confirmed', (size, needed) => {
     const bench = leading(size, { learners: ['n8', 'n9'] })
     read(bench, 1)
     for (const from of ['n8', 'n9']) bench.ackHeartbeat(1, from)
@@ -54,7 +55,7 @@ describe('steps of the leader (§6.4)', () => {
     expect(confirmed(bench)).toEqual([{ id: 1, index: 1 }])
   })
 
-  test('(3) answers count only if the heartbeats left after the read came: there is no lease (§6.4.1)', () => {
+  test('(3) responses count only for heartbeats sent after the read arrived: there is no lease (§6.4.1)', () => {
     const bench = leading()
     for (let id = 1; id <= 5; id++) {
       read(bench, id)
@@ -63,7 +64,7 @@ describe('steps of the leader (§6.4)', () => {
     }
   })
 
-  test('(3) an answer to an append of the round counts like that to a heartbeat', () => {
+  test('(3) a response to an append of the round counts like a heartbeat response', () => {
     const bench = leading()
     bench.raft.propose(Buffer.from('x'))
     read(bench, 1)
@@ -71,7 +72,7 @@ describe('steps of the leader (§6.4)', () => {
     expect(confirmed(bench)).toEqual([{ id: 1, index: 1 }])
   })
 
-  test('(3) a refusal to append shows as well that no other leader is known', () => {
+  test('(3) a rejected append also shows that no other leader is known', () => {
     const bench = leading()
     read(bench, 1)
     const result = { kind: 'rejected', index: 1, hint: { term: 0, index: 0 } } as const
@@ -94,7 +95,7 @@ describe('steps of the leader (§6.4)', () => {
     expect(bench.readies.flatMap(({ abortedReads }) => abortedReads)).toEqual([1])
   })
 
-  test('a cut-off leader never confirms a read, even while it believes to lead', () => {
+  test('a partitioned leader never confirms a read, even before it steps down', () => {
     const cluster = new Cluster({ voters: ids(3) })
     const old = cluster.elect('n1')
     cluster.partition(['n1'], ['n2', 'n3'])
@@ -110,7 +111,7 @@ describe('steps of the leader (§6.4)', () => {
     expect([cluster.node('n1').reads, cluster.node('n1').abortedReads]).toEqual([[], [1]])
   })
 
-  test('one round serves any number of reads that have gathered', () => {
+  test('one round serves any number of pending reads', () => {
     const bench = leading()
     for (let id = 1; id <= 100; id++) bench.raft.readIndex(id)
     bench.pump()
@@ -119,7 +120,7 @@ describe('steps of the leader (§6.4)', () => {
     expect(confirmed(bench)).toHaveLength(100)
   })
 
-  test('reads leave the log alone: nothing is appended and nothing is written', () => {
+  test('reads append nothing and write nothing', () => {
     const bench = leading()
     for (let id = 1; id <= 10; id++) {
       read(bench, id)
@@ -132,27 +133,24 @@ describe('steps of the leader (§6.4)', () => {
 })
 
 describe('reads at followers (§6.4)', () => {
-  test.each(['n2', 'n3', 'n4'])(
-    '%s asks the leader, and sees what was committed before though it has not heard yet',
-    (id) => {
-      const cluster = new Cluster({ voters: ids(3), learners: ['n4'] })
-      const leader = cluster.elect('n1')
-      live(cluster, 4)
-      cluster.partition(['n1', id === 'n2' ? 'n3' : 'n2'])
-      cluster.propose('n1', 'x')
-      cluster.settle()
-      const committed = leader.commitIndex
-      cluster.heal()
-      expect(cluster.raft(id).appliedIndex).toBeLessThan(committed)
-      expect(cluster.input(id, (raft) => raft.readIndex(7))).toEqual({ kind: 'accepted' })
-      cluster.settle()
-      expect(cluster.node(id).reads).toEqual([{ id: 7, index: committed }])
-      // (4) The caller waits until this much is applied, which comes about by itself.
-      live(cluster, 10)
-      expect(cluster.raft(id).appliedIndex).toBeGreaterThanOrEqual(committed)
-      expect(texts(cluster, id)).toEqual(['x'])
-    },
-  )
+  test.each(['n2', 'n3', 'n4'])('%s asks the leader, and sees earlier commits that it has not yet heard of', (id) => {
+    const cluster = new Cluster({ voters: ids(3), learners: ['n4'] })
+    const leader = cluster.elect('n1')
+    live(cluster, 4)
+    cluster.partition(['n1', id === 'n2' ? 'n3' : 'n2'])
+    cluster.propose('n1', 'x')
+    cluster.settle()
+    const committed = leader.commitIndex
+    cluster.heal()
+    expect(cluster.raft(id).appliedIndex).toBeLessThan(committed)
+    expect(cluster.input(id, (raft) => raft.readIndex(7))).toEqual({ kind: 'accepted' })
+    cluster.settle()
+    expect(cluster.node(id).reads).toEqual([{ id: 7, index: committed }])
+    // (4) The caller waits until this index is applied, which happens automatically.
+    live(cluster, 10)
+    expect(cluster.raft(id).appliedIndex).toBeGreaterThanOrEqual(committed)
+    expect(texts(cluster, id)).toEqual(['x'])
+  })
 
   test('the leader goes through the same steps for a follower as for itself', () => {
     const bench = new Bench({ entries: logOf(1) }).lead()
@@ -166,7 +164,7 @@ describe('reads at followers (§6.4)', () => {
     expect(bench.take('read-index-response')).toMatchObject([{ to: 'n3', id: 8, index: 2 }])
   })
 
-  test('to ask is not to answer: the asking follower counts only once it has acknowledged the round', () => {
+  test('the requesting follower counts only once it has acknowledged the round', () => {
     const bench = leading()
     bench.step({ type: 'read-index', from: 'n3', term: 1, id: 8, boot: 55 })
     expect(bench.take('read-index-response')).toEqual([])
@@ -174,7 +172,7 @@ describe('reads at followers (§6.4)', () => {
     expect(bench.take('read-index-response')).toHaveLength(1)
   })
 
-  test('a node that is not the leader answers no follower', () => {
+  test('only the leader responds to read index requests', () => {
     const cluster = new Cluster({ voters: ids(3) })
     const { term } = cluster.elect('n1')
     const outcome = cluster.step({ type: 'read-index', from: 'n3', to: 'n2', term, id: 1, boot: 1 })

@@ -1,4 +1,4 @@
-// Ongaro's thesis, sentence by sentence: log replication (§3.5).
+// Checks the statements of Ongaro's thesis on log replication (§3.5).
 import { describe, expect, test } from 'vitest'
 import type { Entry, EntryId, NodeId } from '../../../src/raft/index.ts'
 import { ORIGIN } from '../../../src/raft/index.ts'
@@ -10,7 +10,7 @@ const terms = ({ raft }: Bench) => Array.from({ length: raft.lastIndex }, (_, at
 const answers = (bench: Bench) => bench.take('append-entries-response').map(({ result }) => result)
 const toPeer = (bench: Bench, peer: NodeId) => bench.take('append-entries').filter(({ to }) => to === peer)
 
-describe('the normal course (§3.5)', () => {
+describe('normal operation (§3.5)', () => {
   test('the leader appends a command as a new entry, with its term and the next index, and sends it to all in parallel', () => {
     const bench = leading(5)
     expect(bench.raft.propose(Buffer.from('x'))).toEqual({ kind: 'accepted', id: { term: 1, index: 2 } })
@@ -20,14 +20,14 @@ describe('the normal course (§3.5)', () => {
     for (const { entries } of sent) expect(entries).toMatchObject([{ term: 1, index: 2, data: Buffer.from('x') }])
   })
 
-  test('only the leader takes commands', () => {
+  test('only the leader accepts commands', () => {
     const cluster = new Cluster({ voters: ids(3) })
     cluster.elect('n1')
     expect(cluster.propose('n2', 'x')).toEqual({ kind: 'dropped', reason: 'not-leader' })
     expect(cluster.raft('n2').lastIndex).toBe(1)
   })
 
-  test('an entry never changes its position, and none is made twice', () => {
+  test('an entry never changes its position and is never created twice', () => {
     const bench = leading()
     const proposed = Array.from({ length: 20 }, () => bench.raft.propose(Buffer.from('same')))
     expect(proposed).toEqual(proposed.map((_, at) => ({ kind: 'accepted', id: { term: 1, index: at + 2 } })))
@@ -53,7 +53,7 @@ describe('the normal course (§3.5)', () => {
     expect(bench.applied.at(-1)).toMatchObject({ index: 2, data: Buffer.from('x') })
   })
 
-  test('to commit an entry commits all before it', () => {
+  test('committing an entry commits all earlier ones', () => {
     const bench = leading()
     for (const text of ['a', 'b', 'c']) bench.raft.propose(Buffer.from(text))
     bench.pump()
@@ -116,7 +116,7 @@ describe('the normal course (§3.5)', () => {
     for (let at = 0; at < 40; at++) {
       if (cluster.propose('n1', `${at}`).kind === 'accepted') expected.push(`${at}`)
       for (let count = 0; cluster.network.length > 0; count++) {
-        // Only the log is lossy: leadership is not what this is about.
+        // Only appends are lost, because leadership is not under test.
         const isAppend = cluster.network[0]!.message.type.startsWith('append')
         if (isAppend && (at + count) % every === 0) cluster.network.shift()
         else cluster.deliverAt(0)
@@ -154,7 +154,7 @@ describe('the consistency check (§3.5)', () => {
     expect(answers(bench)).toMatchObject([{ kind: isTaken ? 'accepted' : 'rejected' }])
   })
 
-  test('a success means that the log is the leader’s up to the new entries', () => {
+  test('a success means that the log matches the leader’s up to the new entries', () => {
     for (const [prev, count] of [
       [0, 3],
       [1, 1],
@@ -176,7 +176,7 @@ describe('the consistency check (§3.5)', () => {
     ])
   })
 
-  test('after each refusal the leader goes back and tries again, until the logs agree', () => {
+  test('after each rejection the leader backtracks and retries until the logs match', () => {
     const bench = new Bench({ entries: logOf(1, 1, 1, 1) }).lead()
     const seen = [toPeer(bench, 'n2')[0]!.prev.index]
     while (seen.at(-1)! > 0) {
@@ -190,7 +190,7 @@ describe('the consistency check (§3.5)', () => {
     expect(bench.raft.status().peers[0]).toMatchObject({ matchIndex: 5, nextIndex: 6 })
   })
 
-  test('a refusal concerns one follower: the others are sent what they need', () => {
+  test('a rejection affects only that follower', () => {
     const bench = leading()
     bench.reject(1, ORIGIN, 'n3')
     bench.sent.length = 0
@@ -200,7 +200,7 @@ describe('the consistency check (§3.5)', () => {
   })
 })
 
-/** Carries appends and answers between the two until the leader has nothing more to say. */
+/** Delivers appends and responses between the two nodes until the leader has nothing more to send. */
 function converge(leader: Bench, other: Bench): void {
   for (let rounds = 0; ; rounds++) {
     expect(rounds).toBeLessThan(20)

@@ -1,5 +1,5 @@
-// Ongaro's thesis, sentence by sentence: safety (§3.6), crashes of followers and candidates (§3.7), what is persisted (§3.8),
-// timing and availability (§3.9).
+// Checks the statements of Ongaro's thesis on safety (§3.6), follower and candidate crashes (§3.7), persisted state
+// (§3.8), and timing and availability (§3.9).
 import { describe, expect, test } from 'vitest'
 import { ORIGIN, RaftNode } from '../../../src/raft/index.ts'
 import { Bench, CONFIG, confOf, logOf } from '../support/bench.ts'
@@ -8,7 +8,7 @@ import { Safety } from '../support/safety.ts'
 import { canWin, follower, heartbeat, ids, live, preVoteRequest, texts, voteRequest } from './script.ts'
 
 describe('the election restriction (§3.6.1)', () => {
-  test('who lacks a committed entry cannot win, even when everyone listens; who holds it can', () => {
+  test('a candidate that lacks a committed entry cannot win, and one that holds it can', () => {
     const cluster = new Cluster({ voters: ids(3) })
     cluster.elect('n1')
     cluster.partition(['n1', 'n2'], ['n3'])
@@ -44,7 +44,7 @@ describe('the election restriction (§3.6.1)', () => {
 })
 
 describe('committing entries from previous terms (§3.6.2)', () => {
-  test('entries that stay uncommitted of an earlier term keep their term when a later leader replicates them', () => {
+  test('uncommitted entries of an earlier term keep their term when a later leader replicates them', () => {
     const cluster = new Cluster({ voters: ids(3) })
     const { term } = cluster.elect('n1')
     cluster.partition(['n1'], ['n2'], ['n3'])
@@ -71,7 +71,7 @@ describe('committing entries from previous terms (§3.6.2)', () => {
 })
 
 describe('follower and candidate crashes (§3.7)', () => {
-  test('a crashed follower is sent the same again and again; when it restarts, it gets all', () => {
+  test('the leader retries a crashed follower indefinitely, and it catches up after a restart', () => {
     const cluster = new Cluster({ voters: ids(3) })
     cluster.elect('n1')
     cluster.crash('n3')
@@ -82,7 +82,7 @@ describe('follower and candidate crashes (§3.7)', () => {
     expect(texts(cluster, 'n3')).toEqual(['a', 'b'])
   })
 
-  test('a crash after the request was carried out and before it was answered does no harm: it is repeated', () => {
+  test('a crash between executing a request and responding is harmless: the request is retried', () => {
     const cluster = new Cluster({ voters: ids(3) })
     cluster.elect('n1')
     live(cluster, 4)
@@ -169,7 +169,7 @@ describe('persisted state and restarts (§3.8)', () => {
     expect(bench.take('append-entries-response')).toMatchObject([{ term: 3, result: { kind: 'accepted' } }])
   })
 
-  test('the commit index need not be persisted: it starts again, and a new leader brings it back', () => {
+  test('the commit index need not be persisted, because a new leader restores it', () => {
     const cluster = new Cluster({ voters: ids(3), isStateLazy: true })
     cluster.elect('n1')
     for (const text of ['a', 'b']) cluster.propose('n1', text)
@@ -193,7 +193,7 @@ describe('persisted state and restarts (§3.8)', () => {
     expect(bench.applied.map(({ index }) => index)).toEqual(expected)
   })
 
-  test('what changes nothing persistent is not written: heartbeats, pre-votes, refused votes', () => {
+  test('heartbeats, pre-votes and rejected votes cause no write', () => {
     const bench = follower(3, { entries: logOf(3) })
     bench.readies.length = 0
     bench.step(heartbeat(3))
@@ -219,7 +219,7 @@ describe('timing and availability (§3.9)', () => {
     expect(() => start(CONFIG.heartbeatTicks + 1)).not.toThrow()
   })
 
-  test('a leader whose messages arrive in time is leader for ever', () => {
+  test('a leader whose messages arrive in time stays leader indefinitely', () => {
     const cluster = new Cluster({ voters: ids(5) })
     const leader = cluster.elect('n3')
     const { term } = leader

@@ -1,10 +1,10 @@
-// What the paper tests say again and again: the usual requests, nodes in a given role, and a cluster that lives for a while.
+// Shared helpers for the thesis tests: common requests, nodes in a given role, and running a cluster.
 import type { NodeId, RaftConfig } from '../../../src/raft/index.ts'
 import { ORIGIN } from '../../../src/raft/index.ts'
 import { Bench, confOf } from '../support/bench.ts'
 import type { Cluster } from '../support/cluster.ts'
 
-/** A log that is better than any in these tests. */
+/** The last entry of a log that is more up to date than any in these tests. */
 export const FAR = { term: 9, index: 9 }
 
 export const heartbeat = (term: number, from: NodeId = 'n2') =>
@@ -37,7 +37,7 @@ export const preVote = (term: number, from: NodeId = 'n2', isGranted = true) =>
 /** The ids n1 to n`count`. */
 export const ids = (count: number): readonly NodeId[] => Array.from({ length: count }, (_, at) => `n${at + 1}`)
 
-/** Lets the election timeout of a follower or candidate pass, and says how many ticks that took. */
+/** Runs out the election timeout of a follower or candidate. Returns the number of ticks. */
 export function expire(bench: Bench): number {
   const { role } = bench.raft
   for (let ticks = 1; ticks < 100; ticks++) {
@@ -47,14 +47,14 @@ export function expire(bench: Bench): number {
   throw new Error('the election timeout never passes')
 }
 
-/** Its election timeout has passed, and it asks for pre-votes. */
+/** Returns a node whose election timeout has expired and that is requesting pre-votes. */
 export function preCandidate(...init: ConstructorParameters<typeof Bench>): Bench {
   const bench = new Bench(...init)
   expire(bench)
   return bench
 }
 
-/** It has all pre-votes it needs, and asks for votes. */
+/** Returns a node that has won its pre-vote and is requesting votes. */
 export function candidate(...init: ConstructorParameters<typeof Bench>): Bench {
   const bench = preCandidate(...init)
   collect(bench)
@@ -74,7 +74,7 @@ interface Leading {
   readonly config?: Partial<RaftConfig>
 }
 
-/** A leader of term 1 whose no-op everyone holds, with nothing in flight. */
+/** Returns a leader of term 1 whose no-op is fully replicated, with nothing in flight. */
 export function leading(size = 3, { learners = [], config = {} }: Leading = {}): Bench {
   const bench = candidate({ confState: confOf(ids(size), learners) }, config)
   const others = ids(size).slice(1)
@@ -85,7 +85,7 @@ export function leading(size = 3, { learners = [], config = {} }: Leading = {}):
   return bench
 }
 
-/** It has heard from n2, the leader of this term. */
+/** Returns a follower of n2 in the given term. */
 export function follower(term: number, ...init: ConstructorParameters<typeof Bench>): Bench {
   const bench = new Bench(...init)
   bench.step(heartbeat(term))
@@ -93,7 +93,7 @@ export function follower(term: number, ...init: ConstructorParameters<typeof Ben
   return bench
 }
 
-/** Some time passes for everyone, and every message arrives. */
+/** Ticks all nodes and delivers every message. */
 export function live(cluster: Cluster, ticks: number): void {
   for (let at = 0; at < ticks; at++) {
     cluster.tickAll()
@@ -101,7 +101,7 @@ export function live(cluster: Cluster, ticks: number): void {
   }
 }
 
-/** Whether this node can become leader when the others have long heard nothing, and do not campaign themselves. */
+/** Whether this node can win an election when the others have no leader and do not campaign. */
 export function canWin(cluster: Cluster, id: NodeId): boolean {
   for (const { raft } of cluster.nodes.values()) if (raft !== undefined && raft.id !== id) cluster.forget(raft)
   for (let tries = 0; tries < 5 && !cluster.raft(id).isLeader; tries++) {
@@ -113,7 +113,7 @@ export function canWin(cluster: Cluster, id: NodeId): boolean {
   return cluster.raft(id).isLeader
 }
 
-/** What a node has applied, as text, without the no-ops. */
+/** Returns the entries that a node has applied as strings, excluding no-ops. */
 export const texts = (cluster: Cluster, id: NodeId): readonly string[] =>
   cluster
     .node(id)

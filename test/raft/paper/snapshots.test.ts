@@ -1,5 +1,5 @@
-// Ongaro's thesis, sentence by sentence: log compaction (§5), as far as the core takes part in it. What a snapshot holds, how it is
-// taken, streamed and verified are the state machine's and the driver's concern.
+// Checks the statements of Ongaro's thesis on log compaction (§5) that concern the core. The content, creation,
+// transfer and verification of snapshots belong to the state machine and the driver.
 import { describe, expect, test } from 'vitest'
 import { ORIGIN } from '../../../src/raft/index.ts'
 import { Bench, confOf, entry, logOf } from '../support/bench.ts'
@@ -11,7 +11,7 @@ const wanted = (bench: Bench) => bench.readies.flatMap(({ snapshotsWanted }) => 
 const install = (bench: Bench, index: number, term: number) =>
   bench.step({ type: 'install-snapshot', term: 5, snapshot: { index, term, confState } })
 
-/** n3 misses three entries, and by then n1 has compacted its log, or has not. */
+/** n3 misses three entries, which n1 optionally compacts. */
 function lagging(isCompacted: boolean): Cluster {
   const cluster = new Cluster({ voters: ids(3), config: { memoryLogBytesMax: 100 } })
   cluster.elect('n1')
@@ -106,7 +106,7 @@ describe('when the leader sends a snapshot (§5)', () => {
     expect(toN3).toEqual(['heartbeat'])
   })
 
-  test('a transfer that failed is repeated after a while, if it is still needed', () => {
+  test('a failed transfer is retried after a delay if it is still needed', () => {
     const cluster = lagging(true)
     cluster.node('n1').snapshotsWanted = []
     cluster.input('n1', (raft) => raft.reportSnapshot('n3', 'failed'))
@@ -164,7 +164,7 @@ describe('what a follower does with a snapshot (§5)', () => {
     expect(bench.raft.status()).toEqual(before)
   })
 
-  test('the swap is one write, and nothing of it is seen before that is durable', () => {
+  test('installing is one write, and has no visible effect until it is durable', () => {
     const bench = follower(5, { entries: logOf(1, 1) })
     bench.isDiskHeld = true
     install(bench, 8, 4)
@@ -174,7 +174,7 @@ describe('what a follower does with a snapshot (§5)', () => {
     expect([bench.raft.lastIndex, bench.raft.commitIndex]).toEqual([8, 8])
   })
 
-  test.each([true, false])('a crash during the swap leaves the old state or the new one: new %s', (isNew) => {
+  test.each([true, false])('a crash during installation leaves the old state or the new one: new %s', (isNew) => {
     const cluster = lagging(true)
     const node = cluster.node('n3')
     node.isDiskHeld = true
@@ -189,7 +189,7 @@ describe('what a follower does with a snapshot (§5)', () => {
     expect(cluster.raft('n3').appliedIndex).toBe(cluster.raft('n1').appliedIndex)
   })
 
-  test('a server that is asked for its log below its snapshot is not confused: that much is committed', () => {
+  test('an append below the snapshot is accepted, because those entries are committed', () => {
     const bench = follower(5, { entries: [] })
     install(bench, 3, 4)
     bench.sent.length = 0

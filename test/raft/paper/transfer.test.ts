@@ -1,4 +1,4 @@
-// Ongaro's thesis, sentence by sentence: leadership transfer (§3.10).
+// Checks the statements of Ongaro's thesis on leadership transfer (§3.10).
 import { describe, expect, test } from 'vitest'
 import { Bench, confOf, logOf } from '../support/bench.ts'
 import type { Packet } from '../support/cluster.ts'
@@ -9,14 +9,14 @@ import { canWin, follower, ids, live, texts, voteRequest } from './script.ts'
 const transfer = (cluster: Cluster, from: string, to: string) =>
   cluster.input(from, (raft) => raft.transferLeadership(to))
 
-/** Takes the request to campaign out of the network. */
+/** Removes the timeout-now message from the network. */
 function intercept(cluster: Cluster): Packet {
   const at = cluster.network.findIndex(({ message }) => message.type === 'timeout-now')
   return cluster.network.splice(at, 1)[0]!
 }
 
 describe('leadership transfer (§3.10)', () => {
-  test('the request has the effect of the election timer: the target campaigns at once, in the next term', () => {
+  test('the request acts like the election timer: the target campaigns immediately in the next term', () => {
     const bench = follower(1)
     bench.step({ type: 'timeout-now', term: 1 })
     expect([bench.raft.role, bench.raft.term, bench.raft.votedFor]).toEqual(['candidate', 2, 'n1'])
@@ -38,16 +38,13 @@ describe('leadership transfer (§3.10)', () => {
   test.each([
     [true, true],
     [false, false],
-  ])(
-    'a request for votes with the mark of a transfer (%s) is heard while the leader is alive: %s',
-    (isTransfer, isHeard) => {
-      const bench = follower(1)
-      bench.step({ ...voteRequest(2, 'n3'), isTransfer })
-      expect(bench.take('request-vote-response').some(({ isGranted }) => isGranted)).toBe(isHeard)
-    },
-  )
+  ])('a vote request with the transfer flag (%s) is granted while the leader is alive: %s', (isTransfer, isHeard) => {
+    const bench = follower(1)
+    bench.step({ ...voteRequest(2, 'n3'), isTransfer })
+    expect(bench.take('request-vote-response').some(({ isGranted }) => isGranted)).toBe(isHeard)
+  })
 
-  test('the mark does not replace a good log', () => {
+  test('the transfer flag does not bypass the log comparison', () => {
     const bench = follower(3, { entries: logOf(1, 2, 3) })
     bench.step({ ...voteRequest(4, 'n3', { term: 3, index: 2 }), isTransfer: true })
     expect(bench.take('request-vote-response')).toMatchObject([{ isGranted: false }])
@@ -86,7 +83,7 @@ describe('leadership transfer (§3.10)', () => {
     expect(texts(cluster, 'n2')).toEqual(['x'])
   })
 
-  test('without a named target the active voter with the most of the log is taken', () => {
+  test('without a named target, the active voter with the longest log is chosen', () => {
     const bench = new Bench({ confState: confOf(ids(3), ['n4']) }).lead()
     bench.raft.propose(Buffer.from('x'))
     bench.pump()
@@ -96,7 +93,7 @@ describe('leadership transfer (§3.10)', () => {
     expect(bench.raft.transferLeadership(undefined)).toEqual({ kind: 'accepted', to: 'n3' })
   })
 
-  test('if the target fails, the prior leader goes on after about an election timeout', () => {
+  test('if the target fails, the prior leader resumes after about an election timeout', () => {
     const cluster = new Cluster({ voters: ids(3) })
     const leader = cluster.elect('n1')
     cluster.crash('n3')
@@ -110,7 +107,7 @@ describe('leadership transfer (§3.10)', () => {
     expect(texts(cluster, 'n2')).toEqual(['x'])
   })
 
-  test('if the prior leader gave up and was wrong, the cost is one more election, and clients go on after it', () => {
+  test('if the prior leader aborts too early, the cost is one more election, after which clients continue', () => {
     const cluster = new Cluster({ voters: ids(3) })
     const leader = cluster.elect('n1')
     const { term } = leader

@@ -1,4 +1,4 @@
-// One core on the bench: messages in, Readies out, writes durable when the test says so. For claims about a single node.
+// A harness for a single core. The test feeds it messages, inspects its output, and decides when writes become durable.
 import { EMPTY_BYTES } from '../../../src/lib/bytes.ts'
 import { Prng } from '../../../src/lib/prng.ts'
 import { beginConfiguration, ORIGIN, RaftNode } from '../../../src/raft/index.ts'
@@ -37,7 +37,7 @@ export const entry = (index: number, term: number, data: Uint8Array = EMPTY_BYTE
   data,
 })
 
-/** An entry that changes the members. */
+/** A configuration entry. */
 export const configuration = (index: number, term: number, confState: RaftInit['confState']): Entry => ({
   term,
   index,
@@ -45,7 +45,7 @@ export const configuration = (index: number, term: number, confState: RaftInit['
   data: beginConfiguration(confState).finish(),
 })
 
-/** Between two configurations: both majorities decide. */
+/** A joint configuration, which needs both majorities. */
 export const jointOf = (voters: readonly NodeId[], votersOutgoing: readonly NodeId[]): RaftInit['confState'] => ({
   ...confOf(voters),
   votersOutgoing,
@@ -59,7 +59,7 @@ export class Bench {
   readonly readies: Ready[] = []
   readonly applied: Entry[] = []
   isDiskHeld = false
-  /** Committed entries are taken and not applied before `apply`. */
+  /** Committed entries are not applied until `apply` is called. */
   isApplyHeld = false
   #write: number | undefined
 
@@ -130,7 +130,7 @@ export class Bench {
     return this.step({ type: 'append-entries', term, prev, entries, commitIndex, readRound: 0, lastIndex })
   }
 
-  /** `basedOn`: undefined = what was applied. */
+  /** `basedOn` defaults to the applied index. */
   reconfigure(
     confState: RaftInit['confState'],
     basedOn = this.raft.appliedIndex,
@@ -173,7 +173,7 @@ export class Bench {
     return this.step({ type: 'heartbeat-response', from, term, readRound, isSpaceLow: false })
   }
 
-  /** Lets its election timeout pass and grants what it asks for. */
+  /** Runs out the election timeout and grants all pre-votes and votes. */
   lead(): this {
     while (this.raft.role === 'follower') this.tick()
     this.step({ type: 'request-pre-vote-response', term: this.raft.term + 1, isGranted: true })

@@ -1,5 +1,5 @@
-// A cluster in one process, without time, threads or sockets: messages lie in a list until they are delivered, writes are
-// durable when the test says so. It is the driver reduced to its contract with the core.
+// An in-process cluster without timers, threads or sockets. Messages stay in a list until they are delivered, and the
+// test decides when writes become durable. It implements only the driver's contract with the core.
 import { Prng } from '../../../src/lib/prng.ts'
 import { beginConfiguration, RaftNode } from '../../../src/raft/index.ts'
 import type {
@@ -34,7 +34,7 @@ export interface TestNode {
   /** Loads stay unanswered until `answerLoads`. */
   areLoadsHeld: boolean
   loads: Load[]
-  /** Applied entries are executed at once, but durable only up to here when the state is told to lag. */
+  /** The durable applied index, which trails the executed entries if the state is configured to lag. */
   applied: Entry[]
   reads: ConfirmedRead[]
   abortedReads: number[]
@@ -47,7 +47,7 @@ export interface ClusterOptions {
   readonly learners?: readonly NodeId[]
   readonly seed?: string | number
   readonly config?: Partial<Omit<RaftConfig, 'id' | 'boot' | 'prng'>>
-  /** The state machine's disk follows at once (default), or only when the test calls `saveState`. */
+  /** By default, the state is durable immediately. Otherwise it becomes durable only on `saveState`. */
   readonly isStateLazy?: boolean
 }
 
@@ -66,7 +66,7 @@ export function confStateOf({ voters, votersOutgoing = [], learners = [] }: Part
 export class Cluster {
   readonly nodes: Map<NodeId, TestNode>
   readonly observers: Observer[] = []
-  /** Directed links that lose everything, as `from>to`. */
+  /** Directed links that drop all messages, as `from>to`. */
   readonly cut = new Set<string>()
   network: Packet[] = []
   readonly #prng: Prng
@@ -101,9 +101,9 @@ export class Cluster {
     return [...this.nodes.values()].flatMap(({ raft }) => (raft?.isLeader === true ? [raft] : []))
   }
 
-  // ------------------------------------------------------------------------------------------------------------ inputs
+  // --------------------------------------------------------------------------------------------------------- inputs
 
-  /** Runs an input of a node, then does what it asks for. */
+  /** Runs an input on a node, then performs the resulting work. */
   input<T>(id: NodeId, action: (raft: RaftNode) => T): T {
     const result = action(this.raft(id))
     this.pump(id)
@@ -123,7 +123,7 @@ export class Cluster {
     return this.input(id, (raft) => raft.propose(Buffer.from(text)))
   }
 
-  /** `basedOn`: undefined = what the node has applied. */
+  /** `basedOn` defaults to the node's applied index. */
   reconfigure(
     id: NodeId,
     confState: ConfState,
@@ -132,7 +132,7 @@ export class Cluster {
     return this.input(id, (raft) => raft.proposeConfiguration(beginConfiguration(confState).finish(), basedOn))
   }
 
-  /** Changes the voters in both steps, each of which is committed by the nodes that are reached. */
+  /** Changes the voters in two steps, committing each on the reachable nodes. */
   changeVoters(id: NodeId, voters: readonly NodeId[]): void {
     for (const votersOutgoing of [this.raft(id).confState.voters, []]) {
       const outcome = this.reconfigure(id, confStateOf({ voters, votersOutgoing }))
@@ -141,7 +141,7 @@ export class Cluster {
     }
   }
 
-  /** A new node with an empty disk, which no configuration contains yet. */
+  /** Adds a node with an empty disk that is not in any configuration yet. */
   join(id: NodeId): void {
     this.nodes.set(id, newNode(id, confStateOf({})))
     this.restart(id)
@@ -155,9 +155,9 @@ export class Cluster {
     return outcome
   }
 
-  // ----------------------------------------------------------------------------------------------------------- network
+  // -------------------------------------------------------------------------------------------------------- network
 
-  /** Delivers the packet at this place of the list. */
+  /** Delivers the packet at this position in the list. */
   deliverAt(at: number): void {
     const [packet] = this.network.splice(at, 1)
     if (packet === undefined) return
@@ -169,7 +169,7 @@ export class Cluster {
     else this.step(message)
   }
 
-  /** Delivers everything, and what that causes, until all is quiet. */
+  /** Delivers packets until none remain. */
   settle(): void {
     for (let rounds = 0; this.network.length > 0; rounds++) {
       if (rounds > 100_000) throw new Error('the cluster does not come to rest')
@@ -177,7 +177,7 @@ export class Cluster {
     }
   }
 
-  /** Only nodes of the same group hear each other. */
+  /** Only nodes in the same group can communicate. */
   partition(...groups: readonly (readonly NodeId[])[]): void {
     this.cut.clear()
     for (const from of this.ids) {
@@ -192,7 +192,7 @@ export class Cluster {
     this.cut.clear()
   }
 
-  // ------------------------------------------------------------------------------------------------- processes and disks
+  // -------------------------------------------------------------------------------------------- processes and disks
 
   crash(id: NodeId, isWriteKept = false): void {
     const node = this.node(id)
@@ -221,7 +221,7 @@ export class Cluster {
       ...this.#options.config,
     }
     node.raft = new RaftNode(config, node.disk.recover())
-    node.raft.reportCommitAwaited(true) // Scripts need no ticks to have everything applied everywhere.
+    node.raft.reportCommitAwaited(true) // This lets scripts apply entries on all nodes without ticking.
     this.pump(id)
   }
 
@@ -236,7 +236,7 @@ export class Cluster {
     this.input(id, (raft) => raft.persisted(write.id))
   }
 
-  /** The state machine's disk catches up with what was applied. */
+  /** Makes the applied state durable. */
   saveState(id: NodeId, index = this.raft(id).appliedIndex): void {
     const { disk } = this.node(id)
     const term = index === disk.state.index ? disk.state.term : disk.termAt(index)
@@ -252,7 +252,7 @@ export class Cluster {
     }
   }
 
-  /** Streams the sender's durable state to the receiver, which installs it if it wants to. */
+  /** Sends the sender's durable state to the receiver as a snapshot. */
   stream(from: NodeId, to: NodeId): StepOutcome | undefined {
     const sender = this.node(from)
     sender.snapshotsWanted = sender.snapshotsWanted.filter((id) => id !== to)
@@ -303,9 +303,9 @@ export class Cluster {
     node.snapshotsWanted.push(...ready.snapshotsWanted)
   }
 
-  // --------------------------------------------------------------------------------------------------------- shorthands
+  // ----------------------------------------------------------------------------------------------------- shorthands
 
-  /** Lets this node's election timeout pass, and no other's. */
+  /** Runs out the election timeout of this node only. */
   expire(id: NodeId): void {
     const { term, role } = this.raft(id)
     for (let ticks = 0; ticks < 2 * TICKS.electionTimeoutTicks; ticks++) {
@@ -315,7 +315,7 @@ export class Cluster {
     }
   }
 
-  /** Makes this node the leader: the others' timers are let past their leader first. */
+  /** Makes this node the leader, after letting stickiness expire on the others. */
   elect(id: NodeId): RaftNode {
     for (let tries = 0; tries < 20 && !this.raft(id).isLeader; tries++) {
       for (const node of this.nodes.values()) {
@@ -328,7 +328,7 @@ export class Cluster {
     return this.raft(id)
   }
 
-  /** Ticks a follower until leader stickiness is over, without letting its own election begin. */
+  /** Ticks a follower until leader stickiness expires, without starting an election. */
   forget(raft: RaftNode): void {
     for (let ticks = 0; ticks < TICKS.electionTimeoutTicks && raft.leaderId !== undefined; ticks++) raft.tick()
     this.pump(raft.id)

@@ -1,12 +1,12 @@
-// A node's disk in memory: the log with its hard state, and the state that the state machine has made durable. It follows the
-// contract of the real ones: a write is all or nothing, a lower first index supersedes, a snapshot restarts the log.
+// An in-memory disk with a node's log, hard state and durable state. It follows the real contract: writes are atomic,
+// entries with a lower first index replace the suffix, and a snapshot restarts the log.
 import type { RaftInit } from '../../../src/raft/index.ts'
 import { openConfiguration, ORIGIN } from '../../../src/raft/index.ts'
 import type { ConfState, Entry, EntryId, HardState, LogSlice, SnapshotMeta, Write } from '../../../src/raft/index.ts'
 
 const known = new WeakMap<Entry, ConfState>()
 
-/** The configuration in an entry of that kind; the same object each time. */
+/** Decodes a configuration entry. Returns the same object for the same entry. */
 export function confStateIn(entry: Entry): ConfState {
   const confState = known.get(entry) ?? openConfiguration(entry.data).confState
   known.set(entry, confState)
@@ -18,7 +18,7 @@ export class Disk {
   /** The entry before the first one, and the configuration after it. */
   base: SnapshotMeta
   entries: Entry[] = []
-  /** What survives of the state machine. */
+  /** The durable state of the state machine. */
   state: SnapshotMeta
 
   constructor(confState: ConfState) {
@@ -72,16 +72,16 @@ export class Disk {
     return { prev: { term: prevTerm, index: first - 1 }, entries }
   }
 
-  /** What recovery would hand to the core. */
+  /** Returns what recovery would pass to the core. */
   recover(): RaftInit {
     const { hardState, base, entries, state } = this
     const common = { hardState, confState: state.confState, appliedIndex: state.index }
     if (state.index < base.index)
       return { ...common, confState: base.confState, base, entries: [...entries], standing: 'stateless' }
-    // A member that joins has no configuration before it has a state.
+    // A joining member has no configuration until it has a state.
     const standing = state.confState.voters.length === 0 ? 'stateless' : 'full'
     if (this.termAt(state.index) === state.term) return { ...common, base, entries: [...entries], standing }
-    // The log has lost what the state has applied: the state acts as the marker, and the log restarts from it.
+    // The log has lost applied entries, so it restarts from the state as if from a snapshot marker.
     this.base = state
     this.entries = []
     const term = Math.max(hardState.term, state.term)

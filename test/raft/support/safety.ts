@@ -1,5 +1,5 @@
-// The five properties of thesis figure 3.2, and what follows from them, watched from outside a cluster: one function each.
-// Any of them broken is a bug in the core, whatever the schedule was.
+// Observes a cluster and checks the five properties of thesis figure 3.2 and their consequences, one per function. Any
+// violation is a bug in the core, whatever the schedule.
 import type { ConfState, Entry, Message, NodeId, RaftNode, Ready } from '../../../src/raft/index.ts'
 import { hasQuorum } from '../../../src/raft/quorum.ts'
 import type { Cluster, Observer, TestNode } from './cluster.ts'
@@ -14,12 +14,12 @@ export class Safety implements Observer {
   readonly #leaders = new Map<number, NodeId>()
   readonly #votes = new Map<string, NodeId>()
   readonly #entries = new Map<string, Seen>()
-  /** What was applied anywhere, by index. */
+  /** The entries applied on any node, by index. */
   readonly committed: Entry[] = []
   readonly #leaderLogs = new Map<NodeId, { term: number; lastIndex: number; firstTerm: number }>()
   readonly #readFloors = new Map<string, number>()
   readonly #terms = new Map<NodeId, number>()
-  /** The configurations with which leaders counted, and the indices of their entries. */
+  /** The configurations that leaders used for quorums, with the indices of their entries. */
   readonly #counted = new Map<ConfState, number>()
   confirmedReadCount = 0
   snapshotCount = 0
@@ -30,7 +30,7 @@ export class Safety implements Observer {
     cluster.observers.push(this)
   }
 
-  /** Everything that can be checked between two inputs. */
+  /** Runs all checks that apply between two inputs. */
   check(): void {
     for (const node of this.#cluster.nodes.values()) {
       if (node.raft === undefined) continue
@@ -64,12 +64,12 @@ export class Safety implements Observer {
     }
   }
 
-  /** A read begins: it must see everything that anyone has applied by now. */
+  /** A read that starts now must see everything that any node has applied. */
   readBegins(node: TestNode, id: number): void {
     this.#readFloors.set(`${node.id}/${node.boot}/${id}`, this.committed.length)
   }
 
-  /** At most one leader a term. */
+  /** There is at most one leader per term. */
   #electionSafety(raft: RaftNode): void {
     if (!raft.isLeader) return
     const known = this.#leaders.get(raft.term) ?? raft.id
@@ -121,7 +121,7 @@ export class Safety implements Observer {
     }
   }
 
-  /** No two state machines apply different entries at one index; and what is applied is durable on a quorum. */
+  /** No two state machines apply different entries at one index, and applied entries are durable on a quorum. */
   #stateMachineSafety(node: TestNode, entry: Entry): void {
     const known = this.committed[entry.index - 1]
     if (known === undefined) {
@@ -140,13 +140,16 @@ export class Safety implements Observer {
       const { disk } = this.#cluster.node(id)
       return disk.base.index >= entry.index || disk.termAt(entry.index) === entry.term
     }
-    // The leader counted with the latest configuration of its log, which this node need not have.
+    // The leader used the latest configuration in its log, which this node may not have.
     const later = [...this.#counted].filter(([, index]) => index > entry.index).map(([confState]) => confState)
     if ([node.disk.confStateAt(entry.index), ...later].some((confState) => hasQuorum(confState, isHeld))) return
     throw new Error(`${node.id} applies ${entry.index}@${entry.term}, which no quorum has on disk`)
   }
 
-  /** The latest configuration in the log counts, committed or not (§4.1). Checked whenever the disk has the whole log. */
+  /**
+   * The latest configuration in the log is in effect, committed or not (§4.1). Checked whenever the whole log is
+   * durable.
+   */
   #latestConfigurationCounts({ id, disk, write }: TestNode, raft: RaftNode): void {
     const { last } = disk
     if (write !== undefined || raft.lastIndex !== last.index || raft.lastEntryId.term !== last.term) return
@@ -156,7 +159,7 @@ export class Safety implements Observer {
       throw new Error(`${id} counts ${counted}, the latest configuration in its log is ${expected}`)
   }
 
-  /** One vote a term, restarts included. */
+  /** A node votes once per term, even across restarts. */
   #oneVote(message: Message): void {
     if (message.type !== 'request-vote-response' || !message.isGranted) return
     const key = `${message.from}/${message.term}`
@@ -178,7 +181,7 @@ export class Safety implements Observer {
     throw new Error(`${message.from} asks for votes in term ${message.term}, and its own vote is not on its disk`)
   }
 
-  /** What is acknowledged is on the disk, and equals the log of the leader who is told. */
+  /** Acknowledged entries are on disk and match the log of the leader that receives the acknowledgement. */
   #acknowledgedTruly(message: Message): void {
     if (message.type !== 'append-entries-response' || message.result.kind !== 'accepted') return
     const { from, to, term, result } = message
@@ -211,7 +214,7 @@ export class Safety implements Observer {
   }
 }
 
-/** `n1 n2 n3`, and what is not empty of `outgoing=n1,n2 learners=n4 next=n2`. */
+/** Formats as `n1 n2 n3 outgoing=n1,n2 learners=n4 next=n2`, omitting empty lists. */
 export function describeConfState({ voters, votersOutgoing, learners, learnersNext }: ConfState): string {
   const lists = { outgoing: votersOutgoing, learners, next: learnersNext }
   const parts = Object.entries(lists).flatMap(([name, ids]) => (ids.length === 0 ? [] : [`${name}=${ids.join()}`]))

@@ -1,12 +1,13 @@
-// Golden scripts: scenarios in a small language, with what happened written below each command. Output are events of the core
-// (messages sent and lost, writes, roles, commits, reads), never log lines. The language is described in golden/README.md.
+// Interprets golden scripts: scenarios in a small language, with the output below each command. The output consists of
+// core events (messages sent and lost, writes, roles, commits, reads), never log lines. golden/README.md describes the
+// language.
 import type { ConfState, Entry, Message, NodeId, Ready, RoleChange, Write } from '../../../src/raft/index.ts'
 import type { TestNode } from './cluster.ts'
 import { Cluster } from './cluster.ts'
 import { confStateIn } from './disk.ts'
 import { describeConfState, Safety } from './safety.ts'
 
-/** Runs the commands (lines that begin with `> `) of a script; answers the script with fresh output. */
+/** Runs the commands of a script (lines that start with `> `), and returns the script with fresh output. */
 export function runScript(script: string): string {
   const runner = new Runner()
   const result: string[] = []
@@ -132,7 +133,7 @@ class Runner {
     }
   }
 
-  /** Messages in flight now, from one node to another (`*` = all), and not what they cause. */
+  /** Delivers the messages currently in flight between two nodes (`*` means all), but not those they cause. */
   #deliver(from: string, to: string): void {
     const cluster = this.#running
     const wanted = cluster.network.filter(
@@ -141,7 +142,7 @@ class Runner {
     for (const packet of wanted) cluster.deliverAt(cluster.network.indexOf(packet))
   }
 
-  /** The log's end falls off the disk of a crashed node. */
+  /** Removes the last entries from the disk of a crashed node. */
   #lose(id: NodeId, count: number): void {
     const { disk } = this.#running.node(id)
     disk.entries.splice(-count)

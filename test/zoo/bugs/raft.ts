@@ -87,8 +87,8 @@ const ELECTIONS: readonly Bug[] = [
     patches: [
       core(
         'terms.ts',
-        "    case 'install-snapshot':\n      // A state",
-        "    case 'request-vote-response':\n    case 'install-snapshot':\n      // A state",
+        "    case 'install-snapshot':\n      // A snapshot",
+        "    case 'request-vote-response':\n    case 'install-snapshot':\n      // A snapshot",
       ),
     ],
     suites: [EXPLORATION],
@@ -334,8 +334,8 @@ const READ: readonly Bug[] = [
     patches: [
       core(
         'terms.ts',
-        "    case 'install-snapshot':\n      // A state",
-        "    case 'read-index-response':\n    case 'install-snapshot':\n      // A state",
+        "    case 'install-snapshot':\n      // A snapshot",
+        "    case 'read-index-response':\n    case 'install-snapshot':\n      // A snapshot",
       ),
       core(
         'reads.ts',
