@@ -10,7 +10,7 @@ import { defineConfig } from 'vitest/config'
 import { Results } from './scripts/test-results.ts'
 import { LongFirst } from './test/support/long-first.ts'
 import { openPrivates } from './test/support/open-privates.ts'
-import { plantBug } from './test/zoo/plant.ts'
+import { injectBug } from './test/zoo/plant.ts'
 
 const CORES = availableParallelism()
 const RESULTS = given['QUORATE_RESULTS']
@@ -52,7 +52,7 @@ export default defineConfig(({ mode }) => {
   const isNamed = argv.some((word, at) => /^(\.\/)?test\/./.test(word) && !argv[at - 1]!.startsWith('--'))
   const [isQuick, isRest] = [mode === 'quick' && !isNamed, mode === 'rest' && !isNamed]
   const units = {
-    plugins: [plantBug(), openPrivates('/src/node/')],
+    plugins: [injectBug(), openPrivates('/src/node/')],
     test: {
       name: 'unit',
       include: ['test/**/*.test.ts'],
@@ -65,7 +65,7 @@ export default defineConfig(({ mode }) => {
     },
   }
   const apart = {
-    plugins: [plantBug()],
+    plugins: [injectBug()],
     test: {
       name: 'apart',
       include: isRest ? [...SLOW_UNITS, ...SHARED_UNITS] : APART,
@@ -78,7 +78,7 @@ export default defineConfig(({ mode }) => {
     },
   }
   const exploration = {
-    plugins: [plantBug(), openPrivates('/src/raft/', '/test/raft/support/')],
+    plugins: [injectBug(), openPrivates('/src/raft/', '/test/raft/support/')],
     test: {
       name: 'exploration',
       include: ['test/raft/exploration/**/*.test.ts'],

@@ -10,7 +10,7 @@ import { targetOf } from './bench/load/run-load.ts'
 import { assertClean, fillKeys } from './bench/parts/drivers.ts'
 import { summarize } from './bench/statistics.ts'
 import { BIN, quorate } from './bench/systems/quorate.ts'
-import { atRest } from './bench/systems/system.ts'
+import { waitUntilIdle } from './bench/systems/system.ts'
 import type { RunningSystem } from './bench/systems/system.ts'
 import { parseCommandLine } from './command-line.ts'
 
@@ -71,7 +71,7 @@ async function endless(address: string): Promise<number> {
 
 async function measure(system: RunningSystem): Promise<Record<string, number>> {
   const url = system.urls[0]!
-  await atRest(system)
+  await waitUntilIdle(system)
   const [puts, gets, listed, saved] = await Promise.all([
     steady(url, 'put', Number(putRate)),
     steady(url, 'get', 2 * Number(putRate)),

@@ -74,9 +74,9 @@ async function fillEtcd(url: string): Promise<void> {
       const success = Array.from({ length: next - first }, (_, nth) => ({
         request_put: { key: base64(keyOf(first + nth)), value: base64(valueOf()) },
       }))
-      const answer = await fetch(`${url}/v3/kv/txn`, { method: 'POST', body: JSON.stringify({ success }) })
-      if (!answer.ok) throw new Error(`etcd: ${await answer.text()}`)
-      await answer.arrayBuffer()
+      const response = await fetch(`${url}/v3/kv/txn`, { method: 'POST', body: JSON.stringify({ success }) })
+      if (!response.ok) throw new Error(`etcd: ${await response.text()}`)
+      await response.arrayBuffer()
     }
   }
   await Promise.all(Array.from({ length: TXNS_AT_ONCE }, work))

@@ -49,13 +49,13 @@ async function fill(endpoints: string[]): Promise<void> {
   await client.delete('key/7')
   await client.txn().then(op.put('txn', 'x'), op.add('counter', 7)).commit()
   const post = async (path: string, body: object): Promise<Record<string, unknown>> => {
-    const answer = await fetch(`${endpoints[0]}${path}`, {
+    const response = await fetch(`${endpoints[0]}${path}`, {
       method: 'POST',
       headers: { 'content-type': 'application/json' },
       body: JSON.stringify(body),
     })
-    if (!answer.ok) throw new Error(`${path}: ${answer.status} ${await answer.text()}`)
-    return (await answer.json()) as Record<string, unknown>
+    if (!response.ok) throw new Error(`${path}: ${response.status} ${await response.text()}`)
+    return (await response.json()) as Record<string, unknown>
   }
   const lease = await post('/v1/leases', { ttl: '365d' })
   await post('/v1/leases', { ttl: '730d' })

@@ -5,8 +5,8 @@ import { stat } from 'node:fs/promises'
 import { CLUSTER_VERSION_MAX } from '../src/api/cluster-version.ts'
 import { NO_CONDITION } from '../src/api/commands.ts'
 import type { Command } from '../src/api/commands.ts'
-import { initialMeta, KvStateMachine, recordShare, rowShare } from '../src/kv/index.ts'
-import { CONFIGURATION, countRows, levelHome, mergedFiles } from '../test/storage/state-db/support.ts'
+import { initialMeta, KvStateMachine, recordHash, rowHash } from '../src/kv/index.ts'
+import { CONFIGURATION, countRows, levelFixture, mergedFiles } from '../test/storage/state-db/support.ts'
 import { parseCommandLine } from './command-line.ts'
 
 const HELP = `npx tsx scripts/past-sizes.ts [--keys 20000] [--values 33] [--bytes 128]
@@ -27,16 +27,16 @@ const MINUTE_MS = 60_000
 const MiB = 1024 * 1024
 const TAG = { member: '00000000000000aa', boot: 1, number: 0 }
 
-const home = await levelHome()
+const home = await levelFixture()
 const initial = { configuration: CONFIGURATION, meta: initialMeta() }
-const states = await home.open({ initial, recordDigest: recordShare, rowDigest: rowShare, batchDelayMs: 300 })
+const states = await home.open({ initial, recordDigest: recordHash, rowDigest: rowHash, batchDelayMs: 300 })
 const store = states.current
 const machine = new KvStateMachine(store.meta, store.takeRows())
 
 async function apply(commands: readonly Command[], clusterTimeMs: number): Promise<void> {
   const id = { term: 1, index: store.meta.index + 1 }
   const run = machine.begin(
-    { clusterTimeMs, wallMs: clusterTimeMs, groups: [{ tag: TAG, vouch: undefined, commands }] },
+    { clusterTimeMs, wallMs: clusterTimeMs, groups: [{ tag: TAG, authStamp: undefined, commands }] },
     id,
     store,
   )
@@ -59,7 +59,7 @@ const putOf = (nth: number): Command => ({
 })
 
 async function removeHistory(timeMs: number): Promise<void> {
-  await apply([{ op: 'compact', revision: store.meta.revision, sparesPasts: true }], timeMs)
+  await apply([{ op: 'compact', revision: store.meta.revision, keepsVersions: true }], timeMs)
   await store.drain()
   store.removeHistory(store.meta.compactRevision)
 }

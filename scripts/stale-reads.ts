@@ -4,7 +4,7 @@
 import type { KeyRange } from '../src/api/commands.ts'
 import { Prng } from '../src/lib/prng.ts'
 import type { StateStore } from '../src/node/ports.ts'
-import { Writer, latestOf, levelHome } from '../test/storage/state-db/support.ts'
+import { Writer, latestOf, levelFixture } from '../test/storage/state-db/support.ts'
 import { parseCommandLine } from './command-line.ts'
 
 const HELP = `npx tsx scripts/stale-reads.ts [--writes 20000000] [--keys 200000] [--seed 1]
@@ -25,7 +25,7 @@ const ENTRIES_PER_ROUND = 50
 const MiB = 1024 * 1024
 
 const prng = new Prng(SEED)
-const home = await levelHome()
+const home = await levelFixture()
 const { current: store } = await home.open({ cacheBytesMax: MiB })
 const writer = new Writer(store)
 /** Long keys, so that they fill most of LevelDB's files. */

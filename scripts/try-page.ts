@@ -12,7 +12,7 @@ import { fill, load } from './try-page/content.ts'
 import { EDITING } from './try-page/editing.ts'
 import { FINDING } from './try-page/finding.ts'
 import { OUTAGES } from './try-page/outages.ts'
-import { findBrowser, Visit, watchFor } from './try-page/visit.ts'
+import { findBrowser, UiSession, watchFor } from './try-page/visit.ts'
 import type { Steps } from './try-page/visit.ts'
 
 const HELP = `npx tsx scripts/try-page.ts [--keys 100000] [--pictures FOLDER]
@@ -28,14 +28,14 @@ const { keys, pictures } = parseCommandLine(HELP, {
 })
 
 const FIRST_STEPS: Steps = {
-  async 'welcomes people to an empty store, where they create the first key'(visit) {
-    await visit.sees('This store is empty.')
-    await visit.button('Create the first key').click()
-    await visit.page.keyboard.type('greeting')
-    await visit.page.keyboard.press('Enter')
-    await visit.page.keyboard.type('hello')
-    await visit.page.keyboard.press('Control+s')
-    await visit.hasValue('greeting', 'hello')
+  async 'welcomes people to an empty store, where they create the first key'(session) {
+    await session.sees('This store is empty.')
+    await session.button('Create the first key').click()
+    await session.page.keyboard.type('greeting')
+    await session.page.keyboard.press('Enter')
+    await session.page.keyboard.type('hello')
+    await session.page.keyboard.press('Control+s')
+    await session.hasValue('greeting', 'hello')
   },
 }
 
@@ -55,10 +55,10 @@ async function takePictures(browser: Browser, url: string, folder: string): Prom
     }
 }
 
-async function take(steps: Steps, visit: Visit, faults: readonly string[]): Promise<void> {
+async function take(steps: Steps, session: UiSession, faults: readonly string[]): Promise<void> {
   for (const [name, step] of Object.entries(steps)) {
     const startMs = performance.now()
-    await step(visit)
+    await step(session)
     assert.deepEqual(faults, [])
     console.log(`${name} (${Math.round(performance.now() - startMs)} ms)`)
   }
@@ -79,12 +79,12 @@ try {
   const page = await browser.newPage()
   const faults = watchFor(page, url)
   await page.goto(url)
-  const visit = new Visit(page, cluster, client)
-  await take(FIRST_STEPS, visit, faults)
+  const session = new UiSession(page, cluster, client)
+  await take(FIRST_STEPS, session, faults)
   await fill(client, Number(keys))
   const end = load(client)
   try {
-    await take({ ...FINDING, ...EDITING, ...OUTAGES }, visit, faults)
+    await take({ ...FINDING, ...EDITING, ...OUTAGES }, session, faults)
     if (pictures !== undefined) await takePictures(browser, url, pictures)
   } finally {
     await end()

@@ -3,9 +3,9 @@ import { availableParallelism } from 'node:os'
 import process, { exit, stdout } from 'node:process'
 import Table from 'cli-table3'
 import type { Bug } from '../test/zoo/bug.ts'
-import { BUGS, WAITING } from '../test/zoo/bugs.ts'
-import { Hunters } from '../test/zoo/hunt.ts'
-import { Control, huntBySimulation } from '../test/zoo/simulation.ts'
+import { BUGS, PENDING_BUGS } from '../test/zoo/bugs.ts'
+import { MutationRunners } from '../test/zoo/hunt.ts'
+import { Control, detectBySimulation } from '../test/zoo/simulation.ts'
 import type { Verdict } from '../test/zoo/simulation.ts'
 import { parseCommandLine } from './command-line.ts'
 
@@ -68,7 +68,7 @@ if (values.list) {
 const effort = { runs: number('runs'), seedsMax: number('seeds'), secondsMax: number('seconds') }
 const jobs = number('jobs')
 const control = values.simulate ? new Control() : undefined
-const hunters = new Hunters()
+const hunters = new MutationRunners()
 
 const rows = new Map<Bug, string[][]>()
 /** Mutations that a suite did not catch, with the suite's name. */
@@ -90,7 +90,7 @@ async function examine(bug: Bug): Promise<void> {
   }
   if (control === undefined) return
   if (bug.beyondSimulation !== undefined) return note(bug, 'simulation', 'beyond', '', bug.beyondSimulation)
-  const verdict = await huntBySimulation(bug, effort, control)
+  const verdict = await detectBySimulation(bug, effort, control)
   if (verdict.medianSeeds !== undefined) seen++
   note(bug, 'simulation', verdict.medianSeeds === undefined ? 'survived' : 'caught', costOf(verdict), storyOf(verdict))
 }
@@ -128,7 +128,7 @@ const table = new Table({
 })
 for (const bug of bugs) table.push(...rows.get(bug)!)
 if (wanted === undefined)
-  for (const { id, what, waitsFor } of WAITING) table.push([id, what, '', 'waiting', '', waitsFor])
+  for (const { id, what, waitsFor } of PENDING_BUGS) table.push([id, what, '', 'waiting', '', waitsFor])
 stdout.write(`${table.toString()}\n`)
 if (values.simulate) {
   const reachable = bugs.filter(({ beyondSimulation }) => beyondSimulation === undefined)

@@ -1,28 +1,28 @@
 // Builds a node's HTTP server from its configuration.
 import type { Logger as PinoLogger } from 'pino'
-import type { Archivist } from './archive/archivist.ts'
+import type { BackupScheduler } from './archive/archivist.ts'
 import { isLoopback } from './config/index.ts'
 import type { NodeConfig } from './config/index.ts'
 import { openEtcd } from './etcd/index.ts'
 import { ETCD_VERSION } from './etcd/version.ts'
 import { buildApp } from './http/app.ts'
-import type { App, AppOptions } from './http/app.ts'
+import type { HttpApp, HttpAppOptions } from './http/app.ts'
 import { commonNameOf } from './http/connections/client-certificate.ts'
 import { assert } from './lib/assert.ts'
 import type { Clock } from './node/ports.ts'
 import type { QuorateNode } from './node/quorate-node.ts'
-import type { MetricsPage } from './observability/metrics.ts'
-import type { RequestReports } from './observability/slow-requests.ts'
+import type { MetricsExporter } from './observability/metrics.ts'
+import type { RequestReporter } from './observability/slow-requests.ts'
 import { fileShares, openFilesLimit } from './open-files.ts'
-import { pageFiles } from './page-files.ts'
+import { uiAssets } from './page-files.ts'
 import type { ListeningAddress } from './running-node.ts'
 import type { Certificates } from './tls/certificates.ts'
 import { VERSION } from './version.ts'
 
-interface Companions {
-  readonly archivist: Archivist | undefined
+interface HttpDependencies {
+  readonly scheduler: BackupScheduler | undefined
   readonly certificates: Certificates | undefined
-  readonly reports: RequestReports
+  readonly reports: RequestReporter
   readonly clock: Clock
 }
 
@@ -30,27 +30,32 @@ interface Companions {
 function metricsOf(
   { backup, cacheBytes: cacheBytesMax }: NodeConfig,
   node: QuorateNode,
-  { archivist, certificates }: Pick<Companions, 'archivist' | 'certificates'>,
-): NonNullable<AppOptions['metrics']> {
-  let page: Promise<MetricsPage> | undefined
+  { scheduler, certificates }: Pick<HttpDependencies, 'scheduler' | 'certificates'>,
+): NonNullable<HttpAppOptions['metrics']> {
+  let exporter: Promise<MetricsExporter> | undefined
   return async (meter) => {
-    page ??= import('./observability/metrics.ts').then(
+    exporter ??= import('./observability/metrics.ts').then(
       (module) =>
-        new module.MetricsPage(async () => ({
-          node: await node.figures(),
+        new module.MetricsExporter(async () => ({
+          node: await node.stats(),
           requests: meter.counts,
-          backup: archivist && backup && { ...archivist.reached, everyMs: backup.everyMs },
+          backup: scheduler && backup && { ...scheduler.reached, everyMs: backup.everyMs },
           certificates: certificates === undefined ? [] : [{ use: 'http', expiresAtMs: certificates.expiresAtMs }],
           cacheBytesMax,
         })),
     )
-    return (await page).render()
+    return (await exporter).render()
   }
 }
 
-export function appOf(config: NodeConfig, node: QuorateNode, logger: PinoLogger, companions: Companions): App {
+export function appOf(
+  config: NodeConfig,
+  node: QuorateNode,
+  logger: PinoLogger,
+  dependencies: HttpDependencies,
+): HttpApp {
   const { advertise, listen, allowedOrigins = [], tls } = config
-  const { archivist, certificates, reports, clock } = companions
+  const { scheduler, certificates, reports, clock } = dependencies
   const certifiedOf = (connection: unknown) => {
     const commonName = tls?.clientAccount === 'common-name' ? commonNameOf(connection) : undefined
     return commonName === undefined ? undefined : { commonName }
@@ -58,10 +63,10 @@ export function appOf(config: NodeConfig, node: QuorateNode, logger: PinoLogger,
   const app = buildApp({
     node,
     nodeFor: (credentials, caller, onFault) => node.nodeFor(credentials ?? certifiedOf(caller), caller, onFault),
-    backupStatus: () => archivist?.status,
-    metrics: metricsOf(config, node, companions),
+    backupStatus: () => scheduler?.status,
+    metrics: metricsOf(config, node, dependencies),
     observer: reports,
-    guest: (host) => openEtcd(host, clock),
+    protocolHandler: (host) => openEtcd(host, clock),
     log: logger,
     versions: { release: VERSION, node: process.version, etcd: ETCD_VERSION },
     isLoopback: isLoopback(listen.host),
@@ -69,7 +74,7 @@ export function appOf(config: NodeConfig, node: QuorateNode, logger: PinoLogger,
     // Behind a TLS-terminating proxy, the advertised URL is still the node's own origin.
     allowedOrigins: advertise?.startsWith('https:') === true ? [...allowedOrigins, advertise] : allowedOrigins,
     isEmbeddable: allowedOrigins.length > 0,
-    findPageFile: pageFiles(),
+    findUiFile: uiAssets(),
     connectionsMax: () => fileShares(openFilesLimit()).clients,
     tls: certificates && {
       mode: tls?.mode ?? 'accept',
@@ -81,7 +86,7 @@ export function appOf(config: NodeConfig, node: QuorateNode, logger: PinoLogger,
   return app
 }
 
-export function addressOf({ server }: App): ListeningAddress {
+export function addressOf({ server }: HttpApp): ListeningAddress {
   const address = server.server.address()
   assert(typeof address === 'object' && address !== null, 'the HTTP port is open')
   return { host: address.address, port: address.port }

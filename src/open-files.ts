@@ -23,7 +23,7 @@ export function fileShares(limit: number): FileShares {
 }
 
 /** Returns a warning to log, or undefined if the limit is high enough. */
-export function adviceOn(limit: number): string | undefined {
+export function lowFileLimitWarning(limit: number): string | undefined {
   if (limit >= SMALL_LIMIT) return undefined
   const { data, clients } = fileShares(limit)
   return (
@@ -35,7 +35,7 @@ export function adviceOn(limit: number): string | undefined {
 /**
  * Descriptor of /proc/self/limits. It stays open so that the limit can be read even when no more files can be opened.
  */
-let shown: number | undefined
+let limitsDescriptor: number | undefined
 
 /**
  * Returns the current limit, or Infinity if there is none. Node.js raises the soft limit to the hard limit at startup.
@@ -44,13 +44,13 @@ let shown: number | undefined
 export function openFilesLimit(): number {
   if (process.platform !== 'linux') return reportedLimit()
   try {
-    shown ??= openSync('/proc/self/limits', 'r')
+    limitsDescriptor ??= openSync('/proc/self/limits', 'r')
   } catch {
     // In a container without /proc, use the limit from the first call.
     return reportedLimit()
   }
   const bytes = Buffer.alloc(4_096)
-  const text = bytes.toString('latin1', 0, readSync(shown, bytes, 0, bytes.length, 0))
+  const text = bytes.toString('latin1', 0, readSync(limitsDescriptor, bytes, 0, bytes.length, 0))
   return numberOf(/^Max open files +(\S+)/m.exec(text)?.[1])
 }
 

@@ -4,7 +4,7 @@ import { readdir, readFile } from 'node:fs/promises'
 import { extname, join } from 'node:path'
 import { promisify } from 'node:util'
 import { gzip } from 'node:zlib'
-import type { FindPageFile, PageFile } from './http/operators/web-page.ts'
+import type { FindUiFile, UiFile } from './http/operators/web-page.ts'
 import { packageFile } from './package-folder.ts'
 
 const TYPES: Readonly<Record<string, string>> = {
@@ -19,10 +19,10 @@ const compress = promisify(gzip)
 const sha256 = (content: string | Uint8Array): Buffer => createHash('sha256').update(content).digest()
 
 /** If the web UI has not been built, no file is found. */
-export function pageFiles(folder: string = packageFile('dist/ui')): FindPageFile {
+export function uiAssets(folder: string = packageFile('dist/ui')): FindUiFile {
   let opening: Promise<ReadonlySet<string>> | undefined
-  const files = new Map<string, Promise<PageFile>>()
-  const find = async (name: string): Promise<PageFile | undefined> => {
+  const files = new Map<string, Promise<UiFile>>()
+  const find = async (name: string): Promise<UiFile | undefined> => {
     if (!(await (opening ??= namesIn(folder))).has(name)) return undefined
     const known = files.get(name)
     if (known !== undefined) return known
@@ -41,10 +41,10 @@ async function namesIn(folder: string): Promise<ReadonlySet<string>> {
   return new Set(entries.filter((entry) => entry.isFile() && extname(entry.name) in TYPES).map(({ name }) => name))
 }
 
-const read = async (folder: string, name: string): Promise<PageFile> =>
+const read = async (folder: string, name: string): Promise<UiFile> =>
   pageFile(name, await readFile(join(folder, name)), policyOf(''))
 
-async function pageFile(name: string, bytes: Uint8Array, policy: string): Promise<PageFile> {
+async function pageFile(name: string, bytes: Uint8Array, policy: string): Promise<UiFile> {
   const version = sha256(bytes).toString('base64url').slice(0, 22)
   return { type: TYPES[extname(name)]!, bytes, gzip: await compress(bytes), version, policy }
 }
@@ -52,13 +52,13 @@ async function pageFile(name: string, bytes: Uint8Array, policy: string): Promis
 /**
  * Appends a content version to each asset URL in an HTML document, so that browsers can cache the assets indefinitely.
  */
-async function readDocument(folder: string, name: string, find: FindPageFile): Promise<PageFile> {
+async function readDocument(folder: string, name: string, find: FindUiFile): Promise<UiFile> {
   let html = await readFile(join(folder, name), 'utf8')
   for (const [address, file = ''] of html.matchAll(/(?<=(?:href|src)=")ui\/([^"]+)(?=")/g)) {
     const found = await find(file)
     if (found !== undefined) html = html.replace(`"${address}"`, `"${address}?v=${found.version}"`)
   }
-  return pageFile(name, Buffer.from(forAllReaders(html)), policyOf(html))
+  return pageFile(name, Buffer.from(withCompatibleLinks(html)), policyOf(html))
 }
 
 /**
@@ -66,7 +66,7 @@ async function readDocument(folder: string, name: string, find: FindPageFile): P
  * resolves, are therefore single-quoted, and the icon also gets an absolute URL. That one is inside <noscript> so that
  * browsers ignore it: behind a gateway, it may belong to another service.
  */
-const forAllReaders = (html: string): string =>
+const withCompatibleLinks = (html: string): string =>
   html
     .replaceAll(/\b(href|src)="([^"/][^"]*)"/g, "$1='$2'")
     .replace(

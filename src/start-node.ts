@@ -4,31 +4,31 @@ import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import type { Logger as PinoLogger } from 'pino'
 import { completeConfig, peerSecrets, tokenMark } from './config/index.ts'
-import type { GivenConfig, NodeConfig } from './config/index.ts'
-import { findDestination, setUnusableAside } from './arrival.ts'
-import { Archivist } from './archive/archivist.ts'
+import type { PartialNodeConfig, NodeConfig } from './config/index.ts'
+import { findJoinTarget, retireUnusableDirectory } from './arrival.ts'
+import { BackupScheduler } from './archive/archivist.ts'
 import { openArchive } from './archive/open-archive.ts'
-import type { App } from './http/app.ts'
+import type { HttpApp } from './http/app.ts'
 import type { ListeningAddress, RunningNode } from './running-node.ts'
 import { assert } from './lib/assert.ts'
 import { Prng } from './lib/prng.ts'
-import { recordShare, rowShare } from './kv/digest.ts'
+import { recordHash, rowHash } from './kv/digest.ts'
 import { initialMeta } from './kv/index.ts'
 import { reasonToStop } from './node/cluster/lost-clusters.ts'
 import { LIMITS } from './node/limits.ts'
-import type { Clock, MemberBook, MemberInfo, PeerHello } from './node/ports.ts'
+import type { Clock, MemberStore, MemberInfo, PeerHello } from './node/ports.ts'
 import { type NodeOptions, QuorateNode } from './node/quorate-node.ts'
 import type { Boot } from './raft/index.ts'
-import { RequestReports } from './observability/slow-requests.ts'
-import { adviceOn, fileShares, openFilesLimit } from './open-files.ts'
-import { foundingConfiguration, openDirectory } from './open-directory.ts'
+import { RequestReporter } from './observability/slow-requests.ts'
+import { lowFileLimitWarning, fileShares, openFilesLimit } from './open-files.ts'
+import { bootstrapConfiguration, openDirectory } from './open-directory.ts'
 import { loadModule } from './package-folder.ts'
 import { AuditFile } from './observability/audit-file.ts'
-import { openAmnesiaNote } from './storage/amnesia-note.ts'
+import { openAmnesiaFlag } from './storage/amnesia-note.ts'
 import type { DataDirectory } from './storage/data-directory.ts'
 import { nodeFileSystem } from './storage/node-file-system.ts'
 import { eraseRetired } from './storage/erase-retired.ts'
-import { openStateStorage, prepareLevelDb, sharing, staggered } from './storage/state-db/index.ts'
+import { openStateStorage, prepareLevelDb, openFileShare, staggeredBufferSize } from './storage/state-db/index.ts'
 import { openRaftLog } from './storage/wal/index.ts'
 import { Certificates } from './tls/certificates.ts'
 import { NoPeers } from './transport/no-peers.ts'
@@ -41,7 +41,7 @@ export type { ListeningAddress, RunningNode } from './running-node.ts'
 const OPEN = { hasHttp: true, hasPeers: true } as const
 
 /** Which network ports a node opens. Without a peer port it can only be a single-node cluster. */
-export interface Ports {
+export interface OpenPorts {
   readonly hasHttp: boolean
   readonly hasPeers: boolean
 }
@@ -71,13 +71,13 @@ const NETWORK = { clock: systemClock, random: randomBytes, version: VERSION }
 type Closers = (() => Promise<void>)[]
 
 /** Starts a node. Rejects with a descriptive error if the data directory, a port or the disk is unusable. */
-export async function startNode(given: GivenConfig, logger: PinoLogger): Promise<RunningNode> {
+export async function startNode(given: PartialNodeConfig, logger: PinoLogger): Promise<RunningNode> {
   const { failed, close, httpAddress, peerAddress } = await startWith(completeConfig(given), logger, OPEN)
   assert(httpAddress !== undefined && peerAddress !== undefined, 'the ports are open')
   return { failed, close, httpAddress, peerAddress }
 }
 
-export async function startWith(config: NodeConfig, logger: PinoLogger, ports: Ports): Promise<StartedNode> {
+export async function startWith(config: NodeConfig, logger: PinoLogger, ports: OpenPorts): Promise<StartedNode> {
   const closers: Closers = []
   const undo = async (): Promise<void> => {
     for (const close of closers.reverse()) await close()
@@ -88,7 +88,7 @@ export async function startWith(config: NodeConfig, logger: PinoLogger, ports: P
     await undo().catch((second: unknown) =>
       logger.warn({ error: String(second) }, 'closing after a failed start failed as well'),
     )
-    if (await setUnusableAside(config, logger, NETWORK, error)) return startWith(config, logger, ports)
+    if (await retireUnusableDirectory(config, logger, NETWORK, error)) return startWith(config, logger, ports)
     throw error
   }
 }
@@ -96,15 +96,15 @@ export async function startWith(config: NodeConfig, logger: PinoLogger, ports: P
 async function start(
   config: NodeConfig,
   logger: PinoLogger,
-  { hasHttp, hasPeers }: Ports,
+  { hasHttp, hasPeers }: OpenPorts,
   closers: Closers,
 ): Promise<StartedNode> {
-  const advice = adviceOn(openFilesLimit())
-  if (advice !== undefined) logger.warn(advice)
+  const warning = lowFileLimitWarning(openFilesLimit())
+  if (warning !== undefined) logger.warn(warning)
   const certificates = config.tls === undefined ? undefined : await Certificates.open(config.tls, { logger })
   closers.push(async () => certificates?.close())
-  const destination = await findDestination(config, logger, NETWORK)
-  const directory = await openDirectory(config, destination, logger)
+  const target = await findJoinTarget(config, logger, NETWORK)
+  const directory = await openDirectory(config, target, logger)
   closers.push(() => directory.close())
   const { clusterId: cluster, nodeId, members, foundedVersion = 1, joined, lostClusters = [] } = directory.identity
   const self = { id: nodeId, name: config.name, peer: config.peerAdvertise }
@@ -112,15 +112,15 @@ async function start(
   const boot = randomBytes(6).readUIntBE(0, 6)
   const url = config.advertise ?? ''
   const { incarnations: registry, starts, diskSpace } = directory
-  const hello = introduce(self, boot, url, directory)
+  const hello = peerHelloOf(self, boot, url, directory)
   const transport = hasPeers ? peerPort(config, hello, directory, logger) : new NoPeers()
   const prng = new Prng(randomBytes(16).toString('hex'))
   const audit = config.auditFile === undefined ? undefined : new AuditFile(config.auditFile, logger)
   if (audit !== undefined) closers.push(() => audit.close())
   const files = { audit, log, states, registry, starts, amnesia, book: bookOf(directory), diskSpace }
-  const reports = new RequestReports(config.slowMs, logger)
+  const reports = new RequestReporter(config.slowMs, logger)
   const identity = { clusterId: cluster, self, members, boot, url, foundedVersion, joined, lostClusters }
-  const node = await QuorateNode.open(nodeOptions(config, hasPeers ? identity : { ...identity, ...ALONE }), {
+  const node = await QuorateNode.open(nodeOptions(config, hasPeers ? identity : { ...identity, ...SINGLE_NODE }), {
     clock: systemClock,
     wallMs: Date.now,
     prng,
@@ -131,35 +131,35 @@ async function start(
   })
   closers.push(() => node.close())
 
-  const archivist = await archivistOf(config, node, logger)
+  const scheduler = await backupSchedulerOf(config, node, logger)
   const http = hasHttp ? await loadModule(import('./http-port.ts')) : undefined
-  const app = http?.appOf(config, node, logger, { archivist, certificates, reports, clock: systemClock })
+  const app = http?.appOf(config, node, logger, { scheduler, certificates, reports, clock: systemClock })
   closers.push(async () => app?.server.close())
   await node.start()
   await app?.listen(config.listen)
-  archivist?.start()
+  scheduler?.start()
   return {
     node,
     httpAddress: app && http?.addressOf(app),
     peerAddress: transport instanceof TcpTransport ? transport.address : undefined,
     failed: node.failed,
-    close: once(() => closeAll({ app, certificates, archivist, node, audit, directory })),
+    close: dedup(() => closeAll({ app, certificates, scheduler, node, audit, directory })),
   }
 }
 
 interface Parts {
-  readonly app: App | undefined
+  readonly app: HttpApp | undefined
   readonly certificates: Certificates | undefined
-  readonly archivist: Archivist | undefined
+  readonly scheduler: BackupScheduler | undefined
   readonly node: QuorateNode
   readonly audit: AuditFile | undefined
   readonly directory: DataDirectory
 }
 
-async function closeAll({ app, certificates, archivist, node, audit, directory }: Parts): Promise<void> {
+async function closeAll({ app, certificates, scheduler, node, audit, directory }: Parts): Promise<void> {
   await app?.drain()
   certificates?.close()
-  await archivist?.close()
+  await scheduler?.close()
   try {
     await node.close()
   } finally {
@@ -170,7 +170,7 @@ async function closeAll({ app, certificates, archivist, node, audit, directory }
 }
 
 /** A node without peers is the only candidate, so its first election can start almost immediately. */
-const ALONE = { replication: { electionTimeoutTicks: 4, heartbeatTicks: 1 } } as const
+const SINGLE_NODE = { replication: { electionTimeoutTicks: 4, heartbeatTicks: 1 } } as const
 
 function peerPort(config: NodeConfig, self: PeerHello, { identity }: DataDirectory, logger: PinoLogger): TcpTransport {
   const { clusterId: cluster, members, lostClusters = [] } = identity
@@ -192,21 +192,21 @@ function peerPort(config: NodeConfig, self: PeerHello, { identity }: DataDirecto
   })
 }
 
-const bookOf = ({ updateMembers: remember, markRemoved }: DataDirectory): MemberBook => ({ remember, markRemoved })
+const bookOf = ({ updateMembers: remember, markRemoved }: DataDirectory): MemberStore => ({ remember, markRemoved })
 
 /** Returns undefined if scheduled backups are not configured. */
-async function archivistOf({ backup, name }: NodeConfig, node: QuorateNode, logger: PinoLogger) {
+async function backupSchedulerOf({ backup, name }: NodeConfig, node: QuorateNode, logger: PinoLogger) {
   if (backup === undefined) return undefined
   const closing = new AbortController()
   const onNotice = (message: string): void => logger.warn({ place: backup.to }, message)
   const archive = await openArchive({ ...backup, writer: name, signal: closing.signal, onNotice })
-  return new Archivist(node, archive, backup, { release: VERSION, logger, clock: systemClock, closing })
+  return new BackupScheduler(node, archive, backup, { release: VERSION, logger, clock: systemClock, closing })
 }
 
 /**
  * Builds this node's handshake message. `start` is a getter, because the start number increases while the node runs.
  */
-export const introduce = (
+export const peerHelloOf = (
   self: MemberInfo,
   boot: Boot,
   url: string,
@@ -227,7 +227,7 @@ export const introduce = (
 })
 
 /** Repeated calls return the same promise. */
-function once(close: () => Promise<void>): () => Promise<void> {
+function dedup(close: () => Promise<void>): () => Promise<void> {
   let closing: Promise<void> | undefined
   return () => (closing ??= close())
 }
@@ -237,21 +237,21 @@ async function openStorage(config: NodeConfig, directory: DataDirectory, logger:
   const { groupPath } = directory
   const { members, nodeId, joined } = directory.identity
   // A joining member starts with an empty configuration and receives its state from the leader.
-  const configuration = foundingConfiguration(joined === undefined ? members : [])
+  const configuration = bootstrapConfiguration(joined === undefined ? members : [])
   const { voters } = configuration.confState
   const states = await openStateStorage({
     directory: groupPath,
     initial: { configuration, meta: initialMeta() },
-    recordDigest: recordShare,
-    rowDigest: rowShare,
+    recordDigest: recordHash,
+    rowDigest: rowHash,
     logger,
     clock: systemClock,
     cacheBytesMax: config.cacheBytes,
-    mayWait: members.length > 1,
+    mayRepair: members.length > 1,
     eraseRetired: (index) => eraseRetired(directory.path, index, logger),
     leveldb: {
-      ...staggered(Math.max(0, voters.indexOf(nodeId))),
-      ...sharing(fileShares(openFilesLimit()).data),
+      ...staggeredBufferSize(Math.max(0, voters.indexOf(nodeId))),
+      ...openFileShare(fileShares(openFilesLimit()).data),
       ...(await prepareLevelDb(groupPath, logger)),
     },
   })
@@ -267,7 +267,7 @@ async function openStorage(config: NodeConfig, directory: DataDirectory, logger:
     logger,
   })
   closers.push(() => log.close())
-  const amnesia = await openAmnesiaNote(nodeFileSystem, join(groupPath, 'amnesia'))
+  const amnesia = await openAmnesiaFlag(nodeFileSystem, join(groupPath, 'amnesia'))
   return { states, log, amnesia }
 }
 

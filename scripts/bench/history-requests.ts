@@ -12,19 +12,23 @@ export interface Register {
   readonly recorder: Recorder
 }
 
-export interface Asker {
+export interface Requester {
   readonly pool: Pool
   readonly dialect: Dialect
   /** Identifies the client in messages. */
   readonly name: string
 }
 
-interface Answer {
+interface OperationResult {
   readonly status: number
   readonly text: string
 }
 
-export async function write({ pool, dialect, name }: Asker, { key, recorder }: Register, value: number): Promise<void> {
+export async function write(
+  { pool, dialect, name }: Requester,
+  { key, recorder }: Register,
+  value: number,
+): Promise<void> {
   const id = recorder.invoke(name, { op: 'write', value })
   try {
     const { status, text } = await (dialect === 'etcd'
@@ -41,7 +45,7 @@ export async function write({ pool, dialect, name }: Asker, { key, recorder }: R
 }
 
 /** Returns true if the request got a valid response. */
-export async function read({ pool, dialect, name }: Asker, { key, recorder }: Register): Promise<boolean> {
+export async function read({ pool, dialect, name }: Requester, { key, recorder }: Register): Promise<boolean> {
   const id = recorder.invoke(name, { op: 'read' })
   try {
     const { status, text } = await (dialect === 'etcd'
@@ -72,11 +76,17 @@ function etcdValue(status: number, text: string): number | null | undefined {
   return found === undefined ? null : Number(Buffer.from(found.value, 'base64').toString('latin1'))
 }
 
-const post = (pool: Pool, path: string, body: object): Promise<Answer> => ask(pool, 'POST', path, JSON.stringify(body))
+const post = (pool: Pool, path: string, body: object): Promise<OperationResult> =>
+  ask(pool, 'POST', path, JSON.stringify(body))
 
-async function ask(pool: Pool, method: 'GET' | 'PUT' | 'POST', path: string, body: string | null): Promise<Answer> {
-  const answer = await pool.request({ method, path, body })
-  return { status: answer.statusCode, text: await answer.body.text() }
+async function ask(
+  pool: Pool,
+  method: 'GET' | 'PUT' | 'POST',
+  path: string,
+  body: string | null,
+): Promise<OperationResult> {
+  const response = await pool.request({ method, path, body })
+  return { status: response.statusCode, text: await response.body.text() }
 }
 
 /** Whether the error guarantees that the write never takes effect. */

@@ -7,7 +7,7 @@ import { HistoryRecorder } from '../../test/linearizability/history.ts'
 import { registerModel } from '../../test/linearizability/models/register.ts'
 import type { RegisterInput, RegisterOutput } from '../../test/linearizability/models/register.ts'
 import { read, write } from './history-requests.ts'
-import type { Asker, Recorder, Register } from './history-requests.ts'
+import type { Requester, Recorder, Register } from './history-requests.ts'
 import type { Dialect } from './load/requests.ts'
 
 /** Keys in use at a time. */
@@ -40,7 +40,7 @@ export interface GateOptions {
 export class HistoryGate {
   readonly #what: string
   readonly #options: GateOptions
-  readonly #askers: readonly Asker[]
+  readonly #askers: readonly Requester[]
   readonly #clients: readonly Promise<void>[]
   readonly #registers: Register[] = []
   /** Every write has a unique value, so a read identifies the write that it observed. */
@@ -106,7 +106,7 @@ export class HistoryGate {
     await Promise.all(this.#clients)
   }
 
-  async #record(node: Asker, number: number): Promise<void> {
+  async #record(node: Requester, number: number): Promise<void> {
     const asker = { ...node, name: `client ${number + 1}` }
     for (let turn = number; this.#isRecording && this.#operations < OPERATIONS_MAX; turn++) {
       const register = this.#registers.at(-1 - (turn % KEYS))!
@@ -118,7 +118,7 @@ export class HistoryGate {
     }
   }
 
-  async #readAtLast(asker: Asker, register: Register): Promise<void> {
+  async #readAtLast(asker: Requester, register: Register): Promise<void> {
     const endMs = performance.now() + (this.#options.lastReadMs ?? LAST_READ_MS)
     do {
       if (await read(asker, register)) return

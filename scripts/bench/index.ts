@@ -10,7 +10,7 @@ import { cleanUpAtExit, killChildren, temporaryFolder } from './cleanup.ts'
 import { buildGoLoad } from './load/go-load.ts'
 import type { GoStore } from './load/go-load.ts'
 import { isWrkInstalled } from './load/wrk.ts'
-import type { BenchContext, FurtherStore, Part, PartResult } from './parts/part.ts'
+import type { BenchContext, AdditionalStore, Part, PartResult } from './parts/part.ts'
 import { PARTS } from './parts/index.ts'
 import { goalsTable, failuresOf, writeReport } from './report.ts'
 import type { NamedResult, RunDescription } from './report.ts'
@@ -178,7 +178,7 @@ async function goLoad(store: GoStore): Promise<string | undefined> {
   return undefined
 }
 
-async function withLoad(store: GoStore, system: System | undefined): Promise<FurtherStore | undefined> {
+async function withLoad(store: GoStore, system: System | undefined): Promise<AdditionalStore | undefined> {
   const load = system === undefined ? undefined : await goLoad(store)
   return system === undefined || load === undefined ? undefined : { system, load }
 }

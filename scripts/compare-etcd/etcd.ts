@@ -10,7 +10,18 @@ import { CLUSTER_VERSION_MAX } from '../../src/api/cluster-version.ts'
 import type { ClusterStatus } from '../../src/api/documents/status.ts'
 import { unreachable } from '../../src/lib/assert.ts'
 import { RealCluster, until } from '../../test/support/real-cluster.ts'
-import type { Answer, Comparison, Entry, Event, Operation, Range, Refusal, Search, Step, Store } from './operations.ts'
+import type {
+  OperationResult,
+  Comparison,
+  Entry,
+  Event,
+  Operation,
+  Range,
+  Rejection,
+  Search,
+  Step,
+  Store,
+} from './operations.ts'
 import { GrpcWire, JsonWire } from './wires.ts'
 import type { Wire } from './wires.ts'
 
@@ -63,7 +74,7 @@ interface WatchResponse {
 }
 type EtcdEvent = { readonly type?: 'DELETE'; readonly kv: Kv; readonly prev_kv?: Kv }
 
-const ERRORS: readonly (readonly [RegExp, Refusal])[] = [
+const ERRORS: readonly (readonly [RegExp, Rejection])[] = [
   [/has been compacted/, 'compacted'],
   [/future revision/, 'future'],
   [/lease not found/, 'lease-not-found'],
@@ -72,7 +83,7 @@ const ERRORS: readonly (readonly [RegExp, Refusal])[] = [
   [/key not found/, 'key-not-found'],
 ]
 
-export async function startEtcd(clientPort: number, peerPort: number, way: Way): Promise<Store> {
+export async function startEtcd(clientPort: number, peerPort: number, way: DriveMode): Promise<Store> {
   const directory = await mkdtemp(join(tmpdir(), 'compare-etcd-'))
   const url = `http://127.0.0.1:${clientPort}`
   const args = ['--data-dir', directory, '--listen-client-urls', url, '--advertise-client-urls', url]
@@ -104,7 +115,7 @@ export async function startEtcd(clientPort: number, peerPort: number, way: Way):
 }
 
 /** Starts a Quorate cluster that is accessed through the etcd API. */
-export async function startQuorateAsEtcd(way: Way): Promise<Store> {
+export async function startQuorateAsEtcd(way: DriveMode): Promise<Store> {
   const cluster = await RealCluster.start()
   await until('all operations are allowed', async () => {
     const { text: status } = await cluster.nodes[0]!.http('GET', '/v1/cluster')
@@ -114,11 +125,11 @@ export async function startQuorateAsEtcd(way: Way): Promise<Store> {
 }
 
 /** The protocol to use. With `half`, etcd is accessed through its JSON gateway and Quorate through its native API. */
-export type Way = 'grpc' | 'json' | 'half'
+export type DriveMode = 'grpc' | 'json' | 'half'
 
 interface Served {
   readonly url: string
-  readonly way: Way
+  readonly way: DriveMode
   readonly stop: () => Promise<void>
   /** Whether the store exports the slow watcher gauge. */
   readonly hasGauge: boolean
@@ -134,7 +145,7 @@ class Etcd implements Store {
     this.#served = served
   }
 
-  async perform(operation: Operation): Promise<Answer> {
+  async perform(operation: Operation): Promise<OperationResult> {
     switch (operation.op) {
       case 'put':
         return await this.#ask('kv/put', put(operation), replaced)
@@ -164,7 +175,7 @@ class Etcd implements Store {
     return this.#served.stop()
   }
 
-  async #ask(path: string, body: object, read: (response: Response) => object): Promise<Answer> {
+  async #ask(path: string, body: object, read: (response: Response) => object): Promise<OperationResult> {
     const response: Response | string = await this.#wire.ask(path, body)
     if (typeof response === 'string') {
       const known = ERRORS.find(([pattern]) => pattern.test(response))
@@ -175,7 +186,7 @@ class Etcd implements Store {
     return { revision: this.#revision, ...read(response) }
   }
 
-  async #leaseKeys(lease: number): Promise<Answer> {
+  async #leaseKeys(lease: number): Promise<OperationResult> {
     const asked = { ID: String(lease), keys: true }
     const response: Response | string = await this.#wire.ask('lease/timetolive', asked)
     if (typeof response === 'string' || Number(response.grantedTTL ?? 0) === 0) return { error: 'lease-not-found' }
@@ -186,7 +197,7 @@ class Etcd implements Store {
    * Collects the events from a revision up to the current one. etcd's slow watcher gauge shows when all have been sent;
    * a short idle period then covers those in flight.
    */
-  async #watch(operation: Extract<Operation, { op: 'watch' }>): Promise<Answer> {
+  async #watch(operation: Extract<Operation, { op: 'watch' }>): Promise<OperationResult> {
     const { range: watched, revision, prev } = operation
     const abort = new AbortController()
     const create = { ...rangeOf(watched), start_revision: String(revision), prev_kv: prev }
@@ -333,12 +344,12 @@ const range = (response: RangeResponse): { entries: Entry[]; count: number; more
 })
 
 /** For a partial page, Quorate's native API counts the returned entries, whereas etcd counts the whole range. */
-function page(response: RangeResponse, way: Way): object {
+function page(response: RangeResponse, way: DriveMode): object {
   const { entries, count, more } = range(response)
   return more && way === 'half' ? { entries, more } : { entries, more, count }
 }
 
-const txnResult = (response: TxnResponse, way: Way): object => ({
+const txnResult = (response: TxnResponse, way: DriveMode): object => ({
   succeeded: response.succeeded === true,
   results: (response.responses ?? []).map((each) => {
     if (each.response_range !== undefined) return page(each.response_range, way)

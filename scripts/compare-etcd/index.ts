@@ -3,9 +3,9 @@
 import { isDeepStrictEqual } from 'node:util'
 import { parseCommandLine } from '../command-line.ts'
 import { Draw } from './operations.ts'
-import type { Answer, Event, Operation } from './operations.ts'
+import type { OperationResult, Event, Operation } from './operations.ts'
 import { startEtcd, startQuorateAsEtcd } from './etcd.ts'
-import type { Way } from './etcd.ts'
+import type { DriveMode } from './etcd.ts'
 import { startQuorate } from './quorate.ts'
 
 const HELP = `npm run compare-etcd -- [--operations 500] [--seed 1] [--port 23790] [--wire] [--gateway]
@@ -28,7 +28,7 @@ const values = parseCommandLine(HELP, {
 
 const operations = Number(values.operations)
 const port = Number(values.port)
-const way: Way = values.wire ? 'grpc' : values.gateway ? 'json' : 'half'
+const way: DriveMode = values.wire ? 'grpc' : values.gateway ? 'json' : 'half'
 const draw = new Draw(Number(values.seed), way !== 'half')
 const [etcd, quorate] = await Promise.all([
   startEtcd(port, port + 1, way),
@@ -73,7 +73,7 @@ function count(what: string): void {
  * Known difference: Quorate serves a watch from a compacted revision if none of its keys' events were compacted
  * (README.md).
  */
-function isLongerWatch(operation: Operation, theirs: Answer, ours: Answer): boolean {
+function isLongerWatch(operation: Operation, theirs: OperationResult, ours: OperationResult): boolean {
   return operation.op === 'watch' && 'error' in theirs && theirs.error === 'compacted' && !('error' in ours)
 }
 
@@ -81,13 +81,13 @@ function isLongerWatch(operation: Operation, theirs: Answer, ours: Answer): bool
  * Known difference: in a watch that starts at the compacted revision, older etcd releases omit that revision's deletes
  * (README.md).
  */
-function withoutDeletesAt(compacted: number, operation: Operation, answer: Answer): Answer {
-  if (operation.op !== 'watch' || 'error' in answer || answer.events === undefined) return answer
+function withoutDeletesAt(compacted: number, operation: Operation, response: OperationResult): OperationResult {
+  if (operation.op !== 'watch' || 'error' in response || response.events === undefined) return response
   const isKept = ({ kind, entry }: Event): boolean => kind === 'put' || entry.modRevision !== compacted
-  return { ...answer, events: answer.events.filter(isKept) }
+  return { ...response, events: response.events.filter(isKept) }
 }
 
-function report(operation: Operation, theirs: Answer, ours: Answer): void {
+function report(operation: Operation, theirs: OperationResult, ours: OperationResult): void {
   differences++
   process.stdout.write(`DIFFERENT ${JSON.stringify(operation)}\n  etcd    ${JSON.stringify(theirs)}\n`)
   process.stdout.write(`  quorate ${JSON.stringify(ours)}\n`)

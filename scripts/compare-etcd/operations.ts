@@ -80,10 +80,10 @@ export interface Event {
   readonly prev: Entry | null
 }
 
-export type Refusal = 'compacted' | 'future' | 'lease-not-found' | 'lease-exists' | 'duplicate-key' | 'key-not-found'
+export type Rejection = 'compacted' | 'future' | 'lease-not-found' | 'lease-exists' | 'duplicate-key' | 'key-not-found'
 
-export type Answer =
-  | { readonly error: Refusal }
+export type OperationResult =
+  | { readonly error: Rejection }
   | {
       readonly revision: number
       readonly deleted?: number
@@ -99,7 +99,7 @@ export type Answer =
 
 /** One of the compared stores. */
 export interface Store {
-  perform(operation: Operation): Promise<Answer>
+  perform(operation: Operation): Promise<OperationResult>
   close(): Promise<void>
 }
 

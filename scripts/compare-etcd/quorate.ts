@@ -1,7 +1,7 @@
 // Runs operations on a three-node Quorate cluster over its native HTTP API, using the nodes in round-robin order.
 import { unreachable } from '../../src/lib/assert.ts'
 import { RealCluster } from '../../test/support/real-cluster.ts'
-import type { Answer, Comparison, Entry, Event, Operation, Range, Step, Store } from './operations.ts'
+import type { OperationResult, Comparison, Entry, Event, Operation, Range, Step, Store } from './operations.ts'
 
 interface JsonEntry {
   readonly key: string
@@ -54,7 +54,7 @@ class Quorate implements Store {
     this.#stop = stop
   }
 
-  async perform(operation: Operation): Promise<Answer> {
+  async perform(operation: Operation): Promise<OperationResult> {
     switch (operation.op) {
       case 'put': {
         const lease = operation.lease === 0 ? '' : `?lease=${leaseId(operation.lease)}`
@@ -98,18 +98,20 @@ class Quorate implements Store {
     path: string,
     body?: string,
     pick: (document: unknown) => object = () => ({}),
-  ): Promise<Answer> {
+  ): Promise<OperationResult> {
     const json = method === 'POST' ? { 'content-type': 'application/json' } : undefined
     const request = body === undefined ? { method } : { method, body, ...(json === undefined ? {} : { headers: json }) }
-    const answer = await fetch(this.#url + path, request)
-    const document: unknown = await answer.text().then((text) => (text.startsWith('{') ? JSON.parse(text) : undefined))
-    if (!answer.ok) return refusal(`${method} ${path} ${body ?? ''}`, document as { code: string; detail: string })
-    this.#revision = Number(answer.headers.get('quorate-revision'))
+    const response = await fetch(this.#url + path, request)
+    const document: unknown = await response
+      .text()
+      .then((text) => (text.startsWith('{') ? JSON.parse(text) : undefined))
+    if (!response.ok) return refusal(`${method} ${path} ${body ?? ''}`, document as { code: string; detail: string })
+    this.#revision = Number(response.headers.get('quorate-revision'))
     return { revision: this.#revision, ...pick(document) }
   }
 
   /** etcd counts the whole range, whatever the limit. */
-  async #get(step: Extract<Step, { op: 'get' }>): Promise<Answer> {
+  async #get(step: Extract<Step, { op: 'get' }>): Promise<OperationResult> {
     const past = step.revision === 0 ? '' : `&revision=${step.revision}`
     const path = `/v1/kv?${query(step.range)}${past}`
     const counted = await this.#ask('GET', `${path}&countOnly`, undefined, (body) => ({
@@ -130,19 +132,19 @@ class Quorate implements Store {
     return 'error' in listed ? listed : { ...listed, count: counted.count! }
   }
 
-  async #watch(operation: Extract<Operation, { op: 'watch' }>): Promise<Answer> {
+  async #watch(operation: Extract<Operation, { op: 'watch' }>): Promise<OperationResult> {
     const abort = new AbortController()
     const path = `/v1/watch?${query(operation.range)}&revision=${operation.revision}${operation.prev ? '&prev' : ''}`
-    const answer = await fetch(this.#url + path, {
+    const response = await fetch(this.#url + path, {
       headers: { accept: 'application/x-ndjson' },
       signal: abort.signal,
     })
-    if (!answer.ok) return refusal(path, (await answer.json()) as { code: string; detail: string })
+    if (!response.ok) return refusal(path, (await response.json()) as { code: string; detail: string })
     const events: Event[] = []
     let rest = ''
     const silence = setTimeout(() => abort.abort(), 150)
     try {
-      for await (const chunk of answer.body!) {
+      for await (const chunk of response.body!) {
         rest += Buffer.from(chunk).toString()
         for (let end = rest.indexOf('\n'); end >= 0; end = rest.indexOf('\n')) {
           const event = JSON.parse(rest.slice(0, end)) as JsonEvent
@@ -162,7 +164,7 @@ class Quorate implements Store {
   }
 }
 
-function refusal(what: string, problem: { code: string; detail: string }): Answer {
+function refusal(what: string, problem: { code: string; detail: string }): OperationResult {
   if (problem.code === 'COMPACTED') return { error: 'compacted' }
   if (problem.code === 'LEASE_NOT_FOUND') return { error: 'lease-not-found' }
   if (problem.code === 'CONFLICT') return { error: 'lease-exists' }

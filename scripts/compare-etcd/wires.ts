@@ -2,10 +2,10 @@
 // return the gateway's JSON.
 import { connect } from 'node:http2'
 import type { ClientHttp2Session, ClientHttp2Stream } from 'node:http2'
-import { Frames, HEAD_BYTES } from '../../src/etcd/frames.ts'
+import { FrameReader, FRAME_HEADER_BYTES } from '../../src/etcd/frames.ts'
 import { fromJson, toJson } from '../../src/etcd/json.ts'
 import { METHODS } from '../../src/etcd/methods.ts'
-import type { Method } from '../../src/etcd/methods.ts'
+import type { RpcMethod } from '../../src/etcd/methods.ts'
 import { decode, encode } from '../../src/etcd/protobuf.ts'
 import { assert } from '../../src/lib/assert.ts'
 
@@ -25,16 +25,16 @@ export class JsonWire implements Wire {
   }
 
   async ask(path: string, body: object): Promise<object | string> {
-    const answer = await fetch(`${this.#url}/v3/${path}`, { method: 'POST', body: JSON.stringify(body) })
-    const document = (await answer.json()) as { readonly error?: string; readonly message?: string }
-    return answer.ok ? document : (document.error ?? document.message ?? '')
+    const response = await fetch(`${this.#url}/v3/${path}`, { method: 'POST', body: JSON.stringify(body) })
+    const document = (await response.json()) as { readonly error?: string; readonly message?: string }
+    return response.ok ? document : (document.error ?? document.message ?? '')
   }
 
   async follow(path: string, body: object, onMessage: (message: object) => void, signal: AbortSignal): Promise<void> {
-    const answer = await fetch(`${this.#url}/v3/${path}`, { method: 'POST', body: JSON.stringify(body), signal })
+    const response = await fetch(`${this.#url}/v3/${path}`, { method: 'POST', body: JSON.stringify(body), signal })
     let rest = ''
     try {
-      for await (const chunk of answer.body!) {
+      for await (const chunk of response.body!) {
         rest += Buffer.from(chunk).toString()
         for (let end = rest.indexOf('\n'); end >= 0; end = rest.indexOf('\n')) {
           const { result } = JSON.parse(rest.slice(0, end)) as { readonly result?: object }
@@ -62,7 +62,7 @@ export class GrpcWire implements Wire {
     const [name, method] = methodAt(path)
     const stream = this.#open(name)
     const answers: object[] = []
-    const refusal = ended(stream, method, (answer) => answers.push(answer))
+    const refusal = ended(stream, method, (response) => answers.push(response))
     stream.end(frame(method, body))
     const text = await refusal
     if (text !== '') return text
@@ -95,21 +95,21 @@ export class GrpcWire implements Wire {
   }
 }
 
-function methodAt(path: string): [string, Method] {
+function methodAt(path: string): [string, RpcMethod] {
   const found = [...METHODS].find(([, method]) => method.paths.includes(path))
   assert(found !== undefined, `no method has the path ${path}`)
   return found
 }
 
-function frame(method: Method, body: object): Buffer {
-  const bytes = encode(method.request, fromJson(method.request, JSON.stringify(body)), HEAD_BYTES)
-  bytes.writeUInt32BE(bytes.length - HEAD_BYTES, 1)
+function frame(method: RpcMethod, body: object): Buffer {
+  const bytes = encode(method.request, fromJson(method.request, JSON.stringify(body)), FRAME_HEADER_BYTES)
+  bytes.writeUInt32BE(bytes.length - FRAME_HEADER_BYTES, 1)
   return bytes
 }
 
 /** Resolves with the error message, or an empty string on success. */
-function ended(stream: ClientHttp2Stream, method: Method, onMessage: (message: object) => void): Promise<string> {
-  const frames = new Frames()
+function ended(stream: ClientHttp2Stream, method: RpcMethod, onMessage: (message: object) => void): Promise<string> {
+  const frames = new FrameReader()
   let refusal = ''
   const note = (headers: Readonly<Record<string, unknown>>): void => {
     if ((headers['grpc-status'] ?? '0') !== '0') refusal = decodeURIComponent(String(headers['grpc-message']))

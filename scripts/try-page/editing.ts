@@ -5,85 +5,85 @@ import { MIXED, ODD_JSON } from './content.ts'
 import type { Steps } from './visit.ts'
 
 export const EDITING: Steps = {
-  async 'changes no byte that nobody typed'(visit) {
-    await visit.open('#/keys/values/?key=values/mixed')
-    await visit.type('!')
-    await visit.page.keyboard.press('Control+s')
-    await visit.hasValue('values/mixed', `!${MIXED}`)
+  async 'changes no byte that nobody typed'(session) {
+    await session.open('#/keys/values/?key=values/mixed')
+    await session.type('!')
+    await session.page.keyboard.press('Control+s')
+    await session.hasValue('values/mixed', `!${MIXED}`)
   },
 
-  async 'opens JSON formatted, and saves it as it is left, with its numbers and its lease'(visit) {
-    await visit.open('#/keys/values/?key=values/json')
-    await visit.page.locator('.cm-line', { hasText: /^ {2}"n": 12345678901234567890\.10,$/ }).waitFor()
+  async 'opens JSON formatted, and saves it as it is left, with its numbers and its lease'(session) {
+    await session.open('#/keys/values/?key=values/json')
+    await session.page.locator('.cm-line', { hasText: /^ {2}"n": 12345678901234567890\.10,$/ }).waitFor()
     // Nothing has been edited yet.
-    await visit.page.locator('button[aria-disabled=true]', { hasText: 'Save' }).waitFor()
-    await visit.type(' ')
-    await visit.button('Save').click()
-    await visit.hasValue('values/json', ' {\n  "n": 12345678901234567890.10,\n  "n": -0\n}')
-    assert((await visit.client.get('values/json'))?.lease !== undefined, 'the lease is gone')
-    await visit.sees(/^ends in/)
+    await session.page.locator('button[aria-disabled=true]', { hasText: 'Save' }).waitFor()
+    await session.type(' ')
+    await session.button('Save').click()
+    await session.hasValue('values/json', ' {\n  "n": 12345678901234567890.10,\n  "n": -0\n}')
+    assert((await session.client.get('values/json'))?.lease !== undefined, 'the lease is gone')
+    await session.sees(/^ends in/)
   },
 
-  async 'compares and restores earlier values, with a note'(visit) {
-    await visit.button('History').click()
-    await visit.page.getByLabel('Note').fill('as it was')
-    await visit.button('Restore this value').click()
-    await visit.hasValue('values/json', ODD_JSON)
-    await visit.sees(/^changed .* by web page$/)
-    await visit.button('History').click()
-    await visit.page.getByRole('option', { name: 'as it was' }).waitFor()
+  async 'compares and restores earlier values, with a note'(session) {
+    await session.button('History').click()
+    await session.page.getByLabel('Note').fill('as it was')
+    await session.button('Restore this value').click()
+    await session.hasValue('values/json', ODD_JSON)
+    await session.sees(/^changed .* by web page$/)
+    await session.button('History').click()
+    await session.page.getByRole('option', { name: 'as it was' }).waitFor()
   },
 
-  async 'shows who changed a folder, and puts it back except for one key'(visit) {
-    const { client, page } = visit
+  async 'shows who changed a folder, and puts it back except for one key'(session) {
+    const { client, page } = session
     await Promise.all(['color', 'count', 'size'].map((name) => client.put(`folder/${name}`, 'good')))
     for (const name of ['color', 'count', 'size']) await client.put(`folder/${name}`, 'bad')
     await client.put('folder/new', 'bad')
-    await visit.open('#/keys/folder/')
-    await visit.button('Who changed what here').click()
+    await session.open('#/keys/folder/')
+    await session.button('Who changed what here').click()
     const changes = page.getByRole('listbox', { name: 'changes of the folder' })
     await changes.getByRole('option', { name: 'color bad' }).click()
     await page.getByRole('checkbox', { name: 'Restore count' }).uncheck()
-    await visit.button('Restore 2 keys, delete 1 key').click()
-    await visit.hasValue('folder/color', 'good')
+    await session.button('Restore 2 keys, delete 1 key').click()
+    await session.hasValue('folder/color', 'good')
     assert.deepEqual(
-      [await visit.value('folder/size'), await visit.value('folder/count'), await visit.value('folder/new')],
+      [await session.value('folder/size'), await session.value('folder/count'), await session.value('folder/new')],
       ['good', 'bad', undefined],
     )
     // The latest change is now the restore itself.
     await changes.getByRole('option', { name: '3 keys: ' }).waitFor()
   },
 
-  async 'shows a large value in part'(visit) {
-    await visit.open('#/keys/values/?key=values/large')
-    await visit.sees('The first 64 KiB of 1 MiB.')
-    await visit.button('Edit all').click()
-    await visit.type('!')
-    await visit.page.keyboard.press('Backspace')
-    const downloading = visit.page.waitForEvent('download')
-    await visit.button('Download the value').click()
+  async 'shows a large value in part'(session) {
+    await session.open('#/keys/values/?key=values/large')
+    await session.sees('The first 64 KiB of 1 MiB.')
+    await session.button('Edit all').click()
+    await session.type('!')
+    await session.page.keyboard.press('Backspace')
+    const downloading = session.page.waitForEvent('download')
+    await session.button('Download the value').click()
     assert.equal((await downloading).suggestedFilename(), 'large')
   },
 
-  async 'shows both versions of a conflict'(visit) {
-    await visit.client.put('values/shared', 'one\ntwo\n')
-    await visit.open('#/keys/values/?key=values/shared')
-    await visit.type('mine ')
-    await visit.client.put('values/shared', 'one\ntheirs\n')
-    await visit.button('Save').click()
-    await visit.sees(/while you were editing. Green is yours/)
-    await visit.sees('theirs')
-    assert.equal(await visit.value('values/shared'), 'one\ntheirs\n')
-    await visit.button('Save').click()
-    await visit.hasValue('values/shared', 'mine one\ntwo\n')
+  async 'shows both versions of a conflict'(session) {
+    await session.client.put('values/shared', 'one\ntwo\n')
+    await session.open('#/keys/values/?key=values/shared')
+    await session.type('mine ')
+    await session.client.put('values/shared', 'one\ntheirs\n')
+    await session.button('Save').click()
+    await session.sees(/while you were editing. Green is yours/)
+    await session.sees('theirs')
+    assert.equal(await session.value('values/shared'), 'one\ntheirs\n')
+    await session.button('Save').click()
+    await session.hasValue('values/shared', 'mine one\ntwo\n')
   },
 
-  async 'brings a deleted key back'(visit) {
-    await visit.client.put('values/gone', 'text')
-    await visit.open('#/keys/values/?key=values/gone')
-    await visit.button('Delete the key').click()
-    await until('the key is gone', async () => (await visit.value('values/gone')) === undefined)
-    await visit.button('Undo').click()
-    await visit.hasValue('values/gone', 'text')
+  async 'brings a deleted key back'(session) {
+    await session.client.put('values/gone', 'text')
+    await session.open('#/keys/values/?key=values/gone')
+    await session.button('Delete the key').click()
+    await until('the key is gone', async () => (await session.value('values/gone')) === undefined)
+    await session.button('Undo').click()
+    await session.hasValue('values/gone', 'text')
   },
 }

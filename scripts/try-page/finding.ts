@@ -4,32 +4,32 @@ import { HOSTILE } from './content.ts'
 import type { Steps } from './visit.ts'
 
 export const FINDING: Steps = {
-  async 'shows a hostile name as text, and finds a key among many without freezing'(visit) {
-    await visit.open('#/keys/')
-    await visit.page.getByRole('option', { name: HOSTILE }).click()
-    await visit.sees('version 1')
-    await visit.open('#/keys/many/')
-    await visit.sees(/^1,000 here/)
+  async 'shows a hostile name as text, and finds a key among many without freezing'(session) {
+    await session.open('#/keys/')
+    await session.page.getByRole('option', { name: HOSTILE }).click()
+    await session.sees('version 1')
+    await session.open('#/keys/many/')
+    await session.sees(/^1,000 here/)
     // Measures the longest gap between two frames during a search.
-    await visit.page.evaluate(`{
+    await session.page.evaluate(`{
       let last = performance.now()
       globalThis.longest = 0
       const frame = (now) => { longest = Math.max(longest, now - last); last = now; requestAnimationFrame(frame) }
       requestAnimationFrame(frame)
     }`)
-    await visit.page.getByPlaceholder('Find').fill('007777')
+    await session.page.getByPlaceholder('Find').fill('007777')
     // The result appears long before the search has scanned all keys.
-    await visit.page.getByRole('option', { name: '0007777' }).waitFor()
-    const longest = Number(await visit.page.evaluate('longest'))
+    await session.page.getByRole('option', { name: '0007777' }).waitFor()
+    const longest = Number(await session.page.evaluate('longest'))
     assert(longest < 1_000, `the page stood still for ${Math.round(longest)} ms`)
   },
 
-  async 'can be used with the keyboard'(visit) {
-    const { page } = visit
-    await visit.open('#/figures/')
-    await visit.sees('Disk')
+  async 'can be used with the keyboard'(session) {
+    const { page } = session
+    await session.open('#/figures/')
+    await session.sees('Disk')
     await page.keyboard.press('?')
-    await visit.sees('Save the open value')
+    await session.sees('Save the open value')
     await page.keyboard.press('Escape')
     await page.keyboard.press('1')
     await page.getByRole('option', { name: 'values/' }).waitFor()
@@ -39,9 +39,9 @@ export const FINDING: Steps = {
     for (const key of ['End', 'Enter']) await page.keyboard.press(key)
     await page.locator('.cm-content').waitFor()
     await page.keyboard.press('Enter')
-    assert.equal(await visit.focus(), 'Value')
+    assert.equal(await session.focus(), 'Value')
     await page.keyboard.press('Escape')
-    assert.equal(await visit.focus(), 'keys')
+    assert.equal(await session.focus(), 'keys')
     await page.keyboard.press('ArrowLeft')
     await page.locator('.row.active', { hasText: 'values/' }).waitFor()
     await page.keyboard.press('/')
@@ -49,21 +49,21 @@ export const FINDING: Steps = {
     await page.getByRole('option', { name: 'values/mixed' }).waitFor()
     await page.keyboard.press('Enter')
     await page.keyboard.press('Enter')
-    await visit.sees('version 1')
+    await session.sees('version 1')
   },
 
-  async 'opens a key by its whole name, also in a link'(visit) {
-    await visit.open('#/keys/')
-    await visit.page.getByLabel('Prefix').fill('values/mixed')
-    await visit.page.keyboard.press('Enter')
-    await visit.page.getByRole('heading', { name: 'values/mixed' }).waitFor()
-    await visit.open('#/keys/values/json')
-    await visit.page.getByRole('heading', { name: 'values/json' }).waitFor()
+  async 'opens a key by its whole name, also in a link'(session) {
+    await session.open('#/keys/')
+    await session.page.getByLabel('Prefix').fill('values/mixed')
+    await session.page.keyboard.press('Enter')
+    await session.page.getByRole('heading', { name: 'values/mixed' }).waitFor()
+    await session.open('#/keys/values/json')
+    await session.page.getByRole('heading', { name: 'values/json' }).waitFor()
   },
 
-  async 'jumps to any key, lock or node, also while somebody types a value'(visit) {
-    const { page } = visit
-    await visit.open('#/keys/values/?key=values/json')
+  async 'jumps to any key, lock or node, also while somebody types a value'(session) {
+    const { page } = session
+    await session.open('#/keys/values/?key=values/json')
     await page.locator('.cm-content').click()
     const jump = async (text: string): Promise<void> => {
       await page.keyboard.press('Control+k')
@@ -78,7 +78,7 @@ export const FINDING: Steps = {
     await jump('n3')
     await page.locator('article[aria-current]', { hasText: 'n3' }).waitFor()
     await page.keyboard.press('Control+k')
-    await visit.sees('opened before')
+    await session.sees('opened before')
     await page.keyboard.press('Escape')
   },
 }

@@ -43,7 +43,7 @@ export function watchFor(page: Page, address: string): string[] {
   return faults
 }
 
-export class Visit {
+export class UiSession {
   readonly page: Page
   readonly cluster: RealCluster
   readonly client: Client
@@ -94,5 +94,5 @@ export class Visit {
   }
 }
 
-type Step = (visit: Visit) => Promise<void>
+type Step = (session: UiSession) => Promise<void>
 export type Steps = Readonly<Record<string, Step>>

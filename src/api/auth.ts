@@ -36,7 +36,7 @@ export interface Account {
   readonly roles: readonly string[]
 }
 
-interface TokenFacts {
+interface TokenFields {
   readonly account: string
   /** SHA-256 of the token, in hex. The first 16 digits are the token id. */
   readonly hash: string
@@ -45,12 +45,12 @@ interface TokenFacts {
   readonly createdAtMs: number
 }
 
-export interface NewToken extends TokenFacts {
+export interface TokenSpec extends TokenFields {
   /** 0 means that the token never expires. */
   readonly ttlMs: number
 }
 
-export interface TokenRecord extends TokenFacts {
+export interface TokenRecord extends TokenFields {
   /** Expiry in cluster time. 0 means that the token never expires. */
   readonly expiresAtMs: number
 }
@@ -60,7 +60,7 @@ export type AuthChange =
   | { readonly kind: 'mode'; readonly mode: AuthMode }
   | { readonly kind: 'role'; readonly name: string; readonly role: Role | null }
   | { readonly kind: 'account'; readonly name: string; readonly account: Account | null }
-  | { readonly kind: 'token'; readonly id: string; readonly token: NewToken | null }
+  | { readonly kind: 'token'; readonly id: string; readonly token: TokenSpec | null }
 
 /** The built-in role, which cannot be changed. */
 export const ADMIN_ROLE = 'admin'
@@ -82,8 +82,8 @@ const HASH = /^[0-9a-f]{64}$/
 
 type Fields = Readonly<Record<string, unknown>>
 
-function check(claim: boolean, message: string): asserts claim {
-  if (!claim) throw new DecodeError(message)
+function check(condition: boolean, message: string): asserts condition {
+  if (!condition) throw new DecodeError(message)
 }
 
 function fieldsOf(value: unknown, what: string, known: readonly string[]): Fields {
@@ -152,7 +152,7 @@ export function checkNote(value: unknown): string {
   return value
 }
 
-function checkToken(value: unknown): NewToken {
+function checkToken(value: unknown): TokenSpec {
   const fields = fieldsOf(value, 'a token', ['account', 'hash', 'note', 'createdAtMs', 'ttlMs'])
   const { hash, createdAtMs, ttlMs } = fields
   check(typeof hash === 'string' && HASH.test(hash), 'the hash of a token must be 64 hexadecimal digits')
@@ -192,13 +192,13 @@ function checkChange(value: unknown): AuthChange {
 
 // ------------------------------------------------------------------------------------------------------------ encoding
 
-export const textOfChanges = (changes: readonly AuthChange[]): string => JSON.stringify(changes)
+export const encodeAuthChanges = (changes: readonly AuthChange[]): string => JSON.stringify(changes)
 
 /** Accepts only the exact output of {@link encodeAuthChanges}, so that each list of changes has one encoding. */
-export function changesInText(text: string): AuthChange[] {
+export function decodeAuthChanges(text: string): AuthChange[] {
   const changes = listOf(parse(text), 'changes', AUTH_LIMITS.changesMax, checkChange)
   check(changes.length > 0, 'a change of permissions without a change')
-  check(textOfChanges(changes) === text, 'the changes of permissions are not in their only encoding')
+  check(encodeAuthChanges(changes) === text, 'the changes of permissions are not in their only encoding')
   return changes
 }
 

@@ -2,8 +2,8 @@
 // commands and reads, and the response has one item for each. Commands use the log encoding, and results use the
 // encoding that sessions store.
 import { ByteReader, ByteWriter, DecodeError } from '../lib/bytes.ts'
-import { decodeRead, decodeReadAnswer, encodeRead, encodeReadAnswer } from './batch-reads.ts'
-import type { BatchRead, BatchReadAnswer } from './batch-reads.ts'
+import { decodeRead, decodeReadResponse, encodeRead, encodeReadResponse } from './batch-reads.ts'
+import type { BatchRead, BatchReadResponse } from './batch-reads.ts'
 import { checkClientCommand } from './client-command.ts'
 import { decodeCommand, encodeCommand } from './command-codec.ts'
 import type { ClientCommand, Command } from './commands.ts'
@@ -23,9 +23,9 @@ export const BATCH_FORMAT_VERSION = 1
 
 export type BatchItem = ClientCommand | BatchRead
 
-export type BatchAnswer =
+export type BatchItemResponse =
   | { readonly kind: 'result'; readonly result: CommandResult }
-  | BatchReadAnswer
+  | BatchReadResponse
   /** The value did not fit into the response. The client must retry the read. */
   | { readonly kind: 'left-out' }
   | {
@@ -66,7 +66,7 @@ function decodeClientCommand(reader: ByteReader): ClientCommand {
   const command: Command = decodeCommand(reader)
   checkClientCommand(command)
   // An idempotency key is scoped to the caller's identity, which only the server may set.
-  if ('once' in command && command.once?.kind === 'key')
+  if ('dedup' in command && command.dedup?.kind === 'key')
     throw new DecodeError('a command in a batch cannot have an idempotency key; use a session')
   return command
 }
@@ -77,18 +77,18 @@ function checkVersion(reader: ByteReader): void {
     throw new DecodeError(`the batch has format version ${version}; this release reads version ${BATCH_FORMAT_VERSION}`)
 }
 
-const ANSWER_RESULT = 0
-const ANSWER_ERROR = 1
-const ANSWER_READ = 2
-const ANSWER_LEFT_OUT = 3
+const RESPONSE_RESULT = 0
+const RESPONSE_ERROR = 1
+const RESPONSE_READ = 2
+const RESPONSE_OMITTED = 3
 const IS_UNKNOWN = 1
 const HAS_RETRY_AFTER = 1 << 1
 
 /** Encodes one response for each command or read, in request order. */
-export function encodeBatchResponse(answers: readonly BatchAnswer[], withOrigins = false): Buffer {
+export function encodeBatchResponse(responses: readonly BatchItemResponse[], withMetadata = false): Buffer {
   const writer = new ByteWriter(1024)
   writer.uint8(BATCH_FORMAT_VERSION)
-  for (const answer of answers) encodeAnswer(writer, answer, withOrigins)
+  for (const response of responses) encodeItemResponse(writer, response, withMetadata)
   return writer.finish()
 }
 
@@ -97,18 +97,18 @@ export function encodeBatchResponse(answers: readonly BatchAnswer[], withOrigins
  * times, so the full encoding may be much larger than the results in memory.
  */
 export function batchResponsePieces(
-  answers: readonly BatchAnswer[],
-  withOrigins: boolean,
+  responses: readonly BatchItemResponse[],
+  withMetadata: boolean,
 ): { length: number; pieces: Iterable<Buffer> } {
-  const lengths = answers.map((one) => (one.kind === 'result' ? totalLength(resultPieces(one.result)) : 0))
+  const lengths = responses.map((one) => (one.kind === 'result' ? totalLength(resultPieces(one.result)) : 0))
   function* pieces(withResults: boolean): Generator<Buffer> {
     yield Buffer.of(BATCH_FORMAT_VERSION)
-    for (const [at, answer] of answers.entries()) {
+    for (const [at, response] of responses.entries()) {
       const writer = new ByteWriter(64)
-      if (answer.kind === 'result') writer.uint8(ANSWER_RESULT).varint(lengths[at]!)
-      else encodeAnswer(writer, answer, withOrigins)
+      if (response.kind === 'result') writer.uint8(RESPONSE_RESULT).varint(lengths[at]!)
+      else encodeItemResponse(writer, response, withMetadata)
       yield writer.finish()
-      if (answer.kind === 'result' && withResults) yield* resultPieces(answer.result)
+      if (response.kind === 'result' && withResults) yield* resultPieces(response.result)
     }
   }
   return { length: lengths.reduce((sum, length) => sum + length, totalLength(pieces(false))), pieces: pieces(true) }
@@ -131,41 +131,41 @@ function totalLength(pieces: Iterable<Buffer>): number {
   return length
 }
 
-function encodeAnswer(writer: ByteWriter, answer: BatchAnswer, withOrigins: boolean): void {
-  switch (answer.kind) {
+function encodeItemResponse(writer: ByteWriter, response: BatchItemResponse, withMetadata: boolean): void {
+  switch (response.kind) {
     case 'result':
-      return appendResult(writer.uint8(ANSWER_RESULT), answer.result)
+      return appendResult(writer.uint8(RESPONSE_RESULT), response.result)
     case 'error':
-      return encodeError(writer.uint8(ANSWER_ERROR), answer)
+      return encodeError(writer.uint8(RESPONSE_ERROR), response)
     case 'read':
-      return encodeReadAnswer(writer.uint8(ANSWER_READ), answer, withOrigins)
+      return encodeReadResponse(writer.uint8(RESPONSE_READ), response, withMetadata)
     case 'left-out':
-      writer.uint8(ANSWER_LEFT_OUT)
+      writer.uint8(RESPONSE_OMITTED)
   }
 }
 
-function encodeError(writer: ByteWriter, answer: BatchAnswer & { kind: 'error' }): void {
-  const { outcome, retryAfterMs } = answer
+function encodeError(writer: ByteWriter, response: BatchItemResponse & { kind: 'error' }): void {
+  const { outcome, retryAfterMs } = response
   writer.uint8((outcome === 'unknown' ? IS_UNKNOWN : 0) | (retryAfterMs === undefined ? 0 : HAS_RETRY_AFTER))
-  e.encodeText(writer, answer.code)
+  e.encodeText(writer, response.code)
   if (retryAfterMs !== undefined) writer.varint(e.natural(retryAfterMs, 'a time to wait'))
-  e.encodeText(writer, answer.detail)
+  e.encodeText(writer, response.detail)
 }
 
-export function decodeBatchResponse(bytes: Uint8Array): BatchAnswer[] {
+export function decodeBatchResponse(bytes: Uint8Array): BatchItemResponse[] {
   const reader = new ByteReader(bytes)
   checkVersion(reader)
-  const answers: BatchAnswer[] = []
-  while (reader.remaining > 0) answers.push(decodeAnswer(reader))
-  return answers
+  const responses: BatchItemResponse[] = []
+  while (reader.remaining > 0) responses.push(decodeItemResponse(reader))
+  return responses
 }
 
-function decodeAnswer(reader: ByteReader): BatchAnswer {
+function decodeItemResponse(reader: ByteReader): BatchItemResponse {
   const kind = reader.uint8()
-  if (kind === ANSWER_RESULT) return { kind: 'result', result: decodeResultIn(reader, reader.varint()) }
-  if (kind === ANSWER_READ) return decodeReadAnswer(reader)
-  if (kind === ANSWER_LEFT_OUT) return LEFT_OUT
-  if (kind !== ANSWER_ERROR) throw new DecodeError(`unknown kind of answer ${kind} at offset ${reader.offset - 1}`)
+  if (kind === RESPONSE_RESULT) return { kind: 'result', result: decodeResultIn(reader, reader.varint()) }
+  if (kind === RESPONSE_READ) return decodeReadResponse(reader)
+  if (kind === RESPONSE_OMITTED) return OMITTED
+  if (kind !== RESPONSE_ERROR) throw new DecodeError(`unknown kind of answer ${kind} at offset ${reader.offset - 1}`)
   const flags = decodeFlags(reader, IS_UNKNOWN | HAS_RETRY_AFTER)
   const code = e.decodeText(reader)
   if (!isErrorCode(code)) throw new DecodeError(`unknown error code: ${code}`)
@@ -174,6 +174,6 @@ function decodeAnswer(reader: ByteReader): BatchAnswer {
   return { kind: 'error', code, outcome, ...retry, detail: e.decodeText(reader) }
 }
 
-const LEFT_OUT: BatchAnswer = { kind: 'left-out' }
+const OMITTED: BatchItemResponse = { kind: 'left-out' }
 
 const isErrorCode = (code: string): code is ErrorCode => Object.hasOwn(ERRORS, code)

@@ -7,7 +7,7 @@ import type { KeyEntry } from './command-results.ts'
 import * as e from './elements.ts'
 import { decodeFlags } from './layout.ts'
 import { READ_NUMBER } from './operation.ts'
-import type { Origin } from './origin.ts'
+import type { ChangeMetadata } from './origin.ts'
 
 export interface BatchRead {
   readonly op: 'read'
@@ -20,7 +20,7 @@ export interface BatchRead {
 }
 
 /** The response to a read. It omits the key, which the client already knows. */
-export interface BatchReadAnswer {
+export interface BatchReadResponse {
   readonly kind: 'read'
   /** The revision of the state that was read. */
   readonly revision: number
@@ -67,37 +67,37 @@ export function decodeRead(reader: ByteReader): BatchRead {
 const IS_FOUND = 1
 const HAS_STALENESS = 1 << 1
 const HAS_TTL = 1 << 2
-const HAS_ORIGIN = 1 << 3
+const HAS_METADATA = 1 << 3
 
 /** A client sets this request header to receive change metadata with each entry. Older clients cannot decode it. */
 export const ORIGINS_HEADER = 'quorate-origins'
 
-export function encodeReadAnswer(
+export function encodeReadResponse(
   writer: ByteWriter,
-  { revision, stalenessMs, entry, ttlMs }: BatchReadAnswer,
-  withOrigin = false,
+  { revision, stalenessMs, entry, ttlMs }: BatchReadResponse,
+  withMetadata = false,
 ): void {
-  const origin = withOrigin ? entry?.origin : undefined
+  const origin = withMetadata ? entry?.origin : undefined
   const flags =
     (entry === undefined ? 0 : IS_FOUND) |
     (stalenessMs === undefined ? 0 : HAS_STALENESS) |
     (ttlMs === undefined ? 0 : HAS_TTL) |
-    (origin === undefined ? 0 : HAS_ORIGIN)
+    (origin === undefined ? 0 : HAS_METADATA)
   writer.uint8(flags).varint(e.natural(revision, 'a revision'))
   if (stalenessMs !== undefined) writer.varint(e.natural(stalenessMs, 'a staleness'))
-  if (entry !== undefined) e.encodeEntryFacts(writer, entry)
-  if (origin !== undefined) encodeOrigin(writer, origin)
+  if (entry !== undefined) e.encodeEntryFields(writer, entry)
+  if (origin !== undefined) encodeMetadata(writer, origin)
   if (ttlMs !== undefined) writer.varint(e.natural(ttlMs, 'a time to live'))
 }
 
-export function decodeReadAnswer(reader: ByteReader): BatchReadAnswer {
-  const flags = decodeFlags(reader, IS_FOUND | HAS_STALENESS | HAS_TTL | HAS_ORIGIN)
+export function decodeReadResponse(reader: ByteReader): BatchReadResponse {
+  const flags = decodeFlags(reader, IS_FOUND | HAS_STALENESS | HAS_TTL | HAS_METADATA)
   const revision = reader.varint()
   const stalenessMs = (flags & HAS_STALENESS) === 0 ? undefined : reader.varint()
-  const entry = (flags & IS_FOUND) === 0 ? undefined : e.decodeEntryFacts(reader)
-  if ((flags & HAS_ORIGIN) !== 0) {
+  const entry = (flags & IS_FOUND) === 0 ? undefined : e.decodeEntryFields(reader)
+  if ((flags & HAS_METADATA) !== 0) {
     if (entry === undefined) throw new DecodeError(`an origin without an entry, before offset ${reader.offset}`)
-    Object.assign(entry, { origin: decodeOrigin(reader) })
+    Object.assign(entry, { origin: decodeMetadata(reader) })
   }
   if ((flags & HAS_TTL) === 0) return { kind: 'read', revision, stalenessMs, entry, ttlMs: undefined }
   if (entry === undefined || entry.lease === '')
@@ -105,14 +105,14 @@ export function decodeReadAnswer(reader: ByteReader): BatchReadAnswer {
   return { kind: 'read', revision, stalenessMs, entry, ttlMs: reader.varint() }
 }
 
-function encodeOrigin(writer: ByteWriter, { atMs, account, client, note }: Origin): void {
+function encodeMetadata(writer: ByteWriter, { atMs, account, client, note }: ChangeMetadata): void {
   writer.varint(e.natural(atMs, 'a time'))
   e.encodeText(writer, account === '' ? client : account)
   e.encodeText(writer, note)
 }
 
 /** The wire format has a single author field, so an account name is also returned as `client`. */
-const decodeOrigin = (reader: ByteReader): Origin => ({
+const decodeMetadata = (reader: ByteReader): ChangeMetadata => ({
   atMs: reader.varint(),
   account: '',
   client: e.decodeText(reader),

@@ -5,12 +5,12 @@ import { DecodeError } from '../lib/bytes.ts'
 import { check } from './command-fields.ts'
 import type { ClientCommand, Command, KeyRange, TxnCommand, TxnOperation } from './commands.ts'
 import { WIRE_LIMITS } from './limits.ts'
-import { checkRemark } from './origin.ts'
-import { operationOf, touchesOf } from './operations.ts'
+import { checkAnnotation } from './origin.ts'
+import { operationOf, visitKeys } from './operations.ts'
 import { isInRange, rangeOfKey } from './ranges.ts'
 
 /** Thrown when a transaction would write the same key twice. */
-export class WrittenTwice extends DecodeError {}
+export class DuplicateWriteError extends DecodeError {}
 
 /**
  * Throws a DecodeError whose message is safe to send to the client. `operationsMax` limits a transaction together with
@@ -23,7 +23,7 @@ export function checkClientCommand(
   const { place, codec } = operationOf(command)
   if (place === 'leader') throw new DecodeError(`clients cannot send the operation ${command.op}`)
   codec.check(command)
-  if ('remark' in command && command.remark !== undefined) checkRemark(command.remark)
+  if ('annotation' in command && command.annotation !== undefined) checkAnnotation(command.annotation)
   if (command.op === 'txn')
     checkNested(command, { operations: operationsMax, compares: operationsMax, max: operationsMax }, 1)
 }
@@ -32,7 +32,7 @@ export function checkClientCommand(
 // transactions
 
 /** The number of operations and comparisons that the rest of a transaction may still contain. */
-interface Allowance {
+interface TxnBudget {
   operations: number
   compares: number
   /** The initial value of both counters. */
@@ -45,7 +45,7 @@ interface Writes {
   readonly deletes: KeyRange[]
 }
 
-function checkNested(command: TxnCommand, left: Allowance, depth: number): Writes[] {
+function checkNested(command: TxnCommand, left: TxnBudget, depth: number): Writes[] {
   check(depth <= WIRE_LIMITS.txnDepthMax, `transactions are nested deeper than ${WIRE_LIMITS.txnDepthMax} levels`)
   left.compares -= command.compares.length
   check(left.compares >= 0, `a transaction can have at most ${left.max} comparisons`)
@@ -53,13 +53,13 @@ function checkNested(command: TxnCommand, left: Allowance, depth: number): Write
 }
 
 /** Both branches of a nested transaction may write the same key, because only one of them runs. */
-function checkBranch(operations: readonly TxnOperation[], left: Allowance, depth: number): Writes {
+function checkBranch(operations: readonly TxnOperation[], left: TxnBudget, depth: number): Writes {
   left.operations -= operations.length
   check(left.operations >= 0, `a transaction can have at most ${left.max} operations`)
   const all: Writes = { puts: new Set(), deletes: [] }
   for (const operation of operations) {
     const branches = writesOf(operation, left, depth)
-    for (const writes of branches) checkApart(all, writes)
+    for (const writes of branches) checkDisjoint(all, writes)
     for (const { puts, deletes } of branches) {
       for (const key of puts) all.puts.add(key)
       all.deletes.push(...deletes)
@@ -68,17 +68,17 @@ function checkBranch(operations: readonly TxnOperation[], left: Allowance, depth
   return all
 }
 
-function writesOf(operation: TxnOperation, left: Allowance, depth: number): Writes[] {
+function writesOf(operation: TxnOperation, left: TxnBudget, depth: number): Writes[] {
   const isOuter =
-    ('once' in operation && operation.once !== undefined) ||
+    ('dedup' in operation && operation.dedup !== undefined) ||
     ('fence' in operation && operation.fence !== undefined) ||
-    ('remark' in operation && operation.remark !== undefined) ||
+    ('annotation' in operation && operation.annotation !== undefined) ||
     ('condition' in operation && operation.condition.kind !== 'none')
-  check(!isOuter, INNER)
+  check(!isOuter, NESTED_FIELDS_MESSAGE)
   operationOf(operation).codec.check(operation)
   if (operation.op === 'txn') return checkNested(operation, left, depth + 1)
   const all: Writes = { puts: new Set(), deletes: [] }
-  touchesOf(operation, {
+  visitKeys(operation, {
     key: (key, { writes }) => {
       if (writes === 'value') all.puts.add(key)
       if (writes === 'deletion') all.deletes.push(rangeOfKey(key))
@@ -87,19 +87,20 @@ function writesOf(operation: TxnOperation, left: Allowance, depth: number): Writ
       if (writes === 'deletion') all.deletes.push(range)
     },
   })
-  for (const key of all.puts) if (all.deletes.some((range) => isInRange(range, key))) throw writtenTwice(key)
+  for (const key of all.puts) if (all.deletes.some((range) => isInRange(range, key))) throw duplicateWrite(key)
   return [all]
 }
 
-const INNER = 'an operation inside a transaction cannot have its own condition, fence, session, idempotency key or note'
+const NESTED_FIELDS_MESSAGE =
+  'an operation inside a transaction cannot have its own condition, fence, session, idempotency key or note'
 
-function checkApart(all: Writes, { puts, deletes }: Writes): void {
+function checkDisjoint(all: Writes, { puts, deletes }: Writes): void {
   for (const key of puts) {
     const isTwice = all.puts.has(key) || all.deletes.some((range) => isInRange(range, key))
-    if (isTwice) throw writtenTwice(key)
+    if (isTwice) throw duplicateWrite(key)
   }
-  for (const range of deletes) for (const key of all.puts) if (isInRange(range, key)) throw writtenTwice(key)
+  for (const range of deletes) for (const key of all.puts) if (isInRange(range, key)) throw duplicateWrite(key)
 }
 
-const writtenTwice = (key: KeyString): DecodeError =>
-  new WrittenTwice(`a transaction cannot write the key ${JSON.stringify(key)} twice`)
+const duplicateWrite = (key: KeyString): DecodeError =>
+  new DuplicateWriteError(`a transaction cannot write the key ${JSON.stringify(key)} twice`)

@@ -15,7 +15,7 @@ export const SECURITY_VERSION = 4
  * Enables two stricter rules in apply: an administrator with a non-expiring token must remain, and revoking a lease
  * requires write permission on its keys.
  */
-export const RIGHTS_VERSION = 5
+export const PERMISSION_RULES_VERSION = 5
 
 /** Enables change metadata (time, author and note) and retained versions. */
 export const HISTORY_VERSION = 5
@@ -36,7 +36,7 @@ export const ELECTION_FENCE_VERSION = 6
 export const RETAINED_DELETIONS_VERSION = 6
 
 /** The features of each version, as shown by `quorate upgrade status`. */
-export const CLUSTER_VERSION_BRINGS: Readonly<Record<number, string>> = {
+export const CLUSTER_VERSION_FEATURES: Readonly<Record<number, string>> = {
   2: 'append, which adds to the end of a value',
   3: 'members that change while the cluster runs',
   4: 'encrypted connections between members, accounts and permissions',

@@ -7,13 +7,13 @@ import type { ClientCommand, Command } from './commands.ts'
 import type { CommandGroup, EntryBatch, GroupTag } from './log-entries.ts'
 import { natural } from './elements.ts'
 import { WIRE_LIMITS } from './limits.ts'
-import { REMARK_NUMBER, VOUCH_NUMBER } from './operation.ts'
+import { ANNOTATION_NUMBER, AUTH_STAMP_NUMBER } from './operation.ts'
 import type { Operation } from './operation.ts'
 import { operationOf, OPERATIONS } from './operations.ts'
-import { decodeRemark, encodeRemark } from './origin.ts'
+import { decodeAnnotation, encodeAnnotation } from './origin.ts'
 import { lengthOfPutOrDelete } from './put-codec.ts'
-import { checkVouch, decodeVouch } from './vouch.ts'
-import type { Vouch } from './vouch.ts'
+import { checkAuthStamp, decodeAuthStamp } from './vouch.ts'
+import type { AuthStamp } from './vouch.ts'
 
 export { checkClientCommand } from './client-command.ts'
 
@@ -45,13 +45,13 @@ export interface EncodedEntry {
 /** Appends one command. */
 export function encodeCommand(writer: ByteWriter, command: Command): void {
   const { number, codec } = operationOf(command)
-  if ('remark' in command && command.remark !== undefined) encodeRemark(writer, command.remark)
+  if ('annotation' in command && command.annotation !== undefined) encodeAnnotation(writer, command.annotation)
   codec.encode(writer.uint8(number), command)
 }
 
 /** The exact number of bytes that {@link encodeCommand} appends. */
 export function encodedCommandLength(command: Command): number {
-  if ((command.op === 'put' || command.op === 'delete') && command.remark === undefined)
+  if ((command.op === 'put' || command.op === 'delete') && command.annotation === undefined)
     return 1 + lengthOfPutOrDelete(command)
   const writer = new ByteWriter()
   encodeCommand(writer, command)
@@ -135,14 +135,14 @@ function decodeTag(reader: ByteReader): GroupTag {
 }
 
 /** Decodes the body of a group, which has at least one command. Values are views of `bytes`. */
-export function decodeGroup(bytes: Uint8Array): { vouch: Vouch | undefined; commands: Command[] } {
+export function decodeGroup(bytes: Uint8Array): { authStamp: AuthStamp | undefined; commands: Command[] } {
   const reader = new ByteReader(bytes)
-  const vouch = bytes[0] === VOUCH_NUMBER ? decodeVouch(reader) : undefined
+  const authStamp = bytes[0] === AUTH_STAMP_NUMBER ? decodeAuthStamp(reader) : undefined
   if (reader.remaining === 0) throw new DecodeError('a group without a command')
   const commands: Command[] = []
   while (reader.remaining > 0) commands.push(decodeCommand(reader))
-  if (vouch !== undefined) checkVouch(vouch, commands.length)
-  return { vouch, commands }
+  if (authStamp !== undefined) checkAuthStamp(authStamp, commands.length)
+  return { authStamp, commands }
 }
 
 export const decodeCommands = (bytes: Uint8Array): Command[] => decodeGroup(bytes).commands
@@ -162,10 +162,10 @@ for (const row of Object.values(OPERATIONS))
 /** Decodes the next command. The caller must validate commands that come from clients. */
 export function decodeCommand(reader: ByteReader): Command {
   const first = reader.uint8()
-  const remark = first === REMARK_NUMBER ? decodeRemark(reader) : undefined
-  const number = remark === undefined ? first : reader.uint8()
+  const annotation = first === ANNOTATION_NUMBER ? decodeAnnotation(reader) : undefined
+  const number = annotation === undefined ? first : reader.uint8()
   const row = ROWS[number]
   if (row === undefined) throw new DecodeError(`unknown operation ${number} at offset ${reader.offset - 1}`)
   const command = row.codec.decode(reader, 0)
-  return remark === undefined ? command : Object.assign(command, { remark })
+  return annotation === undefined ? command : Object.assign(command, { annotation })
 }

@@ -10,11 +10,11 @@ import type {
   KeyRange,
   LeaseId,
   LockKind,
-  Once,
+  DedupId,
 } from './commands.ts'
 import * as e from './elements.ts'
 import { bit, field, optional, outer } from './layout.ts'
-import type { Field } from './layout.ts'
+import type { LayoutField } from './layout.ts'
 import { WIRE_LIMITS } from './limits.ts'
 
 /** Flag bits of key commands. Other commands define their own. */
@@ -22,7 +22,7 @@ export const FLAGS = {
   condition: 0b11,
   wantsPrevious: 1 << 2,
   contentType: 1 << 3,
-  once: 1 << 4,
+  dedup: 1 << 4,
   lease: 1 << 5,
   ttl: 1 << 6,
   fence: 1 << 7,
@@ -82,10 +82,10 @@ function checkLockName(name: KeyString): void {
   checkLength('the name of the lock', name.length, WIRE_LIMITS.lockNameBytesMax)
 }
 
-export function checkOnce(once: Once): void {
-  if (once.kind === 'session') {
-    const { sequence, acknowledgedBelow } = once
-    checkId(once.session, 'session id')
+export function checkDedupId(dedup: DedupId): void {
+  if (dedup.kind === 'session') {
+    const { sequence, acknowledgedBelow } = dedup
+    checkId(dedup.session, 'session id')
     if (!isNatural(sequence) || sequence === 0)
       throw new DecodeError(`the sequence number must be a positive integer, not ${sequence}`)
     if (!isNatural(acknowledgedBelow) || acknowledgedBelow > sequence)
@@ -94,9 +94,9 @@ export function checkOnce(once: Once): void {
       )
     return
   }
-  check(once.key.length > 0, 'the idempotency key is empty')
-  checkLength('the idempotency key', once.key.length, WIRE_LIMITS.onceKeyBytesMax)
-  checkId(once.fingerprint, 'fingerprint of the request')
+  check(dedup.key.length > 0, 'the idempotency key is empty')
+  checkLength('the idempotency key', dedup.key.length, WIRE_LIMITS.scopedKeyBytesMax)
+  checkId(dedup.fingerprint, 'fingerprint of the request')
 }
 
 export function checkFence({ lock, token }: Fence): void {
@@ -107,21 +107,21 @@ export function checkFence({ lock, token }: Fence): void {
 // ---------------------------------------------------------------------------------------------------------------
 // fields
 
-const number = (what: string, checkNumber?: (value: number) => void): Field<number> =>
+const number = (what: string, checkNumber?: (value: number) => void): LayoutField<number> =>
   field<number>(
     (writer, value) => void writer.varint(e.natural(value, what)),
     (reader) => reader.varint(),
     checkNumber,
   )
 
-export const once: Field<Once | undefined> = outer(
-  optional(FLAGS.once, field<Once>(e.encodeOnce, e.decodeOnce, checkOnce)),
+export const dedup: LayoutField<DedupId | undefined> = outer(
+  optional(FLAGS.dedup, field<DedupId>(e.encodeDedupId, e.decodeDedupId, checkDedupId)),
 )
-export const fence: Field<Fence | undefined> = outer(
+export const fence: LayoutField<Fence | undefined> = outer(
   optional(FLAGS.fence, field<Fence>(e.encodeFence, e.decodeFence, checkFence)),
 )
 /** Two flag bits encode the kind of condition. Only the kind `revision` is followed by a number. */
-export const condition: Field<Condition> = {
+export const condition: LayoutField<Condition> = {
   flags: FLAGS.condition,
   isOuter: true,
   form: 'optional',
@@ -153,7 +153,7 @@ export const version = number('a version')
 export const limit = number('a limit')
 
 /** The empty string means application/octet-stream and is not encoded. */
-export const contentType: Field<string> = {
+export const contentType: LayoutField<string> = {
   flags: FLAGS.contentType,
   isOuter: false,
   form: 'optional',
@@ -164,9 +164,9 @@ export const contentType: Field<string> = {
 }
 
 export const lease = field<LeaseId>(e.encodeId, e.decodeLease, checkLease)
-export const ttl = (max: number): Field<number> => number('a time to live', (ttlMs) => checkTtl(ttlMs, max))
+export const ttl = (max: number): LayoutField<number> => number('a time to live', (ttlMs) => checkTtl(ttlMs, max))
 /** The lease of a put. `undefined` and the empty string both mean no lease, and have the same encoding. */
-export const leaseOfKey: Field<LeaseId | undefined> = {
+export const leaseOfKey: LayoutField<LeaseId | undefined> = {
   ...optional(FLAGS.lease, lease),
   flagsOf: (id) => (id === undefined || id === '' ? 0 : FLAGS.lease),
   encode(writer, id) {
@@ -178,7 +178,7 @@ export const leaseOfKey: Field<LeaseId | undefined> = {
 }
 const lifetime = optional(FLAGS.ttl, ttl(WIRE_LIMITS.ttlMsMax))
 /** The TTL of a put. Mutually exclusive with a lease. */
-export const ttlOfKey: Field<number | undefined> = {
+export const ttlOfKey: LayoutField<number | undefined> = {
   ...lifetime,
   decode(reader, flags, depth) {
     if ((flags & FLAGS.ttl) !== 0 && (flags & FLAGS.lease) !== 0)
@@ -210,7 +210,7 @@ export const ids = field<readonly string[]>(
 
 export const lockName = field<KeyString>(e.encodeKey, e.decodeKey, checkLockName)
 /** Locks and elections are separate namespaces, selected by one flag bit. */
-export const lockKind: Field<LockKind> = {
+export const lockKind: LayoutField<LockKind> = {
   ...field<LockKind>(
     () => {},
     () => 'lock',
@@ -220,13 +220,13 @@ export const lockKind: Field<LockKind> = {
   flagsOf: (kind) => (kind === 'election' ? 1 : 0),
   decode: (_, flags) => ((flags & 1) === 0 ? 'lock' : 'election'),
 }
-const claim = (flag: number): Field<boolean | undefined> => ({
+const claim = (flag: number): LayoutField<boolean | undefined> => ({
   ...optional(flag, bit(flag)),
   form: 'claim',
   flagsOf: (holds) => (holds === true ? flag : 0),
 })
 export const onlyWaiting = claim(2)
-export const sparesPasts = claim(1)
+export const keepsVersions = claim(1)
 export const token = number('a token', checkToken)
 export const waitMs = number('a time to wait', (time) =>
   check(
@@ -238,7 +238,7 @@ export const owner = field<string>(e.encodeText, e.decodeText, (text) => {
   checkLength('the owner', Buffer.byteLength(text), WIRE_LIMITS.ownerBytesMax)
   check(Buffer.from(text, 'utf8').toString('utf8') === text, 'the owner is not well-formed Unicode')
 })
-export const proclaimed: Field<Uint8Array> = {
+export const proclaimed: LayoutField<Uint8Array> = {
   ...value,
   check: (bytes) => checkLength('the value of the election', bytes.length, WIRE_LIMITS.proclaimedBytesMax),
 }

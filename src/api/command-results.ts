@@ -1,7 +1,7 @@
 // Types of command results. Every node computes the same result for a command, including rejections.
 import type { LeaseId, SessionId } from './commands.ts'
-import type { Origin } from './origin.ts'
-import type { RefusalReason } from './refusals.ts'
+import type { ChangeMetadata } from './origin.ts'
+import type { RejectionReason } from './refusals.ts'
 import type { KeyString } from '../lib/bytes.ts'
 
 /** A key with its value and metadata, as returned to clients. */
@@ -14,10 +14,10 @@ export interface KeyEntry {
   readonly version: number
   readonly lease: LeaseId
   /** Set by reads, but not in the results of writes. */
-  readonly origin?: Origin | undefined
+  readonly origin?: ChangeMetadata | undefined
 }
 
-export interface PutResult {
+export interface KeyPutResult {
   readonly kind: 'put'
   readonly revision: number
   readonly isCreated: boolean
@@ -56,7 +56,7 @@ export interface TxnResult {
 }
 
 /** The result of a key write, on its own or inside a transaction. */
-export type KeyResult = PutResult | DeletedResult | AddedResult
+export type KeyResult = KeyPutResult | DeletedResult | AddedResult
 
 export type TxnOperationResult = KeyResult | RangeResult | TxnResult
 
@@ -68,7 +68,7 @@ export type CommandResult =
   | KeyResult
   | TxnResult
   | { readonly kind: 'precondition-failed'; readonly revision: number; readonly currentRevision: number }
-  | { readonly kind: 'refused'; readonly revision: number; readonly reason: RefusalReason }
+  | { readonly kind: 'refused'; readonly revision: number; readonly reason: RejectionReason }
   | { readonly kind: 'compacted'; readonly revision: number }
   /** `index` is the log index of the purge. `currentRevision` is the modRevision of the remaining value, or 0. */
   | { readonly kind: 'purged'; readonly revision: number; readonly index: number; readonly currentRevision: number }

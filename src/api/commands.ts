@@ -2,7 +2,7 @@
 // machine and the client, and encoded by command-codec.ts.
 import type { KeyString } from '../lib/bytes.ts'
 import type { AuthChange } from './auth.ts'
-import type { Remark } from './origin.ts'
+import type { ChangeAnnotation } from './origin.ts'
 
 /** A positive int64 as 16 lower-case hexadecimal digits. The empty string means no lease. */
 export type LeaseId = string
@@ -35,7 +35,7 @@ export interface Fence {
 }
 
 /** Identifies a write so that a retry is not applied twice (Raft dissertation, §6.3). */
-export type Once =
+export type DedupId =
   | {
       readonly kind: 'session'
       readonly session: SessionId
@@ -53,12 +53,12 @@ export type Once =
     }
 
 /** Fields shared by all client commands that can be deduplicated. */
-interface Repeatable {
-  readonly once?: Once
-  readonly remark?: Remark
+interface Retryable {
+  readonly dedup?: DedupId
+  readonly annotation?: ChangeAnnotation
 }
 
-export interface PutCommand extends Repeatable {
+export interface PutCommand extends Retryable {
   readonly op: 'put'
   readonly key: KeyString
   readonly value: Uint8Array
@@ -74,7 +74,7 @@ export interface PutCommand extends Repeatable {
   readonly fence?: Fence
 }
 
-export interface DeleteCommand extends Repeatable {
+export interface DeleteCommand extends Retryable {
   readonly op: 'delete'
   readonly key: KeyString
   readonly condition: Condition
@@ -83,14 +83,14 @@ export interface DeleteCommand extends Repeatable {
 }
 
 /** Deletes all keys of a range in one revision. */
-export interface DeleteRangeCommand extends Repeatable {
+export interface DeleteRangeCommand extends Retryable {
   readonly op: 'delete-range'
   readonly range: KeyRange
   readonly fence?: Fence
 }
 
 /** Adds to a decimal int64. An absent key counts as 0. The key keeps its content type and lease. */
-export interface AddCommand extends Repeatable {
+export interface AddCommand extends Retryable {
   readonly op: 'add'
   readonly key: KeyString
   readonly by: bigint
@@ -101,7 +101,7 @@ export interface AddCommand extends Repeatable {
 /**
  * Appends to a value. An absent key counts as empty. The key keeps its content type and lease. Returns a put result.
  */
-export interface AppendCommand extends Repeatable {
+export interface AppendCommand extends Retryable {
   readonly op: 'append'
   readonly key: KeyString
   readonly value: Uint8Array
@@ -177,7 +177,7 @@ export type TxnOperation =
   | ReviseOperation
   | TxnCommand
 
-export interface TxnCommand extends Repeatable {
+export interface TxnCommand extends Retryable {
   readonly op: 'txn'
   readonly compares: readonly Compare[]
   readonly success: readonly TxnOperation[]
@@ -185,19 +185,19 @@ export interface TxnCommand extends Repeatable {
   readonly fence?: Fence
 }
 
-export interface LeaseGrantCommand extends Repeatable {
+export interface LeaseGrantCommand extends Retryable {
   readonly op: 'lease-grant'
   readonly lease: LeaseId
   readonly ttlMs: number
 }
 
-export interface LeaseKeepAliveCommand extends Repeatable {
+export interface LeaseKeepAliveCommand extends Retryable {
   readonly op: 'lease-keep-alive'
   readonly lease: LeaseId
 }
 
 /** Deletes the lease and its keys, in one revision. */
-export interface LeaseRevokeCommand extends Repeatable {
+export interface LeaseRevokeCommand extends Retryable {
   readonly op: 'lease-revoke'
   readonly lease: LeaseId
 }
@@ -206,7 +206,7 @@ export interface LeaseRevokeCommand extends Repeatable {
 export type LockKind = 'lock' | 'election'
 
 /** Joins the queue of a lock. The first entry in the queue holds the lock. */
-export interface LockCommand extends Repeatable {
+export interface LockCommand extends Retryable {
   readonly op: 'lock'
   readonly kind: LockKind
   readonly name: KeyString
@@ -222,7 +222,7 @@ export interface LockCommand extends Repeatable {
 }
 
 /** Leaves the queue of a lock, either as its holder or as a waiter. */
-export interface UnlockCommand extends Repeatable {
+export interface UnlockCommand extends Retryable {
   readonly op: 'unlock'
   readonly kind: LockKind
   readonly name: KeyString
@@ -235,7 +235,7 @@ export interface UnlockCommand extends Repeatable {
 }
 
 /** Changes the value of an election. */
-export interface ProclaimCommand extends Repeatable {
+export interface ProclaimCommand extends Retryable {
   readonly op: 'proclaim'
   readonly name: KeyString
   readonly token: number
@@ -260,15 +260,15 @@ export interface SessionCloseCommand {
 }
 
 /** Removes the history below a revision. Proposed by the leader's retention policy or by a client. */
-export interface CompactCommand extends Repeatable {
+export interface CompactCommand extends Retryable {
   readonly op: 'compact'
   readonly revision: number
   /** Keeps the retained versions of each key readable. Otherwise they are discarded along with the history. */
-  readonly sparesPasts?: boolean | undefined
+  readonly keepsVersions?: boolean | undefined
 }
 
 /** Erases all earlier values of one key. It does not write the key, so the field is not named `key`. */
-export interface PurgeCommand extends Repeatable {
+export interface PurgeCommand extends Retryable {
   readonly op: 'purge'
   readonly purgedKey: KeyString
 }
@@ -277,13 +277,13 @@ export interface PurgeCommand extends Repeatable {
  * Raises the store's revision to `revision` unless it is already higher, and reserves all lower revisions for another
  * store: the etcd API reports them as compacted. Keys, history and native watches are unaffected. Idempotent.
  */
-export interface AdvanceRevisionCommand extends Repeatable {
+export interface AdvanceRevisionCommand extends Retryable {
   readonly op: 'advance-revision'
   readonly revision: number
 }
 
 /** Changes accounts, roles, tokens and the auth mode atomically. */
-export interface AuthCommand extends Repeatable {
+export interface AuthCommand extends Retryable {
   readonly op: 'auth'
   /** Creates the first administrator. The command is rejected if any account exists. */
   readonly isFirst: boolean

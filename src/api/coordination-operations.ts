@@ -1,5 +1,5 @@
 // The rows of the operation table for leases, locks, elections, sessions, expiry and maintenance.
-import { changesInText, textOfChanges } from './auth.ts'
+import { decodeAuthChanges, encodeAuthChanges } from './auth.ts'
 import { ADVANCE_VERSION, MEMBERSHIP_VERSION, PURGE_VERSION, SECURITY_VERSION } from './cluster-version.ts'
 import * as f from './command-fields.ts'
 import type {
@@ -25,7 +25,7 @@ import type {
 import { decodeText, encodeText } from './elements.ts'
 import { bit, field, layout } from './layout.ts'
 import { WIRE_LIMITS } from './limits.ts'
-import { nothing, SCAN } from './operation.ts'
+import { noKeys, SCAN } from './operation.ts'
 import type { Operation } from './operation.ts'
 
 /** The apply cost of removing a lease and deleting its keys. */
@@ -34,15 +34,15 @@ const LEASE_END = 4
 /** The highest target of `advance-revision`. It leaves ample room below the largest safe integer. */
 export const ADVANCE_MAX = 1e15
 
-const { once } = f
+const { dedup } = f
 
 export type CoordinationCommand = Exclude<Command, TxnOperation>
 
 /** Auth changes are encoded as JSON, because they are rare and should be readable in a log dump. */
 const changes = field<AuthCommand['changes']>(
-  (writer, all) => encodeText(writer, textOfChanges(all)),
-  (reader) => changesInText(decodeText(reader)),
-  (all) => void changesInText(textOfChanges(all)),
+  (writer, all) => encodeText(writer, encodeAuthChanges(all)),
+  (reader) => decodeAuthChanges(decodeText(reader)),
+  (all) => void decodeAuthChanges(encodeAuthChanges(all)),
 )
 
 export const COORDINATION_OPERATIONS = {
@@ -50,9 +50,12 @@ export const COORDINATION_OPERATIONS = {
     number: 3,
     since: 1,
     place: 'alone',
-    codec: layout<CompactCommand, 'op'>({ op: 'compact' }, { sparesPasts: f.sparesPasts, once, revision: f.revision }),
-    touches: nothing,
-    isLone: false,
+    codec: layout<CompactCommand, 'op'>(
+      { op: 'compact' },
+      { keepsVersions: f.keepsVersions, dedup, revision: f.revision },
+    ),
+    touches: noKeys,
+    isExclusive: false,
     work: 0,
     growth: 'keeps',
   },
@@ -60,9 +63,9 @@ export const COORDINATION_OPERATIONS = {
     number: 27,
     since: PURGE_VERSION,
     place: 'alone',
-    codec: layout<PurgeCommand, 'op'>({ op: 'purge' }, { once, purgedKey: f.key }),
-    touches: nothing,
-    isLone: true,
+    codec: layout<PurgeCommand, 'op'>({ op: 'purge' }, { dedup, purgedKey: f.key }),
+    touches: noKeys,
+    isExclusive: true,
     // A purge scans all stored results.
     work: SCAN,
     growth: 'keeps',
@@ -73,12 +76,12 @@ export const COORDINATION_OPERATIONS = {
     place: 'alone',
     codec: layout<AdvanceRevisionCommand, 'op'>(
       { op: 'advance-revision' },
-      { once, revision: f.revision },
+      { dedup, revision: f.revision },
       ({ revision }) =>
         f.check(revision <= ADVANCE_MAX, `the revision must be at most ${ADVANCE_MAX}, not ${revision}`),
     ),
-    touches: nothing,
-    isLone: false,
+    touches: noKeys,
+    isExclusive: false,
     work: 0,
     growth: 'keeps',
   },
@@ -88,10 +91,10 @@ export const COORDINATION_OPERATIONS = {
     place: 'alone',
     codec: layout<LeaseGrantCommand, 'op'>(
       { op: 'lease-grant' },
-      { once, lease: f.lease, ttlMs: f.ttl(WIRE_LIMITS.ttlMsMax) },
+      { dedup, lease: f.lease, ttlMs: f.ttl(WIRE_LIMITS.ttlMsMax) },
     ),
-    touches: nothing,
-    isLone: false,
+    touches: noKeys,
+    isExclusive: false,
     work: 0,
     growth: 'adds',
   },
@@ -99,9 +102,9 @@ export const COORDINATION_OPERATIONS = {
     number: 8,
     since: 1,
     place: 'alone',
-    codec: layout<LeaseKeepAliveCommand, 'op'>({ op: 'lease-keep-alive' }, { once, lease: f.lease }),
-    touches: nothing,
-    isLone: false,
+    codec: layout<LeaseKeepAliveCommand, 'op'>({ op: 'lease-keep-alive' }, { dedup, lease: f.lease }),
+    touches: noKeys,
+    isExclusive: false,
     work: 0,
     growth: 'keeps',
   },
@@ -109,9 +112,9 @@ export const COORDINATION_OPERATIONS = {
     number: 9,
     since: 1,
     place: 'alone',
-    codec: layout<LeaseRevokeCommand, 'op'>({ op: 'lease-revoke' }, { once, lease: f.lease }),
-    touches: nothing,
-    isLone: true,
+    codec: layout<LeaseRevokeCommand, 'op'>({ op: 'lease-revoke' }, { dedup, lease: f.lease }),
+    touches: noKeys,
+    isExclusive: true,
     work: LEASE_END,
     growth: 'keeps',
   },
@@ -123,7 +126,7 @@ export const COORDINATION_OPERATIONS = {
       { op: 'lock' },
       {
         kind: f.lockKind,
-        once,
+        dedup,
         name: f.lockName,
         lease: f.lease,
         ttlMs: f.ttl(WIRE_LIMITS.ttlMsMax),
@@ -134,8 +137,8 @@ export const COORDINATION_OPERATIONS = {
       ({ kind, value }) =>
         f.check(kind === 'election' || value.length === 0, 'a lock cannot have a value; only an election can'),
     ),
-    touches: nothing,
-    isLone: false,
+    touches: noKeys,
+    isExclusive: false,
     work: 0,
     growth: 'adds',
   },
@@ -145,10 +148,10 @@ export const COORDINATION_OPERATIONS = {
     place: 'alone',
     codec: layout<UnlockCommand, 'op'>(
       { op: 'unlock' },
-      { kind: f.lockKind, onlyWaiting: f.onlyWaiting, once, name: f.lockName, token: f.token },
+      { kind: f.lockKind, onlyWaiting: f.onlyWaiting, dedup, name: f.lockName, token: f.token },
     ),
-    touches: nothing,
-    isLone: true,
+    touches: noKeys,
+    isExclusive: true,
     work: 0,
     growth: 'keeps',
   },
@@ -158,10 +161,10 @@ export const COORDINATION_OPERATIONS = {
     place: 'alone',
     codec: layout<ProclaimCommand, 'op'>(
       { op: 'proclaim' },
-      { once, name: f.lockName, token: f.token, value: f.proclaimed },
+      { dedup, name: f.lockName, token: f.token, value: f.proclaimed },
     ),
-    touches: nothing,
-    isLone: false,
+    touches: noKeys,
+    isExclusive: false,
     work: 0,
     growth: 'adds',
   },
@@ -173,8 +176,8 @@ export const COORDINATION_OPERATIONS = {
       { op: 'session-open' },
       { session: f.session, ttlMs: f.ttl(WIRE_LIMITS.sessionTtlMsMax) },
     ),
-    touches: nothing,
-    isLone: false,
+    touches: noKeys,
+    isExclusive: false,
     work: 0,
     growth: 'adds',
   },
@@ -183,8 +186,8 @@ export const COORDINATION_OPERATIONS = {
     since: 1,
     place: 'alone',
     codec: layout<SessionKeepAliveCommand, 'op'>({ op: 'session-keep-alive' }, { session: f.session }),
-    touches: nothing,
-    isLone: false,
+    touches: noKeys,
+    isExclusive: false,
     work: 0,
     growth: 'keeps',
   },
@@ -193,8 +196,8 @@ export const COORDINATION_OPERATIONS = {
     since: 1,
     place: 'alone',
     codec: layout<SessionCloseCommand, 'op'>({ op: 'session-close' }, { session: f.session }),
-    touches: nothing,
-    isLone: true,
+    touches: noKeys,
+    isExclusive: true,
     work: LEASE_END,
     growth: 'keeps',
   },
@@ -203,8 +206,8 @@ export const COORDINATION_OPERATIONS = {
     since: 1,
     place: 'leader',
     codec: layout<ExpireCommand, 'op'>({ op: 'expire' }, { leases: f.ids, sessions: f.ids }),
-    touches: nothing,
-    isLone: true,
+    touches: noKeys,
+    isExclusive: true,
     work: SCAN,
     growth: 'keeps',
   },
@@ -213,8 +216,8 @@ export const COORDINATION_OPERATIONS = {
     since: 1,
     place: 'leader',
     codec: layout<RaiseVersionCommand, 'op'>({ op: 'raise-version' }, { version: f.version }),
-    touches: nothing,
-    isLone: false,
+    touches: noKeys,
+    isExclusive: false,
     work: 0,
     growth: 'keeps',
   },
@@ -223,8 +226,8 @@ export const COORDINATION_OPERATIONS = {
     since: MEMBERSHIP_VERSION,
     place: 'leader',
     codec: layout<BeginLifeCommand, 'op'>({ op: 'begin-life' }, { revision: f.revision, token: f.token }),
-    touches: nothing,
-    isLone: true,
+    touches: noKeys,
+    isExclusive: true,
     work: SCAN,
     growth: 'keeps',
   },
@@ -232,9 +235,9 @@ export const COORDINATION_OPERATIONS = {
     number: 22,
     since: SECURITY_VERSION,
     place: 'alone',
-    codec: layout<AuthCommand, 'op'>({ op: 'auth' }, { isFirst: bit(1), once, changes }),
-    touches: nothing,
-    isLone: false,
+    codec: layout<AuthCommand, 'op'>({ op: 'auth' }, { isFirst: bit(1), dedup, changes }),
+    touches: noKeys,
+    isExclusive: false,
     work: 0,
     growth: 'keeps',
   },

@@ -4,7 +4,7 @@ import { assert } from '../lib/assert.ts'
 import { DecodeError, varintLength } from '../lib/bytes.ts'
 import type { ByteReader, ByteWriter, KeyString } from '../lib/bytes.ts'
 import { NO_CONDITION } from './commands.ts'
-import type { Condition, Fence, KeyRange, LeaseId, Once } from './commands.ts'
+import type { Condition, Fence, KeyRange, LeaseId, DedupId } from './commands.ts'
 import type { KeyEntry } from './command-results.ts'
 
 // ------------------------------------------------------------------------------------------------------------
@@ -57,7 +57,7 @@ let lastText = NO_ID
 const lastBytes = Buffer.alloc(ID_BYTES)
 let [lastLow, lastHigh] = [0, 0]
 
-function remember(text: string): void {
+function cacheId(text: string): void {
   lastText = text
   lastBytes.write(text, 'hex')
   lastLow = lastBytes.readUInt32LE(0)
@@ -68,7 +68,7 @@ function remember(text: string): void {
 export function encodeId(writer: ByteWriter, id: string): void {
   if (id !== lastText) {
     assert(ID_PATTERN.test(id), `not 16 hexadecimal digits: ${id}`)
-    remember(id)
+    cacheId(id)
   }
   writer.uint32(lastLow).uint32(lastHigh)
 }
@@ -80,7 +80,7 @@ export function decodeId(reader: ByteReader): string {
     const bytes = Buffer.allocUnsafe(ID_BYTES)
     bytes.writeUInt32LE(low, 0)
     bytes.writeUInt32LE(high, 4)
-    remember(bytes.toString('hex'))
+    cacheId(bytes.toString('hex'))
   }
   return lastText
 }
@@ -175,7 +175,7 @@ export function decodeList<T>(reader: ByteReader, decode: (reader: ByteReader) =
 }
 
 /** Encodes an entry without its key. The content type has no flag bit here, so its length may be zero. */
-export function encodeEntryFacts(writer: ByteWriter, entry: Omit<KeyEntry, 'key'>): void {
+export function encodeEntryFields(writer: ByteWriter, entry: Omit<KeyEntry, 'key'>): void {
   encodeBytes(writer, entry.value)
   writer.uint8(entry.contentType.length).latin1(entry.contentType)
   writer
@@ -185,7 +185,7 @@ export function encodeEntryFacts(writer: ByteWriter, entry: Omit<KeyEntry, 'key'
   encodeMaybeLease(writer, entry.lease)
 }
 
-export function decodeEntryFacts(reader: ByteReader): Omit<KeyEntry, 'key'> {
+export function decodeEntryFields(reader: ByteReader): Omit<KeyEntry, 'key'> {
   const value = decodeBytes(reader)
   const contentType = reader.latin1(reader.uint8())
   const [createRevision, modRevision] = [reader.varint(), reader.varint()]
@@ -207,33 +207,34 @@ export function decodeRange(reader: ByteReader): KeyRange {
 
 // ---------------------------------------------------------------------------------------- deduplication ids and fences
 
-const ONCE_SESSION = 1
-const ONCE_KEY = 2
+const DEDUP_SESSION = 1
+const DEDUP_KEY = 2
 
-export function encodeOnce(writer: ByteWriter, once: Once): void {
-  if (once.kind === 'session') {
-    writer.uint8(ONCE_SESSION)
-    encodeId(writer, once.session)
-    writer.varint(natural(once.sequence, 'a sequence')).varint(natural(once.acknowledgedBelow, 'a sequence'))
+export function encodeDedupId(writer: ByteWriter, dedup: DedupId): void {
+  if (dedup.kind === 'session') {
+    writer.uint8(DEDUP_SESSION)
+    encodeId(writer, dedup.session)
+    writer.varint(natural(dedup.sequence, 'a sequence')).varint(natural(dedup.acknowledgedBelow, 'a sequence'))
     return
   }
-  writer.uint8(ONCE_KEY)
-  encodeKey(writer, once.key)
-  encodeId(writer, once.fingerprint)
+  writer.uint8(DEDUP_KEY)
+  encodeKey(writer, dedup.key)
+  encodeId(writer, dedup.fingerprint)
 }
 
-export function onceLength(once: Once): number {
-  if (once.kind === 'session') return 1 + ID_BYTES + varintLength(once.sequence) + varintLength(once.acknowledgedBelow)
-  return 1 + varintLength(once.key.length) + once.key.length + ID_BYTES
+export function dedupIdLength(dedup: DedupId): number {
+  if (dedup.kind === 'session')
+    return 1 + ID_BYTES + varintLength(dedup.sequence) + varintLength(dedup.acknowledgedBelow)
+  return 1 + varintLength(dedup.key.length) + dedup.key.length + ID_BYTES
 }
 
-export function decodeOnce(reader: ByteReader): Once {
+export function decodeDedupId(reader: ByteReader): DedupId {
   const kind = reader.uint8()
-  if (kind === ONCE_SESSION) {
+  if (kind === DEDUP_SESSION) {
     const session = decodeId(reader)
     return { kind: 'session', session, sequence: reader.varint(), acknowledgedBelow: reader.varint() }
   }
-  if (kind !== ONCE_KEY) throw new DecodeError(`unknown kind of repetition ${kind} at offset ${reader.offset - 1}`)
+  if (kind !== DEDUP_KEY) throw new DecodeError(`unknown kind of repetition ${kind} at offset ${reader.offset - 1}`)
   return { kind: 'key', key: decodeKey(reader), fingerprint: decodeId(reader) }
 }
 

@@ -17,15 +17,19 @@ import type {
 import { decodeList, encodeList } from './elements.ts'
 import { bit, checkDepth, field, layout, optional } from './layout.ts'
 import { WIRE_LIMITS } from './limits.ts'
-import type { Operation, Touches, Use } from './operation.ts'
+import type { Operation, KeyVisitor, KeyAccess } from './operation.ts'
 import { decodeDelete, decodePut, encodeDelete, encodePut } from './put-codec.ts'
 
-const use = (writes: Use['writes'], needsValues: boolean, tells: Use['tells']): Use => ({ writes, needsValues, tells })
+const use = (writes: KeyAccess['writes'], needsValues: boolean, reveals: KeyAccess['reveals']): KeyAccess => ({
+  writes,
+  needsValues,
+  reveals,
+})
 
 const SETS = use('value', false, 'nothing')
-const SETS_AND_TELLS = use('value', true, 'entries')
+const SETS_AND_RETURNS = use('value', true, 'entries')
 const DELETES = use('deletion', false, 'nothing')
-const DELETES_AND_TELLS = use('deletion', true, 'entries')
+const DELETES_AND_RETURNS = use('deletion', true, 'entries')
 const ADDS = use('value', true, 'a number')
 const APPENDS = use('value', true, 'nothing')
 const LISTS = use('nothing', true, 'entries')
@@ -33,13 +37,13 @@ const LISTS = use('nothing', true, 'entries')
 const COUNTS = use('nothing', false, 'a number')
 const COMPARES_VALUES = use('nothing', true, 'a number')
 
-const { once, fence, condition } = f
+const { dedup, fence, condition } = f
 
 /** The reference layout for the hand-written encoder in put-codec.ts. */
 export const PUT_LAYOUT = layout<PutCommand, 'op'>(
   { op: 'put' },
   {
-    once,
+    dedup,
     fence,
     key: f.key,
     condition,
@@ -54,7 +58,7 @@ export const PUT_LAYOUT = layout<PutCommand, 'op'>(
 )
 export const DELETE_LAYOUT = layout<DeleteCommand, 'op'>(
   { op: 'delete' },
-  { once, fence, key: f.key, condition, wantsPrevious: f.wantsPrevious },
+  { dedup, fence, key: f.key, condition, wantsPrevious: f.wantsPrevious },
 )
 
 const operations = field<readonly TxnOperation[]>(
@@ -68,8 +72,8 @@ export const KEY_OPERATIONS = {
     since: 1,
     place: 'anywhere',
     codec: { ...PUT_LAYOUT, encode: encodePut, decode: decodePut },
-    touches: ({ key, wantsPrevious }, touches) => touches.key(key, wantsPrevious ? SETS_AND_TELLS : SETS),
-    isLone: false,
+    touches: ({ key, wantsPrevious }, touches) => touches.key(key, wantsPrevious ? SETS_AND_RETURNS : SETS),
+    isExclusive: false,
     work: 0,
     growth: 'by-keys',
   },
@@ -78,8 +82,8 @@ export const KEY_OPERATIONS = {
     since: 1,
     place: 'anywhere',
     codec: { ...DELETE_LAYOUT, encode: encodeDelete, decode: decodeDelete },
-    touches: ({ key, wantsPrevious }, touches) => touches.key(key, wantsPrevious ? DELETES_AND_TELLS : DELETES),
-    isLone: false,
+    touches: ({ key, wantsPrevious }, touches) => touches.key(key, wantsPrevious ? DELETES_AND_RETURNS : DELETES),
+    isExclusive: false,
     work: 0,
     growth: 'by-keys',
   },
@@ -87,9 +91,9 @@ export const KEY_OPERATIONS = {
     number: 4,
     since: 1,
     place: 'anywhere',
-    codec: layout<DeleteRangeCommand, 'op'>({ op: 'delete-range' }, { once, fence, range: f.range }),
+    codec: layout<DeleteRangeCommand, 'op'>({ op: 'delete-range' }, { dedup, fence, range: f.range }),
     touches: ({ range }, touches) => touches.range(range, DELETES),
-    isLone: true,
+    isExclusive: true,
     work: 0,
     growth: 'by-keys',
   },
@@ -97,9 +101,9 @@ export const KEY_OPERATIONS = {
     number: 5,
     since: 1,
     place: 'anywhere',
-    codec: layout<AddCommand, 'op'>({ op: 'add' }, { once, fence, key: f.key, condition, by: f.int64 }),
+    codec: layout<AddCommand, 'op'>({ op: 'add' }, { dedup, fence, key: f.key, condition, by: f.int64 }),
     touches: ({ key }, touches) => touches.key(key, ADDS),
-    isLone: false,
+    isExclusive: false,
     work: 0,
     growth: 'by-keys',
   },
@@ -107,9 +111,9 @@ export const KEY_OPERATIONS = {
     number: 20,
     since: 2,
     place: 'anywhere',
-    codec: layout<AppendCommand, 'op'>({ op: 'append' }, { once, fence, key: f.key, condition, value: f.value }),
+    codec: layout<AppendCommand, 'op'>({ op: 'append' }, { dedup, fence, key: f.key, condition, value: f.value }),
     touches: ({ key }, touches) => touches.key(key, APPENDS),
-    isLone: false,
+    isExclusive: false,
     // Each append rewrites the whole value, and storage holds several copies of it until it is on disk.
     work: 3,
     growth: 'by-keys',
@@ -120,10 +124,10 @@ export const KEY_OPERATIONS = {
     place: 'anywhere',
     codec: layout<TxnCommand, 'op'>(
       { op: 'txn' },
-      { once, fence, compares: f.compares, success: operations, failure: operations },
+      { dedup, fence, compares: f.compares, success: operations, failure: operations },
     ),
     touches: touchesOfTxn,
-    isLone: true,
+    isExclusive: true,
     work: 0,
     growth: 'by-keys',
   },
@@ -137,7 +141,7 @@ export const KEY_OPERATIONS = {
       checkGet,
     ),
     touches: ({ range, countOnly }, touches) => touches.range(range, countOnly ? COUNTS : LISTS),
-    isLone: false,
+    isExclusive: false,
     work: 0,
     growth: 'by-keys',
   },
@@ -161,7 +165,7 @@ export const KEY_OPERATIONS = {
       ({ limit }) => checkLimit(limit, limit > 0),
     ),
     touches: ({ range }, touches) => touches.range(range, LISTS),
-    isLone: false,
+    isExclusive: false,
     work: 0,
     growth: 'by-keys',
   },
@@ -179,8 +183,8 @@ export const KEY_OPERATIONS = {
       },
     ),
     touches: ({ key, newValue, wantsPrevious }, touches) =>
-      touches.key(key, wantsPrevious ? SETS_AND_TELLS : newValue === undefined ? APPENDS : SETS),
-    isLone: false,
+      touches.key(key, wantsPrevious ? SETS_AND_RETURNS : newValue === undefined ? APPENDS : SETS),
+    isExclusive: false,
     work: 0,
     growth: 'by-keys',
   },
@@ -209,7 +213,7 @@ function decodeInner(reader: ByteReader, depth: number): TxnOperation {
 }
 
 /** Visits the keys of both branches, regardless of which one will run. */
-function touchesOfTxn({ compares, success, failure }: TxnCommand, touches: Touches): void {
+function touchesOfTxn({ compares, success, failure }: TxnCommand, touches: KeyVisitor): void {
   for (const { range, target } of compares) touches.range(range, target === 'value' ? COMPARES_VALUES : COUNTS)
   for (const branch of [success, failure]) for (const operation of branch) rowOf(operation).touches(operation, touches)
 }

@@ -3,7 +3,7 @@
 import { DecodeError } from '../lib/bytes.ts'
 import type { ByteReader, ByteWriter } from '../lib/bytes.ts'
 
-export interface Field<T> {
+export interface LayoutField<T> {
   /** The flag bits of this field. */
   readonly flags: number
   /** The field applies to a transaction as a whole, so only the outermost command may have it. */
@@ -22,10 +22,12 @@ export interface Field<T> {
  * One field for each property, except for the tag (such as `op`) and the annotation, which is encoded before the
  * command.
  */
-export type Fields<T, Tag extends keyof T> = { readonly [K in Exclude<keyof T, Tag | 'remark'>]-?: Field<T[K]> }
+export type Fields<T, Tag extends keyof T> = {
+  readonly [K in Exclude<keyof T, Tag | 'annotation'>]-?: LayoutField<T[K]>
+}
 
 export interface Codec<T> {
-  readonly fields: Readonly<Record<string, Pick<Field<never>, 'flags' | 'form'>>>
+  readonly fields: Readonly<Record<string, Pick<LayoutField<never>, 'flags' | 'form'>>>
   /** Writes the flags byte and the fields. */
   readonly encode: (writer: ByteWriter, value: T) => void
   /** `depth` is the number of enclosing transactions or results. Above depth 0, outer fields are rejected. */
@@ -42,7 +44,7 @@ export function layout<T extends object, Tag extends keyof T>(
   fields: Fields<T, Tag>,
   rule: (value: T) => void = () => {},
 ): Codec<T> {
-  const list = Object.entries(fields) as [keyof T, Field<unknown>][]
+  const list = Object.entries(fields) as [keyof T, LayoutField<unknown>][]
   const initially = Object.entries(start) as [keyof T, T[keyof T]][]
   const flagsOf = (some: typeof list): number => some.reduce((bits, [, field]) => bits | field.flags, 0)
   const known = flagsOf(list)
@@ -88,28 +90,28 @@ export function checkDepth(depth: number, what: string): void {
   if (depth >= DEPTH_MAX) throw new DecodeError(`${what} nested deeper than ${DEPTH_MAX}`)
 }
 
-const anything = (): void => {}
+const noop = (): void => {}
 
 /** A required field. */
 export const field = <T>(
   encode: (writer: ByteWriter, value: T) => void,
   decode: (reader: ByteReader, flags: number, depth: number) => T,
-  check: (value: T) => void = anything,
-): Field<T> => ({ flags: 0, isOuter: false, form: 'required', flagsOf: () => 0, encode, decode, check })
+  check: (value: T) => void = noop,
+): LayoutField<T> => ({ flags: 0, isOuter: false, form: 'required', flagsOf: () => 0, encode, decode, check })
 
 /** A boolean that is encoded as one flag bit. */
-export const bit = (mask: number): Field<boolean> => ({
+export const bit = (mask: number): LayoutField<boolean> => ({
   flags: mask,
   isOuter: false,
   form: 'claim',
   flagsOf: (value) => (value ? mask : 0),
-  encode: anything,
+  encode: noop,
   decode: (_, flags) => (flags & mask) !== 0,
-  check: anything,
+  check: noop,
 })
 
 /** Makes a field optional. `mask` is its flag bit. */
-export const optional = <T>(mask: number, { encode, decode, check }: Field<T>): Field<T | undefined> => ({
+export const optional = <T>(mask: number, { encode, decode, check }: LayoutField<T>): LayoutField<T | undefined> => ({
   flags: mask,
   isOuter: false,
   form: 'optional',
@@ -123,4 +125,4 @@ export const optional = <T>(mask: number, { encode, decode, check }: Field<T>): 
   },
 })
 
-export const outer = <T>(inner: Field<T>): Field<T> => ({ ...inner, isOuter: true })
+export const outer = <T>(inner: LayoutField<T>): LayoutField<T> => ({ ...inner, isOuter: true })

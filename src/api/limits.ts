@@ -42,7 +42,7 @@ export const WIRE_LIMITS = {
   /** Length of the `Idempotency-Key` header. */
   idempotencyKeyBytesMax: 128,
   /** Length of an idempotency key including its scope, as the state machine stores it. */
-  onceKeyBytesMax: 384,
+  scopedKeyBytesMax: 384,
   lockNameBytesMax: 1_024,
   /** Length of a lock owner's description in UTF-8. */
   ownerBytesMax: 256,

@@ -1,7 +1,7 @@
 // Types of log entry payloads. An entry holds the commands from one turn of the leader's event loop, grouped by the
 // process that submitted them.
 import type { Command } from './commands.ts'
-import type { Vouch } from './vouch.ts'
+import type { AuthStamp } from './vouch.ts'
 
 /** Identifies the process that submitted a group, so that the process recognizes its own group during apply. */
 export interface GroupTag {
@@ -15,7 +15,7 @@ export interface GroupTag {
 export interface CommandGroup {
   readonly tag: GroupTag
   /** Undefined while auth is off, and for commands that the leader issued itself. */
-  readonly vouch: Vouch | undefined
+  readonly authStamp: AuthStamp | undefined
   readonly commands: readonly Command[]
 }
 

@@ -4,28 +4,28 @@ import { unreachable } from '../lib/assert.ts'
 import type { KeyString } from '../lib/bytes.ts'
 import type { ClusterRight } from './auth.ts'
 import type { ClientCommand, Fence, KeyRange, TxnOperation } from './commands.ts'
-import type { Use } from './operation.ts'
-import { isKeyCommand, touchesOf } from './operations.ts'
+import type { KeyAccess } from './operation.ts'
+import { isKeyCommand, visitKeys } from './operations.ts'
 import { rangeOfKey } from './ranges.ts'
 
-export type Need =
+export type RequiredPermission =
   | { readonly kind: 'read' | 'write'; readonly range: KeyRange }
   | { readonly kind: 'lock'; readonly name: KeyString }
   | { readonly kind: 'cluster'; readonly right: ClusterRight }
   /** Permission to change accounts, roles and tokens. Only `admin` has it. */
   | { readonly kind: 'accounts' }
 
-export const reading = (range: KeyRange): Need => ({ kind: 'read', range })
-const writing = (range: KeyRange): Need => ({ kind: 'write', range })
-export const locking = (name: KeyString): Need => ({ kind: 'lock', name })
-export const onCluster = (right: ClusterRight): Need => ({ kind: 'cluster', right })
+export const reading = (range: KeyRange): RequiredPermission => ({ kind: 'read', range })
+const writing = (range: KeyRange): RequiredPermission => ({ kind: 'write', range })
+export const locking = (name: KeyString): RequiredPermission => ({ kind: 'lock', name })
+export const onCluster = (right: ClusterRight): RequiredPermission => ({ kind: 'cluster', right })
 
 /**
  * An empty list means that any account may run the command. Lease ownership is checked by the state machine instead,
  * because the node that receives the command may not have applied the lease grant yet.
  */
-export function needsOf(command: ClientCommand): readonly Need[] {
-  if (isKeyCommand(command)) return [...fenceNeeds(command.fence), ...keyNeeds(command)]
+export function requiredPermissions(command: ClientCommand): readonly RequiredPermission[] {
+  if (isKeyCommand(command)) return [...fencePermissions(command.fence), ...keyPermissions(command)]
   switch (command.op) {
     case 'lock':
     case 'unlock':
@@ -53,15 +53,16 @@ export function needsOf(command: ClientCommand): readonly Need[] {
  * A transaction requires the permissions of both branches. Otherwise a rejection would reveal the outcome of its
  * comparisons.
  */
-function keyNeeds(command: TxnOperation): readonly Need[] {
-  const needs: Need[] = []
-  const note = (range: KeyRange, { writes, tells }: Use): void => {
+function keyPermissions(command: TxnOperation): readonly RequiredPermission[] {
+  const needs: RequiredPermission[] = []
+  const note = (range: KeyRange, { writes, reveals }: KeyAccess): void => {
     if (writes !== 'nothing') needs.push(writing(range))
-    if (tells !== 'nothing') needs.push(reading(range))
+    if (reveals !== 'nothing') needs.push(reading(range))
   }
-  touchesOf(command, { key: (key, use) => note(rangeOfKey(key), use), range: note })
+  visitKeys(command, { key: (key, use) => note(rangeOfKey(key), use), range: note })
   return needs
 }
 
 /** A fence requires the lock permission, because its outcome reveals who holds the lock. */
-const fenceNeeds = (fence: Fence | undefined): readonly Need[] => (fence === undefined ? [] : [locking(fence.lock)])
+const fencePermissions = (fence: Fence | undefined): readonly RequiredPermission[] =>
+  fence === undefined ? [] : [locking(fence.lock)]

@@ -9,22 +9,22 @@ import type { Codec } from './layout.ts'
  * (change-metadata.ts).
  */
 export const READ_NUMBER = 18
-export const VOUCH_NUMBER = 23
-export const REMARK_NUMBER = 24
+export const AUTH_STAMP_NUMBER = 23
+export const ANNOTATION_NUMBER = 24
 
 /** How a command accesses a key or a range. */
-export interface Use {
+export interface KeyAccess {
   readonly writes: 'value' | 'deletion' | 'nothing'
   /** Apply needs the current values, not just their revisions. */
   readonly needsValues: boolean
   /** What the result reveals about the current state. Entries can be arbitrarily large. */
-  readonly tells: 'nothing' | 'a number' | 'entries'
+  readonly reveals: 'nothing' | 'a number' | 'entries'
 }
 
 /** A visitor for the keys and ranges that a command accesses. */
-export interface Touches {
-  key(key: KeyString, use: Use): void
-  range(range: KeyRange, use: Use): void
+export interface KeyVisitor {
+  key(key: KeyString, use: KeyAccess): void
+  range(range: KeyRange, use: KeyAccess): void
 }
 
 /** A command's effect on disk usage, not counting the log entry that every command needs temporarily. */
@@ -45,9 +45,9 @@ export interface Operation<C> {
    * Visits every key and range that the command reads or writes. Permissions, prefetching, apply cost and transaction
    * validation are derived from it.
    */
-  readonly touches: (command: C, touches: Touches) => void
+  readonly touches: (command: C, touches: KeyVisitor) => void
   /** The command writes many keys, or keys that depend on the state, so apply executes it in a step of its own. */
-  readonly isLone: boolean
+  readonly isExclusive: boolean
   /** Apply cost in addition to that of the visited keys, in units of one value read. */
   readonly work: number
   /** `by-keys` means `adds` if the command writes a value, and `removes` otherwise. */
@@ -58,4 +58,4 @@ export interface Operation<C> {
 export const SCAN = 16
 
 /** For commands that access no keys. */
-export const nothing = (): void => undefined
+export const noKeys = (): void => undefined

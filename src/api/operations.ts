@@ -6,17 +6,17 @@ import type { ClientCommand, Command, KeyRange, TxnOperation } from './commands.
 import { COORDINATION_OPERATIONS } from './coordination-operations.ts'
 import { KEY_OPERATIONS } from './key-operations.ts'
 import { SCAN } from './operation.ts'
-import type { Growth, Operation, Touches, Use } from './operation.ts'
+import type { Growth, Operation, KeyVisitor, KeyAccess } from './operation.ts'
 import { singleKeyOf } from './ranges.ts'
 
 export const OPERATIONS = { ...KEY_OPERATIONS, ...COORDINATION_OPERATIONS } as const
 
-type LoneOps = {
-  [O in keyof typeof OPERATIONS]: (typeof OPERATIONS)[O]['isLone'] extends true ? O : never
+type ExclusiveOps = {
+  [O in keyof typeof OPERATIONS]: (typeof OPERATIONS)[O]['isExclusive'] extends true ? O : never
 }[keyof typeof OPERATIONS]
 
 /** Commands that write many keys, or keys that depend on the state. Apply executes each in a step of its own. */
-export type LoneCommand = Extract<Command, { op: LoneOps }>
+export type ExclusiveCommand = Extract<Command, { op: ExclusiveOps }>
 
 export const operationOf = <C extends Command | TxnOperation>(command: C): Operation<C> =>
   OPERATIONS[command.op] as unknown as Operation<C>
@@ -40,17 +40,17 @@ const COORDINATION: ReadonlySet<Command['op']> = new Set([
 export const isCoordination = (command: Command): boolean =>
   ('fence' in command && command.fence !== undefined) || COORDINATION.has(command.op)
 
-export const isLone = (command: Command): command is LoneCommand => operationOf(command).isLone
+export const isExclusive = (command: Command): command is ExclusiveCommand => operationOf(command).isExclusive
 
 /** Visits each key and range that the command accesses, including both branches of a transaction. */
-export const touchesOf = (command: Command | TxnOperation, touches: Touches): void =>
+export const visitKeys = (command: Command | TxnOperation, touches: KeyVisitor): void =>
   operationOf(command).touches(command, touches)
 
 /** The minimum cluster version that a command requires. */
 export function versionNeededBy(command: Command | TxnOperation): number {
-  const hasNote = 'remark' in command && command.remark !== undefined && command.remark.note !== ''
-  const isOfPast = hasNote || (command.op === 'compact' && command.sparesPasts === true)
-  const since = Math.max(operationOf(command).since, isOfPast ? HISTORY_VERSION : 1)
+  const hasNote = 'annotation' in command && command.annotation !== undefined && command.annotation.note !== ''
+  const needsHistory = hasNote || (command.op === 'compact' && command.keepsVersions === true)
+  const since = Math.max(operationOf(command).since, needsHistory ? HISTORY_VERSION : 1)
   if (command.op !== 'txn') return since
   return [...command.success, ...command.failure].reduce((max, inner) => Math.max(max, versionNeededBy(inner)), since)
 }
@@ -70,22 +70,22 @@ const TXN_VALUES_MAX = 4
  * Summarizes the keys that a command accesses. A single instance is reused because every write needs it, so read it
  * before the next call to `tallyOf`.
  */
-class Tally implements Touches {
+class Tally implements KeyVisitor {
   values = 0
   scans = 0
   writesValue = false
-  tellsEntries = false
+  revealsEntries = false
 
-  key(_key: KeyString, { writes, needsValues, tells }: Use): void {
+  key(_key: KeyString, { writes, needsValues, reveals }: KeyAccess): void {
     if (needsValues) this.values += 1
     if (writes === 'value') this.writesValue = true
-    if (tells === 'entries') this.tellsEntries = true
+    if (reveals === 'entries') this.revealsEntries = true
   }
 
-  range(range: KeyRange, { needsValues, tells }: Use): void {
+  range(range: KeyRange, { needsValues, reveals }: KeyAccess): void {
     if (needsValues) this.values += TXN_VALUES_MAX
     if (singleKeyOf(range) === undefined) this.scans += 1
-    if (tells === 'entries') this.tellsEntries = true
+    if (reveals === 'entries') this.revealsEntries = true
   }
 }
 
@@ -95,8 +95,8 @@ function tallyOf(command: Command | TxnOperation): Readonly<Tally> {
   tally.values = 0
   tally.scans = 0
   tally.writesValue = false
-  tally.tellsEntries = false
-  touchesOf(command, tally)
+  tally.revealsEntries = false
+  visitKeys(command, tally)
   return tally
 }
 
@@ -120,4 +120,4 @@ export function growthOf(command: Command | TxnOperation): Growth {
 }
 
 /** Whether the result contains entries, which can be large. */
-export const answersWithEntries = (command: Command): boolean => tallyOf(command).tellsEntries
+export const returnsEntries = (command: Command): boolean => tallyOf(command).revealsEntries

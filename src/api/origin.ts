@@ -3,10 +3,10 @@
 import { DecodeError } from '../lib/bytes.ts'
 import type { ByteReader, ByteWriter } from '../lib/bytes.ts'
 import { decodeText, encodeText } from './elements.ts'
-import { REMARK_NUMBER } from './operation.ts'
+import { ANNOTATION_NUMBER } from './operation.ts'
 
 /** The metadata that a client supplies with a write. */
-export interface Remark {
+export interface ChangeAnnotation {
   /**
    * The client's name, such as `ada@laptop`, or ''. It is not verified, and is dropped if the client has an account.
    */
@@ -16,7 +16,7 @@ export interface Remark {
 }
 
 /** The metadata stored with a change. Changes made before cluster version 5 have none. */
-export interface Origin extends Remark {
+export interface ChangeMetadata extends ChangeAnnotation {
   /** The leader's wall-clock time in Unix milliseconds. */
   readonly atMs: number
   /** Empty for anonymous clients and for changes that the store makes itself. */
@@ -24,26 +24,26 @@ export interface Origin extends Remark {
 }
 
 /** Maximum lengths, in Unicode code points. */
-export const REMARK_LIMITS = { client: 100, note: 200 } as const
+export const ANNOTATION_LIMITS = { client: 100, note: 200 } as const
 
-export function encodeRemark(writer: ByteWriter, { client, note }: Remark): void {
-  writer.uint8(REMARK_NUMBER)
+export function encodeAnnotation(writer: ByteWriter, { client, note }: ChangeAnnotation): void {
+  writer.uint8(ANNOTATION_NUMBER)
   encodeText(writer, client)
   encodeText(writer, note)
 }
 
 /** The caller has already consumed the annotation's operation number. */
-export function decodeRemark(reader: ByteReader): Remark {
-  const remark = { client: decodeText(reader), note: decodeText(reader) }
-  if (remark.client === '' && remark.note === '') throw new DecodeError('an empty remark')
-  return remark
+export function decodeAnnotation(reader: ByteReader): ChangeAnnotation {
+  const annotation = { client: decodeText(reader), note: decodeText(reader) }
+  if (annotation.client === '' && annotation.note === '') throw new DecodeError('an empty remark')
+  return annotation
 }
 
 /** Throws a DecodeError whose message is safe to send to the client. */
-export function checkRemark(remark: Remark): void {
+export function checkAnnotation(annotation: ChangeAnnotation): void {
   for (const name of ['client', 'note'] as const) {
-    const text = remark[name]
-    const max = REMARK_LIMITS[name]
+    const text = annotation[name]
+    const max = ANNOTATION_LIMITS[name]
     // Counts code points, so a character with combining marks counts more than once.
     const length = Array.from(text).length
     if (length > max) throw new DecodeError(`the ${name} has ${length} characters; the limit is ${max}`)

@@ -3,11 +3,11 @@
 import { DecodeError, varintLength } from '../lib/bytes.ts'
 import type { ByteReader, ByteWriter } from '../lib/bytes.ts'
 import { FLAGS } from './command-fields.ts'
-import type { DeleteCommand, Fence, LeaseId, Once, PutCommand } from './commands.ts'
+import type { DeleteCommand, Fence, LeaseId, DedupId, PutCommand } from './commands.ts'
 import * as e from './elements.ts'
 import { decodeFlags } from './layout.ts'
 
-const OUTER_FLAGS = FLAGS.condition | FLAGS.once | FLAGS.fence
+const OUTER_FLAGS = FLAGS.condition | FLAGS.dedup | FLAGS.fence
 const PUT_FLAGS = 0xff
 const DELETE_FLAGS = OUTER_FLAGS | FLAGS.wantsPrevious
 
@@ -31,14 +31,14 @@ export function encodeDelete(writer: ByteWriter, command: DeleteCommand): void {
   encodeShared(writer, command)
 }
 
-const sharedFlags = ({ condition, wantsPrevious, once, fence }: PutCommand | DeleteCommand): number =>
+const sharedFlags = ({ condition, wantsPrevious, dedup, fence }: PutCommand | DeleteCommand): number =>
   e.conditionFlags(condition) |
   (wantsPrevious ? FLAGS.wantsPrevious : 0) |
-  (once === undefined ? 0 : FLAGS.once) |
+  (dedup === undefined ? 0 : FLAGS.dedup) |
   (fence === undefined ? 0 : FLAGS.fence)
 
-function encodeShared(writer: ByteWriter, { once, fence, key, condition }: PutCommand | DeleteCommand): void {
-  if (once !== undefined) e.encodeOnce(writer, once)
+function encodeShared(writer: ByteWriter, { dedup, fence, key, condition }: PutCommand | DeleteCommand): void {
+  if (dedup !== undefined) e.encodeDedupId(writer, dedup)
   if (fence !== undefined) e.encodeFence(writer, fence)
   e.encodeKey(writer, key)
   e.encodeCondition(writer, condition)
@@ -49,9 +49,9 @@ const hasLease = (lease: LeaseId | undefined): lease is LeaseId => lease !== und
 
 /** The encoded length in bytes, excluding the operation number. */
 export function lengthOfPutOrDelete(command: PutCommand | DeleteCommand): number {
-  const { key, condition, once, fence } = command
+  const { key, condition, dedup, fence } = command
   let length = 1 + varintLength(key.length) + key.length + e.conditionLength(condition)
-  if (once !== undefined) length += e.onceLength(once)
+  if (dedup !== undefined) length += e.dedupIdLength(dedup)
   if (fence !== undefined) length += e.fenceLength(fence)
   if (command.op === 'delete') return length
   if (command.contentType !== '') length += 1 + command.contentType.length
@@ -62,7 +62,7 @@ export function lengthOfPutOrDelete(command: PutCommand | DeleteCommand): number
 
 export function decodePut(reader: ByteReader, depth: number): PutCommand {
   const flags = decodeFlags(reader, depth > 0 ? PUT_FLAGS & ~OUTER_FLAGS : PUT_FLAGS)
-  const once = (flags & FLAGS.once) === 0 ? undefined : e.decodeOnce(reader)
+  const dedup = (flags & FLAGS.dedup) === 0 ? undefined : e.decodeDedupId(reader)
   const fence = (flags & FLAGS.fence) === 0 ? undefined : e.decodeFence(reader)
   const key = e.decodeKey(reader)
   const condition = e.decodeCondition(reader, flags)
@@ -73,10 +73,10 @@ export function decodePut(reader: ByteReader, depth: number): PutCommand {
   // Nearly all puts have one of these two shapes. Spreading the absent fields would cost more than the rest of
   // decoding.
   if (fence === undefined && lifetime === undefined) {
-    if (once === undefined) return { op: 'put', key, value, contentType, condition, wantsPrevious }
-    return { op: 'put', key, value, contentType, condition, wantsPrevious, once }
+    if (dedup === undefined) return { op: 'put', key, value, contentType, condition, wantsPrevious }
+    return { op: 'put', key, value, contentType, condition, wantsPrevious, dedup }
   }
-  return { op: 'put', key, value, contentType, condition, wantsPrevious, ...lifetime, ...present(once, fence) }
+  return { op: 'put', key, value, contentType, condition, wantsPrevious, ...lifetime, ...present(dedup, fence) }
 }
 
 function decodeLifetime(reader: ByteReader, flags: number): Pick<PutCommand, 'lease' | 'ttlMs'> {
@@ -86,18 +86,18 @@ function decodeLifetime(reader: ByteReader, flags: number): Pick<PutCommand, 'le
   return { lease: e.decodeLease(reader) }
 }
 
-const present = (once: Once | undefined, fence: Fence | undefined): { once?: Once; fence?: Fence } => ({
-  ...(once === undefined ? {} : { once }),
+const present = (dedup: DedupId | undefined, fence: Fence | undefined): { dedup?: DedupId; fence?: Fence } => ({
+  ...(dedup === undefined ? {} : { dedup }),
   ...(fence === undefined ? {} : { fence }),
 })
 
 export function decodeDelete(reader: ByteReader, depth: number): DeleteCommand {
   const flags = decodeFlags(reader, depth > 0 ? FLAGS.wantsPrevious : DELETE_FLAGS)
-  const once = (flags & FLAGS.once) === 0 ? undefined : e.decodeOnce(reader)
+  const dedup = (flags & FLAGS.dedup) === 0 ? undefined : e.decodeDedupId(reader)
   const fence = (flags & FLAGS.fence) === 0 ? undefined : e.decodeFence(reader)
   const key = e.decodeKey(reader)
   const condition = e.decodeCondition(reader, flags)
   const wantsPrevious = (flags & FLAGS.wantsPrevious) !== 0
-  if (once === undefined && fence === undefined) return { op: 'delete', key, condition, wantsPrevious }
-  return { op: 'delete', key, condition, wantsPrevious, ...present(once, fence) }
+  if (dedup === undefined && fence === undefined) return { op: 'delete', key, condition, wantsPrevious }
+  return { op: 'delete', key, condition, wantsPrevious, ...present(dedup, fence) }
 }

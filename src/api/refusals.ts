@@ -2,7 +2,7 @@
 // client use the same error code and message for each reason.
 import type { ErrorCode } from './errors.ts'
 
-interface Refusal {
+interface Rejection {
   /** The number in encoded results (FORMAT.md). Numbers are never reused. */
   readonly number: number
   readonly code: ErrorCode
@@ -10,9 +10,9 @@ interface Refusal {
   readonly detail: string
 }
 
-const row = (number: number, code: ErrorCode, detail: string): Refusal => ({ number, code, detail })
+const row = (number: number, code: ErrorCode, detail: string): Rejection => ({ number, code, detail })
 
-export const REFUSALS = {
+export const REJECTIONS = {
   /** `add` found a value that is not a decimal int64, or the sum would overflow. */
   'not-a-number': row(
     0,
@@ -138,6 +138,6 @@ export const REFUSALS = {
     'The request was already executed and is not executed again, but its response contained a purged value and was erased. Read the keys to see the effect.',
   ),
   'too-many-gaps': row(32, 'CONFLICT', 'The revision has already been advanced 256 times, which is the maximum.'),
-} as const satisfies Readonly<Record<string, Refusal>>
+} as const satisfies Readonly<Record<string, Rejection>>
 
-export type RefusalReason = keyof typeof REFUSALS
+export type RejectionReason = keyof typeof REJECTIONS

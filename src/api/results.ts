@@ -6,8 +6,8 @@ import type { CommandResult, KeyEntry, RangeResult, TxnOperationResult } from '.
 import * as e from './elements.ts'
 import { bit, checkDepth, field, layout, optional } from './layout.ts'
 import type { Codec } from './layout.ts'
-import { REFUSALS } from './refusals.ts'
-import type { RefusalReason } from './refusals.ts'
+import { REJECTIONS } from './refusals.ts'
+import type { RejectionReason } from './refusals.ts'
 
 export type AnyResult = CommandResult | RangeResult
 type Of<K extends AnyResult['kind']> = Extract<AnyResult, { kind: K }>
@@ -28,26 +28,26 @@ const number = (what: string) =>
 const revision = number('a revision')
 const count = number('a count')
 const ttlMs = number('a time to live')
-const claim = bit(1)
+const flag = bit(1)
 const lease = field<string>(e.encodeId, e.decodeLease)
 
 const encodeEntry = (writer: ByteWriter, entry: KeyEntry): void => {
   e.encodeKey(writer, entry.key)
-  e.encodeEntryFacts(writer, entry)
+  e.encodeEntryFields(writer, entry)
 }
-const decodeEntry = (reader: ByteReader): KeyEntry => ({ key: e.decodeKey(reader), ...e.decodeEntryFacts(reader) })
+const decodeEntry = (reader: ByteReader): KeyEntry => ({ key: e.decodeKey(reader), ...e.decodeEntryFields(reader) })
 const previous = optional(2, field<KeyEntry>(encodeEntry, decodeEntry))
 const entries = field<readonly KeyEntry[]>(
   (writer, all) => e.encodeList(writer, all, encodeEntry),
   (reader) => e.decodeList(reader, decodeEntry),
 )
 
-const REASONS = Object.keys(REFUSALS) as RefusalReason[]
-const reason = field<RefusalReason>(
-  (writer, name) => void writer.uint8(REFUSALS[name].number),
+const REASONS = Object.keys(REJECTIONS) as RejectionReason[]
+const reason = field<RejectionReason>(
+  (writer, name) => void writer.uint8(REJECTIONS[name].number),
   (reader) => {
     const byte = reader.uint8()
-    const found = REASONS.find((name) => REFUSALS[name].number === byte)
+    const found = REASONS.find((name) => REJECTIONS[name].number === byte)
     if (found === undefined) throw new DecodeError(`unknown reason of a refusal at offset ${reader.offset - 1}`)
     return found
   },
@@ -68,7 +68,7 @@ export const RESULTS = {
   put: {
     number: 0,
     place: 'anywhere',
-    codec: layout<Of<'put'>, 'kind'>({ kind: 'put', previous: undefined }, { revision, isCreated: claim, previous }),
+    codec: layout<Of<'put'>, 'kind'>({ kind: 'put', previous: undefined }, { revision, isCreated: flag, previous }),
   },
   deleted: {
     number: 1,
@@ -83,12 +83,12 @@ export const RESULTS = {
   range: {
     number: 3,
     place: 'inside',
-    codec: layout<Of<'range'>, 'kind'>({ kind: 'range' }, { revision, isMore: claim, count, entries }),
+    codec: layout<Of<'range'>, 'kind'>({ kind: 'range' }, { revision, isMore: flag, count, entries }),
   },
   txn: {
     number: 4,
     place: 'anywhere',
-    codec: layout<Of<'txn'>, 'kind'>({ kind: 'txn' }, { revision, succeeded: claim, results }),
+    codec: layout<Of<'txn'>, 'kind'>({ kind: 'txn' }, { revision, succeeded: flag, results }),
   },
   'precondition-failed': {
     number: 5,
@@ -126,12 +126,12 @@ export const RESULTS = {
   lock: {
     number: 10,
     place: 'alone',
-    codec: layout<Of<'lock'>, 'kind'>({ kind: 'lock' }, { revision, token: number('a token'), lease, isHeld: claim }),
+    codec: layout<Of<'lock'>, 'kind'>({ kind: 'lock' }, { revision, token: number('a token'), lease, isHeld: flag }),
   },
   unlocked: {
     number: 11,
     place: 'alone',
-    codec: layout<Of<'unlocked'>, 'kind'>({ kind: 'unlocked' }, { revision, wasHeld: claim }),
+    codec: layout<Of<'unlocked'>, 'kind'>({ kind: 'unlocked' }, { revision, wasHeld: flag }),
   },
   proclaimed: {
     number: 12,

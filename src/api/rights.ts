@@ -3,10 +3,10 @@ import { unreachable } from '../lib/assert.ts'
 import type { KeyString } from '../lib/bytes.ts'
 import type { ClusterRight, Grant, Right, Role } from './auth.ts'
 import type { KeyRange } from './commands.ts'
-import type { Need } from './needs.ts'
+import type { RequiredPermission } from './needs.ts'
 import { rangeOfKey, rangeOfPrefix } from './ranges.ts'
 
-export class Rights {
+export class PermissionSet {
   readonly isAdmin: boolean
   readonly #cluster: ReadonlySet<ClusterRight>
   readonly #ranges: Readonly<Record<Right, readonly KeyRange[]>>
@@ -20,7 +20,7 @@ export class Rights {
   }
 
   /** A range is allowed only if a single grant covers all of it. */
-  allows(need: Need): boolean {
+  allows(need: RequiredPermission): boolean {
     if (this.isAdmin) return true
     switch (need.kind) {
       case 'read':
@@ -47,4 +47,4 @@ const keyOf = (text: string): KeyString => Buffer.from(text, 'utf8').toString('l
 const contains = (outer: KeyRange, inner: KeyRange): boolean =>
   inner.from >= outer.from && (outer.to === undefined || (inner.to !== undefined && inner.to <= outer.to))
 
-export const NO_RIGHTS = new Rights([])
+export const NO_PERMISSIONS = new PermissionSet([])

@@ -4,9 +4,9 @@
 import { DecodeError } from '../lib/bytes.ts'
 import type { ByteReader, ByteWriter } from '../lib/bytes.ts'
 import { decodeList, decodeText, encodeList, encodeText, natural } from './elements.ts'
-import { VOUCH_NUMBER } from './operation.ts'
+import { AUTH_STAMP_NUMBER } from './operation.ts'
 
-export interface Vouch {
+export interface AuthStamp {
   /** The log index of the latest revocation that the authorizing node had applied. */
   readonly authRevision: number
   /** Account names. The empty string stands for anonymous clients. */
@@ -15,23 +15,23 @@ export interface Vouch {
   readonly of: readonly number[]
 }
 
-export function encodeVouch(writer: ByteWriter, { authRevision, accounts, of }: Vouch): void {
-  writer.uint8(VOUCH_NUMBER).varint(natural(authRevision, 'an index'))
+export function encodeAuthStamp(writer: ByteWriter, { authRevision, accounts, of }: AuthStamp): void {
+  writer.uint8(AUTH_STAMP_NUMBER).varint(natural(authRevision, 'an index'))
   encodeList(writer, accounts, encodeText)
   encodeList(writer, of, (_, at) => writer.varint(at))
 }
 
 /** The reader must be at the stamp's operation number. Call {@link checkAuthStamp} after decoding the commands. */
-export function decodeVouch(reader: ByteReader): Vouch {
+export function decodeAuthStamp(reader: ByteReader): AuthStamp {
   reader.uint8()
   const authRevision = reader.varint()
   return { authRevision, accounts: decodeList(reader, decodeText), of: decodeList(reader, () => reader.varint()) }
 }
 
-export function checkVouch({ accounts, of }: Vouch, commands: number): void {
-  const isWhole =
+export function checkAuthStamp({ accounts, of }: AuthStamp, commands: number): void {
+  const isComplete =
     accounts.length === 1 ? of.length === 0 : of.length === commands && of.every((at) => at < accounts.length)
-  if (!isWhole) throw new DecodeError('a group that does not name the account of each command')
+  if (!isComplete) throw new DecodeError('a group that does not name the account of each command')
 }
 
-export const accountOf = ({ accounts, of }: Vouch, command: number): string => accounts[of[command] ?? 0]!
+export const accountOf = ({ accounts, of }: AuthStamp, command: number): string => accounts[of[command] ?? 0]!

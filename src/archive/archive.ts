@@ -3,39 +3,48 @@
 import { createHash } from 'node:crypto'
 import { compressed, decompressed } from '../backup/compression.ts'
 import { readBackup, readPreamble, writeBackup } from '../backup/frames.ts'
-import type { OpenedBackup, Part } from '../backup/frames.ts'
+import type { OpenedBackup, BackupPart } from '../backup/frames.ts'
 import type { Preamble } from '../backup/preamble.ts'
 import type { Entry } from '../raft/types.ts'
 import { decodeEntries, encodeEntries } from './entries-codec.ts'
-import { baseOf, clusterName, isClusterName, logOf, logsAfter, newBaseName, newLogName, pieceName } from './names.ts'
-import type { LogName } from './names.ts'
-import { ArchiveError, isDamage } from './place.ts'
-import type { ArchivePlace } from './place.ts'
+import {
+  parseBaseName,
+  clusterName,
+  isClusterName,
+  parseLogName,
+  logsAfter,
+  newBaseName,
+  newLogName,
+  chunkName,
+} from './names.ts'
+import type { LogSegmentName } from './names.ts'
+import { ArchiveError, isBackupDamage } from './place.ts'
+import type { ArchiveBackend } from './place.ts'
 
 /** Size of a base backup chunk. It is small enough to buffer in memory and to resend after an error. */
-const PIECE_BYTES = 4 * 1024 * 1024
+const CHUNK_BYTES = 4 * 1024 * 1024
 
 /** A full copy of the state that has been written and verified. */
-export interface Base {
+export interface BaseBackup {
   readonly name: string
   readonly preamble: Preamble
   readonly bytes: number
   readonly pieces: readonly { readonly sha256: string }[]
 }
 
-export interface LogPiece {
+export interface LogSegment {
   readonly preamble: Preamble
   readonly entries: readonly Entry[]
   readonly sha256: string
 }
 
 /** A log segment that has been read back and verified. */
-export interface KeptLog extends LogName {
+export interface VerifiedLogSegment extends LogSegmentName {
   readonly sha256: string
 }
 
 /** A base backup as described by its object names. It may be incomplete. */
-export interface ListedBase {
+export interface ListedBaseBackup {
   readonly name: string
   readonly index: number
   readonly takenAtMs: number
@@ -43,12 +52,12 @@ export interface ListedBase {
 }
 
 export class Archive {
-  readonly place: ArchivePlace
+  readonly place: ArchiveBackend
   readonly #key: Uint8Array | undefined
 
   /** @param key Contents of the key file, if backups are encrypted. */
-  constructor(place: ArchivePlace, key: Uint8Array | undefined) {
-    this.place = place
+  constructor(backend: ArchiveBackend, key: Uint8Array | undefined) {
+    this.place = backend
     this.#key = key
   }
 
@@ -63,17 +72,17 @@ export class Archive {
   async #hasBackups(cluster: string): Promise<boolean> {
     for (const kind of ['base-', 'log-'])
       for await (const name of this.place.list(`${cluster}/${kind}`))
-        if (baseOf(name) !== undefined || logOf(name) !== undefined) return true
+        if (parseBaseName(name) !== undefined || parseLogName(name) !== undefined) return true
     return false
   }
 
   /** Returns the complete base backups, oldest first. Those with a damaged manifest are reported and skipped. */
-  async bases(cluster: string, onDamage: (error: Error) => void = () => {}): Promise<Base[]> {
+  async bases(cluster: string, onDamage: (error: Error) => void = () => {}): Promise<BaseBackup[]> {
     const listed = await this.listBases(cluster)
     const found = await Promise.all(
-      listed.filter(isWhole).map(({ name }) =>
+      listed.filter(isComplete).map(({ name }) =>
         this.facts(name).catch((error: unknown) => {
-          if (!isDamage(error)) throw error
+          if (!isBackupDamage(error)) throw error
           onDamage(error)
           return undefined
         }),
@@ -83,10 +92,10 @@ export class Archive {
   }
 
   /** Lists all base backups, including incomplete ones, oldest first. */
-  async listBases(cluster: string): Promise<ListedBase[]> {
-    const bases: (ListedBase & { readonly parts: string[] })[] = []
+  async listBases(cluster: string): Promise<ListedBaseBackup[]> {
+    const bases: (ListedBaseBackup & { readonly parts: string[] })[] = []
     for await (const name of this.place.list(`${cluster}/base-`)) {
-      const found = baseOf(name)
+      const found = parseBaseName(name)
       if (found === undefined) continue
       const { base, part, index, takenAtMs } = found
       if (bases.at(-1)?.name !== base) bases.push({ name: base, index, takenAtMs, parts: [] })
@@ -96,17 +105,17 @@ export class Archive {
   }
 
   /** Lists the log segments that contain entries after `index`. */
-  async logs(cluster: string, index = 0): Promise<LogName[]> {
-    const logs: LogName[] = []
+  async logs(cluster: string, index = 0): Promise<LogSegmentName[]> {
+    const logs: LogSegmentName[] = []
     for await (const name of this.place.list(`${cluster}/log-`, logsAfter(cluster, index))) {
-      const log = logOf(name)
+      const log = parseLogName(name)
       if (log !== undefined) logs.push(log)
     }
     return logs
   }
 
   /** Writes a base backup and verifies it by reading it back. An interrupted backup has no `done` object. */
-  async writeBase(preamble: Preamble, parts: AsyncIterable<Part>): Promise<Base> {
+  async writeBase(preamble: Preamble, parts: AsyncIterable<BackupPart>): Promise<BaseBackup> {
     const name = newBaseName(clusterName(preamble.clusterId, preamble.life), preamble.index, preamble.takenAtMs)
     const pieces: { sha256: string }[] = []
     try {
@@ -114,7 +123,7 @@ export class Archive {
     } catch (error) {
       // Remove the partial backup, which would otherwise keep a full disk full. Whatever cannot be removed now is
       // cleaned up later as a stalled backup.
-      const left = Array.from({ length: pieces.length + 1 }, (_, number) => pieceName(name, number))
+      const left = Array.from({ length: pieces.length + 1 }, (_, number) => chunkName(name, number))
       for (const part of [`${name}/done`, ...left]) if (!(await this.place.remove(part).catch(() => false))) break
       throw error
     }
@@ -124,18 +133,18 @@ export class Archive {
     name: string,
     pieces: { sha256: string }[],
     preamble: Preamble,
-    parts: AsyncIterable<Part>,
-  ): Promise<Base> {
+    parts: AsyncIterable<BackupPart>,
+  ): Promise<BaseBackup> {
     let bytes = 0
-    for await (const piece of inPieces(writeBackup(preamble, parts, this.#key))) {
-      await this.place.put(pieceName(name, pieces.length), piece)
+    for await (const piece of inChunks(writeBackup(preamble, parts, this.#key))) {
+      await this.place.put(chunkName(name, pieces.length), piece)
       pieces.push({ sha256: sha256(piece) })
       bytes += piece.length
     }
-    const base: Base = { name, preamble, bytes, pieces }
+    const base: BaseBackup = { name, preamble, bytes, pieces }
     await this.checkBase(base)
-    const facts = JSON.stringify({ layout: 1, preamble, bytes, pieces })
-    await this.place.put(`${name}/done`, Buffer.from(`${sha256(facts)} ${facts}`))
+    const manifest = JSON.stringify({ layout: 1, preamble, bytes, pieces })
+    await this.place.put(`${name}/done`, Buffer.from(`${sha256(manifest)} ${manifest}`))
     await this.facts(name)
     return base
   }
@@ -145,63 +154,63 @@ export class Archive {
     await this.checkBase(await this.facts(name))
   }
 
-  async checkBase(base: Base): Promise<void> {
+  async checkBase(base: BaseBackup): Promise<void> {
     const { parts } = await this.openBase(base)
     while ((await parts.next()).done !== true);
   }
 
   /** Checks that a chunk exists without reading it. */
-  async confirmPiece(name: string): Promise<void> {
+  async checkChunkExists(name: string): Promise<void> {
     for await (const found of this.place.list(name)) if (found === name) return
     throw new ArchiveError('MISSING_OBJECT', `${name} in ${this.place.name} does not exist`)
   }
 
   /** Reads the first chunk and checks the encryption key. */
-  openBase(base: Base): Promise<OpenedBackup> {
+  openBase(base: BaseBackup): Promise<OpenedBackup> {
     return readBackup(this.#contentOf(base), this.#key)
   }
 
   /** Writes a log segment and verifies it by reading it back. */
-  async writeLog(preamble: Preamble, entries: readonly Entry[]): Promise<KeptLog> {
+  async writeLog(preamble: Preamble, entries: readonly Entry[]): Promise<VerifiedLogSegment> {
     const file: Buffer[] = []
-    for await (const chunk of writeBackup(preamble, compressed('entries', once(encodeEntries(entries))), this.#key))
+    for await (const chunk of writeBackup(preamble, compressed('entries', single(encodeEntries(entries))), this.#key))
       file.push(chunk)
     const [first, last] = [entries[0]!.index, entries.at(-1)!.index]
     const name = newLogName(clusterName(preamble.clusterId, preamble.life), first, last)
     const content = Buffer.concat(file)
     await this.place.put(name, content)
     const log = { name, first, last, sha256: sha256(content) }
-    await this.confirmLog(log)
+    await this.verifyLog(log)
     return log
   }
 
   /** Rejects if the segment is missing or has changed. */
-  async confirmLog(log: KeptLog): Promise<void> {
+  async verifyLog(log: VerifiedLogSegment): Promise<void> {
     await this.#verified(log.name, log.sha256)
   }
 
   /** Reads and verifies an entire log segment. */
-  readLog(log: LogName): Promise<LogPiece> {
+  readLog(log: LogSegmentName): Promise<LogSegment> {
     return this.#read(log, (content) => this.#decoded(log, content))
   }
 
   /** Reads the preamble of a log segment. No key is needed. */
-  logPreamble(log: LogName): Promise<Preamble> {
-    return this.#read(log, (content) => readPreamble(once(content)))
+  logPreamble(log: LogSegmentName): Promise<Preamble> {
+    return this.#read(log, (content) => readPreamble(single(content)))
   }
 
-  async #read<T>(log: LogName, decode: (content: Buffer) => Promise<T>): Promise<T> {
+  async #read<T>(log: LogSegmentName, decode: (content: Buffer) => Promise<T>): Promise<T> {
     const content = await this.place.get(log.name)
     try {
       return await decode(content)
     } catch (error) {
-      if (!isDamage(error)) throw error
+      if (!isBackupDamage(error)) throw error
       throw new ArchiveError('DAMAGED', `${log.name} in ${this.place.name} is damaged`, { cause: error })
     }
   }
 
-  async #decoded({ first, last }: LogName, content: Buffer): Promise<LogPiece> {
-    const { preamble, parts } = await readBackup(once(content), this.#key)
+  async #decoded({ first, last }: LogSegmentName, content: Buffer): Promise<LogSegment> {
+    const { preamble, parts } = await readBackup(single(content), this.#key)
     const entries: Entry[] = []
     for await (const part of parts) entries.push(...decodeEntries(await decompressed(part)))
     if (entries[0]?.index !== first || entries.at(-1)?.index !== last || entries.length !== last - first + 1)
@@ -210,16 +219,16 @@ export class Archive {
   }
 
   /** Reads the manifest of a base backup from its `done` object. */
-  async facts(name: string): Promise<Base> {
+  async facts(name: string): Promise<BaseBackup> {
     const [sum, ...rest] = (await this.place.get(`${name}/done`)).toString().split(' ')
-    const facts = rest.join(' ')
-    if (sum !== sha256(facts)) throw new ArchiveError('DAMAGED', `${name}/done in ${this.place.name} is damaged`)
-    const { preamble, bytes, pieces } = JSON.parse(facts) as Base
+    const manifest = rest.join(' ')
+    if (sum !== sha256(manifest)) throw new ArchiveError('DAMAGED', `${name}/done in ${this.place.name} is damaged`)
+    const { preamble, bytes, pieces } = JSON.parse(manifest) as BaseBackup
     return { name, preamble, bytes, pieces }
   }
 
-  async *#contentOf({ name, pieces }: Base): AsyncGenerator<Buffer> {
-    for (const [number, piece] of pieces.entries()) yield await this.#verified(pieceName(name, number), piece.sha256)
+  async *#contentOf({ name, pieces }: BaseBackup): AsyncGenerator<Buffer> {
+    for (const [number, piece] of pieces.entries()) yield await this.#verified(chunkName(name, number), piece.sha256)
   }
 
   async #verified(name: string, expected: string): Promise<Buffer> {
@@ -229,16 +238,16 @@ export class Archive {
   }
 }
 
-export const isWhole = ({ parts }: ListedBase): boolean => parts.includes('done')
+export const isComplete = ({ parts }: ListedBaseBackup): boolean => parts.includes('done')
 
 /**
  * Returns the log segments that continue the state at `index` without a gap, in order. Segments may overlap, because
  * two writers can archive the same entries with different boundaries.
  */
-export function chainFrom(index: number, logs: readonly LogName[]): LogName[] {
-  const chain: LogName[] = []
+export function chainFrom(index: number, logs: readonly LogSegmentName[]): LogSegmentName[] {
+  const chain: LogSegmentName[] = []
   let reached = index
-  let best: LogName | undefined
+  let best: LogSegmentName | undefined
   for (const log of logs.toSorted((a, b) => a.first - b.first)) {
     if (best !== undefined && log.first > reached + 1) {
       chain.push(best)
@@ -254,17 +263,17 @@ export function chainFrom(index: number, logs: readonly LogName[]): LogName[] {
 const sha256 = (bytes: Uint8Array | string): string => createHash('sha256').update(bytes).digest('hex')
 
 // oxlint-disable-next-line require-await -- an iterable that others read piece by piece
-async function* once<T>(value: T): AsyncGenerator<T> {
+async function* single<T>(value: T): AsyncGenerator<T> {
   yield value
 }
 
-async function* inPieces(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+async function* inChunks(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
   let pending: Buffer[] = []
   let bytes = 0
   for await (const chunk of chunks) {
     pending.push(chunk)
     bytes += chunk.length
-    if (bytes < PIECE_BYTES) continue
+    if (bytes < CHUNK_BYTES) continue
     yield Buffer.concat(pending)
     pending = []
     bytes = 0

@@ -3,22 +3,22 @@ import type { BackupStatus } from '../api/documents/status.ts'
 import type { Preamble } from '../backup/preamble.ts'
 import { preambleOf } from '../backup/preamble.ts'
 import { compressed } from '../backup/compression.ts'
-import type { Identity, LogCopy, StateCopy, StateFacts } from '../node/facade.ts'
+import type { ServingIdentity, LogCopy, StateCopy, StateSummary } from '../node/facade.ts'
 import type { Clock, Logger } from '../node/ports.ts'
 import type { Archive } from './archive.ts'
 import { clusterName } from './names.ts'
 import { pause } from './pause.ts'
-import { isDamage } from './place.ts'
-import { confirmReach, findReach, NOTHING } from './reach.ts'
-import { removeOutdated, Unfinished } from './retention.ts'
+import { isBackupDamage } from './place.ts'
+import { verifyChain, findChain, EMPTY_CHAIN } from './reach.ts'
+import { removeOutdated, IncompleteBaseTracker } from './retention.ts'
 
-export interface Schedule {
+export interface BackupSchedule {
   readonly everyMs: number
   readonly logEveryMs: number
   readonly keepMs: number
 }
 
-interface Surroundings {
+interface SchedulerDependencies {
   readonly release: string
   readonly logger: Logger
   /** The monotonic clock, used for all intervals. */
@@ -29,40 +29,40 @@ interface Surroundings {
 }
 
 /** The part of a node that the scheduler uses. */
-export interface Source {
-  identity(): Identity
-  takeBackupDuty(): Promise<boolean>
+export interface BackupSource {
+  identity(): ServingIdentity
+  claimBackupAssignment(): Promise<boolean>
   copyState(timeoutMs: number): Promise<StateCopy>
   copyLog(index: number): Promise<LogCopy | 'compacted' | undefined>
   lastPurgeIndex(): number
 }
 
 /** How often the backup duty is renewed. It expires soon after the last renewal. */
-const ASK_EVERY_MS = 10_000
+const RENEW_DUTY_MS = 10_000
 const FIRST_COPY_MS = 1_000
 /** Delay after a failure, long enough for another node to take over the duty. */
-const AFTER_FAILURE_MS = 60_000
+const RETRY_DELAY_MS = 60_000
 /** How long to wait for the leader to confirm a copy. This can delay shutdown. */
 const COPY_TIMEOUT_MS = 10_000
-const TURNS_UNTIL_WARNING = 10
+const TICKS_UNTIL_WARNING = 10
 /** Maximum expected clock skew between healthy nodes. A backup dated further in the future has an unknown age. */
-const CLOCKS_APART_MS = 60_000
+const CLOCK_SKEW_MAX_MS = 60_000
 
-export class Archivist {
-  readonly #source: Source
+export class BackupScheduler {
+  readonly #source: BackupSource
   readonly #archive: Archive
-  readonly #schedule: Schedule
+  readonly #schedule: BackupSchedule
   readonly #release: string
   readonly #logger: Logger
-  readonly #clock: Surroundings['clock']
+  readonly #clock: SchedulerDependencies['clock']
   readonly #timeOfDay: () => number
   readonly #closing: AbortController
-  readonly #unfinished = new Unfinished()
+  readonly #incomplete = new IncompleteBaseTracker()
   #running: Promise<void> = Promise.resolve()
   #writingBase: Promise<void> | undefined
   #hasDuty = false
   /** The base backup and log segment that the next segment continues. */
-  #reach = NOTHING
+  #chain = EMPTY_CHAIN
   /** Index of the last archived entry. Undefined if log segments are useless until the next base backup. */
   #archivedIndex: number | undefined
   // These timestamps come from the monotonic clock.
@@ -71,19 +71,19 @@ export class Archivist {
   /** The latest `#logAtMs` that had a base backup. Unlike `#logAtMs`, it is not reset when the duty is regained. */
   #completeAtMs: number | undefined
   #failedAtMs = -Infinity
-  #confirmations = 0
+  #verifications = 0
   /**
    * A cluster has no life id until its version is raised. A new cluster waits for all initial members, and an older one
    * for its upgrade to finish.
    */
-  #turnsWithoutLife = 0
+  #ticksWithoutLife = 0
 
   /** The archive may share `closing`, so that closing the scheduler also aborts its requests. */
   constructor(
-    source: Source,
+    source: BackupSource,
     archive: Archive,
-    schedule: Schedule,
-    { release, logger, clock, timeOfDay = Date.now, closing = new AbortController() }: Surroundings,
+    schedule: BackupSchedule,
+    { release, logger, clock, timeOfDay = Date.now, closing = new AbortController() }: SchedulerDependencies,
   ) {
     this.#source = source
     this.#archive = archive
@@ -98,7 +98,7 @@ export class Archivist {
   /** Undefined while another node writes the backups. Log segments count only once there is a base backup. */
   get status(): BackupStatus | undefined {
     if (!this.#hasDuty) return undefined
-    const hasBase = this.#reach.base !== undefined
+    const hasBase = this.#chain.base !== undefined
     return { baseAgeMs: this.#ageOf(this.#baseAtMs), logAgeMs: hasBase ? this.#ageOf(this.#logAtMs) : null }
   }
 
@@ -126,27 +126,27 @@ export class Archivist {
   async #run(): Promise<void> {
     const { signal } = this.#closing
     while (!signal.aborted) {
-      if (this.#clock.now() >= this.#failedAtMs + AFTER_FAILURE_MS)
-        await this.#turn().catch((error: unknown) => this.#fail(error))
+      if (this.#clock.now() >= this.#failedAtMs + RETRY_DELAY_MS)
+        await this.#tick().catch((error: unknown) => this.#fail(error))
       const { logEveryMs } = this.#schedule
       // Start early, because the log retains entries for the backup only after the first copy.
-      const delayMs = Math.min(this.#logAtMs === undefined ? FIRST_COPY_MS : ASK_EVERY_MS, logEveryMs)
+      const delayMs = Math.min(this.#logAtMs === undefined ? FIRST_COPY_MS : RENEW_DUTY_MS, logEveryMs)
       await pause(delayMs, signal, this.#clock)
     }
   }
 
-  async #turn(): Promise<void> {
+  async #tick(): Promise<void> {
     const { clusterId, life } = this.#source.identity()
     if (life === null) return this.#waitForUpgrade()
     // The request fails when there is no leader, but then there are no new entries to archive either.
-    if (!(await this.#source.takeBackupDuty().catch(() => false))) {
+    if (!(await this.#source.claimBackupAssignment().catch(() => false))) {
       this.#hasDuty = false
       return
     }
     const cluster = clusterName(clusterId, life)
     const { everyMs, logEveryMs } = this.#schedule
-    if (!this.#hasDuty) await this.#begin(cluster)
-    else if (this.#isDue(this.#logAtMs, logEveryMs)) await this.#confirmReach(cluster)
+    if (!this.#hasDuty) await this.#loadChain(cluster)
+    else if (this.#isDue(this.#logAtMs, logEveryMs)) await this.#verifyChain(cluster)
     this.#skipPurged()
     const isBaseDue = this.#archivedIndex === undefined || this.#isDue(this.#baseAtMs, everyMs)
     if (isBaseDue && this.#writingBase === undefined) {
@@ -176,41 +176,41 @@ export class Archivist {
   }
 
   /** Finds the point from which the archive can be continued. */
-  async #begin(cluster: string): Promise<void> {
-    const { place } = this.#archive
-    const known = this.#reach.base
-    this.#reach = await findReach(this.#archive, cluster, ({ message }) =>
-      this.#logger.warn({ place: place.name }, `a backup cannot be continued: ${message}`),
+  async #loadChain(cluster: string): Promise<void> {
+    const { place: backend } = this.#archive
+    const known = this.#chain.base
+    this.#chain = await findChain(this.#archive, cluster, ({ message }) =>
+      this.#logger.warn({ place: backend.name }, `a backup cannot be continued: ${message}`),
     )
-    if (known !== undefined && this.#reach.base === undefined) {
+    if (known !== undefined && this.#chain.base === undefined) {
       const isEmpty = (await this.#archive.listBases(cluster)).length === 0
       this.#logger.warn(
-        { place: place.name, missing: known.name },
+        { place: backend.name, missing: known.name },
         isEmpty
           ? 'the place for backups had some of this cluster, and is empty now: was its drive unmounted, or the folder emptied? A new whole copy begins'
           : 'no backup of this cluster can be continued any more: a new whole copy begins',
       )
     }
-    const { base, log } = this.#reach
+    const { base, log } = this.#chain
     this.#archivedIndex = log?.last ?? base?.preamble.index
     const ageMs = base && this.#timeOfDay() - base.preamble.takenAtMs
     this.#baseAtMs =
-      ageMs === undefined || ageMs < -CLOCKS_APART_MS ? undefined : this.#clock.now() - Math.max(0, ageMs)
+      ageMs === undefined || ageMs < -CLOCK_SKEW_MAX_MS ? undefined : this.#clock.now() - Math.max(0, ageMs)
     this.#logAtMs = undefined
     this.#hasDuty = true
-    this.#logger.info({ place: place.name }, 'this node writes the scheduled backups')
-    await this.#unfinished.removeStalled(this.#archive, cluster, this.#clock.now(), this.#logger)
+    this.#logger.info({ place: backend.name }, 'this node writes the scheduled backups')
+    await this.#incomplete.removeStalled(this.#archive, cluster, this.#clock.now(), this.#logger)
   }
 
   /** Checks that the chain still exists. A segment appended to a broken chain could not be restored. */
-  async #confirmReach(cluster: string): Promise<void> {
+  async #verifyChain(cluster: string): Promise<void> {
     try {
-      await confirmReach(this.#archive, this.#reach, this.#confirmations++)
+      await verifyChain(this.#archive, this.#chain, this.#verifications++)
     } catch (error) {
-      if (!isDamage(error)) throw error
-      const { name: place } = this.#archive.place
-      this.#logger.warn({ place }, `what the backups continue is not there any more: ${error.message}`)
-      await this.#begin(cluster)
+      if (!isBackupDamage(error)) throw error
+      const { name: backend } = this.#archive.place
+      this.#logger.warn({ place: backend }, `what the backups continue is not there any more: ${error.message}`)
+      await this.#loadChain(cluster)
     }
   }
 
@@ -222,20 +222,20 @@ export class Archivist {
       this.#archivedIndex ??= copy.index
       const base = await this.#archive.writeBase(
         preamble,
-        compressed('state', until(this.#closing.signal, copy.chunks())),
+        compressed('state', abortable(this.#closing.signal, copy.chunks())),
       )
       // The backend may have been emptied in the meantime, which resets the index.
       this.#archivedIndex ??= copy.index
-      const { log } = this.#reach
+      const { log } = this.#chain
       // Forget a segment that precedes this base backup, because retention may remove it.
-      this.#reach = { base, log: log !== undefined && log.last > copy.index ? log : undefined }
+      this.#chain = { base, log: log !== undefined && log.last > copy.index ? log : undefined }
       this.#baseAtMs = startedAtMs
       const { keys, revision } = preamble
       this.#logger.info({ name: base.name, bytes: base.bytes, keys, revision }, 'a backup was written and read back')
     } finally {
       await copy.close()
     }
-    await this.#unfinished.removeStalled(this.#archive, cluster, this.#clock.now(), this.#logger)
+    await this.#incomplete.removeStalled(this.#archive, cluster, this.#clock.now(), this.#logger)
     await removeOutdated(this.#archive, cluster, this.#schedule.keepMs, this.#logger)
   }
 
@@ -255,12 +255,12 @@ export class Archivist {
       }
       if (copy !== undefined) {
         const log = await this.#archive.writeLog(this.#logPreamble(copy, this.#archivedIndex), copy.entries)
-        this.#reach = { ...this.#reach, log }
+        this.#chain = { ...this.#chain, log }
         this.#archivedIndex = log.last
       }
       if (copy !== undefined && this.#archivedIndex < copy.state.index) continue
       this.#logAtMs = startedAtMs
-      if (this.#reach.base !== undefined) this.#completeAtMs = startedAtMs
+      if (this.#chain.base !== undefined) this.#completeAtMs = startedAtMs
       return
     }
   }
@@ -272,7 +272,7 @@ export class Archivist {
     return this.#preamble({ ...state, term, index, digest }, { after, clusterTimeMs })
   }
 
-  #preamble(state: StateFacts, log?: Preamble['log']): Preamble {
+  #preamble(state: StateSummary, log?: Preamble['log']): Preamble {
     const { term, index, revision, clusterVersion, digest, keys, members } = state
     const { name: member, clusterId, life, lostClusters } = this.#source.identity()
     const origin = { release: this.#release, clusterVersion, clusterId, life, member, takenAtMs: this.#timeOfDay() }
@@ -285,7 +285,7 @@ export class Archivist {
   }
 
   #waitForUpgrade(): void {
-    if (++this.#turnsWithoutLife !== TURNS_UNTIL_WARNING) return
+    if (++this.#ticksWithoutLife !== TICKS_UNTIL_WARNING) return
     this.#logger.warn(
       {},
       'no scheduled backups yet: they begin when all members have been running with this release. "quorate upgrade status" shows who is missing',
@@ -301,12 +301,12 @@ export class Archivist {
     const reason = error instanceof Error ? error.message : String(error)
     this.#logger.warn(
       { place: this.#archive.place.name, baseAgeMs, logAgeMs },
-      `the scheduled backup failed: ${reason}. The next attempt is in ${AFTER_FAILURE_MS / 1_000} s`,
+      `the scheduled backup failed: ${reason}. The next attempt is in ${RETRY_DELAY_MS / 1_000} s`,
     )
   }
 }
 
-async function* until(signal: AbortSignal, chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+async function* abortable(signal: AbortSignal, chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   for await (const chunk of chunks) {
     signal.throwIfAborted()
     yield chunk

@@ -1,17 +1,17 @@
 // Prevents the accidental bootstrap of an empty cluster. If all nodes lose their disks at once, their unchanged command
 // lines would create an empty cluster with the same id. Existing backups reveal that there was an earlier cluster.
-import { isWhole } from './archive.ts'
-import type { ListedBase } from './archive.ts'
+import { isComplete } from './archive.ts'
+import type { ListedBaseBackup } from './archive.ts'
 import { openArchive } from './open-archive.ts'
-import type { ArchiveOptions } from './open-archive.ts'
+import type { OpenArchiveOptions } from './open-archive.ts'
 
-interface GuardOptions extends ArchiveOptions {
+interface GuardOptions extends OpenArchiveOptions {
   /** Skips the check (`--found-empty`). */
   readonly foundsEmpty: boolean
 }
 
 /** Rejects if there are backups of an earlier cluster with this id, or if the archive cannot be checked. */
-export async function confirmNew(config: GuardOptions, clusterId: string): Promise<void> {
+export async function checkNoEarlierBackups(config: GuardOptions, clusterId: string): Promise<void> {
   if (config.foundsEmpty) return
   const bases = await earlierBases(config, clusterId).catch((error: unknown) => {
     const reason = error instanceof Error ? error.message : String(error)
@@ -30,12 +30,12 @@ export async function confirmNew(config: GuardOptions, clusterId: string): Promi
   throw Object.assign(error, { code: 'EARLIER_BACKUP' })
 }
 
-async function earlierBases(config: GuardOptions, clusterId: string): Promise<ListedBase[]> {
+async function earlierBases(config: GuardOptions, clusterId: string): Promise<ListedBaseBackup[]> {
   const done = new AbortController()
   try {
     const archive = await openArchive({ ...config, signal: done.signal })
     const clusters = (await archive.clusters()).filter((name) => name.split('-')[0] === clusterId)
-    return (await Promise.all(clusters.map((name) => archive.listBases(name)))).flat().filter(isWhole)
+    return (await Promise.all(clusters.map((name) => archive.listBases(name)))).flat().filter(isComplete)
   } finally {
     done.abort()
   }

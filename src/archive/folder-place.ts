@@ -3,24 +3,24 @@ import { promises as fs } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { makeDirectories } from '../storage/make-directories.ts'
 import { nodeFileSystem } from '../storage/node-file-system.ts'
-import { Drive } from './drive.ts'
+import { MountGuard } from './drive.ts'
 import { ArchiveError } from './place.ts'
-import type { ArchivePlace } from './place.ts'
+import type { ArchiveBackend } from './place.ts'
 
 /** Suffix of a file that is still being written. */
 const PARTIAL = '.partial'
 
-export class FolderPlace implements ArchivePlace {
+export class DirectoryBackend implements ArchiveBackend {
   readonly name: string
   readonly #writer: string
-  readonly #drive: Drive
+  readonly #mountGuard: MountGuard
   #writing: Promise<unknown> = Promise.resolve()
 
   /** @param writer The node's name, which keeps the temporary files of different writers apart. */
   constructor(path: string, writer = 'quorate') {
     this.name = path
     this.#writer = writer
-    this.#drive = new Drive(path)
+    this.#mountGuard = new MountGuard(path)
   }
 
   /**
@@ -44,12 +44,12 @@ export class FolderPlace implements ArchivePlace {
   }
 
   async *list(prefix: string, after = ''): AsyncGenerator<string, void> {
-    await this.#confirmMounted()
-    yield* this.#below(prefix.slice(0, prefix.lastIndexOf('/') + 1), prefix, after)
+    await this.#checkMounted()
+    yield* this.#walk(prefix.slice(0, prefix.lastIndexOf('/') + 1), prefix, after)
   }
 
   async folders(): Promise<string[]> {
-    await this.#confirmMounted()
+    await this.#checkMounted()
     const entries = await fs.readdir(this.name, { withFileTypes: true })
     return entries.filter((entry) => entry.isDirectory()).map(({ name }) => name)
   }
@@ -57,12 +57,12 @@ export class FolderPlace implements ArchivePlace {
   async remove(name: string): Promise<boolean> {
     const file = join(this.name, name)
     await fs.rm(file, { force: true })
-    await removeEmpty(dirname(file))
+    await removeIfEmpty(dirname(file))
     return true
   }
 
   async #write(name: string, content: Uint8Array): Promise<void> {
-    await this.#confirmMounted()
+    await this.#checkMounted()
     const file = join(this.name, name)
     makeDirectories(dirname(file), 0o700)
     const partial = join(this.name, name.slice(0, name.indexOf('/') + 1), this.#writer + PARTIAL)
@@ -78,7 +78,7 @@ export class FolderPlace implements ArchivePlace {
     } catch (error) {
       // Remove the partial file, which would otherwise keep a full disk full.
       await fs.rm(partial, { force: true })
-      await removeEmpty(dirname(file))
+      await removeIfEmpty(dirname(file))
       throw error
     }
     for (let folder = dirname(file); folder.length >= this.name.length; folder = dirname(folder)) {
@@ -91,7 +91,7 @@ export class FolderPlace implements ArchivePlace {
    * A missing directory may indicate an unmounted drive. It must not be treated as an empty archive, and must not be
    * created.
    */
-  async #confirmMounted(): Promise<void> {
+  async #checkMounted(): Promise<void> {
     await fs.access(this.name).catch((error: unknown) => {
       throw new ArchiveError(
         'NO_FOLDER',
@@ -99,25 +99,25 @@ export class FolderPlace implements ArchivePlace {
         { cause: error },
       )
     })
-    await this.#drive.confirm()
+    await this.#mountGuard.check()
   }
 
   /** @param folder An empty string, or a relative path with a trailing slash. */
-  async *#below(folder: string, prefix: string, after: string): AsyncGenerator<string, void> {
+  async *#walk(folder: string, prefix: string, after: string): AsyncGenerator<string, void> {
     const entries = await fs.readdir(join(this.name, folder), { withFileTypes: true }).catch((error: unknown) => {
       if ((error as NodeJS.ErrnoException).code === 'ENOENT') return []
       throw error
     })
     const names = entries.map((entry) => folder + entry.name + (entry.isDirectory() ? '/' : ''))
     for (const name of names.sort((a, b) => (a < b ? -1 : 1))) {
-      const isFolder = name.endsWith('/')
-      if (isFolder) {
+      const isDirectory = name.endsWith('/')
+      if (isDirectory) {
         const mayMatch = name.startsWith(prefix) || prefix.startsWith(name)
-        if (mayMatch && (name > after || after.startsWith(name))) yield* this.#below(name, prefix, after)
+        if (mayMatch && (name > after || after.startsWith(name))) yield* this.#walk(name, prefix, after)
       } else if (name.startsWith(prefix) && name > after && !name.endsWith(PARTIAL)) yield name
     }
   }
 }
 
 /** Does nothing if the directory is not empty. */
-const removeEmpty = (folder: string): Promise<void> => fs.rmdir(folder).catch(() => {})
+const removeIfEmpty = (folder: string): Promise<void> => fs.rmdir(folder).catch(() => {})

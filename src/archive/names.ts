@@ -13,13 +13,13 @@ const INDEX_DIGITS = 16
 const BASE = /^[^/]+\/base-(\d+)-(\d{8})T(\d{6})Z-[0-9a-f]+\/(\w+)$/
 const LOG = /^[^/]+\/log-(\d+)-from-(\d+)-[0-9a-f]+$/
 
-export interface LogName {
+export interface LogSegmentName {
   readonly name: string
   readonly first: number
   readonly last: number
 }
 
-export interface BaseName {
+export interface BaseObjectName {
   /** Name of the base backup, without the `part` suffix. */
   readonly base: string
   readonly part: string
@@ -44,19 +44,19 @@ export function newBaseName(cluster: string, index: number, takenAtMs: number): 
 export const newLogName = (cluster: string, first: number, last: number): string =>
   `${cluster}/log-${padded(last)}-from-${padded(first)}-${random()}`
 
-export const pieceName = (base: string, number: number): string => `${base}/${String(number).padStart(4, '0')}`
+export const chunkName = (base: string, number: number): string => `${base}/${String(number).padStart(4, '0')}`
 
 /** Returns a name that sorts before all log segments with entries after `index`, and after all other segments. */
 export const logsAfter = (cluster: string, index: number): string => `${cluster}/log-${padded(index + 1)}`
 
-export function baseOf(name: string): BaseName | undefined {
+export function parseBaseName(name: string): BaseObjectName | undefined {
   const [, index, date, time, part] = BASE.exec(name) ?? []
   if (date === undefined || time === undefined || part === undefined) return undefined
   const iso = `${date.replace(/(....)(..)/, '$1-$2-')}T${time.replace(/(..)(..)/, '$1:$2:')}Z`
   return { base: name.slice(0, -part.length - 1), part, index: Number(index), takenAtMs: Date.parse(iso) }
 }
 
-export function logOf(name: string): LogName | undefined {
+export function parseLogName(name: string): LogSegmentName | undefined {
   const [, last, first] = LOG.exec(name) ?? []
   return first === undefined || last === undefined ? undefined : { name, first: Number(first), last: Number(last) }
 }

@@ -1,12 +1,12 @@
 // Opens an archive from settings or command-line arguments.
 import { promises as fs } from 'node:fs'
 import { Archive } from './archive.ts'
-import { FolderPlace } from './folder-place.ts'
-import { FolderProcess } from './folder-process.ts'
+import { DirectoryBackend } from './folder-place.ts'
+import { SubprocessBackend } from './folder-process.ts'
 import { ArchiveError } from './place.ts'
-import type { ArchivePlace } from './place.ts'
+import type { ArchiveBackend } from './place.ts'
 
-export interface ArchiveOptions {
+export interface OpenArchiveOptions {
   /** A directory, or s3://BUCKET/PREFIX. */
   readonly to: string
   readonly keyFile?: string | undefined
@@ -20,17 +20,17 @@ export interface ArchiveOptions {
   readonly writer?: string
 }
 
-export const isBucket = (place: string): boolean => place.startsWith('s3://')
+export const isBucket = (backend: string): boolean => backend.startsWith('s3://')
 
-export async function openArchive(options: ArchiveOptions): Promise<Archive> {
+export async function openArchive(options: OpenArchiveOptions): Promise<Archive> {
   const { to, keyFile, signal, writer = '' } = options
-  const folder = (): ArchivePlace =>
-    signal === undefined ? new FolderPlace(to) : new FolderProcess(to, { signal, writer })
-  const place = isBucket(to) ? await bucketPlace(options) : folder()
-  return new Archive(place, keyFile === undefined ? undefined : await readKeyFile(keyFile))
+  const folder = (): ArchiveBackend =>
+    signal === undefined ? new DirectoryBackend(to) : new SubprocessBackend(to, { signal, writer })
+  const backend = isBucket(to) ? await bucketBackend(options) : folder()
+  return new Archive(backend, keyFile === undefined ? undefined : await readKeyFile(keyFile))
 }
 
-async function bucketPlace({ to, region, endpoint, signal, onNotice }: ArchiveOptions): Promise<ArchivePlace> {
+async function bucketBackend({ to, region, endpoint, signal, onNotice }: OpenArchiveOptions): Promise<ArchiveBackend> {
   // Imported lazily, because it loads an HTTP client that only S3 backups need.
   const { openBucket } = await import('./s3-environment.ts')
   return openBucket({ url: to, region, endpoint, signal, onNotice })

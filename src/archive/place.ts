@@ -1,7 +1,7 @@
 // The interface of a storage backend for scheduled backups (a directory or an S3 bucket), and its errors.
 import { BackupError } from '../backup/errors.ts'
 
-export interface ArchivePlace {
+export interface ArchiveBackend {
   /** The location, for use in messages. It contains no secrets. */
   readonly name: string
   /** Writes an object atomically and resolves when it is durable. Names are never reused. */
@@ -40,5 +40,5 @@ export class ArchiveError extends Error {
 const DAMAGE: ReadonlySet<string> = new Set(['DAMAGED', 'INCOMPLETE', 'NOT_A_BACKUP', 'MISSING_OBJECT'])
 
 /** Whether an error means that a backup is damaged or missing, as opposed to an unavailable backend or a wrong key. */
-export const isDamage = (error: unknown): error is ArchiveError | BackupError =>
+export const isBackupDamage = (error: unknown): error is ArchiveError | BackupError =>
   (error instanceof ArchiveError || error instanceof BackupError) && DAMAGE.has(error.code)

@@ -1,8 +1,8 @@
 // Removes backups that are no longer needed for a restore. It never uses a wall clock, because a wrong clock would
 // delete good backups.
 import type { Logger } from '../node/ports.ts'
-import { isWhole } from './archive.ts'
-import type { Archive, ListedBase } from './archive.ts'
+import { isComplete } from './archive.ts'
+import type { Archive, ListedBaseBackup } from './archive.ts'
 
 const KEPT_MIN = 2
 /** An incomplete base backup that has not grown for this long was interrupted. */
@@ -14,17 +14,17 @@ const STALLED_MS = 3_600_000
  */
 export async function removeOutdated(archive: Archive, cluster: string, keepMs: number, logger: Logger): Promise<void> {
   const bases = await archive.listBases(cluster)
-  const whole = bases.filter(isWhole)
+  const complete = bases.filter(isComplete)
   const times = latestTimes(
-    whole,
+    complete,
     new Map((await archive.bases(cluster)).map(({ name, preamble }) => [name, preamble.clusterTimeMs])),
   )
   const nowMs = times.at(-1) ?? Infinity
   if (nowMs === Infinity) return
   // The start of the retention window needs the base backup that precedes it.
   const needed = times.findLastIndex((timeMs) => timeMs <= nowMs - keepMs)
-  const outdated = whole.slice(0, Math.max(0, Math.min(needed, whole.length - KEPT_MIN)))
-  const oldest = whole[outdated.length]
+  const outdated = complete.slice(0, Math.max(0, Math.min(needed, complete.length - KEPT_MIN)))
+  const oldest = complete[outdated.length]
   if (outdated.length === 0 || oldest === undefined) return
   const logs = (await archive.logs(cluster)).filter(({ last }) => last <= oldest.index)
   await removeAll(archive, [...outdated.flatMap(namesOf), ...logs.map(({ name }) => name)], logger)
@@ -34,21 +34,21 @@ export async function removeOutdated(archive: Archive, cluster: string, keepMs: 
  * Returns an upper bound for the cluster time of each base backup. Older releases did not record the time, and a
  * restart of all nodes can set it back, but a base backup is always older than its successor.
  */
-function latestTimes(bases: readonly ListedBase[], noted: ReadonlyMap<string, number | undefined>): number[] {
+function latestTimes(bases: readonly ListedBaseBackup[], recorded: ReadonlyMap<string, number | undefined>): number[] {
   let latest = Infinity
   return bases
     .toReversed()
-    .map(({ name }) => (latest = Math.min(latest, noted.get(name) ?? Infinity)))
+    .map(({ name }) => (latest = Math.min(latest, recorded.get(name) ?? Infinity)))
     .toReversed()
 }
 
 /** Tracks incomplete base backups to find those that have stopped growing because their writer is gone. */
-export class Unfinished {
+export class IncompleteBaseTracker {
   readonly #seen = new Map<string, { readonly parts: number; readonly sinceMs: number }>()
 
   /** @param nowMs Monotonic time. */
   async removeStalled(archive: Archive, cluster: string, nowMs: number, logger: Logger): Promise<void> {
-    const bases = (await archive.listBases(cluster)).filter((base) => !isWhole(base))
+    const bases = (await archive.listBases(cluster)).filter((base) => !isComplete(base))
     const stalled = bases.filter(({ name, parts }) => {
       const seen = this.#seen.get(name)
       if (seen?.parts !== parts.length) this.#seen.set(name, { parts: parts.length, sinceMs: nowMs })
@@ -59,14 +59,14 @@ export class Unfinished {
   }
 }
 
-async function removeAll({ place }: Archive, names: readonly string[], logger: Logger): Promise<void> {
+async function removeAll({ place: backend }: Archive, names: readonly string[], logger: Logger): Promise<void> {
   for (const name of names) {
-    if (await place.remove(name)) continue
-    logger.info({ name }, `${place.name} does not let this node remove old backups: its own rules have to do it`)
+    if (await backend.remove(name)) continue
+    logger.info({ name }, `${backend.name} does not let this node remove old backups: its own rules have to do it`)
     return
   }
 }
 
 /** Lists `done` first, so that an interrupted removal leaves an incomplete backup rather than a damaged one. */
-const namesOf = ({ name, parts }: ListedBase): string[] =>
+const namesOf = ({ name, parts }: ListedBaseBackup): string[] =>
   [...parts].sort((a) => (a === 'done' ? -1 : 1)).map((part) => `${name}/${part}`)

@@ -1,6 +1,6 @@
 // Resolves the URL of a bucket, in path style or virtual-hosted style, and follows redirects.
 import { regionOf, textsOf } from './s3-answer.ts'
-import type { Answer } from './s3-answer.ts'
+import type { S3Response } from './s3-answer.ts'
 import { ArchiveError } from './place.ts'
 
 export interface BucketAddress {
@@ -13,7 +13,7 @@ export interface BucketAddress {
 const URL_FORM = /^s3:\/\/([\w.-]{3,255})(?:\/(.*))?$/
 
 /** Parses s3://BUCKET/PREFIX. The returned prefix is empty or ends with a slash. */
-export function partsOf(url: string): { readonly bucket: string; readonly prefix: string } {
+export function parseBucketUrl(url: string): { readonly bucket: string; readonly prefix: string } {
   const [, bucket, prefix = ''] = URL_FORM.exec(url) ?? []
   if (bucket === undefined)
     throw new ArchiveError(
@@ -27,7 +27,7 @@ export function partsOf(url: string): { readonly bucket: string; readonly prefix
  * @param endpoint URL of the service, or of the bucket itself, which is what many providers display. Undefined means
  * AWS.
  */
-export function addressOf(bucket: string, region: string, endpoint: string | undefined): BucketAddress {
+export function bucketAddress(bucket: string, region: string, endpoint: string | undefined): BucketAddress {
   if (endpoint === undefined) {
     const domain = region.startsWith('cn-') ? 'amazonaws.com.cn' : 'amazonaws.com'
     return { url: `https://s3.${region}.${domain}/${bucket}`, region }
@@ -39,9 +39,9 @@ export function addressOf(bucket: string, region: string, endpoint: string | und
   return { url: isOfBucket ? url : `${url}/${bucket}`, region }
 }
 
-const REDIRECTIONS: ReadonlySet<number> = new Set([301, 307, 308])
+const REDIRECT_STATUSES: ReadonlySet<number> = new Set([301, 307, 308])
 
-interface Sent {
+interface SentRequest {
   readonly bucket: string
   /** The configured endpoint. */
   readonly endpoint: string | undefined
@@ -50,10 +50,13 @@ interface Sent {
 }
 
 /** Returns the bucket address that a response indicates, or undefined if it is the current one. */
-export function addressAfter(answer: Answer, { bucket, endpoint, url, at }: Sent): BucketAddress | undefined {
-  const region = regionOf(answer) ?? at.region
-  if (endpoint === undefined && region !== at.region) return addressOf(bucket, region, undefined)
-  const next = REDIRECTIONS.has(answer.status) ? redirected(answer, { bucket, url, at }) : undefined
+export function correctedAddress(
+  response: S3Response,
+  { bucket, endpoint, url, at }: SentRequest,
+): BucketAddress | undefined {
+  const region = regionOf(response) ?? at.region
+  if (endpoint === undefined && region !== at.region) return bucketAddress(bucket, region, undefined)
+  const next = REDIRECT_STATUSES.has(response.status) ? redirected(response, { bucket, url, at }) : undefined
   const changed = { url: next !== undefined && isSameService(at.url, next) ? next : at.url, region }
   return changed.url === at.url && changed.region === at.region ? undefined : changed
 }
@@ -67,7 +70,10 @@ function isSameService(from: string, to: string): boolean {
   return (protocol !== 'https:' || next === protocol) && domainOf(a) === domainOf(b)
 }
 
-function redirected({ headers, body }: Answer, { bucket, url, at }: Omit<Sent, 'endpoint'>): string | undefined {
+function redirected(
+  { headers, body }: S3Response,
+  { bucket, url, at }: Omit<SentRequest, 'endpoint'>,
+): string | undefined {
   const { location } = headers
   if (typeof location === 'string' && URL.canParse(location, url)) {
     const to = new URL(location, url)
@@ -77,5 +83,5 @@ function redirected({ headers, body }: Answer, { bucket, url, at }: Omit<Sent, '
   }
   const [host] = textsOf(body.toString(), 'Endpoint')
   if (host === undefined || !URL.canParse(`https://${host}`)) return undefined
-  return addressOf(bucket, at.region, `${new URL(url).protocol}//${host}`).url
+  return bucketAddress(bucket, at.region, `${new URL(url).protocol}//${host}`).url
 }

@@ -3,44 +3,44 @@
 import { promises as fs } from 'node:fs'
 import { join } from 'node:path'
 import { ArchiveError } from './place.ts'
-import { S3Place } from './s3-place.ts'
-import type { BucketOptions, Keys } from './s3-requests.ts'
+import { S3Backend } from './s3-place.ts'
+import type { BucketOptions, S3Credentials } from './s3-requests.ts'
 
 type Environment = Readonly<Record<string, string | undefined>>
 
-interface Wanted extends Pick<BucketOptions, 'url' | 'signal' | 'onNotice'> {
+interface BucketSettings extends Pick<BucketOptions, 'url' | 'signal' | 'onNotice'> {
   readonly region: string | undefined
   readonly endpoint: string | undefined
 }
 
-export async function openBucket(wanted: Wanted, env: Environment = process.env): Promise<S3Place> {
+export async function openBucket(settings: BucketSettings, env: Environment = process.env): Promise<S3Backend> {
   const value = (...names: string[]): string | undefined => names.map((name) => env[name]?.trim()).find(Boolean)
-  const place = new S3Place({
-    ...wanted,
-    region: wanted.region ?? value('AWS_REGION', 'AWS_DEFAULT_REGION') ?? 'us-east-1',
-    endpoint: wanted.endpoint ?? value('AWS_ENDPOINT_URL_S3', 'AWS_ENDPOINT_URL'),
-    keys: () => keysOf(env),
+  const backend = new S3Backend({
+    ...settings,
+    region: settings.region ?? value('AWS_REGION', 'AWS_DEFAULT_REGION') ?? 'us-east-1',
+    endpoint: settings.endpoint ?? value('AWS_ENDPOINT_URL_S3', 'AWS_ENDPOINT_URL'),
+    keys: () => loadCredentials(env),
   })
-  await keysOf(env).catch((error: unknown) => {
+  await loadCredentials(env).catch((error: unknown) => {
     // A node starts even if another process has not written the file yet. Its backups fail with a warning until then.
-    if (wanted.onNotice === undefined || !env['AWS_SHARED_CREDENTIALS_FILE']) throw error
-    wanted.onNotice(String(error))
+    if (settings.onNotice === undefined || !env['AWS_SHARED_CREDENTIALS_FILE']) throw error
+    settings.onNotice(String(error))
   })
-  return place
+  return backend
 }
 
 const complete = (
   accessKeyId: string | undefined,
   secretAccessKey: string | undefined,
   sessionToken: string | undefined,
-): Keys | undefined =>
+): S3Credentials | undefined =>
   accessKeyId && secretAccessKey ? { accessKeyId, secretAccessKey, ...(sessionToken && { sessionToken }) } : undefined
 
 /**
  * The credentials file is read on every call, so that another process can renew temporary credentials. Environment
  * variables cannot change while a process runs.
  */
-async function keysOf(env: Environment): Promise<Keys> {
+async function loadCredentials(env: Environment): Promise<S3Credentials> {
   const given = ['AWS_ACCESS_KEY_ID', 'AWS_SECRET_ACCESS_KEY', 'AWS_SESSION_TOKEN'].map((name) => env[name]?.trim())
   const keys = complete(given[0], given[1], given[2])
   if (keys !== undefined) return keys
@@ -50,7 +50,7 @@ async function keysOf(env: Environment): Promise<Keys> {
     if (error.code === 'ENOENT') return undefined
     throw new ArchiveError('NO_KEYS', `the keys for the bucket cannot be read: ${error.message}`, { cause: error })
   })
-  const found = text === undefined ? undefined : keysIn(text, profile)
+  const found = text === undefined ? undefined : parseCredentials(text, profile)
   if (found !== undefined) return found
   const state = text === undefined ? 'does not exist' : `has none for the profile ${profile}`
   throw new ArchiveError(
@@ -61,7 +61,7 @@ async function keysOf(env: Environment): Promise<Keys> {
 }
 
 /** Parses an AWS credentials file: `[profile]` sections with lines such as `aws_access_key_id = …`. */
-function keysIn(text: string, profile: string): Keys | undefined {
+function parseCredentials(text: string, profile: string): S3Credentials | undefined {
   const values = new Map<string, string>()
   let section: string | undefined
   for (const line of text.split('\n')) {

@@ -16,30 +16,33 @@ interface Page {
 const EMPTY_PAGES_MAX = 10_000
 
 /** Returns the names from all pages, unordered. `fetchPage` receives the pagination parameters to add to the query. */
-export async function allNames(place: string, ask: (next: Query) => Promise<Buffer>): Promise<ReadonlySet<string>> {
+export async function listAllNames(
+  location: string,
+  fetchPage: (next: Query) => Promise<Buffer>,
+): Promise<ReadonlySet<string>> {
   const found = new Set<string>()
   let emptyPages = 0
   for (let next: Query | undefined = {}; next !== undefined;) {
-    const asked: Query = next
-    const page = pageOf(place, (await ask(asked)).toString())
+    const query: Query = next
+    const page = pageOf(location, (await fetchPage(query)).toString())
     const known = found.size
     for (const name of page.names) found.add(name)
     next = page.next
     emptyPages = page.names.length === 0 ? emptyPages + 1 : 0
-    const isRepeated = (page.names.length > 0 && found.size === known) || isSame(next, asked)
+    const isRepeated = (page.names.length > 0 && found.size === known) || isSame(next, query)
     if (next !== undefined && (isRepeated || emptyPages > EMPTY_PAGES_MAX))
       throw new ArchiveError(
         'PLACE_FAILED',
-        `the listing of ${place} has no end: the service sends the same page again and again. Its names cannot be told`,
+        `the listing of ${location} has no end: the service sends the same page again and again. Its names cannot be told`,
       )
   }
   return found
 }
 
-const isSame = (next: Query | undefined, asked: Query): boolean =>
-  next !== undefined && JSON.stringify(next) === JSON.stringify(asked)
+const isSame = (next: Query | undefined, query: Query): boolean =>
+  next !== undefined && JSON.stringify(next) === JSON.stringify(query)
 
-function pageOf(place: string, text: string): Page {
+function pageOf(location: string, text: string): Page {
   const isEncoded = textsOf(text, 'EncodingType')[0] === 'url'
   const [objects, folders] = [text, (text.match(/<CommonPrefixes>.*?<\/CommonPrefixes>/gs) ?? []).join('')].map(
     (part, at) =>
@@ -48,22 +51,22 @@ function pageOf(place: string, text: string): Page {
       ),
   )
   const names = [...objects!, ...folders!]
-  const isCut = textsOf(text, 'IsTruncated')[0]?.trim().toLowerCase()
+  const truncated = textsOf(text, 'IsTruncated')[0]?.trim().toLowerCase()
   const token = textsOf(text, 'NextContinuationToken')[0]
-  if (isCut === 'false' || (isCut !== 'true' && !token)) return { names, next: undefined }
-  return { names, next: token ? { 'continuation-token': token } : after(place, objects!, folders!) }
+  if (truncated === 'false' || (truncated !== 'true' && !token)) return { names, next: undefined }
+  return { names, next: token ? { 'continuation-token': token } : after(location, objects!, folders!) }
 }
 
 /**
  * Without a continuation token, the listing must resume after the last name, which is safe only if the page is sorted.
  */
-function after(place: string, objects: readonly string[], folders: readonly string[]): Query {
+function after(location: string, objects: readonly string[], folders: readonly string[]): Query {
   const lasts = [objects, folders].flatMap((names) => names.slice(-1)).toSorted(byBytes)
   const last = lasts.at(-1)
   if (last === undefined || !isSorted(objects) || !isSorted(folders))
     throw new ArchiveError(
       'PLACE_FAILED',
-      `the listing of ${place} is cut, and the service does not say how it goes on. Its names cannot be told`,
+      `the listing of ${location} is cut, and the service does not say how it goes on. Its names cannot be told`,
     )
   // To skip everything under a common prefix, replace its trailing slash with "0", the next character.
   const name = folders.includes(last) ? `${last.slice(0, -1)}0` : last

@@ -1,31 +1,31 @@
 // An archive backend for S3-compatible services. It uses only operations that all of them support.
 import { ArchiveError } from './place.ts'
-import type { ArchivePlace } from './place.ts'
-import { partsOf } from './s3-address.ts'
-import { allNames } from './s3-listing.ts'
-import { Refusal } from './s3-refusal.ts'
-import { BucketRequests } from './s3-requests.ts'
+import type { ArchiveBackend } from './place.ts'
+import { parseBucketUrl } from './s3-address.ts'
+import { listAllNames } from './s3-listing.ts'
+import { S3Error } from './s3-refusal.ts'
+import { S3Client } from './s3-requests.ts'
 import type { BucketOptions } from './s3-requests.ts'
 
-export class S3Place implements ArchivePlace {
+export class S3Backend implements ArchiveBackend {
   readonly name: string
-  readonly #requests: BucketRequests
+  readonly #client: S3Client
   /** Empty, or ends with a slash. */
   readonly #prefix: string
 
   constructor(options: BucketOptions) {
-    const { bucket, prefix } = partsOf(options.url)
+    const { bucket, prefix } = parseBucketUrl(options.url)
     this.name = options.url
     this.#prefix = prefix
-    this.#requests = new BucketRequests(bucket, options)
+    this.#client = new S3Client(bucket, options)
   }
 
   async put(name: string, content: Uint8Array): Promise<void> {
-    await this.#requests.ask({ method: 'PUT', key: this.#prefix + name, body: content })
+    await this.#client.request({ method: 'PUT', key: this.#prefix + name, body: content })
   }
 
   async get(name: string): Promise<Buffer> {
-    return (await this.#requests.ask({ method: 'GET', key: this.#prefix + name })).body
+    return (await this.#client.request({ method: 'GET', key: this.#prefix + name })).body
   }
 
   async *list(prefix: string, after = ''): AsyncGenerator<string, void> {
@@ -42,22 +42,22 @@ export class S3Place implements ArchivePlace {
 
   async remove(name: string): Promise<boolean> {
     try {
-      await this.#requests.ask({ method: 'DELETE', key: this.#prefix + name })
+      await this.#client.request({ method: 'DELETE', key: this.#prefix + name })
       return true
     } catch (error) {
-      if (error instanceof Refusal && error.status >= 400) return error.code === 'MISSING_OBJECT'
+      if (error instanceof S3Error && error.status >= 400) return error.code === 'MISSING_OBJECT'
       throw error
     }
   }
 
   /** Returns unordered names, relative to this backend's prefix. */
   async #names(prefix: string, query: Readonly<Record<string, string>>): Promise<string[]> {
-    const wanted = this.#prefix + prefix
-    const all = await allNames(this.name, async (next) => {
-      const asked = { 'list-type': '2', prefix: wanted, ...query, ...next }
-      return (await this.#requests.ask({ method: 'GET', query: asked })).body
+    const fullPrefix = this.#prefix + prefix
+    const all = await listAllNames(this.name, async (next) => {
+      const pageQuery = { 'list-type': '2', prefix: fullPrefix, ...query, ...next }
+      return (await this.#client.request({ method: 'GET', query: pageQuery })).body
     })
-    const other = [...all].find((name) => !name.startsWith(wanted))
+    const other = [...all].find((name) => !name.startsWith(fullPrefix))
     if (other !== undefined)
       throw new ArchiveError('PLACE_FAILED', `the service lists ${other}, which is outside of ${this.name}/${prefix}`)
     return [...all].map((name) => name.slice(this.#prefix.length))

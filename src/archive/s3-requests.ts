@@ -5,12 +5,12 @@ import { AwsV4Signer } from 'aws4fetch'
 import { request } from 'undici'
 import { pause } from './pause.ts'
 import { ArchiveError } from './place.ts'
-import { addressAfter, addressOf } from './s3-address.ts'
+import { correctedAddress, bucketAddress } from './s3-address.ts'
 import type { BucketAddress } from './s3-address.ts'
 import { codeOf } from './s3-answer.ts'
-import type { Answer } from './s3-answer.ts'
-import { clockNote, OLD_KEYS, Refusal, refusalOf, skewedTime } from './s3-refusal.ts'
-import type { Call } from './s3-refusal.ts'
+import type { S3Response } from './s3-answer.ts'
+import { clockSkewWarning, STALE_CREDENTIALS, S3Error, s3ErrorOf, skewedTime } from './s3-refusal.ts'
+import type { S3Request } from './s3-refusal.ts'
 
 export interface BucketOptions {
   /** s3://BUCKET/PREFIX */
@@ -19,7 +19,7 @@ export interface BucketOptions {
   /** Undefined means AWS. */
   readonly endpoint: string | undefined
   /** A function is called for each request, because temporary credentials change. */
-  readonly keys: Keys | (() => Promise<Keys>)
+  readonly keys: S3Credentials | (() => Promise<S3Credentials>)
   /** Aborts requests and retry delays. */
   readonly signal?: AbortSignal | undefined
   /** Delay before the first retry. It doubles with each further retry. */
@@ -28,24 +28,24 @@ export interface BucketOptions {
   readonly onNotice?: ((message: string) => void) | undefined
 }
 
-export interface Keys {
+export interface S3Credentials {
   readonly accessKeyId: string
   readonly secretAccessKey: string
   readonly sessionToken?: string
 }
 
 /** Request settings, including the corrections from earlier responses. */
-interface Manner {
+interface RequestSettings {
   readonly at: BucketAddress
   /** How far the server's clock is ahead of ours. */
   readonly aheadMs: number
   readonly encryption?: string | undefined
 }
 
-interface Sent {
+interface SentRequest {
   readonly url: string
   readonly atMs: number
-  readonly keys: Keys
+  readonly keys: S3Credentials
 }
 
 const ATTEMPTS = 6
@@ -53,103 +53,104 @@ const PAUSE_MS = 500
 const PAUSE_MS_MAX = 30_000
 const TIMEOUT_MS = 60_000
 /** Maximum number of corrections to follow; more than this is a redirect loop. */
-const LESSONS_MAX = 6
-const TEACHING: ReadonlySet<number> = new Set([301, 307, 308, 400, 401, 403])
+const CORRECTIONS_MAX = 6
+const CORRECTABLE_STATUSES: ReadonlySet<number> = new Set([301, 307, 308, 400, 401, 403])
 /** Server-side encryption modes to try in order. Some bucket policies reject uploads that do not request one. */
 const ENCRYPTIONS = [undefined, 'AES256', 'aws:kms']
 const UNKNOWN_CA = /^(SELF_SIGNED_CERT|DEPTH_ZERO_SELF_SIGNED|UNABLE_TO_(VERIFY|GET_ISSUER))/
 const CERTIFICATE = /^(CERT_|ERR_TLS_CERT)/
 
-export class BucketRequests {
+export class S3Client {
   readonly #options: BucketOptions
   readonly #bucket: string
-  readonly #first: Manner
-  #manner: Manner
-  #isClockNoted = false
+  readonly #initialSettings: RequestSettings
+  #settings: RequestSettings
+  #hasWarnedOfSkew = false
 
   constructor(bucket: string, options: BucketOptions) {
     this.#options = options
     this.#bucket = bucket
-    this.#first = { at: addressOf(bucket, options.region, options.endpoint), aheadMs: 0 }
-    this.#manner = this.#first
+    this.#initialSettings = { at: bucketAddress(bucket, options.region, options.endpoint), aheadMs: 0 }
+    this.#settings = this.#initialSettings
   }
 
   /** Sends a request with retries. Every request is safe to retry, because object names are never reused. */
-  async ask(call: Call): Promise<Answer> {
+  async request(call: S3Request): Promise<S3Response> {
     const { signal, pauseMs = PAUSE_MS, url } = this.#options
     for (let attempt = 1; ; attempt++) {
       signal?.throwIfAborted()
       try {
-        return await this.#askOnce(call)
+        return await this.#attempt(call)
       } catch (error) {
-        if (signal?.aborted === true || !mayPass(error)) throw error
-        const reason = error instanceof Refusal ? error.reason : error instanceof Error ? error.message : String(error)
+        if (signal?.aborted === true || !isRetryable(error)) throw error
+        const reason = error instanceof S3Error ? error.reason : error instanceof Error ? error.message : String(error)
         if (attempt === ATTEMPTS)
           throw new ArchiveError(
             'PLACE_FAILED',
             `${url} does not answer as it should: ${reason} (${ATTEMPTS} attempts)`,
             { cause: error },
           )
-        const waitMs = error instanceof Refusal ? error.waitMs : 0
+        const waitMs = error instanceof S3Error ? error.waitMs : 0
         await pause(Math.min(PAUSE_MS_MAX, Math.max(waitMs, pauseMs * 2 ** (attempt - 1))), signal)
       }
     }
   }
 
   /** Sends a request, and resends it for as long as the responses suggest corrections. */
-  async #askOnce(call: Call): Promise<Answer> {
+  async #attempt(call: S3Request): Promise<S3Response> {
     const { url: name } = this.#options
-    let manner = this.#manner
-    let denied: Refusal | undefined
-    for (let lessons = 0; ; lessons++) {
-      const { answer, sent } = await this.#send(call, manner)
-      this.#noteClock(answer)
-      const refusal = refusalOf(call, answer, { name, bucket: this.#bucket, ...manner.at })
-      if (refusal === undefined) {
-        this.#manner = manner
-        return answer
+    let settings = this.#settings
+    let denied: S3Error | undefined
+    for (let corrections = 0; ; corrections++) {
+      const { response, sent } = await this.#send(call, settings)
+      this.#warnOfClockSkew(response)
+      const rejection = s3ErrorOf(call, response, { name, bucket: this.#bucket, ...settings.at })
+      if (rejection === undefined) {
+        this.#settings = settings
+        return response
       }
-      const next = lessons < LESSONS_MAX ? await this.#learn(call, answer, { manner, sent }) : undefined
+      const next =
+        corrections < CORRECTIONS_MAX ? await this.#correct(call, response, { manner: settings, sent }) : undefined
       if (next === undefined) {
         // Earlier corrections may be out of date.
-        if (refusal.code !== 'MISSING_OBJECT') this.#manner = this.#first
-        throw denied ?? refusal
+        if (rejection.code !== 'MISSING_OBJECT') this.#settings = this.#initialSettings
+        throw denied ?? rejection
       }
-      if (next.encryption !== manner.encryption) denied ??= refusal
-      manner = next
+      if (next.encryption !== settings.encryption) denied ??= rejection
+      settings = next
     }
   }
 
   /** Returns the settings for another try, or undefined if the response suggests no correction. */
-  async #learn(
-    { method }: Call,
-    answer: Answer,
-    { manner, sent }: { readonly manner: Manner; readonly sent: Sent },
-  ): Promise<Manner | undefined> {
-    if (!TEACHING.has(answer.status)) return undefined
-    const theirsMs = skewedTime(answer, sent.atMs)
-    if (theirsMs !== undefined) return { ...manner, aheadMs: theirsMs - Date.now() }
+  async #correct(
+    { method }: S3Request,
+    response: S3Response,
+    { manner: settings, sent }: { readonly manner: RequestSettings; readonly sent: SentRequest },
+  ): Promise<RequestSettings | undefined> {
+    if (!CORRECTABLE_STATUSES.has(response.status)) return undefined
+    const serverMs = skewedTime(response, sent.atMs)
+    if (serverMs !== undefined) return { ...settings, aheadMs: serverMs - Date.now() }
     const { endpoint } = this.#options
-    const at = addressAfter(answer, { bucket: this.#bucket, endpoint, url: sent.url, at: manner.at })
-    if (at !== undefined) return { ...manner, at }
-    const code = codeOf(answer) ?? 'AccessDenied'
-    if (OLD_KEYS.test(code)) return isSame(await this.#keys(), sent.keys) ? undefined : manner
-    if (method !== 'PUT' || answer.status !== 403 || code !== 'AccessDenied') return undefined
-    const encryption = ENCRYPTIONS[ENCRYPTIONS.indexOf(manner.encryption) + 1]
-    return encryption === undefined ? undefined : { ...manner, encryption }
+    const at = correctedAddress(response, { bucket: this.#bucket, endpoint, url: sent.url, at: settings.at })
+    if (at !== undefined) return { ...settings, at }
+    const code = codeOf(response) ?? 'AccessDenied'
+    if (STALE_CREDENTIALS.test(code)) return isSame(await this.#keys(), sent.keys) ? undefined : settings
+    if (method !== 'PUT' || response.status !== 403 || code !== 'AccessDenied') return undefined
+    const encryption = ENCRYPTIONS[ENCRYPTIONS.indexOf(settings.encryption) + 1]
+    return encryption === undefined ? undefined : { ...settings, encryption }
   }
 
-  async #keys(): Promise<Keys> {
+  async #keys(): Promise<S3Credentials> {
     const { keys } = this.#options
     return typeof keys === 'function' ? keys() : keys
   }
 
   async #send(
-    { method, key, query = {}, body }: Call,
-    { at, aheadMs, encryption }: Manner,
-  ): Promise<{ readonly answer: Answer; readonly sent: Sent }> {
+    { method, key, query = {}, body }: S3Request,
+    { at, aheadMs, encryption }: RequestSettings,
+  ): Promise<{ readonly response: S3Response; readonly sent: SentRequest }> {
     const url = new URL(at.url + (key === undefined ? '' : `/${key.split('/').map(encodeURIComponent).join('/')}`))
-    const sent: Sent = { url: url.href, atMs: Date.now() + aheadMs, keys: await this.#keys() }
+    const sent: SentRequest = { url: url.href, atMs: Date.now() + aheadMs, keys: await this.#keys() }
     for (const [name, value] of Object.entries(query)) url.searchParams.set(name, value)
     const { signal } = this.#options
     const signed = await new AwsV4Signer({
@@ -168,7 +169,7 @@ export class BucketRequests {
         ...(body && encryption && { 'X-Amz-Server-Side-Encryption': encryption }),
       },
     }).sign()
-    const answer = await request(signed.url, {
+    const response = await request(signed.url, {
       method,
       headers: Object.fromEntries(signed.headers),
       body: body ?? null,
@@ -178,22 +179,22 @@ export class BucketRequests {
     }).catch((error: unknown) => {
       throw certificateError(error, url.origin) ?? error
     })
-    const { statusCode: status, headers } = answer
-    return { sent, answer: { status, headers, body: Buffer.from(await answer.body.arrayBuffer()) } }
+    const { statusCode: status, headers } = response
+    return { sent, response: { status, headers, body: Buffer.from(await response.body.arrayBuffer()) } }
   }
 
-  #noteClock(answer: Answer): void {
-    const note = clockNote(answer)
-    if (note !== undefined && !this.#isClockNoted) this.#options.onNotice?.(note)
-    this.#isClockNoted = note !== undefined
+  #warnOfClockSkew(response: S3Response): void {
+    const note = clockSkewWarning(response)
+    if (note !== undefined && !this.#hasWarnedOfSkew) this.#options.onNotice?.(note)
+    this.#hasWarnedOfSkew = note !== undefined
   }
 }
 
-const isSame = (a: Keys, b: Keys): boolean => JSON.stringify(a) === JSON.stringify(b)
+const isSame = (a: S3Credentials, b: S3Credentials): boolean => JSON.stringify(a) === JSON.stringify(b)
 
 /** Missing credentials are retried, because the credentials file may be partly written. */
-const mayPass = (error: unknown): boolean =>
-  !(error instanceof ArchiveError) || error.code === 'NO_KEYS' || (error instanceof Refusal && error.mayPass)
+const isRetryable = (error: unknown): boolean =>
+  !(error instanceof ArchiveError) || error.code === 'NO_KEYS' || (error instanceof S3Error && error.isTransient)
 
 function certificateError(error: unknown, origin: string): ArchiveError | undefined {
   const { code = '', message } = error as NodeJS.ErrnoException

@@ -1,9 +1,9 @@
 // Compresses each part of a backup separately, which bounds memory use and keeps the work off the main thread.
 import { promisify } from 'node:util'
 import { constants, gunzip, gzip } from 'node:zlib'
-import { ahead } from '../lib/ahead.ts'
+import { prefetchMap } from '../lib/ahead.ts'
 import { BackupError } from './errors.ts'
-import type { Part } from './frames.ts'
+import type { BackupPart } from './frames.ts'
 
 const pack = promisify(gzip)
 const unpack = promisify(gunzip)
@@ -12,10 +12,10 @@ const LEVEL = constants.Z_BEST_SPEED
 /** Output buffer size. It fits most parts, so each needs only one round trip to the thread pool. */
 const CHUNK_BYTES = 128 * 1024
 
-export const compressed = (kind: Part['kind'], pieces: AsyncIterable<Uint8Array>): AsyncGenerator<Part> =>
-  ahead(pieces, async (piece) => ({ kind, payload: await pack(piece, { level: LEVEL, chunkSize: CHUNK_BYTES }) }))
+export const compressed = (kind: BackupPart['kind'], pieces: AsyncIterable<Uint8Array>): AsyncGenerator<BackupPart> =>
+  prefetchMap(pieces, async (piece) => ({ kind, payload: await pack(piece, { level: LEVEL, chunkSize: CHUNK_BYTES }) }))
 
-export async function decompressed({ payload }: Part): Promise<Buffer> {
+export async function decompressed({ payload }: BackupPart): Promise<Buffer> {
   try {
     return await unpack(payload, { chunkSize: CHUNK_BYTES })
   } catch (error) {

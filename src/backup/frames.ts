@@ -12,15 +12,15 @@ import { createHash } from 'node:crypto'
 import { asBuffer, ByteWriter } from '../lib/bytes.ts'
 import { crc32 } from '../lib/checksum.ts'
 import { BackupError } from './errors.ts'
-import { preambleIn } from './preamble.ts'
+import { parsePreamble } from './preamble.ts'
 import type { Preamble } from './preamble.ts'
-import { Seal } from './seal.ts'
+import { BackupCipher } from './seal.ts'
 
 const KINDS = { preamble: 3, state: 4, entries: 5, end: 6 } as const
 type Kind = keyof typeof KINDS
 
 /** A frame between the preamble and the end frame. Its payload is compressed. */
-export interface Part {
+export interface BackupPart {
   readonly kind: 'state' | 'entries'
   readonly payload: Uint8Array
 }
@@ -28,11 +28,11 @@ export interface Part {
 export interface OpenedBackup {
   readonly preamble: Preamble
   /** Throws at the first damaged frame, or at the end of the stream if the backup is incomplete. */
-  readonly parts: AsyncGenerator<Part>
+  readonly parts: AsyncGenerator<BackupPart>
 }
 
 const FRAME_FORMAT = 1
-const SEALED = 0x80
+const ENCRYPTED = 0x80
 const LENGTH_BYTES = 4
 const HEADER_BYTES = LENGTH_BYTES + 6
 const CRC_BYTES = 4
@@ -43,18 +43,18 @@ const FRAME_BYTES_MAX = 64 * 1024 * 1024
 /** @param key Contents of the key file, or undefined for an unencrypted backup. */
 export async function* writeBackup(
   preamble: Preamble,
-  parts: AsyncIterable<Part>,
+  parts: AsyncIterable<BackupPart>,
   key: Uint8Array | undefined,
 ): AsyncGenerator<Buffer> {
-  const seal = key === undefined ? undefined : Seal.create(key)
+  const cipher = key === undefined ? undefined : BackupCipher.create(key)
   const hash = createHash('sha256')
   let number = 0
   const framed = (kind: Kind, payload: Uint8Array): Buffer => {
-    const frame = encodeFrame(kind, number++, payload, kind === 'preamble' ? undefined : seal)
+    const frame = encodeFrame(kind, number++, payload, kind === 'preamble' ? undefined : cipher)
     hash.update(frame)
     return frame
   }
-  yield framed('preamble', Buffer.from(JSON.stringify({ ...preamble, sealed: seal?.parameters })))
+  yield framed('preamble', Buffer.from(JSON.stringify({ ...preamble, sealed: cipher?.parameters })))
   for await (const { kind, payload } of parts) yield framed(kind, payload)
   const sha256 = hash.copy().digest('hex')
   yield framed('end', Buffer.from(JSON.stringify({ sha256 })))
@@ -66,35 +66,35 @@ export async function readBackup(
   key: Uint8Array | undefined,
 ): Promise<OpenedBackup> {
   const reader = new FrameReader(chunks)
-  const { sealed, ...preamble } = await firstOf(reader)
+  const { sealed, ...preamble } = await readFirstFrame(reader)
   if (sealed !== undefined && key === undefined)
     throw new BackupError('KEY_NEEDED', 'the backup is encrypted: give its key with --key-file')
-  const seal = sealed === undefined ? undefined : Seal.open(key!, sealed)
-  return { preamble, parts: partsOf(reader, seal) }
+  const cipher = sealed === undefined ? undefined : BackupCipher.open(key!, sealed)
+  return { preamble, parts: partsOf(reader, cipher) }
 }
 
 /** Reads only the preamble. No key is needed. */
 export async function readPreamble(chunks: AsyncIterable<Uint8Array>): Promise<Preamble> {
-  const { sealed: _, ...preamble } = await firstOf(new FrameReader(chunks))
+  const { sealed: _, ...preamble } = await readFirstFrame(new FrameReader(chunks))
   return preamble
 }
 
-async function firstOf(reader: FrameReader): Promise<ReturnType<typeof preambleIn>> {
+async function readFirstFrame(reader: FrameReader): Promise<ReturnType<typeof parsePreamble>> {
   const first = await reader.next()
   if (first?.kind !== 'preamble')
     throw new BackupError('NOT_A_BACKUP', 'this is not a backup: it does not begin like one')
-  return preambleIn(first.payload)
+  return parsePreamble(first.payload)
 }
 
-async function* partsOf(reader: FrameReader, seal: Seal | undefined): AsyncGenerator<Part> {
+async function* partsOf(reader: FrameReader, cipher: BackupCipher | undefined): AsyncGenerator<BackupPart> {
   for (;;) {
     const expected = reader.digest
     const frame = await reader.next()
     if (frame === undefined) throw new BackupError('INCOMPLETE', 'the backup is incomplete: its end is missing')
-    const { kind, number, isSealed } = frame
-    if (kind === 'preamble' || isSealed !== (seal !== undefined))
+    const { kind, number, isEncrypted: isSealed } = frame
+    if (kind === 'preamble' || isSealed !== (cipher !== undefined))
       throw damaged(reader.at, 'a frame is not where it belongs')
-    const payload = seal === undefined ? frame.payload : seal.opened(number, kind, frame.payload)
+    const payload = cipher === undefined ? frame.payload : cipher.opened(number, kind, frame.payload)
     if (kind !== 'end') {
       yield { kind, payload }
       continue
@@ -109,11 +109,11 @@ async function* partsOf(reader: FrameReader, seal: Seal | undefined): AsyncGener
 const damaged = (at: number, why: string): BackupError =>
   new BackupError('DAMAGED', `the backup is damaged before byte ${at}: ${why}. Use another copy`)
 
-function encodeFrame(kind: Kind, number: number, plain: Uint8Array, seal: Seal | undefined): Buffer {
-  const payload = seal === undefined ? plain : seal.sealed(number, kind, plain)
+function encodeFrame(kind: Kind, number: number, plain: Uint8Array, cipher: BackupCipher | undefined): Buffer {
+  const payload = cipher === undefined ? plain : cipher.sealed(number, kind, plain)
   const writer = new ByteWriter(payload.length + LENGTH_BYTES + OVERHEAD_BYTES)
     .uint32(payload.length + OVERHEAD_BYTES)
-    .uint8(seal === undefined ? FRAME_FORMAT : FRAME_FORMAT | SEALED)
+    .uint8(cipher === undefined ? FRAME_FORMAT : FRAME_FORMAT | ENCRYPTED)
     .uint8(KINDS[kind])
     .uint32(number)
     .bytes(payload)
@@ -123,7 +123,7 @@ function encodeFrame(kind: Kind, number: number, plain: Uint8Array, seal: Seal |
 interface Frame {
   readonly kind: Kind
   readonly number: number
-  readonly isSealed: boolean
+  readonly isEncrypted: boolean
   readonly payload: Buffer
 }
 
@@ -161,7 +161,7 @@ class FrameReader {
     if (crc32(rest.subarray(0, covered), crc32(head)) !== rest.readUInt32LE(covered))
       throw damaged(this.at, 'a checksum does not match')
     this.#hash.update(head).update(rest)
-    const format = rest[0]! & ~SEALED
+    const format = rest[0]! & ~ENCRYPTED
     if (format !== FRAME_FORMAT)
       throw new BackupError(
         'NEWER_FORMAT',
@@ -172,7 +172,7 @@ class FrameReader {
     if (kind === undefined || number !== this.#number++)
       throw damaged(this.at, 'a frame is missing, repeated or unknown')
     const payload = rest.subarray(HEADER_BYTES - LENGTH_BYTES, covered)
-    return { kind, number, isSealed: (rest[0]! & SEALED) !== 0, payload }
+    return { kind, number, isEncrypted: (rest[0]! & ENCRYPTED) !== 0, payload }
   }
 
   /** Throws if the stream has more data. */

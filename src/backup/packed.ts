@@ -4,7 +4,7 @@ import { pipeline, Readable } from 'node:stream'
 import { createGunzip } from 'node:zlib'
 import { BackupError } from './errors.ts'
 
-interface Packing {
+interface ExternalFormat {
   readonly name: string
   /** The leading bytes that identify the format. */
   readonly magic: readonly number[]
@@ -14,7 +14,7 @@ interface Packing {
 
 const GZIP: readonly number[] = [0x1f, 0x8b]
 
-const PACKINGS: readonly Packing[] = [
+const EXTERNAL_FORMATS: readonly ExternalFormat[] = [
   { name: 'zstd', magic: [0x28, 0xb5, 0x2f, 0xfd], command: 'zstd -d FILE' },
   { name: 'xz', magic: [0xfd, 0x37, 0x7a, 0x58, 0x5a, 0x00], command: 'xz -dk FILE' },
   { name: 'bzip2', magic: [0x42, 0x5a, 0x68], command: 'bzip2 -dk FILE' },
@@ -28,14 +28,17 @@ const TAR = { at: 257, text: 'ustar' }
 const HEAD_BYTES = TAR.at + TAR.text.length
 
 /** @param file The file name, for error messages. */
-export async function* unpacked(chunks: AsyncIterable<Uint8Array>, file: string): AsyncGenerator<Uint8Array> {
-  const { head, rest } = await beginOf(chunks, HEAD_BYTES)
+export async function* withoutExternalCompression(
+  chunks: AsyncIterable<Uint8Array>,
+  file: string,
+): AsyncGenerator<Uint8Array> {
+  const { head, rest } = await peek(chunks, HEAD_BYTES)
   if (beginsWith(head, GZIP)) {
-    yield* unpacked(gunzipped(rest), file)
+    yield* withoutExternalCompression(gunzipped(rest), file)
     return
   }
-  const packing = PACKINGS.find(({ magic }) => beginsWith(head, magic))
-  if (packing !== undefined) throw notBackup(file, `was packed with ${packing.name}`, packing.command)
+  const format = EXTERNAL_FORMATS.find(({ magic }) => beginsWith(head, magic))
+  if (format !== undefined) throw notBackup(file, `was packed with ${format.name}`, format.command)
   if (head.toString('latin1', TAR.at) === TAR.text) throw notBackup(file, 'is an archive of tar', 'tar xf FILE')
   yield* rest
 }
@@ -67,7 +70,7 @@ async function* gunzipped(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uin
 }
 
 /** Returns up to `count` leading bytes, and a stream that still includes them. */
-async function beginOf(
+async function peek(
   chunks: AsyncIterable<Uint8Array>,
   count: number,
 ): Promise<{ readonly head: Buffer; readonly rest: AsyncGenerator<Uint8Array> }> {

@@ -1,6 +1,6 @@
 // The first frame of a backup, which describes its contents. It is never encrypted and contains no keys or values.
 import { BackupError } from './errors.ts'
-import type { SealParameters } from './seal.ts'
+import type { CipherParameters } from './seal.ts'
 
 const LAYOUT = 1
 
@@ -35,23 +35,23 @@ export interface Preamble {
   /** The lost clusters that this one was restored from. Absent in backups of release 0.2.0. */
   readonly lostClusters?: readonly Pick<Preamble, 'clusterId' | 'members'>[]
   /** Present only in log segments. */
-  readonly log?: LogPart
+  readonly log?: LogSegmentInfo
 }
 
-export interface LogPart {
+export interface LogSegmentInfo {
   /** Index of the entry that precedes the segment. */
   readonly after: number
   /** Cluster time at `takenAtMs`. It maps the cluster time of each entry to wall-clock time. */
   readonly clusterTimeMs: number
 }
 
-export const preambleOf = (facts: Omit<Preamble, 'format' | 'layout'>): Preamble => ({
+export const preambleOf = (fields: Omit<Preamble, 'format' | 'layout'>): Preamble => ({
   format: 'quorate-backup',
   layout: LAYOUT,
-  ...facts,
+  ...fields,
 })
 
-export function preambleIn(payload: Uint8Array): Preamble & { readonly sealed?: SealParameters } {
+export function parsePreamble(payload: Uint8Array): Preamble & { readonly sealed?: CipherParameters } {
   let content: Partial<Preamble>
   try {
     content = JSON.parse(Buffer.from(payload).toString()) as Partial<Preamble>

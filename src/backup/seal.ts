@@ -4,7 +4,7 @@ import { createCipheriv, createDecipheriv, hkdfSync, randomBytes, timingSafeEqua
 import { BackupError } from './errors.ts'
 
 /** Stored in the preamble, in hexadecimal. `check` detects a wrong key before anything is decrypted. */
-export interface SealParameters {
+export interface CipherParameters {
   readonly salt: string
   readonly check: string
 }
@@ -15,8 +15,8 @@ const CHECK_BYTES = 16
 const NONCE_BYTES = 12
 const TAG_BYTES = 16
 
-export class Seal {
-  readonly parameters: SealParameters
+export class BackupCipher {
+  readonly parameters: CipherParameters
   readonly #key: Buffer
 
   private constructor(secret: Uint8Array, salt: Buffer) {
@@ -25,13 +25,13 @@ export class Seal {
     this.parameters = { salt: salt.toString('hex'), check: derived.subarray(KEY_BYTES).toString('hex') }
   }
 
-  static create(secret: Uint8Array): Seal {
-    return new Seal(secret, randomBytes(16))
+  static create(secret: Uint8Array): BackupCipher {
+    return new BackupCipher(secret, randomBytes(16))
   }
 
   /** Throws if the backup was encrypted with a different key. */
-  static open(secret: Uint8Array, { salt, check }: SealParameters): Seal {
-    const seal = new Seal(secret, Buffer.from(salt, 'hex'))
+  static open(secret: Uint8Array, { salt, check }: CipherParameters): BackupCipher {
+    const seal = new BackupCipher(secret, Buffer.from(salt, 'hex'))
     const [own, given] = [Buffer.from(seal.parameters.check, 'hex'), Buffer.from(check, 'hex')]
     if (own.length !== given.length || !timingSafeEqual(own, given))
       throw new BackupError('WRONG_KEY', 'the backup was encrypted with another key than the one in --key-file')

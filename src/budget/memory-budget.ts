@@ -14,7 +14,7 @@ export type SetTimer = (delayMs: number, callback: () => void) => Timer
 export type Granted = (error?: QuorateError) => void
 
 /** The client that sent a request. */
-export interface Client {
+export interface BudgetClient {
   /** Identifies the connection, if several requests can share it. */
   readonly connection?: object
   /** Aborts the request because the client has stalled. */
@@ -146,7 +146,7 @@ export class MemoryBudget {
     this.#transfers.delete(reservation)
   }
 
-  noteProgress({ connection }: Client): void {
+  noteProgress({ connection }: BudgetClient): void {
     if (connection !== undefined) this.#connectionProgress.set(connection, this.#sweeps)
   }
 
@@ -239,12 +239,12 @@ export class MemoryBudget {
  */
 export class Reservation {
   readonly budget: MemoryBudget
-  readonly client: Client
+  readonly client: BudgetClient
   #bytes = 0
   #isClosed = false
   #onClose: Set<() => void> | undefined
 
-  constructor(budget: MemoryBudget, client: Client) {
+  constructor(budget: MemoryBudget, client: BudgetClient) {
     this.budget = budget
     this.client = client
   }

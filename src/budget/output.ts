@@ -3,11 +3,11 @@
 import { SLICE_BYTES } from './limits.ts'
 import type { Reservation } from './memory-budget.ts'
 
-export type Piece = string | Uint8Array
-export type Pieces = Iterable<Piece> | AsyncIterable<Piece>
+export type ResponsePiece = string | Uint8Array
+export type ResponsePieces = Iterable<ResponsePiece> | AsyncIterable<ResponsePiece>
 
 /** The subset of a writable stream that this module uses. */
-export interface Output {
+export interface ResponseOutput {
   write(chunk: Uint8Array): boolean
   once(event: 'drain', listener: () => void): unknown
 }
@@ -16,7 +16,11 @@ export interface Output {
 const BYTES_PER_TURN = 4 * 1_048_576
 
 /** Returns false if the reservation was closed before everything was written. Rejects if the iterator throws. */
-export async function writePieces(memory: Reservation, output: Output, pieces: Pieces): Promise<boolean> {
+export async function writePieces(
+  memory: Reservation,
+  output: ResponseOutput,
+  pieces: ResponsePieces,
+): Promise<boolean> {
   let bytesThisTurn = 0
   for await (const piece of pieces) {
     const bytes = typeof piece === 'string' ? Buffer.from(piece) : piece
@@ -33,7 +37,7 @@ export async function writePieces(memory: Reservation, output: Output, pieces: P
 }
 
 /** Resolves when the output has drained or the reservation is closed. */
-export const drained = (memory: Reservation, output: Pick<Output, 'once'>): Promise<void> =>
+export const drained = (memory: Reservation, output: Pick<ResponseOutput, 'once'>): Promise<void> =>
   new Promise((resolve) => {
     const forget = memory.onClose(resolve)
     memory.awaitClient()

@@ -2,10 +2,10 @@
 // the number of concurrent reads instead (node/reads). A result that does not fit is dropped immediately and read again
 // once its size has been reserved.
 import { QuorateError } from '../api/errors.ts'
-import type { Course, EntryStream, ListedItem } from '../node/facade.ts'
+import type { RequestTiming, EntryStream, ListedItem } from '../node/facade.ts'
 import type { Reservation } from './memory-budget.ts'
 
-type Done<T> = (outcome: T | QuorateError, course?: Course) => void
+type Done<T> = (outcome: T | QuorateError, timing?: RequestTiming) => void
 
 export interface BudgetedRead<T> {
   /** Maximum time to wait for memory. */
@@ -17,10 +17,10 @@ export interface BudgetedRead<T> {
 
 /** The size of the result stays reserved until the caller releases it or closes the reservation. */
 export function readWithin<T>(memory: Reservation, read: BudgetedRead<T>, done: Done<T>): void {
-  read.start((outcome, course) => {
-    if (outcome instanceof QuorateError) return done(outcome, course)
+  read.start((outcome, timing) => {
+    if (outcome instanceof QuorateError) return done(outcome, timing)
     const bytes = read.sizeOf(outcome)
-    if (memory.tryReserve(bytes)) done(outcome, course)
+    if (memory.tryReserve(bytes)) done(outcome, timing)
     else readAgain(memory, read, bytes, done)
   })
 }
@@ -31,10 +31,10 @@ export function readAgain<T>(memory: Reservation, read: BudgetedRead<T>, bytes: 
   const attempt = (granted: number): void => {
     memory.reserve(granted, deadlineMs - performance.now(), (error) => {
       if (error !== undefined) return done(error)
-      read.start((outcome, course) => {
+      read.start((outcome, timing) => {
         const isError = outcome instanceof QuorateError
         const needed = isError ? 0 : read.sizeOf(outcome)
-        if (memory.tryAdjust(granted, needed) || isError) done(outcome, course)
+        if (memory.tryAdjust(granted, needed) || isError) done(outcome, timing)
         else attempt(needed)
       })
     })

@@ -1,12 +1,12 @@
 // Estimates the memory that the results of reads and writes occupy.
 import type { CommandResult, KeyEntry, TxnOperationResult } from '../api/command-results.ts'
-import type { HistoryAnswer, ListedItem, ReadAnswer } from '../node/facade.ts'
+import type { NodeHistoryResult, ListedItem, NodeReadResult } from '../node/facade.ts'
 import { ENTRY_BYTES } from './limits.ts'
 
 export const entryBytes = (entry: KeyEntry | undefined): number =>
   entry === undefined ? 0 : ENTRY_BYTES + entry.key.length + entry.value.length
 
-export const readBytes = ({ entry }: Pick<ReadAnswer, 'entry'>): number => entryBytes(entry)
+export const readBytes = ({ entry }: Pick<NodeReadResult, 'entry'>): number => entryBytes(entry)
 
 export function pageBytes({ items }: { readonly items: readonly ListedItem[] }): number {
   let bytes = 0
@@ -14,7 +14,7 @@ export function pageBytes({ items }: { readonly items: readonly ListedItem[] }):
   return bytes
 }
 
-export const historyBytes = ({ changes }: HistoryAnswer): number =>
+export const historyBytes = ({ changes }: NodeHistoryResult): number =>
   changes.reduce((bytes, { key, value }) => bytes + ENTRY_BYTES + key.length + (value?.length ?? 0), 0)
 
 type Result = CommandResult | TxnOperationResult

@@ -4,9 +4,9 @@ import type { ClientCommand, KeyRange } from '../api/commands.ts'
 import type { CommandResult } from '../api/command-results.ts'
 import { QuorateError } from '../api/errors.ts'
 import { WIRE_LIMITS } from '../api/limits.ts'
-import { touchesOf } from '../api/operations.ts'
+import { visitKeys } from '../api/operations.ts'
 import { rangeOfKey, singleKeyOf } from '../api/ranges.ts'
-import type { NodeFacade, ReadOptions } from '../node/facade.ts'
+import type { NodeFacade, NodeReadOptions } from '../node/facade.ts'
 import { ENTRY_BYTES } from './limits.ts'
 import type { Reservation } from './memory-budget.ts'
 import { pageBytes, readBytes, resultBytes } from './sizes.ts'
@@ -36,7 +36,7 @@ export function reserveResults(
   const ranges = commands.map(returnedRanges)
   const upperBound = ranges.reduce((sum, some) => sum + largestResult(some), 0)
   if (memory.tryReserve(upperBound)) return done(upperBound)
-  const options: ReadOptions = { consistency: 'stale', maxStaleMs: undefined, minRevision: undefined, timeoutMs }
+  const options: NodeReadOptions = { consistency: 'stale', maxStaleMs: undefined, minRevision: undefined, timeoutMs }
   const reserveCurrentSize = async (): Promise<void> => {
     const bytes = await currentSize(node, ranges, options)
     memory.reserve(bytes, timeoutMs, (error) => done(error ?? bytes))
@@ -53,9 +53,9 @@ export function settleResult(memory: Reservation, reserved: number, outcome: Com
 /** The keys and ranges whose entries the result may contain. */
 function returnedRanges(command: ClientCommand): KeyRange[] {
   const ranges: KeyRange[] = []
-  touchesOf(command, {
-    key: (key, { tells }) => void (tells === 'entries' && ranges.push(rangeOfKey(key))),
-    range: (range, { tells }) => void (tells === 'entries' && ranges.push(range)),
+  visitKeys(command, {
+    key: (key, { reveals: tells }) => void (tells === 'entries' && ranges.push(rangeOfKey(key))),
+    range: (range, { reveals: tells }) => void (tells === 'entries' && ranges.push(range)),
   })
   return ranges
 }
@@ -68,7 +68,11 @@ function largestResult(ranges: readonly KeyRange[]): number {
 }
 
 /** A range that cannot be read, for example because the node is overloaded, counts with its worst-case size. */
-async function currentSize(node: SizeSource, commands: readonly KeyRange[][], options: ReadOptions): Promise<number> {
+async function currentSize(
+  node: SizeSource,
+  commands: readonly KeyRange[][],
+  options: NodeReadOptions,
+): Promise<number> {
   let total = 0
   for (const ranges of commands) {
     const largest = largestResult(ranges)
@@ -79,7 +83,7 @@ async function currentSize(node: SizeSource, commands: readonly KeyRange[][], op
   return total
 }
 
-const sizeOfRange = (node: SizeSource, range: KeyRange, options: ReadOptions): Promise<number | undefined> =>
+const sizeOfRange = (node: SizeSource, range: KeyRange, options: NodeReadOptions): Promise<number | undefined> =>
   new Promise((resolve) => {
     const key = singleKeyOf(range)
     if (key !== undefined)

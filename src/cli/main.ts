@@ -5,11 +5,11 @@ import { registerCompletion } from './completion/completion.ts'
 import { registerBackupCommands } from './backup/backup-commands.ts'
 import { registerDataCommands } from './data-commands.ts'
 import { registerDev } from './dev/dev.ts'
-import { withTypedPaths } from './shared/data-options.ts'
-import { endWithNpm } from './npm-shell.ts'
+import { withPathParsers } from './shared/data-options.ts'
+import { exitWithNpmShell } from './npm-shell.ts'
 import { registerMapReduce } from './mapreduce/mapreduce-commands.ts'
 import { registerServe } from './serve/serve.ts'
-import { nameSources } from './source-names.ts'
+import { enableSourceMaps } from './source-names.ts'
 import { VERSION } from '../version.ts'
 
 /** Exit code for invalid usage. shared/output.ts defines the others. */
@@ -49,7 +49,7 @@ export function buildProgram(): Command {
   registerBackupCommands(program)
   program.commandsGroup('Help:')
   registerCompletion(program)
-  withTypedPaths(program)
+  withPathParsers(program)
   return program
 }
 
@@ -73,8 +73,8 @@ export function reportAsJson(command: Command): void {
 /** Runs the command in `argv`, which excludes the Node.js executable and the script. Sets `process.exitCode`. */
 export async function main(argv: readonly string[]): Promise<void> {
   // When running from source, the TypeScript loader already maps stack traces.
-  if (import.meta.filename.endsWith('.js')) nameSources()
-  endWithNpm()
+  if (import.meta.filename.endsWith('.js')) enableSourceMaps()
+  exitWithNpmShell()
   const program = buildProgram()
   if (wantsJson(argv)) reportAsJson(program)
   // Without a listener, `quorate --help | head -1` could end with a stack trace. Data commands report write errors

@@ -46,7 +46,7 @@ function describe(frame: NodeJS.CallSite): string {
 }
 
 /** Applies source maps to all later stack traces in this process. */
-export function nameSources(): void {
+export function enableSourceMaps(): void {
   Error.prepareStackTrace = (error, frames) =>
     [Error.prototype.toString.call(error), ...frames.map((frame) => `    at ${describe(frame)}`)].join('\n')
 }

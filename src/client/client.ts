@@ -1,5 +1,5 @@
 // The public methods of `Client`. Each validates its options and delegates to ClientCore.
-import type { MemberOrder, MembersAnswer } from '../api/documents/members.ts'
+import type { MemberRequest, MembersAnswer } from '../api/documents/members.ts'
 import { readBackup } from './features/backup.ts'
 import { purge, purgeStatus } from './features/purge.ts'
 import type { PurgeResult } from './features/purge.ts'
@@ -360,7 +360,7 @@ export class Client {
   /** Permanently removes members in one membership change. Unknown names are ignored. */
   async removeMembers(names: readonly string[], options: CallOptions = {}): Promise<MembersAnswer> {
     checkOptions(options, ALLOWED.call)
-    return this.#order({ action: 'remove', names }, options)
+    return this.#changeMembers({ action: 'remove', names }, options)
   }
 
   /**
@@ -369,7 +369,7 @@ export class Client {
    */
   async promoteMembers(names: readonly string[], options: CallOptions = {}): Promise<MembersAnswer> {
     checkOptions(options, ALLOWED.call)
-    return this.#order({ action: 'promote', names }, options)
+    return this.#changeMembers({ action: 'promote', names }, options)
   }
 
   /**
@@ -378,7 +378,7 @@ export class Client {
    */
   async demoteMembers(names: readonly string[], options: CallOptions = {}): Promise<MembersAnswer> {
     checkOptions(options, ALLOWED.call)
-    return this.#order({ action: 'demote', names }, options)
+    return this.#changeMembers({ action: 'demote', names }, options)
   }
 
   /**
@@ -387,7 +387,7 @@ export class Client {
    */
   async replaceMember(name: string, options: ReplaceMemberOptions = {}): Promise<MembersAnswer> {
     checkOptions(options, ALLOWED.replaceMember)
-    return this.#order({ action: 'replace', names: [name], by: options.by ?? name }, options)
+    return this.#changeMembers({ action: 'replace', names: [name], by: options.by ?? name }, options)
   }
 
   /**
@@ -396,13 +396,13 @@ export class Client {
    */
   async distrustMember(name: string, options: CallOptions = {}): Promise<MembersAnswer> {
     checkOptions(options, ALLOWED.call)
-    return this.#order({ action: 'distrust', names: [name] }, options)
+    return this.#changeMembers({ action: 'distrust', names: [name] }, options)
   }
 
   /** Cancels a pending change to the set of voters. Rejects with CONFLICT if it can no longer be cancelled. */
   async cancelMemberChange(options: CallOptions = {}): Promise<MembersAnswer> {
     checkOptions(options, ALLOWED.call)
-    return this.#core.run(requests.orderRequest({ action: 'cancel', names: [] }), options)
+    return this.#core.run(requests.memberChangeRequest({ action: 'cancel', names: [] }), options)
   }
 
   /**
@@ -461,8 +461,8 @@ export class Client {
     await this.close()
   }
 
-  #order(order: MemberOrder, options: CallOptions): Promise<MembersAnswer> {
-    checkNames(order.names)
-    return this.#core.run(requests.orderRequest(order), options)
+  #changeMembers(changeMembers: MemberRequest, options: CallOptions): Promise<MembersAnswer> {
+    checkNames(changeMembers.names)
+    return this.#core.run(requests.memberChangeRequest(changeMembers), options)
   }
 }

@@ -12,7 +12,7 @@ import { SessionWriter } from './batches/session-writer.ts'
 import { withToken } from './network/token.ts'
 import { SYSTEM_CLOCK } from './network/transport.ts'
 import type { ClientClock, Transport } from './network/transport.ts'
-import { LateTransport } from './network/late-transport.ts'
+import { LazyTransport } from './network/late-transport.ts'
 import { memoryPorts } from './network/memory-endpoints.ts'
 
 /** Overrides for the network, clock, random number generator and process name, for tests and simulations. */
@@ -30,7 +30,7 @@ export function openCore(options: ClientOptions, given: ClientPorts, client: obj
   const prng = ports.prng ?? new Prng(randomSeed())
   let lastRevision = 0
   const context = {
-    transport: withToken(ports.transport ?? new LateTransport(options.tls), options),
+    transport: withToken(ports.transport ?? new LazyTransport(options.tls), options),
     clock: ports.clock ?? SYSTEM_CLOCK,
     prng: prng.fork('pauses'),
     endpoints: new Endpoints(urls, prng.fork('endpoints')),

@@ -22,19 +22,19 @@ export function readConfigFile({ flags, env }: ConfigInput): ConfigFile | undefi
   if (typed === undefined || (flag === undefined && typed === '')) return undefined
   const path = pathOf(typed)
   const source = `${flag === undefined ? 'QUORATE_CONFIG' : '--config'}: ${path}`
-  const refused = (reason: string): ConfigFile => ({ path, settings: {}, problem: `${source} ${reason}`, warnings: [] })
+  const invalid = (reason: string): ConfigFile => ({ path, settings: {}, problem: `${source} ${reason}`, warnings: [] })
   let text = ''
   let document: unknown
   try {
     text = decodeFileText(readFileSync(path))
     document = JSON.parse(text)
   } catch (error) {
-    if (error instanceof FileTextError) return refused(error.message)
-    return refused(`cannot be read as JSON: ${reasonOf(error, text)}`)
+    if (error instanceof FileTextError) return invalid(error.message)
+    return invalid(`cannot be read as JSON: ${reasonOf(error, text)}`)
   }
   if (typeof document !== 'object' || document === null || Array.isArray(document))
-    return refused('must be a JSON object, such as {"name": "n1"}')
-  return { path, settings: document as Record<string, unknown>, warnings: repetitions(path, text, document) }
+    return invalid('must be a JSON object, such as {"name": "n1"}')
+  return { path, settings: document as Record<string, unknown>, warnings: duplicateWarnings(path, text, document) }
 }
 
 /** Returns the parser's message on one line, adding the line number that Node.js 20 omits. */
@@ -46,7 +46,7 @@ function reasonOf(error: unknown, text: string): string {
 }
 
 /** Warns about duplicate settings, because JSON.parse silently keeps the last one. */
-function repetitions(path: string, text: string, document: object): string[] {
+function duplicateWarnings(path: string, text: string, document: object): string[] {
   if (scanJson(text).members === countMembers(document)) return []
   const twice = SETTING_NAMES.filter((name) => text.split(new RegExp(`"${name}"\\s*:`)).length > 2)
   return [

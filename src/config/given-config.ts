@@ -1,14 +1,14 @@
 // The configuration that an application passes to `startNode`: either the result of `loadConfig`, or a hand-written
 // object that may omit fields added after release 0.1.0.
 import { ConfigError } from './config-error.ts'
-import { unchanged } from './node-config.ts'
+import { passThroughFields } from './node-config.ts'
 import type { NodeConfig } from './node-config.ts'
 import { SETTING_NAMES, settingOf } from './settings.ts'
 
 /**
  * The fields of release 0.1.0. Never add to this list: applications written for that release do not set newer fields.
  */
-const FIRST = [
+const ORIGINAL_FIELDS = [
   'name',
   'dataDir',
   'listen',
@@ -33,12 +33,12 @@ const FIRST = [
   'historyBytes',
 ] as const satisfies readonly (keyof NodeConfig)[]
 
-type First = (typeof FIRST)[number]
-type RequiredMember = keyof { [K in keyof NodeConfig as object extends Pick<NodeConfig, K> ? never : K]: K }
-type Later = Exclude<RequiredMember, First>
+type OriginalField = (typeof ORIGINAL_FIELDS)[number]
+type RequiredField = keyof { [K in keyof NodeConfig as object extends Pick<NodeConfig, K> ? never : K]: K }
+type AddedField = Exclude<RequiredField, OriginalField>
 
 /** A node configuration in which fields added after release 0.1.0 are optional. */
-export type GivenConfig = Pick<NodeConfig, First> & Partial<NodeConfig>
+export type PartialNodeConfig = Pick<NodeConfig, OriginalField> & Partial<NodeConfig>
 
 /**
  * The type exported as `NodeConfig`. Applications written for 0.1.0 construct it without the newer fields, while those
@@ -47,25 +47,25 @@ export type GivenConfig = Pick<NodeConfig, First> & Partial<NodeConfig>
  */
 export type PublicConfig =
   | NodeConfig
-  | (Omit<NodeConfig, Later> & { readonly [K in Later as `${K}${Uppercase<string>}`]: NodeConfig[K] })
+  | (Omit<NodeConfig, AddedField> & { readonly [K in AddedField as `${K}${Uppercase<string>}`]: NodeConfig[K] })
 
 /** Takes the defaults from the settings schema. A new field without a default is a compile error. */
-const defaults = (): Pick<NodeConfig, Later> => ({
-  ...unchanged(Object.fromEntries(SETTING_NAMES.map((name) => [name, settingOf(name).default]))),
+const defaults = (): Pick<NodeConfig, AddedField> => ({
+  ...passThroughFields(Object.fromEntries(SETTING_NAMES.map((name) => [name, settingOf(name).default]))),
   join: [],
   backup: undefined,
 })
 
-const MAY_BE_UNDEFINED: ReadonlySet<First> = new Set(['advertise', 'peerSecret'])
+const MAY_BE_UNDEFINED: ReadonlySet<OriginalField> = new Set(['advertise', 'peerSecret'])
 
 /**
  * Fills in defaults for missing or undefined fields. Throws a {@link ConfigError} if a field without a default is
  * missing.
  */
-export function completeConfig(config: GivenConfig): NodeConfig {
+export function completeConfig(config: PartialNodeConfig): NodeConfig {
   const given = Object.entries(config).filter(([, value]) => value !== undefined)
   const complete: Partial<NodeConfig> = { ...defaults(), ...Object.fromEntries(given) }
-  const missing = FIRST.filter((name) => complete[name] === undefined && !MAY_BE_UNDEFINED.has(name))
+  const missing = ORIGINAL_FIELDS.filter((name) => complete[name] === undefined && !MAY_BE_UNDEFINED.has(name))
   if (missing.length === 0) return complete as NodeConfig
   throw new ConfigError([`the configuration of the node lacks ${missing.join(', ')}; loadConfig makes a complete one`])
 }

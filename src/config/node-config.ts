@@ -16,7 +16,7 @@ import { readAdminToken } from './admin-token.ts'
 import { readPeerSecrets } from './peer-secret.ts'
 import type { SettingName } from './settings.ts'
 import { readSettings } from './sources.ts'
-import type { ConfigInput, Settings } from './sources.ts'
+import type { ConfigInput, MergedSettings } from './sources.ts'
 
 /** The complete configuration of a node. */
 export interface NodeConfig {
@@ -125,7 +125,7 @@ export function loadConfig(input: ConfigInput): LoadedConfig {
   const security = check.security()
   const peerAdvertise = check.membership({ name, cluster, ownPeer, peerListen, isJoining: join !== undefined })
   const peers = [...(cluster ?? []).map(({ peer }) => peer), ...(join ?? [])]
-  if (!isGiven) check.secretIsOptional(peerListen, peers)
+  if (!isGiven) check.requireSecretUnlessLoopback(peerListen, peers)
   check.finish()
 
   const config: NodeConfig = Object.freeze({
@@ -141,15 +141,15 @@ export function loadConfig(input: ConfigInput): LoadedConfig {
     clusterToken: values['cluster-token'] ?? '',
     peerSecret: secret,
     peerSecretAlso: also,
-    ...unchanged(values),
+    ...passThroughFields(values),
     backup: backupOf(values),
     ...security,
   })
-  return { config, warnings: [...settings.warnings, ...warnings, ...schemeWarning(config), ...exposure(config)] }
+  return { config, warnings: [...settings.warnings, ...warnings, ...schemeWarning(config), ...exposureWarning(config)] }
 }
 
 /** Configuration fields that take the value of a setting unchanged. */
-const UNCHANGED = {
+const PASS_THROUGH = {
   whenLost: 'when-lost',
   heartbeatMs: 'heartbeat-ms',
   electionTimeoutMs: 'election-timeout-ms',
@@ -170,13 +170,15 @@ const UNCHANGED = {
   historyBytes: 'history-size',
 } as const satisfies Partial<Record<keyof NodeConfig, SettingName>>
 
-type Unchanged = Pick<NodeConfig, keyof typeof UNCHANGED>
+type PassThroughFields = Pick<NodeConfig, keyof typeof PASS_THROUGH>
 
 /** The schema has a default for each of these settings. */
-export const unchanged = (values: Settings['values']): Unchanged =>
-  Object.fromEntries(Object.entries(UNCHANGED).map(([member, setting]) => [member, values[setting]])) as Unchanged
+export const passThroughFields = (values: MergedSettings['values']): PassThroughFields =>
+  Object.fromEntries(
+    Object.entries(PASS_THROUGH).map(([member, setting]) => [member, values[setting]]),
+  ) as PassThroughFields
 
-function backupOf(values: Settings['values']): BackupConfig | undefined {
+function backupOf(values: MergedSettings['values']): BackupConfig | undefined {
   const to = values['backup-to']
   if (to === undefined) return undefined
   return {
@@ -205,7 +207,7 @@ function schemeWarning({ advertise, tls }: NodeConfig): string[] {
   return [`--advertise ${advertise} should begin with https://, because --tls require refuses plain HTTP`]
 }
 
-function exposure({ listen, tls }: NodeConfig): string[] {
+function exposureWarning({ listen, tls }: NodeConfig): string[] {
   if (isLoopback(listen.host) || (tls?.mode === 'require' && tls.clientCaFile !== undefined)) return []
   return [
     `--listen ${formatAddress(listen)} is not a loopback address: unless accounts are enforced (quorate auth), every client that can reach this port can read and change all data`,
@@ -214,10 +216,10 @@ function exposure({ listen, tls }: NodeConfig): string[] {
 
 /** Collects problems so that all of them are reported together. */
 class Checks {
-  readonly #settings: Settings
+  readonly #settings: MergedSettings
   readonly #problems: string[]
 
-  constructor(settings: Settings) {
+  constructor(settings: MergedSettings) {
     this.#settings = settings
     this.#problems = [...settings.problems]
   }
@@ -344,7 +346,7 @@ class Checks {
    * Requires a secret unless all peer addresses are loopback. Without one, any host that can reach a peer port could
    * join.
    */
-  secretIsOptional(peerListen: Address | undefined, peers: readonly string[]): void {
+  requireSecretUnlessLoopback(peerListen: Address | undefined, peers: readonly string[]): void {
     const addresses = peers.map((peer) => parseAddress(peer, { allowsPortZero: false }))
     const known = peerListen === undefined ? addresses : [peerListen, ...addresses]
     const exposed = known.find(({ host }) => !isLoopback(host))

@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs'
 import { encodingOf } from './file-text.ts'
 import type { NodeConfig } from './node-config.ts'
-import type { ConfigInput, Settings } from './sources.ts'
+import type { ConfigInput, MergedSettings } from './sources.ts'
 
 export interface PeerSecret {
   /** The secret, with surrounding whitespace removed. It must never be logged or transmitted. */
@@ -29,14 +29,14 @@ const FILE_VARIABLE = 'QUORATE_PEER_SECRET_FILE'
 const ALSO_VARIABLES: ReadonlySet<string> = new Set(['QUORATE_OTHER_PEER_SECRET_FILE', 'QUORATE_PEER_SECRET_ALSO'])
 
 /** Reads the secret and, if configured, the second accepted secret. */
-export function readPeerSecrets(settings: Settings, env: ConfigInput['env']): PeerSecret {
+export function readPeerSecrets(settings: MergedSettings, env: ConfigInput['env']): PeerSecret {
   const own = readPeerSecret(settings, env)
   const path = settings.values['other-peer-secret-file']
   if (path === undefined) return own
   const from = settings.sourceOf('other-peer-secret-file')
   const also = own.isGiven
     ? readSecretFile(path, from)
-    : refused(`${from} names a second secret: the first one is missing (--peer-secret-file or ${VARIABLE})`)
+    : invalid(`${from} names a second secret: the first one is missing (--peer-secret-file or ${VARIABLE})`)
   return {
     ...own,
     also: also.secret,
@@ -46,13 +46,13 @@ export function readPeerSecrets(settings: Settings, env: ConfigInput['env']): Pe
 }
 
 /** A flag overrides an environment variable, which overrides the config file. Setting both variables is an error. */
-function readPeerSecret(settings: Settings, env: ConfigInput['env']): PeerSecret {
+function readPeerSecret(settings: MergedSettings, env: ConfigInput['env']): PeerSecret {
   const path = settings.values['peer-secret-file']
   const pathFrom = settings.sourceOf('peer-secret-file')
   // As for all settings, an empty variable is treated as unset.
   const variable = env[VARIABLE] || undefined
   if (variable !== undefined && pathFrom === FILE_VARIABLE) {
-    return refused(`${VARIABLE} and ${FILE_VARIABLE} are both set; remove one of them`)
+    return invalid(`${VARIABLE} and ${FILE_VARIABLE} are both set; remove one of them`)
   }
   if (path !== undefined && (variable === undefined || pathFrom.startsWith('--'))) return readSecretFile(path, pathFrom)
   if (variable !== undefined) return checked(variable.trim(), VARIABLE)
@@ -66,8 +66,8 @@ function readSecretFile(path: string, from: string): PeerSecret {
   } catch (error) {
     // Do not print the path: the variable may contain the secret itself by mistake.
     if (ALSO_VARIABLES.has(from))
-      return refused(`${from} must be the path of a file that can be read (${(error as NodeJS.ErrnoException).code})`)
-    return refused(`${from}: ${path} cannot be read: ${error instanceof Error ? error.message : String(error)}`)
+      return invalid(`${from} must be the path of a file that can be read (${(error as NodeJS.ErrnoException).code})`)
+    return invalid(`${from}: ${path} cannot be read: ${error instanceof Error ? error.message : String(error)}`)
   }
   const source = `${from} (${path})`
   const found = checked(secretOf(bytes), source)
@@ -93,8 +93,8 @@ function copyHazards(bytes: Buffer, source: string): string[] {
 }
 
 function checked(secret: string, source: string): PeerSecret {
-  if (secret === '') return refused(`${source}: the secret is empty; make one with: openssl rand -hex 32`)
-  if (secret.length > CHARACTERS_MAX) return refused(`${source}: the secret has more than ${CHARACTERS_MAX} characters`)
+  if (secret === '') return invalid(`${source}: the secret is empty; make one with: openssl rand -hex 32`)
+  if (secret.length > CHARACTERS_MAX) return invalid(`${source}: the secret has more than ${CHARACTERS_MAX} characters`)
   const warnings =
     secret.length < CHARACTERS_ADVISED
       ? [
@@ -104,7 +104,7 @@ function checked(secret: string, source: string): PeerSecret {
   return { secret, isGiven: true, problems: [], warnings }
 }
 
-const refused = (problem: string): PeerSecret => ({
+const invalid = (problem: string): PeerSecret => ({
   secret: undefined,
   isGiven: true,
   problems: [problem],

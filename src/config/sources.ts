@@ -5,9 +5,9 @@ import { unreachable } from '../lib/assert.ts'
 import { readConfigFile } from './config-file.ts'
 import { SETTINGS_SCHEMA, SETTING_NAMES, settingOf, variableOf } from './settings.ts'
 import type { Setting, SettingName, SettingValues } from './settings.ts'
-import { bareText, pathOf, pathWarning } from './typed-values.ts'
+import { unquoted, pathOf, pathWarning } from './typed-values.ts'
 import { parseDuration, parseMilliseconds, parseNumber, parseSize, showQuantity } from './units.ts'
-import type { Parsed } from './units.ts'
+import type { ParsedQuantity } from './units.ts'
 
 /**
  * The input of `loadConfig`. Flags are keyed by name without leading dashes, such as `data-dir`; `config` names the
@@ -18,7 +18,7 @@ export interface ConfigInput {
   readonly env: Readonly<Record<string, string | undefined>>
 }
 
-export interface Settings {
+export interface MergedSettings {
   /** The settings that passed validation. */
   readonly values: SettingValues
   /** Error messages, one line each. */
@@ -66,14 +66,14 @@ const VERBATIM: SettingName = 'cluster-token'
  */
 const check = new Ajv({ allErrors: true, strict: false, meta: false, validateSchema: false }).compile(SETTINGS_SCHEMA)
 
-interface Given {
+interface SourcedValue {
   readonly value: unknown
   readonly source: string
 }
 
 /** Merges the sources and validates each value individually. */
-export function readSettings(input: ConfigInput): Settings {
-  const given = new Map<SettingName, Given>()
+export function readSettings(input: ConfigInput): MergedSettings {
+  const given = new Map<SettingName, SourcedValue>()
   const problems: string[] = []
   const file = readConfigFile(input)
   if (file?.problem !== undefined) problems.push(file.problem)
@@ -100,15 +100,15 @@ export function readSettings(input: ConfigInput): Settings {
     sourceOf: (name) => given.get(name)?.source ?? `--${name}`,
     warnings: [
       ...(file?.warnings ?? []),
-      ...keptVerbatim(given),
-      ...oddPaths(given),
+      ...verbatimWarnings(given),
+      ...pathWarnings(given),
       ...timesWithoutUnit(given),
       ...unknownVariables(input.env),
     ],
   }
 }
 
-function convert(given: ReadonlyMap<SettingName, Given>, problems: string[]): Record<string, unknown> {
+function convert(given: ReadonlyMap<SettingName, SourcedValue>, problems: string[]): Record<string, unknown> {
   const values: Record<string, unknown> = {}
   for (const name of SETTING_NAMES) {
     const found = given.get(name)
@@ -129,8 +129,8 @@ function convert(given: ReadonlyMap<SettingName, Given>, problems: string[]): Re
     if (named.has(name)) continue
     named.add(name)
     const source = given.get(name)?.source ?? `--${name}`
-    const claim = explain(settingOf(name), keyword, params)
-    problems.push(`${source} ${claim}, not ${show(given.get(name)?.value)}`)
+    const requirement = explain(settingOf(name), keyword, params)
+    problems.push(`${source} ${requirement}, not ${show(given.get(name)?.value)}`)
     delete values[name]
   }
   return values
@@ -140,10 +140,10 @@ function convert(given: ReadonlyMap<SettingName, Given>, problems: string[]): Re
  * Converts a string to the setting's type. Other values come from the config file and are left for the schema to
  * validate.
  */
-function fromText(setting: Setting, typed: unknown): Parsed | { readonly value: unknown } {
+function fromText(setting: Setting, typed: unknown): ParsedQuantity | { readonly value: unknown } {
   if (typeof typed !== 'string') return { value: typed }
   if (setting.kind === 'path') return { value: pathOf(typed) }
-  const value = bareText(typed)
+  const value = unquoted(typed)
   switch (setting.kind) {
     case 'text':
       // Enumerated values, such as log levels, are case-insensitive.
@@ -187,14 +187,14 @@ function explain(setting: Setting, keyword: string, params: Readonly<Record<stri
 }
 
 /** Scripts with Windows line endings leave a carriage return after each value, and env files may keep quotes. */
-function keptVerbatim(given: ReadonlyMap<SettingName, Given>): string[] {
+function verbatimWarnings(given: ReadonlyMap<SettingName, SourcedValue>): string[] {
   const { value, source } = given.get(VERBATIM) ?? {}
-  if (typeof value !== 'string' || value === bareText(value)) return []
+  if (typeof value !== 'string' || value === unquoted(value)) return []
   return [`${source} has white space or quotes around it, which belong to the value: ${show(value)}`]
 }
 
 /** Skips secret files, because their variables may contain the secret itself by mistake. */
-function oddPaths(given: ReadonlyMap<SettingName, Given>): string[] {
+function pathWarnings(given: ReadonlyMap<SettingName, SourcedValue>): string[] {
   return [...given].flatMap(([name, { value, source }]) => {
     const isShown = settingOf(name).kind === 'path' && !name.endsWith('peer-secret-file')
     const warning = isShown && typeof value === 'string' ? pathWarning(value) : undefined
@@ -203,7 +203,7 @@ function oddPaths(given: ReadonlyMap<SettingName, Given>): string[] {
 }
 
 /** A bare number in the config file means milliseconds, but someone who writes 3600 probably means seconds. */
-function timesWithoutUnit(given: ReadonlyMap<SettingName, Given>): string[] {
+function timesWithoutUnit(given: ReadonlyMap<SettingName, SourcedValue>): string[] {
   return [...given]
     .filter(([name, { value }]) => settingOf(name).kind === 'duration' && typeof value === 'number' && value !== 0)
     .map(([, { value, source }]) => `${source} is ${show(value)} milliseconds: give it a unit, such as "1h"`)

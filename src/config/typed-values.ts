@@ -9,23 +9,23 @@ const HOME = /^~(?=\/|$)/
 const SHELL_SYNTAX = /^~|\$[A-Za-z_{(]/
 
 /** Removes surrounding whitespace and quotes. */
-export function bareText(typed: string): string {
-  const text = typed.trim()
+export function unquoted(raw: string): string {
+  const text = raw.trim()
   return (QUOTED.exec(text)?.[2] ?? text).trim()
 }
 
-const meantPath = (typed: string): string => bareText(typed).replace(HOME, () => homedir())
+const normalizedPath = (raw: string): string => unquoted(raw).replace(HOME, () => homedir())
 
 /** Older releases took paths literally, so a path that exists under its literal name is still used. */
-const isLiteral = (typed: string): boolean => meantPath(typed) !== typed && existsSync(typed)
+const isLiteral = (raw: string): boolean => normalizedPath(raw) !== raw && existsSync(raw)
 
-export const pathOf = (typed: string): string => (isLiteral(typed) ? typed : meantPath(typed))
+export const pathOf = (raw: string): string => (isLiteral(raw) ? raw : normalizedPath(raw))
 
 /** Returns a warning that completes a sentence starting with the path's source, or undefined for an ordinary path. */
-export function pathWarning(typed: string): string | undefined {
-  if (isLiteral(typed))
-    return `is taken literally, because ${JSON.stringify(typed)} exists. Rename that to ${JSON.stringify(meantPath(typed))}, which is what other programs understand`
-  const path = meantPath(typed)
+export function pathWarning(raw: string): string | undefined {
+  if (isLiteral(raw))
+    return `is taken literally, because ${JSON.stringify(raw)} exists. Rename that to ${JSON.stringify(normalizedPath(raw))}, which is what other programs understand`
+  const path = normalizedPath(raw)
   return SHELL_SYNTAX.test(path)
     ? `is ${JSON.stringify(path)}, and only a shell would replace its ~ or $: write the whole path`
     : undefined

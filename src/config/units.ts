@@ -17,30 +17,30 @@ const DURATIONS: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000
 /** At most 15 digits, so that the number is exact. */
 const QUANTITY = /^(\d{1,15})([A-Za-z]*)$/
 
-export type Parsed = { readonly value: number } | { readonly problem: string }
+export type ParsedQuantity = { readonly value: number } | { readonly problem: string }
 
 /** Parses `67108864` or `64MiB` into bytes. */
-export function parseSize(text: string): Parsed {
+export function parseSize(text: string): ParsedQuantity {
   return scaled(text, SIZES, 'must be a number of bytes or a size such as 512KiB, 64MiB or 1GiB')
 }
 
 /** Parses `300ms`, `5s`, `10m`, `1h` or `7d` into milliseconds. The unit is required, except for `0`. */
-export function parseDuration(text: string): Parsed {
+export function parseDuration(text: string): ParsedQuantity {
   if (text === '0') return { value: 0 }
   return scaled(text, DURATIONS, 'must be a time with its unit, such as 300ms, 5s, 10m, 1h or 7d')
 }
 
 /** Parses `300`, `300ms` or `5s` into milliseconds. */
-export function parseMilliseconds(text: string): Parsed {
+export function parseMilliseconds(text: string): ParsedQuantity {
   return scaled(text, { ...DURATIONS, '': 1 }, 'must be a number of milliseconds or a time such as 300ms or 2s')
 }
 
 /** Accepts decimal digits only. */
-export function parseNumber(text: string): Parsed {
+export function parseNumber(text: string): ParsedQuantity {
   return scaled(text, { '': 1 }, 'must be a whole number in decimal digits')
 }
 
-function scaled(text: string, units: Readonly<Record<string, number>>, problem: string): Parsed {
+function scaled(text: string, units: Readonly<Record<string, number>>, problem: string): ParsedQuantity {
   const [, digits, letters] = QUANTITY.exec(text) ?? []
   const unit = letters?.toLowerCase()
   if (digits === undefined || unit === undefined || !Object.hasOwn(units, unit)) return { problem }

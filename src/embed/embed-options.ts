@@ -41,15 +41,15 @@ const OPTIONS: ReadonlySet<string> = new Set([
 ] satisfies (keyof EmbedOptions)[])
 
 /** The peer address of a standalone node. It is recorded in the data directory, but no port is opened. */
-const ALONE = '127.0.0.1:7701'
+const STANDALONE_ADDRESS = '127.0.0.1:7701'
 
 /** Throws a {@link ConfigError} that lists all problems. */
 export function embeddedConfig(options: EmbedOptions): LoadedConfig {
   const { dataDir, name = 'n1', cluster, join, listen, settings = {} } = options
-  const problems = problemsOf(options)
+  const problems = validateOptions(options)
   if (problems.length > 0) throw new ConfigError(problems)
-  const own = cluster?.[name]
-  const members = cluster ?? (join === undefined ? { [name]: ALONE } : undefined)
+  const ownAddress = cluster?.[name]
+  const members = cluster ?? (join === undefined ? { [name]: STANDALONE_ADDRESS } : undefined)
   const flags = {
     name,
     'data-dir': dataDir,
@@ -59,7 +59,7 @@ export function embeddedConfig(options: EmbedOptions): LoadedConfig {
         .join(','),
     }),
     ...(join && { join: join.join(',') }),
-    ...(own !== undefined && { 'peer-listen': own }),
+    ...(ownAddress !== undefined && { 'peer-listen': ownAddress }),
     ...(typeof listen === 'string' && { listen }),
     'log-level': 'warn',
     ...settings,
@@ -72,7 +72,7 @@ export function embeddedConfig(options: EmbedOptions): LoadedConfig {
   return loaded
 }
 
-function problemsOf(options: EmbedOptions): string[] {
+function validateOptions(options: EmbedOptions): string[] {
   if (typeof options !== 'object' || options === null) return ["startNode takes options, such as { dataDir: 'data' }"]
   const { dataDir, name, cluster, join, thread = 'main', settings = {} } = options
   const problems = Object.keys(options)

@@ -6,41 +6,41 @@ import type { Transport } from '../client/network/transport.ts'
 import type { ListeningAddress } from '../running-node.ts'
 
 /** Owns the running node, in this thread or in a worker thread. */
-export interface NodeKeeper extends Pick<EmbeddedNode, 'httpAddress' | 'failed'> {
+export interface NodeSupervisor extends Pick<EmbeddedNode, 'httpAddress' | 'failed'> {
   /** Returns the endpoint and transport for a new client. Without a transport, the client uses TCP. */
-  way(): { readonly endpoint: string; readonly transport?: Transport }
+  connect(): { readonly endpoint: string; readonly transport?: Transport }
   close(): Promise<void>
 }
 
 /** Runs `cleanup`, then closes the node if this was its last handle. */
-export type Leave = (first: () => Promise<void>) => Promise<void>
+export type ReleaseNode = (cleanup: () => Promise<void>) => Promise<void>
 
 export class EmbeddedNode implements AsyncDisposable {
-  readonly #keeper: NodeKeeper
-  readonly #leave: Leave
+  readonly #supervisor: NodeSupervisor
+  readonly #release: ReleaseNode
   readonly #clients = new Set<Client>()
   #closing: Promise<void> | undefined
 
   /** @internal */
-  constructor(keeper: NodeKeeper, leave: Leave) {
-    this.#keeper = keeper
-    this.#leave = leave
+  constructor(supervisor: NodeSupervisor, release: ReleaseNode) {
+    this.#supervisor = supervisor
+    this.#release = release
   }
 
   /** The address for clients in other processes. Undefined without the option `listen`. */
   get httpAddress(): ListeningAddress | undefined {
-    return this.#keeper.httpAddress
+    return this.#supervisor.httpAddress
   }
 
   /** Resolves with the cause when the node has stopped permanently, for example after a disk failure. */
   get failed(): Promise<Error> {
-    return this.#keeper.failed
+    return this.#supervisor.failed
   }
 
   /** Creates a client of this node. It uses no sockets, unless the node runs in a worker thread. */
   client(options: Omit<ClientOptions, 'endpoints'> = {}): Client {
-    const { endpoint: endpoints, ...parts } = this.#keeper.way()
-    const client = new OwnClient({ followAdvertised: false, ...options, endpoints }, parts, this.#clients)
+    const { endpoint: endpoints, ...parts } = this.#supervisor.connect()
+    const client = new TrackedClient({ followAdvertised: false, ...options, endpoints }, parts, this.#clients)
     this.#clients.add(client)
     return client
   }
@@ -55,14 +55,14 @@ export class EmbeddedNode implements AsyncDisposable {
   }
 
   async #close(): Promise<void> {
-    await this.#leave(async () => {
+    await this.#release(async () => {
       await Promise.all([...this.#clients].map((client) => client.close()))
     })
   }
 }
 
 /** A client that removes itself from the set of open clients when it is closed. */
-class OwnClient extends Client {
+class TrackedClient extends Client {
   readonly #open: Set<Client>
 
   constructor(options: ClientOptions, ports: ClientPorts, open: Set<Client>) {

@@ -4,24 +4,24 @@ import type { NodeConfig } from '../config/index.ts'
 import { deferred } from '../lib/deferred.ts'
 import type { Deferred } from '../lib/deferred.ts'
 import { startWith, systemClock } from '../start-node.ts'
-import type { ListeningAddress, Ports, StartedNode } from '../start-node.ts'
+import type { ListeningAddress, OpenPorts, StartedNode } from '../start-node.ts'
 import { VERSION } from '../version.ts'
-import { MemoryEdge } from './memory-edge.ts'
+import { MemoryServer } from './memory-edge.ts'
 import { MemoryHttp } from './memory-http.ts'
 
 type Log = Parameters<typeof startWith>[1]
 
-export class Keeper {
+export class InProcessSupervisor {
   readonly #config: NodeConfig
   readonly #log: Log
-  readonly #ports: Ports
+  readonly #ports: OpenPorts
   readonly #failed: Deferred<Error> = deferred()
   #started: StartedNode | undefined
-  #edge: MemoryEdge | undefined
-  #again: Promise<void> | undefined
+  #server: MemoryServer | undefined
+  #restarting: Promise<void> | undefined
   #closing: Promise<void> | undefined
 
-  constructor(config: NodeConfig, log: Log, ports: Ports) {
+  constructor(config: NodeConfig, log: Log, ports: OpenPorts) {
     this.#config = config
     this.#log = log
     this.#ports = ports
@@ -31,8 +31,8 @@ export class Keeper {
     const started = await startWith(this.#config, this.#log, this.#ports)
     const versions = { release: VERSION, node: process.version }
     this.#started = started
-    this.#edge = new MemoryEdge({ node: started.node, logger: this.#log, versions })
-    void started.failed.then((error) => this.#stopped(started, error))
+    this.#server = new MemoryServer({ node: started.node, logger: this.#log, versions })
+    void started.failed.then((error) => this.#onStopped(started, error))
   }
 
   get httpAddress(): ListeningAddress | undefined {
@@ -45,8 +45,8 @@ export class Keeper {
   }
 
   /** Returns an in-memory connection for a new client. */
-  way(): { readonly endpoint: string; readonly transport: MemoryHttp } {
-    const transport = new MemoryHttp({ edgeAt: () => this.#edge, carry: (_, arrive) => systemClock.soon(arrive) })
+  connect(): { readonly endpoint: string; readonly transport: MemoryHttp } {
+    const transport = new MemoryHttp({ serverAt: () => this.#server, deliver: (_, arrive) => systemClock.soon(arrive) })
     return { endpoint: `http://${this.#config.name}.in-this-process`, transport }
   }
 
@@ -55,21 +55,21 @@ export class Keeper {
   }
 
   async #close(): Promise<void> {
-    await this.#again
-    this.#edge?.drain()
+    await this.#restarting
+    this.#server?.drain()
     await this.#started?.close()
-    this.#edge?.kill()
-    this.#edge = undefined
+    this.#server?.kill()
+    this.#server = undefined
   }
 
   /** Restarts the node if it stopped with START_AGAIN, because it must rejoin the cluster or replace its state. */
-  #stopped(started: StartedNode, error: Error): void {
-    this.#edge?.kill()
-    this.#edge = undefined
+  #onStopped(started: StartedNode, error: Error): void {
+    this.#server?.kill()
+    this.#server = undefined
     if (this.#closing !== undefined) return
     if ((error as { code?: unknown }).code !== 'START_AGAIN') return this.#failed.resolve(error)
     this.#log.info({ reason: error.message }, 'the node starts again')
-    this.#again = started
+    this.#restarting = started
       .close()
       .then(() => this.start())
       .catch((second: Error) => this.#failed.resolve(second))

@@ -5,24 +5,24 @@ import { QuorateError } from '../api/errors.ts'
 import type { RoutePath } from '../api/routes.ts'
 import { MemoryBudget } from '../budget/memory-budget.ts'
 import type { TransportRequest } from '../client/network/transport.ts'
-import { Edge } from '../http/answers/edge.ts'
+import { Responder } from '../http/answers/edge.ts'
 import { RequestMeter } from '../http/answers/request-meter.ts'
-import type { AppOptions } from '../http/app.ts'
-import { Streams } from '../http/connections/streams.ts'
+import type { HttpAppOptions } from '../http/app.ts'
+import { StreamRegistry } from '../http/connections/streams.ts'
 import { systemAfter } from '../http/context.ts'
-import type { Handler, HttpContext } from '../http/context.ts'
+import type { RouteHandler, HttpContext } from '../http/context.ts'
 import { handlersOf, randomLeaseId } from '../http/handlers.ts'
-import type { Handlers, MethodHandlers } from '../http/handlers.ts'
+import type { RouteHandlers, MethodHandlers } from '../http/handlers.ts'
 import { BodyReader, Continuations } from '../http/parsing/body.ts'
 import { routeOf } from '../http/parsing/target.ts'
 import type { Logger } from '../node/ports.ts'
 import type { QuorateNode } from '../node/quorate-node.ts'
 
-type Request = Parameters<Handler>[0]
-type Reply = Parameters<Handler>[1]
+type Request = Parameters<RouteHandler>[0]
+type Reply = Parameters<RouteHandler>[1]
 
 /** Receives a response. */
-export interface AnswerSink {
+export interface ResponseSink {
   onHead(status: number, headers: Readonly<Record<string, string>>): void
   /** Returns false to apply backpressure. The receiver then calls `resume` when it can accept more. */
   onChunk(bytes: Uint8Array): boolean
@@ -37,7 +37,7 @@ export interface ServedRequest {
   hangUp(): void
 }
 
-export interface MemoryEdgeOptions extends Pick<AppOptions, 'versions' | 'backupStatus' | 'metrics'> {
+export interface MemoryServerOptions extends Pick<HttpAppOptions, 'versions' | 'backupStatus' | 'metrics'> {
   readonly node: QuorateNode
   readonly logger: Logger
   readonly after?: HttpContext['after']
@@ -46,39 +46,39 @@ export interface MemoryEdgeOptions extends Pick<AppOptions, 'versions' | 'backup
 }
 
 /** Each start of a node creates a new instance. */
-export class MemoryEdge {
-  readonly #edge: Edge
-  readonly #handlers: Handlers
-  readonly #streams = new Streams()
+export class MemoryServer {
+  readonly #responder: Responder
+  readonly #handlers: RouteHandlers
+  readonly #streams = new StreamRegistry()
   readonly #open = new Set<MemoryConnection>()
 
-  constructor(options: MemoryEdgeOptions) {
+  constructor(options: MemoryServerOptions) {
     const { node, logger, after = systemAfter, wallMs = Date.now } = options
     // The responder calls only the methods that `Logger` has.
-    const log = logger as AppOptions['log']
-    this.#edge = new Edge({
+    const log = logger as HttpAppOptions['log']
+    this.#responder = new Responder({
       node,
       nodeFor: (credentials, caller) => node.nodeFor(credentials, caller),
       log,
       budget: new MemoryBudget(after),
     })
-    const parts = { edge: this.#edge, bodies: new BodyReader(), continuations: new Continuations() }
+    const parts = { responder: this.#responder, bodies: new BodyReader(), continuations: new Continuations() }
     const context = { ...parts, streams: this.#streams, newLeaseId: randomLeaseId, after, wallMs }
     this.#handlers = handlersOf(context, options, new RequestMeter())
   }
 
   /** Rejects new requests and closes streams, telling each client where to resume. */
   drain(): void {
-    this.#edge.drain()
+    this.#responder.drain()
     this.#streams.drain()
   }
 
   /** Drops all connections, as if the process had been killed. */
   kill(): void {
-    for (const connection of this.#open) connection.breakOff()
+    for (const connection of this.#open) connection.disconnect()
   }
 
-  serve({ method, path, headers, body }: TransportRequest, sink: AnswerSink): ServedRequest {
+  serve({ method, path, headers, body }: TransportRequest, sink: ResponseSink): ServedRequest {
     const connection = new MemoryConnection(sink, () => this.#open.delete(connection))
     this.#open.add(connection)
     const length = body === undefined ? {} : { 'content-length': String(body.length) }
@@ -91,13 +91,13 @@ export class MemoryEdge {
       if (body !== undefined) raw.emit('data', Buffer.from(body))
       raw.emit('end')
     } catch (error) {
-      this.#edge.fail(request, reply, error)
+      this.#responder.fail(request, reply, error)
     }
     return { resume: () => void connection.emit('drain'), hangUp: () => connection.close() }
   }
 
-  #handlerOf(method: string, path: string): Handler {
-    if (this.#edge.isDraining)
+  #handlerOf(method: string, path: string): RouteHandler {
+    if (this.#responder.isDraining)
       throw new QuorateError('SHUTTING_DOWN', 'This node is shutting down; retry on another node.')
     const methods = this.#handlers[routeOf(path) as RoutePath] as MethodHandlers | undefined
     const handler = methods?.[method.toLowerCase() as keyof MethodHandlers]
@@ -113,13 +113,13 @@ class MemoryConnection extends EventEmitter {
   destroyed = false
   /** Emits `close` when the client disconnects. */
   readonly socket = Object.assign(new EventEmitter(), { destroyed: false })
-  readonly #sink: AnswerSink
-  readonly #leave: () => void
+  readonly #sink: ResponseSink
+  readonly #onFinished: () => void
 
-  constructor(sink: AnswerSink, leave: () => void) {
+  constructor(sink: ResponseSink, onFinished: () => void) {
     super()
     this.#sink = sink
-    this.#leave = leave
+    this.#onFinished = onFinished
   }
 
   writeHead(status: number, flat: readonly string[]): this {
@@ -140,15 +140,15 @@ class MemoryConnection extends EventEmitter {
     if (this.destroyed) return
     if (chunk !== undefined && chunk.length > 0) this.#sink.onChunk(bytesOf(chunk, encoding))
     this.#sink.onEnd()
-    this.#leave()
+    this.#onFinished()
   }
 
   /** Aborts the response from the server side. */
   destroy(): void {
-    this.breakOff()
+    this.disconnect()
   }
 
-  breakOff(): void {
+  disconnect(): void {
     if (this.socket.destroyed) return
     this.#sink.onBreak()
     this.close()
@@ -158,7 +158,7 @@ class MemoryConnection extends EventEmitter {
     if (this.socket.destroyed) return
     this.socket.destroyed = true
     this.destroyed = true
-    this.#leave()
+    this.#onFinished()
     this.socket.emit('close')
   }
 }

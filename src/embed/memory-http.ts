@@ -7,27 +7,27 @@ import type {
   TransportResponse,
   TransportStream,
 } from '../client/network/transport.ts'
-import type { AnswerSink, MemoryEdge, ServedRequest } from './memory-edge.ts'
+import type { ResponseSink, MemoryServer, ServedRequest } from './memory-edge.ts'
 
 /** The in-memory network between clients and nodes. */
-export interface Wire {
+export interface MemoryHttpNetwork {
   /** Returns undefined if no server is listening at the endpoint. */
-  edgeAt(endpoint: string): MemoryEdge | undefined
+  serverAt(endpoint: string): MemoryServer | undefined
   /** Schedules the delivery of a request or of part of a response. Calls `arrive` asynchronously. */
-  carry(endpoint: string, arrive: () => void): void
+  deliver(endpoint: string, arrive: () => void): void
   /** Returns true to drop the response to this successful request. */
-  losesAnswer?(request: TransportRequest): boolean
+  dropsResponse?(request: TransportRequest): boolean
 }
 
 /** The node pauses a stream when this many bytes are unread. */
 const WAITING_BYTES_MAX = 1024 * 1024
 
 export class MemoryHttp implements Transport {
-  readonly #wire: Wire
+  readonly #network: MemoryHttpNetwork
   readonly #exchanges = new Set<Exchange>()
 
-  constructor(wire: Wire) {
-    this.#wire = wire
+  constructor(network: MemoryHttpNetwork) {
+    this.#network = network
   }
 
   send(request: TransportRequest): Promise<TransportResponse> {
@@ -39,8 +39,8 @@ export class MemoryHttp implements Transport {
         onHead: (status, headers) => void (head = { status, headers }),
         onChunk: (bytes) => chunks.push(bytes) > 0,
         onEnd: () =>
-          exchange.carry(() => {
-            if (head.status < 400 && this.#wire.losesAnswer?.(request) === true)
+          exchange.deliver(() => {
+            if (head.status < 400 && this.#network.dropsResponse?.(request) === true)
               exchange.fail('broken', 'the connection was lost before the answer')
             else if (exchange.end())
               resolve({ ...head, body: chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks) })
@@ -59,13 +59,13 @@ export class MemoryHttp implements Transport {
       })
       exchange.begin({
         onHead: (status, headers) =>
-          exchange.carry(() => resolve({ status, headers, body, close: () => exchange.abort() })),
+          exchange.deliver(() => resolve({ status, headers, body, close: () => exchange.abort() })),
         onChunk: (bytes) => {
-          exchange.carry(() => body.arrived(bytes))
+          exchange.deliver(() => body.arrived(bytes))
           return body.sent(bytes)
         },
         onEnd: () =>
-          exchange.carry(() => {
+          exchange.deliver(() => {
             if (exchange.end()) body.end()
           }),
         onBreak: () => exchange.lost(),
@@ -74,21 +74,21 @@ export class MemoryHttp implements Transport {
   }
 
   /** Aborts all requests in progress. */
-  breakAll(): void {
+  abortAll(): void {
     for (const exchange of this.#exchanges) exchange.abort()
   }
 
   /** Leaves all requests in progress pending forever, as if the client's process had died. */
-  forgetAll(): void {
+  abandonAll(): void {
     for (const exchange of this.#exchanges) exchange.end()
   }
 
   async close(): Promise<void> {
-    this.breakAll()
+    this.abortAll()
   }
 
   #open(request: TransportRequest, reject: (error: TransportError) => void): Exchange {
-    const exchange = new Exchange(this.#wire, request, {
+    const exchange = new Exchange(this.#network, request, {
       reject,
       leave: () => void this.#exchanges.delete(exchange),
     })
@@ -97,44 +97,44 @@ export class MemoryHttp implements Transport {
   }
 }
 
-interface ExchangeEnd {
+interface ExchangeCallbacks {
   reject(error: TransportError): void
   leave(): void
 }
 
 /** One request and its response. */
 class Exchange {
-  readonly #wire: Wire
+  readonly #network: MemoryHttpNetwork
   readonly #request: TransportRequest
-  readonly #end: ExchangeEnd
+  readonly #end: ExchangeCallbacks
   /** Pending deliveries in FIFO order, so that later parts cannot overtake earlier ones when the delay decreases. */
-  readonly #carried: (() => void)[] = []
+  readonly #inTransit: (() => void)[] = []
   #served: ServedRequest | undefined
-  #isOver = false
+  #isFinished = false
 
-  constructor(wire: Wire, request: TransportRequest, end: ExchangeEnd) {
-    this.#wire = wire
+  constructor(network: MemoryHttpNetwork, request: TransportRequest, end: ExchangeCallbacks) {
+    this.#network = network
     this.#request = request
     this.#end = end
   }
 
-  begin(sink: AnswerSink): void {
+  begin(sink: ResponseSink): void {
     const { cancellation, endpoint } = this.#request
     cancellation.onCancel = () => this.abort()
     if (cancellation.isCancelled) return this.abort()
-    this.carry(() => {
-      const edge = this.#wire.edgeAt(endpoint)
-      if (edge === undefined) this.fail('not-sent', `${endpoint} cannot be reached: nobody listens there`)
-      else this.#served = edge.serve(this.#request, sink)
+    this.deliver(() => {
+      const server = this.#network.serverAt(endpoint)
+      if (server === undefined) this.fail('not-sent', `${endpoint} cannot be reached: nobody listens there`)
+      else this.#served = server.serve(this.#request, sink)
     })
   }
 
   /** Schedules a delivery, which is discarded if the exchange finishes first. */
-  carry(arrive: () => void): void {
-    this.#carried.push(arrive)
-    this.#wire.carry(this.#request.endpoint, () => {
-      const next = this.#carried.shift()
-      if (!this.#isOver) next?.()
+  deliver(arrive: () => void): void {
+    this.#inTransit.push(arrive)
+    this.#network.deliver(this.#request.endpoint, () => {
+      const next = this.#inTransit.shift()
+      if (!this.#isFinished) next?.()
     })
   }
 
@@ -144,8 +144,8 @@ class Exchange {
 
   /** Marks the exchange as finished. Returns false if it already was. */
   end(): boolean {
-    if (this.#isOver) return false
-    this.#isOver = true
+    if (this.#isFinished) return false
+    this.#isFinished = true
     this.#request.cancellation.onCancel = undefined
     this.#end.leave()
     return true
@@ -156,12 +156,12 @@ class Exchange {
   }
 
   lost(): void {
-    this.carry(() => this.fail('broken', 'the connection broke before the answer was complete'))
+    this.deliver(() => this.fail('broken', 'the connection broke before the answer was complete'))
   }
 
   /** Aborts the exchange from the client side. */
   abort(): void {
-    if (this.#isOver) return
+    if (this.#isFinished) return
     this.fail(this.#served === undefined ? 'not-sent' : 'broken', 'the request was cancelled')
     this.#served?.hangUp()
   }
@@ -169,7 +169,7 @@ class Exchange {
 
 /** The body of a streaming response, with backpressure. */
 class StreamBody implements AsyncIterable<Uint8Array> {
-  readonly #onRoom: () => void
+  readonly #onDrain: () => void
   readonly #chunks: Uint8Array[] = []
   /** Bytes that the node has sent and the client has not read. */
   #waitingBytes = 0
@@ -177,8 +177,8 @@ class StreamBody implements AsyncIterable<Uint8Array> {
   #outcome: { readonly error: TransportError | undefined } | undefined
   #wake: (() => void) | undefined
 
-  constructor(onRoom: () => void) {
-    this.#onRoom = onRoom
+  constructor(onDrain: () => void) {
+    this.#onDrain = onDrain
   }
 
   /** Counts bytes that the node has sent. Returns false if the node must pause. */
@@ -214,6 +214,6 @@ class StreamBody implements AsyncIterable<Uint8Array> {
     this.#waitingBytes -= length
     if (!this.#isPaused || this.#waitingBytes > WAITING_BYTES_MAX / 2) return
     this.#isPaused = false
-    this.#onRoom()
+    this.#onDrain()
   }
 }

@@ -4,7 +4,7 @@ import { basename, dirname, join, resolve } from 'node:path'
 import { stderr } from 'node:process'
 import type { Logger as PinoLogger } from 'pino'
 import { ConfigError } from '../config/index.ts'
-import type { GivenConfig, LoadedConfig, NodeConfig } from '../config/index.ts'
+import type { PartialNodeConfig, LoadedConfig, NodeConfig } from '../config/index.ts'
 import type { Logger } from '../node/ports.ts'
 import { createLogger } from '../observability/logger.ts'
 import { loadModule } from '../package-folder.ts'
@@ -12,44 +12,44 @@ import type { RunningNode } from '../running-node.ts'
 import { embeddedConfig } from './embed-options.ts'
 import type { EmbedOptions } from './embed-options.ts'
 import { EmbeddedNode } from './embedded-node.ts'
-import type { NodeKeeper } from './embedded-node.ts'
-import { ThreadKeeper } from './thread-keeper.ts'
+import type { NodeSupervisor } from './embedded-node.ts'
+import { WorkerSupervisor } from './thread-keeper.ts'
 
 /** Starts a node in this process: `await startNode({ dataDir: 'data' })`. Opens only the ports named in the options. */
 export function startNode(options: EmbedOptions): Promise<EmbeddedNode>
 /** Starts a node with a configuration from `loadConfig`. */
-export function startNode(config: GivenConfig, logger: PinoLogger): Promise<RunningNode>
+export function startNode(config: PartialNodeConfig, logger: PinoLogger): Promise<RunningNode>
 export async function startNode(
-  given: EmbedOptions | GivenConfig,
+  given: EmbedOptions | PartialNodeConfig,
   logger?: PinoLogger,
 ): Promise<EmbeddedNode | RunningNode> {
   if (logger !== undefined)
-    return (await loadModule(import('../start-node.ts'))).startNode(given as GivenConfig, logger)
+    return (await loadModule(import('../start-node.ts'))).startNode(given as PartialNodeConfig, logger)
   if (given !== null && typeof given === 'object' && 'peerListen' in given)
     throw new ConfigError(['startNode needs a logger beside a configuration; createLogger makes one'])
-  return hold(given)
+  return acquire(given)
 }
 
 /** A node in this process, with its reference count. */
-interface Shared {
-  readonly keeper: Promise<NodeKeeper>
+interface SharedNode {
+  readonly keeper: Promise<NodeSupervisor>
   holders: number
   closing: Promise<void> | undefined
 }
 
 /** Nodes by the real path of their data directory. The map is global, so that it survives module reloads. */
-const KEY = Symbol.for('quorate.nodes')
-const known = globalThis as { [KEY]?: Map<string, Shared> }
+const REGISTRY_KEY = Symbol.for('quorate.nodes')
+const globals = globalThis as { [REGISTRY_KEY]?: Map<string, SharedNode> }
 
-async function hold(options: EmbedOptions): Promise<EmbeddedNode> {
+async function acquire(options: EmbedOptions): Promise<EmbeddedNode> {
   const loaded = embeddedConfig(options)
-  const nodes = (known[KEY] ??= new Map<string, Shared>())
+  const nodes = (globals[REGISTRY_KEY] ??= new Map<string, SharedNode>())
   const path = realPath(loaded.config.dataDir)
   const running = nodes.get(path)
   if (running?.closing !== undefined) {
     // A failure to close is reported to the caller of `close`.
     await running.closing.catch(() => {})
-    return hold(options)
+    return acquire(options)
   }
   if (running !== undefined && options.reuse !== true)
     throw new ConfigError([
@@ -58,11 +58,11 @@ async function hold(options: EmbedOptions): Promise<EmbeddedNode> {
   const shared = running ?? { keeper: open(options, loaded), holders: 0, closing: undefined }
   nodes.set(path, shared)
   shared.holders++
-  const leave = async (first: () => Promise<void>): Promise<void> => {
-    if (--shared.holders > 0) return first()
+  const release = async (cleanup: () => Promise<void>): Promise<void> => {
+    if (--shared.holders > 0) return cleanup()
     const close = async (): Promise<void> => {
       try {
-        await first()
+        await cleanup()
         await (await shared.keeper).close()
       } finally {
         nodes.delete(path)
@@ -71,24 +71,24 @@ async function hold(options: EmbedOptions): Promise<EmbeddedNode> {
     await (shared.closing = close())
   }
   try {
-    return new EmbeddedNode(await shared.keeper, leave)
+    return new EmbeddedNode(await shared.keeper, release)
   } catch (error) {
     // The node never started, so closing it rejects with the error that is thrown below.
-    await leave(async () => {}).catch(() => {})
+    await release(async () => {}).catch(() => {})
     throw error
   }
 }
 
-async function open(options: EmbedOptions, { config, warnings }: LoadedConfig): Promise<NodeKeeper> {
+async function open(options: EmbedOptions, { config, warnings }: LoadedConfig): Promise<NodeSupervisor> {
   const logger = (options.logger ?? defaultLogger(config)) as PinoLogger
   for (const warning of warnings) logger.warn({}, warning)
-  if (options.thread === 'worker') return ThreadKeeper.start(options, logger)
+  if (options.thread === 'worker') return WorkerSupervisor.start(options, logger)
   const hasPeers = options.cluster !== undefined || options.join !== undefined
   const hasHttp = typeof options.listen === 'string' || options.settings?.['listen'] !== undefined
-  const { Keeper } = await loadModule(import('./keeper.ts'))
-  const keeper = new Keeper(config, logger, { hasHttp, hasPeers })
-  await keeper.start()
-  return keeper
+  const { InProcessSupervisor } = await loadModule(import('./keeper.ts'))
+  const supervisor = new InProcessSupervisor(config, logger, { hasHttp, hasPeers })
+  await supervisor.start()
+  return supervisor
 }
 
 function defaultLogger({ name, logLevel, logFormat }: NodeConfig): Logger {
@@ -98,7 +98,7 @@ function defaultLogger({ name, logLevel, logFormat }: NodeConfig): Logger {
 
 /** Resolves symbolic links even if the directory does not exist yet, so that two paths to it cannot start two nodes. */
 function realPath(path: string): string {
-  const whole = resolve(path)
-  if (existsSync(whole)) return realpathSync(whole)
-  return dirname(whole) === whole ? whole : join(realPath(dirname(whole)), basename(whole))
+  const absolute = resolve(path)
+  if (existsSync(absolute)) return realpathSync(absolute)
+  return dirname(absolute) === absolute ? absolute : join(realPath(dirname(absolute)), basename(absolute))
 }

@@ -16,16 +16,16 @@ const PROGRAM = 'dist/bundle/worker.js'
 const ANY_PORT = '127.0.0.1:0'
 
 /** An error as plain data, for `postMessage`. */
-export interface ToldError {
+export interface SerializedWorkerError {
   readonly message: string
   readonly code: string | undefined
   /** Set for a ConfigError. */
   readonly problems: readonly string[] | undefined
 }
 
-export type News =
+export type WorkerMessage =
   | { readonly kind: 'ready'; readonly address: ListeningAddress }
-  | { readonly kind: 'refused' | 'failed'; readonly error: ToldError }
+  | { readonly kind: 'refused' | 'failed'; readonly error: SerializedWorkerError }
   | {
       readonly kind: 'log'
       readonly level: keyof Logger
@@ -33,7 +33,7 @@ export type News =
       readonly message: string
     }
 
-export class ThreadKeeper {
+export class WorkerSupervisor {
   readonly #worker: Worker
   readonly #ended: Promise<void>
   readonly #failed = deferred<Error>()
@@ -55,29 +55,29 @@ export class ThreadKeeper {
   }
 
   /** Rejects if the node cannot start. */
-  static async start(options: EmbedOptions, logger: Logger): Promise<ThreadKeeper> {
-    const keeper = new ThreadKeeper(options)
+  static async start(options: EmbedOptions, logger: Logger): Promise<WorkerSupervisor> {
+    const supervisor = new WorkerSupervisor(options)
     await new Promise<void>((resolve, reject) => {
-      const onNews = (news: News): void => {
-        if (news.kind === 'log') return logger[news.level](news.fields, news.message)
-        if (news.kind === 'ready') {
-          keeper.#address = news.address
+      const onMessage = (message: WorkerMessage): void => {
+        if (message.kind === 'log') return logger[message.level](message.fields, message.message)
+        if (message.kind === 'ready') {
+          supervisor.#address = message.address
           resolve()
         } else {
-          const error = errorOf(news.error)
-          if (news.kind === 'failed') keeper.#failed.resolve(error)
+          const error = deserializeError(message.error)
+          if (message.kind === 'failed') supervisor.#failed.resolve(error)
           else reject(error)
         }
       }
-      keeper.#worker.on('message', onNews)
+      supervisor.#worker.on('message', onMessage)
       const onEnd = (error: Error): void => {
         reject(error)
-        if (!keeper.#isClosing) keeper.#failed.resolve(error)
+        if (!supervisor.#isClosing) supervisor.#failed.resolve(error)
       }
-      keeper.#worker.on('error', onEnd)
-      void keeper.#ended.then(() => onEnd(new Error('the thread of the node has ended')))
+      supervisor.#worker.on('error', onEnd)
+      void supervisor.#ended.then(() => onEnd(new Error('the thread of the node has ended')))
     })
-    return keeper
+    return supervisor
   }
 
   get httpAddress(): ListeningAddress | undefined {
@@ -88,7 +88,7 @@ export class ThreadKeeper {
     return this.#failed.promise
   }
 
-  way(): { readonly endpoint: string } {
+  connect(): { readonly endpoint: string } {
     const { host, port } = present(this.#address, 'the address of a node that has started')
     const loopback = host.includes(':') ? '::1' : '127.0.0.1'
     return { endpoint: `http://${formatAddress({ host: isWildcard(host) ? loopback : host, port })}` }
@@ -102,7 +102,7 @@ export class ThreadKeeper {
   }
 }
 
-const errorOf = ({ message, code, problems }: ToldError): Error =>
+const deserializeError = ({ message, code, problems }: SerializedWorkerError): Error =>
   problems === undefined
     ? Object.assign(new Error(message), code === undefined ? {} : { code })
     : new ConfigError(problems)

@@ -4,21 +4,21 @@
 import type { Grant } from '../api/auth.ts'
 import { rangeOfKey, rangeOfPrefix } from '../api/ranges.ts'
 import { EMPTY_BYTES, keyToBytes } from '../lib/bytes.ts'
-import type { Permissions } from '../node/facade.ts'
-import { ask, recent } from './context.ts'
-import type { Context } from './context.ts'
+import type { AuthReport } from '../node/facade.ts'
+import { callNode, linearizable } from './context.ts'
+import type { CallContext } from './context.ts'
 import type { AuthenticateRequest, RoleGetRequest, UserGetRequest } from './messages.ts'
-import type { Of } from './schema.ts'
+import type { Decoded } from './schema.ts'
 import { ETCD } from './status.ts'
 
 /** Returns the password as the auth token, which is therefore valid on all nodes and never needs to be renewed. */
-export async function authenticate(context: Context, { name, password }: Of<typeof AuthenticateRequest>) {
+export async function authenticate(context: CallContext, { name, password }: Decoded<typeof AuthenticateRequest>) {
   const { store } = context
   let { account, mode } = await store.nodeFor(password).self()
   if (account === '') {
     // The Go client authenticates whenever it reopens a watch stream, and closes all watches if that fails. A restarted
     // node may not know the token yet, so it catches up before rejecting it.
-    await ask((done) => store.node.inspect(recent(context), () => undefined, done))
+    await callNode((done) => store.node.inspect(linearizable(context), () => undefined, done))
     ;({ account, mode } = await store.nodeFor(password).self())
   }
   if (account === '' && mode === 'off') throw ETCD.authOff()
@@ -26,33 +26,33 @@ export async function authenticate(context: Context, { name, password }: Of<type
   return { header: store.header(), token: password }
 }
 
-export async function authStatus({ store, node }: Context) {
+export async function authStatus({ store, node }: CallContext) {
   const { mode } = await node.self()
   return { header: store.header(), enabled: mode === 'enforce' }
 }
 
-async function permissions({ node }: Context): Promise<Permissions> {
+async function permissions({ node }: CallContext): Promise<AuthReport> {
   await node.admit('admin')
   return node.permissions()
 }
 
-export async function users(context: Context) {
+export async function users(context: CallContext) {
   const { accounts } = await permissions(context)
   return { header: context.store.header(), users: accounts.map(({ name }) => name) }
 }
 
-export async function roles(context: Context) {
+export async function roles(context: CallContext) {
   const found = await permissions(context)
   return { header: context.store.header(), roles: found.roles.map(({ name }) => name) }
 }
 
-export async function user(context: Context, { name }: Of<typeof UserGetRequest>) {
+export async function user(context: CallContext, { name }: Decoded<typeof UserGetRequest>) {
   const account = (await permissions(context)).accounts.find((one) => one.name === name)
   if (account === undefined) throw ETCD.userNotFound()
   return { header: context.store.header(), roles: account.roles }
 }
 
-export async function role(context: Context, { role: name }: Of<typeof RoleGetRequest>) {
+export async function role(context: CallContext, { role: name }: Decoded<typeof RoleGetRequest>) {
   const found = (await permissions(context)).roles.find((one) => one.name === name)
   if (found === undefined) throw ETCD.roleNotFound()
   return { header: context.store.header(), perm: found.grants.flatMap(permissionOf) }

@@ -4,20 +4,20 @@ import type { IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2'
 import { SLICE_BYTES } from '../budget/limits.ts'
 import { Reservation } from '../budget/memory-budget.ts'
 import { writePieces } from '../budget/output.ts'
-import type { Pieces } from '../budget/output.ts'
+import type { ResponsePieces } from '../budget/output.ts'
 import { decode, encode, encodedLength } from './protobuf.ts'
-import type { Connection } from './connection.ts'
+import type { GrpcConnection } from './connection.ts'
 import { MEMORY_WAIT_MS } from './context.ts'
-import type { Context, Inlet, Outlet } from './context.ts'
-import { Frames, HEAD_BYTES } from './frames.ts'
+import type { CallContext, StreamHandler, StreamWriter } from './context.ts'
+import { FrameReader, FRAME_HEADER_BYTES } from './frames.ts'
 import { enclosed, isLarge, protobufPieces } from './large-messages.ts'
 import { METHODS } from './methods.ts'
-import type { Method, StreamMethod, UnaryMethod } from './methods.ts'
-import type { Given } from './schema.ts'
+import type { RpcMethod, StreamMethod, UnaryMethod } from './methods.ts'
+import type { Encodable } from './schema.ts'
 import { SendQueue } from './send-queue.ts'
-import { CODE, ETCD, Status, unsupported } from './status.ts'
-import { asStatus, needLeader, timeoutOf } from './work.ts'
-import type { Work } from './work.ts'
+import { CODE, ETCD, GrpcError, unsupported } from './status.ts'
+import { asStatus, monitorLeader, timeoutOf } from './work.ts'
+import type { CallState } from './work.ts'
 
 const OK = { 'grpc-status': '0' }
 const GRPC = 'application/grpc'
@@ -29,16 +29,16 @@ const REQUEST_COPIES = 2
 /** The largest message that protobuf allows. */
 const RESPONSE_BYTES_MAX = 2 ** 31 - 1
 
-export function serveCall(connection: Connection, stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
+export function serveCall(connection: GrpcConnection, stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
   // Without a listener, a stream reset by the client would raise an unhandled error. A `close` event follows.
   stream.on('error', () => {})
   const path = headers[':path'] ?? ''
-  if (headers[':method'] !== 'POST' || headers['content-type']?.startsWith(GRPC) !== true) return refuseForeign(stream)
+  if (headers[':method'] !== 'POST' || headers['content-type']?.startsWith(GRPC) !== true) return rejectNonGrpc(stream)
   const method = METHODS.get(path)
   const memory = new Reservation(connection.budget, { connection, disconnect: () => reset(stream) })
-  const work = connection.begin(method === undefined ? 'other' : path, headers, memory)
-  const call = new Call(connection, stream, work, memory)
-  if (connection.refusal !== undefined) return call.end(new Status(CODE.unavailable, connection.refusal.message))
+  const state = connection.begin(method === undefined ? 'other' : path, headers, memory)
+  const call = new GrpcCall(connection, stream, state, memory)
+  if (connection.refusal !== undefined) return call.end(new GrpcError(CODE.unavailable, connection.refusal.message))
   if (method === undefined) return call.end(unsupported(`Unknown method ${path.slice(0, 100)}.`))
   call.serve(method, headers)
 }
@@ -50,22 +50,22 @@ const isGone = (stream: ServerHttp2Stream): boolean => stream.closed || stream.d
 const reset = (stream: ServerHttp2Stream): void => stream.close(constants.NGHTTP2_INTERNAL_ERROR)
 
 /** HTTP/2 is supported only for gRPC; the native API uses HTTP/1.1. */
-function refuseForeign(stream: ServerHttp2Stream): void {
+function rejectNonGrpc(stream: ServerHttp2Stream): void {
   if (isGone(stream)) return
   stream.respond({ ':status': 415, 'content-type': 'text/plain' })
   stream.end('Over HTTP/2 this port serves only clients of etcd (gRPC). Use HTTP/1.1 for everything else.\n')
   stream.resume()
 }
 
-class Call implements Outlet<object> {
-  readonly #connection: Connection
+class GrpcCall implements StreamWriter<object> {
+  readonly #connection: GrpcConnection
   readonly #stream: ServerHttp2Stream
-  readonly #work: Work
+  readonly #state: CallState
   readonly #memory: Reservation
-  readonly #frames = new Frames()
+  readonly #frames = new FrameReader()
   #queue: SendQueue | undefined
-  #method: Method | undefined
-  #inlet: Inlet<object> | undefined
+  #method: RpcMethod | undefined
+  #handler: StreamHandler<object> | undefined
   #hasBegun = false
   #isOver = false
   /** Bytes reserved for the message that is being received. */
@@ -74,14 +74,14 @@ class Call implements Outlet<object> {
   #bytesSinceProgress = 0
   #result: Readonly<Record<string, string>> = OK
 
-  constructor(connection: Connection, stream: ServerHttp2Stream, work: Work, memory: Reservation) {
+  constructor(connection: GrpcConnection, stream: ServerHttp2Stream, state: CallState, memory: Reservation) {
     this.#connection = connection
     this.#stream = stream
-    this.#work = work
+    this.#state = state
     this.#memory = memory
   }
 
-  serve(method: Method, headers: IncomingHttpHeaders): void {
+  serve(method: RpcMethod, headers: IncomingHttpHeaders): void {
     this.#method = method
     if ('answer' in method) this.#serveOne(method, timeoutOf(headers['grpc-timeout']))
     else this.#serveMany(method)
@@ -104,9 +104,10 @@ class Call implements Outlet<object> {
     stream.on('end', () => {
       if (this.#isOver || isGone(stream)) return
       this.#guard(() => {
-        if (request === undefined || !this.#frames.isEmpty) throw new Status(CODE.internal, 'The request is cut off.')
-        if (method.ignoresHasLeader !== true) this.#work.checkLeader()
-        const context = this.#work.context(timeoutMs)
+        if (request === undefined || !this.#frames.isEmpty)
+          throw new GrpcError(CODE.internal, 'The request is cut off.')
+        if (method.ignoresHasLeader !== true) this.#state.checkLeader()
+        const context = this.#state.context(timeoutMs)
         method.answer(context, decode(method.request, request)).then(
           (answer) => this.#guard(() => this.#answer(method, answer)),
           (error: unknown) => this.end(error),
@@ -116,11 +117,11 @@ class Call implements Outlet<object> {
     stream.on('close', () => this.#closed())
   }
 
-  #answer(method: UnaryMethod, answer: Given<object>): void {
+  #answer(method: UnaryMethod, answer: Encodable<object>): void {
     if (this.#isOver || isGone(this.#stream)) return
     const pieces = isLarge(method.response, answer) ? framePieces(method, answer) : undefined
     this.#begin()
-    this.#work.done()
+    this.#state.done()
     if (pieces !== undefined) {
       writePieces(this.#memory, this.#stream, pieces).then(
         () => this.#guard(() => this.#endResponse()),
@@ -176,14 +177,14 @@ class Call implements Outlet<object> {
   #serveMany(method: StreamMethod): void {
     const stream = this.#stream
     const { store } = this.#connection
-    this.#work.waits()
-    const inlet: Inlet<object> = method.open(this)
-    this.#inlet = inlet
+    this.#state.waits()
+    const handler: StreamHandler<object> = method.open(this)
+    this.#handler = handler
     const forget = this.#connection.register(this)
-    const unneeded = this.#work.requiresLeader ? needLeader(store, () => this.end(ETCD.noLeader())) : () => {}
+    const unneeded = this.#state.requiresLeader ? monitorLeader(store, () => this.end(ETCD.noLeader())) : () => {}
     const take = (message: Buffer, reservedBytes: number): void => {
       this.#memory.release(reservedBytes)
-      inlet.take(decode(method.request, message))
+      handler.take(decode(method.request, message))
     }
     stream.on('data', (chunk: Buffer) => {
       this.#guard(() => this.#receive(chunk, take))
@@ -191,13 +192,13 @@ class Call implements Outlet<object> {
       if (!this.#isOver && this.#mustPause) stream.pause()
     })
     stream.on('end', () => {
-      if (!this.#isOver) inlet.ended()
+      if (!this.#isOver) handler.ended()
     })
     stream.on('close', () => {
       forget()
       unneeded()
       this.#closed()
-      inlet.closed()
+      handler.closed()
     })
   }
 
@@ -206,14 +207,14 @@ class Call implements Outlet<object> {
   }
 
   get #mustPause(): boolean {
-    return this.#isWaitingForMemory || this.#queue?.isBusy === true || this.#inlet?.isFull === true
+    return this.#isWaitingForMemory || this.#queue?.isBusy === true || this.#handler?.isFull === true
   }
 
-  context(): Context {
-    return this.#work.context()
+  context(): CallContext {
+    return this.#state.context()
   }
 
-  send(message: Given<object>): boolean {
+  send(message: Encodable<object>): boolean {
     if (this.#isOver || isGone(this.#stream) || this.#method === undefined) return false
     const method = this.#method
     this.#begin()
@@ -225,7 +226,7 @@ class Call implements Outlet<object> {
       encodePieces: (large) => framePieces(method, large),
       onDrained: () => {
         this.resume()
-        this.#inlet?.drained()
+        this.#handler?.drained()
       },
       onError: this.#connection.abort,
     })
@@ -246,10 +247,10 @@ class Call implements Outlet<object> {
   #finish(error: unknown): void {
     const stream = this.#stream
     if (error !== undefined) {
-      const { code, message } = asStatus(this.#work, error)
+      const { code, message } = asStatus(this.#state, error)
       this.#result = { 'grpc-status': String(code), 'grpc-message': percentEncoded(message) }
     }
-    this.#work.done()
+    this.#state.done()
     if (isGone(stream)) return void stream.resume()
     if (this.#queue !== undefined) this.#queue.finish(() => stream.end())
     else if (this.#hasBegun) stream.end()
@@ -287,22 +288,22 @@ class Call implements Outlet<object> {
     this.#isOver = true
     this.#frames.clear()
     this.#memory.close()
-    this.#work.done()
+    this.#state.done()
   }
 }
 
 /** Encodes a message with its gRPC frame header. */
-function frame({ response }: Method, message: Given<object>): Buffer {
-  const bytes = encode(response, message, HEAD_BYTES)
-  bytes.writeUInt32BE(bytes.length - HEAD_BYTES, 1)
+function frame({ response }: RpcMethod, message: Encodable<object>): Buffer {
+  const bytes = encode(response, message, FRAME_HEADER_BYTES)
+  bytes.writeUInt32BE(bytes.length - FRAME_HEADER_BYTES, 1)
   return bytes
 }
 
-function framePieces({ response }: Method, message: Given<object>): Pieces {
+function framePieces({ response }: RpcMethod, message: Encodable<object>): ResponsePieces {
   const length = encodedLength(response, message)
   if (length > RESPONSE_BYTES_MAX)
-    throw new Status(CODE.invalidArgument, 'The response would exceed 2 GiB; set a limit, or use RangeStream.')
-  const head = Buffer.alloc(HEAD_BYTES)
+    throw new GrpcError(CODE.invalidArgument, 'The response would exceed 2 GiB; set a limit, or use RangeStream.')
+  const head = Buffer.alloc(FRAME_HEADER_BYTES)
   head.writeUInt32BE(length, 1)
   return enclosed(head, protobufPieces(response, message))
 }

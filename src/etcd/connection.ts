@@ -4,16 +4,16 @@ import type { IncomingHttpHeaders, ServerHttp2Session } from 'node:http2'
 import type { Socket } from 'node:net'
 import type { QuorateError } from '../api/errors.ts'
 import type { MemoryBudget, Reservation } from '../budget/memory-budget.ts'
-import type { Host, Visit } from '../http/guest.ts'
+import type { ProtocolHost, ProtocolConnection } from '../http/guest.ts'
 import { contained, containEvents } from '../lib/contain.ts'
 import type { FaultHandler } from '../lib/contain.ts'
 import { serveCall } from './call.ts'
 import { RESET_LIMITS, retireBeforeResetLimit } from './cancellations.ts'
-import type { Outlet } from './context.ts'
+import type { StreamWriter } from './context.ts'
 import { ETCD } from './status.ts'
-import { Allowance, WATCHES_MAX } from './store.ts'
-import type { Store } from './store.ts'
-import { Work } from './work.ts'
+import { WatchQuota, WATCHES_MAX } from './store.ts'
+import type { EtcdServer } from './store.ts'
+import { CallState } from './work.ts'
 
 const PING_MS = 20_000
 /** The first ping is sent early, to detect clients that send garbage or nothing after the connection preface. */
@@ -31,23 +31,23 @@ const SETTINGS = {
   settings: { initialWindowSize: STREAM_WINDOW_BYTES, maxConcurrentStreams: 1_000, maxHeaderListSize: 16_384 },
 }
 
-export class Connection {
-  readonly store: Store
+export class GrpcConnection {
+  readonly store: EtcdServer
   readonly budget: MemoryBudget
-  readonly #watches = new Allowance(WATCHES_MAX)
+  readonly #watches = new WatchQuota(WATCHES_MAX)
   /** If set, every call on this connection is rejected with this error. */
   readonly refusal: QuorateError | undefined
   /** Logs an unexpected exception and closes the connection. */
   readonly abort: FaultHandler
-  readonly #host: Host
-  readonly #visit: Visit
+  readonly #host: ProtocolHost
+  readonly #visit: ProtocolConnection
   readonly #socket: Socket
   readonly #session: ServerHttp2Session
-  readonly #streams = new Set<Outlet<object>>()
+  readonly #streams = new Set<StreamWriter<object>>()
   #pinging: NodeJS.Timeout
   #calls = 0
 
-  constructor(host: Host, store: Store, socket: Socket, visit: Visit) {
+  constructor(host: ProtocolHost, store: EtcdServer, socket: Socket, visit: ProtocolConnection) {
     this.#host = host
     this.store = store
     this.budget = host.budget
@@ -78,10 +78,10 @@ export class Connection {
   }
 
   /** Creates the state of a new call. */
-  begin(name: string, headers: IncomingHttpHeaders, memory: Reservation): Work {
+  begin(name: string, headers: IncomingHttpHeaders, memory: Reservation): CallState {
     const token = headers['token'] ?? headers['authorization']?.replace(/^bearer +/i, '')
     const measured = this.#host.measure(name, headers['traceparent'] as string | undefined)
-    return new Work({
+    return new CallState({
       host: this.#host,
       store: this.store,
       memory,
@@ -95,7 +95,7 @@ export class Connection {
   }
 
   /** Registers a stream to be ended at shutdown. Returns a function that unregisters it. */
-  register(stream: Outlet<object>): () => void {
+  register(stream: StreamWriter<object>): () => void {
     this.#streams.add(stream)
     return () => this.#streams.delete(stream)
   }

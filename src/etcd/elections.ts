@@ -8,10 +8,10 @@ import { present } from '../lib/assert.ts'
 import { EMPTY_BYTES, keyFromBytes, keyToBytes } from '../lib/bytes.ts'
 import type { KeyString } from '../lib/bytes.ts'
 import type { Freshness } from '../node/facade.ts'
-import { ask, keyValue, recent, write } from './context.ts'
-import type { Context, Inlet, Outlet } from './context.ts'
+import { callNode, keyValue, linearizable, write } from './context.ts'
+import type { CallContext, StreamHandler, StreamWriter } from './context.ts'
 import { grant } from './leases.ts'
-import type { Subscription } from './lock-queues.ts'
+import type { QueueSubscription } from './lock-queues.ts'
 import { PutRequest, RangeRequest, SORT_ORDER, SORT_TARGET } from './messages.ts'
 import type {
   CampaignRequest,
@@ -25,9 +25,9 @@ import type {
   UnlockRequest,
 } from './messages.ts'
 import { range } from './range.ts'
-import type { Given } from './schema.ts'
+import type { Encodable } from './schema.ts'
 import { ZERO_ID } from './schema.ts'
-import { CODE, ETCD, Status } from './status.ts'
+import { CODE, ETCD, GrpcError } from './status.ts'
 import { putCommand } from './writes.ts'
 
 /** TTL in seconds of the lease that is granted if the request has none. */
@@ -35,7 +35,7 @@ const TTL = 60
 
 const prefixOf = (name: Uint8Array): KeyString => `${keyFromBytes(name)}/`
 
-interface Place {
+interface QueueKey {
   readonly key: KeyString
   readonly lease: string
   readonly createRevision: number
@@ -44,21 +44,21 @@ interface Place {
 type Request = Pick<CampaignRequest, 'name' | 'lease'> & Partial<Pick<CampaignRequest, 'value'>>
 
 /** Waits until the caller's key is the oldest of its queue. The key is deleted if the call ends before that. */
-class Waiting<A> implements Inlet<Request> {
-  readonly #outlet: Outlet<A>
-  readonly #responseFor: (place: Place, name: Uint8Array) => Given<A>
-  #place: Place | undefined
-  #subscription: Subscription | undefined
+class LockCall<A> implements StreamHandler<Request> {
+  readonly #writer: StreamWriter<A>
+  readonly #responseFor: (queueKey: QueueKey, name: Uint8Array) => Encodable<A>
+  #queueKey: QueueKey | undefined
+  #subscription: QueueSubscription | undefined
   #isOver = false
 
-  constructor(outlet: Outlet<A>, responseFor: (place: Place, name: Uint8Array) => Given<A>) {
-    this.#outlet = outlet
+  constructor(writer: StreamWriter<A>, responseFor: (queueKey: QueueKey, name: Uint8Array) => Encodable<A>) {
+    this.#writer = writer
     this.#responseFor = responseFor
   }
 
   take(request: Request): void {
-    if (this.#subscription !== undefined) throw new Status(CODE.invalidArgument, 'This method takes one request.')
-    const context = this.#outlet.context()
+    if (this.#subscription !== undefined) throw new GrpcError(CODE.invalidArgument, 'This method takes one request.')
+    const context = this.#writer.context()
     const subscription = context.store.lockQueues.open(prefixOf(request.name), 'waiter')
     this.#subscription = subscription
     // The name is copied, so that the request and its value are not retained during the wait.
@@ -69,28 +69,28 @@ class Waiting<A> implements Inlet<Request> {
   }
 
   /** Writes the caller's key, and returns the revision of that write. */
-  async #enqueue(context: Context, { name, lease: given, value = EMPTY_BYTES }: Request): Promise<number> {
+  async #enqueue(context: CallContext, { name, lease: given, value = EMPTY_BYTES }: Request): Promise<number> {
     const lease = given === ZERO_ID ? (await grant(context, { TTL, ID: ZERO_ID })).ID : given
     const key = `${prefixOf(name)}${BigInt(`0x${lease}`).toString(16)}`
     const command = putCommand({ ...PutRequest.empty, key: keyToBytes(key), value, lease, prev_kv: true })
     const { previous, revision } = await write(context, command, 'put')
-    this.#place = { key, lease, createRevision: previous?.createRevision ?? revision }
+    this.#queueKey = { key, lease, createRevision: previous?.createRevision ?? revision }
     return revision
   }
 
-  #wait(subscription: Subscription, name: Uint8Array, minRevision: number): void {
+  #wait(subscription: QueueSubscription, name: Uint8Array, minRevision: number): void {
     if (this.#isOver) return this.#giveUp()
-    const place = present(this.#place, 'the key of a waiter')
-    const { node, store } = this.#outlet.context()
+    const queueKey = present(this.#queueKey, 'the key of a waiter')
+    const { node, store } = this.#writer.context()
     subscription.start(node, {
-      key: place.key,
-      createRevision: place.createRevision,
+      key: queueKey.key,
+      createRevision: queueKey.createRevision,
       minRevision,
       onAcquired: (revision) => {
         // End first: sending may close the call, which would otherwise delete the key.
         this.#end()
-        this.#outlet.send({ header: store.header(revision), ...this.#responseFor(place, name) })
-        this.#outlet.end()
+        this.#writer.send({ header: store.header(revision), ...this.#responseFor(queueKey, name) })
+        this.#writer.end()
       },
       onFailure: (error) => this.#fail(error),
     })
@@ -103,15 +103,15 @@ class Waiting<A> implements Inlet<Request> {
 
   #fail(error: unknown): void {
     this.closed()
-    this.#outlet.end(error)
+    this.#writer.end(error)
   }
 
   /** Deletes the caller's key. If that fails, the key is deleted when its lease expires. */
   #giveUp(): void {
-    if (this.#place === undefined) return
-    const { key } = this.#place
+    if (this.#queueKey === undefined) return
+    const { key } = this.#queueKey
     const command = { op: 'delete', key, condition: NO_CONDITION, wantsPrevious: false } as const
-    write(this.#outlet.context(), command, 'deleted').catch(() => {})
+    write(this.#writer.context(), command, 'deleted').catch(() => {})
   }
 
   ended(): void {}
@@ -125,23 +125,23 @@ class Waiting<A> implements Inlet<Request> {
   }
 }
 
-export const lock = (outlet: Outlet<LockResponse>): Inlet<Request> =>
-  new Waiting(outlet, ({ key }) => ({ key: keyToBytes(key) }))
+export const lock = (writer: StreamWriter<LockResponse>): StreamHandler<Request> =>
+  new LockCall(writer, ({ key }) => ({ key: keyToBytes(key) }))
 
-export async function unlock(context: Context, { key }: UnlockRequest) {
+export async function unlock(context: CallContext, { key }: UnlockRequest) {
   if (key.length === 0) throw ETCD.keyMissing()
   const command = { op: 'delete', key: keyFromBytes(key), condition: NO_CONDITION, wantsPrevious: false } as const
   const { revision } = await write(context, command, 'deleted')
   return { header: context.store.header(revision) }
 }
 
-export const campaign = (outlet: Outlet<CampaignResponse>): Inlet<CampaignRequest> =>
-  new Waiting(outlet, ({ key, lease, createRevision: rev }, name) => ({
+export const campaign = (writer: StreamWriter<CampaignResponse>): StreamHandler<CampaignRequest> =>
+  new LockCall(writer, ({ key, lease, createRevision: rev }, name) => ({
     leader: { name, key: keyToBytes(key), rev, lease },
   }))
 
 /** Executes the operation only if the leader's key still has the same create revision. */
-async function asLeader(context: Context, { key, rev }: LeaderKey, operation: TxnOperation) {
+async function asLeader(context: CallContext, { key, rev }: LeaderKey, operation: TxnOperation) {
   const same = { range: rangeOfKey(keyFromBytes(key)), operator: '=', target: 'createRevision', operand: rev } as const
   const { succeeded, revision } = await write(
     context,
@@ -151,7 +151,7 @@ async function asLeader(context: Context, { key, rev }: LeaderKey, operation: Tx
   return { succeeded, header: context.store.header(revision) }
 }
 
-export async function proclaim(context: Context, { leader, value }: ProclaimRequest) {
+export async function proclaim(context: CallContext, { leader, value }: ProclaimRequest) {
   if (leader === undefined) throw ETCD.leaderMissing()
   const { key, lease } = leader
   const { succeeded, header } = await asLeader(context, leader, putCommand({ ...PutRequest.empty, key, value, lease }))
@@ -160,7 +160,7 @@ export async function proclaim(context: Context, { leader, value }: ProclaimRequ
 }
 
 /** Succeeds without a change if the caller is no longer the leader. */
-export async function resign(context: Context, { leader }: ResignRequest) {
+export async function resign(context: CallContext, { leader }: ResignRequest) {
   if (leader === undefined) throw ETCD.leaderMissing()
   const key = keyFromBytes(leader.key)
   const { header } = await asLeader(context, leader, {
@@ -172,7 +172,7 @@ export async function resign(context: Context, { leader }: ResignRequest) {
   return { header }
 }
 
-export async function leader(context: Context, { name }: LeaderRequest): Promise<Given<LeaderResponse>> {
+export async function leader(context: CallContext, { name }: LeaderRequest): Promise<Encodable<LeaderResponse>> {
   const prefix = prefixOf(name)
   const { header, kvs } = await range(context, {
     ...RangeRequest.empty,
@@ -187,23 +187,23 @@ export async function leader(context: Context, { name }: LeaderRequest): Promise
 }
 
 /** Streams each new leader and each proclaimed value. A slow client receives only the latest one. */
-export function observe(outlet: Outlet<LeaderResponse>): Inlet<LeaderRequest> {
-  let subscription: Subscription | undefined
+export function observe(writer: StreamWriter<LeaderResponse>): StreamHandler<LeaderRequest> {
+  let subscription: QueueSubscription | undefined
   const onFailure = (error: unknown): void => {
     subscription?.close()
-    outlet.end(error)
+    writer.end(error)
   }
   return {
     take({ name }) {
       subscription?.close()
-      const context = outlet.context()
+      const context = writer.context()
       const { node, store } = context
       const opened = store.lockQueues.open(prefixOf(name), 'observer')
       subscription = opened
       const onLeader = (entry: KeyEntry, revision: number): boolean =>
-        outlet.send({ header: store.header(revision), kv: keyValue(entry) })
+        writer.send({ header: store.header(revision), kv: keyValue(entry) })
       // The read makes the first response linearizable.
-      ask<Freshness>((done) => node.inspect(recent(context), () => undefined, done))
+      callNode<Freshness>((done) => node.inspect(linearizable(context), () => undefined, done))
         .then(({ revision }) => opened.start(node, { minRevision: revision, onLeader, onFailure }))
         .catch(onFailure)
     },

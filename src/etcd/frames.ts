@@ -1,11 +1,11 @@
 // Splits the data of a gRPC call into messages. Each has a five-byte header: a compression flag and the length.
-import { CODE, Status, unsupported } from './status.ts'
+import { CODE, GrpcError, unsupported } from './status.ts'
 
-export const HEAD_BYTES = 5
+export const FRAME_HEADER_BYTES = 5
 /** Large enough for a value of the maximum size, with its key and the other operations of a transaction. */
 const MESSAGE_BYTES_MAX = 2 * 1_048_576
 
-export class Frames {
+export class FrameReader {
   readonly #bytesMax: number
   #chunks: Buffer[] = []
   #length = 0
@@ -21,14 +21,14 @@ export class Frames {
     let rest = chunk
     if (this.#length > 0) {
       this.#keep(chunk)
-      if (this.#length < (this.#needed ?? HEAD_BYTES)) return
+      if (this.#length < (this.#needed ?? FRAME_HEADER_BYTES)) return
       rest = Buffer.concat(this.#chunks, this.#length)
       this.clear()
     }
-    while (rest.length >= HEAD_BYTES) {
-      this.#needed = HEAD_BYTES + lengthOf(rest, this.#bytesMax)
+    while (rest.length >= FRAME_HEADER_BYTES) {
+      this.#needed = FRAME_HEADER_BYTES + lengthOf(rest, this.#bytesMax)
       if (rest.length < this.#needed) break
-      const message = rest.subarray(HEAD_BYTES, this.#needed)
+      const message = rest.subarray(FRAME_HEADER_BYTES, this.#needed)
       rest = rest.subarray(this.#needed)
       this.#needed = undefined
       take(message)
@@ -62,6 +62,6 @@ function lengthOf(head: Buffer, bytesMax: number): number {
   if (head[0] !== 0) throw unsupported('Compressed messages are not supported: send them as they are.')
   const length = head.readUInt32BE(1)
   if (length > bytesMax)
-    throw new Status(CODE.resourceExhausted, `grpc: received message larger than max (${length} vs. ${bytesMax})`)
+    throw new GrpcError(CODE.resourceExhausted, `grpc: received message larger than max (${length} vs. ${bytesMax})`)
   return length
 }

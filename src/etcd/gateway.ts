@@ -1,19 +1,19 @@
 // The JSON gateway: etcd's API over HTTP/1.1 under /v3/. A streaming call responds with one line per message.
-import type { Exchange, Host } from '../http/guest.ts'
-import type { Context, Inlet, Outlet } from './context.ts'
+import type { GatewayExchange, ProtocolHost } from '../http/guest.ts'
+import type { CallContext, StreamHandler, StreamWriter } from './context.ts'
 import { fromJson, sequenceFromJson, toJson } from './json.ts'
 import { enclosed, isLarge, jsonPieces } from './large-messages.ts'
 import { METHODS } from './methods.ts'
-import type { Method, StreamMethod, UnaryMethod } from './methods.ts'
-import type { Given } from './schema.ts'
+import type { RpcMethod, StreamMethod, UnaryMethod } from './methods.ts'
+import type { Encodable } from './schema.ts'
 import { SendQueue } from './send-queue.ts'
-import { CODE, ETCD, Status } from './status.ts'
-import { Allowance, WATCHES_MAX } from './store.ts'
-import type { Store } from './store.ts'
-import { asStatus, needLeader, timeoutOf, Work } from './work.ts'
+import { CODE, ETCD, GrpcError } from './status.ts'
+import { WatchQuota, WATCHES_MAX } from './store.ts'
+import type { EtcdServer } from './store.ts'
+import { asStatus, monitorLeader, timeoutOf, CallState } from './work.ts'
 
-const BY_PATH: ReadonlyMap<string, Method> = new Map(
-  [...METHODS.values()].flatMap((method) => method.paths.map((path): [string, Method] => [path, method])),
+const BY_PATH: ReadonlyMap<string, RpcMethod> = new Map(
+  [...METHODS.values()].flatMap((method) => method.paths.map((path): [string, RpcMethod] => [path, method])),
 )
 
 const HTTP_STATUS: Readonly<Record<number, number>> = {
@@ -28,41 +28,41 @@ const HTTP_STATUS: Readonly<Record<number, number>> = {
   [CODE.resourceExhausted]: 429,
 }
 
-export function serveExchange(host: Host, store: Store, exchange: Exchange): void {
+export function serveExchange(host: ProtocolHost, store: EtcdServer, exchange: GatewayExchange): void {
   const { authorization, 'grpc-timeout': timeout } = exchange.headers
   const { localUrl, caller, measured, memory } = exchange
   const token = authorization?.replace(/^bearer +/i, '')
-  const watches = new Allowance(WATCHES_MAX)
+  const watches = new WatchQuota(WATCHES_MAX)
   const requiresLeader = exchange.headers['grpc-metadata-hasleader'] === 'true'
-  const work = new Work({ host, store, memory, watches, token, caller, localUrl, measured, requiresLeader })
-  const call = new GatewayCall(exchange, work)
+  const state = new CallState({ host, store, memory, watches, token, caller, localUrl, measured, requiresLeader })
+  const call = new GatewayCall(exchange, state)
   const method = BY_PATH.get(exchange.path)
-  if (method === undefined) return call.end(new Status(CODE.notFound, `There is no path /v3/${exchange.path}.`))
+  if (method === undefined) return call.end(new GrpcError(CODE.notFound, `There is no path /v3/${exchange.path}.`))
   if ('answer' in method) call.serveOne(method, timeoutOf(timeout))
   else call.serveMany(method)
 }
 
-class GatewayCall implements Outlet<object> {
-  readonly #exchange: Exchange
-  readonly #work: Work
+class GatewayCall implements StreamWriter<object> {
+  readonly #exchange: GatewayExchange
+  readonly #state: CallState
   #method: StreamMethod | undefined
-  #inlet: Inlet<object> | undefined
+  #handler: StreamHandler<object> | undefined
   #stopLeaderCheck: (() => void) | undefined
   /** Undefined until the first message is sent. */
   #queue: SendQueue | undefined
   #isOver = false
 
-  constructor(exchange: Exchange, work: Work) {
+  constructor(exchange: GatewayExchange, state: CallState) {
     this.#exchange = exchange
-    this.#work = work
+    this.#state = state
   }
 
   serveOne(method: UnaryMethod, timeoutMs: number): void {
     const answer = async (): Promise<void> => {
       const request = fromJson(method.request, this.#exchange.body)
-      if (method.ignoresHasLeader !== true) this.#work.checkLeader()
-      const found = await method.answer(this.#work.context(timeoutMs), request)
-      if (isLarge(method.response, found)) this.#exchange.answerInPieces(jsonPieces(method.response, found))
+      if (method.ignoresHasLeader !== true) this.#state.checkLeader()
+      const found = await method.answer(this.#state.context(timeoutMs), request)
+      if (isLarge(method.response, found)) this.#exchange.respondInChunks(jsonPieces(method.response, found))
       else this.#exchange.answer(200, toJson(method.response, found))
     }
     answer().catch((error: unknown) => this.end(error))
@@ -74,27 +74,27 @@ class GatewayCall implements Outlet<object> {
     try {
       const { body } = this.#exchange
       const requests = method.isSingle ? [fromJson(method.request, body)] : sequenceFromJson(method.request, body)
-      this.#work.checkLeader()
-      const inlet = method.open(this)
-      this.#inlet = inlet
+      this.#state.checkLeader()
+      const handler = method.open(this)
+      this.#handler = handler
       const { store } = this.context()
-      if (this.#work.requiresLeader) this.#stopLeaderCheck = needLeader(store, () => this.end(ETCD.noLeader()))
+      if (this.#state.requiresLeader) this.#stopLeaderCheck = monitorLeader(store, () => this.end(ETCD.noLeader()))
       this.#exchange.listen({
         onGone: () => this.#close(),
         onShutdown: () => this.end(ETCD.stopped()),
       })
-      for (const request of requests) if (!this.#isOver) inlet.take(request)
-      if (!this.#isOver) inlet.ended()
+      for (const request of requests) if (!this.#isOver) handler.take(request)
+      if (!this.#isOver) handler.ended()
     } catch (error) {
       this.end(error)
     }
   }
 
-  context(): Context {
-    return this.#work.context()
+  context(): CallContext {
+    return this.#state.context()
   }
 
-  send(message: Given<object>): boolean {
+  send(message: Encodable<object>): boolean {
     if (this.#isOver || this.#method === undefined) return false
     if (this.#method.isSingle) {
       this.#exchange.answer(200, toJson(this.#method.response, message))
@@ -108,7 +108,7 @@ class GatewayCall implements Outlet<object> {
       type,
       encodeWhole: (whole) => Buffer.from(`{"result":${toJson(type, whole)}}\n`),
       encodePieces: (large) => enclosed('{"result":', jsonPieces(type, large), '}\n'),
-      onDrained: () => this.#inlet?.drained(),
+      onDrained: () => this.#handler?.drained(),
       onError: (error) => this.#exchange.abort(error),
     })
     return this.#queue.send(message)
@@ -129,7 +129,7 @@ class GatewayCall implements Outlet<object> {
     const queue = this.#queue
     if (error === undefined)
       return queue === undefined ? this.#exchange.end() : queue.finish(() => this.#exchange.end())
-    const { code, message } = asStatus(this.#work, error)
+    const { code, message } = asStatus(this.#state, error)
     const status = HTTP_STATUS[code] ?? 500
     if (queue === undefined) return this.#exchange.answer(status, JSON.stringify({ error: message, message, code }))
     const line = `${JSON.stringify({ error: { grpc_code: code, http_code: status, message } })}\n`
@@ -139,6 +139,6 @@ class GatewayCall implements Outlet<object> {
   #close(): void {
     this.#isOver = true
     this.#stopLeaderCheck?.()
-    this.#inlet?.closed()
+    this.#handler?.closed()
   }
 }

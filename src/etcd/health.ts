@@ -1,38 +1,42 @@
 // The standard gRPC health service, grpc.health.v1. It needs no token, and reports the readiness of the node.
-import type { Context, Inlet, Outlet } from './context.ts'
-import { choice, message, text } from './schema.ts'
-import type { Of } from './schema.ts'
-import { CODE, Status } from './status.ts'
+import type { CallContext, StreamHandler, StreamWriter } from './context.ts'
+import { enumeration, message, text } from './schema.ts'
+import type { Decoded } from './schema.ts'
+import { CODE, GrpcError } from './status.ts'
 
 export const HealthRequest = message({ service: text(1) })
-export const HealthResponse = message({ status: choice(1, ['UNKNOWN', 'SERVING', 'NOT_SERVING', 'SERVICE_UNKNOWN']) })
+export const HealthResponse = message({
+  status: enumeration(1, ['UNKNOWN', 'SERVING', 'NOT_SERVING', 'SERVICE_UNKNOWN']),
+})
 
 const [SERVING, NOT_SERVING, SERVICE_UNKNOWN] = [1, 2, 3]
 const POLL_MS = 500
 
 /** As in etcd, only the server as a whole has a status: the service with the empty name. */
-function statusOf({ store }: Context, service: string): number {
+function statusOf({ store }: CallContext, service: string): number {
   if (service !== '') return SERVICE_UNKNOWN
   return store.node.readiness().ok ? SERVING : NOT_SERVING
 }
 
-export function check(context: Context, { service }: Of<typeof HealthRequest>) {
+export function check(context: CallContext, { service }: Decoded<typeof HealthRequest>) {
   const status = statusOf(context, service)
-  if (status === SERVICE_UNKNOWN) throw new Status(CODE.notFound, 'unknown service')
+  if (status === SERVICE_UNKNOWN) throw new GrpcError(CODE.notFound, 'unknown service')
   return { status }
 }
 
 /** Sends the current status, and then every change. */
-export function watch(outlet: Outlet<Of<typeof HealthResponse>>): Inlet<Of<typeof HealthRequest>> {
+export function watch(
+  writer: StreamWriter<Decoded<typeof HealthResponse>>,
+): StreamHandler<Decoded<typeof HealthRequest>> {
   let timer: NodeJS.Timeout | undefined
   let reported: number | undefined
   const report = (service: string): void => {
     try {
-      const status = statusOf(outlet.context(), service)
-      if (status !== reported) outlet.send({ status })
+      const status = statusOf(writer.context(), service)
+      if (status !== reported) writer.send({ status })
       reported = status
     } catch (error) {
-      outlet.end(error)
+      writer.end(error)
     }
   }
   return {

@@ -1,23 +1,23 @@
 // Serves etcd's v3 API on the HTTP port. The implementation is loaded on the first etcd request, so a node without etcd
 // clients loads only this file.
 import type { Socket } from 'node:net'
-import type { Served } from '../http/connections/connections.ts'
-import type { Exchange, Guest, Host, Visit } from '../http/guest.ts'
+import type { ConnectionState } from '../http/connections/connections.ts'
+import type { GatewayExchange, ProtocolHandler, ProtocolHost, ProtocolConnection } from '../http/guest.ts'
 import type { Clock } from '../node/ports.ts'
-import type { Connection } from './connection.ts'
+import type { GrpcConnection } from './connection.ts'
 
 /** Stands in for a gRPC connection while the implementation is loading, and delegates to it afterwards. */
-class Arrival implements Served {
+class LazyConnection implements ConnectionState {
   lastUse = 0
   readonly isAwaited = false
-  #connection: Connection | undefined
+  #connection: GrpcConnection | undefined
   #isDraining = false
 
   get isIdle(): boolean {
     return this.#connection?.isIdle ?? true
   }
 
-  serveBy(connection: Connection): void {
+  serveBy(connection: GrpcConnection): void {
     this.#connection = connection
     if (this.#isDraining) connection.drain()
   }
@@ -28,27 +28,27 @@ class Arrival implements Served {
   }
 }
 
-export function openEtcd(host: Host, clock: Clock): Guest {
+export function openEtcd(host: ProtocolHost, clock: Clock): ProtocolHandler {
   const load = async () => {
-    const [{ Connection }, { serveExchange }, { Store }] = await Promise.all([
+    const [{ GrpcConnection }, { serveExchange }, { EtcdServer }] = await Promise.all([
       import('./connection.ts'),
       import('./gateway.ts'),
       import('./store.ts'),
     ])
-    return { Connection, serveExchange, store: new Store(host, clock) }
+    return { Connection: GrpcConnection, serveExchange, store: new EtcdServer(host, clock) }
   }
   let loading: ReturnType<typeof load> | undefined
   return {
-    connect(socket: Socket, visit: Visit): Served {
-      const arrival = new Arrival()
+    connect(socket: Socket, visit: ProtocolConnection): ConnectionState {
+      const connection = new LazyConnection()
       const begin = async (): Promise<void> => {
         const { Connection, store } = await (loading ??= load())
-        if (!socket.destroyed) arrival.serveBy(new Connection(host, store, socket, visit))
+        if (!socket.destroyed) connection.serveBy(new Connection(host, store, socket, visit))
       }
       begin().catch(visit.abort)
-      return arrival
+      return connection
     },
-    answer(exchange: Exchange): void {
+    answer(exchange: GatewayExchange): void {
       const begin = async (): Promise<void> => {
         const { serveExchange, store } = await (loading ??= load())
         serveExchange(host, store, exchange)

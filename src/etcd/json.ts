@@ -1,7 +1,7 @@
 // Encodes and decodes messages as JSON, as etcd's gateway does: bytes are base64, 64-bit integers are strings, and
 // fields with their default value are omitted.
 import { DecodeError } from '../lib/bytes.ts'
-import type { Given, Message, NamedField } from './schema.ts'
+import type { Encodable, MessageType, NamedField } from './schema.ts'
 import { ZERO_ID } from './schema.ts'
 
 const DEPTH_MAX = 32
@@ -12,10 +12,13 @@ const NOT_SPACE = /[^ \t\r\n]/g
 // -------------------------------------------------------------------------------------------------------------
 // encoding
 
-export const toJson = <T extends object>(message: Message<T>, value: Given<T>): string =>
+export const toJson = <T extends object>(message: MessageType<T>, value: Encodable<T>): string =>
   JSON.stringify(documentOf(message, value))
 
-function documentOf({ fields }: Message<object>, value: Readonly<Record<string, unknown>>): Record<string, unknown> {
+function documentOf(
+  { fields }: MessageType<object>,
+  value: Readonly<Record<string, unknown>>,
+): Record<string, unknown> {
   const document: Record<string, unknown> = {}
   for (const field of fields) {
     const given = value[field.name]
@@ -59,7 +62,7 @@ const LONG_NUMBERS = /"[^"\\]*(?:\\.[^"\\]*)*"|(?<=:\s{0,64})-?\d{16,}(?![\d.eE]
  * Accepts what etcd's gateway accepts: integers as numbers or strings, field names in snake_case or camelCase, and
  * unknown fields. Throws a DecodeError otherwise.
  */
-export function fromJson<T extends object>(message: Message<T>, text: string): T {
+export function fromJson<T extends object>(message: MessageType<T>, text: string): T {
   if (text.trim() === '') return message.empty
   const exact = text.replaceAll(LONG_NUMBERS, (found) => (found.startsWith('"') ? found : `{"${DIGITS}":"${found}"}`))
   let document: unknown
@@ -72,7 +75,7 @@ export function fromJson<T extends object>(message: Message<T>, text: string): T
 }
 
 /** Decodes the body of a stream, which is a sequence of JSON objects. Throws a DecodeError if it is invalid. */
-export function sequenceFromJson<T extends object>(message: Message<T>, text: string): T[] {
+export function sequenceFromJson<T extends object>(message: MessageType<T>, text: string): T[] {
   const messages: T[] = []
   let start = 0
   do {
@@ -101,10 +104,10 @@ function endOfObject(text: string, start: number): number {
 
 const camelCase = (name: string): string => name.replaceAll(/_([a-z])/g, (_, letter: string) => letter.toUpperCase())
 
-function read({ fields, empty }: Message<object>, document: unknown, place: string, depth: number): object {
+function read({ fields, empty }: MessageType<object>, document: unknown, location: string, depth: number): object {
   if (depth > DEPTH_MAX) throw new DecodeError('the body is nested too deeply')
   if (typeof document !== 'object' || document === null || Array.isArray(document) || DIGITS in document)
-    throw new DecodeError(`${place} must be an object`)
+    throw new DecodeError(`${location} must be an object`)
   const members = document as Readonly<Record<string, unknown>>
   const message: Record<string, unknown> = { ...empty }
   for (const field of fields) {
@@ -153,7 +156,7 @@ function integerOf(kind: NamedField['kind'], value: unknown): bigint | undefined
 
 function scalar(field: NamedField, value: unknown): unknown {
   const decoded = decodeScalar(field, value)
-  if (decoded === undefined) throw new DecodeError(`${field.name} must be ${WANTED[field.kind]}`)
+  if (decoded === undefined) throw new DecodeError(`${field.name} must be ${EXPECTED[field.kind]}`)
   return decoded
 }
 
@@ -167,7 +170,7 @@ function decodeScalar({ kind, names }: NamedField, value: unknown): unknown {
   return kind === 'id' ? BigInt.asUintN(64, integer).toString(16).padStart(16, '0') : Number(integer)
 }
 
-const WANTED: Readonly<Record<NamedField['kind'], string>> = {
+const EXPECTED: Readonly<Record<NamedField['kind'], string>> = {
   bytes: 'text in base64',
   text: 'text',
   bool: 'true or false',

@@ -4,25 +4,25 @@
 import type { LeaseId } from '../api/commands.ts'
 import { QuorateError } from '../api/errors.ts'
 import { write } from './context.ts'
-import type { Context, Inlet, Outlet } from './context.ts'
+import type { CallContext, StreamHandler, StreamWriter } from './context.ts'
 import { canExist, seconds } from './leases.ts'
-import type { Header, LeaseKeepAliveResponse, LeaseRequest } from './messages.ts'
+import type { ResponseHeader, LeaseKeepAliveResponse, LeaseRequest } from './messages.ts'
 import type { RenewalSource } from './renewal-scheduler.ts'
 import { CODE, knownStatus } from './status.ts'
 
 /** The stream is not read while this many requests have no response. */
-export const UNANSWERED_MAX = 10_000
+export const PENDING_RENEWALS_MAX = 10_000
 /** Delay before renewals that an overloaded node has rejected are proposed again. Milliseconds. */
 const RETRY_MS = 50
 
 interface Renewal {
   readonly lease: LeaseId
   /** Undefined until the renewal is applied. A lease that does not exist has a TTL of 0, which is not an error. */
-  response: { readonly header: Header; readonly ID: LeaseId; readonly TTL: number } | undefined
+  response: { readonly header: ResponseHeader; readonly ID: LeaseId; readonly TTL: number } | undefined
 }
 
-export class KeepAliveCall implements Inlet<LeaseRequest>, RenewalSource {
-  readonly #outlet: Outlet<LeaseKeepAliveResponse>
+export class KeepAliveStream implements StreamHandler<LeaseRequest>, RenewalSource {
+  readonly #writer: StreamWriter<LeaseKeepAliveResponse>
   /** One element for each request without a response, in request order. Merged requests share a Renewal. */
   readonly #requests: Renewal[] = []
   /** Renewals that later requests may be merged into. A proposed renewal predates the request, so it cannot be used. */
@@ -34,12 +34,12 @@ export class KeepAliveCall implements Inlet<LeaseRequest>, RenewalSource {
   #hasInputEnded = false
   #isClosed = false
 
-  constructor(outlet: Outlet<LeaseKeepAliveResponse>) {
-    this.#outlet = outlet
+  constructor(writer: StreamWriter<LeaseKeepAliveResponse>) {
+    this.#writer = writer
   }
 
   get isFull(): boolean {
-    return this.#requests.length >= UNANSWERED_MAX
+    return this.#requests.length >= PENDING_RENEWALS_MAX
   }
 
   take({ ID: lease }: LeaseRequest): void {
@@ -71,18 +71,18 @@ export class KeepAliveCall implements Inlet<LeaseRequest>, RenewalSource {
       this.#unproposed.delete(renewal.lease)
       batch.push(renewal)
     }
-    return { size: batch.length, done: this.#propose(batch).catch((error: unknown) => this.#outlet.end(error)) }
+    return { size: batch.length, done: this.#propose(batch).catch((error: unknown) => this.#writer.end(error)) }
   }
 
   /** Schedules the next batch, or ends the call when every request has its response. */
   #advance(): void {
     this.#isBusy = this.#requests.length > 0
-    if (this.#isBusy) this.#outlet.context().store.renewals.schedule(this)
-    else if (this.#hasInputEnded) this.#outlet.end()
+    if (this.#isBusy) this.#writer.context().store.renewals.schedule(this)
+    else if (this.#hasInputEnded) this.#writer.end()
   }
 
   async #propose(batch: readonly Renewal[]): Promise<void> {
-    const context = this.#outlet.context()
+    const context = this.#writer.context()
     // As in etcd, the header is taken before the renewal, so a lease reported as missing had expired by that revision.
     const header = context.store.header()
     const outcomes = await Promise.allSettled(
@@ -104,17 +104,17 @@ export class KeepAliveCall implements Inlet<LeaseRequest>, RenewalSource {
     let count = 0
     for (const { response } of this.#requests) {
       if (response === undefined) break
-      this.#outlet.send(response)
+      this.#writer.send(response)
       count++
     }
     const wasFull = this.isFull
     this.#requests.splice(0, count)
-    if (wasFull && !this.isFull) this.#outlet.resume?.()
+    if (wasFull && !this.isFull) this.#writer.resume?.()
   }
 }
 
 /** Returns the time to live in seconds, or 0 if the lease does not exist. */
-async function renew(context: Context, lease: LeaseId): Promise<number> {
+async function renew(context: CallContext, lease: LeaseId): Promise<number> {
   if (!canExist(lease)) return 0
   try {
     return seconds((await write(context, { op: 'lease-keep-alive', lease }, 'lease')).ttlMs)

@@ -1,12 +1,12 @@
 // Encodes large responses incrementally, as protobuf or JSON. Values are not copied into one buffer, and the entries of
 // a large range are read while the response is being sent.
 import { SLICE_BYTES } from '../budget/limits.ts'
-import type { Piece } from '../budget/output.ts'
+import type { ResponsePiece } from '../budget/output.ts'
 import { asBuffer } from '../lib/bytes.ts'
 import { toJson } from './json.ts'
-import { delimitedHead, encode, encodedLength, fieldLength } from './protobuf.ts'
-import { Deferred } from './schema.ts'
-import type { Message, NamedField } from './schema.ts'
+import { delimitedPrefix, encode, encodedLength, fieldLength } from './protobuf.ts'
+import { DeferredField } from './schema.ts'
+import type { MessageType, NamedField } from './schema.ts'
 
 type Fields = Readonly<Record<string, unknown>>
 
@@ -14,7 +14,7 @@ type Fields = Readonly<Record<string, unknown>>
 type Run = { readonly small: readonly unknown[] } | { readonly large: unknown }
 
 async function* runsOf(field: NamedField, given: unknown): AsyncGenerator<Run> {
-  const pages = given instanceof Deferred ? given.pages() : [field.isRepeated ? (given as unknown[]) : [given]]
+  const pages = given instanceof DeferredField ? given.pages() : [field.isRepeated ? (given as unknown[]) : [given]]
   for await (const page of pages) {
     let small: unknown[] = []
     let bytes = 0
@@ -36,17 +36,17 @@ async function* runsOf(field: NamedField, given: unknown): AsyncGenerator<Run> {
 const hasDeferred = (field: NamedField, element: unknown): boolean =>
   field.message !== undefined && containsDeferred(field.message(), element as Fields)
 
-function containsDeferred({ fields }: Message<object>, value: Fields): boolean {
+function containsDeferred({ fields }: MessageType<object>, value: Fields): boolean {
   return fields.some((field) => {
     const given = value[field.name]
     if (given === undefined || field.message === undefined) return false
-    if (given instanceof Deferred) return true
+    if (given instanceof DeferredField) return true
     return field.isRepeated ? (given as unknown[]).some((one) => hasDeferred(field, one)) : hasDeferred(field, given)
   })
 }
 
 /** Whether a message must be encoded in pieces. */
-export const isLarge = (message: Message<object>, value: object): boolean =>
+export const isLarge = (message: MessageType<object>, value: object): boolean =>
   encodedLength(message, value) > SLICE_BYTES || containsDeferred(message, value as Fields)
 
 const only = (field: NamedField, elements: readonly unknown[]): Fields => ({
@@ -54,17 +54,17 @@ const only = (field: NamedField, elements: readonly unknown[]): Fields => ({
 })
 
 /** Yields the same bytes as `encode(message, value)`. */
-export async function* protobufPieces(message: Message<object>, value: object): AsyncGenerator<Piece> {
+export async function* protobufPieces(message: MessageType<object>, value: object): AsyncGenerator<ResponsePiece> {
   for (const field of message.fields) {
     const given = (value as Fields)[field.name]
     if (given === undefined) continue
     for await (const run of runsOf(field, given)) {
       if ('small' in run) yield encode(message, only(field, run.small))
       else if (field.message === undefined) {
-        yield delimitedHead(field, (run.large as Uint8Array).length)
+        yield delimitedPrefix(field, (run.large as Uint8Array).length)
         yield run.large as Uint8Array
       } else {
-        yield delimitedHead(field, encodedLength(field.message(), run.large as object))
+        yield delimitedPrefix(field, encodedLength(field.message(), run.large as object))
         yield* protobufPieces(field.message(), run.large as object)
       }
     }
@@ -72,7 +72,7 @@ export async function* protobufPieces(message: Message<object>, value: object): 
 }
 
 /** Yields the same text as `toJson(message, value)`. */
-export async function* jsonPieces(message: Message<object>, value: object): AsyncGenerator<Piece> {
+export async function* jsonPieces(message: MessageType<object>, value: object): AsyncGenerator<ResponsePiece> {
   let beforeField = '{'
   for (const field of message.fields) {
     const given = (value as Fields)[field.name]
@@ -105,7 +105,11 @@ function* base64Pieces(bytes: Uint8Array): Generator<string> {
   yield '"'
 }
 
-export async function* enclosed(head: Piece, pieces: AsyncIterable<Piece>, tail = ''): AsyncGenerator<Piece> {
+export async function* enclosed(
+  head: ResponsePiece,
+  pieces: AsyncIterable<ResponsePiece>,
+  tail = '',
+): AsyncGenerator<ResponsePiece> {
   yield head
   yield* pieces
   yield tail

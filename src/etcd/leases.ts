@@ -3,13 +3,13 @@ import { randomBytes } from 'node:crypto'
 import type { LeaseId } from '../api/commands.ts'
 import { WIRE_LIMITS } from '../api/limits.ts'
 import { keyToBytes } from '../lib/bytes.ts'
-import type { CoordinationFacts, Freshness, LeaseSummary } from '../node/facade.ts'
-import { ask, recent, write } from './context.ts'
-import type { Context } from './context.ts'
+import type { CoordinationView, Freshness, NodeLeaseSummary } from '../node/facade.ts'
+import { callNode, linearizable, write } from './context.ts'
+import type { CallContext } from './context.ts'
 import type { LeaseGrantRequest, LeaseRequest, LeaseTimeToLiveRequest } from './messages.ts'
-import type { Of } from './schema.ts'
+import type { Decoded } from './schema.ts'
 import { ZERO_ID } from './schema.ts'
-import { CODE, ETCD, Status } from './status.ts'
+import { CODE, ETCD, GrpcError } from './status.ts'
 
 /** Shorter TTLs are raised to this many seconds, as in etcd. */
 const TTL_MIN = 2
@@ -31,7 +31,7 @@ function newLeaseId(): LeaseId {
   return id === ZERO_ID ? newLeaseId() : id
 }
 
-export async function grant(context: Context, { TTL: ttl, ID: id }: Of<typeof LeaseGrantRequest>) {
+export async function grant(context: CallContext, { TTL: ttl, ID: id }: Decoded<typeof LeaseGrantRequest>) {
   if (ttl > TTL_MAX) throw ETCD.ttlTooLarge()
   const ttlMs = Math.min(Math.max(TTL_MIN, ttl) * 1_000, WIRE_LIMITS.ttlMsMax)
   for (;;) {
@@ -40,23 +40,23 @@ export async function grant(context: Context, { TTL: ttl, ID: id }: Of<typeof Le
       const granted = await write(context, { op: 'lease-grant', lease, ttlMs }, 'lease')
       return { header: context.store.header(granted.revision), ID: granted.lease, TTL: seconds(granted.ttlMs) }
     } catch (error) {
-      const isTaken = error instanceof Status && error.code === CODE.failedPrecondition
+      const isTaken = error instanceof GrpcError && error.code === CODE.failedPrecondition
       if (!isTaken || id !== ZERO_ID) throw error
     }
   }
 }
 
-export async function revoke(context: Context, { ID: lease }: LeaseRequest) {
+export async function revoke(context: CallContext, { ID: lease }: LeaseRequest) {
   if (!canExist(lease)) throw ETCD.leaseNotFound()
   const { revision } = await write(context, { op: 'lease-revoke', lease }, 'lease-revoked')
   return { header: context.store.header(revision) }
 }
 
-const inspect = <T>(context: Context, look: (facts: CoordinationFacts) => T): Promise<Freshness & { found: T }> =>
-  ask((done) => context.node.inspect(recent(context), look, done))
+const inspect = <T>(context: CallContext, look: (facts: CoordinationView) => T): Promise<Freshness & { found: T }> =>
+  callNode((done) => context.node.inspect(linearizable(context), look, done))
 
 /** For a lease that does not exist, the response has a TTL of -1 and is not an error. */
-export async function timeToLive(context: Context, { ID: id, keys }: Of<typeof LeaseTimeToLiveRequest>) {
+export async function timeToLive(context: CallContext, { ID: id, keys }: Decoded<typeof LeaseTimeToLiveRequest>) {
   const { found, revision } = await inspect(context, (facts) => facts.lease(id))
   const header = context.store.header(revision)
   if (found === undefined) return { header, ID: id, TTL: -1 }
@@ -70,14 +70,14 @@ export async function timeToLive(context: Context, { ID: id, keys }: Of<typeof L
 }
 
 /** Lists the leases in order of expiry. */
-export async function leases(context: Context) {
+export async function leases(context: CallContext) {
   const { found, revision } = await inspect(context, allLeases)
   const ordered = found.sort((a, b) => a.remainingMs - b.remainingMs)
   return { header: context.store.header(revision), leases: ordered.map(({ lease }) => ({ ID: lease })) }
 }
 
-function allLeases(facts: CoordinationFacts): LeaseSummary[] {
-  const all: LeaseSummary[] = []
+function allLeases(facts: CoordinationView): NodeLeaseSummary[] {
+  const all: NodeLeaseSummary[] = []
   for (;;) {
     const page = facts.leases(all.at(-1)?.lease ?? '', LEASES_PAGE)
     all.push(...page)

@@ -6,7 +6,7 @@ import { WIRE_LIMITS } from '../api/limits.ts'
 import { rangeOfPrefix } from '../api/ranges.ts'
 import { EMPTY_BYTES } from '../lib/bytes.ts'
 import type { KeyString } from '../lib/bytes.ts'
-import type { NodeFacade, WatchEvent, WatchHandle, WatchSink } from '../node/facade.ts'
+import type { NodeFacade, NodeWatchEvent, WatchHandle, WatchSink } from '../node/facade.ts'
 import { ETCD } from './status.ts'
 
 /** Larger values are not mirrored; they are read when an observer needs them. */
@@ -20,14 +20,14 @@ interface Listener {
   onFailure(error: unknown): void
 }
 
-export interface Waiter extends Listener {
+export interface QueueWaiter extends Listener {
   readonly key: KeyString
   readonly createRevision: number
   /** The waiter's key is the oldest. The waiter must unsubscribe. */
   onAcquired(revision: number): void
 }
 
-export interface Observer extends Listener {
+export interface QueueObserver extends Listener {
   /** Returns false to pause until `resume`, which delivers only the latest leader. */
   onLeader(entry: KeyEntry, revision: number): boolean
 }
@@ -53,10 +53,10 @@ export class LockQueue implements WatchSink {
   /** The revision of `#keys`; 0 while the initial entries are arriving. */
   #revision = 0
   /** Listeners whose `minRevision` the mirror has not reached yet. */
-  readonly #pending = new Set<Waiter | Observer>()
+  readonly #pending = new Set<QueueWaiter | QueueObserver>()
   /** By key. Several calls wait for one key if they use the same lease. */
-  readonly #waiters = new Map<KeyString, Set<Waiter>>()
-  readonly #observers = new Map<Observer, Delivery>()
+  readonly #waiters = new Map<KeyString, Set<QueueWaiter>>()
+  readonly #observers = new Map<QueueObserver, Delivery>()
   #watch: WatchHandle | undefined
 
   /** `node` does not check permissions, so callers must. `onUnused` is called when the last listener has left. */
@@ -67,7 +67,7 @@ export class LockQueue implements WatchSink {
   }
 
   /** May notify the listener before it returns. */
-  subscribe(listener: Waiter | Observer): void {
+  subscribe(listener: QueueWaiter | QueueObserver): void {
     if (listener.minRevision <= this.#revision) return this.#activate(listener)
     this.#pending.add(listener)
     if (this.#watch === undefined) this.#start()
@@ -75,7 +75,7 @@ export class LockQueue implements WatchSink {
     else this.#watch.report()
   }
 
-  unsubscribe(listener: Waiter | Observer): void {
+  unsubscribe(listener: QueueWaiter | QueueObserver): void {
     this.#pending.delete(listener)
     if (isWaiter(listener)) {
       const waiters = this.#waiters.get(listener.key)
@@ -88,7 +88,7 @@ export class LockQueue implements WatchSink {
     this.#onUnused()
   }
 
-  resume(observer: Observer): void {
+  resume(observer: QueueObserver): void {
     const delivery = this.#observers.get(observer)
     if (delivery === undefined) return
     delivery.isPaused = false
@@ -110,7 +110,7 @@ export class LockQueue implements WatchSink {
     return this.onProgress(revision)
   }
 
-  onEvents(revision: number, events: readonly WatchEvent[]): boolean {
+  onEvents(revision: number, events: readonly NodeWatchEvent[]): boolean {
     const before = this.#first
     // A new key is appended to the map, and an updated key keeps its position.
     for (const { kind, entry } of [...events].sort(byCreation)) {
@@ -176,9 +176,9 @@ export class LockQueue implements WatchSink {
     )
   }
 
-  #activate(listener: Waiter | Observer): void {
+  #activate(listener: QueueWaiter | QueueObserver): void {
     if (isWaiter(listener)) {
-      this.#waiters.set(listener.key, (this.#waiters.get(listener.key) ?? new Set<Waiter>()).add(listener))
+      this.#waiters.set(listener.key, (this.#waiters.get(listener.key) ?? new Set<QueueWaiter>()).add(listener))
       return this.#check(listener)
     }
     this.#observers.set(listener, { last: undefined, isPaused: false })
@@ -189,7 +189,7 @@ export class LockQueue implements WatchSink {
     for (const waiter of this.#waiters.get(key) ?? []) this.#check(waiter)
   }
 
-  #check(waiter: Waiter): void {
+  #check(waiter: QueueWaiter): void {
     const own = this.#keys.get(waiter.key)
     if (own?.entry.createRevision !== waiter.createRevision) waiter.onFailure(ETCD.leaseNotFound())
     else if (own === this.#first) notify(waiter, () => waiter.onAcquired(this.#revision))
@@ -199,7 +199,7 @@ export class LockQueue implements WatchSink {
    * Sends the leader to the observers that have not received it. `complete` is the leader's entry with its value, if
    * available.
    */
-  #announce(observers: Iterable<readonly [Observer, Delivery]>, complete?: KeyEntry): void {
+  #announce(observers: Iterable<readonly [QueueObserver, Delivery]>, complete?: KeyEntry): void {
     const first = this.#first
     if (first === undefined || this.#revision === 0) return
     const entry = first.hasValue ? first.entry : complete
@@ -236,7 +236,7 @@ function notify(listener: Listener, deliver: () => void): void {
   }
 }
 
-const isWaiter = (listener: Waiter | Observer): listener is Waiter => 'key' in listener
+const isWaiter = (listener: QueueWaiter | QueueObserver): listener is QueueWaiter => 'key' in listener
 
 /** Copies the value, which may be a view of a much larger buffer. */
 function mirrored(entry: KeyEntry): Mirrored {

@@ -4,7 +4,7 @@ import { rangeOfPrefix } from '../api/ranges.ts'
 import type { KeyString } from '../lib/bytes.ts'
 import type { NodeFacade } from '../node/facade.ts'
 import { LockQueue } from './lock-queue.ts'
-import type { Observer, Waiter } from './lock-queue.ts'
+import type { QueueObserver, QueueWaiter } from './lock-queue.ts'
 import { ETCD } from './status.ts'
 
 /** Maximum number of waiters on one node. The same limit applies separately to observers. */
@@ -16,12 +16,12 @@ export const LISTENERS_MAX = 10_000
 const RESERVED_WAITERS = 1_000
 
 /** The subscription of one call to a queue. */
-export interface Subscription {
+export interface QueueSubscription {
   /**
    * Call it at most once, and only when this node's state is current: it checks that `caller` may read the queue, and
    * throws if not. The listener fails if the caller loses that permission.
    */
-  start(caller: NodeFacade, listener: Waiter | Observer): void
+  start(caller: NodeFacade, listener: QueueWaiter | QueueObserver): void
   /** Resumes a paused observer. */
   resume(): void
   /** May be called at any time, and more than once. */
@@ -39,12 +39,14 @@ export class LockQueues {
   }
 
   /** Throws if this node has too many listeners of that role. */
-  open(prefix: KeyString, role: 'waiter' | 'observer'): Subscription {
+  open(prefix: KeyString, role: 'waiter' | 'observer'): QueueSubscription {
     const reserve = role === 'waiter' && !this.#queues.has(prefix) ? RESERVED_WAITERS : 0
     if (this.#counts[role] >= LISTENERS_MAX + reserve) throw ETCD.busy()
     this.#counts[role]++
     let isClosed = false
-    let started: { queue: LockQueue; listener: Waiter | Observer; unguard: (() => void) | undefined } | undefined
+    let started:
+      | { queue: LockQueue; listener: QueueWaiter | QueueObserver; unguard: (() => void) | undefined }
+      | undefined
     return {
       start: (caller, listener) => {
         if (isClosed) return

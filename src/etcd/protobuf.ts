@@ -1,8 +1,8 @@
 // Encodes and decodes protobuf messages. Decoding is bounded: malformed input throws a DecodeError, and memory use
 // stays proportional to the input size.
 import { asBuffer, ByteWriter, DecodeError } from '../lib/bytes.ts'
-import type { Given, Message, NamedField } from './schema.ts'
-import { Deferred, ZERO_ID } from './schema.ts'
+import type { Encodable, MessageType, NamedField } from './schema.ts'
+import { DeferredField, ZERO_ID } from './schema.ts'
 
 /** Wire types. */
 const VARINT = 0
@@ -34,7 +34,7 @@ class Decoder {
     this.#elementsMax = elementsMax
   }
 
-  message<T extends object>({ empty, byNumber }: Message<T>, end: number, depth: number): T {
+  message<T extends object>({ empty, byNumber }: MessageType<T>, end: number, depth: number): T {
     if (depth > DEPTH_MAX) throw new DecodeError('the message is nested too deeply')
     if (++this.#elements > this.#elementsMax) throw new DecodeError('the message has too many parts')
     const found = { ...empty } as Record<string, unknown>
@@ -136,7 +136,7 @@ class Decoder {
 const hex = (word: number): string => word.toString(16).padStart(8, '0')
 
 /** Throws a DecodeError if the input is malformed. Decoded byte fields are views of `bytes`, not copies. */
-export const decode = <T extends object>(message: Message<T>, bytes: Uint8Array, elementsMax = ELEMENTS_MAX): T =>
+export const decode = <T extends object>(message: MessageType<T>, bytes: Uint8Array, elementsMax = ELEMENTS_MAX): T =>
   new Decoder(bytes, elementsMax).message(message, bytes.length, 0)
 
 // -------------------------------------------------------------------------------------------------------------
@@ -145,7 +145,7 @@ export const decode = <T extends object>(message: Message<T>, bytes: Uint8Array,
 const START_BYTES = 16_384
 const KEPT_BYTES_MAX = 1_048_576
 /** Maximum size of a tag followed by a length or a varint. */
-const HEAD_BYTES_MAX = 16
+const PREFIX_BYTES_MAX = 16
 
 /** Writes the message backwards, so that the length of a nested message is known when its prefix is written. */
 class Encoder {
@@ -154,7 +154,7 @@ class Encoder {
   #at = START_BYTES
 
   /** Returns the encoded message, preceded by `headBytes` zero bytes. */
-  whole(message: Message<object>, value: Readonly<Record<string, unknown>>, headBytes: number): Buffer {
+  whole(message: MessageType<object>, value: Readonly<Record<string, unknown>>, headBytes: number): Buffer {
     this.#at = this.#bytes.length
     this.#message(message, value)
     const result = Buffer.allocUnsafe(headBytes + this.#bytes.length - this.#at).fill(0, 0, headBytes)
@@ -163,7 +163,7 @@ class Encoder {
     return result
   }
 
-  #message({ fields }: Message<object>, value: Readonly<Record<string, unknown>>): void {
+  #message({ fields }: MessageType<object>, value: Readonly<Record<string, unknown>>): void {
     for (let nth = fields.length - 1; nth >= 0; nth--) {
       const field = fields[nth]!
       const given = value[field.name]
@@ -188,7 +188,7 @@ class Encoder {
       return
     }
     if (!isNeeded && (value === 0 || value === false || value === ZERO_ID)) return
-    this.#room(HEAD_BYTES_MAX)
+    this.#room(PREFIX_BYTES_MAX)
     if (field.kind === 'id')
       this.#pair(parseInt((value as string).slice(0, 8), 16), parseInt((value as string).slice(8), 16))
     else this.#number(Number(value))
@@ -198,11 +198,11 @@ class Encoder {
   #content({ kind, message }: NamedField, value: unknown): void {
     if (message !== undefined) {
       this.#message(message(), value as Readonly<Record<string, unknown>>)
-      this.#room(HEAD_BYTES_MAX)
+      this.#room(PREFIX_BYTES_MAX)
       return
     }
     const bytes = kind === 'text' ? Buffer.from(value as string) : (value as Uint8Array)
-    this.#room(bytes.length + HEAD_BYTES_MAX)
+    this.#room(bytes.length + PREFIX_BYTES_MAX)
     this.#at -= bytes.length
     this.#bytes.set(bytes, this.#at)
   }
@@ -241,20 +241,20 @@ class Encoder {
 const encoder = new Encoder()
 
 /** Encodes a message, preceded by `headBytes` zero bytes for a frame header. */
-export const encode = <T extends object>(message: Message<T>, value: Given<T>, headBytes = 0): Buffer =>
+export const encode = <T extends object>(message: MessageType<T>, value: Encodable<T>, headBytes = 0): Buffer =>
   encoder.whole(message, value, headBytes)
 
 // ------------------------------------------------------------------------------------------------------------
 // measuring
 
 /** The length of `encode(message, value)`, without encoding it. */
-export function encodedLength({ fields }: Message<object>, value: object): number {
+export function encodedLength({ fields }: MessageType<object>, value: object): number {
   let length = 0
   for (const field of fields) {
     const given = (value as Readonly<Record<string, unknown>>)[field.name]
     if (given === undefined) continue
     if (!field.isRepeated) length += fieldLength(field, given, field.isOptional)
-    else if (given instanceof Deferred) length += given.encodedLength
+    else if (given instanceof DeferredField) length += given.encodedLength
     else for (const element of given as readonly unknown[]) length += fieldLength(field, element, true)
   }
   return length
@@ -287,8 +287,8 @@ function varintLength(value: number): number {
 }
 
 /** Encodes the tag and length that precede the content of a length-delimited field. */
-export const delimitedHead = ({ number }: NamedField, length: number): Buffer =>
-  new ByteWriter(HEAD_BYTES_MAX)
+export const delimitedPrefix = ({ number }: NamedField, length: number): Buffer =>
+  new ByteWriter(PREFIX_BYTES_MAX)
     .varint(number * 8 + DELIMITED)
     .varint(length)
     .finish()

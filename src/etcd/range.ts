@@ -8,18 +8,25 @@ import { ENTRY_BYTES, SMALL_BYTES } from '../budget/limits.ts'
 import { nextPageWithin, readWithinAsync } from '../budget/reads.ts'
 import { pageBytes, readBytes } from '../budget/sizes.ts'
 import { keyFromBytes } from '../lib/bytes.ts'
-import type { EntryStream, ListAnswer, ListedItem, ListRequest, ReadAnswer, ReadOptions } from '../node/facade.ts'
-import { ask, keyValue, MEMORY_WAIT_MS, rangeOf, recent, timeLeft } from './context.ts'
-import type { Context } from './context.ts'
+import type {
+  EntryStream,
+  NodeListResult,
+  ListedItem,
+  ListRequest,
+  NodeReadResult,
+  NodeReadOptions,
+} from '../node/facade.ts'
+import { callNode, keyValue, MEMORY_WAIT_MS, rangeOf, linearizable, timeLeft } from './context.ts'
+import type { CallContext } from './context.ts'
 import { RangeResponse, SORT_ORDER, SORT_TARGET } from './messages.ts'
 import type { KeyValue, RangeRequest } from './messages.ts'
 import { encodedLength } from './protobuf.ts'
-import { Deferred } from './schema.ts'
-import type { Given } from './schema.ts'
-import { CODE, ETCD, Status } from './status.ts'
+import { DeferredField } from './schema.ts'
+import type { Encodable } from './schema.ts'
+import { CODE, ETCD, GrpcError } from './status.ts'
 
-type Answer = Given<RangeResponse>
-type Found = readonly Given<KeyValue>[]
+type RangeResult = Encodable<RangeResponse>
+type KeyValues = readonly Encodable<KeyValue>[]
 
 const MiB = 1_048_576
 /** A call keeps at most this many bytes of entries in memory. A larger result is read again while it is sent. */
@@ -28,11 +35,11 @@ const KEPT_BYTES_MAX = 8 * MiB
 const SORTED_BYTES_MAX = 128 * MiB
 
 /** The `kvs` of the result may be a `DeferredField`, unless the request sorts by something other than the key. */
-export async function range(context: Context, request: RangeRequest): Promise<Answer> {
+export async function range(context: CallContext, request: RangeRequest): Promise<RangeResult> {
   const reservedBytes = context.memory.bytes
   do {
     try {
-      return await catchingUp(request, (current) => read(context, current))
+      return await withCatchUp(request, (current) => read(context, current))
     } catch (error) {
       context.memory.release(Math.max(0, context.memory.bytes - reservedBytes))
       // A read takes several steps at one revision. If that revision is compacted meanwhile and the caller did not
@@ -44,7 +51,7 @@ export async function range(context: Context, request: RangeRequest): Promise<An
   throw ETCD.timedOut()
 }
 
-async function catchingUp<T>(request: RangeRequest, attempt: (request: RangeRequest) => Promise<T>): Promise<T> {
+async function withCatchUp<T>(request: RangeRequest, attempt: (request: RangeRequest) => Promise<T>): Promise<T> {
   if (request.key.length === 0) throw ETCD.keyMissing()
   try {
     return await attempt(request)
@@ -56,8 +63,8 @@ async function catchingUp<T>(request: RangeRequest, attempt: (request: RangeRequ
   }
 }
 
-const optionsOf = (context: Context, request: RangeRequest): ReadOptions => ({
-  ...recent(context),
+const optionsOf = (context: CallContext, request: RangeRequest): NodeReadOptions => ({
+  ...linearizable(context),
   consistency: request.serializable ? 'stale' : 'linearizable',
 })
 
@@ -70,7 +77,7 @@ const listingOf = (request: RangeRequest): ListRequest => ({
   revision: request.revision > 0 ? request.revision : undefined,
 })
 
-async function read(context: Context, request: RangeRequest): Promise<Answer> {
+async function read(context: CallContext, request: RangeRequest): Promise<RangeResult> {
   const options = optionsOf(context, request)
   const canKeep = context.memory.bytes < KEPT_BYTES_MAX
   if (request.range_end.length === 0 && canKeep)
@@ -89,18 +96,18 @@ async function read(context: Context, request: RangeRequest): Promise<Answer> {
 }
 
 async function oneKey(
-  context: Context,
+  context: CallContext,
   request: RangeRequest,
-  options: ReadOptions,
+  options: NodeReadOptions,
   revision: number | undefined,
-): Promise<Answer> {
+): Promise<RangeResult> {
   const key = keyFromBytes(request.key)
   const { node } = context
-  const found = await readWithinAsync<ReadAnswer>(context.memory, {
+  const found = await readWithinAsync<NodeReadResult>(context.memory, {
     timeoutMs: MEMORY_WAIT_MS,
     sizeOf: readBytes,
     start: (done) =>
-      revision === undefined ? node.read(key, options, done) : node.readPast(key, revision, options, done),
+      revision === undefined ? node.read(key, options, done) : node.readAtRevision(key, revision, options, done),
   })
   const header = context.store.header(found.revision)
   if (found.entry === undefined) return { header }
@@ -108,17 +115,17 @@ async function oneKey(
   return { header, count: 1, ...(request.count_only ? {} : { kvs }) }
 }
 
-const count = ({ node }: Context, all: ListRequest, options: ReadOptions): Promise<ListAnswer> =>
-  ask((done) => node.list({ ...all, countOnly: true }, options, done))
+const count = ({ node }: CallContext, all: ListRequest, options: NodeReadOptions): Promise<NodeListResult> =>
+  callNode((done) => node.list({ ...all, countOnly: true }, options, done))
 
 /** Reads at most `limit` entries. Returns undefined if they do not fit into one page. */
 async function onePage(
-  context: Context,
+  context: CallContext,
   request: RangeRequest,
   all: ListRequest,
-  options: ReadOptions,
-): Promise<Answer | undefined> {
-  const page = await readWithinAsync<ListAnswer>(context.memory, {
+  options: NodeReadOptions,
+): Promise<RangeResult | undefined> {
+  const page = await readWithinAsync<NodeListResult>(context.memory, {
     timeoutMs: MEMORY_WAIT_MS,
     sizeOf: pageBytes,
     start: (done) => context.node.list({ ...all, limit: request.limit }, options, done),
@@ -133,15 +140,15 @@ async function onePage(
   return { header: context.store.header(page.revision), kvs, more, count: total }
 }
 
-const keyValues = (items: readonly ListedItem[], isKeyOnly: boolean): Given<KeyValue>[] =>
+const keyValues = (items: readonly ListedItem[], isKeyOnly: boolean): Encodable<KeyValue>[] =>
   items.flatMap((item) => (item.kind === 'entry' ? [keyValue(item.entry, isKeyOnly)] : []))
 
-const sizeOf = (kvs: Found): number =>
+const sizeOf = (kvs: KeyValues): number =>
   kvs.reduce((bytes, { key, value }) => bytes + ENTRY_BYTES + key!.length + (value?.length ?? 0), 0)
 
 /** Reads the entries of a range in key order at one revision, applying the filters and the limit of a request. */
 class Scan {
-  readonly #context: Context
+  readonly #context: CallContext
   readonly #request: RangeRequest
   readonly #stream: EntryStream
   readonly #rewind: () => void
@@ -151,12 +158,12 @@ class Scan {
   #matched = 0
 
   /** The revision stays pinned until `close`, or until the call ends. */
-  static async open(context: Context, request: RangeRequest): Promise<Scan> {
+  static async open(context: CallContext, request: RangeRequest): Promise<Scan> {
     const options = optionsOf(context, request)
-    return new Scan(context, request, await ask((done) => context.node.stream(listingOf(request), options, done)))
+    return new Scan(context, request, await callNode((done) => context.node.stream(listingOf(request), options, done)))
   }
 
-  private constructor(context: Context, request: RangeRequest, stream: EntryStream) {
+  private constructor(context: CallContext, request: RangeRequest, stream: EntryStream) {
     this.#context = context
     this.#request = request
     this.#stream = stream
@@ -173,15 +180,15 @@ class Scan {
    * Reads the next page, or returns undefined at the end. The caller must reserve memory for the page or drop it
    * immediately.
    */
-  async next(): Promise<Found | undefined> {
+  async next(): Promise<KeyValues | undefined> {
     const items = await this.#stream.next()
     return items && this.#accept(keyValues(items, this.#request.keys_only))
   }
 
   /** Each page is reserved until the next one is requested. */
-  async *reservedPages(): AsyncGenerator<Found> {
+  async *reservedPages(): AsyncGenerator<KeyValues> {
     const { memory } = this.#context
-    const convert = (items: readonly ListedItem[]): Given<KeyValue>[] => keyValues(items, this.#request.keys_only)
+    const convert = (items: readonly ListedItem[]): Encodable<KeyValue>[] => keyValues(items, this.#request.keys_only)
     while (!this.isPastLimit) {
       const page = await nextPageWithin(memory, this.#stream, Infinity, convert, sizeOf)
       if (page === undefined) return
@@ -204,16 +211,20 @@ class Scan {
   }
 
   /** Returns the fields of the response other than the entries. Call it after the last page. */
-  async summary(): Promise<Answer> {
+  async summary(): Promise<RangeResult> {
     const { revision, listedRevision } = this.#stream
     const more = this.isPastLimit
     const all = { ...listingOf(this.#request), revision: listedRevision }
-    const options = { ...recent(this.#context), consistency: 'stale', timeoutMs: WIRE_LIMITS.timeoutMsMax } as const
+    const options = {
+      ...linearizable(this.#context),
+      consistency: 'stale',
+      timeoutMs: WIRE_LIMITS.timeoutMsMax,
+    } as const
     const total = more ? (await count(this.#context, all, options)).count : this.#seen
     return { header: this.#context.store.header(revision), more, count: total }
   }
 
-  #accept(page: Found): Given<KeyValue>[] {
+  #accept(page: KeyValues): Encodable<KeyValue>[] {
     const { limit } = this.#request
     const matching = filtered(this.#request, page)
     const accepted = matching.slice(0, limit > 0 ? Math.max(0, limit - this.#matched) : Infinity)
@@ -227,13 +238,13 @@ class Scan {
  * Keeps the entries in memory if they are small and the budget has room. Otherwise it only computes their encoded
  * length.
  */
-async function scannedRange(context: Context, request: RangeRequest): Promise<Answer> {
+async function scannedRange(context: CallContext, request: RangeRequest): Promise<RangeResult> {
   const { memory } = context
   const scan = await Scan.open(context, request)
-  let kept: Given<KeyValue>[] | undefined = []
+  let kept: Encodable<KeyValue>[] | undefined = []
   let keptBytes = 0
   let length = 0
-  const take = (kvs: Found | undefined): boolean => {
+  const take = (kvs: KeyValues | undefined): boolean => {
     if (kvs === undefined) return false
     length += encodedLength(RangeResponse, { kvs })
     const bytes = sizeOf(kvs)
@@ -254,18 +265,18 @@ async function scannedRange(context: Context, request: RangeRequest): Promise<An
     if (kept !== undefined) return { ...summary, kvs: kept }
     isDeferred = true
     scan.rewind()
-    return { ...summary, kvs: new Deferred(length, () => scan.reservedPages()) as unknown as Found }
+    return { ...summary, kvs: new DeferredField(length, () => scan.reservedPages()) as unknown as KeyValues }
   } finally {
     if (!isDeferred) scan.close()
   }
 }
 
 /** With a limit, only the entries that currently sort first are kept in memory. */
-async function sortedRange(context: Context, request: RangeRequest): Promise<Answer> {
+async function sortedRange(context: CallContext, request: RangeRequest): Promise<RangeResult> {
   const { memory } = context
   const keys_only = request.keys_only && request.sort_target !== SORT_TARGET.value
   const scan = await Scan.open(context, { ...request, limit: 0, keys_only })
-  let kept: Given<KeyValue>[] = []
+  let kept: Encodable<KeyValue>[] = []
   let keptBytes = 0
   let hasDropped = false
   try {
@@ -290,19 +301,19 @@ async function sortedRange(context: Context, request: RangeRequest): Promise<Ans
   }
 }
 
-const tooLargeToSort = (): Status =>
-  new Status(
+const tooLargeToSort = (): GrpcError =>
+  new GrpcError(
     CODE.invalidArgument,
     `A range that is not sorted by key can return at most ${SORTED_BYTES_MAX / MiB} MiB; set a limit, or sort by key.`,
   )
 
 /** Yields the response in parts, for a request in key order. The last part has all fields other than the entries. */
-export async function* rangeInPages(context: Context, request: RangeRequest): AsyncGenerator<Answer> {
+export async function* rangeInPages(context: CallContext, request: RangeRequest): AsyncGenerator<RangeResult> {
   if (request.count_only) {
     yield await range(context, request)
     return
   }
-  const scan = await catchingUp(request, (current) => Scan.open(context, current))
+  const scan = await withCatchUp(request, (current) => Scan.open(context, current))
   try {
     for await (const kvs of scan.reservedPages()) if (kvs.length > 0) yield { kvs }
     yield await scan.summary()
@@ -327,7 +338,7 @@ export const isInOrderOfKeys = (request: RangeRequest): boolean =>
 const isWithin = (revision = 0, min: number, max: number): boolean =>
   (min <= 0 || revision >= min) && (max <= 0 || revision <= max)
 
-function filtered(request: RangeRequest, all: Found): Found {
+function filtered(request: RangeRequest, all: KeyValues): KeyValues {
   if (!hasFilter(request)) return all
   const { min_mod_revision, max_mod_revision, min_create_revision, max_create_revision } = request
   return all.filter(
@@ -338,7 +349,7 @@ function filtered(request: RangeRequest, all: Found): Found {
 }
 
 /** Filters and sorts the entries of a range, then applies the limit. */
-export function select(request: RangeRequest, all: Found): { readonly kvs: Found; readonly more: boolean } {
+export function select(request: RangeRequest, all: KeyValues): { readonly kvs: KeyValues; readonly more: boolean } {
   const sorted = inOrder(request, filtered(request, all))
   const more = request.limit > 0 && sorted.length > request.limit
   const cut = more ? sorted.slice(0, request.limit) : sorted
@@ -346,7 +357,7 @@ export function select(request: RangeRequest, all: Found): { readonly kvs: Found
   return { kvs, more }
 }
 
-function inOrder({ sort_target: target, sort_order: order }: RangeRequest, found: Found): Found {
+function inOrder({ sort_target: target, sort_order: order }: RangeRequest, found: KeyValues): KeyValues {
   if (target === SORT_TARGET.key) return order === SORT_ORDER.descend ? [...found].reverse() : found
   const compare = ORDERS[target]
   if (compare === undefined) throw ETCD.badSort()
@@ -354,7 +365,7 @@ function inOrder({ sort_target: target, sort_order: order }: RangeRequest, found
   return [...found].sort(order === SORT_ORDER.descend ? (a, b) => compare(b, a) : compare)
 }
 
-type Order = (a: Given<KeyValue>, b: Given<KeyValue>) => number
+type Order = (a: Encodable<KeyValue>, b: Encodable<KeyValue>) => number
 
 const ORDERS: readonly (Order | undefined)[] = [
   undefined,

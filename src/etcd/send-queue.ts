@@ -3,16 +3,16 @@
 import { ENTRY_BYTES, TINY_BYTES } from '../budget/limits.ts'
 import type { Reservation } from '../budget/memory-budget.ts'
 import { drained, writePieces } from '../budget/output.ts'
-import type { Output, Pieces } from '../budget/output.ts'
+import type { ResponseOutput, ResponsePieces } from '../budget/output.ts'
 import { isLarge } from './large-messages.ts'
-import type { Message } from './schema.ts'
+import type { MessageType } from './schema.ts'
 
 export interface SendQueueOptions {
   readonly memory: Reservation
-  readonly output: Output
-  readonly type: Message<object>
+  readonly output: ResponseOutput
+  readonly type: MessageType<object>
   readonly encodeWhole: (message: object) => Uint8Array
-  readonly encodePieces: (message: object) => Pieces
+  readonly encodePieces: (message: object) => ResponsePieces
   /** Called when the queue is empty and the output has drained. */
   readonly onDrained: () => void
   readonly onError: (error: unknown) => void

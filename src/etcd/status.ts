@@ -1,10 +1,10 @@
 // Maps errors to gRPC status codes and messages. etcd clients match the messages in `ETCD` literally; all others are
 // Quorate's own.
-import { WrittenTwice } from '../api/client-command.ts'
+import { DuplicateWriteError } from '../api/client-command.ts'
 import { QuorateError } from '../api/errors.ts'
 import type { ErrorCode } from '../api/errors.ts'
-import { REFUSALS } from '../api/refusals.ts'
-import type { RefusalReason } from '../api/refusals.ts'
+import { REJECTIONS } from '../api/refusals.ts'
+import type { RejectionReason } from '../api/refusals.ts'
 import { DecodeError } from '../lib/bytes.ts'
 
 export const CODE = {
@@ -24,7 +24,7 @@ export const CODE = {
 } as const
 
 /** An error with a gRPC status code. */
-export class Status extends Error {
+export class GrpcError extends Error {
   override readonly name = 'Status'
   readonly code: number
 
@@ -34,7 +34,7 @@ export class Status extends Error {
   }
 }
 
-const status = (code: number, text: string) => (): Status => new Status(code, `etcdserver: ${text}`)
+const status = (code: number, text: string) => (): GrpcError => new GrpcError(code, `etcdserver: ${text}`)
 
 /** Errors that etcd clients recognise by their message, which must not change. */
 export const ETCD = {
@@ -65,9 +65,9 @@ export const ETCD = {
   roleNotFound: status(CODE.failedPrecondition, 'role name not found'),
   badToken: status(CODE.unauthenticated, 'invalid auth token'),
   denied: status(CODE.permissionDenied, 'permission denied'),
-  nobodyLeads: () => new Status(CODE.unknown, 'election: no leader'),
-  notLeader: () => new Status(CODE.unknown, 'election: not leader'),
-  leaderMissing: () => new Status(CODE.unknown, '"leader" field must be provided'),
+  nobodyLeads: () => new GrpcError(CODE.unknown, 'election: no leader'),
+  notLeader: () => new GrpcError(CODE.unknown, 'election: not leader'),
+  leaderMissing: () => new GrpcError(CODE.unknown, '"leader" field must be provided'),
 } as const
 
 const ERROR_CODES: Readonly<Record<number, ErrorCode>> = {
@@ -83,12 +83,12 @@ const ERROR_CODES: Readonly<Record<number, ErrorCode>> = {
 }
 
 /** Maps a gRPC status to the Quorate error code under which the metrics count it. */
-export const errorCodeOf = ({ code }: Status): ErrorCode => ERROR_CODES[code] ?? 'BAD_REQUEST'
+export const errorCodeOf = ({ code }: GrpcError): ErrorCode => ERROR_CODES[code] ?? 'BAD_REQUEST'
 
 /** An UNIMPLEMENTED error. The message should name the alternative in Quorate. */
-export const unsupported = (sentence: string): Status => new Status(CODE.unimplemented, sentence)
+export const unsupported = (message: string): GrpcError => new GrpcError(CODE.unimplemented, message)
 
-const BY_CODE: Partial<Record<ErrorCode, () => Status>> = {
+const BY_CODE: Partial<Record<ErrorCode, () => GrpcError>> = {
   KEY_REQUIRED: ETCD.keyMissing,
   VALUE_TOO_LARGE: ETCD.tooLarge,
   UNAUTHENTICATED: ETCD.badToken,
@@ -109,7 +109,7 @@ const BY_CODE: Partial<Record<ErrorCode, () => Status>> = {
 }
 
 /** Status codes of errors that keep their own message. Unlisted errors become INVALID_ARGUMENT. */
-const OWN_SENTENCE: Partial<Record<ErrorCode, number>> = {
+const CODES_WITH_OWN_MESSAGE: Partial<Record<ErrorCode, number>> = {
   // Not RESOURCE_EXHAUSTED, which clients retry: the same request would fail again.
   LEASE_FULL: CODE.failedPrecondition,
   UPGRADE_PENDING: CODE.unimplemented,
@@ -122,7 +122,7 @@ const OWN_SENTENCE: Partial<Record<ErrorCode, number>> = {
   INTERNAL: CODE.internal,
 }
 
-const BY_REASON: Partial<Record<RefusalReason, () => Status>> = {
+const BY_REASON: Partial<Record<RejectionReason, () => GrpcError>> = {
   'lease-exists': ETCD.leaseExists,
   'future-revision': ETCD.futureRevision,
   'foreign-lease': ETCD.denied,
@@ -130,19 +130,19 @@ const BY_REASON: Partial<Record<RefusalReason, () => Status>> = {
 }
 
 /** Converts a rejection by the state machine. */
-export const refusal = (reason: RefusalReason): Status => {
-  const { code, detail } = REFUSALS[reason]
+export const rejectionError = (reason: RejectionReason): GrpcError => {
+  const { code, detail } = REJECTIONS[reason]
   return BY_REASON[reason]?.() ?? statusOf(new QuorateError(code, detail))
 }
 
 /** Returns undefined for an unexpected error. */
-export function knownStatus(error: unknown): Status | undefined {
-  if (error instanceof Status) return error
-  if (error instanceof WrittenTwice) return ETCD.duplicateKey()
-  if (error instanceof DecodeError) return new Status(CODE.invalidArgument, error.message)
+export function knownStatus(error: unknown): GrpcError | undefined {
+  if (error instanceof GrpcError) return error
+  if (error instanceof DuplicateWriteError) return ETCD.duplicateKey()
+  if (error instanceof DecodeError) return new GrpcError(CODE.invalidArgument, error.message)
   return error instanceof QuorateError ? statusOf(error) : undefined
 }
 
-function statusOf({ code, message }: QuorateError): Status {
-  return BY_CODE[code]?.() ?? new Status(OWN_SENTENCE[code] ?? CODE.invalidArgument, message)
+function statusOf({ code, message }: QuorateError): GrpcError {
+  return BY_CODE[code]?.() ?? new GrpcError(CODES_WITH_OWN_MESSAGE[code] ?? CODE.invalidArgument, message)
 }

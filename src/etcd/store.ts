@@ -2,16 +2,16 @@
 import { CredentialReader } from '../http/parsing/credentials.ts'
 import type { Caller, NodeFacade } from '../node/facade.ts'
 import type { Clock } from '../node/ports.ts'
-import type { Host } from '../http/guest.ts'
+import type { ProtocolHost } from '../http/guest.ts'
 import { LockQueues } from './lock-queues.ts'
-import type { Header } from './messages.ts'
+import type { ResponseHeader } from './messages.ts'
 import { RenewalScheduler } from './renewal-scheduler.ts'
 
 /** Maximum number of watches on one connection, across all of its streams. This is half of the node's limit. */
 export const WATCHES_MAX = 5_000
 
 /** Counts the watches of a connection. */
-export class Allowance {
+export class WatchQuota {
   readonly #max: number
   #count = 0
 
@@ -31,18 +31,18 @@ export class Allowance {
   }
 }
 
-export class Store {
+export class EtcdServer {
   /** The node without permission checks. Use it only for information that every caller may see. */
   readonly node: NodeFacade
   /** The source of time and timers for all services, so that they run in the simulation. */
   readonly clock: Clock
   readonly lockQueues: LockQueues
   readonly renewals: RenewalScheduler
-  readonly #host: Host
+  readonly #host: ProtocolHost
   readonly #credentials = new CredentialReader()
-  #ids: Pick<Header, 'cluster_id' | 'member_id'> | undefined
+  #ids: Pick<ResponseHeader, 'cluster_id' | 'member_id'> | undefined
 
-  constructor(host: Host, clock: Clock) {
+  constructor(host: ProtocolHost, clock: Clock) {
     this.node = host.node
     this.clock = clock
     this.lockQueues = new LockQueues(host.node)
@@ -58,7 +58,7 @@ export class Store {
 
   /** Whether this node currently knows a leader. */
   get hasLeader(): boolean {
-    return this.node.vitals().leaderName !== undefined
+    return this.node.nodeInfo().leaderName !== undefined
   }
 
   /** Logs an unexpected error. */
@@ -67,14 +67,14 @@ export class Store {
   }
 
   /** Builds a response header. `revision` is the revision of the returned data, and defaults to the latest. */
-  header(revision?: number): Header {
-    const { revision: latest, term } = this.node.vitals()
+  header(revision?: number): ResponseHeader {
+    const { revision: latest, term } = this.node.nodeInfo()
     this.#ids ??= this.#identify()
     const { cluster_id, member_id } = this.#ids
     return { cluster_id, member_id, revision: revision ?? latest, raft_term: term }
   }
 
-  #identify(): Pick<Header, 'cluster_id' | 'member_id'> {
+  #identify(): Pick<ResponseHeader, 'cluster_id' | 'member_id'> {
     const { clusterId, id } = this.node.status()
     return { cluster_id: clusterId, member_id: id }
   }

@@ -16,12 +16,12 @@ import { OPERATIONS } from '../api/operations.ts'
 import { isEmptyRange } from '../api/ranges.ts'
 import { assert } from '../lib/assert.ts'
 import { EMPTY_BYTES } from '../lib/bytes.ts'
-import type { ListAnswer } from '../node/facade.ts'
-import { ask, keyValue, rangeOf, recent, timeLeft, write } from './context.ts'
-import type { Context } from './context.ts'
+import type { NodeListResult } from '../node/facade.ts'
+import { callNode, keyValue, rangeOf, linearizable, timeLeft, write } from './context.ts'
+import type { CallContext } from './context.ts'
 import { SORT_ORDER } from './messages.ts'
 import type {
-  Compare,
+  EtcdCompare,
   DeleteRangeRequest,
   DeleteRangeResponse,
   KeyValue,
@@ -33,22 +33,22 @@ import type {
   TxnResponse,
 } from './messages.ts'
 import { isInOrderOfKeys, range, select } from './range.ts'
-import type { Given } from './schema.ts'
+import type { Encodable } from './schema.ts'
 import { ZERO_ID } from './schema.ts'
-import { CODE, ETCD, Status, unsupported } from './status.ts'
+import { CODE, ETCD, GrpcError, unsupported } from './status.ts'
 import { keepingPut, putCommand } from './writes.ts'
 
 /** etcd's limit on the number of comparisons, and on the number of operations in each branch. */
 const BRANCH_MAX = 128
 const KEYS_MAX = WIRE_LIMITS.pageEntriesMax
 
-type Answer = Given<ResponseOp>
+type OperationResponse = Encodable<ResponseOp>
 
 /** The translation of one etcd operation. */
 interface Step {
   readonly operations: readonly TxnOperation[]
   /** Builds the response from the results of `operations` and the store's revisions after and before this step. */
-  readonly answer: (results: readonly TxnOperationResult[], revision: number, before: number) => Answer
+  readonly answer: (results: readonly TxnOperationResult[], revision: number, before: number) => OperationResponse
 }
 
 /** Information collected while a request is translated, before anything is written. */
@@ -59,12 +59,12 @@ interface Plan {
   readonly isUpgraded: boolean
 }
 
-const planFor = ({ store }: Context): Plan => ({
+const planFor = ({ store }: CallContext): Plan => ({
   wholes: [],
-  isUpgraded: store.node.vitals().clusterVersion >= OPERATIONS.find.since,
+  isUpgraded: store.node.nodeInfo().clusterVersion >= OPERATIONS.find.since,
 })
 
-export async function txn(context: Context, request: TxnRequest): Promise<Given<TxnResponse>> {
+export async function txn(context: CallContext, request: TxnRequest): Promise<Encodable<TxnResponse>> {
   checkSize(request)
   const { compare, success, failure } = request
   const isPlain = compare.length === 0 && failure.length === 0 && success.length > 0
@@ -72,17 +72,20 @@ export async function txn(context: Context, request: TxnRequest): Promise<Given<
   if (isPlain && reads.length === success.length) return readOnly(context, reads)
   const plan = planFor(context)
   const { command, answer } = compile(request, plan)
-  await checkWholes(context, plan)
+  await checkRangeSizes(context, plan)
   const result = await write(context, command, 'txn')
   const { revision } = result
   const before = hasChanges(result) ? revision - 1 : revision
   return { ...answer(result, revision, before), header: context.store.header(revision) }
 }
 
-export async function deleteRange(context: Context, request: DeleteRangeRequest): Promise<Given<DeleteRangeResponse>> {
+export async function deleteRange(
+  context: CallContext,
+  request: DeleteRangeRequest,
+): Promise<Encodable<DeleteRangeResponse>> {
   const plan = planFor(context)
   const { operations, answer } = deleteStep(request, plan)
-  await checkWholes(context, plan)
+  await checkRangeSizes(context, plan)
   const alone = operations.length === 1 ? (operations[0] as DeleteCommand | DeleteRangeCommand) : undefined
   const command: TxnCommand = { op: 'txn', compares: [], success: operations, failure: [] }
   const result = await write(context, alone ?? command, 'txn', 'deleted')
@@ -98,7 +101,7 @@ function checkSize({ compare, success, failure }: TxnRequest): void {
  * A transaction that only reads needs no log entry. As in etcd, it is serializable only if all of its reads are.
  * An attempt is retried if the revision that it started with cannot serve all reads.
  */
-async function readOnly(context: Context, reads: readonly RangeRequest[]): Promise<Given<TxnResponse>> {
+async function readOnly(context: CallContext, reads: readonly RangeRequest[]): Promise<Encodable<TxnResponse>> {
   const serializable = reads.every((read) => read.serializable)
   do {
     const response = await readSnapshot(context, reads, serializable)
@@ -109,13 +112,13 @@ async function readOnly(context: Context, reads: readonly RangeRequest[]): Promi
 
 /** The first read determines the revision, and the others read at that revision. Returns undefined if they cannot. */
 async function readSnapshot(
-  context: Context,
+  context: CallContext,
   [first, ...others]: readonly RangeRequest[],
   serializable: boolean,
-): Promise<Given<TxnResponse> | undefined> {
+): Promise<Encodable<TxnResponse> | undefined> {
   const head = await range(context, { ...first!, serializable })
   const revision = head.header!.revision!
-  const responses: Answer[] = [{ response_range: { ...head, header: { revision } } }]
+  const responses: OperationResponse[] = [{ response_range: { ...head, header: { revision } } }]
   for (const read of others) {
     const isPinned = read.revision <= 0
     try {
@@ -135,13 +138,13 @@ async function readSnapshot(
  * A response can hold at most 1,000 keys of a range. Rejects a transaction that would exceed this, before it writes
  * anything.
  */
-async function checkWholes(context: Context, { wholes }: Plan): Promise<void> {
+async function checkRangeSizes(context: CallContext, { wholes }: Plan): Promise<void> {
   for (const range of wholes) {
     const all = { range, limit: 0, reverse: false, countOnly: true, separator: undefined, revision: undefined }
-    const { count } = await ask<ListAnswer>((done) => context.node.list(all, recent(context), done))
+    const { count } = await callNode<NodeListResult>((done) => context.node.list(all, linearizable(context), done))
     if (count > KEYS_MAX) {
       const advice = 'give a limit, or read the range by itself'
-      throw new Status(CODE.invalidArgument, `A transaction answers at most ${KEYS_MAX} keys of a range: ${advice}.`)
+      throw new GrpcError(CODE.invalidArgument, `A transaction answers at most ${KEYS_MAX} keys of a range: ${advice}.`)
     }
   }
 }
@@ -151,7 +154,7 @@ async function checkWholes(context: Context, { wholes }: Plan): Promise<void> {
 
 interface Compiled {
   readonly command: TxnCommand
-  readonly answer: (result: TxnOperationResult, revision: number, before: number) => Given<TxnResponse>
+  readonly answer: (result: TxnOperationResult, revision: number, before: number) => Encodable<TxnResponse>
 }
 
 function hasChanges(result: TxnOperationResult): boolean {
@@ -239,7 +242,7 @@ function findStep(request: RangeRequest, { wholes }: Plan): Step {
     operations: [finding],
     answer: ([result], revision) => {
       assert(result?.kind === 'range', 'a read has the result of one')
-      const entries = isCut ? result.entries.map((entry) => keyValue(entry)) : wholeOf(result)
+      const entries = isCut ? result.entries.map((entry) => keyValue(entry)) : allEntriesOf(result)
       return found(revision, entries, isCut && result.isMore, result)
     },
   }
@@ -285,7 +288,7 @@ function rangeStep(request: RangeRequest, plan: Plan): Step {
   return {
     operations: [reading],
     answer: ([result], revision) => {
-      const { kvs, more } = select(request, wholeOf(result))
+      const { kvs, more } = select(request, allEntriesOf(result))
       return found(revision, kvs, more, result)
     },
   }
@@ -293,19 +296,19 @@ function rangeStep(request: RangeRequest, plan: Plan): Step {
 
 const found = (
   revision: number,
-  kvs: readonly Given<KeyValue>[],
+  kvs: readonly Encodable<KeyValue>[],
   more: boolean,
   counted: TxnOperationResult | undefined,
-): Answer => {
+): OperationResponse => {
   assert(counted?.kind === 'range', 'a read has the result of one')
   return { response_range: { header: { revision }, kvs, more, count: counted.count } }
 }
 
 /** Returns the entries of a range that `checkRangeSizes` accepted. Throws if it has grown beyond the limit since. */
-function wholeOf(result: TxnOperationResult | undefined) {
+function allEntriesOf(result: TxnOperationResult | undefined) {
   assert(result?.kind === 'range', 'a read has the result of one')
   if (result.isMore)
-    throw new Status(
+    throw new GrpcError(
       // Some clients retry on UNKNOWN, but none retries on this code.
       CODE.failedPrecondition,
       `The transaction was applied, but its answer has more than ${KEYS_MAX} keys: read them.`,
@@ -323,8 +326,8 @@ function deleteStep({ key, range_end: end, prev_kv: wantsPrevious }: DeleteRange
   const answer = (
     result: TxnOperationResult | undefined,
     revision: number,
-    previous: readonly Given<KeyValue>[],
-  ): Answer => {
+    previous: readonly Encodable<KeyValue>[],
+  ): OperationResponse => {
     assert(result?.kind === 'deleted', 'a deletion has the result of one')
     const single = wantsPrevious && result.previous !== undefined ? [keyValue(result.previous)] : previous
     return { response_delete_range: { header: { revision }, deleted: result.count, prev_kvs: single } }
@@ -335,7 +338,7 @@ function deleteStep({ key, range_end: end, prev_kv: wantsPrevious }: DeleteRange
   const reading = { op: 'get', range, limit: KEYS_MAX, reverse: false, keysOnly: false, countOnly: false } as const
   return {
     operations: [reading, deleting],
-    answer: ([read, result], revision) => answer(result, revision, wholeOf(read)),
+    answer: ([read, result], revision) => answer(result, revision, allEntriesOf(read)),
   }
 }
 
@@ -351,7 +354,7 @@ const NUMBER_MAX = Number.MAX_SAFE_INTEGER
 const clamped = (value: number): number => Math.min(Math.max(0, value), NUMBER_MAX)
 
 /** An absent operand is zero or empty. */
-function comparison(compare: Compare): Comparison {
+function comparison(compare: EtcdCompare): Comparison {
   if (compare.key.length === 0) throw ETCD.keyMissing()
   const operator = OPERATORS[compare.result]
   const target = TARGETS[compare.target]

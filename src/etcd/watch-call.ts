@@ -1,14 +1,14 @@
 // Watch.Watch: many watches on one stream. Clients match responses to create requests by their order, so watches start
 // concurrently but are confirmed in request order.
 import type { Reservation } from '../budget/memory-budget.ts'
-import type { Inlet, Outlet } from './context.ts'
-import type { WatchCreateRequest, WatchRequest, WatchResponse } from './messages.ts'
-import type { Given } from './schema.ts'
-import { CODE, ETCD, Status } from './status.ts'
+import type { StreamHandler, StreamWriter } from './context.ts'
+import type { WatchCreateRequest, EtcdWatchRequest, WatchResponse } from './messages.ts'
+import type { Encodable } from './schema.ts'
+import { CODE, ETCD, GrpcError } from './status.ts'
 import { WATCHES_MAX } from './store.ts'
-import type { Store } from './store.ts'
-import { Watch } from './watch.ts'
-import type { WatchStream } from './watch.ts'
+import type { EtcdServer } from './store.ts'
+import { EtcdWatch } from './watch.ts'
+import type { WatchOwner } from './watch.ts'
 
 /** The watch id of rejections, and of progress responses that apply to all watches. */
 const NO_WATCH = -1
@@ -17,12 +17,12 @@ const UNCONFIRMED_MAX = 2 * WATCHES_MAX
 /** Events are postponed while this many bytes wait for the client. A single revision may be larger. */
 const UNREAD_BYTES_MAX = 32 * 1_048_576
 
-export class WatchCall implements Inlet<WatchRequest>, WatchStream {
-  readonly #outlet: Outlet<WatchResponse>
-  readonly #store: Store
-  readonly #watches = new Map<number, Watch>()
+export class EtcdWatchStream implements StreamHandler<EtcdWatchRequest>, WatchOwner {
+  readonly #writer: StreamWriter<WatchResponse>
+  readonly #store: EtcdServer
+  readonly #watches = new Map<number, EtcdWatch>()
   /** Create requests without a response, oldest first. */
-  #unconfirmed: Pick<Watch, 'isReady' | 'confirm'>[] = []
+  #unconfirmed: Pick<EtcdWatch, 'isReady' | 'confirm'>[] = []
   #isConfirming = false
   #nextId = 0
   /** The node's revision at the latest progress request. Undefined once the response is sent. */
@@ -35,24 +35,24 @@ export class WatchCall implements Inlet<WatchRequest>, WatchStream {
   /** Reserved for events that were dropped because the memory budget had no room. */
   #grantedBytes = 0
 
-  constructor(outlet: Outlet<WatchResponse>) {
-    this.#outlet = outlet
-    this.#store = outlet.context().store
-    this.#memory = outlet.context().memory
+  constructor(writer: StreamWriter<WatchResponse>) {
+    this.#writer = writer
+    this.#store = writer.context().store
+    this.#memory = writer.context().memory
   }
 
-  take(request: WatchRequest): void {
+  take(request: EtcdWatchRequest): void {
     if (request.create_request !== undefined) this.#create(request.create_request)
     if (request.cancel_request !== undefined) this.#watches.get(request.cancel_request.watch_id)?.cancel()
     if (request.progress_request !== undefined) {
-      this.#awaited = this.#store.node.vitals().revision
+      this.#awaited = this.#store.node.nodeInfo().revision
       this.moved()
     }
   }
 
   #create(request: WatchCreateRequest): void {
     if (this.#unconfirmed.length >= UNCONFIRMED_MAX)
-      throw new Status(CODE.unavailable, 'Too many watches of this stream are waiting to be created.')
+      throw new GrpcError(CODE.unavailable, 'Too many watches of this stream are waiting to be created.')
     const watch = this.#admit(request)
     if (typeof watch === 'string') {
       this.#unconfirmed.push({ isReady: true, confirm: () => this.reject(watch) })
@@ -64,13 +64,13 @@ export class WatchCall implements Inlet<WatchRequest>, WatchStream {
   }
 
   /** Returns the new watch, or the reason to reject the request. */
-  #admit(request: WatchCreateRequest): Watch | string {
+  #admit(request: WatchCreateRequest): EtcdWatch | string {
     const { watch_id: wanted } = request
     if (request.start_revision < 0) return ETCD.compacted().message
     if (wanted !== 0 && this.#watches.has(wanted)) return 'mvcc: duplicate watch ID provided on the WatchStream'
     while (this.#watches.has(this.#nextId)) this.#nextId++
-    const context = this.#outlet.context()
-    const watch = new Watch(wanted === 0 ? this.#nextId : wanted, request, context, this)
+    const context = this.#writer.context()
+    const watch = new EtcdWatch(wanted === 0 ? this.#nextId : wanted, request, context, this)
     if (watch.isEmpty) return 'mvcc: watcher range is empty'
     if (!context.watches.tryAdd()) return 'This connection has too many watches: use fewer, or another one.'
     if (wanted === 0) this.#nextId++
@@ -86,7 +86,7 @@ export class WatchCall implements Inlet<WatchRequest>, WatchStream {
     const watches = [...this.#watches.values()]
     const revision = watches.reduce((latest, { position }) => Math.max(latest, position), this.#awaited)
     // As in etcd, there is no progress while a watch starts in the future.
-    if (revision > this.#store.node.vitals().revision) return
+    if (revision > this.#store.node.nodeInfo().revision) return
     for (const watch of watches) if (watch.through < revision) watch.report()
     if (watches.some(({ through }) => through < revision)) return
     this.#awaited = undefined
@@ -96,8 +96,8 @@ export class WatchCall implements Inlet<WatchRequest>, WatchStream {
   // ----------------------------------------------------------------------------------------------------------
   // WatchOwner
 
-  send(response: Given<WatchResponse>, revision?: number): boolean {
-    const hasRoom = this.#outlet.send({ header: this.#store.header(revision), ...response })
+  send(response: Encodable<WatchResponse>, revision?: number): boolean {
+    const hasRoom = this.#writer.send({ header: this.#store.header(revision), ...response })
     if (hasRoom) this.#unreadBytes = 0
     return hasRoom
   }
@@ -168,14 +168,14 @@ export class WatchCall implements Inlet<WatchRequest>, WatchStream {
     })
   }
 
-  left({ id }: Watch): void {
-    if (this.#watches.delete(id)) this.#outlet.context().watches.remove()
+  left({ id }: EtcdWatch): void {
+    if (this.#watches.delete(id)) this.#writer.context().watches.remove()
     this.#releaseGrant()
     this.moved()
   }
 
   fail(error: unknown): void {
-    this.#outlet.end(error)
+    this.#writer.end(error)
   }
 
   // -------------------------------------------------------------------------------------------------------

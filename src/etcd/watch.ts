@@ -3,13 +3,13 @@
 import type { ErrorCode, QuorateError } from '../api/errors.ts'
 import { isEmptyRange } from '../api/ranges.ts'
 import { keyToBytes } from '../lib/bytes.ts'
-import type { WatchEvent, WatchHandle, WatchSink } from '../node/facade.ts'
+import type { NodeWatchEvent, WatchHandle, WatchSink } from '../node/facade.ts'
 import type { Timer } from '../node/ports.ts'
 import { keyValue, rangeOf } from './context.ts'
-import type { Context } from './context.ts'
+import type { CallContext } from './context.ts'
 import { EVENT_TYPE, FILTER } from './messages.ts'
-import type { Event, WatchCreateRequest, WatchResponse } from './messages.ts'
-import type { Given } from './schema.ts'
+import type { EtcdEvent, WatchCreateRequest, WatchResponse } from './messages.ts'
+import type { Encodable } from './schema.ts'
 import { ETCD } from './status.ts'
 
 /**
@@ -29,12 +29,12 @@ const FROM_FIRST_KEY = Buffer.alloc(1)
 const FATAL: ReadonlySet<ErrorCode> = new Set(['SHUTTING_DOWN', 'INTERNAL'])
 
 /** The stream that the watch belongs to. */
-export interface WatchStream {
+export interface WatchOwner {
   /**
    * Sends a response whose header has this revision, by default the latest. Returns false if the client is reading too
    * slowly.
    */
-  send(response: Given<WatchResponse>, revision?: number): boolean
+  send(response: Encodable<WatchResponse>, revision?: number): boolean
   /** Checks that events of this size fit in memory. If they do not, the watch's `resume` is called when they do. */
   reserve(bytes: number): boolean
   /** Sends the response that rejects a create request. */
@@ -44,20 +44,20 @@ export interface WatchStream {
   /** Signals that a watch has advanced. */
   moved(): void
   /** Signals that the watch has sent its last response. */
-  left(watch: Watch): void
+  left(watch: EtcdWatch): void
   /** Ends the stream with all of its watches. */
   fail(error: unknown): void
 }
 
-export class Watch implements WatchSink {
+export class EtcdWatch implements WatchSink {
   readonly id: number
   /** All events up to this revision were sent. -1 until the node has started the watch. */
   through = -1
   /** A client would resume the watch after this revision, so no progress response may report an earlier one. */
   position: number
   readonly #request: WatchCreateRequest
-  readonly #context: Pick<Context, 'node' | 'store' | 'hasToken'>
-  readonly #stream: WatchStream
+  readonly #context: Pick<CallContext, 'node' | 'store' | 'hasToken'>
+  readonly #stream: WatchOwner
   readonly #range: ReturnType<typeof rangeOf>
   readonly #only: 'put' | 'delete' | undefined
   readonly #isMute: boolean
@@ -68,10 +68,10 @@ export class Watch implements WatchSink {
   /** The node's next progress report was requested by this class, and is not a periodic notification. */
   #expectsProgress = false
   /** The final response of the watch. It is sent after the confirmation. */
-  #outcome: Given<WatchResponse> | undefined
+  #outcome: Encodable<WatchResponse> | undefined
   #rejection: string | undefined
 
-  constructor(id: number, request: WatchCreateRequest, context: Context, stream: WatchStream) {
+  constructor(id: number, request: WatchCreateRequest, context: CallContext, stream: WatchOwner) {
     this.id = id
     this.position = request.start_revision - 1
     this.#request = request
@@ -164,7 +164,7 @@ export class Watch implements WatchSink {
     return this.#retry !== undefined || this.#outcome !== undefined || this.#rejection !== undefined
   }
 
-  #end(outcome: Given<WatchResponse>): void {
+  #end(outcome: Encodable<WatchResponse>): void {
     this.stop()
     this.#outcome ??= outcome
     if (!this.#isConfirmed) return this.#stream.ready()
@@ -183,7 +183,7 @@ export class Watch implements WatchSink {
     return true
   }
 
-  onEvents(revision: number, events: readonly WatchEvent[]): boolean {
+  onEvents(revision: number, events: readonly NodeWatchEvent[]): boolean {
     if (this.#isMute) return this.#advance(revision, true)
     if (events.some(({ isPreviousOmitted }) => isPreviousOmitted === true)) {
       // The Go client reports a cancellation only if it has a compact revision, and applications recover from that by
@@ -230,7 +230,7 @@ export class Watch implements WatchSink {
   }
 
   get #latest(): number {
-    return this.#context.store.node.vitals().revision
+    return this.#context.store.node.nodeInfo().revision
   }
 
   onCompacted(compactRevision: number): void {
@@ -280,20 +280,20 @@ const previousTooLarge = (revision: number): string =>
   `The previous values of revision ${revision} exceed ${PREVIOUS_BYTES_MAX / 1_048_576} MiB. Watch without prev_kv, or from the next revision.`
 
 /** A delete event has only the key and the revision. */
-function eventOf({ kind, entry, previous }: WatchEvent): Given<Event> {
+function eventOf({ kind, entry, previous }: NodeWatchEvent): Encodable<EtcdEvent> {
   const prev_kv = previous && keyValue(previous)
   if (kind === 'put') return { type: EVENT_TYPE.put, kv: keyValue(entry), prev_kv }
   return { type: EVENT_TYPE.delete, kv: { key: keyToBytes(entry.key), mod_revision: entry.modRevision }, prev_kv }
 }
 
 /** Upper bound on the encoded size. */
-function sizeOf({ entry, previous }: WatchEvent): number {
+function sizeOf({ entry, previous }: NodeWatchEvent): number {
   const previousBytes = previous === undefined ? 0 : previous.key.length + previous.value.length
   return EVENT_OVERHEAD_BYTES + entry.key.length + entry.value.length + previousBytes
 }
 
-function fragments(events: readonly WatchEvent[]): WatchEvent[][] {
-  const pieces: WatchEvent[][] = [[]]
+function fragments(events: readonly NodeWatchEvent[]): NodeWatchEvent[][] {
+  const pieces: NodeWatchEvent[][] = [[]]
   let bytes = 0
   for (const event of events) {
     const size = sizeOf(event)

@@ -1,34 +1,34 @@
 // Per-call logic that gRPC and the gateway share: contexts, deadlines, metrics and the mapping of errors.
 import { WIRE_LIMITS } from '../api/limits.ts'
 import type { Reservation } from '../budget/memory-budget.ts'
-import type { Host, Measured } from '../http/guest.ts'
+import type { ProtocolHost, RequestMeasurement } from '../http/guest.ts'
 import type { Caller } from '../node/facade.ts'
-import type { Context } from './context.ts'
-import { CODE, errorCodeOf, ETCD, knownStatus, Status } from './status.ts'
-import type { Allowance, Store } from './store.ts'
+import type { CallContext } from './context.ts'
+import { CODE, errorCodeOf, ETCD, knownStatus, GrpcError } from './status.ts'
+import type { WatchQuota, EtcdServer } from './store.ts'
 
-export interface WorkOptions {
-  readonly host: Host
-  readonly store: Store
+export interface CallStateOptions {
+  readonly host: ProtocolHost
+  readonly store: EtcdServer
   readonly memory: Reservation
-  readonly watches: Allowance
+  readonly watches: WatchQuota
   readonly token: string | undefined
   readonly caller: Caller
   readonly localUrl: string
-  readonly measured: Measured
+  readonly measured: RequestMeasurement
   /** Whether the caller set the `hasleader` metadata. */
   readonly requiresLeader: boolean
 }
 
 /** The state of a call from its arrival to its response. */
-export class Work {
-  readonly host: Host
+export class CallState {
+  readonly host: ProtocolHost
   readonly hasToken: boolean
   readonly requiresLeader: boolean
-  readonly measured: Measured
-  readonly #base: Omit<Context, 'deadlineMs' | 'hasToken'>
+  readonly measured: RequestMeasurement
+  readonly #base: Omit<CallContext, 'deadlineMs' | 'hasToken'>
 
-  constructor({ host, store, memory, watches, token, caller, localUrl, measured, requiresLeader }: WorkOptions) {
+  constructor({ host, store, memory, watches, token, caller, localUrl, measured, requiresLeader }: CallStateOptions) {
     this.host = host
     this.hasToken = token !== undefined
     this.requiresLeader = requiresLeader
@@ -36,7 +36,7 @@ export class Work {
     this.#base = { store, memory, watches, localUrl, measured, node: store.nodeFor(token, caller) }
   }
 
-  context(timeoutMs: number = WIRE_LIMITS.timeoutMsDefault): Context {
+  context(timeoutMs: number = WIRE_LIMITS.timeoutMsDefault): CallContext {
     // This runs for every call, and an object spread is several times slower.
     const { store, memory, watches, localUrl, measured, node } = this.#base
     const deadlineMs = store.clock.now() + timeoutMs
@@ -65,10 +65,10 @@ const NO_LEADER = ETCD.noLeader().message
  * Converts an error to the status of the call. An unexpected error is logged, and its details are hidden from the
  * client.
  */
-export function asStatus({ host, hasToken, requiresLeader, measured }: Work, error: unknown): Status {
+export function asStatus({ host, hasToken, requiresLeader, measured }: CallState, error: unknown): GrpcError {
   const known = knownStatus(error)
   if (known === undefined) host.report(error)
-  const status = known ?? new Status(CODE.internal, 'Internal error; the log of this node has the details.')
+  const status = known ?? new GrpcError(CODE.internal, 'Internal error; the log of this node has the details.')
   measured.code = errorCodeOf(status)
   // The Go client treats "no leader" as permanent, so only callers that set `hasleader` receive it. In etcd, other
   // callers time out.
@@ -98,7 +98,7 @@ const CHECK_MS = 500
  * Calls `onLost` once after LEADERLESS_MS without a leader, or after ELECTION_MS if there is none from the start.
  * Returns a function that stops the check.
  */
-export function needLeader(store: Store, onLost: () => void): () => void {
+export function monitorLeader(store: EtcdServer, onLost: () => void): () => void {
   const { clock } = store
   let endMs = clock.now() + (store.hasLeader ? LEADERLESS_MS : ELECTION_MS)
   const checkLeader = (): void => {

@@ -6,11 +6,11 @@ import { WIRE_LIMITS } from '../api/limits.ts'
 import { readWithinAsync } from '../budget/reads.ts'
 import { readBytes } from '../budget/sizes.ts'
 import { keyFromBytes } from '../lib/bytes.ts'
-import type { ReadAnswer } from '../node/facade.ts'
-import { keyValue, recent, timeLeft, write } from './context.ts'
-import type { Context } from './context.ts'
+import type { NodeReadResult } from '../node/facade.ts'
+import { keyValue, linearizable, timeLeft, write } from './context.ts'
+import type { CallContext } from './context.ts'
 import type { PutRequest, PutResponse } from './messages.ts'
-import type { Given } from './schema.ts'
+import type { Encodable } from './schema.ts'
 import { ZERO_ID } from './schema.ts'
 import { ETCD, unsupported } from './status.ts'
 
@@ -41,7 +41,7 @@ function checkKept({ ignore_value: keepsValue, ignore_lease: keepsLease, value, 
   if (keepsLease && lease !== ZERO_ID) throw ETCD.leaseGiven()
 }
 
-export async function put(context: Context, request: PutRequest): Promise<Given<PutResponse>> {
+export async function put(context: CallContext, request: PutRequest): Promise<Encodable<PutResponse>> {
   if (request.ignore_value || request.ignore_lease) return revise(context, request)
   const { revision, previous } = await write(context, putCommand(request), 'put')
   return { header: context.store.header(revision), prev_kv: previous && keyValue(previous) }
@@ -51,15 +51,15 @@ export async function put(context: Context, request: PutRequest): Promise<Given<
  * Executes a put with `ignore_value` or `ignore_lease` as a read followed by a compare-and-swap, and retries on a
  * conflict.
  */
-async function revise(context: Context, request: PutRequest): Promise<Given<PutResponse>> {
+async function revise(context: CallContext, request: PutRequest): Promise<Encodable<PutResponse>> {
   const { ignore_value: keepsValue, ignore_lease: keepsLease } = request
   const command = putCommand(request)
   checkKept(request)
   while (timeLeft(context) > 1) {
-    const { entry } = await readWithinAsync<ReadAnswer>(context.memory, {
+    const { entry } = await readWithinAsync<NodeReadResult>(context.memory, {
       timeoutMs: timeLeft(context),
       sizeOf: readBytes,
-      start: (done) => context.node.read(command.key, recent(context), done),
+      start: (done) => context.node.read(command.key, linearizable(context), done),
     })
     const hasLease = request.lease === ZERO_ID || context.node.leaseTtlMs(request.lease) !== undefined
     if (entry === undefined) throw hasLease ? ETCD.keyNotFound() : ETCD.leaseNotFound()
@@ -81,10 +81,10 @@ async function revise(context: Context, request: PutRequest): Promise<Given<PutR
   throw ETCD.timedOut()
 }
 
-export async function compact(context: Context, { revision }: { readonly revision: number }) {
+export async function compact(context: CallContext, { revision }: { readonly revision: number }) {
   if (revision < 0) throw unsupported('A revision to compact to must be positive.')
   // etcd clients compact routinely, so the retained versions of keys stay. They exist from cluster version 5.
-  const sparesPasts = context.node.vitals().clusterVersion >= HISTORY_VERSION
-  await write(context, { op: 'compact', revision, ...(sparesPasts ? { sparesPasts } : {}) }, 'compacted')
+  const sparesPasts = context.node.nodeInfo().clusterVersion >= HISTORY_VERSION
+  await write(context, { op: 'compact', revision, ...(sparesPasts ? { keepsVersions: sparesPasts } : {}) }, 'compacted')
   return { header: context.store.header() }
 }

@@ -16,25 +16,25 @@ import { BodyReader, Continuations } from './parsing/body.ts'
 import { systemAfter } from './context.ts'
 import type { HttpContext } from './context.ts'
 import { handlersOf, randomLeaseId } from './handlers.ts'
-import type { HandlerOptions, Handlers, MethodHandlers } from './handlers.ts'
-import { Connections } from './connections/connections.ts'
-import type { Served } from './connections/connections.ts'
-import { Edge } from './answers/edge.ts'
+import type { RouteHandlerOptions, RouteHandlers, MethodHandlers } from './handlers.ts'
+import { ClientConnections } from './connections/connections.ts'
+import type { ConnectionState } from './connections/connections.ts'
+import { Responder } from './answers/edge.ts'
 import type { NodeFor } from './answers/edge.ts'
-import { serveOnFastLane } from './server/fast-lane.ts'
-import { FirstByte } from './connections/first-byte.ts'
-import type { TlsOptions } from './connections/first-byte.ts'
+import { serveOnFastPath } from './server/fast-lane.ts'
+import { TlsAcceptor } from './connections/first-byte.ts'
+import type { HttpsOptions } from './connections/first-byte.ts'
 import { localUrl } from './connections/local-url.ts'
-import { guard, HostRule } from './server/guard.ts'
-import type { Guest, Host, OpenGuest } from './guest.ts'
+import { guard, HostPolicy } from './server/guard.ts'
+import type { ProtocolHandler, ProtocolHost, ProtocolHandlerFactory } from './guest.ts'
 import { HTTP_LIMITS } from './limits.ts'
-import { RawErrors } from './answers/raw-errors.ts'
+import { ProtocolErrors } from './answers/raw-errors.ts'
 import { RequestMeter, RequestRecord } from './answers/request-meter.ts'
 import type { RequestObserver } from './answers/request-meter.ts'
-import { Streams } from './connections/streams.ts'
+import { StreamRegistry } from './connections/streams.ts'
 import { authorityOf, routeOf } from './parsing/target.ts'
 
-export interface AppOptions extends HandlerOptions {
+export interface HttpAppOptions extends RouteHandlerOptions {
   readonly node: NodeFacade
   /** Applies a client's permissions to the node. By default every client has full access. */
   readonly nodeFor?: NodeFor
@@ -53,7 +53,7 @@ export interface AppOptions extends HandlerOptions {
   /** Returns the maximum number of client connections. It is polled because the limit can change at run time. */
   readonly connectionsMax?: () => number
   /** Called when an assertion fails during a request. By default the error is rethrown as an uncaught exception. */
-  readonly onBrokenClaim?: (error: AssertionError) => void
+  readonly onAssertionFailure?: (error: AssertionError) => void
   /** Generates a lease id when the client does not supply one. Defaults to random ids. */
   readonly newLeaseId?: () => LeaseId
   /** Returns Unix time in milliseconds, used to resolve relative times such as `2h`. Defaults to the system clock. */
@@ -61,9 +61,9 @@ export interface AppOptions extends HandlerOptions {
   /** Defaults to a budget with the standard limits. */
   readonly budget?: MemoryBudget | undefined
   /** Serves another protocol on the same port. */
-  readonly guest?: OpenGuest
+  readonly protocolHandler?: ProtocolHandlerFactory
   /** If undefined, the server accepts only plain HTTP. */
-  readonly tls?: TlsOptions | undefined
+  readonly tls?: HttpsOptions | undefined
 }
 
 interface Address {
@@ -71,7 +71,7 @@ interface Address {
   readonly port: number
 }
 
-export interface App {
+export interface HttpApp {
   /** The Fastify instance, not yet listening. Tests call `inject` on it. */
   readonly server: FastifyInstance
   /** `localhost` binds 127.0.0.1 and, if available, ::1. */
@@ -82,90 +82,95 @@ export interface App {
    */
   drain(): Promise<void>
   /** Replaces the certificate, key and client CA for new connections. */
-  useCredentials(credentials: TlsOptions['credentials']): void
+  useCredentials(credentials: HttpsOptions['credentials']): void
 }
 
-export function buildApp(options: AppOptions): App {
-  const edge = new Edge(options)
-  const rawErrors = new RawErrors(edge)
+export function buildApp(options: HttpAppOptions): HttpApp {
+  const responder = new Responder(options)
+  const protocolErrors = new ProtocolErrors(responder)
   const continuations = new Continuations()
-  const server = createServer(rawErrors)
-  const streams = new Streams()
-  const onSilence = (socket: Socket): void =>
-    connections.isClosing ? connections.expired(socket) : rawErrors.onSilence(socket)
-  const abort = edge.abort.bind(edge)
-  const entrance = options.tls && new FirstByte(options.tls, options.log, { onSilence, abort })
+  const server = createServer(protocolErrors)
+  const streams = new StreamRegistry()
+  const onRequestTimeout = (socket: Socket): void =>
+    connections.isClosing ? connections.expired(socket) : protocolErrors.onRequestTimeout(socket)
+  const abort = responder.abort.bind(responder)
+  const acceptor = options.tls && new TlsAcceptor(options.tls, options.log, { onRequestTimeout, abort })
   const meter = new RequestMeter(options.observer)
-  const guest = options.guest?.(hostOf(options, edge, meter))
-  const connections = new Connections({
+  const protocolHandler = options.protocolHandler?.(protocolHostOf(options, responder, meter))
+  const connections = new ClientConnections({
     server: server.server,
     log: options.log,
     allowed: options.connectionsMax ?? (() => Infinity),
-    refuse: (socket) => rawErrors.onTooManyConnections(socket),
+    reject: (socket) => protocolErrors.onTooManyConnections(socket),
     endStreams: (count) => streams.drain(count),
-    entrance,
-    onSilence,
+    acceptor,
+    onRequestTimeout,
     abort,
-    serveHttp2: guest && ((socket) => connect(guest, socket, connections, entrance)),
+    serveHttp2: protocolHandler && ((socket) => connect(protocolHandler, socket, connections, acceptor)),
   })
-  const hosts = new HostRule(options)
-  const check = guard(edge, streams, hosts, entrance)
+  const hosts = new HostPolicy(options)
+  const check = guard(responder, streams, hosts, acceptor)
   server.decorateRequest('record')
   server.addHook('onRequest', (request, reply, done) => {
     const { url = '', headers } = request.raw
-    containExchange(edge, request.raw, reply.raw)
+    containExchange(responder, request.raw, reply.raw)
     request.record = new RequestRecord(meter)
     request.record.begin(meter.countsOf(url, request.method), request.originalUrl, headers['traceparent'] as string)
     connections.used(request.raw.socket)
     check(request, reply, done)
   })
-  server.setErrorHandler((error, request, reply) => edge.fail(request, reply, error))
+  server.setErrorHandler((error, request, reply) => responder.fail(request, reply, error))
   const isLogging = logRequests(server, options.log)
 
   const { newLeaseId = randomLeaseId, wallMs = Date.now } = options
-  const parts = { edge, bodies: new BodyReader(), continuations, streams, newLeaseId, wallMs }
+  const parts = { responder, bodies: new BodyReader(), continuations, streams, newLeaseId, wallMs }
   const context: HttpContext = { ...parts, after: systemAfter }
-  addRoutes(server, handlersOf(context, { ...options, gateway: guest }, meter))
-  rawErrors.attach(server, continuations)
+  addRoutes(server, handlersOf(context, { ...options, gateway: protocolHandler }, meter))
+  protocolErrors.attach(server, continuations)
   // The fast path bypasses hooks, so it is disabled when requests are logged.
-  if (!isLogging) serveOnFastLane({ connections, edge, hosts, meter, rawErrors })
+  if (!isLogging) serveOnFastPath({ connections, responder, hosts, meter, protocolErrors })
   server.addHook('preClose', () => connections.close())
   const drain = async (): Promise<void> => {
     await connections.stopListening()
-    edge.drain()
+    responder.drain()
     streams.drain()
     connections.drain()
   }
   const listen = (address: Address): Promise<void> => listenOn(address, server, connections, options.log)
-  return { server, listen, drain, useCredentials: (credentials) => entrance?.useCredentials(credentials) }
+  return { server, listen, drain, useCredentials: (credentials) => acceptor?.useCredentials(credentials) }
 }
 
 /**
  * Node's parser emits request events directly rather than from a socket event, so they need their own exception
  * handler.
  */
-function containExchange(edge: Edge, request: IncomingMessage, response: ServerResponse): void {
+function containExchange(responder: Responder, request: IncomingMessage, response: ServerResponse): void {
   const { socket } = request
-  const onFault = (error: unknown): void => edge.abort(socket, error)
+  const onFault = (error: unknown): void => responder.abort(socket, error)
   containEvents(request, onFault)
   containEvents(response, onFault)
 }
 
-const hostOf = ({ node }: AppOptions, edge: Edge, meter: RequestMeter): Host => ({
+const protocolHostOf = ({ node }: HttpAppOptions, responder: Responder, meter: RequestMeter): ProtocolHost => ({
   node,
-  budget: edge.memory.budget,
-  nodeFor: (credentials, caller) => edge.nodeOf(credentials, caller),
+  budget: responder.memory.budget,
+  nodeFor: (credentials, caller) => responder.nodeOf(credentials, caller),
   measure: (name, traceparent) => {
     const record = new RequestRecord(meter)
-    record.begin(meter.countsOfGuest(name), name, traceparent)
+    record.begin(meter.countsOfProtocolCall(name), name, traceparent)
     return record
   },
-  report: (error) => edge.report(error, 'an etcd API request failed with an internal error'),
+  report: (error) => responder.report(error, 'an etcd API request failed with an internal error'),
 })
 
-const connect = (guest: Guest, socket: Socket, connections: Connections, entrance: FirstByte | undefined): Served =>
-  guest.connect(socket, {
-    refusal: entrance?.refusalOf(socket),
+const connect = (
+  protocolHandler: ProtocolHandler,
+  socket: Socket,
+  connections: ClientConnections,
+  acceptor: TlsAcceptor | undefined,
+): ConnectionState =>
+  protocolHandler.connect(socket, {
+    refusal: acceptor?.rejectionOf(socket),
     localUrl: localUrl(socket),
     used: () => connections.used(socket),
     abort: (error) => connections.abort(socket, error),
@@ -175,7 +180,7 @@ const connect = (guest: Guest, socket: Socket, connections: Connections, entranc
 async function listenOn(
   { host, port }: Address,
   server: FastifyInstance,
-  connections: Connections,
+  connections: ClientConnections,
   log: FastifyBaseLogger,
 ): Promise<void> {
   await server.listen({ host: host === 'localhost' ? '127.0.0.1' : host, port })
@@ -187,7 +192,7 @@ async function listenOn(
     )
 }
 
-function createServer(rawErrors: RawErrors): FastifyInstance {
+function createServer(protocolErrors: ProtocolErrors): FastifyInstance {
   const server: FastifyInstance = Fastify({
     // With a logger, Fastify creates a child logger and listeners for every request. The responder logs errors instead.
     logger: false,
@@ -214,7 +219,7 @@ function createServer(rawErrors: RawErrors): FastifyInstance {
     return503OnClosing: false,
     // No route has a schema. Stubbing the schema compilers avoids loading them at startup.
     schemaController: { compilersFactory: { buildValidator: noSchemas, buildSerializer: noSchemas } },
-    clientErrorHandler: (error, socket) => rawErrors.onClientError(error, socket),
+    clientErrorHandler: (error, socket) => protocolErrors.onClientError(error, socket),
   })
   // Allow one more than the limit, so that the guard can detect an excess.
   server.server.maxHeadersCount = HTTP_LIMITS.headersMax + 1
@@ -236,7 +241,7 @@ function logRequests(server: FastifyInstance, log: FastifyBaseLogger): boolean {
   return true
 }
 
-function addRoutes(server: FastifyInstance, handlers: Handlers): void {
+function addRoutes(server: FastifyInstance, handlers: RouteHandlers): void {
   // Tell Fastify that these methods have no body. Handlers read it themselves, after all other checks, which is faster
   // than Fastify's parsers and accepts any content type.
   for (const method of ['PUT', 'POST', 'DELETE'])

@@ -4,82 +4,88 @@ import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { ClientCommand } from '../api/commands.ts'
 import type { CommandResult } from '../api/command-results.ts'
 import { QuorateError } from '../api/errors.ts'
-import { answersWithEntries } from '../api/operations.ts'
+import { returnsEntries } from '../api/operations.ts'
 import { reserveResults, settleResult } from '../budget/writes.ts'
 import type { NodeFacade } from '../node/facade.ts'
 import type { HttpContext } from './context.ts'
-import { isRefusal } from './answers/edge.ts'
-import type { ResponseLike, RequestLike, Edge, FlatHeaders } from './answers/edge.ts'
+import { isQuorateError } from './answers/edge.ts'
+import type { ResponseLike, RequestLike, Responder, FlatHeaders } from './answers/edge.ts'
 import { checkJsonType, parseJson } from './parsing/json.ts'
-import { JsonObject } from './parsing/json-object.ts'
+import { JsonObjectReader } from './parsing/json-object.ts'
 import { HTTP_LIMITS } from './limits.ts'
-import { checkIdempotencyKey, refuseIdempotencyKey } from './parsing/once.ts'
+import { checkIdempotencyKey, rejectIdempotencyKey } from './parsing/once.ts'
 import { parseQuery, timeoutMs } from './parsing/query.ts'
-import { answerRefusal, refusePrecondition } from './answers/refusals.ts'
+import { sendRejection, sendPreconditionFailed } from './answers/refusals.ts'
 import { queryOf } from './parsing/target.ts'
 
 /**
  * Sends the response for a result that is neither a rejection nor a failed precondition. The response must include the
  * `extra` headers.
  */
-export type Answer = (result: CommandResult, extra: FlatHeaders) => void
+export type ResultHandler = (result: CommandResult, extra: FlatHeaders) => void
 
 const REPLAYED: FlatHeaders = ['Quorate-Replayed', 'true']
 const NONE: FlatHeaders = []
 
 /** Proposes the command and sends the response. */
 export function propose(
-  edge: Edge,
+  responder: Responder,
   request: RequestLike,
   reply: ResponseLike,
   command: ClientCommand,
   timeoutMs: number,
-  answer: Answer,
+  onResult: ResultHandler,
 ): void {
-  writeWithin(edge, reply, command, timeoutMs, (outcome, course) => {
-    if (request.record !== undefined) request.record.course = course
-    answerOutcome(edge, request, reply, outcome, answer)
+  writeWithinBudget(responder, reply, command, timeoutMs, (outcome, timing) => {
+    if (request.record !== undefined) request.record.course = timing
+    handleOutcome(responder, request, reply, outcome, onResult)
   })
 }
 
 /** Submits a write to the node. If the result can contain entries, memory for them is reserved first. */
-export function writeWithin(
-  edge: Edge,
+export function writeWithinBudget(
+  responder: Responder,
   reply: ResponseLike,
   command: ClientCommand,
   timeoutMs: number,
   done: Parameters<NodeFacade['write']>[2],
 ): void {
-  const node = edge.nodeFor(reply.request)
-  if (!answersWithEntries(command)) return node.write(command, timeoutMs, done)
-  const memory = edge.memory.of(reply)
-  reserveResults(memory, { node: edge.sizes, commands: [command], timeoutMs }, (reserved) => {
+  const node = responder.nodeFor(reply.request)
+  if (!returnsEntries(command)) return node.write(command, timeoutMs, done)
+  const memory = responder.memory.of(reply)
+  reserveResults(memory, { node: responder.sizes, commands: [command], timeoutMs }, (reserved) => {
     if (typeof reserved !== 'number') return done(reserved)
-    edge.guarded(reply.request, reply, () =>
-      node.write(command, timeoutMs, (outcome, course) => {
+    responder.guarded(reply.request, reply, () =>
+      node.write(command, timeoutMs, (outcome, timing) => {
         settleResult(memory, reserved, outcome)
-        done(outcome, course)
+        done(outcome, timing)
       }),
     )
   })
 }
 
-export function answerOutcome(
-  edge: Edge,
+export function handleOutcome(
+  responder: Responder,
   request: RequestLike,
   reply: ResponseLike,
   outcome: CommandResult | QuorateError,
-  answer: Answer,
+  onResult: ResultHandler,
 ): void {
-  edge.guarded(request, reply, () => {
-    if (isRefusal(outcome)) throw outcome
+  responder.guarded(request, reply, () => {
+    if (isQuorateError(outcome)) throw outcome
     const isReplayed = outcome.kind === 'replayed'
     const result = isReplayed ? outcome.result : outcome
     const extra = isReplayed ? REPLAYED : NONE
-    if (result.kind === 'refused') answerRefusal(edge, reply, result, extra)
+    if (result.kind === 'refused') sendRejection(responder, reply, result, extra)
     else if (result.kind === 'precondition-failed')
-      refusePrecondition(edge, reply, result.currentRevision, Math.max(outcome.revision, result.currentRevision), extra)
-    else answer(result, extra)
+      sendPreconditionFailed(
+        responder,
+        reply,
+        result.currentRevision,
+        Math.max(outcome.revision, result.currentRevision),
+        extra,
+      )
+    else onResult(result, extra)
   })
 }
 
@@ -89,18 +95,18 @@ export const unexpected = (result: CommandResult, command: string): Error =>
 
 /** Calls `then` with the complete body. If the connection is lost first, the request has no effect. */
 export function afterBody(
-  { edge, bodies, continuations }: HttpContext,
+  { responder, bodies, continuations }: HttpContext,
   request: FastifyRequest,
   reply: FastifyReply,
   bytesMax: number,
   then: (body: Uint8Array) => void,
 ): void {
   continuations.admit(request.raw, reply.raw, bytesMax)
-  const memoryOf = () => edge.memory.of(reply)
+  const memoryOf = () => responder.memory.of(reply)
   bodies.read(request.raw, bytesMax, memoryOf, (body) => {
     request.record?.arrived()
-    edge.guarded(request, reply, () => {
-      if (isRefusal(body)) throw body
+    responder.guarded(request, reply, () => {
+      if (isQuorateError(body)) throw body
       then(body)
     })
   })
@@ -123,7 +129,7 @@ export function afterOptionalBody(
 /** Parses the query of a request whose only parameter is `timeout`. */
 export const timeoutOf = (target: string): number => timeoutMs(parseQuery(queryOf(target), ['timeout']))
 
-export interface JsonOptions {
+export interface JsonBodyOptions {
   readonly bytesMax?: number
   /** Whether the request accepts an `Idempotency-Key` header. */
   readonly isRepeatable?: boolean
@@ -137,21 +143,21 @@ export function withJson(
   context: HttpContext,
   request: FastifyRequest,
   reply: FastifyReply,
-  options: JsonOptions,
-  then: (document: JsonObject, body: Uint8Array) => void,
+  options: JsonBodyOptions,
+  then: (document: JsonObjectReader, body: Uint8Array) => void,
 ): void {
   const { headers } = request.raw
   checkJsonType(headers)
-  refuseConditions(headers)
+  rejectConditions(headers)
   if (options.isRepeatable === true) checkIdempotencyKey(headers)
-  else refuseIdempotencyKey(headers)
+  else rejectIdempotencyKey(headers)
   afterBody(context, request, reply, options.bytesMax ?? HTTP_LIMITS.jsonBytesMax, (body) => {
-    then(new JsonObject(parseJson(body), ''), body)
+    then(new JsonObjectReader(parseJson(body), ''), body)
   })
 }
 
 /** Rejects conditional headers on routes that do not support them. Ignoring them would make the write unconditional. */
-export function refuseConditions(headers: FastifyRequest['raw']['headers']): void {
+export function rejectConditions(headers: FastifyRequest['raw']['headers']): void {
   if (headers['if-match'] !== undefined || headers['if-none-match'] !== undefined)
     throw new QuorateError(
       'BAD_REQUEST',

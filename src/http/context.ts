@@ -2,16 +2,16 @@
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { LeaseId } from '../api/commands.ts'
 import type { BodyReader, Continuations } from './parsing/body.ts'
-import type { Edge } from './answers/edge.ts'
-import type { Streams } from './connections/streams.ts'
+import type { Responder } from './answers/edge.ts'
+import type { StreamRegistry } from './connections/streams.ts'
 
-export type Handler = (request: FastifyRequest, reply: FastifyReply) => void
+export type RouteHandler = (request: FastifyRequest, reply: FastifyReply) => void
 
 export interface HttpContext {
-  readonly edge: Edge
+  readonly responder: Responder
   readonly bodies: BodyReader
   readonly continuations: Continuations
-  readonly streams: Streams
+  readonly streams: StreamRegistry
   /** Generates a lease id when the client does not supply one. */
   readonly newLeaseId: () => LeaseId
   /** Returns Unix time in milliseconds, used to resolve relative times such as `2h`. */

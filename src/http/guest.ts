@@ -4,30 +4,30 @@ import type { IncomingHttpHeaders } from 'node:http'
 import type { Socket } from 'node:net'
 import type { QuorateError } from '../api/errors.ts'
 import type { MemoryBudget, Reservation } from '../budget/memory-budget.ts'
-import type { Output, Pieces } from '../budget/output.ts'
-import type { Caller, Credentials, NodeFacade } from '../node/facade.ts'
+import type { ResponseOutput, ResponsePieces } from '../budget/output.ts'
+import type { Caller, TokenCredentials, NodeFacade } from '../node/facade.ts'
 import type { RequestRecord } from './answers/request-meter.ts'
-import type { Served } from './connections/connections.ts'
+import type { ConnectionState } from './connections/connections.ts'
 
 /** The measurements that a protocol handler records for one call. */
-export type Measured = Pick<RequestRecord, 'isWaiting' | 'code' | 'course' | 'answered'>
+export type RequestMeasurement = Pick<RequestRecord, 'isWaiting' | 'code' | 'course' | 'answered'>
 
 /** The services that the server provides to a protocol handler. */
-export interface Host {
+export interface ProtocolHost {
   /** Unauthenticated access. Use it only for information that requires no permission. */
   readonly node: NodeFacade
   readonly budget: MemoryBudget
   /** Applies a client's permissions to the node. If `caller` is a socket, an exception in a node callback closes it. */
-  nodeFor(credentials: Credentials | undefined, caller?: Caller): NodeFacade
+  nodeFor(credentials: TokenCredentials | undefined, caller?: Caller): NodeFacade
   /**
    * Starts measuring a call. `name` becomes the route label in the metrics, so it must come from a small, fixed set.
    */
-  measure(name: string, traceparent: string | undefined): Measured
+  measure(name: string, traceparent: string | undefined): RequestMeasurement
   /** Logs an error that indicates a bug. */
   report(error: unknown): void
 }
 
-export interface Visit {
+export interface ProtocolConnection {
   /** Set if all calls on this connection must be rejected because it lacks TLS or a client certificate. */
   readonly refusal: QuorateError | undefined
   /** The local URL to which the client connected. */
@@ -39,7 +39,7 @@ export interface Visit {
 }
 
 /** Callbacks for a streaming gateway response. */
-export interface ExchangeEvents {
+export interface GatewayStreamEvents {
   /** The client has closed the connection. */
   readonly onGone: () => void
   /** The server is shutting down, and the stream must end. */
@@ -47,36 +47,36 @@ export interface ExchangeEvents {
 }
 
 /** A gateway request and its response, which is either one document or a stream of lines. */
-export interface Exchange {
+export interface GatewayExchange {
   /** The part of the path after `/v3/`. */
   readonly path: string
   readonly headers: IncomingHttpHeaders
   readonly body: string
   readonly caller: Caller
   readonly localUrl: string
-  readonly measured: Measured
+  readonly measured: RequestMeasurement
   /** Closed when the response is sent or the client has disconnected. */
   readonly memory: Reservation
   answer(status: number, json: string): void
   /** Sends a successful response whose text is generated as the client reads it. */
-  answerInPieces(json: Pieces): void
+  respondInChunks(json: ResponsePieces): void
   /**
    * Registers the stream. Call it before writing the first line. Throws OVERLOADED if the connection already has a
    * stream.
    */
-  listen(events: ExchangeEvents): void
+  listen(events: GatewayStreamEvents): void
   /** Sends the headers of a streaming response. */
-  begin(): Output
+  begin(): ResponseOutput
   end(lastLine?: string): void
   /** Logs an unexpected exception and closes the connection. */
   abort(error: unknown): void
 }
 
-export interface Guest {
+export interface ProtocolHandler {
   /** Takes over an HTTP/2 connection permanently. The socket is paused, and none of its data has been consumed. */
-  connect(socket: Socket, visit: Visit): Served
+  connect(socket: Socket, visit: ProtocolConnection): ConnectionState
   /** Handles a gateway request. */
-  answer(exchange: Exchange): void
+  answer(exchange: GatewayExchange): void
 }
 
-export type OpenGuest = (host: Host) => Guest
+export type ProtocolHandlerFactory = (host: ProtocolHost) => ProtocolHandler

@@ -18,7 +18,7 @@ import {
 } from '../api/routes.ts'
 import type { RoutePath } from '../api/routes.ts'
 import type { RequestMeter } from './answers/request-meter.ts'
-import type { Handler, HttpContext } from './context.ts'
+import type { RouteHandler, HttpContext } from './context.ts'
 import { leaseRoutes } from './coordination/leases.ts'
 import { lockList } from './coordination/lock-list.ts'
 import { electionRoutes, lockRoutes } from './coordination/locks.ts'
@@ -32,39 +32,39 @@ import { txnRoute } from './keys/txn.ts'
 import { watchRoute } from './keys/watch.ts'
 import { authRoutes } from './operators/auth.ts'
 import { backupRoute } from './operators/backup.ts'
-import type { Guest } from './guest.ts'
+import type { ProtocolHandler } from './guest.ts'
 import { gatewayRoute } from './operators/gateway.ts'
 import { maintenanceRoutes } from './operators/maintenance.ts'
 import { purgeRoutes } from './operators/purge.ts'
 import { memberRoutes } from './operators/members.ts'
 import { metricsRoute } from './operators/metrics.ts'
 import type { MetricsSource } from './operators/metrics.ts'
-import { pages } from './operators/node-status.ts'
-import type { Versions } from './operators/node-status.ts'
-import { pageFile, pageOr } from './operators/web-page.ts'
-import type { FindPageFile } from './operators/web-page.ts'
+import { statusRoutes } from './operators/node-status.ts'
+import type { ServerVersions } from './operators/node-status.ts'
+import { uiFileRoute, uiIndexOr } from './operators/web-page.ts'
+import type { FindUiFile } from './operators/web-page.ts'
 import { isLeaseId } from './parsing/target.ts'
 
 export interface MethodHandlers {
-  readonly get?: Handler
-  readonly put?: Handler
-  readonly post?: Handler
-  readonly delete?: Handler
+  readonly get?: RouteHandler
+  readonly put?: RouteHandler
+  readonly post?: RouteHandler
+  readonly delete?: RouteHandler
 }
 
-export type Handlers = Readonly<Record<RoutePath, MethodHandlers>>
+export type RouteHandlers = Readonly<Record<RoutePath, MethodHandlers>>
 
 /** Handler dependencies that are not part of the context. */
-export interface HandlerOptions {
-  readonly versions: Versions
+export interface RouteHandlerOptions {
+  readonly versions: ServerVersions
   /** Returns undefined while this node is not writing backups. */
   readonly backupStatus?: () => BackupStatus | undefined
   /** If absent, /metrics responds with 404. */
   readonly metrics?: MetricsSource
   /** Serves etcd's JSON gateway. */
-  readonly gateway?: Pick<Guest, 'answer'> | undefined
+  readonly gateway?: Pick<ProtocolHandler, 'answer'> | undefined
   /** Provides the files of the web UI. If absent, browsers receive the same JSON as other clients. */
-  readonly findPageFile?: FindPageFile
+  readonly findUiFile?: FindUiFile
 }
 
 /** Returns a random positive int64. The state machine rejects an id that is already in use. */
@@ -75,15 +75,19 @@ export function randomLeaseId(): LeaseId {
   return isLeaseId(id) ? id : randomLeaseId()
 }
 
-const NO_PAGE: FindPageFile = () => Promise.resolve(undefined)
+const NO_UI_FILES: FindUiFile = () => Promise.resolve(undefined)
 
 /** Returns the handlers for every route. HEAD uses the GET handler, and the responder omits the body. */
 export function handlersOf(
   context: HttpContext,
-  { versions, backupStatus, metrics, gateway, findPageFile = NO_PAGE }: HandlerOptions,
+  { versions, backupStatus, metrics, gateway, findUiFile = NO_UI_FILES }: RouteHandlerOptions,
   meter: RequestMeter,
-): Handlers {
-  const { root, version, openApi, livez, readyz, health, status, cluster } = pages(context.edge, versions, backupStatus)
+): RouteHandlers {
+  const { root, version, openApi, livez, readyz, health, status, cluster } = statusRoutes(
+    context.responder,
+    versions,
+    backupStatus,
+  )
   const leases = leaseRoutes(context)
   const maintenance = maintenanceRoutes(context)
   const members = memberRoutes(context)
@@ -124,13 +128,13 @@ export function handlersOf(
     '/v1/openapi.json': { get: openApi },
     '/v1/status': { get: status },
     '/v1/cluster': { get: cluster },
-    '/metrics': { get: metricsRoute(context.edge, metrics && (() => metrics(meter))) },
+    '/metrics': { get: metricsRoute(context.responder, metrics && (() => metrics(meter))) },
     '/livez': { get: livez },
     '/readyz': { get: readyz },
     '/health': { get: health },
     '/version': { get: version },
-    '/': { get: pageOr(context.edge, findPageFile, root) },
-    [PAGE_ROUTE]: { get: pageFile(context.edge, findPageFile) },
+    '/': { get: uiIndexOr(context.responder, findUiFile, root) },
+    [PAGE_ROUTE]: { get: uiFileRoute(context.responder, findUiFile) },
     [GATEWAY_ROUTE]: { post: gatewayRoute(context, gateway) },
   }
 }

@@ -18,11 +18,11 @@ export const HTTP_LIMITS = {
   /** The effective limit is lower if the process has too few file descriptors. */
   connectionsMax: 10_000,
   /** The connection limit is re-evaluated after this many new connections. */
-  arrivalsPerCheck: 32,
+  acceptsPerCheck: 32,
   /** Maximum number of connections being sent OVERLOADED at one time. Any others are closed without a response. */
-  refusalsMax: 32,
+  rejectionsMax: 32,
   /** Minimum interval between repeated log messages about connections. */
-  crowdedLogMs: 60_000,
+  warningIntervalMs: 60_000,
   /** During shutdown, an idle connection stays open this long, in case a request is in flight. */
   closingIdleMs: 500,
   /** During shutdown, a connection is closed if its client stalls for this long while sending or reading. */

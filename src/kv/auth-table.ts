@@ -1,16 +1,16 @@
 // Stores accounts, roles, tokens and the auth mode. Changes are rare, so each command is first applied to a copy. A
 // rejected command therefore has no effect.
 import { ADMIN_ROLE } from '../api/auth.ts'
-import type { Account, AuthChange, AuthMode, NewToken, Role, TokenRecord } from '../api/auth.ts'
-import { RIGHTS_VERSION } from '../api/cluster-version.ts'
+import type { Account, AuthChange, AuthMode, TokenSpec, Role, TokenRecord } from '../api/auth.ts'
+import { PERMISSION_RULES_VERSION } from '../api/cluster-version.ts'
 import type { AuthCommand } from '../api/commands.ts'
-import type { RefusalReason } from '../api/refusals.ts'
-import { NO_RIGHTS, Rights } from '../api/rights.ts'
+import type { RejectionReason } from '../api/refusals.ts'
+import { NO_PERMISSIONS, PermissionSet } from '../api/rights.ts'
 import { unreachable } from '../lib/assert.ts'
-import type { Moment } from './key-commands.ts'
+import type { ApplyContext } from './key-commands.ts'
 import { KV_LIMITS } from './limits.ts'
 import { authRow, decodeAuth, encodeAuth, rowOf } from './rows.ts'
-import type { AuthKind, Row, RowWriter } from './rows.ts'
+import type { AuthKind, TableRow, RowWriter } from './rows.ts'
 import type { AuthState, RowKey } from './types.ts'
 
 /** `revision` is the log index of the latest change that revoked permissions. */
@@ -27,14 +27,14 @@ interface Content {
 }
 
 interface LoadedAuth {
-  readonly row: Row
+  readonly row: TableRow
   readonly kind: AuthKind
   readonly name: string
   readonly value: Uint8Array
 }
 
 const ADMIN: Role = { grants: [], cluster: ['admin'] }
-const NOTHING: Content = {
+const EMPTY: Content = {
   mode: { mode: 'off', revision: 0 },
   roles: new Map([[ADMIN_ROLE, ADMIN]]),
   accounts: new Map(),
@@ -42,10 +42,10 @@ const NOTHING: Content = {
 }
 
 export class AuthTable implements AuthState {
-  #content = NOTHING
+  #content = EMPTY
   #changes = 0
-  readonly #rows = new Map<RowKey, Row>()
-  #rights = new Map<string, Rights>()
+  readonly #rows = new Map<RowKey, TableRow>()
+  #permissions = new Map<string, PermissionSet>()
 
   get mode(): AuthMode {
     return this.#content.mode.mode
@@ -71,30 +71,30 @@ export class AuthTable implements AuthState {
     return this.#content.tokens
   }
 
-  rightsOf(account: string): Rights {
-    const known = this.#rights.get(account)
+  permissionsOf(account: string): PermissionSet {
+    const known = this.#permissions.get(account)
     if (known !== undefined) return known
     const { roles, accounts } = this.#content
     const names = accounts.get(account)?.roles
-    if (names === undefined) return NO_RIGHTS
-    const rights = new Rights(names.flatMap((name) => roles.get(name) ?? []))
-    this.#rights.set(account, rights)
-    return rights
+    if (names === undefined) return NO_PERMISSIONS
+    const permissions = new PermissionSet(names.flatMap((name) => roles.get(name) ?? []))
+    this.#permissions.set(account, permissions)
+    return permissions
   }
 
   /** Applies all changes, or applies none and returns the reason. */
-  change({ changes, isFirst }: AuthCommand, moment: Moment, writer: RowWriter): RefusalReason | undefined {
+  change({ changes, isFirst }: AuthCommand, context: ApplyContext, writer: RowWriter): RejectionReason | undefined {
     const before = this.#content
     if (isFirst && before.accounts.size > 0) return 'auth-exists'
-    const draft = new Draft(before, moment.clusterTimeMs)
-    const isLasting = moment.clusterVersion >= RIGHTS_VERSION && draft.hasAdmin(true)
+    const draft = new Draft(before, context.clusterTimeMs)
+    const isPermanent = context.clusterVersion >= PERMISSION_RULES_VERSION && draft.hasAdmin(true)
     for (const change of changes) {
-      const refusal = draft.change(change)
-      if (refusal !== undefined) return refusal
+      const rejection = draft.change(change)
+      if (rejection !== undefined) return rejection
     }
-    const refusal = draft.refusal(isLasting)
-    if (refusal !== undefined) return refusal
-    const revision = changes.some((change) => takesAway(change, before)) ? moment.index : before.mode.revision
+    const rejection = draft.rejection(isPermanent)
+    if (rejection !== undefined) return rejection
+    const revision = changes.some((change) => revokesPermissions(change, before)) ? context.index : before.mode.revision
     draft.mode = { ...draft.mode, revision }
     this.#write(before, draft, writer)
     this.#replace(draft)
@@ -117,7 +117,7 @@ export class AuthTable implements AuthState {
 
   #replace(content: Content): void {
     this.#content = content
-    this.#rights = new Map()
+    this.#permissions = new Map()
     this.#changes++
   }
 
@@ -159,7 +159,7 @@ class Draft implements Content {
     this.tokens = new Map(tokens)
   }
 
-  change(change: AuthChange): RefusalReason | undefined {
+  change(change: AuthChange): RejectionReason | undefined {
     switch (change.kind) {
       case 'mode':
         this.mode = { ...this.mode, mode: change.mode }
@@ -179,13 +179,13 @@ class Draft implements Content {
   }
 
   /** Whether an administrator has a valid token. With `isPermanent`, the token must never expire. */
-  hasAdmin(isLasting: boolean): boolean {
+  hasAdmin(isPermanent: boolean): boolean {
     const { roles, accounts } = this
     const isAdmin = (account: string): boolean =>
       accounts.get(account)?.roles.some((name) => roles.get(name)?.cluster.includes('admin') === true) === true
     return [...this.tokens.values()].some(
       ({ account, expiresAtMs }) =>
-        isAdmin(account) && (expiresAtMs === 0 || (!isLasting && expiresAtMs > this.#nowMs)),
+        isAdmin(account) && (expiresAtMs === 0 || (!isPermanent && expiresAtMs > this.#nowMs)),
     )
   }
 
@@ -193,16 +193,16 @@ class Draft implements Content {
    * Drops invalid tokens, then checks the rules that apply to the final result of all changes. With `isPermanent`, an
    * administrator must keep a token that never expires.
    */
-  refusal(isLasting: boolean): RefusalReason | undefined {
+  rejection(isPermanent: boolean): RejectionReason | undefined {
     const { mode, roles, accounts, tokens } = this
-    const hasEnded = ({ account, expiresAtMs }: TokenRecord): boolean =>
+    const isInvalid = ({ account, expiresAtMs }: TokenRecord): boolean =>
       !accounts.has(account) || (expiresAtMs !== 0 && expiresAtMs <= this.#nowMs)
-    for (const [id, token] of tokens) if (hasEnded(token)) tokens.delete(id)
+    for (const [id, token] of tokens) if (isInvalid(token)) tokens.delete(id)
     if (Math.max(roles.size, accounts.size, tokens.size) > KV_LIMITS.accountsMax) return 'too-many-accounts'
-    return mode.mode === 'off' || this.hasAdmin(isLasting) ? undefined : 'last-admin'
+    return mode.mode === 'off' || this.hasAdmin(isPermanent) ? undefined : 'last-admin'
   }
 
-  #changeToken(id: string, token: NewToken | null): RefusalReason | undefined {
+  #changeToken(id: string, token: TokenSpec | null): RejectionReason | undefined {
     // Reject an unknown id. Otherwise an operator who mistyped it would believe that the token was revoked.
     if (token === null) return this.tokens.delete(id) ? undefined : 'account-missing'
     if (!this.accounts.has(token.account)) return 'account-missing'
@@ -211,7 +211,7 @@ class Draft implements Content {
     return undefined
   }
 
-  #changeRole(name: string, role: Role | null): RefusalReason | undefined {
+  #changeRole(name: string, role: Role | null): RejectionReason | undefined {
     if (name === ADMIN_ROLE) return 'role-in-use'
     if (role === null && [...this.accounts.values()].some(({ roles }) => roles.includes(name))) return 'role-in-use'
     set(this.roles, name, role)
@@ -225,7 +225,7 @@ function set<T>(map: Map<string, T>, name: string, value: T | null): void {
 }
 
 /** Whether the change may revoke a permission. New roles, accounts and tokens only add permissions. */
-function takesAway(change: AuthChange, { roles, accounts, tokens }: Content): boolean {
+function revokesPermissions(change: AuthChange, { roles, accounts, tokens }: Content): boolean {
   if (change.kind === 'role') return roles.has(change.name)
   if (change.kind === 'account') return accounts.has(change.name)
   return change.kind === 'mode' || tokens.has(change.id)

@@ -2,13 +2,13 @@
 // authorization stamp, and apply rejects commands that were authorized before the latest revocation. Leases, locks and
 // elections belong to the account that created them.
 import type { CommandGroup } from '../api/log-entries.ts'
-import { RIGHTS_VERSION } from '../api/cluster-version.ts'
+import { PERMISSION_RULES_VERSION } from '../api/cluster-version.ts'
 import { rangeOfKey } from '../api/ranges.ts'
 import { accountOf } from '../api/vouch.ts'
-import type { Lease } from './lease-table.ts'
+import type { LeaseRecord } from './lease-table.ts'
 import type { AuthState } from './types.ts'
 
-export class Author {
+export class CommandAuthorizer {
   readonly #auth: AuthState
   /** Empty for anonymous clients and for commands that the leader issued itself. */
   account = ''
@@ -24,38 +24,38 @@ export class Author {
    * Call before each command, with its position in the group. Returns false if the stamp is outdated. The submitting
    * node must then authorize the command again.
    */
-  begin({ tag, vouch }: CommandGroup, position: number): boolean {
+  begin({ tag, authStamp }: CommandGroup, position: number): boolean {
     const { mode, revision } = this.#auth
     this.account = ''
     this.#mayUseAll = true
     // Group number 0 marks commands that the leader issued itself.
     if (mode === 'off' || tag.number === 0) return true
-    if (vouch === undefined || vouch.authRevision < revision) return false
-    this.account = accountOf(vouch, position)
-    this.#mayUseAll = mode === 'permissive' || this.#auth.rightsOf(this.account).isAdmin
+    if (authStamp === undefined || authStamp.authRevision < revision) return false
+    this.account = accountOf(authStamp, position)
+    this.#mayUseAll = mode === 'permissive' || this.#auth.permissionsOf(this.account).isAdmin
     return true
   }
 
   /** Whether the account may attach keys to the lease. Attaching to an unowned lease is harmless, so it is allowed. */
-  mayJoin({ account }: Lease): boolean {
+  mayAttach({ account }: LeaseRecord): boolean {
     return this.#mayUseAll || account === '' || account === this.account
   }
 
   /** An unowned lease may be used by any account that has permission on all of its keys and on its lock. */
-  mayUse(lease: Lease): boolean {
+  mayUse(lease: LeaseRecord): boolean {
     if (this.#mayUseAll || lease.account !== '') return this.#mayUseAll || lease.account === this.account
-    return this.#coversEnd(lease)
+    return this.#canDeleteContents(lease)
   }
 
   /** Revoking a lease deletes its keys, and even the lease's owner may have lost write permission on them. */
-  mayEnd(end: Pick<Lease, 'keys' | 'place'>): boolean {
-    return this.#mayUseAll || this.#clusterVersion < RIGHTS_VERSION || this.#coversEnd(end)
+  mayRevoke(end: Pick<LeaseRecord, 'keys' | 'place'>): boolean {
+    return this.#mayUseAll || this.#clusterVersion < PERMISSION_RULES_VERSION || this.#canDeleteContents(end)
   }
 
-  #coversEnd({ keys, place }: Pick<Lease, 'keys' | 'place'>): boolean {
-    const rights = this.#auth.rightsOf(this.account)
-    if (place !== undefined && !rights.allows({ kind: 'lock', name: place.name })) return false
-    for (const key of keys) if (!rights.allows({ kind: 'write', range: rangeOfKey(key) })) return false
+  #canDeleteContents({ keys, place }: Pick<LeaseRecord, 'keys' | 'place'>): boolean {
+    const permissions = this.#auth.permissionsOf(this.account)
+    if (place !== undefined && !permissions.allows({ kind: 'lock', name: place.name })) return false
+    for (const key of keys) if (!permissions.allows({ kind: 'write', range: rangeOfKey(key) })) return false
     return true
   }
 }

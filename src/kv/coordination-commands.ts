@@ -11,10 +11,10 @@ import type {
   UnlockCommand,
 } from '../api/commands.ts'
 import type { CommandResult } from '../api/command-results.ts'
-import type { Author } from './author.ts'
-import type { KeyCommands, Moment } from './key-commands.ts'
+import type { CommandAuthorizer } from './author.ts'
+import type { KeyCommands, ApplyContext } from './key-commands.ts'
 import { classOf } from './lease-quota.ts'
-import type { Lease } from './lease-table.ts'
+import type { LeaseRecord } from './lease-table.ts'
 import { KV_LIMITS } from './limits.ts'
 import type { RowWriter } from './rows.ts'
 import type { CoordinationTables } from './coordination-tables.ts'
@@ -24,24 +24,24 @@ import type { Steps } from './slices.ts'
 export class CoordinationCommands {
   readonly #tables: CoordinationTables
   readonly #commands: KeyCommands
-  readonly #moment: Moment
+  readonly #context: ApplyContext
   readonly #writer: RowWriter
-  readonly #author: Author
+  readonly #authorizer: CommandAuthorizer
   #lastToken: number
 
   constructor(parts: {
     tables: CoordinationTables
     commands: KeyCommands
-    moment: Moment
+    moment: ApplyContext
     writer: RowWriter
-    author: Author
+    author: CommandAuthorizer
     lastToken: number
   }) {
     this.#tables = parts.tables
     this.#commands = parts.commands
-    this.#moment = parts.moment
+    this.#context = parts.moment
     this.#writer = parts.writer
-    this.#author = parts.author
+    this.#authorizer = parts.author
     this.#lastToken = parts.lastToken
   }
 
@@ -55,8 +55,8 @@ export class CoordinationCommands {
   grant({ lease, ttlMs }: LeaseGrantCommand): CommandResult {
     const { leaseTable } = this.#tables
     if (leaseTable.get(lease) !== undefined) return this.#commands.refused('lease-exists')
-    const fields = { ttlMs, expiresAtMs: this.#nowMs + ttlMs, isPrivate: false, account: this.#author.account }
-    if (!leaseTable.admits(classOf(fields), this.#moment.clusterVersion))
+    const fields = { ttlMs, expiresAtMs: this.#nowMs + ttlMs, isPrivate: false, account: this.#authorizer.account }
+    if (!leaseTable.admits(classOf(fields), this.#context.clusterVersion))
       return this.#commands.refused('too-many-leases')
     leaseTable.create(lease, fields)
     return { kind: 'lease', revision: this.#revision, lease, ttlMs }
@@ -66,9 +66,9 @@ export class CoordinationCommands {
     const { leaseTable } = this.#tables
     const lease = leaseTable.get(id)
     if (lease === undefined) return this.#commands.refused('lease-not-found')
-    if (!this.#author.mayUse(lease)) return this.#commands.refused('foreign-lease')
+    if (!this.#authorizer.mayUse(lease)) return this.#commands.refused('foreign-lease')
     const { ttlMs } = lease
-    const { account } = this.#author
+    const { account } = this.#authorizer
     if (lease.account === '' && account !== '') leaseTable.claim(lease, account)
     // The lease of a lock waiter also covers its wait time, so a keep-alive must not shorten it.
     leaseTable.setExpiry(lease, Math.max(lease.expiresAtMs, this.#nowMs + ttlMs))
@@ -78,8 +78,9 @@ export class CoordinationCommands {
   *revoke(id: LeaseId): Steps<CommandResult> {
     const lease = this.#tables.leaseTable.get(id)
     if (lease === undefined) return this.#commands.refused('lease-not-found')
-    if (!this.#author.mayUse(lease) || !this.#author.mayEnd(lease)) return this.#commands.refused('foreign-lease')
-    const count = yield* this.#end(lease)
+    if (!this.#authorizer.mayUse(lease) || !this.#authorizer.mayRevoke(lease))
+      return this.#commands.refused('foreign-lease')
+    const count = yield* this.#removeLease(lease)
     return { kind: 'lease-revoked', revision: this.#revision, count }
   }
 
@@ -92,10 +93,14 @@ export class CoordinationCommands {
     if (leaseTable.get(id) !== undefined) return this.#commands.refused('lease-exists')
     const length = locks.queue(kind, name).length
     if (length > 0 && waitMs === 0) return this.#commands.refused('locked')
-    if (length >= KV_LIMITS.lockPlacesMax) return this.#commands.refused('queue-full')
-    if (!leaseTable.admits(kind, this.#moment.clusterVersion)) return this.#commands.refused('too-many-leases')
+    if (length >= KV_LIMITS.lockQueueMax) return this.#commands.refused('queue-full')
+    if (!leaseTable.admits(kind, this.#context.clusterVersion)) return this.#commands.refused('too-many-leases')
     const expiresAtMs = this.#nowMs + ttlMs + (length > 0 ? waitMs : 0)
-    const lease = leaseTable.create(id, { ttlMs, expiresAtMs, isPrivate: false, account: this.#author.account }, kind)
+    const lease = leaseTable.create(
+      id,
+      { ttlMs, expiresAtMs, isPrivate: false, account: this.#authorizer.account },
+      kind,
+    )
     const token = ++this.#lastToken
     // Copy the value. It is a view of the log entry and would keep the whole entry in memory.
     locks.join({ token, kind, name, lease, owner, value: Buffer.from(value) })
@@ -108,11 +113,11 @@ export class CoordinationCommands {
     if (place === undefined) return this.#commands.refused('token-not-found')
     // The lock permission is not required here, because losing it is one of the reasons for releasing a queue entry.
     const { keys } = place.lease
-    if (!this.#author.mayUse(place.lease) || !this.#author.mayEnd({ keys, place: undefined }))
+    if (!this.#authorizer.mayUse(place.lease) || !this.#authorizer.mayRevoke({ keys, place: undefined }))
       return this.#commands.refused('foreign-lease')
     const wasHeld = locks.holder(kind, name) === place
     if (wasHeld && onlyWaiting === true) return this.#commands.refused('held')
-    yield* this.#end(place.lease)
+    yield* this.#removeLease(place.lease)
     return { kind: 'unlocked', revision: this.#revision, wasHeld }
   }
 
@@ -120,7 +125,7 @@ export class CoordinationCommands {
     const { locks } = this.#tables
     const place = locks.find('election', name, token)
     if (place === undefined) return this.#commands.refused('token-not-found')
-    if (!this.#author.mayUse(place.lease)) return this.#commands.refused('foreign-lease')
+    if (!this.#authorizer.mayUse(place.lease)) return this.#commands.refused('foreign-lease')
     if (locks.holder('election', name) !== place) return this.#commands.refused('fenced')
     locks.proclaim(place, Buffer.from(value))
     return { kind: 'proclaimed', revision: this.#revision }
@@ -163,7 +168,7 @@ export class CoordinationCommands {
   *beginLife({ revision, token }: BeginLifeCommand): Steps<CommandResult> {
     const { leaseTable, sessions, idempotency } = this.#tables
     for (const lease of leaseTable.page('', Infinity)) {
-      if (lease.place !== undefined) yield* this.#end(lease)
+      if (lease.place !== undefined) yield* this.#removeLease(lease)
       else leaseTable.setExpiry(lease, this.#nowMs + lease.ttlMs)
     }
     for (const session of sessions.all()) yield* sessions.close(session, this.#writer)
@@ -184,7 +189,7 @@ export class CoordinationCommands {
     for (const lease of this.#dueLeases(leases)) {
       // Removing an earlier lease may have made this one the holder of a lock, which restarts its TTL.
       if (lease.expiresAtMs > this.#nowMs) continue
-      yield* this.#end(lease)
+      yield* this.#removeLease(lease)
       count += 1
     }
     for (const id of sessions) {
@@ -197,8 +202,8 @@ export class CoordinationCommands {
   }
 
   /** The expired leases, up to the number of keys that one command may delete. The next `expire` covers the rest. */
-  #dueLeases(ids: readonly LeaseId[]): Lease[] {
-    const due: Lease[] = []
+  #dueLeases(ids: readonly LeaseId[]): LeaseRecord[] {
+    const due: LeaseRecord[] = []
     let keys = 0
     for (const id of ids) {
       const lease = this.#tables.leaseTable.get(id)
@@ -211,7 +216,7 @@ export class CoordinationCommands {
   }
 
   get #nowMs(): number {
-    return this.#moment.clusterTimeMs
+    return this.#context.clusterTimeMs
   }
 
   get #revision(): number {
@@ -222,11 +227,11 @@ export class CoordinationCommands {
    * Deletes the lease's keys in one revision, then removes the lease. Keys are deleted in byte order, because the
    * iteration order of a Set differs after a restart. The lease keeps all of its keys until the last one is deleted.
    */
-  *#end(lease: Lease): Steps<number> {
+  *#removeLease(lease: LeaseRecord): Steps<number> {
     const { keys } = this.#commands
     const { leaseTable } = this.#tables
     const found = [...lease.keys].sort()
-    keys.beginTogether()
+    keys.beginSharedRevision()
     for (let from = 0; from < found.length; from += KEYS_PER_SLICE) {
       const some = found.slice(from, from + KEYS_PER_SLICE)
       if (from > 0) yield 'pause'
@@ -234,7 +239,7 @@ export class CoordinationCommands {
       for (const key of some) this.#commands.writeTombstone(key, this.#commands.existing(key), lease.id)
       leaseTable.writeDetached(lease, some, this.#writer)
     }
-    keys.endTogether()
+    keys.endSharedRevision()
     leaseTable.detachAll(lease)
     this.#tables.removeLease(lease, this.#nowMs)
     return found.length

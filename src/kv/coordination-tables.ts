@@ -3,23 +3,23 @@
 import type { ExpireCommand, LeaseId, LockKind, SessionId } from '../api/commands.ts'
 import { assert, present } from '../lib/assert.ts'
 import type { KeyString } from '../lib/bytes.ts'
-import { rowShare } from './digest.ts'
+import { rowHash } from './digest.ts'
 import { AuthTable } from './auth-table.ts'
 import { IdempotencyTable } from './idempotency-table.ts'
 import { LeaseTable } from './lease-table.ts'
-import type { Lease } from './lease-table.ts'
+import type { LeaseRecord } from './lease-table.ts'
 import { KV_LIMITS } from './limits.ts'
 import { LockTable } from './lock-table.ts'
-import type { Place } from './lock-table.ts'
-import { decodeIdempotency, decodeLease, decodePlace, decodeSession, parseRow, rowOf } from './rows.ts'
-import type { IdempotencyFields, ParsedRow, Row } from './rows.ts'
+import type { QueueEntry } from './lock-table.ts'
+import { decodeIdempotency, decodeLease, decodeQueueEntry, decodeSession, parseRow, rowOf } from './rows.ts'
+import type { IdempotencyFields, ParsedRow, TableRow } from './rows.ts'
 import { SessionTable } from './session-table.ts'
-import type { HeldLockState, LeaseState, LockPlaceState, RowKey, CoordinationState } from './types.ts'
+import type { HeldLockState, LeaseState, QueueEntryState, RowKey, CoordinationState } from './types.ts'
 import { UndoLog } from './undo-log.ts'
 
 interface LoadedRow<K extends ParsedRow['kind']> {
   readonly parsed: ParsedRow & { kind: K }
-  readonly row: Row
+  readonly row: TableRow
   readonly value: Uint8Array
 }
 
@@ -33,11 +33,11 @@ export class CoordinationTables implements CoordinationState {
   readonly idempotency = new IdempotencyTable()
   readonly auth = new AuthTable()
   /** The row of each purged key. */
-  readonly purgeRows = new Map<KeyString, Row>()
+  readonly purgeRows = new Map<KeyString, TableRow>()
 
   constructor(rows: ReadonlyMap<RowKey, Uint8Array>) {
     const loaded = sortRows(rows)
-    const lockKinds = new Map(loaded.place.map(({ parsed, value }) => [decodePlace(value).leaseId, parsed.lock]))
+    const lockKinds = new Map(loaded.place.map(({ parsed, value }) => [decodeQueueEntry(value).leaseId, parsed.lock]))
     for (const { parsed, row, value } of loaded.lease)
       this.leaseTable.load(row, parsed.lease, decodeLease(value), lockKinds.get(parsed.lease))
     for (const { parsed } of loaded.attachment) this.leaseTable.loadAttachment(parsed.lease, parsed.key)
@@ -52,7 +52,7 @@ export class CoordinationTables implements CoordinationState {
     )
     for (const { parsed, row } of loaded.purge) this.purgeRows.set(parsed.key, row)
     this.auth.load(loaded.auth.map(({ parsed, row, value }) => ({ row, kind: parsed.what, name: parsed.name, value })))
-    for (const place of loaded.place.sort((a, b) => a.parsed.token - b.parsed.token)) this.#loadPlace(place)
+    for (const place of loaded.place.sort((a, b) => a.parsed.token - b.parsed.token)) this.#loadQueueEntry(place)
   }
 
   // ----------------------------------------------------------------------------------------------- queries for the
@@ -67,15 +67,15 @@ export class CoordinationTables implements CoordinationState {
     return this.leaseTable.page(after, max).map(leaseState)
   }
 
-  lock(kind: LockKind, name: KeyString): { holder: LockPlaceState | undefined; queue: readonly LockPlaceState[] } {
-    const [holder, ...queue] = this.locks.queue(kind, name).map(placeState)
+  lock(kind: LockKind, name: KeyString): { holder: QueueEntryState | undefined; queue: readonly QueueEntryState[] } {
+    const [holder, ...queue] = this.locks.queue(kind, name).map(queueEntryState)
     return { holder, queue }
   }
 
   heldLocks(after: number, max: number): readonly HeldLockState[] {
     return this.locks.queues(after, max).map(([holder, ...queue]) => {
       const { kind, name } = holder!
-      return { kind, name, holder: placeState(holder!), waiting: queue.length }
+      return { kind, name, holder: queueEntryState(holder!), waiting: queue.length }
     })
   }
 
@@ -123,20 +123,20 @@ export class CoordinationTables implements CoordinationState {
   }
 
   /** Removes a lease that has no keys, along with its lock queue entry. */
-  removeLease(lease: Lease, nowMs: number): void {
+  removeLease(lease: LeaseRecord, nowMs: number): void {
     const { place } = lease
     if (!lease.isGone) this.leaseTable.remove(lease)
     if (place !== undefined) this.leave(place, nowMs)
   }
 
   /** Removes a queue entry. If the lock passes to a waiter, the new holder's TTL restarts. */
-  leave(place: Place, nowMs: number): void {
+  leave(place: QueueEntry, nowMs: number): void {
     const promoted = this.locks.leave(place)
     if (promoted !== undefined) this.leaseTable.setExpiry(promoted.lease, nowMs + promoted.lease.ttlMs)
   }
 
-  #loadPlace({ parsed, row, value }: LoadedRow<'place'>): void {
-    const { leaseId, owner, value: proclaimed } = decodePlace(value)
+  #loadQueueEntry({ parsed, row, value }: LoadedRow<'place'>): void {
+    const { leaseId, owner, value: proclaimed } = decodeQueueEntry(value)
     const lease = present(this.leaseTable.get(leaseId), `lease ${leaseId} of the place ${parsed.token}`)
     const { token, lock, name } = parsed
     this.locks.load(row, { token, kind: lock, name, lease, owner, value: proclaimed })
@@ -158,13 +158,13 @@ function sortRows(rows: ReadonlyMap<RowKey, Uint8Array>): Loaded {
   for (const [key, value] of rows) {
     const parsed = parseRow(key)
     assert(parsed !== undefined, `a row of an unknown kind: ${JSON.stringify(key.slice(0, 2))}`)
-    const list: { parsed: ParsedRow; row: Row; value: Uint8Array }[] = loaded[parsed.kind]
-    list.push({ parsed, row: rowOf(key, rowShare(key, value)), value })
+    const list: { parsed: ParsedRow; row: TableRow; value: Uint8Array }[] = loaded[parsed.kind]
+    list.push({ parsed, row: rowOf(key, rowHash(key, value)), value })
   }
   return loaded
 }
 
-const leaseState = ({ id, account, ttlMs, expiresAtMs, keys }: Lease): LeaseState => ({
+const leaseState = ({ id, account, ttlMs, expiresAtMs, keys }: LeaseRecord): LeaseState => ({
   lease: id,
   account,
   ttlMs,
@@ -175,4 +175,9 @@ const leaseState = ({ id, account, ttlMs, expiresAtMs, keys }: Lease): LeaseStat
   },
 })
 
-const placeState = ({ token, lease, owner, value }: Place): LockPlaceState => ({ token, lease: lease.id, owner, value })
+const queueEntryState = ({ token, lease, owner, value }: QueueEntry): QueueEntryState => ({
+  token,
+  lease: lease.id,
+  owner,
+  value,
+})

@@ -14,7 +14,7 @@ const GROUPS_MAX = 384
 /** Merging stops at this number of groups. It exceeds 256, so merging never needs the empty prefix. */
 const GROUPS_AFTER_MERGE = 288
 const WEIGHT_MAX = KV_LIMITS.deletionsBytesMax / UNIT_BYTES
-const BRIEF_WEIGHT_MAX = KV_LIMITS.pastBriefBytesMax / UNIT_BYTES
+const SHORT_LIVED_WEIGHT_MAX = KV_LIMITS.shortLivedBytesMax / UNIT_BYTES
 
 /** The prefix of a group that contains only this key. The terminator separates `shop` from `shop/a`. */
 const nameOf = (key: KeyString): KeyString => `${key}\0`.slice(0, PREFIX_BYTES_MAX)
@@ -36,7 +36,7 @@ export class DeletionIndex {
   /** A group grows only while it is smaller than the free space, so some space always remains for other prefixes. */
   hasRoomFor(key: KeyString, weight: number, isBrief: boolean): boolean {
     const own = this.#groups[this.#indexOf(nameOf(key))]?.weight ?? 0
-    return own + weight <= (isBrief ? BRIEF_WEIGHT_MAX : WEIGHT_MAX) - this.#weight
+    return own + weight <= (isBrief ? SHORT_LIVED_WEIGHT_MAX : WEIGHT_MAX) - this.#weight
   }
 
   /** Records a retained deletion or, with a negative weight, that its key was recreated. */

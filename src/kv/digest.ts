@@ -3,7 +3,7 @@
 // not on how or where it is stored.
 import { Hasher64, HashSum, ZERO_HASH } from '../lib/hash.ts'
 import type { Hash64 } from '../lib/hash.ts'
-import type { Change, Digest, KeyPointer, KeyRecord, RowKey } from './types.ts'
+import type { KeyChange, Digest, KeyPointer, KeyRecord, RowKey } from './types.ts'
 
 /** Increment this whenever a hash is computed differently. Digests of different versions are not comparable. */
 export const DIGEST_VERSION = 3
@@ -13,10 +13,10 @@ export const ZERO_DIGEST: Digest = { live: ZERO_HASH, history: ZERO_HASH }
 /** Domain separators, which keep a record and a row from ever having the same hash input. */
 const RECORD_TAG = 0x72
 const ROW_TAG = 0x6c
-const PAST_TAG = 0x70
+const RETAINED_TAG = 0x70
 
 /** A record's contribution to both sums. A deletion hashes differently from an empty value. */
-export function recordShare(record: KeyRecord): Hash64 {
+export function recordHash(record: KeyRecord): Hash64 {
   const hasher = new Hasher64(DIGEST_VERSION).number(RECORD_TAG).latin1(record.key)
   if (record.value === undefined) hasher.number(0)
   else hasher.number(1).bytes(record.value)
@@ -27,14 +27,14 @@ export function recordShare(record: KeyRecord): Hash64 {
     .number(record.at.sub)
     .number(record.version)
     .latin1(record.lease)
-  const { origin, pastStep } = record
+  const { origin, retentionStep: pastStep } = record
   if (origin !== undefined) {
     hasher.number(origin.atMs)
     for (const text of [origin.account, origin.client, origin.note]) hashText(hasher, text)
   }
   // If two nodes retain different versions of a key, this makes their digests differ at the key's next change.
   if (pastStep !== undefined) {
-    hasher.number(PAST_TAG + (pastStep.keepsReplaced ? 1 : 0))
+    hasher.number(RETAINED_TAG + (pastStep.keepsReplaced ? 1 : 0))
     for (const { revision, sub } of pastStep.left) hasher.number(revision).number(sub)
   }
   return hasher.finish()
@@ -46,7 +46,7 @@ function hashText(hasher: Hasher64, text: string): void {
 }
 
 /** A row's contribution to `live`. Rows (leases, sessions, locks and so on) do not count towards `history`. */
-export const rowShare = (key: RowKey, value: Uint8Array): Hash64 =>
+export const rowHash = (key: RowKey, value: Uint8Array): Hash64 =>
   new Hasher64(DIGEST_VERSION).number(ROW_TAG).latin1(key).bytes(value).finish()
 
 /** Accumulates the digest while an entry is applied. */
@@ -60,7 +60,7 @@ export class RunningDigest {
   }
 
   /** `share` is the hash of the change's record. `replaced` is the key's previous pointer. */
-  add(change: Change, share: Hash64, replaced: KeyPointer | undefined): void {
+  add(change: KeyChange, share: Hash64, replaced: KeyPointer | undefined): void {
     // The digest in a tombstone's pointer is zero, so `live` needs no special case.
     if (replaced !== undefined) this.#live.subtract(replaced.digest)
     this.#live.add(change.pointer.digest)

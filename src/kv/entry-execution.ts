@@ -1,7 +1,7 @@
 // Executes the commands of one entry in order, in steps. Between steps, the state store prefetches what the next
 // commands will read, and the node can do other work. The common case, an entry of single-key puts and deletes, takes
 // one step.
-import type { Command, CompactCommand, Fence, KeyRange, Once } from '../api/commands.ts'
+import type { Command, CompactCommand, Fence, KeyRange, DedupId } from '../api/commands.ts'
 import type { CommandResult } from '../api/command-results.ts'
 import type { EntryBatch } from '../api/log-entries.ts'
 import {
@@ -10,30 +10,30 @@ import {
   HISTORY_VERSION,
   RETAINED_DELETIONS_VERSION,
 } from '../api/cluster-version.ts'
-import type { Origin } from '../api/origin.ts'
-import { answersWithEntries, isLone, versionNeededBy } from '../api/operations.ts'
-import type { LoneCommand } from '../api/operations.ts'
+import type { ChangeMetadata } from '../api/origin.ts'
+import { returnsEntries, isExclusive, versionNeededBy } from '../api/operations.ts'
+import type { ExclusiveCommand } from '../api/operations.ts'
 import { isResultLongerThan } from '../api/result-codec.ts'
 import { assert, unreachable } from '../lib/assert.ts'
-import { Author } from './author.ts'
+import { CommandAuthorizer } from './author.ts'
 import { KeyCommands } from './key-commands.ts'
-import type { Moment } from './key-commands.ts'
+import type { ApplyContext } from './key-commands.ts'
 import { KeyWriter } from './key-writer.ts'
 import { KV_LIMITS } from './limits.ts'
-import { OnceGuard } from './once.ts'
+import { Deduplicator } from './once.ts'
 import { rangeToDelete, SharedReads } from './plan.ts'
 import { executePurge } from './purge-command.ts'
 import { RowWriter } from './rows.ts'
 import { CoordinationCommands } from './coordination-commands.ts'
 import type { CoordinationTables } from './coordination-tables.ts'
-import { atOnce, KEYS_PER_SLICE } from './slices.ts'
+import { runToCompletion, KEYS_PER_SLICE } from './slices.ts'
 import type { Steps } from './slices.ts'
 import { executeTxn } from './txn.ts'
 import { TxnPlan } from './txn-plan.ts'
-import type { Applied, Execution, KvMeta, KvState, ReadSet, Wanted } from './types.ts'
+import type { EntryEffects, Execution, KvMeta, KvState, ReadSet, StepRequest } from './types.ts'
 
 /** Commands whose keys are known in advance. Consecutive ones share a step and a single prefetch. */
-type SharedCommand = Exclude<Command, LoneCommand>
+type SharedCommand = Exclude<Command, ExclusiveCommand>
 
 export class EntryExecution implements Execution {
   readonly #before: KvMeta
@@ -44,8 +44,8 @@ export class EntryExecution implements Execution {
   readonly #writer: RowWriter
   readonly #commands: KeyCommands
   readonly #coordination: CoordinationCommands
-  readonly #once: OnceGuard
-  readonly #author: Author
+  readonly #deduplicator: Deduplicator
+  readonly #authorizer: CommandAuthorizer
   readonly #groups: EntryBatch['groups']
   readonly #wallMs: number | undefined
   /** The results of the commands, one list for each group of the entry. */
@@ -76,22 +76,22 @@ export class EntryExecution implements Execution {
     this.#tables = tables
     this.#onFinish = parts.onFinish
     const { index, clusterTimeMs, clusterVersion } = before
-    const moment: Moment = { index, clusterTimeMs, clusterVersion }
+    const context: ApplyContext = { index, clusterTimeMs, clusterVersion }
     this.#clusterVersion = clusterVersion
     this.#keys = new KeyWriter(before, state)
     this.#writer = new RowWriter(state)
-    this.#author = new Author(tables.auth, clusterVersion)
-    this.#commands = new KeyCommands(this.#keys, tables.leaseTable, moment, this.#author)
+    this.#authorizer = new CommandAuthorizer(tables.auth, clusterVersion)
+    this.#commands = new KeyCommands(this.#keys, tables.leaseTable, context, this.#authorizer)
     const { lastToken } = before
     this.#coordination = new CoordinationCommands({
       tables,
       commands: this.#commands,
-      moment,
+      moment: context,
       writer: this.#writer,
-      author: this.#author,
+      author: this.#authorizer,
       lastToken,
     })
-    this.#once = new OnceGuard(tables, moment, this.#writer)
+    this.#deduplicator = new Deduplicator(tables, context, this.#writer)
     const { groups } = batch
     this.#groups = groups
     this.#wallMs = batch.wallMs
@@ -101,11 +101,11 @@ export class EntryExecution implements Execution {
     this.#groupEnds = groups.map((group) => (end += group.commands.length))
   }
 
-  next(): Wanted | undefined {
+  next(): StepRequest | undefined {
     assert(!this.#isStepOpen, 'next() was called before execute()')
     for (;;) {
       const command = this.#flat[this.#at]
-      const wanted = command === undefined ? this.#rowsLeft() : this.#wantedBy(command)
+      const wanted = command === undefined ? this.#writeRemainingRows() : this.#nextStepOf(command)
       if (wanted === undefined && command !== undefined) continue
       this.#isStepOpen = wanted !== undefined
       return wanted
@@ -119,12 +119,12 @@ export class EntryExecution implements Execution {
     if (this.#steps !== undefined) return
     while (this.#at < this.#stepEnd) {
       const command = this.#flat[this.#at]!
-      assert(!isLone(command), 'a lone command is in a step with others')
-      this.#answer(this.#execute(command))
+      assert(!isExclusive(command), 'a lone command is in a step with others')
+      this.#addResult(this.#execute(command))
     }
   }
 
-  finish(): Applied {
+  finish(): EntryEffects {
     assert(this.#at === this.#flat.length && !this.#isStepOpen, 'not all commands were executed')
     assert(!this.#isFinished, 'finish() was called twice')
     this.#isFinished = true
@@ -146,14 +146,14 @@ export class EntryExecution implements Execution {
   // reading
 
   /** Returns the prefetch or pause that the command needs next, or undefined once it has been executed. */
-  #wantedBy(command: Command): Wanted | undefined {
-    if (!isLone(command)) return this.#readsTogether()
-    this.#steps ??= this.#executeLone(command)
+  #nextStepOf(command: Command): StepRequest | undefined {
+    if (!isExclusive(command)) return this.#readsTogether()
+    this.#steps ??= this.#executeExclusive(command)
     const step = this.#steps.next()
     if (step.done !== true) return step.value
     this.#steps = undefined
     this.#stepEnd = this.#at + 1
-    this.#answer(step.value)
+    this.#addResult(step.value)
     return undefined
   }
 
@@ -161,7 +161,7 @@ export class EntryExecution implements Execution {
    * After the last command, writes the lease attachment rows in slices. A range deletion may have detached tens of
    * thousands of keys.
    */
-  #rowsLeft(): Wanted | undefined {
+  #writeRemainingRows(): StepRequest | undefined {
     const { leaseTable } = this.#tables
     if (leaseTable.dirtyCount <= KEYS_PER_SLICE) return undefined
     leaseTable.writeAttachments(this.#writer, KEYS_PER_SLICE)
@@ -173,7 +173,7 @@ export class EntryExecution implements Execution {
     let end = this.#at
     for (; end < this.#flat.length && !reads.isFull; end++) {
       const command = this.#flat[end]!
-      if (isLone(command)) break
+      if (isExclusive(command)) break
       reads.add(command)
     }
     this.#stepEnd = end
@@ -183,7 +183,7 @@ export class EntryExecution implements Execution {
   // ------------------------------------------------------------------------------------------------------------
   // executing
 
-  #answer(result: CommandResult): void {
+  #addResult(result: CommandResult): void {
     this.#results[this.#group]!.push(result)
     this.#at += 1
   }
@@ -192,60 +192,60 @@ export class EntryExecution implements Execution {
    * Sets the account and change metadata for the next command. Returns a rejection if its authorization stamp is
    * outdated. This runs before deduplication, so that a revoked client cannot obtain a stored result either.
    */
-  #unchecked(): CommandResult | undefined {
+  #authorize(): CommandResult | undefined {
     while (this.#at >= this.#groupEnds[this.#group]!) this.#group += 1
     const group = this.#groups[this.#group]!
     const first = this.#groupEnds[this.#group]! - group.commands.length
-    if (!this.#author.begin(group, this.#at - first)) return this.#commands.refused('unchecked')
-    if (this.#wallMs !== undefined) this.#keys.origin = this.#originOf(this.#flat[this.#at]!, this.#wallMs)
+    if (!this.#authorizer.begin(group, this.#at - first)) return this.#commands.refused('unchecked')
+    if (this.#wallMs !== undefined) this.#keys.origin = this.#metadataOf(this.#flat[this.#at]!, this.#wallMs)
     return undefined
   }
 
   /** Consecutive commands with equal metadata share one object. */
-  #originOf(command: Command, atMs: number): Origin {
-    const { account } = this.#author
-    const remark = 'remark' in command ? command.remark : undefined
-    const client = account === '' ? (remark?.client ?? '') : ''
-    const note = remark?.note ?? ''
+  #metadataOf(command: Command, atMs: number): ChangeMetadata {
+    const { account } = this.#authorizer
+    const annotation = 'annotation' in command ? command.annotation : undefined
+    const client = account === '' ? (annotation?.client ?? '') : ''
+    const note = annotation?.note ?? ''
     const last = this.#keys.origin
     if (last?.account === account && last.client === client && last.note === note) return last
     return { atMs, account, client, note }
   }
 
   #execute(command: SharedCommand): CommandResult {
-    const unchecked = this.#unchecked()
-    if (unchecked !== undefined) return unchecked
-    const once = 'once' in command ? command.once : undefined
-    if (once === undefined) return this.#refusalOf(command) ?? this.#perform(command)
-    return this.#early(once, command) ?? this.#remembered(once, this.#guarded(command))
+    const authorize = this.#authorize()
+    if (authorize !== undefined) return authorize
+    const deduplicator = 'dedup' in command ? command.dedup : undefined
+    if (deduplicator === undefined) return this.#rejectionOf(command) ?? this.#perform(command)
+    return this.#checkDuplicate(deduplicator, command) ?? this.#storeResult(deduplicator, this.#performBounded(command))
   }
 
-  *#executeLone(command: LoneCommand): Steps<CommandResult> {
-    const unchecked = this.#unchecked()
-    if (unchecked !== undefined) return unchecked
-    const once = 'once' in command ? command.once : undefined
-    const early = once && this.#early(once, command)
-    if (early !== undefined) return early
-    const refused = this.#refusalOf(command)
-    const bytesMax = once === undefined ? Infinity : KV_LIMITS.resultBytesMax
-    const result = refused ?? (yield* this.#performLone(command, bytesMax))
-    return once === undefined ? result : this.#remembered(once, result)
+  *#executeExclusive(command: ExclusiveCommand): Steps<CommandResult> {
+    const authorize = this.#authorize()
+    if (authorize !== undefined) return authorize
+    const deduplicator = 'dedup' in command ? command.dedup : undefined
+    const checkDuplicate = deduplicator && this.#checkDuplicate(deduplicator, command)
+    if (checkDuplicate !== undefined) return checkDuplicate
+    const rejected = this.#rejectionOf(command)
+    const bytesMax = deduplicator === undefined ? Infinity : KV_LIMITS.resultBytesMax
+    const result = rejected ?? (yield* this.#performExclusive(command, bytesMax))
+    return deduplicator === undefined ? result : this.#storeResult(deduplicator, result)
   }
 
   /** Returns the stored result for a retry, or a rejection if the store cannot deduplicate the command. */
-  #early(once: Once, command: Command): CommandResult | undefined {
-    const early = this.#once.answer(once, command)
-    if (early?.kind !== 'replayed') return early && this.#commands.refused(early.reason)
-    return { kind: 'replayed', revision: this.#keys.revision, result: early.result }
+  #checkDuplicate(deduplicator: DedupId, command: Command): CommandResult | undefined {
+    const checkDuplicate = this.#deduplicator.answer(deduplicator, command)
+    if (checkDuplicate?.kind !== 'replayed') return checkDuplicate && this.#commands.refused(checkDuplicate.reason)
+    return { kind: 'replayed', revision: this.#keys.revision, result: checkDuplicate.result }
   }
 
-  #remembered(once: Once, result: CommandResult): CommandResult {
-    this.#once.remember(once, result)
+  #storeResult(deduplicator: DedupId, result: CommandResult): CommandResult {
+    this.#deduplicator.remember(deduplicator, result)
     return result
   }
 
   /** Checks the cluster version and the fence, before the command accesses its keys. */
-  #refusalOf(command: Command): CommandResult | undefined {
+  #rejectionOf(command: Command): CommandResult | undefined {
     // A leader should never propose such a command. This guards against one that was wrong about the version.
     if (this.#clusterVersion < CLUSTER_VERSION_MAX && versionNeededBy(command) > this.#clusterVersion)
       return this.#commands.refused('upgrade-pending')
@@ -257,13 +257,13 @@ export class EntryExecution implements Execution {
    * Rejects a command, without effect, if its result is too large to store. Only results with entries can be that
    * large.
    */
-  #guarded(command: SharedCommand): CommandResult {
-    const refused = this.#refusalOf(command)
-    if (refused !== undefined) return refused
-    if (!answersWithEntries(command)) return this.#perform(command)
+  #performBounded(command: SharedCommand): CommandResult {
+    const rejected = this.#rejectionOf(command)
+    if (rejected !== undefined) return rejected
+    if (!returnsEntries(command)) return this.#perform(command)
     this.#begin()
     const result = this.#perform(command)
-    return this.#takenBack(result, KV_LIMITS.resultBytesMax) ?? atOnce(this.#commit(result))
+    return this.#rollBackIfRejected(result, KV_LIMITS.resultBytesMax) ?? runToCompletion(this.#commit(result))
   }
 
   /** Buffers changes until `#commit` or `#rollBackIfRejected`. */
@@ -273,7 +273,7 @@ export class EntryExecution implements Execution {
   }
 
   /** If the command was rejected or its result exceeds `bytesMax`, rolls back its changes and returns the rejection. */
-  #takenBack(result: CommandResult, bytesMax: number): CommandResult | undefined {
+  #rollBackIfRejected(result: CommandResult, bytesMax: number): CommandResult | undefined {
     const isTooLarge = bytesMax < Infinity && isResultLongerThan(result, bytesMax)
     if (!isTooLarge && result.kind !== 'refused') return undefined
     this.#keys.rollback()
@@ -287,14 +287,14 @@ export class EntryExecution implements Execution {
     return result
   }
 
-  *#performLone(command: LoneCommand, bytesMax: number): Steps<CommandResult> {
+  *#performExclusive(command: ExclusiveCommand, bytesMax: number): Steps<CommandResult> {
     switch (command.op) {
       case 'txn': {
         const plan = new TxnPlan(command, this.#commands, this.#state)
         yield* plan.steps()
         this.#begin()
         const result = yield* executeTxn(command, plan, this.#commands)
-        return this.#takenBack(result, bytesMax) ?? (yield* this.#commit(result))
+        return this.#rollBackIfRejected(result, bytesMax) ?? (yield* this.#commit(result))
       }
       case 'delete-range':
         return yield* this.#deleteRange(command.range)
@@ -321,9 +321,9 @@ export class EntryExecution implements Execution {
   *#deleteRange(range: KeyRange): Steps<CommandResult> {
     const read = rangeToDelete(range)
     yield { pointers: read === undefined ? [range.from] : [], records: [], ranges: read === undefined ? [] : [read] }
-    this.#keys.beginTogether()
+    this.#keys.beginSharedRevision()
     const result = yield* this.#commands.deleteRange(range, read)
-    this.#keys.endTogether()
+    this.#keys.endSharedRevision()
     return result
   }
 
@@ -361,13 +361,13 @@ export class EntryExecution implements Execution {
     }
   }
 
-  #compact({ revision, sparesPasts = false }: CompactCommand): CommandResult {
+  #compact({ revision, keepsVersions = false }: CompactCommand): CommandResult {
     const keys = this.#keys
     const mark = keys.compactRevision
     if (revision > keys.revision) return { kind: 'refused', revision: mark, reason: 'future-revision' }
-    const done = sparesPasts ? mark : keys.forgottenBelow
+    const done = keepsVersions ? mark : keys.forgottenBelow
     if (revision <= done) return { kind: 'refused', revision: mark, reason: 'compacted' }
-    keys.compact(revision, sparesPasts)
+    keys.compact(revision, keepsVersions)
     return { kind: 'compacted', revision: keys.compactRevision }
   }
 
@@ -382,7 +382,7 @@ export class EntryExecution implements Execution {
           'install the release that the other members run',
       )
     this.#clusterVersion = Math.max(this.#clusterVersion, version)
-    if (this.#clusterVersion >= HISTORY_VERSION) this.#keys.beginPasts()
+    if (this.#clusterVersion >= HISTORY_VERSION) this.#keys.beginRetainingVersions()
     if (this.#clusterVersion >= RETAINED_DELETIONS_VERSION) this.#keys.beginRetainingDeletions()
     return { kind: 'raised', revision: this.#keys.revision, version: this.#clusterVersion }
   }

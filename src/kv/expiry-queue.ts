@@ -10,21 +10,21 @@ export interface Expiring {
   queuedAtMs: number | undefined
 }
 
-interface Place<T> {
+interface HeapNode<T> {
   readonly atMs: number
   readonly item: T
 }
 
 /** The heap is not swept below this size. */
-const SWEPT_FROM = 1_024
+const SWEEP_SIZE_MIN = 1_024
 
 export class ExpiryQueue<T extends Expiring> {
-  #heap: Place<T>[] = []
+  #heap: HeapNode<T>[] = []
   /**
    * The heap size that triggers the next sweep. It is twice the size after the last one, so the amortized cost per node
    * is constant.
    */
-  #sweepAt = SWEPT_FROM
+  #sweepAt = SWEEP_SIZE_MIN
 
   /** The number of heap nodes, including those of removed items. */
   get size(): number {
@@ -57,44 +57,44 @@ export class ExpiryQueue<T extends Expiring> {
    * queue.
    */
   due(nowMs: number, take: (item: T) => boolean): void {
-    const taken: Place<T>[] = []
+    const taken: HeapNode<T>[] = []
     for (let nextMs = this.nextMs; nextMs !== undefined && nextMs <= nowMs; nextMs = this.nextMs) {
-      const place = this.#pop()!
-      taken.push(place)
-      if (!take(place.item)) break
+      const node = this.#pop()!
+      taken.push(node)
+      if (!take(node.item)) break
     }
-    for (const place of taken) this.#push(place)
+    for (const node of taken) this.#push(node)
   }
 
   /**
    * Drops the nodes of removed items. Otherwise a revoked lease with a TTL of years would occupy the heap for years.
    */
   #sweep(): void {
-    const places = this.#heap
+    const nodes = this.#heap
     this.#heap = []
-    for (const place of places) {
-      const { item, atMs } = place
+    for (const node of nodes) {
+      const { item, atMs } = node
       if (item.queuedAtMs !== atMs) continue
       if (item.isGone) item.queuedAtMs = undefined
-      else this.#push(place)
+      else this.#push(node)
     }
-    this.#sweepAt = Math.max(SWEPT_FROM, 2 * this.#heap.length)
+    this.#sweepAt = Math.max(SWEEP_SIZE_MIN, 2 * this.#heap.length)
   }
 
-  #push(place: Place<T>): void {
+  #push(node: HeapNode<T>): void {
     const heap = this.#heap
     let at = heap.length
-    heap.push(place)
+    heap.push(node)
     while (at > 0) {
       const parent = (at - 1) >> 1
-      if (!isBefore(place, heap[parent]!)) break
+      if (!isBefore(node, heap[parent]!)) break
       heap[at] = heap[parent]!
       at = parent
     }
-    heap[at] = place
+    heap[at] = node
   }
 
-  #pop(): Place<T> | undefined {
+  #pop(): HeapNode<T> | undefined {
     const heap = this.#heap
     const first = heap[0]
     const last = heap.pop()
@@ -112,6 +112,6 @@ export class ExpiryQueue<T extends Expiring> {
   }
 }
 
-function isBefore<T extends Expiring>(a: Place<T>, b: Place<T>): boolean {
+function isBefore<T extends Expiring>(a: HeapNode<T>, b: HeapNode<T>): boolean {
   return a.atMs === b.atMs ? a.item.id < b.item.id : a.atMs < b.atMs
 }

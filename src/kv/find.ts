@@ -3,7 +3,7 @@ import type { FindOperation } from '../api/commands.ts'
 import type { KeyEntry, RangeResult } from '../api/command-results.ts'
 import { EMPTY_BYTES } from '../lib/bytes.ts'
 import type { KeyString } from '../lib/bytes.ts'
-import type { KeyCommands, Refused } from './key-commands.ts'
+import type { KeyCommands, RejectedResult } from './key-commands.ts'
 import type { KeyWriter } from './key-writer.ts'
 import { KV_LIMITS } from './limits.ts'
 import { KEYS_PER_SLICE } from './slices.ts'
@@ -53,7 +53,7 @@ export function* executeFind(
   find: FindOperation,
   keys: readonly KeyString[],
   commands: KeyCommands,
-): Steps<RangeResult | Refused> {
+): Steps<RangeResult | RejectedResult> {
   if (keys.length > KV_LIMITS.commandKeysMax) return commands.refused('range-too-large')
   const writer = commands.keys
   const found = yield* keysInOrder(find, keys, writer)

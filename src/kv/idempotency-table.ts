@@ -2,7 +2,7 @@
 // keys have the same TTL, so the oldest expires first. Expired keys are evicted when new ones are added, and count as
 // absent until then.
 import { assert } from '../lib/assert.ts'
-import { rowShare } from './digest.ts'
+import { rowHash } from './digest.ts'
 import type { ResultFilter } from './result-page.ts'
 import { encodeIdempotency, idempotencyRow, rowOf } from './rows.ts'
 import type { IdempotencyFields, RowWriter } from './rows.ts'
@@ -13,7 +13,7 @@ import type { Steps } from './slices.ts'
  * Expired keys to evict for each new key. More than one, so that they cannot accumulate, but few enough to keep apply
  * fast.
  */
-const DROPPED_AT_ONCE = 4
+const EVICTIONS_PER_KEY = 4
 
 export class IdempotencyTable {
   /** Oldest first, ordered by the log index of first use and then by `ordinal`. */
@@ -37,7 +37,7 @@ export class IdempotencyTable {
   dropExpired(key: string, nowMs: number, writer: RowWriter): void {
     const same = this.#keys.get(key)
     if (same !== undefined && same.expiresAtMs <= nowMs) this.#drop(key, same, writer)
-    let left = DROPPED_AT_ONCE
+    let left = EVICTIONS_PER_KEY
     for (const [oldest, fields] of this.#keys) {
       if (fields.expiresAtMs > nowMs || left-- === 0) return
       this.#drop(oldest, fields, writer)
@@ -62,7 +62,7 @@ export class IdempotencyTable {
       this.#keys.set(key, replaced)
       this.#resultBytes += result.length - fields.result.length
       const row = idempotencyRow(key)
-      writer.write(rowOf(row, rowShare(row, encodeIdempotency(fields))), encodeIdempotency(replaced))
+      writer.write(rowOf(row, rowHash(row, encodeIdempotency(fields))), encodeIdempotency(replaced))
     }
   }
 
@@ -91,6 +91,6 @@ export class IdempotencyTable {
     this.#keys.delete(key)
     this.#resultBytes -= fields.result.length
     const row = idempotencyRow(key)
-    writer.write(rowOf(row, rowShare(row, encodeIdempotency(fields))), undefined)
+    writer.write(rowOf(row, rowHash(row, encodeIdempotency(fields))), undefined)
   }
 }

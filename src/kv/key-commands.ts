@@ -12,27 +12,27 @@ import type {
   ReviseOperation,
 } from '../api/commands.ts'
 import { LIMITS_VERSION } from '../api/cluster-version.ts'
-import type { AddedResult, CommandResult, DeletedResult, KeyResult, PutResult } from '../api/command-results.ts'
-import type { RefusalReason } from '../api/refusals.ts'
+import type { AddedResult, CommandResult, DeletedResult, KeyResult, KeyPutResult } from '../api/command-results.ts'
+import type { RejectionReason } from '../api/refusals.ts'
 import { singleKeyOf } from '../api/ranges.ts'
 import { assert, unreachable } from '../lib/assert.ts'
 import { EMPTY_BYTES } from '../lib/bytes.ts'
 import type { KeyString } from '../lib/bytes.ts'
 import { Hasher64, hashToHex } from '../lib/hash.ts'
 import { AppendBuffer } from './append-buffer.ts'
-import type { Author } from './author.ts'
-import { KeyWriter, living } from './key-writer.ts'
+import type { CommandAuthorizer } from './author.ts'
+import { KeyWriter, unlessTombstone } from './key-writer.ts'
 import type { LeaseTable } from './lease-table.ts'
 import { KV_LIMITS } from './limits.ts'
 import { KEYS_PER_SLICE } from './slices.ts'
 import type { Steps } from './slices.ts'
 import type { KeyPointer, RangeRead } from './types.ts'
 
-export type Refused = CommandResult & { kind: 'refused' }
+export type RejectedResult = CommandResult & { kind: 'refused' }
 export type PreconditionFailed = CommandResult & { kind: 'precondition-failed' }
 
 /** The index and cluster time of the entry being applied, and the cluster version before that entry. */
-export interface Moment {
+export interface ApplyContext {
   readonly index: number
   readonly clusterTimeMs: number
   readonly clusterVersion: number
@@ -45,20 +45,20 @@ const DECIMAL_BYTES_MAX = 20
 export class KeyCommands {
   readonly keys: KeyWriter
   readonly #leases: LeaseTable
-  readonly #moment: Moment
-  readonly #author: Author
+  readonly #context: ApplyContext
+  readonly #authorizer: CommandAuthorizer
   readonly #appendBuffer = new AppendBuffer()
   #privateLeases = 0
 
-  constructor(keys: KeyWriter, leases: LeaseTable, moment: Moment, author: Author) {
+  constructor(keys: KeyWriter, leases: LeaseTable, context: ApplyContext, authorizer: CommandAuthorizer) {
     this.keys = keys
     this.#leases = leases
-    this.#moment = moment
-    this.#author = author
+    this.#context = context
+    this.#authorizer = authorizer
   }
 
   /** Executes a command on a single key. */
-  write(command: KeyCommand | ReviseOperation): KeyResult | PreconditionFailed | Refused {
+  write(command: KeyCommand | ReviseOperation): KeyResult | PreconditionFailed | RejectedResult {
     switch (command.op) {
       case 'revise':
         return this.#revise(command)
@@ -75,14 +75,14 @@ export class KeyCommands {
     }
   }
 
-  #put(command: PutCommand): PutResult | PreconditionFailed | Refused {
+  #put(command: PutCommand): KeyPutResult | PreconditionFailed | RejectedResult {
     const { keys } = this
     const last = keys.last(command.key)
-    const current = living(last)
+    const current = unlessTombstone(last)
     if (!holds(command.condition, current)) return this.#failed(current)
     let lease: LeaseId = ''
     if (command.lease !== undefined || command.ttlMs !== undefined) {
-      const reason = this.#leaseRefusal(command)
+      const reason = this.#leaseRejection(command)
       if (reason !== undefined) return this.refused(reason)
       lease = this.#leaseFor(command)
     }
@@ -103,7 +103,7 @@ export class KeyCommands {
   }
 
   /** `read` is the prefetched range, or undefined for a single key. A rejection always precedes the first deletion. */
-  *deleteRange(range: KeyRange, read: RangeRead | undefined): Steps<DeletedResult | Refused> {
+  *deleteRange(range: KeyRange, read: RangeRead | undefined): Steps<DeletedResult | RejectedResult> {
     const found = this.keysIn(range, read)
     if (found.length > KV_LIMITS.commandKeysMax) return this.refused('range-too-large')
     for (const [nth, key] of found.entries()) {
@@ -113,10 +113,10 @@ export class KeyCommands {
     return { kind: 'deleted', revision: this.keys.revision, count: found.length, previous: undefined }
   }
 
-  #add(command: AddCommand): AddedResult | PreconditionFailed | Refused {
+  #add(command: AddCommand): AddedResult | PreconditionFailed | RejectedResult {
     const { key, by } = command
     const last = this.keys.last(key)
-    const current = living(last)
+    const current = unlessTombstone(last)
     if (!holds(command.condition, current)) return this.#failed(current)
     const record = current && this.keys.record(key, current)
     const before = record === undefined ? 0n : parseDecimal(record.value)
@@ -127,25 +127,25 @@ export class KeyCommands {
     return { kind: 'added', revision: this.keys.revision, value }
   }
 
-  #append(command: AppendCommand): PutResult | PreconditionFailed | Refused {
+  #append(command: AppendCommand): KeyPutResult | PreconditionFailed | RejectedResult {
     const { key } = command
     const last = this.keys.last(key)
-    const current = living(last)
+    const current = unlessTombstone(last)
     if (!holds(command.condition, current)) return this.#failed(current)
     const record = current && this.keys.record(key, current)
     const before = record?.value ?? EMPTY_BYTES
-    const bytesMax = this.#moment.clusterVersion < LIMITS_VERSION ? KV_LIMITS.valueBytesMaxV5 : KV_LIMITS.valueBytesMax
+    const bytesMax = this.#context.clusterVersion < LIMITS_VERSION ? KV_LIMITS.valueBytesMaxV5 : KV_LIMITS.valueBytesMax
     if (before.length + command.value.length > bytesMax) return this.refused('value-too-large')
     const value = this.#appendBuffer.concat(before, command.value)
     this.keys.change(last, { key, value, contentType: record?.contentType ?? '' }, record?.lease ?? '')
     return { kind: 'put', revision: this.keys.revision, isCreated: current === undefined, previous: undefined }
   }
 
-  #revise({ key, newValue, newLease, wantsPrevious }: ReviseOperation): PutResult | Refused {
+  #revise({ key, newValue, newLease, wantsPrevious }: ReviseOperation): KeyPutResult | RejectedResult {
     const { keys } = this
     const current = keys.current(key)
     if (current === undefined) return this.refused('key-missing')
-    const reason = newLease === undefined ? undefined : this.#leaseRefusal({ key, lease: newLease })
+    const reason = newLease === undefined ? undefined : this.#leaseRejection({ key, lease: newLease })
     if (reason !== undefined) return this.refused(reason)
     const kept = newValue === undefined ? keys.record(key, current) : undefined
     const previous = wantsPrevious ? keys.entry(key, current) : undefined
@@ -156,7 +156,7 @@ export class KeyCommands {
     return { kind: 'put', revision: keys.revision, isCreated: false, previous }
   }
 
-  refused(reason: RefusalReason): Refused {
+  refused(reason: RejectionReason): RejectedResult {
     return { kind: 'refused', revision: this.keys.revision, reason }
   }
 
@@ -188,7 +188,7 @@ export class KeyCommands {
    * Deletes a key without detaching it from its lease. `lease` is set if the removal of that lease causes the deletion.
    */
   writeTombstone(key: KeyString, current: KeyPointer, lease: LeaseId = ''): void {
-    this.keys.change(current, { key, value: undefined, contentType: '' }, this.keys.keepsPasts ? lease : '')
+    this.keys.change(current, { key, value: undefined, contentType: '' }, this.keys.retainsVersions ? lease : '')
   }
 
   #failed(current: KeyPointer | undefined): PreconditionFailed {
@@ -208,23 +208,23 @@ export class KeyCommands {
     this.#leases.attach(key, this.#leases.get(lease))
   }
 
-  #leaseRefusal({ key, lease, ttlMs }: Pick<PutCommand, 'key' | 'lease' | 'ttlMs'>): RefusalReason | undefined {
-    const { clusterVersion } = this.#moment
+  #leaseRejection({ key, lease, ttlMs }: Pick<PutCommand, 'key' | 'lease' | 'ttlMs'>): RejectionReason | undefined {
+    const { clusterVersion } = this.#context
     if (ttlMs !== undefined) return this.#leases.ttlRejection(key, clusterVersion)
     if (lease === undefined || lease === '') return undefined
     const found = this.#leases.get(lease)
     if (found === undefined) return 'lease-not-found'
-    if (!this.#author.mayJoin(found) && !found.keys.has(key)) return 'foreign-lease'
+    if (!this.#authorizer.mayAttach(found) && !found.keys.has(key)) return 'foreign-lease'
     return this.#leases.hasRoom(found, key, clusterVersion) ? undefined : 'lease-full'
   }
 
   /** Returns the lease that the command names, or creates a private lease for `ttlMs`. */
   #leaseFor({ lease, ttlMs }: PutCommand): LeaseId {
     if (ttlMs === undefined) return lease ?? ''
-    const { index, clusterTimeMs } = this.#moment
+    const { index, clusterTimeMs } = this.#context
     let id = privateLeaseId(index, this.#privateLeases++)
     while (this.#leases.get(id) !== undefined) id = privateLeaseId(index, this.#privateLeases++)
-    const { account } = this.#author
+    const { account } = this.#authorizer
     this.#leases.create(id, { ttlMs, expiresAtMs: clusterTimeMs + ttlMs, isPrivate: true, account })
     return id
   }

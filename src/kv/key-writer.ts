@@ -2,25 +2,33 @@
 // transaction buffers its changes, where its later operations can see them, until `commit` writes them all in one
 // revision or `rollback` discards them.
 import type { KeyEntry } from '../api/command-results.ts'
-import type { Origin } from '../api/origin.ts'
+import type { ChangeMetadata } from '../api/origin.ts'
 import { isInRange } from '../api/ranges.ts'
 import { assert, present } from '../lib/assert.ts'
 import type { KeyString } from '../lib/bytes.ts'
 import { ZERO_HASH } from '../lib/hash.ts'
 import type { Hash64 } from '../lib/hash.ts'
-import { recordShare, RunningDigest } from './digest.ts'
+import { recordHash, RunningDigest } from './digest.ts'
 import { HISTORY_VERSION, RETAINED_DELETIONS_VERSION } from '../api/cluster-version.ts'
-import { marksWithoutPasts, RunningMarks } from './past-marks.ts'
-import { endOfPast, NO_PAST, pastAfter, pastAfterDeletion, pastKeeping, tombstoneWeightOf, weightOf } from './past.ts'
-import type { Past, PastChange } from './past.ts'
+import { marksWithoutVersions, RetentionMarksBuilder } from './past-marks.ts'
+import {
+  evictAll,
+  NO_VERSIONS,
+  versionsAfterPut,
+  versionsAfterDeletion,
+  versionsKeeping,
+  tombstoneWeightOf,
+  weightOf,
+} from './past.ts'
+import type { RetainedVersions, RetentionUpdate } from './past.ts'
 import { advanceTo } from './revision-gaps.ts'
 import { nextSkips } from './skip-list.ts'
 import { KEYS_PER_SLICE } from './slices.ts'
 import type { Steps } from './slices.ts'
-import type { Change, KeyPointer, KeyRecord, KvMeta, KvState, RangeRead, Revision } from './types.ts'
+import type { KeyChange, KeyPointer, KeyRecord, KvMeta, KvState, RangeRead, Revision } from './types.ts'
 
 /** The fields of a change that come from its command. */
-export interface Content {
+export interface ChangeContent {
   readonly key: KeyString
   /** Undefined for a deletion. */
   readonly value: Uint8Array | undefined
@@ -29,15 +37,15 @@ export interface Content {
 
 /** A buffered change. */
 interface Pending {
-  readonly change: Change
+  readonly change: KeyChange
   readonly share: Hash64
   readonly last: KeyPointer | undefined
 }
 
-interface Gathered {
+interface ChangeBuffer {
   readonly pending: Pending[]
   /** The latest buffered change of each key. */
-  readonly latest: Map<KeyString, Change>
+  readonly latest: Map<KeyString, KeyChange>
   /** Keys with a buffered put, even if they were deleted afterwards. */
   readonly put: Set<KeyString>
   /** Total weight of the buffered deletions that will be retained. */
@@ -46,27 +54,27 @@ interface Gathered {
 
 export class KeyWriter {
   /** All changes written so far, in order. */
-  readonly changes: Change[] = []
+  readonly changes: KeyChange[] = []
   /** The metadata to record with subsequent changes. */
-  origin: Origin | undefined
+  origin: ChangeMetadata | undefined
   readonly #state: KvState
   #revision: Revision
   readonly #digest: RunningDigest
   #liveKeys: number
   #compactRevision: Revision
   #advance: KvMeta['advance']
-  #gathered: Gathered | undefined
+  #buffer: ChangeBuffer | undefined
   /** The number of changes since `beginSharedRevision`. Undefined while each change gets its own revision. */
-  #together: number | undefined
-  #marks: RunningMarks
-  #keepsPasts: boolean
+  #sharedRevisionCount: number | undefined
+  #marks: RetentionMarksBuilder
+  #retainsVersions: boolean
   #retainsDeletions: boolean
   /** Cluster time in seconds. */
   readonly #nowS: number
 
   constructor(before: KvMeta, state: KvState) {
-    this.#marks = new RunningMarks(before.past)
-    this.#keepsPasts = before.clusterVersion >= HISTORY_VERSION
+    this.#marks = new RetentionMarksBuilder(before.past)
+    this.#retainsVersions = before.clusterVersion >= HISTORY_VERSION
     this.#retainsDeletions = before.clusterVersion >= RETAINED_DELETIONS_VERSION
     this.#nowS = Math.floor(before.clusterTimeMs / 1_000)
     this.#state = state
@@ -79,7 +87,7 @@ export class KeyWriter {
 
   /** The latest revision, including one that buffered changes or an open shared revision will create. */
   get revision(): Revision {
-    return this.gatheredCount + (this.#together ?? 0) > 0 ? this.#revision + 1 : this.#revision
+    return this.bufferedCount + (this.#sharedRevisionCount ?? 0) > 0 ? this.#revision + 1 : this.#revision
   }
 
   get compactRevision(): Revision {
@@ -94,26 +102,29 @@ export class KeyWriter {
    * Raises `compactRevision`. It deletes nothing, because each node removes old records at its own pace. Unless
    * `keepsVersions` is set, retained versions from before `revision` are discarded too.
    */
-  compact(revision: Revision, sparesPasts: boolean): void {
+  compact(revision: Revision, keepsVersions: boolean): void {
     const isLater = revision >= this.#compactRevision
     if (isLater) this.#compactRevision = revision
-    if (sparesPasts) this.#marks.spare(revision)
+    if (keepsVersions) this.#marks.spare(revision)
     else this.#marks.forget(revision, isLater ? this.#revision : undefined)
   }
 
   /** Whether the cluster version enables retained versions. */
-  get keepsPasts(): boolean {
-    return this.#keepsPasts
+  get retainsVersions(): boolean {
+    return this.#retainsVersions
   }
 
   /**
    * Called when the cluster version enables retained versions. Earlier deletions were not tracked, so this assumes that
    * the latest one happened at the current revision.
    */
-  beginPasts(): void {
-    if (this.#keepsPasts) return
-    this.#keepsPasts = true
-    this.#marks = new RunningMarks({ ...marksWithoutPasts(this.#compactRevision), lastDeletion: this.#revision })
+  beginRetainingVersions(): void {
+    if (this.#retainsVersions) return
+    this.#retainsVersions = true
+    this.#marks = new RetentionMarksBuilder({
+      ...marksWithoutVersions(this.#compactRevision),
+      lastDeletion: this.#revision,
+    })
   }
 
   /** Skips revisions up to `floor` and keeps the history. Returns false, without effect, if there are too many gaps. */
@@ -133,7 +144,10 @@ export class KeyWriter {
 
   /** Jumps to a higher revision and compacts everything before it. */
   leap(revision: Revision): void {
-    assert(this.#gathered === undefined && this.#together === undefined, 'the revision changes within a transaction')
+    assert(
+      this.#buffer === undefined && this.#sharedRevisionCount === undefined,
+      'the revision changes within a transaction',
+    )
     this.#revision = Math.max(this.#revision + 1, revision)
     this.compact(this.#revision, false)
   }
@@ -147,7 +161,7 @@ export class KeyWriter {
    * remains until an explicit compaction passes it.
    */
   last(key: KeyString): KeyPointer | undefined {
-    const pointer = this.#gathered?.latest.get(key)?.pointer ?? this.#state.pointer(key)
+    const pointer = this.#buffer?.latest.get(key)?.pointer ?? this.#state.pointer(key)
     if (pointer === undefined) return undefined
     if (!pointer.isTombstone) return pointer
     const keptFrom = pointer.past === undefined ? this.#compactRevision : this.#marks.forgottenBelow
@@ -156,13 +170,13 @@ export class KeyWriter {
 
   /** The key's pointer, or undefined if the key does not exist. */
   current(key: KeyString): KeyPointer | undefined {
-    return living(this.last(key))
+    return unlessTombstone(this.last(key))
   }
 
   /** The record of an existing key, given its `current` pointer. */
   record(key: KeyString, current: KeyPointer): KeyRecord & { value: Uint8Array } {
-    const gathered = this.#gathered?.latest.get(key)?.record
-    const record = gathered ?? present(this.#state.latestRecord(key), 'the record that a pointer names')
+    const buffer = this.#buffer?.latest.get(key)?.record
+    const record = buffer ?? present(this.#state.latestRecord(key), 'the record that a pointer names')
     const { at, value } = record
     assert(value !== undefined, `the record at revision ${at.revision} is a deletion, its pointer is not`)
     assert(at.revision === current.at.revision, `record ${at.revision} where ${current.at.revision} was named`)
@@ -180,14 +194,14 @@ export class KeyWriter {
    */
   keysOf(read: RangeRead): readonly KeyString[] {
     const fetched = this.#state.keysOf(read)
-    const gathered = this.#gathered
-    if (gathered === undefined || gathered.pending.length === 0) return fetched
-    const keys = new Set(fetched.filter((key) => gathered.latest.get(key)?.pointer.isTombstone !== true))
+    const buffer = this.#buffer
+    if (buffer === undefined || buffer.pending.length === 0) return fetched
+    const keys = new Set(fetched.filter((key) => buffer.latest.get(key)?.pointer.isTombstone !== true))
     // If the prefetch stopped at `keysMax`, nothing is known about keys after the last one fetched.
     const end = fetched.length >= read.keysMax ? fetched.at(-1) : undefined
-    for (const key of gathered.put) {
+    for (const key of buffer.put) {
       const isKnown = end === undefined || (read.reverse ? key >= end : key <= end)
-      const isLiving = gathered.latest.get(key)?.pointer.isTombstone === false
+      const isLiving = buffer.latest.get(key)?.pointer.isTombstone === false
       if (isLiving && isKnown && isInRange(read.range, key)) keys.add(key)
     }
     const inOrder = [...keys].sort()
@@ -201,15 +215,15 @@ export class KeyWriter {
    * Writes a change. It gets its own revision unless changes are buffered or a shared revision is open. `last` is the
    * key's previous pointer.
    */
-  change(last: KeyPointer | undefined, content: Content, lease: string): void {
-    const sub = this.#gathered?.pending.length ?? this.#together ?? 0
+  change(last: KeyPointer | undefined, content: ChangeContent, lease: string): void {
+    const sub = this.#buffer?.pending.length ?? this.#sharedRevisionCount ?? 0
     const at = { revision: this.#revision + 1, sub }
-    const current = living(last)
+    const current = unlessTombstone(last)
     const isTombstone = content.value === undefined
     const createRevision = isTombstone ? 0 : (current?.createRevision ?? at.revision)
     const version = isTombstone ? 0 : (current?.version ?? 0) + 1
     const skips = nextSkips(last)
-    const { past, step } = this.#pastAfter(last, at.revision, content, lease)
+    const { past, step } = this.#versionsAfter(last, at.revision, content, lease)
     // These objects list every field, because a spread is slow (docs/decisions/callbacks-on-the-hot-path.md).
     const record: KeyRecord = {
       at,
@@ -222,9 +236,9 @@ export class KeyWriter {
       predecessor: last && { revision: last.at.revision, sub: last.at.sub, isTombstone: last.isTombstone },
       skip: skips[0],
       origin: this.origin,
-      pastStep: step,
+      retentionStep: step,
     }
-    const share = recordShare(record)
+    const share = recordHash(record)
     const pointer: KeyPointer = {
       at,
       createRevision,
@@ -235,41 +249,52 @@ export class KeyWriter {
       isPlain: record.origin !== undefined && !isTombstone && record.contentType === '' && lease === '',
       skips,
       digest: isTombstone ? ZERO_HASH : share,
-      sinceS: this.#keepsPasts && !isTombstone ? this.#nowS : undefined,
-      weight: this.#keepsPasts && !isTombstone ? weightOf(record) : undefined,
+      sinceS: this.#retainsVersions && !isTombstone ? this.#nowS : undefined,
+      weight: this.#retainsVersions && !isTombstone ? weightOf(record) : undefined,
       past,
     }
-    const change: Change = { pointer, record }
-    if (this.#gathered !== undefined) return this.#gather(this.#gathered, { change, share, last })
-    if (this.#together === undefined) this.#revision += 1
-    else this.#together += 1
-    this.#make(change, share, last)
+    const change: KeyChange = { pointer, record }
+    if (this.#buffer !== undefined) return this.#addToBuffer(this.#buffer, { change, share, last })
+    if (this.#sharedRevisionCount === undefined) this.#revision += 1
+    else this.#sharedRevisionCount += 1
+    this.#write(change, share, last)
   }
 
   /** Computes a key's retained versions after its next change, and which versions that change adds or evicts. */
-  #pastAfter(last: KeyPointer | undefined, revision: Revision, { key, value }: Content, lease: string): PastChange {
-    if (last === undefined || !this.#keepsPasts) return NO_PAST
+  #versionsAfter(
+    last: KeyPointer | undefined,
+    revision: Revision,
+    { key, value }: ChangeContent,
+    lease: string,
+  ): RetentionUpdate {
+    if (last === undefined || !this.#retainsVersions) return NO_VERSIONS
     if (last.isTombstone)
-      return last.past === undefined ? NO_PAST : pastKeeping(last.past, last, revision, tombstoneWeightOf(key))
+      return last.past === undefined ? NO_VERSIONS : versionsKeeping(last.past, last, revision, tombstoneWeightOf(key))
     // Versions that an explicit compaction discarded need no eviction list, because a sweep in the state store removes
     // them.
     const before = last.at.revision < this.#marks.forgottenBelow ? undefined : last.past
-    if (value !== undefined) return pastAfter(before, last, revision, { weight: this.#marks.weight, nowS: this.#nowS })
+    if (value !== undefined)
+      return versionsAfterPut(before, last, revision, { weight: this.#marks.weight, nowS: this.#nowS })
     const retained = this.#retainsDeletions && lease === '' ? this.#retain(key, before, last, revision) : undefined
-    return retained ?? (before === undefined ? NO_PAST : { past: undefined, step: endOfPast(before) })
+    return retained ?? (before === undefined ? NO_VERSIONS : { past: undefined, step: evictAll(before) })
   }
 
   /** Retains a deletion if the limits allow it. Buffered deletions of the same transaction count towards the limits. */
-  #retain(key: KeyString, before: Past | undefined, last: KeyPointer, revision: Revision): PastChange | undefined {
-    const gathered = this.#gathered?.deletionsWeight ?? 0
-    const change = pastAfterDeletion(before, last, revision, {
-      weight: this.#marks.weight + gathered,
+  #retain(
+    key: KeyString,
+    before: RetainedVersions | undefined,
+    last: KeyPointer,
+    revision: Revision,
+  ): RetentionUpdate | undefined {
+    const buffer = this.#buffer?.deletionsWeight ?? 0
+    const change = versionsAfterDeletion(before, last, revision, {
+      weight: this.#marks.weight + buffer,
       nowS: this.#nowS,
     })
     if (change?.past === undefined) return undefined
-    const weight = gathered + change.past.weight + tombstoneWeightOf(key)
-    if (!this.#marks.hasRoomForDeletion(key, weight, change.isBrief)) return undefined
-    if (this.#gathered !== undefined) this.#gathered.deletionsWeight = weight
+    const weight = buffer + change.past.weight + tombstoneWeightOf(key)
+    if (!this.#marks.hasRoomForDeletion(key, weight, change.isShortLived)) return undefined
+    if (this.#buffer !== undefined) this.#buffer.deletionsWeight = weight
     return change
   }
 
@@ -285,20 +310,20 @@ export class KeyWriter {
    * Until `endSharedRevision`, changes share one revision and are written directly. Use it only when the command can no
    * longer be rejected.
    */
-  beginTogether(): void {
-    assert(this.#gathered === undefined && this.#together === undefined, 'changes share a revision already')
-    this.#together = 0
+  beginSharedRevision(): void {
+    assert(this.#buffer === undefined && this.#sharedRevisionCount === undefined, 'changes share a revision already')
+    this.#sharedRevisionCount = 0
   }
 
-  endTogether(): void {
-    if (present(this.#together, 'the count since beginTogether()') > 0) this.#revision += 1
-    this.#together = undefined
+  endSharedRevision(): void {
+    if (present(this.#sharedRevisionCount, 'the count since beginTogether()') > 0) this.#revision += 1
+    this.#sharedRevisionCount = undefined
   }
 
-  #make(change: Change, share: Hash64, last: KeyPointer | undefined): void {
+  #write(change: KeyChange, share: Hash64, last: KeyPointer | undefined): void {
     this.#digest.add(change, share, last)
-    if (this.#keepsPasts) this.#marks.add(change, last, this.#retainsDeletions)
-    this.#liveKeys += (change.pointer.isTombstone ? 0 : 1) - (living(last) === undefined ? 0 : 1)
+    if (this.#retainsVersions) this.#marks.add(change, last, this.#retainsDeletions)
+    this.#liveKeys += (change.pointer.isTombstone ? 0 : 1) - (unlessTombstone(last) === undefined ? 0 : 1)
     this.#state.put(change)
     this.changes.push(change)
   }
@@ -306,36 +331,36 @@ export class KeyWriter {
   // -----------------------------------------------------------------------------------------------------------
   // buffering
 
-  get gatheredCount(): number {
-    return this.#gathered?.pending.length ?? 0
+  get bufferedCount(): number {
+    return this.#buffer?.pending.length ?? 0
   }
 
   /** Buffers changes until `commit` or `rollback`. */
   begin(): void {
-    assert(this.#gathered === undefined && this.#together === undefined, 'changes are gathered already')
-    this.#gathered = { pending: [], latest: new Map(), put: new Set(), deletionsWeight: 0 }
+    assert(this.#buffer === undefined && this.#sharedRevisionCount === undefined, 'changes are gathered already')
+    this.#buffer = { pending: [], latest: new Map(), put: new Set(), deletionsWeight: 0 }
   }
 
   /** Writes the buffered changes, in slices. */
   *commit(): Steps<void> {
-    const { pending } = present(this.#gathered, 'the changes gathered since begin()')
-    this.#gathered = undefined
+    const { pending } = present(this.#buffer, 'the changes gathered since begin()')
+    this.#buffer = undefined
     if (pending.length > 0) this.#revision += 1
     for (const [nth, { change, share, last }] of pending.entries()) {
       if (nth > 0 && nth % KEYS_PER_SLICE === 0) yield 'pause'
-      this.#make(change, share, last)
+      this.#write(change, share, last)
     }
   }
 
   rollback(): void {
-    this.#gathered = undefined
+    this.#buffer = undefined
   }
 
-  #gather(gathered: Gathered, pending: Pending): void {
+  #addToBuffer(buffer: ChangeBuffer, pending: Pending): void {
     const { key, value } = pending.change.record
-    gathered.pending.push(pending)
-    gathered.latest.set(key, pending.change)
-    if (value !== undefined) gathered.put.add(key)
+    buffer.pending.push(pending)
+    buffer.latest.set(key, pending.change)
+    if (value !== undefined) buffer.put.add(key)
   }
 
   // -----------------------------------------------------------------------------------------------------------
@@ -353,13 +378,13 @@ export class KeyWriter {
       digest: this.#digest.finish(rows),
       liveKeys: this.#liveKeys,
       lastToken,
-      past: this.#keepsPasts ? this.#marks.finish() : marksWithoutPasts(this.#compactRevision),
+      past: this.#retainsVersions ? this.#marks.finish() : marksWithoutVersions(this.#compactRevision),
       advance: this.#advance,
     }
   }
 }
 
 /** The pointer, or undefined if it is a tombstone. */
-export function living(pointer: KeyPointer | undefined): KeyPointer | undefined {
+export function unlessTombstone(pointer: KeyPointer | undefined): KeyPointer | undefined {
   return pointer?.isTombstone === true ? undefined : pointer
 }

@@ -4,38 +4,41 @@ import { LIMITS_VERSION } from '../api/cluster-version.ts'
 import type { LeaseId } from '../api/commands.ts'
 import { assert } from '../lib/assert.ts'
 import type { KeyString } from '../lib/bytes.ts'
-import { rowShare } from './digest.ts'
+import { rowHash } from './digest.ts'
 import { ExpiryQueue } from './expiry-queue.ts'
 import type { Expiring } from './expiry-queue.ts'
 import { classOf, LEASE_CLASSES, LeaseQuota, perClass } from './lease-quota.ts'
 import type { LeaseClass } from './lease-quota.ts'
 import { KV_LIMITS } from './limits.ts'
-import type { Place } from './lock-table.ts'
+import type { QueueEntry } from './lock-table.ts'
 import { ATTACHMENT_VALUE, attachmentPrefix, attachmentRow, encodeLease, leaseRow, rowOf } from './rows.ts'
-import type { LeaseFields, Row, RowWriter } from './rows.ts'
+import type { LeaseFields, TableRow, RowWriter } from './rows.ts'
 import type { UndoLog } from './undo-log.ts'
 
-export interface Lease extends Expiring, LeaseFields {
+export interface LeaseRecord extends Expiring, LeaseFields {
   readonly id: LeaseId
   readonly leaseClass: LeaseClass
   account: string
   expiresAtMs: number
   readonly keys: Set<KeyString>
   /** The lock queue entry that is removed together with this lease. */
-  place: Place | undefined
-  readonly row: Row
+  place: QueueEntry | undefined
+  readonly row: TableRow
 }
 
 export class LeaseTable {
-  readonly #leases = new Map<LeaseId, Lease>()
-  readonly #leaseOf = new Map<KeyString, Lease>()
-  readonly #expiries = perClass(() => new ExpiryQueue<Lease>())
+  readonly #leases = new Map<LeaseId, LeaseRecord>()
+  readonly #leaseOf = new Map<KeyString, LeaseRecord>()
+  readonly #expiries = perClass(() => new ExpiryQueue<LeaseRecord>())
   readonly #quota = new LeaseQuota()
   readonly #undo: UndoLog
   /** Leases changed or removed in this entry. */
-  readonly #dirty = new Set<Lease>()
+  readonly #dirty = new Set<LeaseRecord>()
   /** Attachments changed in this entry. Each `row` reflects the stored state before the entry. */
-  readonly #dirtyAttachments = new Map<string, { readonly id: LeaseId; readonly key: KeyString; readonly row: Row }>()
+  readonly #dirtyAttachments = new Map<
+    string,
+    { readonly id: LeaseId; readonly key: KeyString; readonly row: TableRow }
+  >()
 
   constructor(undo: UndoLog) {
     this.#undo = undo
@@ -50,7 +53,7 @@ export class LeaseTable {
     return this.#leaseOf.size
   }
 
-  get(id: LeaseId): Lease | undefined {
+  get(id: LeaseId): LeaseRecord | undefined {
     return this.#leases.get(id)
   }
 
@@ -59,8 +62,8 @@ export class LeaseTable {
   }
 
   /** The first `max` leases with an id above `after`, ordered by id. Avoids sorting all leases for each page. */
-  page(after: LeaseId, max: number): Lease[] {
-    let page: Lease[] = []
+  page(after: LeaseId, max: number): LeaseRecord[] {
+    let page: LeaseRecord[] = []
     let end: LeaseId | undefined
     for (const lease of this.#leases.values()) {
       if (lease.id <= after || (end !== undefined && lease.id > end)) continue
@@ -82,8 +85,8 @@ export class LeaseTable {
    * The expired leases that fit into one `expire` command, ordered by expiry and id. The most urgent classes are chosen
    * first, so that a backlog of expired keys does not delay the release of a crashed holder's lock.
    */
-  due(nowMs: number): Lease[] {
-    const due: Lease[] = []
+  due(nowMs: number): LeaseRecord[] {
+    const due: LeaseRecord[] = []
     let keys = 0
     for (const leaseClass of LEASE_CLASSES) {
       this.#expiries[leaseClass].due(nowMs, (lease) => {
@@ -113,26 +116,26 @@ export class LeaseTable {
   }
 
   /** Whether the limits allow attaching this key to the lease. */
-  hasRoom(lease: Lease, key: KeyString, clusterVersion: number): boolean {
+  hasRoom(lease: LeaseRecord, key: KeyString, clusterVersion: number): boolean {
     if (lease.keys.has(key)) return true
     if (lease.keys.size >= KV_LIMITS.leaseKeysMax) return false
     return this.#quota.admitsKey(lease.leaseClass, lease.keys.size === 0, clusterVersion) || this.#leaseOf.has(key)
   }
 
-  create(id: LeaseId, fields: LeaseFields, leaseClass = classOf(fields)): Lease {
+  create(id: LeaseId, fields: LeaseFields, leaseClass = classOf(fields)): LeaseRecord {
     const lease = newLease(id, fields, leaseClass)
     this.#insert(lease)
-    if (this.#undo.isNoting) this.#undo.note(() => this.#drop(lease))
+    if (this.#undo.isRecording) this.#undo.note(() => this.#drop(lease))
     return lease
   }
 
-  remove(lease: Lease): void {
+  remove(lease: LeaseRecord): void {
     assert(lease.keys.size === 0, `lease ${lease.id} still has ${lease.keys.size} keys`)
     this.#drop(lease)
-    if (this.#undo.isNoting) this.#undo.note(() => this.#insert(lease))
+    if (this.#undo.isRecording) this.#undo.note(() => this.#insert(lease))
   }
 
-  setExpiry(lease: Lease, expiresAtMs: number): void {
+  setExpiry(lease: LeaseRecord, expiresAtMs: number): void {
     if (lease.expiresAtMs === expiresAtMs) return
     lease.expiresAtMs = expiresAtMs
     this.#expiries[lease.leaseClass].track(lease)
@@ -140,17 +143,17 @@ export class LeaseTable {
   }
 
   /** Assigns an unowned lease to the first account that renews it. */
-  claim(lease: Lease, account: string): void {
+  claim(lease: LeaseRecord, account: string): void {
     lease.account = account
     this.#dirty.add(lease)
   }
 
   /** Attaches a key to a lease, or detaches it. A private lease is removed when its last key is detached. */
-  attach(key: KeyString, lease: Lease | undefined): void {
+  attach(key: KeyString, lease: LeaseRecord | undefined): void {
     const current = this.#leaseOf.get(key)
     if (current === lease) return
     this.#setLease(key, lease)
-    if (this.#undo.isNoting) this.#undo.note(() => this.#setLease(key, current))
+    if (this.#undo.isRecording) this.#undo.note(() => this.#setLease(key, current))
     if (current?.isPrivate === true && current.keys.size === 0 && current.place === undefined) this.remove(current)
   }
 
@@ -158,18 +161,18 @@ export class LeaseTable {
    * Deletes the attachment rows for some keys of a lease that is being removed. Attachments that changed in this entry
    * are skipped, because their rows are written at the end of the entry.
    */
-  writeDetached(lease: Lease, keys: readonly KeyString[], writer: RowWriter): void {
+  writeDetached(lease: LeaseRecord, keys: readonly KeyString[], writer: RowWriter): void {
     const prefix = attachmentPrefix(lease.id)
     for (const key of keys) {
       const row = prefix + key
       if (this.#dirtyAttachments.has(row)) continue
-      writer.write(rowOf(row, rowShare(row, ATTACHMENT_VALUE)), undefined)
+      writer.write(rowOf(row, rowHash(row, ATTACHMENT_VALUE)), undefined)
     }
   }
 
   /** Detaches all keys of a lease that is being removed, after `writeDetached` has deleted their rows. */
-  detachAll(lease: Lease): void {
-    assert(!this.#undo.isNoting, 'a lease ends within a transaction')
+  detachAll(lease: LeaseRecord): void {
+    assert(!this.#undo.isRecording, 'a lease ends within a transaction')
     for (const key of lease.keys) {
       this.#leaseOf.delete(key)
       this.#quota.countKey(lease.leaseClass, key, -1)
@@ -201,7 +204,7 @@ export class LeaseTable {
   }
 
   /** Loads a lease from a stored row. */
-  load(row: Row, id: LeaseId, fields: LeaseFields, leaseClass = classOf(fields)): void {
+  load(row: TableRow, id: LeaseId, fields: LeaseFields, leaseClass = classOf(fields)): void {
     this.#insert({ ...newLease(id, fields, leaseClass), row })
     this.#dirty.clear()
   }
@@ -216,7 +219,7 @@ export class LeaseTable {
     this.#quota.countKey(lease.leaseClass, key, 1)
   }
 
-  #insert(lease: Lease): void {
+  #insert(lease: LeaseRecord): void {
     assert(!this.#leases.has(lease.id), `lease ${lease.id} already exists`)
     lease.isGone = false
     this.#leases.set(lease.id, lease)
@@ -225,14 +228,14 @@ export class LeaseTable {
     this.#dirty.add(lease)
   }
 
-  #drop(lease: Lease): void {
+  #drop(lease: LeaseRecord): void {
     lease.isGone = true
     this.#leases.delete(lease.id)
     this.#quota.countLease(lease.leaseClass, -1)
     this.#dirty.add(lease)
   }
 
-  #setLease(key: KeyString, lease: Lease | undefined): void {
+  #setLease(key: KeyString, lease: LeaseRecord | undefined): void {
     const current = this.#leaseOf.get(key)
     if (current !== undefined) {
       this.#touch(current.id, key, true)
@@ -251,14 +254,18 @@ export class LeaseTable {
   #touch(id: LeaseId, key: KeyString, isAttached: boolean): void {
     const rowKey = attachmentRow(id, key)
     if (this.#dirtyAttachments.has(rowKey)) return
-    const share = isAttached ? rowShare(rowKey, ATTACHMENT_VALUE) : undefined
+    const share = isAttached ? rowHash(rowKey, ATTACHMENT_VALUE) : undefined
     this.#dirtyAttachments.set(rowKey, { id, key, row: rowOf(rowKey, share) })
   }
 }
 
-const byId = (a: Lease, b: Lease): number => (a.id < b.id ? -1 : 1)
+const byId = (a: LeaseRecord, b: LeaseRecord): number => (a.id < b.id ? -1 : 1)
 
-function newLease(id: LeaseId, { ttlMs, expiresAtMs, isPrivate, account }: LeaseFields, leaseClass: LeaseClass): Lease {
+function newLease(
+  id: LeaseId,
+  { ttlMs, expiresAtMs, isPrivate, account }: LeaseFields,
+  leaseClass: LeaseClass,
+): LeaseRecord {
   return {
     id,
     leaseClass,

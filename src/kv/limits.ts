@@ -29,7 +29,7 @@ export const KV_LIMITS = {
   /** A granted lease with at most this TTL belongs to the class `short`. */
   shortLeaseMsMax: 60_000,
   /** Length of one lock's queue, including the holder. */
-  lockPlacesMax: 1_000,
+  lockQueueMax: 1_000,
   sessionsMax: 10_000,
   /** Unacknowledged results of one session. */
   sessionResultsMax: 1_000,
@@ -48,20 +48,20 @@ export const KV_LIMITS = {
   /** Leases and sessions that one `expire` command may list. */
   expireMax: 100,
   /** Retained versions of one key. */
-  pastValuesMax: 32,
+  retainedVersionsMax: 32,
   /** Total size of the retained versions of all keys. */
-  pastBytesMax: 512 * 1_048_576,
+  retainedBytesMax: 512 * 1_048_576,
   /** The part of that total that deleted keys may use. */
   deletionsBytesMax: 64 * 1_048_576,
   /** Added to the size of each retained version. */
-  pastValueBytes: 512,
+  versionOverheadBytes: 512,
   /** A value is short-lived if it is replaced within this many seconds of cluster time. */
-  pastBriefS: 10,
+  shortLivedS: 10,
   /** Short-lived values are retained only while the total size of all retained versions is below this. */
-  pastBriefBytesMax: 4 * 1_048_576,
+  shortLivedBytesMax: 4 * 1_048_576,
   /**
    * A key with more changes than this is busy. Its short-lived values are not retained, and each one evicts an older
    * version.
    */
-  pastBriefChangesMax: 1_000,
+  busyKeyChanges: 1_000,
 } as const

@@ -3,58 +3,58 @@
 import type { LockKind } from '../api/commands.ts'
 import { assert } from '../lib/assert.ts'
 import type { KeyString } from '../lib/bytes.ts'
-import type { Lease } from './lease-table.ts'
-import { encodePlace, lockPrefix, placeRow, rowOf } from './rows.ts'
-import type { Row, RowWriter } from './rows.ts'
+import type { LeaseRecord } from './lease-table.ts'
+import { encodeQueueEntry, lockPrefix, queueEntryRow, rowOf } from './rows.ts'
+import type { TableRow, RowWriter } from './rows.ts'
 import type { LockChange } from './types.ts'
 
-export interface Place {
+export interface QueueEntry {
   /** The fencing token, which also orders the queue. Tokens increase across all locks and are never reused. */
   readonly token: number
   readonly kind: LockKind
   readonly name: KeyString
-  readonly lease: Lease
+  readonly lease: LeaseRecord
   readonly owner: string
   value: Uint8Array
   isGone: boolean
-  readonly row: Row
+  readonly row: TableRow
 }
 
 export class LockTable {
   /** Each queue is ordered by token. Empty queues are removed. */
-  readonly #queues = new Map<string, Place[]>()
-  readonly #dirty = new Set<Place>()
+  readonly #queues = new Map<string, QueueEntry[]>()
+  readonly #dirty = new Set<QueueEntry>()
   readonly #changes = new Map<string, LockChange>()
 
-  queue(kind: LockKind, name: KeyString): readonly Place[] {
+  queue(kind: LockKind, name: KeyString): readonly QueueEntry[] {
     return this.#queues.get(lockPrefix(kind, name)) ?? []
   }
 
-  holder(kind: LockKind, name: KeyString): Place | undefined {
+  holder(kind: LockKind, name: KeyString): QueueEntry | undefined {
     return this.queue(kind, name)[0]
   }
 
   /** Up to `max` queues whose holder has a token above `after`, ordered by that token. */
-  queues(after: number, max: number): readonly (readonly Place[])[] {
+  queues(after: number, max: number): readonly (readonly QueueEntry[])[] {
     return [...this.#queues.values()]
       .filter(([holder]) => holder!.token > after)
       .sort(([a], [b]) => a!.token - b!.token)
       .slice(0, max)
   }
 
-  find(kind: LockKind, name: KeyString, token: number): Place | undefined {
+  find(kind: LockKind, name: KeyString, token: number): QueueEntry | undefined {
     return this.queue(kind, name).find((place) => place.token === token)
   }
 
-  join(place: Omit<Place, 'row' | 'isGone'>): Place {
-    const joined = this.#insert(place, rowOf(placeRow(lockPrefix(place.kind, place.name), place.token)))
+  join(place: Omit<QueueEntry, 'row' | 'isGone'>): QueueEntry {
+    const joined = this.#insert(place, rowOf(queueEntryRow(lockPrefix(place.kind, place.name), place.token)))
     this.#dirty.add(joined)
     if (this.holder(place.kind, place.name) === joined) this.#changed(joined)
     return joined
   }
 
   /** Removes a queue entry. If it held the lock, returns the new holder. */
-  leave(place: Place): Place | undefined {
+  leave(place: QueueEntry): QueueEntry | undefined {
     const prefix = lockPrefix(place.kind, place.name)
     const queue = this.#queues.get(prefix)
     const at = queue?.indexOf(place) ?? -1
@@ -69,7 +69,7 @@ export class LockTable {
     return queue[0]
   }
 
-  proclaim(place: Place, value: Uint8Array): void {
+  proclaim(place: QueueEntry, value: Uint8Array): void {
     place.value = value
     this.#dirty.add(place)
     this.#changed(place)
@@ -79,7 +79,7 @@ export class LockTable {
   writeRows(writer: RowWriter): LockChange[] {
     for (const place of this.#dirty) {
       const { owner, value } = place
-      writer.write(place.row, place.isGone ? undefined : encodePlace({ leaseId: place.lease.id, owner, value }))
+      writer.write(place.row, place.isGone ? undefined : encodeQueueEntry({ leaseId: place.lease.id, owner, value }))
     }
     this.#dirty.clear()
     if (this.#changes.size === 0) return NONE
@@ -89,12 +89,12 @@ export class LockTable {
   }
 
   /** Loads a queue entry from a stored row. Entries must be loaded in token order. */
-  load(row: Row, place: Omit<Place, 'row' | 'isGone'>): void {
+  load(row: TableRow, place: Omit<QueueEntry, 'row' | 'isGone'>): void {
     this.#insert(place, row)
   }
 
-  #insert(fields: Omit<Place, 'row' | 'isGone'>, row: Row): Place {
-    const place: Place = { ...fields, isGone: false, row }
+  #insert(fields: Omit<QueueEntry, 'row' | 'isGone'>, row: TableRow): QueueEntry {
+    const place: QueueEntry = { ...fields, isGone: false, row }
     const prefix = lockPrefix(place.kind, place.name)
     const queue = this.#queues.get(prefix)
     if (queue === undefined) this.#queues.set(prefix, [place])
@@ -107,7 +107,7 @@ export class LockTable {
     return place
   }
 
-  #changed({ kind, name }: Place): void {
+  #changed({ kind, name }: QueueEntry): void {
     this.#changes.set(lockPrefix(kind, name), { kind, name })
   }
 }

@@ -2,31 +2,31 @@
 // result (Raft dissertation, §6.3). The state for this is replicated, so it survives leader changes, restarts and
 // snapshots.
 import { LIMITS_VERSION } from '../api/cluster-version.ts'
-import type { Command, Once } from '../api/commands.ts'
+import type { Command, DedupId } from '../api/commands.ts'
 import type { CommandResult } from '../api/command-results.ts'
 import { isCoordination } from '../api/operations.ts'
-import type { RefusalReason } from '../api/refusals.ts'
+import type { RejectionReason } from '../api/refusals.ts'
 import { decodeResult, encodeResult } from '../api/result-codec.ts'
 import { assert, present } from '../lib/assert.ts'
-import type { Moment } from './key-commands.ts'
+import type { ApplyContext } from './key-commands.ts'
 import { KV_LIMITS } from './limits.ts'
 import type { RowWriter } from './rows.ts'
 import type { CoordinationTables } from './coordination-tables.ts'
 
 /** The outcome for a command that must not be executed. */
-export type EarlyAnswer =
+export type DedupOutcome =
   | { readonly kind: 'replayed'; readonly result: CommandResult }
-  | { readonly kind: 'refused'; readonly reason: RefusalReason }
+  | { readonly kind: 'refused'; readonly reason: RejectionReason }
 
-export class OnceGuard {
+export class Deduplicator {
   readonly #tables: CoordinationTables
-  readonly #moment: Moment
+  readonly #context: ApplyContext
   readonly #writer: RowWriter
   #idempotencyKeys = 0
 
-  constructor(tables: CoordinationTables, moment: Moment, writer: RowWriter) {
+  constructor(tables: CoordinationTables, context: ApplyContext, writer: RowWriter) {
     this.#tables = tables
-    this.#moment = moment
+    this.#context = context
     this.#writer = writer
   }
 
@@ -34,48 +34,48 @@ export class OnceGuard {
    * Returns the original result for a retry, or a rejection if the command cannot be deduplicated. If it returns
    * undefined, the caller must execute the command and pass the result to `remember`.
    */
-  answer(once: Once, command: Command): EarlyAnswer | undefined {
-    return once.kind === 'session' ? this.#ofSession(once, command) : this.#ofKey(once, command)
+  answer(dedup: DedupId, command: Command): DedupOutcome | undefined {
+    return dedup.kind === 'session' ? this.#ofSession(dedup, command) : this.#ofKey(dedup, command)
   }
 
   /** Stores the result of an executed command. Rejections are stored too, because their retries must not succeed. */
-  remember(once: Once, answer: CommandResult): void {
+  remember(dedup: DedupId, commandResult: CommandResult): void {
     const { sessions, idempotency } = this.#tables
-    const { index, clusterTimeMs } = this.#moment
-    if (once.kind === 'session') {
-      const session = present(sessions.get(once.session), 'the session of a command that was executed')
-      return sessions.remember(session, once.sequence, answer, index)
+    const { index, clusterTimeMs } = this.#context
+    if (dedup.kind === 'session') {
+      const session = present(sessions.get(dedup.session), 'the session of a command that was executed')
+      return sessions.remember(session, dedup.sequence, commandResult, index)
     }
-    const result = encodeResult(answer)
+    const result = encodeResult(commandResult)
     assert(result.length <= KV_LIMITS.resultBytesMax, `a result of ${result.length} bytes is too large to remember`)
-    const { key, fingerprint } = once
+    const { key, fingerprint } = dedup
     const expiresAtMs = clusterTimeMs + KV_LIMITS.idempotencyMs
     const ordinal = this.#idempotencyKeys++
     idempotency.remember(key, { fingerprint, expiresAtMs, index, ordinal, result }, this.#writer)
   }
 
   #ofSession(
-    { session: id, sequence, acknowledgedBelow }: Once & { kind: 'session' },
+    { session: id, sequence, acknowledgedBelow }: DedupId & { kind: 'session' },
     command: Command,
-  ): EarlyAnswer | undefined {
+  ): DedupOutcome | undefined {
     const { sessions } = this.#tables
     const session = sessions.get(id)
-    if (session === undefined) return refused('session-gone')
-    sessions.touch(session, this.#moment.clusterTimeMs)
+    if (session === undefined) return rejected('session-gone')
+    sessions.touch(session, this.#context.clusterTimeMs)
     sessions.acknowledge(session, acknowledgedBelow, this.#writer)
-    if (sequence < session.acknowledgedBelow) return refused('sequence-forgotten')
+    if (sequence < session.acknowledgedBelow) return rejected('sequence-forgotten')
     const result = sessions.answer(session, sequence)
     if (result !== undefined) return { kind: 'replayed', result }
     const isFull = session.resultCount >= KV_LIMITS.sessionResultsMax || this.#isMemoryFull(command)
-    return isFull ? refused('too-many-sequences') : undefined
+    return isFull ? rejected('too-many-sequences') : undefined
   }
 
-  #ofKey({ key, fingerprint }: Once & { kind: 'key' }, command: Command): EarlyAnswer | undefined {
+  #ofKey({ key, fingerprint }: DedupId & { kind: 'key' }, command: Command): DedupOutcome | undefined {
     const { idempotency } = this.#tables
-    const { clusterTimeMs } = this.#moment
+    const { clusterTimeMs } = this.#context
     const found = idempotency.find(key, clusterTimeMs)
     if (found !== undefined) {
-      if (found.fingerprint !== fingerprint) return refused('idempotency-mismatch')
+      if (found.fingerprint !== fingerprint) return rejected('idempotency-mismatch')
       return { kind: 'replayed', result: decodeResult(found.result) }
     }
     idempotency.dropExpired(key, clusterTimeMs, this.#writer)
@@ -85,7 +85,7 @@ export class OnceGuard {
       KV_LIMITS.reservedIdempotencyKeys,
       command,
     )
-    return isFull || this.#isMemoryFull(command) ? refused('too-many-idempotency-keys') : undefined
+    return isFull || this.#isMemoryFull(command) ? rejected('too-many-idempotency-keys') : undefined
   }
 
   #isMemoryFull(command: Command): boolean {
@@ -95,8 +95,8 @@ export class OnceGuard {
   /** From cluster version 6, coordination commands may exceed a limit by its reserve. */
   #isOver(used: number, limit: number, reserve: number, command: Command): boolean {
     if (used < limit) return false
-    return used >= limit + reserve || this.#moment.clusterVersion < LIMITS_VERSION || !isCoordination(command)
+    return used >= limit + reserve || this.#context.clusterVersion < LIMITS_VERSION || !isCoordination(command)
   }
 }
 
-const refused = (reason: RefusalReason): EarlyAnswer => ({ kind: 'refused', reason })
+const rejected = (reason: RejectionReason): DedupOutcome => ({ kind: 'refused', reason })

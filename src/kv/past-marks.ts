@@ -3,10 +3,10 @@
 import type { KeyString } from '../lib/bytes.ts'
 import { DeletionIndex } from './deletion-index.ts'
 import { tombstoneWeightOf } from './past.ts'
-import type { Change, KeyPointer, PastMarks, Revision } from './types.ts'
+import type { KeyChange, KeyPointer, RetentionMarks, Revision } from './types.ts'
 
 /** The marks of a state that retains no versions. */
-export const marksWithoutPasts = (compactRevision: Revision): PastMarks => ({
+export const marksWithoutVersions = (compactRevision: Revision): RetentionMarks => ({
   forgottenBelow: compactRevision,
   deletionsFrom: compactRevision,
   lastDeletion: 0,
@@ -14,14 +14,14 @@ export const marksWithoutPasts = (compactRevision: Revision): PastMarks => ({
   weighedFrom: 0,
 })
 
-export class RunningMarks {
-  #marks: PastMarks
+export class RetentionMarksBuilder {
+  #marks: RetentionMarks
   #weight: number
   #lastDeletion: Revision
   /** Created on first use, because most entries delete nothing. */
   #deletions: DeletionIndex | undefined
 
-  constructor(marks: PastMarks) {
+  constructor(marks: RetentionMarks) {
     this.#marks = marks
     this.#weight = marks.weight
     this.#lastDeletion = marks.lastDeletion
@@ -49,7 +49,7 @@ export class RunningMarks {
   }
 
   /** `last` is the key's previous pointer. `retainsDeletions` is true from cluster version 6. */
-  add(change: Change, last: KeyPointer | undefined, retainsDeletions: boolean): void {
+  add(change: KeyChange, last: KeyPointer | undefined, retainsDeletions: boolean): void {
     const { pointer, record } = change
     if (last?.past !== undefined && last.at.revision > this.#marks.weighedFrom) this.#weight -= last.past.weight
     if (pointer.past !== undefined) this.#weight += pointer.past.weight
@@ -57,9 +57,9 @@ export class RunningMarks {
     else if (record.value === undefined && record.lease === '') this.#lastDeletion = record.at.revision
   }
 
-  #updateIndex({ pointer, record }: Change, last: KeyPointer | undefined): void {
+  #updateIndex({ pointer, record }: KeyChange, last: KeyPointer | undefined): void {
     if (last === undefined) return
-    const { key, at, pastStep } = record
+    const { key, at, retentionStep: pastStep } = record
     if (last.isTombstone && last.past !== undefined && last.at.revision > this.#marks.weighedFrom)
       this.#index.addWeight(key, -(last.past.weight + tombstoneWeightOf(key)))
     if (pointer.isTombstone) {
@@ -97,7 +97,7 @@ export class RunningMarks {
     }
   }
 
-  finish(): PastMarks {
+  finish(): RetentionMarks {
     const weight = this.#weight
     const lastDeletion = this.#lastDeletion
     const marks = this.#marks

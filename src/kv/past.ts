@@ -5,9 +5,9 @@
 import { ByteReader, ByteWriter } from '../lib/bytes.ts'
 import type { KeyString } from '../lib/bytes.ts'
 import { KV_LIMITS } from './limits.ts'
-import type { KeyPointer, KeyRecord, PastMarks, Revision, RevisionId } from './types.ts'
+import type { KeyPointer, KeyRecord, RetentionMarks, Revision, RevisionId } from './types.ts'
 
-export interface Past {
+export interface RetainedVersions {
   readonly count: number
   /** Total weight of the versions. */
   readonly weight: number
@@ -23,14 +23,14 @@ export interface Past {
 }
 
 /** A version that was current from `at` up to, but not including, revision `end`. */
-export interface PastValue {
+export interface RetainedVersion {
   readonly at: RevisionId
   readonly end: Revision
   readonly weight: number
 }
 
 /** The effect of a change on the retained versions of its key. */
-export interface PastStep {
+export interface RetentionStep {
   /** Whether the value that the change replaces is retained. */
   readonly keepsReplaced: boolean
   /** The evicted versions, oldest first. */
@@ -41,12 +41,12 @@ const HAS_SUB = 1
 const HAS_GAP = 2
 
 /** Decodes retained versions, oldest first. */
-class PastReader {
+class VersionReader {
   readonly #reader: ByteReader
   #next: Revision
   #isFirst = true
 
-  constructor({ bytes, from }: Past) {
+  constructor({ bytes, from }: RetainedVersions) {
     this.#reader = new ByteReader(bytes)
     this.#next = from
   }
@@ -56,7 +56,7 @@ class PastReader {
     return this.#reader.offset
   }
 
-  next(): PastValue | undefined {
+  next(): RetainedVersion | undefined {
     const reader = this.#reader
     if (reader.remaining === 0) return undefined
     const head = reader.varint()
@@ -71,32 +71,33 @@ class PastReader {
 }
 
 /** Returns the versions, oldest first. */
-export function valuesOf(past: Past | undefined): readonly PastValue[] {
+export function decodeVersions(past: RetainedVersions | undefined): readonly RetainedVersion[] {
   if (past === undefined) return []
-  const values: PastValue[] = []
-  const reader = new PastReader(past)
+  const values: RetainedVersion[] = []
+  const reader = new VersionReader(past)
   for (let value = reader.next(); value !== undefined; value = reader.next()) values.push(value)
   return values
 }
 
 /** The size of a version, including overhead, in units of `UNIT_BYTES`. */
 export const weightOf = ({ key, value, contentType }: Pick<KeyRecord, 'key' | 'value' | 'contentType'>): number =>
-  Math.ceil((KV_LIMITS.pastValueBytes + key.length + contentType.length + (value?.length ?? 0)) / UNIT_BYTES)
+  Math.ceil((KV_LIMITS.versionOverheadBytes + key.length + contentType.length + (value?.length ?? 0)) / UNIT_BYTES)
 
 export const UNIT_BYTES = 256
-const WEIGHT_MAX = KV_LIMITS.pastBytesMax / UNIT_BYTES
-const BRIEF_WEIGHT_MAX = KV_LIMITS.pastBriefBytesMax / UNIT_BYTES
+const WEIGHT_MAX = KV_LIMITS.retainedBytesMax / UNIT_BYTES
+const SHORT_LIVED_WEIGHT_MAX = KV_LIMITS.shortLivedBytesMax / UNIT_BYTES
 
 /** Estimates the number of retained versions of all keys, assuming small values. */
-export const valuesIn = ({ weight }: PastMarks): number => Math.floor((weight * UNIT_BYTES) / KV_LIMITS.pastValueBytes)
+export const estimateVersionCount = ({ weight }: RetentionMarks): number =>
+  Math.floor((weight * UNIT_BYTES) / KV_LIMITS.versionOverheadBytes)
 
 /** The assumed weight of a value written before cluster version 5, whose size is not recorded. */
 const WEIGHT_UNKNOWN = 16
 
 const EMPTY: readonly RevisionId[] = []
-const NOTHING_LEFT: PastStep = { keepsReplaced: true, left: EMPTY }
+const NOTHING_EVICTED: RetentionStep = { keepsReplaced: true, left: EMPTY }
 
-export interface Room {
+export interface RetentionContext {
   /** Total weight of the retained versions of all keys. */
   readonly weight: number
   /** Cluster time in seconds. */
@@ -107,12 +108,12 @@ export interface Room {
  * The retained versions after a change, and the change's effect on them. `step` is undefined if nothing is added or
  * evicted.
  */
-export interface PastChange {
-  readonly past: Past | undefined
-  readonly step: PastStep | undefined
+export interface RetentionUpdate {
+  readonly past: RetainedVersions | undefined
+  readonly step: RetentionStep | undefined
 }
 
-export const NO_PAST: PastChange = { past: undefined, step: undefined }
+export const NO_VERSIONS: RetentionUpdate = { past: undefined, step: undefined }
 
 /**
  * Computes the retained versions after a put at `revision` replaces the value of `last`. `before` is the current list.
@@ -121,34 +122,40 @@ export const NO_PAST: PastChange = { past: undefined, step: undefined }
  * share the limit evenly, and some capacity always remains for other keys. Beyond that, a new version evicts the oldest
  * ones. Retaining a version adds a few percent to the cost of a write, so busy keys soon stop retaining theirs.
  */
-export function pastAfter(before: Past | undefined, last: KeyPointer, revision: Revision, room: Room): PastChange {
+export function versionsAfterPut(
+  before: RetainedVersions | undefined,
+  last: KeyPointer,
+  revision: Revision,
+  context: RetentionContext,
+): RetentionUpdate {
   const weight = last.weight ?? WEIGHT_UNKNOWN
-  const isBrief = last.sinceS !== undefined && room.nowS - last.sinceS < KV_LIMITS.pastBriefS
+  const isBrief = last.sinceS !== undefined && context.nowS - last.sinceS < KV_LIMITS.shortLivedS
   const own = before?.weight ?? 0
-  const free = (isBrief ? BRIEF_WEIGHT_MAX : WEIGHT_MAX) - room.weight
-  if (isBrief && last.changes > KV_LIMITS.pastBriefChangesMax) return before === undefined ? NO_PAST : fading(before)
+  const free = (isBrief ? SHORT_LIVED_WEIGHT_MAX : WEIGHT_MAX) - context.weight
+  if (isBrief && last.changes > KV_LIMITS.busyKeyChanges)
+    return before === undefined ? NO_VERSIONS : evictOldest(before)
   const most = isBrief ? free : Math.max(own, free)
   // A value that was replaced within its own revision was never visible.
   const isLeftOut = weight > most || (isBrief && own + weight > most) || last.at.revision === revision
-  if (isLeftOut) return before === undefined ? NO_PAST : { past: before, step: undefined }
-  if (before === undefined || (before.count < KV_LIMITS.pastValuesMax && own + weight <= most))
-    return { past: joined(before, last.at, revision, weight), step: NOTHING_LEFT }
-  const { rest, left } = shortened(before, KV_LIMITS.pastValuesMax - 1, most - weight)
-  return { past: joined(rest, last.at, revision, weight), step: { keepsReplaced: true, left } }
+  if (isLeftOut) return before === undefined ? NO_VERSIONS : { past: before, step: undefined }
+  if (before === undefined || (before.count < KV_LIMITS.retainedVersionsMax && own + weight <= most))
+    return { past: appended(before, last.at, revision, weight), step: NOTHING_EVICTED }
+  const { rest, left } = trimmed(before, KV_LIMITS.retainedVersionsMax - 1, most - weight)
+  return { past: appended(rest, last.at, revision, weight), step: { keepsReplaced: true, left } }
 }
 
-function fading(past: Past): PastChange {
-  const { rest, left } = shortened(past, past.count - 1, past.weight)
+function evictOldest(past: RetainedVersions): RetentionUpdate {
+  const { rest, left } = trimmed(past, past.count - 1, past.weight)
   return { past: rest, step: { keepsReplaced: false, left } }
 }
 
 /** Evicts the oldest versions until at most `countMax` remain and they weigh at most `weightMax`. */
-function shortened(
-  past: Past,
+function trimmed(
+  past: RetainedVersions,
   countMax: number,
   weightMax: number,
-): { rest: Past | undefined; left: readonly RevisionId[] } {
-  const reader = new PastReader(past)
+): { rest: RetainedVersions | undefined; left: readonly RevisionId[] } {
+  const reader = new VersionReader(past)
   const left: RevisionId[] = []
   let { count, weight } = past
   while (count > countMax || weight > weightMax) {
@@ -164,7 +171,12 @@ function shortened(
 }
 
 /** Appends a version that was current from the given revision until `end`. */
-function joined(past: Past | undefined, { revision, sub }: RevisionId, end: Revision, weight: number): Past {
+function appended(
+  past: RetainedVersions | undefined,
+  { revision, sub }: RevisionId,
+  end: Revision,
+  weight: number,
+): RetainedVersions {
   const gap = past === undefined ? 0 : revision - past.end
   const length = past?.bytes.length ?? 0
   const writer = new ByteWriter(length + 16)
@@ -189,41 +201,41 @@ export const tombstoneWeightOf = (key: KeyString): number => weightOf({ key, val
  * Computes the retained versions after a change that must retain what it replaces. A retained deletion keeps the
  * deleted value, and the key's next change keeps the tombstone.
  */
-export function pastKeeping(
-  before: Past | undefined,
+export function versionsKeeping(
+  before: RetainedVersions | undefined,
   last: KeyPointer,
   revision: Revision,
   weight: number,
-): PastChange {
-  if (before === undefined) return { past: joined(undefined, last.at, revision, weight), step: NOTHING_LEFT }
-  const { rest, left } = shortened(before, KV_LIMITS.pastValuesMax - 1, Infinity)
-  return { past: joined(rest, last.at, revision, weight), step: { keepsReplaced: true, left } }
+): RetentionUpdate {
+  if (before === undefined) return { past: appended(undefined, last.at, revision, weight), step: NOTHING_EVICTED }
+  const { rest, left } = trimmed(before, KV_LIMITS.retainedVersionsMax - 1, Infinity)
+  return { past: appended(rest, last.at, revision, weight), step: { keepsReplaced: true, left } }
 }
 
 /**
  * The retained versions after the deletion of `last`, and whether the key was short-lived. Undefined if the deletion
  * cannot be retained, because the key is busy or all retained versions together have reached their limit.
  */
-export function pastAfterDeletion(
-  before: Past | undefined,
+export function versionsAfterDeletion(
+  before: RetainedVersions | undefined,
   last: KeyPointer,
   revision: Revision,
-  room: Room,
-): (PastChange & { readonly isBrief: boolean }) | undefined {
+  context: RetentionContext,
+): (RetentionUpdate & { readonly isShortLived: boolean }) | undefined {
   const weight = last.weight ?? WEIGHT_UNKNOWN
-  const isBrief = last.sinceS !== undefined && room.nowS - last.sinceS < KV_LIMITS.pastBriefS
-  const isBusy = isBrief && last.changes > KV_LIMITS.pastBriefChangesMax
-  if (isBusy || room.weight + weight > WEIGHT_MAX || last.at.revision === revision) return undefined
-  const { past, step } = pastKeeping(before, last, revision, weight)
-  return { past, step, isBrief: isBrief && before === undefined }
+  const isBrief = last.sinceS !== undefined && context.nowS - last.sinceS < KV_LIMITS.shortLivedS
+  const isBusy = isBrief && last.changes > KV_LIMITS.busyKeyChanges
+  if (isBusy || context.weight + weight > WEIGHT_MAX || last.at.revision === revision) return undefined
+  const { past, step } = versionsKeeping(before, last, revision, weight)
+  return { past, step, isShortLived: isBrief && before === undefined }
 }
 
 /** Whether a record is the tombstone of a retained deletion. */
-export const isRetainedDeletion = ({ value, pastStep }: KeyRecord): boolean =>
+export const isRetainedDeletion = ({ value, retentionStep: pastStep }: KeyRecord): boolean =>
   value === undefined && pastStep?.keepsReplaced === true
 
 /** Evicts all versions of a key. Used for a deletion that is not retained. */
-export const endOfPast = (past: Past): PastStep => ({
+export const evictAll = (past: RetainedVersions): RetentionStep => ({
   keepsReplaced: false,
-  left: valuesOf(past).map(({ at }) => at),
+  left: decodeVersions(past).map(({ at }) => at),
 })

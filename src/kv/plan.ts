@@ -3,8 +3,8 @@
 // earlier commands have run.
 import type { Command, KeyRange } from '../api/commands.ts'
 import type { EntryBatch } from '../api/log-entries.ts'
-import { isLone, touchesOf } from '../api/operations.ts'
-import type { Touches, Use } from '../api/operation.ts'
+import { isExclusive, visitKeys } from '../api/operations.ts'
+import type { KeyVisitor, KeyAccess } from '../api/operation.ts'
 import { singleKeyOf } from '../api/ranges.ts'
 import { AssertionError } from '../lib/assert.ts'
 import type { KeyString } from '../lib/bytes.ts'
@@ -12,22 +12,22 @@ import { KV_LIMITS } from './limits.ts'
 import type { RangeRead, ReadSet } from './types.ts'
 
 /** Records prefetched in one step. Each value can be up to 1.5 MiB, and stays in memory until the end of the entry. */
-const RECORDS_TOGETHER_MAX = 64
+const RECORDS_PER_STEP_MAX = 64
 
 /** Collects the reads of consecutive commands with known keys. */
-export class SharedReads implements Touches {
+export class SharedReads implements KeyVisitor {
   readonly #pointers: KeyString[] = []
   readonly #records = new Set<KeyString>()
 
   get isFull(): boolean {
-    return this.#records.size >= RECORDS_TOGETHER_MAX
+    return this.#records.size >= RECORDS_PER_STEP_MAX
   }
 
   add(command: Command): void {
-    touchesOf(command, this)
+    visitKeys(command, this)
   }
 
-  key(key: KeyString, { needsValues }: Use): void {
+  key(key: KeyString, { needsValues }: KeyAccess): void {
     this.#pointers.push(key)
     if (needsValues) this.#records.add(key)
   }
@@ -45,8 +45,9 @@ export class SharedReads implements Touches {
 /** The keys that an entry's commands access regardless of the state. The node can prefetch them ahead of time. */
 export function keysWrittenBy({ groups }: EntryBatch): readonly KeyString[] {
   const keys: KeyString[] = []
-  const touches: Touches = { key: (key) => void keys.push(key), range: () => undefined }
-  for (const { commands } of groups) for (const command of commands) if (!isLone(command)) touchesOf(command, touches)
+  const touches: KeyVisitor = { key: (key) => void keys.push(key), range: () => undefined }
+  for (const { commands } of groups)
+    for (const command of commands) if (!isExclusive(command)) visitKeys(command, touches)
   return keys
 }
 

@@ -5,7 +5,7 @@ import { decodeResult, encodeResult } from '../api/result-codec.ts'
 import { keyToBytes } from '../lib/bytes.ts'
 import type { KeyString } from '../lib/bytes.ts'
 import type { CoordinationTables } from './coordination-tables.ts'
-import { living } from './key-writer.ts'
+import { unlessTombstone } from './key-writer.ts'
 import type { KeyWriter } from './key-writer.ts'
 import { encodePurge, purgeRow } from './purges.ts'
 import type { ResultFilter } from './result-page.ts'
@@ -25,7 +25,7 @@ export interface PurgeContext {
 export function* executePurge(key: KeyString, { keys, tables, writer, index }: PurgeContext): Steps<CommandResult> {
   yield { pointers: [key], records: [], ranges: [] }
   const last = keys.last(key)
-  const current = living(last)
+  const current = unlessTombstone(last)
   const row = tables.purgeRows.get(key) ?? rowOf(purgeRow(key))
   tables.purgeRows.set(key, row)
   writer.write(row, encodePurge({ before: last?.at ?? { revision: keys.revision + 1, sub: 0 }, index }))

@@ -5,16 +5,16 @@ import { appendResult, decodeResultIn } from '../api/result-codec.ts'
 import { assert } from '../lib/assert.ts'
 import { ByteReader, ByteWriter } from '../lib/bytes.ts'
 import { KV_LIMITS } from './limits.ts'
-import type { Row } from './rows.ts'
+import type { TableRow } from './rows.ts'
 
 /** Maximum size of the sequence number and length that precede a result. */
-const AROUND_BYTES_MAX = 16
+const HEADER_BYTES_MAX = 16
 
 /** Returns the replacement for an encoded result, or undefined to keep it. */
 export type ResultFilter = (encoded: Uint8Array) => Uint8Array | undefined
 
 export class ResultPage {
-  readonly row: Row
+  readonly row: TableRow
   /** The index of the entry that produced the results. */
   readonly index: number
   /** Number of unacknowledged results. */
@@ -26,7 +26,7 @@ export class ResultPage {
   #bytes: Uint8Array | undefined
 
   /** Creates an empty page for the entry being applied or, with `bytes`, loads the page of an earlier entry. */
-  constructor(row: Row, index: number, bytes?: Uint8Array) {
+  constructor(row: TableRow, index: number, bytes?: Uint8Array) {
     this.row = row
     this.index = index
     this.#bytes = bytes
@@ -48,7 +48,7 @@ export class ResultPage {
     const before = writer.length
     appendResult(writer.varint(sequence), result)
     const added = writer.length - before
-    if (added > KV_LIMITS.resultBytesMax + AROUND_BYTES_MAX)
+    if (added > KV_LIMITS.resultBytesMax + HEADER_BYTES_MAX)
       assert(false, `a result of some ${added} bytes is too large to remember`)
     this.#count(sequence)
     return added
@@ -74,9 +74,9 @@ export class ResultPage {
     if (sequence < this.#lowest || sequence > this.#highest) return undefined
     const reader = new ByteReader(this.bytes)
     while (reader.remaining > 0) {
-      const isIt = reader.varint() === sequence
+      const isMatch = reader.varint() === sequence
       const length = reader.varint()
-      if (isIt) return decodeResultIn(reader, length)
+      if (isMatch) return decodeResultIn(reader, length)
       reader.skip(length)
     }
     return undefined

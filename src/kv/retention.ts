@@ -2,7 +2,7 @@
 // applies. Retention observes applied entries and suggests a revision for the `compact` command. It never changes the
 // state itself: only that command does, through the log.
 import { countWritten, writtenAtOrBefore } from './revision-gaps.ts'
-import type { Change, KeyRecord, KvMeta, Revision } from './types.ts'
+import type { KeyChange, KeyRecord, KvMeta, Revision } from './types.ts'
 
 export interface RetentionLimits {
   /** Measured in cluster time. */
@@ -19,7 +19,7 @@ export const DEFAULT_RETENTION: RetentionLimits = {
 }
 
 /** Samples taken per limit. A compaction is late by at most the limit divided by this number. */
-const SAMPLES_A_LIMIT = 256
+const SAMPLES_PER_LIMIT = 256
 /** Approximate size of a record without its key and value: counters, references and checksums. */
 const RECORD_OVERHEAD_BYTES = 64
 
@@ -42,7 +42,7 @@ const sampleOf = ({ clusterTimeMs, revision, advance }: KvMeta, bytes: number): 
 })
 
 /** A revision written before this node started. */
-export interface PastSample {
+export interface HistorySample {
   readonly revision: Revision
   /** Bytes written between that revision and the start. */
   readonly bytes: number
@@ -75,15 +75,16 @@ export class Retention {
   }
 
   /** Adds samples from before the start, which must be ordered oldest first. */
-  recall(past: readonly PastSample[]): void {
+  recall(past: readonly HistorySample[]): void {
     const samples: Sample[] = []
     for (const { revision, bytes, ageMs } of past) {
       const sample = { clusterTimeMs: this.#start.clusterTimeMs - ageMs, revision, bytes: -bytes }
       const last = samples.at(-1)
-      if (revision < this.#start.revision && (last === undefined || this.#isFar(last, sample))) samples.push(sample)
+      if (revision < this.#start.revision && (last === undefined || this.#isSampleDue(last, sample)))
+        samples.push(sample)
     }
     this.#samples.unshift(...samples)
-    this.#forget()
+    this.#dropOldSamples()
   }
 
   /** Lets tests verify the bound on the number of samples. */
@@ -92,38 +93,38 @@ export class Retention {
   }
 
   /** Must be called after each applied entry. */
-  observe(meta: KvMeta, changes: readonly Change[]): void {
+  observe(meta: KvMeta, changes: readonly KeyChange[]): void {
     let { bytes } = this.#now
     for (const { record } of changes) bytes += historyBytesOf(record)
     this.#advance = meta.advance
     this.#now = sampleOf(meta, bytes)
     this.#compactRevision = meta.compactRevision
     const last = this.#samples.at(-1)
-    if (last === undefined || this.#isFar(last, this.#now)) this.#samples.push(this.#now)
-    this.#forget()
+    if (last === undefined || this.#isSampleDue(last, this.#now)) this.#samples.push(this.#now)
+    this.#dropOldSamples()
   }
 
   /** The revision to compact at. Undefined if no limit is exceeded, or if the history is already compacted that far. */
   compactTarget(): Revision | undefined {
     const oldest = this.#samples[0]
-    if (oldest === undefined || !this.#isPast(oldest, this.#now, 1)) return undefined
+    if (oldest === undefined || !this.#exceedsLimit(oldest, this.#now, 1)) return undefined
     return oldest.revision > this.#compactRevision ? oldest.revision : undefined
   }
 
   /** Drops the samples that are beyond a limit, except for the newest, which is the next compaction target. */
-  #forget(): void {
-    const recent = this.#samples.findIndex((sample) => !this.#isPast(sample, this.#now, 1))
+  #dropOldSamples(): void {
+    const recent = this.#samples.findIndex((sample) => !this.#exceedsLimit(sample, this.#now, 1))
     const past = recent === -1 ? this.#samples.length : recent
     if (past > 1) this.#samples.splice(0, past - 1)
   }
 
   /** A sample is due when there is a new revision and 1/SAMPLES_PER_LIMIT of any limit has been used since `last`. */
-  #isFar(last: Sample, now: Sample): boolean {
-    return now.revision > last.revision && this.#isPast(last, now, SAMPLES_A_LIMIT)
+  #isSampleDue(last: Sample, now: Sample): boolean {
+    return now.revision > last.revision && this.#exceedsLimit(last, now, SAMPLES_PER_LIMIT)
   }
 
   /** Whether the distance from the sample to `now` reaches any limit divided by `parts`. */
-  #isPast(sample: Sample, now: Sample, parts: number): boolean {
+  #exceedsLimit(sample: Sample, now: Sample, parts: number): boolean {
     const { ageMs, revisions, bytes } = this.#limits
     return (
       (now.clusterTimeMs - sample.clusterTimeMs) * parts >= ageMs ||

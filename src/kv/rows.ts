@@ -6,16 +6,16 @@ import { ByteReader, ByteWriter, DecodeError, EMPTY_BYTES } from '../lib/bytes.t
 import type { KeyString } from '../lib/bytes.ts'
 import { HashSum } from '../lib/hash.ts'
 import type { Hash64 } from '../lib/hash.ts'
-import { rowShare } from './digest.ts'
+import { rowHash } from './digest.ts'
 import { PURGE_ROW_PREFIX } from './purges.ts'
 import type { KvState, RowKey, StateRow } from './types.ts'
 
 /** A row and its contribution to the digest. `share` is undefined while the row is not stored. */
-export interface Row extends StateRow {
+export interface TableRow extends StateRow {
   share: Hash64 | undefined
 }
 
-export const rowOf = (key: RowKey, share?: Hash64): Row => ({ key, notedAt: -1, share })
+export const rowOf = (key: RowKey, share?: Hash64): TableRow => ({ key, notedAt: -1, share })
 
 /** Writes the rows of one entry and accumulates their effect on the digest. */
 export class RowWriter {
@@ -32,9 +32,9 @@ export class RowWriter {
   }
 
   /** Writes a row, or removes it if `value` is undefined. */
-  write(row: Row, value: Uint8Array | undefined): void {
+  write(row: TableRow, value: Uint8Array | undefined): void {
     if (value === undefined && row.share === undefined) return
-    const share = value === undefined ? undefined : rowShare(row.key, value)
+    const share = value === undefined ? undefined : rowHash(row.key, value)
     const isNew = row.share === undefined
     if (row.share !== undefined) this.#delta.subtract(row.share)
     if (share !== undefined) this.#delta.add(share)
@@ -67,7 +67,7 @@ export const idempotencyRow = (key: string): RowKey => `sk${key}`
  */
 export const lockPrefix = (kind: LockKind, name: KeyString): string =>
   `q${kind === 'lock' ? 'l' : 'e'}${numberUnits(name.length).slice(-2)}${name}`
-export const placeRow = (prefix: string, token: number): RowKey => prefix + numberUnits(token)
+export const queueEntryRow = (prefix: string, token: number): RowKey => prefix + numberUnits(token)
 
 export type AuthKind = 'mode' | 'role' | 'account' | 'token'
 
@@ -203,13 +203,13 @@ export function decodeIdempotency(value: Uint8Array): IdempotencyFields {
   return { fingerprint, expiresAtMs, index, ordinal, result: Buffer.from(reader.bytes(reader.remaining)) }
 }
 
-export interface PlaceFields {
+export interface QueueEntryFields {
   readonly leaseId: LeaseId
   readonly owner: string
   readonly value: Uint8Array
 }
 
-export function encodePlace({ leaseId, owner, value }: PlaceFields): Buffer {
+export function encodeQueueEntry({ leaseId, owner, value }: QueueEntryFields): Buffer {
   const ownerBytes = Buffer.from(owner, 'utf8')
   return new ByteWriter(16 + ownerBytes.length + value.length)
     .bytes(Buffer.from(leaseId, 'hex'))
@@ -219,7 +219,7 @@ export function encodePlace({ leaseId, owner, value }: PlaceFields): Buffer {
     .finish()
 }
 
-export function decodePlace(value: Uint8Array): PlaceFields {
+export function decodeQueueEntry(value: Uint8Array): QueueEntryFields {
   const reader = new ByteReader(value)
   const leaseId = reader.bytes(ID_UNITS).toString('hex')
   const owner = reader.bytes(reader.varint()).toString('utf8')

@@ -9,11 +9,11 @@ import { KV_LIMITS } from './limits.ts'
 import { ResultPage } from './result-page.ts'
 import type { ResultFilter } from './result-page.ts'
 import { encodeSession, resultsRow, rowOf, sessionRow } from './rows.ts'
-import type { Row, RowWriter, SessionFields } from './rows.ts'
+import type { TableRow, RowWriter, SessionFields } from './rows.ts'
 import { KEYS_PER_SLICE } from './slices.ts'
 import type { Steps } from './slices.ts'
 
-export interface Session extends Expiring, SessionFields {
+export interface SessionRecord extends Expiring, SessionFields {
   readonly id: SessionId
   ttlMs: number
   expiresAtMs: number
@@ -23,13 +23,13 @@ export interface Session extends Expiring, SessionFields {
   resultCount: number
   /** The highest executed sequence number. */
   highestSequence: number
-  readonly row: Row
+  readonly row: TableRow
 }
 
 export class SessionTable {
-  readonly #sessions = new Map<SessionId, Session>()
-  readonly #expiries = new ExpiryQueue<Session>()
-  readonly #dirty = new Set<Session>()
+  readonly #sessions = new Map<SessionId, SessionRecord>()
+  readonly #expiries = new ExpiryQueue<SessionRecord>()
+  readonly #dirty = new Set<SessionRecord>()
   /** Pages of the entry that is being applied. */
   #open: ResultPage[] = []
   #resultBytes = 0
@@ -47,11 +47,11 @@ export class SessionTable {
     return this.#sessions.size >= KV_LIMITS.sessionsMax
   }
 
-  get(id: SessionId): Session | undefined {
+  get(id: SessionId): SessionRecord | undefined {
     return this.#sessions.get(id)
   }
 
-  all(): Session[] {
+  all(): SessionRecord[] {
     return [...this.#sessions.values()]
   }
 
@@ -59,18 +59,18 @@ export class SessionTable {
     return this.#expiries.nextMs
   }
 
-  due(nowMs: number, take: (session: Session) => boolean): void {
+  due(nowMs: number, take: (session: SessionRecord) => boolean): void {
     this.#expiries.due(nowMs, take)
   }
 
-  open(id: SessionId, ttlMs: number, nowMs: number): Session {
+  open(id: SessionId, ttlMs: number, nowMs: number): SessionRecord {
     const session = this.#insert(id, { ttlMs, expiresAtMs: nowMs + ttlMs, acknowledgedBelow: 0 }, rowOf(sessionRow(id)))
     this.#dirty.add(session)
     return session
   }
 
   /** Restarts the session's TTL. Called whenever the session is used. */
-  touch(session: Session, nowMs: number): void {
+  touch(session: SessionRecord, nowMs: number): void {
     const expiresAtMs = nowMs + session.ttlMs
     if (expiresAtMs === session.expiresAtMs) return
     session.expiresAtMs = expiresAtMs
@@ -78,14 +78,14 @@ export class SessionTable {
     this.#dirty.add(session)
   }
 
-  setTtl(session: Session, ttlMs: number): void {
+  setTtl(session: SessionRecord, ttlMs: number): void {
     if (session.ttlMs === ttlMs) return
     session.ttlMs = ttlMs
     this.#dirty.add(session)
   }
 
   /** Discards the results of all sequence numbers below `below`, which the client has acknowledged. */
-  acknowledge(session: Session, below: number, writer: RowWriter): void {
+  acknowledge(session: SessionRecord, below: number, writer: RowWriter): void {
     if (below <= session.acknowledgedBelow) return
     session.acknowledgedBelow = below
     this.#dirty.add(session)
@@ -98,7 +98,7 @@ export class SessionTable {
   }
 
   /** `index` is the index of the entry being applied. */
-  remember(session: Session, sequence: number, result: CommandResult, index: number): void {
+  remember(session: SessionRecord, sequence: number, result: CommandResult, index: number): void {
     let page = session.pages.at(-1)
     if (page?.index !== index) {
       page = new ResultPage(rowOf(resultsRow(session.id, index)), index)
@@ -111,7 +111,7 @@ export class SessionTable {
   }
 
   /** The stored result for a sequence number. Undefined if it has not been executed or has been acknowledged. */
-  answer({ highestSequence, pages }: Session, sequence: number): CommandResult | undefined {
+  answer({ highestSequence, pages }: SessionRecord, sequence: number): CommandResult | undefined {
     // The common case is a new sequence number.
     if (sequence > highestSequence) return undefined
     for (const page of pages) {
@@ -138,7 +138,7 @@ export class SessionTable {
   }
 
   /** Removes a session and its results, in slices. Nothing reads the session between slices. */
-  *close(session: Session, writer: RowWriter): Steps<void> {
+  *close(session: SessionRecord, writer: RowWriter): Steps<void> {
     let left = KEYS_PER_SLICE
     for (const page of session.pages) {
       if (left-- === 0) {
@@ -161,12 +161,12 @@ export class SessionTable {
   }
 
   /** Loads a session from a stored row. */
-  load(row: Row, id: SessionId, fields: SessionFields): void {
+  load(row: TableRow, id: SessionId, fields: SessionFields): void {
     this.#insert(id, fields, row)
   }
 
   /** Loads results from a stored row. All sessions must have been loaded first. */
-  loadResults(id: SessionId, index: number, row: Row, bytes: Uint8Array): void {
+  loadResults(id: SessionId, index: number, row: TableRow, bytes: Uint8Array): void {
     const session = present(this.#sessions.get(id), `session ${id}, whose results a row holds`)
     const page = new ResultPage(row, index, bytes)
     page.acknowledge(session.acknowledgedBelow)
@@ -176,8 +176,8 @@ export class SessionTable {
     this.#resultBytes += bytes.length
   }
 
-  #insert(id: SessionId, fields: SessionFields, row: Row): Session {
-    const session: Session = {
+  #insert(id: SessionId, fields: SessionFields, row: TableRow): SessionRecord {
+    const session: SessionRecord = {
       id,
       ...fields,
       pages: [],

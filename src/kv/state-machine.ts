@@ -5,7 +5,7 @@ import { assert } from '../lib/assert.ts'
 import { ZERO_DIGEST } from './digest.ts'
 import { EntryExecution } from './entry-execution.ts'
 import { CoordinationTables } from './coordination-tables.ts'
-import { marksWithoutPasts } from './past-marks.ts'
+import { marksWithoutVersions } from './past-marks.ts'
 import type { AppliedId, Execution, KvMeta, KvState, RowKey, CoordinationState } from './types.ts'
 
 /** The metadata before the first entry. It is the same on all initial members. */
@@ -20,7 +20,7 @@ export function initialMeta(): KvMeta {
     digest: ZERO_DIGEST,
     liveKeys: 0,
     lastToken: 0,
-    past: marksWithoutPasts(0),
+    past: marksWithoutVersions(0),
   }
 }
 

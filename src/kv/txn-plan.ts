@@ -5,7 +5,7 @@
 // 2. Prefetch the reads of the chosen branches: first the keys, one range at a time, then their records, a few at a
 //    time.
 import type { Compare, FindOperation, KeyRange, TxnCommand, TxnGet, TxnOperation } from '../api/commands.ts'
-import { touchesOf } from '../api/operations.ts'
+import { visitKeys } from '../api/operations.ts'
 import { isInRange, rangeOfKey, singleKeyOf } from '../api/ranges.ts'
 import { assert, present } from '../lib/assert.ts'
 import type { KeyString } from '../lib/bytes.ts'
@@ -22,12 +22,12 @@ import type { KvState, RangeRead, ReadSet } from './types.ts'
  * The assumed size of a record whose pointer has no size (before cluster version 5). At most 16 are fetched together.
  */
 const UNKNOWN_RECORD_BYTES = KV_LIMITS.txnReadBytesMax / 16 + 1
-const RECORDS_AT_ONCE_MAX = 1_000
+const RECORDS_PER_FETCH_MAX = 1_000
 
 type Reader = Compare | TxnGet | FindOperation | (TxnOperation & { op: 'delete-range' })
 
 /** A range to read. `keysMax` allows for keys that the transaction may delete before this read. */
-interface Look {
+interface RangeScan {
   readonly reader: Reader
   readonly reverse: boolean
   readonly keysMax: number
@@ -47,11 +47,11 @@ export class TxnPlan {
   /** The transactions at the current depth whose comparisons have not been evaluated yet. */
   #undecided: readonly TxnCommand[]
   readonly #succeeded = new Map<TxnCommand, boolean>()
-  #refusal: 'range-too-large' | 'result-too-large' | undefined
+  #rejection: 'range-too-large' | 'result-too-large' | undefined
   #pointers: KeyString[] = []
-  #looks: Look[] = []
+  #scans: RangeScan[] = []
   /** Ranges whose keys have been fetched, but whose records have not been requested yet. */
-  #seen: Look[] = []
+  #scanned: RangeScan[] = []
   #records: KeyString[] = []
   /** The number of records being fetched, counted from the start of `#records`. */
   #fetching = 0
@@ -66,7 +66,7 @@ export class TxnPlan {
     this.#commands = commands
     this.#state = state
     this.#undecided = [command]
-    for (const compare of command.compares) this.#lookForCompare(compare)
+    for (const compare of command.compares) this.#planCompare(compare)
   }
 
   /** The chosen branch of the transaction, or of one nested in a chosen branch. */
@@ -76,50 +76,50 @@ export class TxnPlan {
   }
 
   /** Set if the transaction reads too much. It must then be rejected, without effect. */
-  get refusal(): 'range-too-large' | 'result-too-large' | undefined {
-    return this.#refusal
+  get rejection(): 'range-too-large' | 'result-too-large' | undefined {
+    return this.#rejection
   }
 
   /** Runs the whole plan. */
   *steps(): Steps<void> {
     do {
-      const look = this.#looks[0]
-      yield this.#next(look)
-      this.#fetched(look)
+      const scan = this.#scans[0]
+      yield this.#next(scan)
+      this.#fetched(scan)
       yield* this.#choose()
     } while (!this.#isOver())
   }
 
   /** The next prefetch: the given range or, if there is none, records. */
-  #next(look: Look | undefined): ReadSet {
+  #next(scan: RangeScan | undefined): ReadSet {
     const pointers = this.#pointers
-    if (look !== undefined) {
-      const { range } = look.reader
-      const keysMax = Math.min(look.keysMax, this.#keysLeft + 1)
-      const read = { range, reverse: look.reverse, keysMax, wantsRecords: false }
-      this.reads.set(look.reader, read)
+    if (scan !== undefined) {
+      const { range } = scan.reader
+      const keysMax = Math.min(scan.keysMax, this.#keysLeft + 1)
+      const read = { range, reverse: scan.reverse, keysMax, wantsRecords: false }
+      this.reads.set(scan.reader, read)
       return { pointers, records: [], ranges: [read] }
     }
     // Record sizes are stored in the pointers, so fetch those first unless the records are certain to fit.
     const needsSizes = pointers.length > 0
     const mayFit = this.#records.length * KV_LIMITS.valueBytesMax <= this.#bytesLeft
-    this.#fetching = mayFit ? this.#records.length : needsSizes ? 0 : this.#recordsAtOnce()
+    this.#fetching = mayFit ? this.#records.length : needsSizes ? 0 : this.#recordsPerFetch()
     const records = this.#records.slice(0, this.#fetching)
     return { pointers: needsSizes ? [...pointers, ...records] : records, records, ranges: [] }
   }
 
-  #fetched(look: Look | undefined): void {
+  #fetched(scan: RangeScan | undefined): void {
     this.#pointers = []
-    if (look === undefined) return this.#countRecords()
-    this.#looks.shift()
-    this.#countKeys(look)
+    if (scan === undefined) return this.#countRecords()
+    this.#scans.shift()
+    this.#countKeys(scan)
   }
 
   /** Evaluates the fetched data until another prefetch is needed. */
   *#choose(): Steps<void> {
-    while (this.#refusal === undefined && this.#looks.length === 0 && this.#phase !== 'ready') {
-      for (const seen of this.#seen) yield* this.#chooseRecords(seen)
-      this.#seen = []
+    while (this.#rejection === undefined && this.#scans.length === 0 && this.#phase !== 'ready') {
+      for (const scanned of this.#scanned) yield* this.#chooseRecords(scanned)
+      this.#scanned = []
       if (this.#records.length > 0) return
       if (this.#phase === 'compares') yield* this.#chooseBranches()
       else this.#phase = 'ready'
@@ -128,20 +128,20 @@ export class TxnPlan {
   }
 
   #isOver(): boolean {
-    return this.#refusal !== undefined || this.#phase === 'ready'
+    return this.#rejection !== undefined || this.#phase === 'ready'
   }
 
   // -------------------------------------------------------------------------------------------------------------
   // counting
 
-  #countKeys(look: Look): void {
-    const read = this.reads.get(look.reader)
+  #countKeys(scan: RangeScan): void {
+    const read = this.reads.get(scan.reader)
     assert(read !== undefined, 'a range was not fetched')
     const count = this.#state.keysOf(read).length
     this.#keysLeft -= count
     const isTooLarge = this.#phase === 'compares' && count > KV_LIMITS.commandKeysMax
-    if (isTooLarge || this.#keysLeft < 0) this.#refusal = 'range-too-large'
-    else this.#seen.push(look)
+    if (isTooLarge || this.#keysLeft < 0) this.#rejection = 'range-too-large'
+    else this.#scanned.push(scan)
   }
 
   #countRecords(): void {
@@ -149,15 +149,15 @@ export class TxnPlan {
       this.#bytesLeft -= this.#state.latestRecord(key)?.value?.length ?? 0
     }
     this.#fetching = 0
-    if (this.#bytesLeft < 0) this.#refusal = 'result-too-large'
+    if (this.#bytesLeft < 0) this.#rejection = 'result-too-large'
   }
 
   /**
    * The number of records in the next fetch: those that fit into the remaining bytes, plus one. This number affects
    * only memory use and speed, never the result.
    */
-  #recordsAtOnce(): number {
-    const countMax = Math.min(this.#records.length, RECORDS_AT_ONCE_MAX)
+  #recordsPerFetch(): number {
+    const countMax = Math.min(this.#records.length, RECORDS_PER_FETCH_MAX)
     let count = 0
     for (let bytes = 0; count < countMax && bytes <= this.#bytesLeft; count++) {
       const pointer = this.#state.pointer(this.#records[count]!)
@@ -181,10 +181,10 @@ export class TxnPlan {
       for (const operation of this.chosen(txn).operations) if (operation.op === 'txn') nested.push(operation)
     }
     this.#undecided = nested
-    for (const txn of nested) for (const compare of txn.compares) this.#lookForCompare(compare)
+    for (const txn of nested) for (const compare of txn.compares) this.#planCompare(compare)
     if (nested.length > 0) return
     this.#phase = 'branches'
-    this.#lookForBranch(this.#command, [])
+    this.#planBranch(this.#command, [])
   }
 
   *#allHold(compares: readonly Compare[]): Steps<boolean> {
@@ -195,7 +195,7 @@ export class TxnPlan {
   }
 
   /** Requests the records of a range, skipping keys that the transaction deletes before the read. */
-  *#chooseRecords({ reader, recordsWanted, gone }: Look): Steps<void> {
+  *#chooseRecords({ reader, recordsWanted, gone }: RangeScan): Steps<void> {
     const read = this.reads.get(reader)
     if (recordsWanted === 0 || read === undefined) return
     let wanted = recordsWanted
@@ -230,17 +230,17 @@ export class TxnPlan {
    * Plans the reads of a chosen branch. `gone` lists the ranges that earlier operations delete, and is extended in
    * place.
    */
-  #lookForBranch(txn: TxnCommand, gone: KeyRange[]): void {
+  #planBranch(txn: TxnCommand, gone: KeyRange[]): void {
     for (const operation of this.chosen(txn).operations) {
       this.#operations += 1
-      if (operation.op === 'get') this.#lookForGet(operation, [...gone])
-      else if (operation.op === 'find') this.#lookForFind(operation, [...gone])
-      else if (operation.op === 'txn') this.#lookForBranch(operation, gone)
+      if (operation.op === 'get') this.#planGet(operation, [...gone])
+      else if (operation.op === 'find') this.#planFind(operation, [...gone])
+      else if (operation.op === 'txn') this.#planBranch(operation, gone)
       else if (operation.op === 'delete-range') {
-        this.#lookAt(operation, { need: KV_LIMITS.commandKeysMax + 1, records: 0, gone: [...gone] })
+        this.#planScan(operation, { need: KV_LIMITS.commandKeysMax + 1, records: 0, gone: [...gone] })
         gone.push(operation.range)
       } else {
-        touchesOf(operation, {
+        visitKeys(operation, {
           key: (key, { writes, needsValues }) => {
             this.#wantKey(key, needsValues)
             if (writes === 'deletion') gone.push(rangeOfKey(key))
@@ -251,28 +251,28 @@ export class TxnPlan {
     }
   }
 
-  #lookForGet(get: TxnGet, gone: readonly KeyRange[]): void {
-    if (get.countOnly) this.#lookAt(get, { need: KV_LIMITS.commandKeysMax + 1, records: 0, gone })
-    else this.#lookAt(get, { need: get.limit + 1, records: get.limit, gone })
+  #planGet(get: TxnGet, gone: readonly KeyRange[]): void {
+    if (get.countOnly) this.#planScan(get, { need: KV_LIMITS.commandKeysMax + 1, records: 0, gone })
+    else this.#planScan(get, { need: get.limit + 1, records: get.limit, gone })
   }
 
   /** Fetches extra records, because each earlier operation may move a key out of the result and another one into it. */
-  #lookForFind(find: FindOperation, gone: readonly KeyRange[]): void {
+  #planFind(find: FindOperation, gone: readonly KeyRange[]): void {
     const need = KV_LIMITS.commandKeysMax + 1
-    this.#lookAt(find, { need, records: find.order === 'value' ? need : find.limit + this.#operations, gone })
+    this.#planScan(find, { need, records: find.order === 'value' ? need : find.limit + this.#operations, gone })
   }
 
-  #lookForCompare(compare: Compare): void {
+  #planCompare(compare: Compare): void {
     const need = KV_LIMITS.commandKeysMax + 1
-    this.#lookAt(compare, { need, records: compare.target === 'value' ? need : 0, gone: [] })
+    this.#planScan(compare, { need, records: compare.target === 'value' ? need : 0, gone: [] })
   }
 
-  #lookAt(reader: Reader, wanted: { need: number; records: number; gone: readonly KeyRange[] }): void {
+  #planScan(reader: Reader, wanted: { need: number; records: number; gone: readonly KeyRange[] }): void {
     const key = singleKeyOf(reader.range)
     if (key !== undefined) return this.#wantKey(key, wanted.records > 0)
     const reverse = 'reverse' in reader && reader.reverse
     const keysMax = wanted.need + padding(reader.range, wanted.gone)
-    this.#looks.push({ reader, reverse, keysMax, recordsWanted: wanted.records, gone: wanted.gone })
+    this.#scans.push({ reader, reverse, keysMax, recordsWanted: wanted.records, gone: wanted.gone })
   }
 }
 

@@ -5,24 +5,28 @@ import type { KeyEntry, RangeResult, TxnOperationResult, TxnResult } from '../ap
 import { EMPTY_BYTES } from '../lib/bytes.ts'
 import { assert, present, unreachable } from '../lib/assert.ts'
 import { executeFind } from './find.ts'
-import type { KeyCommands, Refused } from './key-commands.ts'
+import type { KeyCommands, RejectedResult } from './key-commands.ts'
 import { KV_LIMITS } from './limits.ts'
 import type { Steps } from './slices.ts'
 import type { TxnPlan } from './txn-plan.ts'
 
 /** The caller must have called `KeyWriter.begin`, so that the changes are buffered. */
-export function* executeTxn(command: TxnCommand, plan: TxnPlan, commands: KeyCommands): Steps<TxnResult | Refused> {
-  if (plan.refusal !== undefined) return commands.refused(plan.refusal)
+export function* executeTxn(
+  command: TxnCommand,
+  plan: TxnPlan,
+  commands: KeyCommands,
+): Steps<TxnResult | RejectedResult> {
+  if (plan.rejection !== undefined) return commands.refused(plan.rejection)
   return yield* executeChosen(command, plan, commands)
 }
 
-function* executeChosen(txn: TxnCommand, plan: TxnPlan, commands: KeyCommands): Steps<TxnResult | Refused> {
+function* executeChosen(txn: TxnCommand, plan: TxnPlan, commands: KeyCommands): Steps<TxnResult | RejectedResult> {
   const { succeeded, operations } = plan.chosen(txn)
   const results: TxnOperationResult[] = []
   for (const operation of operations) {
     const result = yield* executeOperation(operation, plan, commands)
     if (result.kind === 'refused') return result
-    if (commands.keys.gatheredCount > KV_LIMITS.commandKeysMax) return commands.refused('range-too-large')
+    if (commands.keys.bufferedCount > KV_LIMITS.commandKeysMax) return commands.refused('range-too-large')
     results.push(result)
   }
   return { kind: 'txn', revision: commands.keys.revision, succeeded, results }
@@ -32,7 +36,7 @@ function* executeOperation(
   operation: TxnOperation,
   plan: TxnPlan,
   commands: KeyCommands,
-): Steps<TxnOperationResult | Refused> {
+): Steps<TxnOperationResult | RejectedResult> {
   if ('key' in operation) return unconditional(commands.write(operation))
   switch (operation.op) {
     case 'delete-range':
@@ -54,7 +58,7 @@ function unconditional<T extends { kind: string }>(result: T): Exclude<T, { kind
   return result as Exclude<T, { kind: 'precondition-failed' }>
 }
 
-function executeGet(get: TxnGet, plan: TxnPlan, commands: KeyCommands): RangeResult | Refused {
+function executeGet(get: TxnGet, plan: TxnPlan, commands: KeyCommands): RangeResult | RejectedResult {
   const { keys } = commands
   const found = commands.keysIn(get.range, plan.reads.get(get))
   const revision = keys.revision

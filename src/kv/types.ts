@@ -3,11 +3,11 @@
 import type { Account, AuthMode, Role, TokenRecord } from '../api/auth.ts'
 import type { ExpireCommand, KeyRange, LeaseId, LockKind, SessionId } from '../api/commands.ts'
 import type { CommandResult } from '../api/command-results.ts'
-import type { Origin } from '../api/origin.ts'
-import type { Rights } from '../api/rights.ts'
+import type { ChangeMetadata } from '../api/origin.ts'
+import type { PermissionSet } from '../api/rights.ts'
 import type { KeyString } from '../lib/bytes.ts'
 import type { Hash64 } from '../lib/hash.ts'
-import type { Past, PastStep } from './past.ts'
+import type { RetainedVersions, RetentionStep } from './past.ts'
 
 /** The store's revision. It starts at 1 and increases by one with each write. */
 export type Revision = number
@@ -47,7 +47,7 @@ export interface KeyPointer {
    * The key's retained versions, if any. A tombstone has them only if the deletion is retained, in which case
    * compaction does not remove it.
    */
-  readonly past: Past | undefined
+  readonly past: RetainedVersions | undefined
 }
 
 /** A complete change (keyspace `z`). A deletion has no value. */
@@ -64,12 +64,12 @@ export interface KeyRecord {
   readonly predecessor: (RevisionId & { readonly isTombstone: boolean }) | undefined
   /** The position of the key's change number `v & (v - 1)`, where v is the number of this change. */
   readonly skip: RevisionId | undefined
-  readonly origin: Origin | undefined
+  readonly origin: ChangeMetadata | undefined
   /** Undefined if the change neither retains the value that it replaces nor evicts a version. */
-  readonly pastStep: PastStep | undefined
+  readonly retentionStep: RetentionStep | undefined
 }
 
-export interface Change {
+export interface KeyChange {
   readonly pointer: KeyPointer
   readonly record: KeyRecord
 }
@@ -94,7 +94,7 @@ export interface KvMeta {
   readonly liveKeys: number
   /** The last fencing token issued. Tokens increase across all locks and are never reused. */
   readonly lastToken: number
-  readonly past: PastMarks
+  readonly past: RetentionMarks
   /** Undefined until the first `advance-revision` command. */
   readonly advance?: RevisionAdvance | undefined
 }
@@ -108,7 +108,7 @@ export interface RevisionAdvance {
 }
 
 /** Records what is still known about revisions below the compact revision. Before cluster version 5, nothing is. */
-export interface PastMarks {
+export interface RetentionMarks {
   /** Versions that were replaced up to this revision have been discarded. */
   readonly forgottenBelow: Revision
   /** All deletions from this revision on are known, apart from those caused by lease removal. */
@@ -169,7 +169,7 @@ export interface KvState {
    * `wantsRecords` their records, are available too. Throws if this exact `read` object was not prefetched.
    */
   keysOf(read: RangeRead): readonly KeyString[]
-  put(change: Change): void
+  put(change: KeyChange): void
   /**
    * Writes a row, or removes it if `value` is undefined. `isNew` means that the row was not stored before, so it need
    * not reach the disk if it is removed soon. The caller must not modify `value` afterwards.
@@ -185,7 +185,7 @@ export interface ReadSet {
 }
 
 /** What an execution needs before it can continue: a prefetch, or a pause that lets the node do other work. */
-export type Wanted = ReadSet | 'pause'
+export type StepRequest = ReadSet | 'pause'
 
 /** Term and index of an entry. */
 export interface AppliedId {
@@ -200,11 +200,11 @@ export interface LockChange {
 }
 
 /** The effects of an entry. */
-export interface Applied {
+export interface EntryEffects {
   /** The results of the commands, one list for each group. */
   readonly results: readonly (readonly CommandResult[])[]
   /** All changes, in order. */
-  readonly changes: readonly Change[]
+  readonly changes: readonly KeyChange[]
   /** Lists each lock at most once. */
   readonly lockChanges: readonly LockChange[]
   readonly meta: KvMeta
@@ -216,11 +216,11 @@ export interface Applied {
  */
 export interface Execution {
   /** The request for the next step, or undefined after the last command. */
-  next(): Wanted | undefined
+  next(): StepRequest | undefined
   /** Executes the commands of this step. */
   execute(): void
   /** Writes the rows and returns the effects of the entry. */
-  finish(): Applied
+  finish(): EntryEffects
 }
 
 export interface LeaseState {
@@ -236,7 +236,7 @@ export interface LeaseState {
 }
 
 /** An entry in a lock's queue. The first entry is the holder. */
-export interface LockPlaceState {
+export interface QueueEntryState {
   readonly token: number
   readonly lease: LeaseId
   readonly owner: string
@@ -247,7 +247,7 @@ export interface LockPlaceState {
 export interface HeldLockState {
   readonly kind: LockKind
   readonly name: KeyString
-  readonly holder: LockPlaceState
+  readonly holder: QueueEntryState
   /** The number of waiters. */
   readonly waiting: number
 }
@@ -262,7 +262,7 @@ export interface AuthState {
   readonly roles: ReadonlyMap<string, Role>
   readonly accounts: ReadonlyMap<string, Account>
   readonly tokens: ReadonlyMap<string, TokenRecord>
-  rightsOf(account: string): Rights
+  permissionsOf(account: string): PermissionSet
 }
 
 /** The node's read-only view of leases, locks and sessions. Any entry may change them. */
@@ -274,7 +274,7 @@ export interface CoordinationState {
   lock(
     kind: LockKind,
     name: KeyString,
-  ): { readonly holder: LockPlaceState | undefined; readonly queue: readonly LockPlaceState[] }
+  ): { readonly holder: QueueEntryState | undefined; readonly queue: readonly QueueEntryState[] }
   /** Up to `max` locks and elections whose holder has a token above `after`, ordered by that token. */
   heldLocks(after: number, max: number): readonly HeldLockState[]
   /** Whether the key is attached to a granted lease, as opposed to the private lease of a TTL. */

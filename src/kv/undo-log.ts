@@ -5,7 +5,7 @@ import { assert } from '../lib/assert.ts'
 export class UndoLog {
   #steps: (() => void)[] | undefined
 
-  get isNoting(): boolean {
+  get isRecording(): boolean {
     return this.#steps !== undefined
   }
 

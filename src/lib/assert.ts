@@ -11,8 +11,8 @@ export class AssertionError extends Error {
  * Throws an {@link AssertionError} unless `claim` holds. Include the values in the message: it may be the only trace. On hot
  * paths pass a function, so that the message is built only on failure.
  */
-export function assert(claim: boolean, message: string | (() => string)): asserts claim {
-  if (!claim) throw new AssertionError(typeof message === 'string' ? message : message())
+export function assert(condition: boolean, message: string | (() => string)): asserts condition {
+  if (!condition) throw new AssertionError(typeof message === 'string' ? message : message())
 }
 
 /** Asserts that a value is defined. */

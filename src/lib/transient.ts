@@ -6,13 +6,13 @@
 // they free.
 
 /** An item of a {@link TransientSet}. */
-export interface Placed {
+export interface SlotHolder {
   /** Its position in the set; -1 outside of one. Only the set writes it. */
   place: number
 }
 
 /** An unordered set without hashing. An item can be in one such set at a time. */
-export class TransientSet<T extends Placed> {
+export class TransientSet<T extends SlotHolder> {
   readonly #items: T[] = []
 
   get size(): number {

@@ -1,57 +1,57 @@
 // Runs a worker's task attempts in threads and records their outcomes in the store.
-import { orderOf } from './orders.ts'
-import type { Order, Place } from './orders.ts'
-import { Reports } from './reports.ts'
-import type { Attempt } from './reports.ts'
+import { taskIoOf } from './orders.ts'
+import type { TaskIo, WorkerContext } from './orders.ts'
+import { AttemptReporter } from './reports.ts'
+import type { TaskAttempt } from './reports.ts'
 import { failureOf, TaskThread } from './task-thread.ts'
 import type { TaskOutcome } from './task-thread.ts'
 import type { Task } from './task.ts'
 
-interface Ends {
+interface AbortSignals {
   /** Aborted when the attempt's result can no longer be accepted. */
   readonly unwanted: AbortSignal
   /** Aborted when the worker stops or loses its lease. */
   readonly signal: AbortSignal
 }
 
-export class Attempts {
-  readonly #place: Place
-  readonly #reports: Reports
+export class AttemptRunner {
+  readonly #context: WorkerContext
+  readonly #reports: AttemptReporter
   readonly #runs = new Set<Promise<void>>()
   readonly #threads = new Set<TaskThread>()
   /** Idle threads are reused, because they have already loaded and compiled their job's module. */
   readonly #idle: { readonly job: string; readonly thread: TaskThread }[] = []
 
-  constructor(place: Place) {
-    this.#place = place
-    this.#reports = new Reports(place.pool)
+  constructor(context: WorkerContext) {
+    this.#context = context
+    this.#reports = new AttemptReporter(context.pool)
   }
 
   /**
    * Runs an attempt and records any failure in the store. Rejects if it cannot be recorded, unless the worker has
    * stopped.
    */
-  async run(attempt: Attempt, ends: Ends): Promise<void> {
-    const run = this.#run(attempt, ends)
+  async run(attempt: TaskAttempt, signals: AbortSignals): Promise<void> {
+    const run = this.#run(attempt, signals)
     this.#runs.add(run)
     await run.finally(() => this.#runs.delete(run))
   }
 
-  async #run(attempt: Attempt, ends: Ends): Promise<void> {
-    const { signal } = ends
-    const order = orderOf(this.#place, attempt)
+  async #run(attempt: TaskAttempt, signals: AbortSignals): Promise<void> {
+    const { signal } = signals
+    const io = taskIoOf(this.#context, attempt)
     try {
       // Since the task was assigned, one of its inputs was lost or the job ended.
-      if (order === undefined) return await this.#reports.givenBack(attempt, signal)
+      if (io === undefined) return await this.#reports.released(attempt, signal)
       const startMs = performance.now()
-      const outcome = await this.#outcomeOf(attempt.job.id, order, ends)
+      const outcome = await this.#outcomeOf(attempt.job.id, io, signals)
       if (signal.aborted) return
       const ms = Math.round(performance.now() - startMs)
-      if (!(await this.#report(attempt, order, { outcome, ms, ends }))) await order.discard()
+      if (!(await this.#report(attempt, io, { outcome, ms, ends: signals }))) await io.discard()
     } catch (error) {
       if (!signal.aborted) throw error
     } finally {
-      await order?.end()
+      await io?.end()
     }
   }
 
@@ -71,10 +71,10 @@ export class Attempts {
     await Promise.allSettled(this.#runs)
   }
 
-  async #outcomeOf(job: string, order: Order, { unwanted, signal }: Ends): Promise<TaskOutcome> {
+  async #outcomeOf(job: string, io: TaskIo, { unwanted, signal }: AbortSignals): Promise<TaskOutcome> {
     try {
       const either = AbortSignal.any([unwanted, signal])
-      const task = await order.prepare(either)
+      const task = await io.prepare(either)
       either.throwIfAborted()
       return await this.#runInThread(job, task, unwanted)
     } catch (error) {
@@ -107,16 +107,16 @@ export class Attempts {
    * before the response to its commit arrives.
    */
   async #report(
-    attempt: Attempt,
-    { sources, url }: Order,
-    { outcome, ms, ends }: { readonly outcome: TaskOutcome; readonly ms: number; readonly ends: Ends },
+    attempt: TaskAttempt,
+    { sources, url }: TaskIo,
+    { outcome, ms, ends: signals }: { readonly outcome: TaskOutcome; readonly ms: number; readonly ends: AbortSignals },
   ): Promise<boolean> {
-    const { unwanted, signal } = ends
+    const { unwanted, signal } = signals
     if (!('message' in outcome))
       return this.#reports.done(attempt, { attempt: attempt.given.attempt, ms, url, ...outcome }, signal)
     const { lost, message, isFinal } = outcome
     // The thread was terminated deliberately, so this is not a failure.
-    if (unwanted.aborted) await this.#reports.givenBack(attempt, signal)
+    if (unwanted.aborted) await this.#reports.released(attempt, signal)
     else if (lost === undefined) await this.#reports.failed(attempt, { message, isFinal }, signal)
     else
       await this.#reports.lost(

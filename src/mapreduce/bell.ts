@@ -1,10 +1,10 @@
 // Wakes loops that wait for a state change. Changes that occur while a loop is busy are coalesced into one wake-up.
 
-export class Bell {
+export class ChangeNotifier {
   readonly #waiting = new Set<() => void>()
   #count = 0
 
-  ring(): void {
+  notify(): void {
     this.#count++
     for (const wake of this.#waiting) wake()
   }
@@ -14,7 +14,7 @@ export class Bell {
   }
 
   /** Resolves once there have been more than `count` notifications, the timeout expires, or the signal is aborted. */
-  after(count: number, mostMs: number, signal: AbortSignal): Promise<void> {
+  after(count: number, timeoutMs: number, signal: AbortSignal): Promise<void> {
     if (this.#count > count || signal.aborted) return Promise.resolve()
     return new Promise((resolve) => {
       const wake = (): void => {
@@ -23,7 +23,7 @@ export class Bell {
         this.#waiting.delete(wake)
         resolve()
       }
-      const timer = setTimeout(wake, mostMs)
+      const timer = setTimeout(wake, timeoutMs)
       signal.addEventListener('abort', wake)
       this.#waiting.add(wake)
     })

@@ -2,7 +2,7 @@
 // exceed the memory limit.
 import { scramble } from '../lib/hash.ts'
 import { JobError, thrownBy } from './job-error.ts'
-import type { JobModule, Value } from './job-module.ts'
+import type { JobModule, JobValue } from './job-module.ts'
 import { jsonOf } from './json.ts'
 import { LIMITS } from './limits.ts'
 import { lineOf } from './run-file.ts'
@@ -11,17 +11,17 @@ import type { RunFileWriter } from './run-file.ts'
 /** `combine` is called when a key has accumulated this many values. */
 const COMBINED_AT = 64
 /** Limits the line length, so that a reducer can stream a key with any number of values. */
-const VALUES_A_LINE = 1_024
+const VALUES_PER_LINE = 1_024
 /** Estimated memory overhead of a key and of a value, in bytes. */
 const OVERHEAD = { key: 120, value: 16 }
 
 /** The values of one key: the values themselves if the job has `combine`, otherwise their JSON. */
-interface Group {
-  first: Value
-  more: Value[] | undefined
+interface KeyValues {
+  first: JobValue
+  more: JobValue[] | undefined
 }
 
-const valuesOf = ({ first, more }: Group): readonly Value[] => (more === undefined ? [first] : [first, ...more])
+const valuesOf = ({ first, more }: KeyValues): readonly JobValue[] => (more === undefined ? [first] : [first, ...more])
 
 export interface CollectorOptions {
   readonly module: Pick<JobModule, 'combine' | 'partition'>
@@ -37,9 +37,9 @@ export class Collector {
   readonly #open: () => RunFileWriter
   readonly #collectedMax: number
   #file: RunFileWriter | undefined
-  #groups = new Map<string, Group>()
+  #groups = new Map<string, KeyValues>()
   /** Reusable argument array for combining two numbers. */
-  #two: Value[] = [0, 0]
+  #two: JobValue[] = [0, 0]
   #size = 0
   pairs = 0
 
@@ -50,7 +50,7 @@ export class Collector {
     this.#collectedMax = collectedMax
   }
 
-  add(key: unknown, value: Value): void {
+  add(key: unknown, value: JobValue): void {
     const name = typeof key === 'string' ? key : nameOf(key)
     this.pairs++
     const group = this.#groups.get(name)
@@ -71,7 +71,7 @@ export class Collector {
     if (this.#size > this.#collectedMax) this.#write()
   }
 
-  #push(name: string, group: Group, held: Value): void {
+  #push(name: string, group: KeyValues, held: JobValue): void {
     group.more ??= []
     group.more.push(held)
     this.#size += sizeOf(held)
@@ -112,13 +112,13 @@ export class Collector {
       const texts = isCombined
         ? [jsonOf('the value', key, values.length === 1 ? group.first : this.#combine(key, values))]
         : (values as string[])
-      for (let at = 0; at < texts.length; at += VALUES_A_LINE)
-        yield lineOf(key, texts.length <= VALUES_A_LINE ? texts : texts.slice(at, at + VALUES_A_LINE))
+      for (let at = 0; at < texts.length; at += VALUES_PER_LINE)
+        yield lineOf(key, texts.length <= VALUES_PER_LINE ? texts : texts.slice(at, at + VALUES_PER_LINE))
     }
   }
 
-  #combine(key: string, values: readonly Value[]): Value {
-    let combined: Value
+  #combine(key: string, values: readonly JobValue[]): JobValue {
+    let combined: JobValue
     try {
       combined = this.#module.combine!(key, values)
     } catch (error) {
@@ -153,6 +153,6 @@ function nameOf(key: unknown): string {
   throw new JobError(`map must make pairs [key, value] whose key is a text or a number, not ${typeof key}`)
 }
 
-const sizeOf = (value: Value): number =>
+const sizeOf = (value: JobValue): number =>
   OVERHEAD.value +
   (typeof value === 'string' ? value.length : typeof value === 'object' ? (JSON.stringify(value)?.length ?? 0) : 0)

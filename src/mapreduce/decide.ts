@@ -1,9 +1,9 @@
 // The master's scheduling decisions, as a pure function of the pool's state. Because it is stateless, a new master
 // continues where the previous one stopped.
 import { tasksOf } from './pool-state.ts'
-import type { Done, JobState, PoolState, TaskState, WorkerState } from './pool-state.ts'
+import type { TaskCompletion, JobState, PoolState, TaskState, WorkerState } from './pool-state.ts'
 
-export type Decision =
+export type MasterDecision =
   /** Assigns a task. `instead` lists the dead workers that it is still assigned to. */
   | {
       readonly kind: 'give'
@@ -13,7 +13,7 @@ export type Decision =
       readonly instead: readonly string[]
     }
   /** The output of a map task was lost with its worker. */
-  | { readonly kind: 'forget'; readonly job: JobState; readonly task: TaskState; readonly done: Done }
+  | { readonly kind: 'forget'; readonly job: JobState; readonly task: TaskState; readonly done: TaskCompletion }
   | { readonly kind: 'fail'; readonly job: JobState; readonly error: string }
   | { readonly kind: 'finish'; readonly job: JobState }
   /** Only task keys remain, because the command that was preparing the job died. */
@@ -27,28 +27,34 @@ const SLOW = { factor: 2, leastMs: 5_000 }
  * A task that has lost this many workers runs on two at once. Where machines fail often, a single attempt might never
  * finish.
  */
-const UNLUCKY = 2
+const LOST_WORKERS_MAX = 2
 
 /** @param runningMs Returns how long an attempt has been running, given the revision of its key. */
-export function decide(state: PoolState, runningMs: (revision: number) => number): readonly Decision[] {
-  const crew = new Crew(state)
-  const decisions: Decision[] = []
+export function decide(state: PoolState, runningMs: (revision: number) => number): readonly MasterDecision[] {
+  const slotsByWorker = new WorkerSlots(state)
+  const decisions: MasterDecision[] = []
   for (const job of state.jobs.values()) {
     if (job.record === undefined) decisions.push({ kind: 'clear', job })
     else if (job.record.phase === 'cancelled')
       decisions.push({ kind: 'fail', job, error: job.record.error ?? 'it was cancelled' })
-    else if (job.record.phase === 'running') decisions.push(...decideJob(job, crew, runningMs))
+    else if (job.record.phase === 'running') decisions.push(...decideJob(job, slotsByWorker, runningMs))
   }
   return decisions
 }
 
-function decideJob(job: JobState, crew: Crew, runningMs: (revision: number) => number): readonly Decision[] {
+function decideJob(
+  job: JobState,
+  slotsByWorker: WorkerSlots,
+  runningMs: (revision: number) => number,
+): readonly MasterDecision[] {
   const [maps, reduces] = [tasksOf(job, 'map'), tasksOf(job, 'reduce')]
   // The job is finished even if a map output has been lost since.
   if (reduces.every(isDone)) return [{ kind: 'finish', job }]
   const gone = maps.flatMap((task) => {
     const { done } = task
-    return done?.url === undefined || crew.offersAt(done.url) ? [] : [{ kind: 'forget' as const, job, task, done }]
+    return done?.url === undefined || slotsByWorker.offersAt(done.url)
+      ? []
+      : [{ kind: 'forget' as const, job, task, done }]
   })
   if (gone.length > 0) return gone
   const tasks = maps.every(isDone) ? reduces : maps
@@ -57,21 +63,27 @@ function decideJob(job: JobState, crew: Crew, runningMs: (revision: number) => n
     const error = errorOf(task, job.record!.attempts)
     if (error !== undefined) return [{ kind: 'fail', job, error }]
   }
-  const decisions: Decision[] = []
-  const give = (task: TaskState): void => {
-    const worker = crew.take(task)
+  const decisions: MasterDecision[] = []
+  const assign = (task: TaskState): void => {
+    const worker = slotsByWorker.take(task)
     if (worker === undefined) return
-    decisions.push({ kind: 'give', job, task, worker, instead: [...task.given.keys()].filter((id) => !crew.has(id)) })
+    decisions.push({
+      kind: 'give',
+      job,
+      task,
+      worker,
+      instead: [...task.given.keys()].filter((id) => !slotsByWorker.has(id)),
+    })
   }
-  const waiting = left.filter((task) => crew.attemptsOf(task).length === 0)
-  for (const task of waiting) if (crew.hasRoom) give(task)
-  if (waiting.length > 0 || !crew.hasRoom) return decisions
+  const waiting = left.filter((task) => slotsByWorker.attemptsOf(task).length === 0)
+  for (const task of waiting) if (slotsByWorker.hasRoom) assign(task)
+  if (waiting.length > 0 || !slotsByWorker.hasRoom) return decisions
   const slowMs = slowMsOf(tasks)
   for (const task of left) {
-    const attempts = crew.attemptsOf(task)
+    const attempts = slotsByWorker.attemptsOf(task)
     if (attempts.length !== 1) continue
-    const isUnlucky = task.tries - task.failures.size > UNLUCKY
-    if (isUnlucky || runningMs(attempts[0]!.revision) > slowMs) give(task)
+    const hasLostWorkers = task.tries - task.failures.size > LOST_WORKERS_MAX
+    if (hasLostWorkers || runningMs(attempts[0]!.revision) > slowMs) assign(task)
   }
   return decisions
 }
@@ -94,7 +106,7 @@ function slowMsOf(tasks: readonly TaskState[]): number {
 }
 
 /** Tracks the live workers and their free slots. */
-class Crew {
+class WorkerSlots {
   readonly #workers: ReadonlyMap<string, WorkerState>
   readonly #urls: ReadonlySet<string | undefined>
   readonly #free = new Map<string, number>()

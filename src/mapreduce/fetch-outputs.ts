@@ -8,8 +8,8 @@ import { messageOf } from './job-module.ts'
 import { runsOf } from './run-file.ts'
 
 /** Timeouts and retries for an unresponsive worker. After the last try, its outputs are considered lost. */
-const PATIENCE = { tries: 3, pauseMs: 1_000, connectMs: 5_000, answerMs: 10_000 }
-const AT_ONCE = 8
+const RETRY = { tries: 3, pauseMs: 1_000, connectMs: 5_000, responseMs: 10_000 }
+const CONCURRENCY = 8
 
 export interface RemoteOutput {
   /** The number of the map task. */
@@ -23,11 +23,11 @@ export interface RemoteOutput {
   readonly path: string
 }
 
-export interface Fetching {
+export interface FetchOptions {
   readonly reducer: number
   readonly token: string
   /** Returns false if the worker at this URL has exited, in which case it is not retried. */
-  readonly isThere: (url: string) => boolean
+  readonly isAlive: (url: string) => boolean
   readonly signal: AbortSignal
 }
 
@@ -35,23 +35,26 @@ export interface Fetching {
  * Returns the numbers of the map tasks whose outputs are unavailable.
  * @throws {JobError} if a partition cannot be written.
  */
-export async function fetchOutputs(outputs: readonly RemoteOutput[], how: Fetching): Promise<readonly number[]> {
+export async function fetchOutputs(
+  outputs: readonly RemoteOutput[],
+  options: FetchOptions,
+): Promise<readonly number[]> {
   const dispatcher = new Agent({
-    connect: { timeout: PATIENCE.connectMs },
-    headersTimeout: PATIENCE.answerMs,
-    bodyTimeout: PATIENCE.answerMs,
+    connect: { timeout: RETRY.connectMs },
+    headersTimeout: RETRY.responseMs,
+    bodyTimeout: RETRY.responseMs,
   })
-  const places = new Semaphore(AT_ONCE)
+  const slots = new Semaphore(CONCURRENCY)
   /** Workers that have timed out. They are skipped, so that each of their outputs does not time out in turn. */
-  const silent = new Set<string>()
+  const unresponsive = new Set<string>()
   try {
     const found = await Promise.all(
       outputs.map((output) =>
-        places.run(async () => {
-          if (silent.has(output.url)) return false
-          const answer = await persistently(output, how, dispatcher)
-          if (answer === 'silence') silent.add(output.url)
-          return answer === 'found'
+        slots.run(async () => {
+          if (unresponsive.has(output.url)) return false
+          const result = await fetchWithRetries(output, options, dispatcher)
+          if (result === 'silence') unresponsive.add(output.url)
+          return result === 'found'
         }),
       ),
     )
@@ -61,23 +64,23 @@ export async function fetchOutputs(outputs: readonly RemoteOutput[], how: Fetchi
   }
 }
 
-type Answer = 'found' | 'gone' | 'silence'
+type FetchResult = 'found' | 'gone' | 'silence'
 
-async function persistently(output: RemoteOutput, how: Fetching, dispatcher: Agent): Promise<Answer> {
+async function fetchWithRetries(output: RemoteOutput, options: FetchOptions, dispatcher: Agent): Promise<FetchResult> {
   for (let tries = 1; ; tries++) {
-    how.signal.throwIfAborted()
-    const answer = await fetchOne(output, how, dispatcher)
-    if (answer !== 'silence' || tries === PATIENCE.tries || !how.isThere(output.url)) return answer
-    await pause(PATIENCE.pauseMs, undefined, { signal: how.signal })
+    options.signal.throwIfAborted()
+    const result = await fetchOne(output, options, dispatcher)
+    if (result !== 'silence' || tries === RETRY.tries || !options.isAlive(output.url)) return result
+    await pause(RETRY.pauseMs, undefined, { signal: options.signal })
   }
 }
 
 async function fetchOne(
   { url, job, name, path }: RemoteOutput,
-  { reducer, token, signal }: Fetching,
+  { reducer, token, signal }: FetchOptions,
   dispatcher: Agent,
-): Promise<Answer> {
-  const file = await open(path, 'w').catch((error: unknown) => refuse(path, error))
+): Promise<FetchResult> {
+  const file = await open(path, 'w').catch((error: unknown) => throwWriteError(path, error))
   try {
     const { statusCode, body } = await request(`${url}/outputs/${job}/${name}/${reducer}`, {
       dispatcher,
@@ -89,7 +92,7 @@ async function fetchOne(
       return statusCode < 500 ? 'gone' : 'silence'
     }
     for await (const chunk of body as AsyncIterable<Uint8Array>)
-      await file.appendFile(chunk).catch((error: unknown) => refuse(path, error))
+      await file.appendFile(chunk).catch((error: unknown) => throwWriteError(path, error))
   } catch (error) {
     if (error instanceof JobError || signal.aborted) throw error
     return 'silence'
@@ -100,6 +103,6 @@ async function fetchOne(
   return runsOf(path, reducer) === undefined ? 'silence' : 'found'
 }
 
-function refuse(path: string, error: unknown): never {
+function throwWriteError(path: string, error: unknown): never {
   throw new JobError(`${path} cannot be written: ${messageOf(error)}`, { isFinal: false })
 }

@@ -12,7 +12,7 @@ export class JobError extends Error {
 }
 
 /** Map outputs are missing or corrupt, so their tasks must run again. */
-export class LostOutputs extends JobError {
+export class LostOutputsError extends JobError {
   /** The numbers of the map tasks. */
   readonly maps: readonly number[]
 
@@ -23,7 +23,7 @@ export class LostOutputs extends JobError {
 }
 
 const pathOf = (url: string): string => decodeURIComponent(url.replace('file://', ''))
-const OWN_FOLDER = pathOf(import.meta.url).replace(/[^/]*$/, '')
+const OWN_DIRECTORY = pathOf(import.meta.url).replace(/[^/]*$/, '')
 /** Matches a stack frame and captures its file (URL or path) and line number. */
 const FRAME = /^ +at (?:.* \()?((?:file:\/\/)?\/.*):(\d+):\d+\)?$/gm
 
@@ -32,7 +32,7 @@ export function thrownBy(name: string, where: string, error: unknown): JobError 
   if (error instanceof JobError) return error
   const stack = error instanceof Error ? (error.stack ?? '') : ''
   const frames = [...stack.matchAll(FRAME)].map(([, file = '', line]) => ({ path: pathOf(file), line }))
-  const frame = frames.find(({ path }) => !path.startsWith(OWN_FOLDER))
+  const frame = frames.find(({ path }) => !path.startsWith(OWN_DIRECTORY))
   const at = frame === undefined ? '' : ` (${frame.path.split('/').at(-1)}:${frame.line})`
   return new JobError(`${name} threw ${where}: ${String(error)}${at}`, { isFinal: false })
 }

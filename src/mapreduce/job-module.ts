@@ -4,8 +4,8 @@ import { pathToFileURL } from 'node:url'
 import { JobError } from './job-error.ts'
 
 /** Any JSON value. */
-export type Value = unknown
-export type Pair = readonly [key: string | number, value: Value]
+export type JobValue = unknown
+export type JobPair = readonly [key: string | number, value: JobValue]
 type MaybeAsync<T> = T | Promise<T>
 
 export interface JobModule {
@@ -13,17 +13,17 @@ export interface JobModule {
    * Receives whole lines: an entire file, or about 16 MB of a larger one. It may be called more than once for the same
    * text.
    */
-  readonly map: (name: string, text: string) => MaybeAsync<Iterable<Pair> | AsyncIterable<Pair>>
+  readonly map: (name: string, text: string) => MaybeAsync<Iterable<JobPair> | AsyncIterable<JobPair>>
   /**
    * Receives all values of a key, which can be iterated once. The return value becomes one output line; a generator can
    * yield several.
    */
-  readonly reduce: (key: string, values: Iterable<Value>) => unknown
+  readonly reduce: (key: string, values: Iterable<JobValue>) => unknown
   /**
    * Merges several values into one before they are written to disk. It may be called any number of times, including on
    * its own results.
    */
-  readonly combine?: (key: string, values: Iterable<Value>) => Value
+  readonly combine?: (key: string, values: Iterable<JobValue>) => JobValue
   /** Returns the zero-based reducer for a key. */
   readonly partition?: (key: string, reducers: number) => number
 }

@@ -15,13 +15,13 @@ export function jsonOf(what: string, key: string, value: unknown): string {
     const why = messageOf(error).split('\n')[0]
     throw new ValueError(`${what} for the key ${JSON.stringify(key)} cannot be written as JSON: ${why}`)
   }
-  const loss = json === undefined ? typeof value : mayLack(json) ? lossIn(value) : undefined
+  const loss = json === undefined ? typeof value : mayBeLossy(json) ? lossIn(value) : undefined
   if (json !== undefined && loss === undefined) return json
   throw new ValueError(`${what} for the key ${JSON.stringify(key)} is ${loss}, which JSON cannot hold`)
 }
 
 /** A cheap test for the traces that lossy serialization leaves. Most values have none and need no inspection. */
-const mayLack = (json: string): boolean => json.includes('null') || json.includes('{}') || json.includes('{"0":')
+const mayBeLossy = (json: string): boolean => json.includes('null') || json.includes('{}') || json.includes('{"0":')
 
 const WITHOUT_JSON: ReadonlySet<string> = new Set(['undefined', 'function', 'symbol'])
 
@@ -35,7 +35,7 @@ function lossIn(value: unknown): string | undefined {
     const list = value as unknown[]
     const at = list.findIndex((item) => WITHOUT_JSON.has(typeof item))
     if (at !== -1) return `a list with ${typeof list[at]} in it`
-  } else if (isHollow(value)) return `a ${value.constructor.name}`
+  } else if (hasHiddenContent(value)) return `a ${value.constructor.name}`
   for (const item of Object.values(value)) {
     const loss = lossIn(item)
     if (loss !== undefined) return loss
@@ -44,7 +44,7 @@ function lossIn(value: unknown): string | undefined {
 }
 
 /** Whether an object's contents are not ordinary properties, as with a Map, a Promise or a Uint8Array. */
-function isHollow(value: object): boolean {
+function hasHiddenContent(value: object): boolean {
   const prototype = Object.getPrototypeOf(value) as object | null
   return (
     ArrayBuffer.isView(value) ||

@@ -4,7 +4,7 @@ import { join, resolve } from 'node:path'
 import { JobError } from './job-error.ts'
 import { messageOf } from './job-module.ts'
 import { namesOf } from './pool.ts'
-import type { JobRecord, Pool } from './pool.ts'
+import type { JobRecord, WorkerPool } from './pool.ts'
 
 export class LocalOutputs {
   /** URL of the server for these outputs. */
@@ -60,7 +60,7 @@ export const remove = (path: string): Promise<void> =>
   rm(path, { recursive: true, force: true, maxRetries: 5 }).catch(() => {})
 
 /** Removes the files that killed workers left behind for finished jobs. Returns the prefix for {@link LocalOutputs}. */
-export async function prepareLocalFolder({ client, id }: Pool, path: string): Promise<string> {
+export async function prepareLocalDirectory({ client, id }: WorkerPool, path: string): Promise<string> {
   const folder = resolve(path)
   const prefix = `quorate-${id}-`
   try {

@@ -3,13 +3,13 @@ import { isAbsolute, join } from 'node:path'
 import { Collector } from './collector.ts'
 import { shownName } from './file-names.ts'
 import { JobError, thrownBy } from './job-error.ts'
-import type { JobModule, Pair } from './job-module.ts'
+import type { JobModule, JobPair } from './job-module.ts'
 import { jsonOf, ValueError } from './json.ts'
 import { lineNumberAt, readPiece } from './read-piece.ts'
 import { RunFileWriter } from './run-file.ts'
-import type { MapTask, TaskFigures } from './task.ts'
+import type { MapTask, TaskStats } from './task.ts'
 
-export async function runMap(module: JobModule, task: MapTask): Promise<TaskFigures> {
+export async function runMap(module: JobModule, task: MapTask): Promise<TaskStats> {
   const { folder, pieces, encoding, reducers, output } = task
   const collector = new Collector({ module, reducers, open: () => new RunFileWriter(output, reducers) })
   try {
@@ -41,14 +41,14 @@ async function eachPair(
   take: (key: unknown, value: unknown) => void,
 ): Promise<void> {
   const pairs: unknown = await module.map(name, text)
-  const takePair = (pair: Pair): void => {
+  const takePair = (pair: JobPair): void => {
     if (!Array.isArray(pair) || pair.length !== 2) throw new JobError(NO_PAIRS)
     take(pair[0], pair[1])
   }
   if (!isObject(pairs)) throw new JobError(NO_PAIRS)
   // Avoid `for await` on synchronous iterables: a promise for each pair would cost more than processing the pair.
-  if (Symbol.iterator in pairs) for (const pair of pairs as Iterable<Pair>) takePair(pair)
-  else if (Symbol.asyncIterator in pairs) for await (const pair of pairs as AsyncIterable<Pair>) takePair(pair)
+  if (Symbol.iterator in pairs) for (const pair of pairs as Iterable<JobPair>) takePair(pair)
+  else if (Symbol.asyncIterator in pairs) for await (const pair of pairs as AsyncIterable<JobPair>) takePair(pair)
   else throw new JobError(NO_PAIRS)
 }
 

@@ -3,15 +3,15 @@
 import { hostname } from 'node:os'
 import { ClientError, op, when } from '../client/index.ts'
 import type { Lock, Mirror } from '../client/index.ts'
-import type { Bell } from './bell.ts'
+import type { ChangeNotifier } from './bell.ts'
 import { decide } from './decide.ts'
-import type { Decision } from './decide.ts'
+import type { MasterDecision } from './decide.ts'
 import { JobError } from './job-error.ts'
 import { messageOf } from './job-module.ts'
-import { persist } from './persist.ts'
-import { placeResult, removeWork } from './place-result.ts'
+import { retryUntilDone } from './persist.ts'
+import { publishResult, removeWork } from './place-result.ts'
 import { namesOf } from './pool.ts'
-import type { GivenRecord, JobRecord, Pool } from './pool.ts'
+import type { AssignmentRecord, JobRecord, WorkerPool } from './pool.ts'
 import { tasksOf } from './pool-state.ts'
 import type { JobState, PoolState } from './pool-state.ts'
 
@@ -19,7 +19,7 @@ const TIMES = {
   /** How long the pool has no master after one is killed. */
   lockTtlMs: 4_000,
   /** Maximum interval between checks for stragglers. */
-  lookMs: 1_000,
+  pollMs: 1_000,
   /** How long the record of a finished job is kept for the command that waits for it. */
   recordTtlMs: 24 * 3_600_000,
 }
@@ -28,41 +28,41 @@ export interface MasterView {
   readonly mirror: Mirror
   readonly state: PoolState
   /** Notified on each state change. */
-  readonly changes: Bell
+  readonly changes: ChangeNotifier
 }
 
 /** Campaigns to be master, and acts as master when elected, until the signal is aborted. */
-export async function stand(pool: Pool, view: MasterView, signal: AbortSignal): Promise<void> {
+export async function campaign(pool: WorkerPool, view: MasterView, signal: AbortSignal): Promise<void> {
   const { master } = namesOf(pool)
   const owner = `${hostname().slice(0, 64)}:${process.pid}`
   while (!signal.aborted) {
-    const lock = await persist(signal, () => pool.client.lock(master, { ttlMs: TIMES.lockTtlMs, owner, signal }))
+    const lock = await retryUntilDone(signal, () => pool.client.lock(master, { ttlMs: TIMES.lockTtlMs, owner, signal }))
     try {
       await new Master(pool, view, lock).lead(AbortSignal.any([signal, lock.signal]))
     } catch (error) {
       // Losing the lock is not an error: another master takes over.
-      if (!lock.signal.aborted && !isRefusedByFence(error)) throw error
+      if (!lock.signal.aborted && !isRejectedByFence(error)) throw error
     } finally {
       await lock.release().catch(() => {})
     }
   }
 }
 
-const isRefusedByFence = (error: unknown): boolean =>
+const isRejectedByFence = (error: unknown): boolean =>
   error instanceof ClientError && error.code === 'PRECONDITION_FAILED'
 
 class Master {
-  readonly #pool: Pool
+  readonly #pool: WorkerPool
   readonly #view: MasterView
   readonly #lock: Lock
   readonly #names: ReturnType<typeof namesOf>
   /** When this master first saw each attempt, by the revision of its key. */
   readonly #seenMs = new Map<number, number>()
-  #given = 0
+  #assigned = 0
   /** Revision of this master's last write. The mirror must reach it before the next decision. */
   #revision = 0
 
-  constructor(pool: Pool, view: MasterView, lock: Lock) {
+  constructor(pool: WorkerPool, view: MasterView, lock: Lock) {
     this.#pool = pool
     this.#view = view
     this.#lock = lock
@@ -73,7 +73,7 @@ class Master {
     const { changes, state, mirror } = this.#view
     // Once the mirror shows this write, it also shows all writes of previous masters.
     const { prefix } = this.#names
-    const { revision } = await persist(signal, () =>
+    const { revision } = await retryUntilDone(signal, () =>
       this.#pool.client.put(`${prefix}term`, String(this.#lock.token), { fence: this.#lock }),
     )
     this.#revision = revision
@@ -82,9 +82,9 @@ class Master {
       if (mirror.revision >= this.#revision) {
         const now = performance.now()
         const decisions = decide(state, (attempt) => now - this.#firstSeen(attempt, now))
-        await Promise.all(decisions.map((decision) => persist(signal, () => this.#carryOut(decision))))
+        await Promise.all(decisions.map((decision) => retryUntilDone(signal, () => this.#execute(decision))))
       }
-      await changes.after(count, TIMES.lookMs, signal)
+      await changes.after(count, TIMES.pollMs, signal)
     }
   }
 
@@ -94,9 +94,9 @@ class Master {
     return seen
   }
 
-  async #carryOut(decision: Decision): Promise<void> {
+  async #execute(decision: MasterDecision): Promise<void> {
     const { job } = decision
-    if (decision.kind === 'give') return this.#give(decision)
+    if (decision.kind === 'give') return this.#assign(decision)
     if (decision.kind === 'finish') return this.#finish(job)
     if (decision.kind === 'forget') return this.#forget(decision)
     if (decision.kind === 'fail') {
@@ -107,9 +107,9 @@ class Master {
     await this.#pool.client.txn().then(left).commit({ fence: this.#lock })
   }
 
-  async #give({ job, task, worker, instead }: Extract<Decision, { kind: 'give' }>): Promise<void> {
+  async #assign({ job, task, worker, instead }: Extract<MasterDecision, { kind: 'give' }>): Promise<void> {
     const names = this.#names
-    const record: GivenRecord = { attempt: `${this.#lock.token}-${++this.#given}`, again: task.tries > 0 }
+    const record: AssignmentRecord = { attempt: `${this.#lock.token}-${++this.#assigned}`, again: task.tries > 0 }
     const steps = [
       op.put(names.given(job.id, task.name, worker), JSON.stringify(record)),
       op.add(names.tries(job.id, task.name), 1),
@@ -125,7 +125,7 @@ class Master {
     if (succeeded) this.#revision = Math.max(this.#revision, revision)
   }
 
-  async #forget({ job, task, done }: Extract<Decision, { kind: 'forget' }>): Promise<void> {
+  async #forget({ job, task, done }: Extract<MasterDecision, { kind: 'forget' }>): Promise<void> {
     const name = this.#names.done(job.id, task.name)
     const { revision, succeeded } = await this.#pool.client
       .txn()
@@ -140,7 +140,7 @@ class Master {
     const record = job.record!
     const tasks = tasksOf(job, 'reduce')
     try {
-      await placeResult(
+      await publishResult(
         folder,
         record,
         tasks.map(({ name, done }) => `${name}.${done!.attempt}`),

@@ -3,9 +3,9 @@
 import { rmSync } from 'node:fs'
 import { LIMITS } from './limits.ts'
 import { lineOf, RunFileWriter, RunReader, runsOf } from './run-file.ts'
-import type { Run } from './run-file.ts'
+import type { SortedRun } from './run-file.ts'
 
-export interface Group {
+export interface MergedGroup {
   readonly key: string
   /** Can be iterated once, and only before the next group is requested. */
   readonly values: Iterable<unknown>
@@ -14,7 +14,7 @@ export interface Group {
 const BUFFER = { least: 16_384, most: 1_048_576 }
 
 /** Yields groups in key order. The values of a key are in run order. */
-export function* mergeRuns(runs: readonly Run[]): Generator<Group, void, undefined> {
+export function* mergeRuns(runs: readonly SortedRun[]): Generator<MergedGroup, void, undefined> {
   const bytes = Math.floor(LIMITS.mergeBuffers / Math.max(1, runs.length))
   const readers: RunReader[] = []
   try {
@@ -44,10 +44,10 @@ function* valuesOf(heap: Heap, key: string): Generator<unknown, void, undefined>
  * preserves the order of values.
  */
 export function joinRuns(
-  runs: readonly Run[],
+  runs: readonly SortedRun[],
   pathOf: (number: number) => string,
   mergedMax: number = LIMITS.mergedMax,
-): { readonly runs: readonly Run[]; readonly remove: () => void } {
+): { readonly runs: readonly SortedRun[]; readonly remove: () => void } {
   const files: string[] = []
   const remove = (): void => {
     for (const path of files) rmSync(path, { force: true })
@@ -55,7 +55,7 @@ export function joinRuns(
   let left = runs
   try {
     while (left.length > mergedMax) {
-      const joined: Run[] = []
+      const joined: SortedRun[] = []
       for (let at = 0; at < left.length; at += mergedMax) {
         const path = pathOf(files.length)
         files.push(path)
@@ -70,7 +70,7 @@ export function joinRuns(
   return { runs: left, remove }
 }
 
-function join(runs: readonly Run[], path: string): readonly Run[] {
+function join(runs: readonly SortedRun[], path: string): readonly SortedRun[] {
   const file = new RunFileWriter(path, 1)
   try {
     file.add(0, linesOf(mergeRuns(runs)))
@@ -82,14 +82,14 @@ function join(runs: readonly Run[], path: string): readonly Run[] {
   return runsOf(path, 0)!
 }
 
-const VALUES_A_LINE = 1_024
+const VALUES_PER_LINE = 1_024
 
-function* linesOf(groups: Iterable<Group>): Generator<string> {
+function* linesOf(groups: Iterable<MergedGroup>): Generator<string> {
   for (const { key, values } of groups) {
     let texts: string[] = []
     for (const value of values) {
       texts.push(JSON.stringify(value))
-      if (texts.length < VALUES_A_LINE) continue
+      if (texts.length < VALUES_PER_LINE) continue
       yield lineOf(key, texts)
       texts = []
     }
@@ -99,44 +99,44 @@ function* linesOf(groups: Iterable<Group>): Generator<string> {
 
 /** A min-heap of readers, ordered by current key and then by run order. */
 class Heap {
-  readonly #places: { readonly reader: RunReader; readonly order: number }[] = []
+  readonly #items: { readonly reader: RunReader; readonly order: number }[] = []
 
   constructor(readers: readonly RunReader[]) {
     for (const [order, reader] of readers.entries()) {
-      if (reader.next()) this.#places.push({ reader, order })
+      if (reader.next()) this.#items.push({ reader, order })
     }
-    for (let at = this.#places.length >> 1; at >= 0; at--) this.#sink(at)
+    for (let at = this.#items.length >> 1; at >= 0; at--) this.#sink(at)
   }
 
   get first(): RunReader | undefined {
-    return this.#places[0]?.reader
+    return this.#items[0]?.reader
   }
 
   /** Advances the first reader by one line and restores the heap order. */
   advance(): void {
-    if (!this.#places[0]!.reader.next()) {
-      const last = this.#places.pop()!
-      if (this.#places.length === 0) return
-      this.#places[0] = last
+    if (!this.#items[0]!.reader.next()) {
+      const last = this.#items.pop()!
+      if (this.#items.length === 0) return
+      this.#items[0] = last
     }
     this.#sink(0)
   }
 
   #sink(from: number): void {
-    const places = this.#places
+    const items = this.#items
     let at = from
     for (;;) {
       let least = at
       if (this.#isBefore(2 * at + 1, least)) least = 2 * at + 1
       if (this.#isBefore(2 * at + 2, least)) least = 2 * at + 2
       if (least === at) return
-      ;[places[at], places[least]] = [places[least]!, places[at]!]
+      ;[items[at], items[least]] = [items[least]!, items[at]!]
       at = least
     }
   }
 
   #isBefore(a: number, b: number): boolean {
-    const [one, other] = [this.#places[a], this.#places[b]]
+    const [one, other] = [this.#items[a], this.#items[b]]
     if (one === undefined || other === undefined) return false
     if (one.reader.key === other.reader.key) return one.order < other.order
     return one.reader.key < other.reader.key

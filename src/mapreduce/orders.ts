@@ -4,20 +4,20 @@ import { join, resolve } from 'node:path'
 import type { Mirror } from '../client/index.ts'
 import { fetchOutputs } from './fetch-outputs.ts'
 import type { RemoteOutput } from './fetch-outputs.ts'
-import { LostOutputs } from './job-error.ts'
+import { LostOutputsError } from './job-error.ts'
 import { remove } from './local-outputs.ts'
 import type { LocalOutputs } from './local-outputs.ts'
 import { namesOf } from './pool.ts'
-import type { JobRecord, Pool } from './pool.ts'
+import type { JobRecord, WorkerPool } from './pool.ts'
 import { tasksOf } from './pool-state.ts'
-import type { Done, PoolState } from './pool-state.ts'
-import type { Attempt, Source } from './reports.ts'
-import type { Plan } from './splits.ts'
+import type { TaskCompletion, PoolState } from './pool-state.ts'
+import type { TaskAttempt, MapOutputRef } from './reports.ts'
+import type { MapInput } from './splits.ts'
 import type { MapTask, ReduceTask, Task } from './task.ts'
 
-export interface Order {
+export interface TaskIo {
   /** The map outputs that a reduce task reads, in map task order. */
-  readonly sources: readonly Source[]
+  readonly sources: readonly MapOutputRef[]
   /** URL of the worker that will hold the output, or undefined for the shared directory. */
   readonly url: string | undefined
   /**
@@ -31,8 +31,8 @@ export interface Order {
   end(): Promise<void>
 }
 
-export interface Place {
-  readonly pool: Pool
+export interface WorkerContext {
+  readonly pool: WorkerPool
   readonly mirror: Mirror
   readonly state: PoolState
   /** Undefined if map outputs go to the shared directory. */
@@ -42,27 +42,27 @@ export interface Place {
 /**
  * Returns undefined if the task's inputs are not in the store, because the job is ending or a map task must run again.
  */
-export function orderOf(place: Place, attempt: Attempt): Order | undefined {
+export function taskIoOf(context: WorkerContext, attempt: TaskAttempt): TaskIo | undefined {
   const { job, task } = attempt
   const { record } = job
   if (record === undefined) return undefined
   if (task.kind === 'map') {
-    const key = namesOf(place.pool).pieces(job.id, task.name)
-    const plan = place.mirror.get(key)?.json() as Plan | undefined
-    return plan && new MapOrder(place, { attempt, record }, plan)
+    const key = namesOf(context.pool).pieces(job.id, task.name)
+    const plan = context.mirror.get(key)?.json() as MapInput | undefined
+    return plan && new MapTaskIo(context, { attempt, record }, plan)
   }
   const maps = tasksOf(job, 'map').flatMap(({ name, done }) => (done === undefined ? [] : [{ name, done }]))
-  return maps.length < record.maps ? undefined : new ReduceOrder(place, { attempt, record }, maps)
+  return maps.length < record.maps ? undefined : new ReduceTaskIo(context, { attempt, record }, maps)
 }
 
-interface Known {
-  readonly attempt: Attempt
+interface AttemptInfo {
+  readonly attempt: TaskAttempt
   readonly record: JobRecord
 }
 
-const fileOf = ({ task, given }: Attempt): string => `${task.name}.${given.attempt}`
+const fileOf = ({ task, given }: TaskAttempt): string => `${task.name}.${given.attempt}`
 
-class MapOrder implements Order {
+class MapTaskIo implements TaskIo {
   readonly sources = []
   readonly url: string | undefined
   readonly #local: LocalOutputs | undefined
@@ -70,7 +70,7 @@ class MapOrder implements Order {
   readonly #name: string
   readonly #task: MapTask
 
-  constructor({ pool: { folder }, local }: Place, { attempt, record }: Known, plan: Plan) {
+  constructor({ pool: { folder }, local }: WorkerContext, { attempt, record }: AttemptInfo, plan: MapInput) {
     this.#local = attempt.given.again ? undefined : local
     this.url = this.#local?.url
     this.#job = attempt.job.id
@@ -93,26 +93,30 @@ class MapOrder implements Order {
   async end(): Promise<void> {}
 }
 
-class ReduceOrder implements Order {
+class ReduceTaskIo implements TaskIo {
   readonly url = undefined
-  readonly sources: readonly Source[]
-  readonly #place: Place
-  readonly #known: Known
-  readonly #maps: readonly { readonly name: string; readonly done: Done }[]
+  readonly sources: readonly MapOutputRef[]
+  readonly #context: WorkerContext
+  readonly #info: AttemptInfo
+  readonly #maps: readonly { readonly name: string; readonly done: TaskCompletion }[]
   readonly #output: string
   #scratch: string | undefined
 
-  constructor(place: Place, known: Known, maps: readonly { readonly name: string; readonly done: Done }[]) {
-    this.#place = place
-    this.#known = known
+  constructor(
+    context: WorkerContext,
+    info: AttemptInfo,
+    maps: readonly { readonly name: string; readonly done: TaskCompletion }[],
+  ) {
+    this.#context = context
+    this.#info = info
     this.#maps = maps
     this.sources = maps.map(({ name, done }) => ({ task: name, revision: done.revision }))
-    this.#output = resolve(place.pool.folder, known.record.work, fileOf(known.attempt))
+    this.#output = resolve(context.pool.folder, info.record.work, fileOf(info.attempt))
   }
 
   async prepare(signal: AbortSignal): Promise<Task> {
-    const { local, pool } = this.#place
-    const { attempt, record } = this.#known
+    const { local, pool } = this.#context
+    const { attempt, record } = this.#info
     const name = `${fileOf(attempt)}.scratch`
     const scratch = (await local?.place(attempt.job.id, name)) ?? resolve(pool.folder, record.work, name)
     this.#scratch = scratch
@@ -139,9 +143,9 @@ class ReduceOrder implements Order {
   }
 
   /** The result has a `url` if the input must be fetched first. */
-  #inputOf(name: string, { url }: Done, scratch: string): { name: string; path: string; url?: string } {
-    const { local, pool } = this.#place
-    const { attempt, record } = this.#known
+  #inputOf(name: string, { url }: TaskCompletion, scratch: string): { name: string; path: string; url?: string } {
+    const { local, pool } = this.#context
+    const { attempt, record } = this.#info
     if (url === undefined) return { name, path: resolve(pool.folder, record.work, name) }
     const own = url === local?.url ? local.find(attempt.job.id, name) : undefined
     return own === undefined ? { name, path: join(scratch, name), url } : { name, path: own }
@@ -151,16 +155,16 @@ class ReduceOrder implements Order {
     inputs: readonly { readonly name: string; readonly path: string; readonly url?: string }[],
     signal: AbortSignal,
   ): Promise<void> {
-    const { attempt, record } = this.#known
+    const { attempt, record } = this.#info
     const job = attempt.job.id
     const remote = inputs.flatMap(({ name, path, url }, map): readonly RemoteOutput[] =>
       url === undefined ? [] : [{ map, url, job, name, path }],
     )
     if (remote.length === 0) return
-    const { workers } = this.#place.state
+    const { workers } = this.#context.state
     const isThere = (url: string): boolean => [...workers.values()].some((worker) => worker.url === url)
-    const how = { reducer: attempt.task.number, token: record.token, isThere, signal }
-    const lost = await fetchOutputs(remote, how)
-    if (lost.length > 0) throw new LostOutputs(lost)
+    const options = { reducer: attempt.task.number, token: record.token, isAlive: isThere, signal }
+    const lost = await fetchOutputs(remote, options)
+    if (lost.length > 0) throw new LostOutputsError(lost)
   }
 }

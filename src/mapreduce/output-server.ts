@@ -10,9 +10,9 @@ import { messageOf } from './job-module.ts'
 import type { LocalOutputs } from './local-outputs.ts'
 import type { PoolState } from './pool-state.ts'
 import { endOf, runsOf } from './run-file.ts'
-import type { Run } from './run-file.ts'
+import type { SortedRun } from './run-file.ts'
 
-export interface Listen {
+export interface OutputListenAddress {
   readonly host: string
   readonly port: number
 }
@@ -24,17 +24,17 @@ export interface OutputServer {
   close(): Promise<void>
 }
 
-interface Asked {
+interface OutputParams {
   readonly job: string
   readonly output: string
   readonly reducer: string
 }
 
 /** A client that presents the token of a running job may read this worker's outputs for that job. */
-export async function serveOutputs(state: PoolState, listen: Listen): Promise<OutputServer> {
+export async function serveOutputs(state: PoolState, listen: OutputListenAddress): Promise<OutputServer> {
   let outputs: LocalOutputs | undefined
   const app = Fastify({ forceCloseConnections: true })
-  app.get<{ Params: Asked }>('/outputs/:job/:output/:reducer', (request, reply) => {
+  app.get<{ Params: OutputParams }>('/outputs/:job/:output/:reducer', (request, reply) => {
     const { job, output, reducer } = request.params
     const record = state.jobs.get(job)?.record
     if (record?.phase !== 'running' || !isEqual(request.headers.authorization, `Bearer ${record.token}`))
@@ -69,14 +69,14 @@ function isEqual(given: string | undefined, expected: string): boolean {
 }
 
 /** Streams one reducer's runs as a valid run file. */
-function excerpt(runs: readonly Run[], reducer: number): { length: number; bytes: AsyncIterable<Uint8Array> } {
+function excerpt(runs: readonly SortedRun[], reducer: number): { length: number; bytes: AsyncIterable<Uint8Array> } {
   let length = 0
   const own = runs.map(({ from, to, checksum }) => [length, (length += to - from), checksum] as const)
   const end = Buffer.from(endOf([...Array.from({ length: reducer }, () => []), own]))
   return { length: length + end.length, bytes: read(runs, end) }
 }
 
-async function* read(runs: readonly Run[], end: Uint8Array): AsyncGenerator<Uint8Array> {
+async function* read(runs: readonly SortedRun[], end: Uint8Array): AsyncGenerator<Uint8Array> {
   for (const { path, from, to } of runs)
     yield* createReadStream(path, { start: from, end: to - 1 }) as AsyncIterable<Uint8Array>
   yield end

@@ -8,7 +8,7 @@ const PAUSE_MS = 500
  * Retries the call until it succeeds. It must be idempotent, because an attempt may succeed without a response. Throws
  * on a permanent error, or when the signal is aborted.
  */
-export async function persist<T>(signal: AbortSignal, call: () => Promise<T>): Promise<T> {
+export async function retryUntilDone<T>(signal: AbortSignal, call: () => Promise<T>): Promise<T> {
   for (;;) {
     signal.throwIfAborted()
     try {

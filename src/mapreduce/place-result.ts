@@ -10,22 +10,22 @@ import type { JobRecord } from './pool.ts'
 const partName = (number: number): string => `part-${String(number + 1).padStart(5, '0')}`
 
 /** @param outputs Names of the accepted output files in the work directory, in reducer order. */
-export async function placeResult(
+export async function publishResult(
   folder: string,
   { work, out }: Pick<JobRecord, 'work' | 'out'>,
   outputs: readonly string[],
 ): Promise<void> {
   const from = resolve(folder, work)
   const complete = join(from, 'result')
-  const place = resolve(folder, out)
+  const destination = resolve(folder, out)
   // Assemble the result in a subdirectory, because stragglers may still write to the work directory.
   await mkdir(complete, { recursive: true })
   for (const [number, output] of outputs.entries())
-    await unlessGone(rename(join(from, output), join(complete, partName(number))))
+    await ignoringMissing(rename(join(from, output), join(complete, partName(number))))
   // Missing files were moved by a previous master, which may have published the result already or be doing so now.
   if ((await partsIn(complete)) === outputs.length) {
     try {
-      return await rename(complete, place)
+      return await rename(complete, destination)
     } catch (error) {
       if (['ENOTEMPTY', 'EEXIST', 'ENOTDIR'].includes(codeOf(error)))
         throw new JobError(
@@ -34,13 +34,13 @@ export async function placeResult(
       if (codeOf(error) !== 'ENOENT') throw error
     }
   }
-  if ((await partsIn(place)) < outputs.length) throw new Error(`somebody has removed files from ${work}`)
+  if ((await partsIn(destination)) < outputs.length) throw new Error(`somebody has removed files from ${work}`)
 }
 
 const partsIn = async (folder: string): Promise<number> =>
-  ((await unlessGone(readdir(folder))) ?? []).filter((name) => name.startsWith('part-')).length
+  ((await ignoringMissing(readdir(folder))) ?? []).filter((name) => name.startsWith('part-')).length
 
-async function unlessGone<T>(change: Promise<T>): Promise<T | undefined> {
+async function ignoringMissing<T>(change: Promise<T>): Promise<T | undefined> {
   try {
     return await change
   } catch (error) {

@@ -1,15 +1,15 @@
 // The in-memory state of a pool, built from a mirror of its keys: workers, jobs and tasks.
 import type { Entry, Mirror } from '../client/index.ts'
 import { namesOf, taskName } from './pool.ts'
-import type { DoneRecord, FailureRecord, GivenRecord, JobRecord, Pool, WorkerRecord } from './pool.ts'
+import type { DoneRecord, FailureRecord, AssignmentRecord, JobRecord, WorkerPool, WorkerRecord } from './pool.ts'
 
-export interface Given extends GivenRecord {
+export interface TaskAssignment extends AssignmentRecord {
   readonly worker: string
   /** Revision of the assignment key. A result is accepted only while the key has this revision. */
   readonly revision: number
 }
 
-export interface Done extends DoneRecord {
+export interface TaskCompletion extends DoneRecord {
   /** Revision of the completion key. It changes if the task is run again. */
   readonly revision: number
 }
@@ -19,10 +19,10 @@ export interface TaskState {
   readonly kind: 'map' | 'reduce'
   /** Zero-based index among the tasks of the same kind. */
   readonly number: number
-  readonly given: Map<string, Given>
+  readonly given: Map<string, TaskAssignment>
   readonly failures: Map<string, FailureRecord>
   tries: number
-  done: Done | undefined
+  done: TaskCompletion | undefined
 }
 
 export interface JobState {
@@ -46,7 +46,7 @@ export class PoolState {
   readonly jobs = new Map<string, JobState>()
   readonly #prefix: string
 
-  constructor(pool: Pick<Pool, 'id'>) {
+  constructor(pool: Pick<WorkerPool, 'id'>) {
     this.#prefix = namesOf(pool).prefix
   }
 
@@ -61,10 +61,10 @@ export class PoolState {
 
   /** Applies one change. `entry` is undefined if the key was deleted. */
   apply(key: string, entry: Stored | undefined, existed = false): void {
-    const [room, id, kind, task, last] = key.slice(this.#prefix.length).split('/')
+    const [section, id, kind, task, last] = key.slice(this.#prefix.length).split('/')
     if (id === undefined) return
-    if (room === 'workers') set(this.workers, id, entry && { id, ...(entry.json() as WorkerRecord) })
-    if (room !== 'jobs') return
+    if (section === 'workers') set(this.workers, id, entry && { id, ...(entry.json() as WorkerRecord) })
+    if (section !== 'jobs') return
     const job = this.jobs.get(id) ?? {
       id,
       record: undefined,
@@ -94,7 +94,7 @@ interface Change {
 
 function applyToTask(task: TaskState, { kind, last = '', entry }: Change): void {
   if (kind === 'given')
-    set(task.given, last, entry && { worker: last, revision: entry.revision, ...(entry.json() as GivenRecord) })
+    set(task.given, last, entry && { worker: last, revision: entry.revision, ...(entry.json() as AssignmentRecord) })
   else if (kind === 'failed') set(task.failures, last, entry && (entry.json() as FailureRecord))
   else if (kind === 'tries') task.tries = Number(entry?.text() ?? 0)
   else if (kind === 'done') task.done = entry && { revision: entry.revision, ...(entry.json() as DoneRecord) }

@@ -12,14 +12,14 @@ const ID = /^[0-9a-f]{16}$/
 /** How often to reread the id file while another process is writing it. */
 const READS = { count: 50, everyMs: 20 }
 
-export interface Pool {
+export interface WorkerPool {
   readonly client: Client
   /** Absolute path of the shared directory on this machine. */
   readonly folder: string
   readonly id: string
 }
 
-export async function openPool(client: Client, folder: string): Promise<Pool> {
+export async function openPool(client: Client, folder: string): Promise<WorkerPool> {
   const path = join(folder, ID_FILE)
   const id = Buffer.from(crypto.getRandomValues(new Uint8Array(8))).toString('hex')
   try {
@@ -40,7 +40,7 @@ export async function openPool(client: Client, folder: string): Promise<Pool> {
 const PREFIX = 'mapreduce/'
 
 /** The names of a pool's keys. A job's task keys are under its prefix and are deleted when it ends. */
-export const namesOf = ({ id }: Pick<Pool, 'id'>) => {
+export const namesOf = ({ id }: Pick<WorkerPool, 'id'>) => {
   const prefix = `${PREFIX}${id}/`
   const below = (job: string): string => `${prefix}jobs/${job}/`
   return {
@@ -99,7 +99,7 @@ export interface JobRecord {
   readonly lines?: number
 }
 
-export interface GivenRecord {
+export interface AssignmentRecord {
   /** Unique id of the attempt. It is part of the output file name, so attempts never share a file. */
   readonly attempt: string
   /**

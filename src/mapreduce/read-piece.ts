@@ -5,7 +5,7 @@ import { decoded } from './encoding.ts'
 import { fileOf, shownName } from './file-names.ts'
 import { JobError } from './job-error.ts'
 import { LIMITS } from './limits.ts'
-import type { Piece } from './splits.ts'
+import type { InputPiece } from './splits.ts'
 
 const NEWLINE = 0x0a
 const CHUNK = 1_048_576
@@ -18,7 +18,7 @@ export interface PieceText {
 }
 
 /** Signatures of files that cannot be split at newline bytes. `undefined` matches any byte. */
-const OTHER_KINDS = [
+const UNSUPPORTED_FORMATS = [
   { begins: [0xff, 0xfe], what: 'is in UTF-16, not UTF-8: convert it with iconv -f UTF-16 -t UTF-8' },
   { begins: [0xfe, 0xff], what: 'is in UTF-16, not UTF-8: convert it with iconv -f UTF-16 -t UTF-8' },
   { begins: [undefined, 0], what: 'is in UTF-16, not UTF-8: convert it with iconv -f UTF-16LE -t UTF-8' },
@@ -30,7 +30,7 @@ const OTHER_KINDS = [
  * @param path Local path of the file. Messages use the name in `piece`.
  * @param encoding An encoding in which a newline is the byte 0x0a. Defaults to UTF-8.
  */
-export function readPiece(path: string, piece: Piece, encoding?: string): PieceText {
+export function readPiece(path: string, piece: InputPiece, encoding?: string): PieceText {
   const [, from, to] = piece
   const name = shownName(piece[0])
   const file = openSync(fileOf(path), 'r')
@@ -46,7 +46,7 @@ export function readPiece(path: string, piece: Piece, encoding?: string): PieceT
     const offset = from - before + begin
     const own = head.subarray(begin)
     const bytes = own.at(-1) === NEWLINE ? own : Buffer.concat([own, ...restOfLine(file, { name, path, to, own })])
-    const text = decoded(from === 0 ? withoutMark(bytes) : bytes, encoding)
+    const text = decoded(from === 0 ? withoutBom(bytes) : bytes, encoding)
     if (text === undefined)
       throw otherEncoding(name, lineNumberAt(path, offset + wrongLineIn(bytes, encoding)), encoding)
     return { text: text.includes('\r\n') ? text.replaceAll('\r\n', '\n') : text, offset }
@@ -55,7 +55,7 @@ export function readPiece(path: string, piece: Piece, encoding?: string): PieceT
   }
 }
 
-interface Unfinished {
+interface PartialLine {
   readonly name: string
   readonly path: string
   readonly to: number
@@ -63,7 +63,7 @@ interface Unfinished {
 }
 
 /** Reads the remainder of the last line, which may extend into later pieces. */
-function restOfLine(file: number, { name, path, to, own }: Unfinished): Buffer[] {
+function restOfLine(file: number, { name, path, to, own }: PartialLine): Buffer[] {
   const chunks: Buffer[] = []
   const begun = own.length - (own.lastIndexOf(NEWLINE) + 1)
   let length = 0
@@ -96,11 +96,13 @@ function readAt(file: number, position: number, length: number): Buffer {
 }
 
 function checkKind(name: string, head: Buffer): void {
-  const kind = OTHER_KINDS.find(({ begins }) => begins.every((byte, at) => byte === undefined || head[at] === byte))
+  const kind = UNSUPPORTED_FORMATS.find(({ begins }) =>
+    begins.every((byte, at) => byte === undefined || head[at] === byte),
+  )
   if (kind !== undefined) throw new JobError(`${name} ${kind.what}`)
 }
 
-const withoutMark = (bytes: Buffer): Buffer =>
+const withoutBom = (bytes: Buffer): Buffer =>
   bytes[0] === 0xef && bytes[1] === 0xbb && bytes[2] === 0xbf ? bytes.subarray(3) : bytes
 
 /** Returns the offset of the first line that is not valid in the encoding. */

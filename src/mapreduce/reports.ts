@@ -2,19 +2,19 @@
 // to this worker.
 import { op, when } from '../client/index.ts'
 import type { Compare } from '../client/index.ts'
-import { persist } from './persist.ts'
+import { retryUntilDone } from './persist.ts'
 import { namesOf } from './pool.ts'
-import type { DoneRecord, FailureRecord, Pool } from './pool.ts'
-import type { Given, JobState, TaskState } from './pool-state.ts'
+import type { DoneRecord, FailureRecord, WorkerPool } from './pool.ts'
+import type { TaskAssignment, JobState, TaskState } from './pool-state.ts'
 
-export interface Attempt {
+export interface TaskAttempt {
   readonly job: JobState
   readonly task: TaskState
-  readonly given: Given
+  readonly given: TaskAssignment
 }
 
 /** Identifies the version of a map output that an attempt read. */
-export interface Source {
+export interface MapOutputRef {
   readonly task: string
   readonly revision: number
 }
@@ -22,20 +22,20 @@ export interface Source {
 /** Maximum length of a failure message. An error can quote an entire input, which the store would reject. */
 const MESSAGE_MAX = 4_000
 
-export class Reports {
-  readonly #pool: Pool
+export class AttemptReporter {
+  readonly #pool: WorkerPool
   readonly #names: ReturnType<typeof namesOf>
 
-  constructor(pool: Pool) {
+  constructor(pool: WorkerPool) {
     this.#pool = pool
     this.#names = namesOf(pool)
   }
 
   /** Records a successful attempt. Returns false if its output is not needed. */
-  async done({ job, task, given }: Attempt, record: DoneRecord, signal: AbortSignal): Promise<boolean> {
+  async done({ job, task, given }: TaskAttempt, record: DoneRecord, signal: AbortSignal): Promise<boolean> {
     const givenKey = this.#givenKey({ job, task, given })
     const doneKey = this.#names.done(job.id, task.name)
-    const answer = await persist(signal, () =>
+    const result = await retryUntilDone(signal, () =>
       this.#pool.client
         .txn()
         .if(this.#isMine({ job, task, given }), when(doneKey).isAbsent)
@@ -44,17 +44,17 @@ export class Reports {
         .commit(),
     )
     // An earlier try of this commit may have succeeded without a response.
-    return answer.succeeded || (answer.results[0]?.json() as DoneRecord | undefined)?.attempt === record.attempt
+    return result.succeeded || (result.results[0]?.json() as DoneRecord | undefined)?.attempt === record.attempt
   }
 
-  async failed(attempt: Attempt, failure: Omit<FailureRecord, 'worker'>, signal: AbortSignal): Promise<void> {
+  async failed(attempt: TaskAttempt, failure: Omit<FailureRecord, 'worker'>, signal: AbortSignal): Promise<void> {
     const { job, task, given } = attempt
     const { message, isFinal } = failure
     const short = message.length <= MESSAGE_MAX ? message : `${message.slice(0, MESSAGE_MAX)}…`
     const record: FailureRecord = { worker: given.worker, message: short, isFinal }
     const key = this.#names.failed(job.id, task.name, given.attempt)
     const steps = [op.put(key, JSON.stringify(record)), op.delete(this.#givenKey(attempt))]
-    await persist(signal, () =>
+    await retryUntilDone(signal, () =>
       this.#pool.client
         .txn()
         .if(this.#isMine(attempt))
@@ -64,9 +64,9 @@ export class Reports {
   }
 
   /** Returns a task to the queue without counting the attempt, because it could not be run for external reasons. */
-  async givenBack(attempt: Attempt, signal: AbortSignal): Promise<void> {
+  async released(attempt: TaskAttempt, signal: AbortSignal): Promise<void> {
     const tries = this.#names.tries(attempt.job.id, attempt.task.name)
-    await persist(signal, () =>
+    await retryUntilDone(signal, () =>
       this.#pool.client
         .txn()
         .if(this.#isMine(attempt))
@@ -79,10 +79,10 @@ export class Reports {
    * Deletes the completion records of lost map outputs, so that their tasks run again. The revision check skips tasks
    * that were already rerun after another reducer's report.
    */
-  async lost(attempt: Attempt, sources: readonly Source[], signal: AbortSignal): Promise<void> {
-    const forget = ({ task, revision }: Source): Promise<unknown> => {
+  async lost(attempt: TaskAttempt, sources: readonly MapOutputRef[], signal: AbortSignal): Promise<void> {
+    const forget = ({ task, revision }: MapOutputRef): Promise<unknown> => {
       const key = this.#names.done(attempt.job.id, task)
-      return persist(signal, () =>
+      return retryUntilDone(signal, () =>
         this.#pool.client
           .txn()
           .if(this.#isMine(attempt), when(key).revision('=', revision))
@@ -91,14 +91,14 @@ export class Reports {
       )
     }
     await Promise.all(sources.map(forget))
-    await this.givenBack(attempt, signal)
+    await this.released(attempt, signal)
   }
 
-  #givenKey({ job, task, given }: Attempt): string {
+  #givenKey({ job, task, given }: TaskAttempt): string {
     return this.#names.given(job.id, task.name, given.worker)
   }
 
-  #isMine(attempt: Attempt): Compare {
+  #isMine(attempt: TaskAttempt): Compare {
     return when(this.#givenKey(attempt)).revision('=', attempt.given.revision)
   }
 }

@@ -2,7 +2,7 @@
 // its values. A footer lists the offsets and checksums of each reducer's runs.
 import { closeSync, fstatSync, openSync, readSync, writeSync } from 'node:fs'
 import { crc32 } from '../lib/checksum.ts'
-import { JobError, LostOutputs } from './job-error.ts'
+import { JobError, LostOutputsError } from './job-error.ts'
 
 const NEWLINE = 0x0a
 /** Write buffer size, in characters. */
@@ -11,7 +11,7 @@ const WRITE_SIZE = 1_048_576
 const TAIL_LENGTH = 16
 
 /** A byte range of a file whose lines are sorted by key. */
-export interface Run {
+export interface SortedRun {
   readonly path: string
   readonly from: number
   readonly to: number
@@ -79,7 +79,7 @@ export class RunFileWriter {
 }
 
 /** Returns one reducer's runs in a file, or undefined if the file is missing or incomplete. */
-export function runsOf(path: string, reducer: number, map?: number): readonly Run[] | undefined {
+export function runsOf(path: string, reducer: number, map?: number): readonly SortedRun[] | undefined {
   let file: number | undefined
   try {
     file = openSync(path, 'r')
@@ -100,10 +100,10 @@ function readText(file: number, position: number, length: number): string {
   return buffer.toString('utf8')
 }
 
-const damageOf = ({ map, path }: Run): JobError =>
-  map === undefined ? new JobError(`${path} is damaged`, { isFinal: false }) : new LostOutputs([map])
+const damageOf = ({ map, path }: SortedRun): JobError =>
+  map === undefined ? new JobError(`${path} is damaged`, { isFinal: false }) : new LostOutputsError([map])
 
-function openRun(run: Run): number {
+function openRun(run: SortedRun): number {
   try {
     return openSync(run.path, 'r')
   } catch (error) {
@@ -116,7 +116,7 @@ function openRun(run: Run): number {
  * the read.
  */
 export class RunReader {
-  readonly #run: Run
+  readonly #run: SortedRun
   readonly #file: number
   #position: number
   #checksum = 0
@@ -127,7 +127,7 @@ export class RunReader {
   key = ''
   values: readonly unknown[] = []
 
-  constructor(run: Run, bufferBytes: number) {
+  constructor(run: SortedRun, bufferBytes: number) {
     this.#run = run
     this.#file = openRun(run)
     this.#position = run.from

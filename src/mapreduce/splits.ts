@@ -9,24 +9,27 @@ export interface InputFile {
 }
 
 /** The lines of a file that start in the byte range [from, to). */
-export type Piece = readonly [path: string, from: number, to: number]
+export type InputPiece = readonly [path: string, from: number, to: number]
 
 /**
  * The stored input of a map task. With an encoding it has a different shape, so that workers of release 0.2.0, which
  * support only UTF-8, fail instead of misreading the input.
  */
-export type Plan = readonly Piece[] | { readonly pieces: readonly Piece[]; readonly encoding: string }
+export type MapInput = readonly InputPiece[] | { readonly pieces: readonly InputPiece[]; readonly encoding: string }
 
 /**
  * Packs the input into tasks of at most `splitBytes`, each covering several small files or part of a large one. Empty
  * files are skipped.
  */
-export function splitInputs(files: readonly InputFile[], splitBytes: number = LIMITS.splitBytes): readonly Piece[][] {
+export function splitInputs(
+  files: readonly InputFile[],
+  splitBytes: number = LIMITS.splitBytes,
+): readonly InputPiece[][] {
   const total = files.reduce((sum, { size }) => sum + size, 0)
   // Allow a factor of two, because a task can be half empty when the next piece does not fit.
   const most = Math.max(splitBytes, Math.ceil((total / LIMITS.mapTasksMax) * 2))
   if (most > LIMITS.splitBytesMax) throw new JobError('the input is too large for one job: divide it')
-  const tasks: Piece[][] = []
+  const tasks: InputPiece[][] = []
   let [bytes, characters] = [0, 0]
   for (const piece of files.flatMap((file) => cut(file, most))) {
     const [path, from, to] = piece
@@ -45,7 +48,7 @@ export function splitInputs(files: readonly InputFile[], splitBytes: number = LI
 }
 
 /** Cuts a file into pieces of equal size. */
-function cut({ path, size }: InputFile, most: number): readonly Piece[] {
+function cut({ path, size }: InputFile, most: number): readonly InputPiece[] {
   const count = Math.ceil(size / most)
   const boundary = (at: number): number => Math.round((size / count) * at)
   return Array.from({ length: count }, (_, at) => [path, boundary(at), boundary(at + 1)])

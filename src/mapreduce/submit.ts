@@ -7,11 +7,11 @@ import { loadJobModule } from './job-module.ts'
 import { LIMITS } from './limits.ts'
 import { exists } from './place-result.ts'
 import { namesOf, taskName } from './pool.ts'
-import type { JobRecord, Pool } from './pool.ts'
+import type { JobRecord, WorkerPool } from './pool.ts'
 import { splitInputs } from './splits.ts'
-import type { InputFile, Plan } from './splits.ts'
+import type { InputFile, MapInput } from './splits.ts'
 
-export interface JobOrder {
+export interface JobRequest {
   /** Paths are absolute or relative to the shared directory. */
   readonly module: string
   readonly files: readonly InputFile[]
@@ -30,15 +30,15 @@ const PREPARING_TTL_MS = 15_000
 const BATCH = { operations: 100, bytes: 1_048_576 }
 
 /** Writes the job and its tasks to the store, where the master picks them up. Returns the job's id. */
-export async function submitJob(pool: Pool, order: JobOrder): Promise<string> {
+export async function submitJob(pool: WorkerPool, request: JobRequest): Promise<string> {
   const { client, folder } = pool
-  const { module, out, reducers, attempts, encoding } = order
+  const { module, out, reducers, attempts, encoding } = request
   if (!Number.isInteger(reducers) || reducers < 1 || reducers > LIMITS.reducersMax)
     throw new JobError(`a job can have 1 to ${LIMITS.reducersMax} reducers`)
   await loadJobModule(resolve(folder, module))
   if (await exists(resolve(folder, out)))
     throw new JobError(`${out} exists: choose another folder for the result, or delete it`)
-  const tasks = splitInputs(order.files, order.splitBytes)
+  const tasks = splitInputs(request.files, request.splitBytes)
   const id = `${new Date().toISOString().slice(0, 19).replaceAll(/[-:]/g, '')}-${randomText(3)}`
   const work = join(dirname(out), `.${basename(out)}.${id}`)
   const names = namesOf(pool)
@@ -50,7 +50,7 @@ export async function submitJob(pool: Pool, order: JobOrder): Promise<string> {
     const steps = tasks.map((pieces, number) => ({
       key: names.pieces(id, taskName('map', number)),
       value: JSON.stringify(
-        (encoding === undefined || encoding === 'utf-8' ? pieces : { pieces, encoding }) satisfies Plan,
+        (encoding === undefined || encoding === 'utf-8' ? pieces : { pieces, encoding }) satisfies MapInput,
       ),
     }))
     for (const batch of batchesOf(steps))
@@ -84,7 +84,7 @@ function batchesOf<T extends { readonly value: string }>(steps: readonly T[]): r
 }
 
 /** Marks a job as cancelled. The master then ends it and removes its files. */
-export async function cancelJob({ client, id }: Pool, job: string): Promise<void> {
+export async function cancelJob({ client, id }: WorkerPool, job: string): Promise<void> {
   const key = namesOf({ id }).job(job)
   await client.transaction(async (tx) => {
     const record = (await tx.get(key))?.json() as JobRecord | undefined

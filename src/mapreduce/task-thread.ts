@@ -4,14 +4,14 @@ import { on } from 'node:events'
 import { fileURLToPath } from 'node:url'
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads'
 import type { MessagePort } from 'node:worker_threads'
-import { JobError, LostOutputs } from './job-error.ts'
+import { JobError, LostOutputsError } from './job-error.ts'
 import { messageOf } from './job-module.ts'
 import { runTask } from './task.ts'
-import type { Task, TaskFigures } from './task.ts'
+import type { Task, TaskStats } from './task.ts'
 
 const MARK = 'quorate mapreduce'
 
-export type TaskOutcome = TaskFigures | TaskFailure
+export type TaskOutcome = TaskStats | TaskFailure
 
 export interface TaskFailure {
   readonly message: string
@@ -69,7 +69,7 @@ export class TaskThread {
 }
 
 export function failureOf(error: unknown): TaskFailure {
-  if (error instanceof LostOutputs) return { message: error.message, isFinal: false, lost: error.maps }
+  if (error instanceof LostOutputsError) return { message: error.message, isFinal: false, lost: error.maps }
   return { message: messageOf(error), isFinal: error instanceof JobError && error.isFinal }
 }
 

@@ -2,7 +2,7 @@
 import { loadJobModule } from './job-module.ts'
 import { runMap } from './map-task.ts'
 import { runReduce } from './reduce-task.ts'
-import type { Piece } from './splits.ts'
+import type { InputPiece } from './splits.ts'
 
 interface TaskBase {
   /** Local path of the job module. */
@@ -15,7 +15,7 @@ export interface MapTask extends TaskBase {
   readonly kind: 'map'
   /** Base directory for relative paths in `pieces`. */
   readonly folder: string
-  readonly pieces: readonly Piece[]
+  readonly pieces: readonly InputPiece[]
   /** Encoding of the input. Defaults to UTF-8. */
   readonly encoding?: string | undefined
   readonly reducers: number
@@ -32,7 +32,7 @@ export interface ReduceTask extends TaskBase {
 
 export type Task = MapTask | ReduceTask
 
-export interface TaskFigures {
+export interface TaskStats {
   /** Number of pairs emitted by a map task, or of lines written by a reduce task. */
   readonly count: number
 }
@@ -41,7 +41,7 @@ export interface TaskFigures {
  * Reads the input, calls the user's functions, and writes one output file.
  * @throws {JobError} if the input or the module is at fault.
  */
-export async function runTask(task: Task): Promise<TaskFigures> {
+export async function runTask(task: Task): Promise<TaskStats> {
   const module = await loadJobModule(task.module)
   return task.kind === 'map' ? runMap(module, task) : runReduce(module, task)
 }

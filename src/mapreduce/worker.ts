@@ -1,31 +1,36 @@
 // A worker runs the tasks that the master assigns to it. A result is accepted only if the task is still assigned to
 // this worker when it completes.
 import type { Client, Lease, Mirror } from '../client/index.ts'
-import { Attempts } from './attempts.ts'
-import type { Bell } from './bell.ts'
+import { AttemptRunner } from './attempts.ts'
+import type { ChangeNotifier } from './bell.ts'
 import type { LocalOutputs } from './local-outputs.ts'
-import { persist } from './persist.ts'
+import { retryUntilDone } from './persist.ts'
 import { namesOf } from './pool.ts'
-import type { Pool, WorkerRecord } from './pool.ts'
+import type { WorkerPool, WorkerRecord } from './pool.ts'
 import type { JobState, PoolState } from './pool-state.ts'
-import type { Attempt } from './reports.ts'
+import type { TaskAttempt } from './reports.ts'
 
 /** How long it takes until the tasks of a killed worker are reassigned. */
 const LEASE_TTL_MS = 5_000
-const LOOK_MS = 60_000
+const POLL_MS = 60_000
 
 export interface WorkerView {
   readonly mirror: Mirror
   readonly state: PoolState
-  readonly changes: Bell
+  readonly changes: ChangeNotifier
   readonly local: LocalOutputs | undefined
 }
 
 /** Runs tasks until the signal is aborted. */
-export async function work(pool: Pool, view: WorkerView, record: WorkerRecord, signal: AbortSignal): Promise<void> {
+export async function work(
+  pool: WorkerPool,
+  view: WorkerView,
+  record: WorkerRecord,
+  signal: AbortSignal,
+): Promise<void> {
   const { client } = pool
   while (!signal.aborted) {
-    const lease = await persist(signal, () => client.lease({ ttlMs: LEASE_TTL_MS, signal }))
+    const lease = await retryUntilDone(signal, () => client.lease({ ttlMs: LEASE_TTL_MS, signal }))
     try {
       // A process that was suspended finds its lease expired, and registers again under a new id.
       await new Worker(pool, view, lease).run(record, AbortSignal.any([signal, lease.signal]))
@@ -42,7 +47,7 @@ class Worker {
   readonly #lease: Lease
   readonly #names: ReturnType<typeof namesOf>
   readonly #client: Client
-  readonly #attempts: Attempts
+  readonly #attempts: AttemptRunner
   /**
    * Attempts by the revision of their assignment key. A finished attempt stays until the mirror shows that its key is
    * deleted.
@@ -51,24 +56,24 @@ class Worker {
   /** Aborted when the store permanently rejects a report. */
   readonly #failed = new AbortController()
 
-  constructor(pool: Pool, view: WorkerView, lease: Lease) {
+  constructor(pool: WorkerPool, view: WorkerView, lease: Lease) {
     this.#view = view
     this.#lease = lease
     this.#names = namesOf(pool)
     this.#client = pool.client
-    this.#attempts = new Attempts({ pool, ...view })
+    this.#attempts = new AttemptRunner({ pool, ...view })
   }
 
   async run(record: WorkerRecord, until: AbortSignal): Promise<void> {
     const signal = AbortSignal.any([until, this.#failed.signal])
     const name = this.#names.worker(this.#lease.id)
-    await persist(signal, () => this.#client.put(name, JSON.stringify(record), { lease: this.#lease }))
+    await retryUntilDone(signal, () => this.#client.put(name, JSON.stringify(record), { lease: this.#lease }))
     const { changes } = this.#view
     try {
       while (!signal.aborted) {
         const { count } = changes
-        this.#compare(signal)
-        await changes.after(count, LOOK_MS, signal)
+        this.#reconcile(signal)
+        await changes.after(count, POLL_MS, signal)
       }
       this.#failed.signal.throwIfAborted()
     } finally {
@@ -77,12 +82,12 @@ class Worker {
   }
 
   /** Starts newly assigned attempts and aborts those that are no longer needed. */
-  #compare(signal: AbortSignal): void {
+  #reconcile(signal: AbortSignal): void {
     const jobs = [...this.#view.state.jobs.values()].filter(({ record }) => record?.phase === 'running')
     const ids = new Set(jobs.map(({ id }) => id))
     this.#attempts.keep(ids)
     void this.#view.local?.keep(ids)
-    const wanted = new Map(this.#givenOf(jobs).map((attempt) => [attempt.given.revision, attempt]))
+    const wanted = new Map(this.#assignmentsOf(jobs).map((attempt) => [attempt.given.revision, attempt]))
     for (const [revision, controller] of this.#running) {
       if (wanted.has(revision)) continue
       controller.abort()
@@ -98,7 +103,7 @@ class Worker {
     }
   }
 
-  #givenOf(jobs: readonly JobState[]): readonly Attempt[] {
+  #assignmentsOf(jobs: readonly JobState[]): readonly TaskAttempt[] {
     return jobs.flatMap((job) =>
       [...job.tasks.values()].flatMap((task) => {
         const given = task.given.get(this.#lease.id)

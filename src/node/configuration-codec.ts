@@ -4,7 +4,7 @@ import type { ByteReader, ByteWriter } from '../lib/bytes.ts'
 import { DecodeError } from '../lib/bytes.ts'
 import { beginConfiguration, openConfiguration, readConfState, writeConfState } from '../raft/conf-state-codec.ts'
 import type { ConfState } from '../raft/types.ts'
-import type { ClusterConfiguration, MemberInfo, Membership } from './configuration.ts'
+import type { ClusterConfiguration, MemberInfo, MembershipState } from './configuration.ts'
 
 /** Encodes the payload of a configuration entry, which is always the complete configuration and never a delta. */
 export const encodeConfiguration = (configuration: ClusterConfiguration): Buffer =>
@@ -45,7 +45,7 @@ function readMembers(reader: ByteReader, confState: ConfState): ClusterConfigura
   return reader.remaining === 0 ? { confState, members } : { confState, members, membership: readMembership(reader) }
 }
 
-const readMembership = (reader: ByteReader): Membership => ({
+const readMembership = (reader: ByteReader): MembershipState => ({
   life: readId(reader),
   standbys: readList(reader, () => readId(reader)),
   successions: readList(reader, () => ({ member: readId(reader), successor: readText(reader) })),

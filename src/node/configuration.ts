@@ -15,11 +15,11 @@ export interface ClusterConfiguration {
   readonly confState: ConfState
   readonly members: readonly MemberInfo[]
   /** Undefined until the cluster version enables membership changes. */
-  readonly membership?: Membership
+  readonly membership?: MembershipState
 }
 
 /** The state that membership changes need in addition to the Raft configuration. */
-export interface Membership {
+export interface MembershipState {
   /**
    * The cluster instance id, 16 random hex digits. It distinguishes clusters that were bootstrapped with the same
    * settings.
@@ -27,13 +27,13 @@ export interface Membership {
   readonly life: string
   /** Learners that are never promoted automatically. */
   readonly standbys: readonly NodeId[]
-  readonly successions: readonly Succession[]
+  readonly successions: readonly Replacement[]
   /** The most recently removed members, oldest first. They are never admitted again. */
   readonly removed: readonly { readonly id: NodeId; readonly name: string }[]
 }
 
 /** A lost member and the name of the member that will replace it. */
-export interface Succession {
+export interface Replacement {
   readonly member: NodeId
   readonly successor: string
 }

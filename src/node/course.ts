@@ -5,16 +5,16 @@
  * (this node's disk), `quorum` (replication to a majority) and `apply`. A read has `confirm` (obtaining a read index)
  * and `apply` (catching up with that index).
  */
-export interface Stage {
+export interface RequestPhase {
   readonly name: 'wait' | 'log' | 'quorum' | 'apply' | 'confirm'
   /** The end of the phase on the monotonic clock. If that is before the request began, the phase took no time. */
   readonly untilMs: number
 }
 
-export interface Course {
+export interface RequestTiming {
   /** The log index of a write. It is the same on all nodes. */
   readonly index: number | undefined
   /** Whether this node was the leader when it accepted the write. */
   readonly isLeading: boolean
-  stages(): readonly Stage[]
+  stages(): readonly RequestPhase[]
 }

@@ -4,21 +4,21 @@ import type { ClientCommand, KeyRange, LeaseId, LockCommand, LockKind } from '..
 import type { CommandResult, KeyEntry } from '../api/command-results.ts'
 import type { Account, AuthMode, ClusterRight, Role } from '../api/auth.ts'
 import type { QuorateError } from '../api/errors.ts'
-import type { Need } from '../api/needs.ts'
-import type { MemberOrder, MembersAnswer } from '../api/documents/members.ts'
+import type { RequiredPermission } from '../api/needs.ts'
+import type { MemberRequest, MembersAnswer } from '../api/documents/members.ts'
 import type { PurgeStatus } from '../api/documents/purge.ts'
 import type { ClusterStatus, HealthReport, NodeStatus } from '../api/documents/status.ts'
-import type { Origin } from '../api/origin.ts'
+import type { ChangeMetadata } from '../api/origin.ts'
 import type { RevisionId } from '../kv/types.ts'
 import type { KeyString } from '../lib/bytes.ts'
 import type { Entry } from '../raft/index.ts'
-import type { Course } from './course.ts'
+import type { RequestTiming } from './course.ts'
 import type { ChangedKeysPage, ChangedKeysQuery } from './state-ports.ts'
 
-export type { Course, Stage } from './course.ts'
+export type { RequestTiming, RequestPhase } from './course.ts'
 export type { ChangedKey, ChangedKeysQuery } from './state-ports.ts'
 
-export interface ReadOptions {
+export interface NodeReadOptions {
   readonly consistency: 'linearizable' | 'stale'
   /** For `stale` reads only: fail with TOO_STALE if the state may be older than this. */
   readonly maxStaleMs: number | undefined
@@ -40,7 +40,7 @@ export interface Freshness {
   readonly stalenessMs: number | undefined
 }
 
-export interface ReadAnswer extends Freshness {
+export interface NodeReadResult extends Freshness {
   readonly entry: KeyEntry | undefined
 }
 
@@ -54,7 +54,7 @@ export interface HistoryRequest {
   readonly wantsValues: boolean
 }
 
-export interface PastChange {
+export interface HistoryChange {
   readonly at: RevisionId
   readonly key: KeyString
   readonly isDeletion: boolean
@@ -70,12 +70,12 @@ export interface PastChange {
   readonly version: number
   readonly lease: LeaseId
   /** Undefined for changes from before cluster version 5. */
-  readonly origin: Origin | undefined
+  readonly origin: ChangeMetadata | undefined
 }
 
-export interface HistoryAnswer extends Freshness {
+export interface NodeHistoryResult extends Freshness {
   /** Newest first. */
-  readonly changes: readonly PastChange[]
+  readonly changes: readonly HistoryChange[]
   /** The `below` value for the next page. Undefined when the beginning of the history is reached. */
   readonly rest: RevisionId | undefined
   /** The history is complete from this revision. Before it, only the retained versions of each key are known. */
@@ -84,10 +84,12 @@ export interface HistoryAnswer extends Freshness {
   readonly deletionsFrom: number
 }
 
-export type ChangedKeysResult = ChangedKeysPage & Freshness & Pick<HistoryAnswer, 'compactRevision' | 'deletionsFrom'>
+export type ChangedKeysResult = ChangedKeysPage &
+  Freshness &
+  Pick<NodeHistoryResult, 'compactRevision' | 'deletionsFrom'>
 
 /** The revision that was current at a given wall-clock time. */
-export interface Moment {
+export interface RevisionAtTime {
   readonly revision: number
   /** When the revision was written, in Unix milliseconds. Undefined if that is not known. */
   readonly atMs: number | undefined
@@ -115,7 +117,7 @@ export type ListedItem =
   | { readonly kind: 'entry'; readonly entry: KeyEntry }
   | { readonly kind: 'prefix'; readonly prefix: KeyString }
 
-export interface ListAnswer extends Freshness {
+export interface NodeListResult extends Freshness {
   /** The revision of the items: the requested one if any, otherwise `revision`. */
   readonly listedRevision: number
   readonly items: readonly ListedItem[]
@@ -138,7 +140,7 @@ export interface EntryStream extends Freshness {
 }
 
 /** A change to a key. For a deletion, the entry has an empty value and version 0. */
-export interface WatchEvent {
+export interface NodeWatchEvent {
   readonly kind: 'put' | 'delete'
   readonly entry: KeyEntry
   /** Set only if requested. Undefined if there was no previous entry, or if it has been compacted. */
@@ -147,7 +149,7 @@ export interface WatchEvent {
   readonly isPreviousOmitted?: true
 }
 
-export interface WatchRequest {
+export interface NodeWatchRequest {
   readonly range: KeyRange
   /** The first revision to deliver. If undefined, the watch starts at the current revision, as of a read index. */
   readonly fromRevision: number | undefined
@@ -175,7 +177,7 @@ export interface WatchSink {
   /** Marks the end of the initial entries. Events follow from `revision` + 1. */
   onSync(revision: number): boolean
   /** Delivers all matching events of one revision. Watchers without a filter share the array. */
-  onEvents(revision: number, events: readonly WatchEvent[]): boolean
+  onEvents(revision: number, events: readonly NodeWatchEvent[]): boolean
   /**
    * Reports that everything up to this revision has been delivered. Called when the watch starts, and periodically
    * while it is idle.
@@ -203,32 +205,32 @@ interface LeaseTimes {
   readonly remainingMs: number
 }
 
-export interface LeaseInfo extends LeaseTimes {
+export interface NodeLeaseInfo extends LeaseTimes {
   readonly keys: readonly KeyString[]
 }
 
 /** A lease in a listing. Its keys are omitted, because all leases together may have a million. */
-export interface LeaseSummary extends LeaseTimes {
+export interface NodeLeaseSummary extends LeaseTimes {
   readonly keyCount: number
 }
 
-export interface LockPlace {
+export interface LockQueueEntry {
   readonly token: number
   readonly lease: LeaseId
   readonly owner: string
   readonly value: Uint8Array
 }
 
-export interface LockInfo {
-  readonly holder: LockPlace | undefined
-  readonly queue: readonly LockPlace[]
+export interface LockQueue {
+  readonly holder: LockQueueEntry | undefined
+  readonly queue: readonly LockQueueEntry[]
 }
 
 /** A lock or election that is currently held. */
 export interface HeldLock {
   readonly kind: LockKind
   readonly name: KeyString
-  readonly holder: LockPlace
+  readonly holder: LockQueueEntry
   /** The number of waiters. */
   readonly waiting: number
   /** This node's estimate of the time until the holder's lease expires. Never negative. */
@@ -236,11 +238,11 @@ export interface HeldLock {
 }
 
 /** A read-only view of the leases and locks in this node's state. */
-export interface CoordinationFacts {
+export interface CoordinationView {
   /** Up to `max` leases with an id above `after`, ordered by id. Pass '' for the first page. */
-  leases(after: LeaseId, max: number): readonly LeaseSummary[]
-  lease(id: LeaseId): LeaseInfo | undefined
-  lock(kind: LockKind, name: KeyString): LockInfo
+  leases(after: LeaseId, max: number): readonly NodeLeaseSummary[]
+  lease(id: LeaseId): NodeLeaseInfo | undefined
+  lock(kind: LockKind, name: KeyString): LockQueue
   /**
    * Up to `max` locks and elections whose holder has a token above `after`, ordered by token. Pass 0 for the first
    * page.
@@ -249,7 +251,7 @@ export interface CoordinationFacts {
 }
 
 /** The node name, revision, term and leader, which are reported with every response. */
-export interface Vitals {
+export interface NodeInfo {
   readonly name: string
   readonly revision: number
   /** The cluster version in this node's state. */
@@ -260,10 +262,10 @@ export interface Vitals {
 
 type Done<T> = (outcome: T | QuorateError) => void
 /** `timing` is passed only for requests that involved replication or a read index. */
-type MeasuredDone<T> = (outcome: T | QuorateError, course?: Course) => void
+type MeasuredDone<T> = (outcome: T | QuorateError, timing?: RequestTiming) => void
 
 /** Distinguishes this node from others that have used the same address at a different time. */
-export interface Identity {
+export interface ServingIdentity {
   readonly name: string
   readonly clusterId: string
   /**
@@ -272,11 +274,11 @@ export interface Identity {
    */
   readonly life: string | null
   /** The lost clusters that this cluster replaces. */
-  readonly lostClusters: readonly { readonly clusterId: string; readonly members: StateFacts['members'] }[]
+  readonly lostClusters: readonly { readonly clusterId: string; readonly members: StateSummary['members'] }[]
 }
 
 /** Summarizes the state after one log entry. */
-export interface StateFacts {
+export interface StateSummary {
   readonly term: number
   readonly index: number
   readonly revision: number
@@ -288,7 +290,7 @@ export interface StateFacts {
 }
 
 /** A snapshot of the state for a backup. Call `close` when it has been read or is no longer needed. */
-export interface StateCopy extends StateFacts {
+export interface StateCopy extends StateSummary {
   /** The current cluster time. */
   readonly clusterTimeMs: number
   /** The chunks are opaque, and the receiver verifies them. */
@@ -303,13 +305,13 @@ export interface LogCopy {
   /**
    * The state after the last applied entry. That is the last of `entries`, unless they did not all fit into one part.
    */
-  readonly state: StateFacts
+  readonly state: StateSummary
   /** The current cluster time, which is also the time base of the entries. */
   readonly clusterTimeMs: number
 }
 
 /** A client's token as the node sees it. The token itself never leaves the front end. */
-export interface Credentials {
+export interface TokenCredentials {
   readonly tokenId: string
   /** SHA-256 of the token, in hex. */
   readonly hash: string
@@ -320,10 +322,10 @@ export interface Caller {
   readonly remoteAddress?: string | undefined
 }
 
-export interface MissingRight {
+export interface MissingPermission {
   /** Empty for clients without a valid token. */
   readonly account: string
-  readonly needs: Need['kind'] | 'token'
+  readonly needs: RequiredPermission['kind'] | 'token'
   /** The key or lock prefix, or the cluster permission. Null if the token is what was missing. */
   readonly on: string | null
   /** The number of requests. */
@@ -332,7 +334,7 @@ export interface MissingRight {
   readonly agoMs: number
 }
 
-export interface Permissions {
+export interface AuthReport {
   readonly mode: AuthMode
   readonly roles: readonly (Role & { readonly name: string })[]
   readonly accounts: readonly (Account & { readonly name: string })[]
@@ -345,7 +347,7 @@ export interface Permissions {
     readonly expiresInMs: number | null
   }[]
   /** Requests that this node allowed in permissive mode but would deny in `enforce` mode. */
-  readonly missing: readonly MissingRight[]
+  readonly missing: readonly MissingPermission[]
 }
 
 export interface SelfReport {
@@ -357,29 +359,29 @@ export interface SelfReport {
 }
 
 export interface NodeFacade {
-  vitals(): Vitals
+  nodeInfo(): NodeInfo
   /** Calls back exactly once. A rejection by the state machine is a result, not an error. */
   write(command: ClientCommand, timeoutMs: number, done: MeasuredDone<CommandResult>): void
   /** Calls back exactly once, possibly before it returns. */
-  read(key: KeyString, options: ReadOptions, done: MeasuredDone<ReadAnswer>): void
+  read(key: KeyString, options: NodeReadOptions, done: MeasuredDone<NodeReadResult>): void
   /** Reads a key at a past revision. Fails with COMPACTED if that version is no longer available. */
-  readPast(key: KeyString, revision: number, options: ReadOptions, done: Done<ReadAnswer>): void
-  list(request: ListRequest, options: ReadOptions, done: Done<ListAnswer>): void
-  history(request: HistoryRequest, options: ReadOptions, done: Done<HistoryAnswer>): void
+  readAtRevision(key: KeyString, revision: number, options: NodeReadOptions, done: Done<NodeReadResult>): void
+  list(request: ListRequest, options: NodeReadOptions, done: Done<NodeListResult>): void
+  history(request: HistoryRequest, options: NodeReadOptions, done: Done<NodeHistoryResult>): void
   /** The keys of a range that were written or deleted after a revision, in key order. Reads no values. */
-  changedKeys(query: ChangedKeysQuery, options: ReadOptions, done: Done<ChangedKeysResult>): void
+  changedKeys(query: ChangedKeysQuery, options: NodeReadOptions, done: Done<ChangedKeysResult>): void
   /** Finds the revision that was current at a wall-clock time, given in Unix milliseconds. */
-  revisionAt(atMs: number, options: ReadOptions, done: Done<Freshness & Moment>): void
-  stream(request: ListRequest, options: ReadOptions, done: Done<EntryStream>): void
+  revisionAt(atMs: number, options: NodeReadOptions, done: Done<Freshness & RevisionAtTime>): void
+  stream(request: ListRequest, options: NodeReadOptions, done: Done<EntryStream>): void
   /** Reads leases and locks. `callback` runs once the read is confirmed, and must be synchronous. */
   inspect<T>(
-    options: ReadOptions,
-    look: (facts: CoordinationFacts) => T,
+    options: NodeReadOptions,
+    callback: (facts: CoordinationView) => T,
     done: Done<Freshness & { readonly found: T }>,
   ): void
   /** The estimated time until the lease expires, or undefined if it does not exist. */
   leaseTtlMs(lease: LeaseId): number | undefined
-  watch(request: WatchRequest, sink: WatchSink): WatchHandle
+  watch(request: NodeWatchRequest, sink: WatchSink): WatchHandle
   /** Queues for a lock and waits until it is held. After `waitMs`, it leaves the queue and the result is `locked`. */
   acquire(command: LockCommand, timeoutMs: number, done: Done<CommandResult>): { abandon(): void }
   /**
@@ -389,7 +391,7 @@ export interface NodeFacade {
   observe(
     kind: LockKind,
     name: KeyString,
-    onHolder: (holder: LockPlace | undefined, revision: number) => void,
+    onHolder: (holder: LockQueueEntry | undefined, revision: number) => void,
     onFailure: (error: QuorateError) => void,
   ): {
     cancel(): void
@@ -401,7 +403,7 @@ export interface NodeFacade {
     readonly revision: number
     readonly version: number
   }
-  identity(): Identity
+  identity(): ServingIdentity
   /** Returns a snapshot that includes every write acknowledged before the call. Rejects with a QuorateError. */
   copyState(timeoutMs: number): Promise<StateCopy>
   status(): NodeStatus
@@ -416,13 +418,13 @@ export interface NodeFacade {
    */
   raiseClusterVersion(to: number | undefined, without: readonly string[]): Promise<number>
   /** Executes a membership request. Rejects with a QuorateError. */
-  changeMembers(order: MemberOrder, timeoutMs: number): Promise<MembersAnswer>
+  changeMembers(order: MemberRequest, timeoutMs: number): Promise<MembersAnswer>
   /** Transfers leadership to the named member, or to the most up-to-date one. Rejects with a QuorateError. */
   transferLeadership(to: string | undefined): Promise<void>
   /** Reports which members have erased the values of all acknowledged purges. Rejects with a QuorateError. */
   purgeStatus(request: PurgeStatusRequest): Promise<PurgeStatus>
   /** Lists accounts, roles and tokens, without secrets. */
-  permissions(): Permissions
+  permissions(): AuthReport
   /**
    * Rejects unless the caller has this cluster permission or, if none is given, any account. Use it for resources
    * outside this interface, such as metrics. Also call it before the synchronous methods, which know only the tokens
@@ -442,7 +444,7 @@ export interface NodeFacade {
    * one of them. Otherwise calls `onDenied` when one is revoked, until the returned function is called. Absent on a
    * node that does not check permissions.
    */
-  guard?(needs: readonly Need[], onDenied: (error: QuorateError) => void): () => void
+  guard?(required: readonly RequiredPermission[], onDenied: (error: QuorateError) => void): () => void
   liveness(): HealthReport
   readiness(): HealthReport
 }

@@ -10,9 +10,9 @@ import type { NodeOptions, NodePorts } from './node-options.ts'
 import type { NodeServices } from './services.ts'
 import type { WatchEnd } from './watches/watcher.ts'
 import type { SpaceGuard } from './writes/space-guard.ts'
-import type { WriteStages } from './writes/write-course.ts'
+import type { WritePhaseHistograms } from './writes/write-course.ts'
 
-export interface NodeFigures {
+export interface NodeStats {
   readonly version: string
   readonly clusterVersion: number
   /** The highest cluster version that this release supports. */
@@ -44,7 +44,7 @@ export interface NodeFigures {
   readonly ignoredMessages: Readonly<Record<string, number>>
   /** Transport counters by name. */
   readonly transport: Readonly<Record<string, number>>
-  readonly writeStages: WriteStages
+  readonly writeStages: WritePhaseHistograms
   readonly readRounds: Histogram
   readonly logSync: Histogram
   readonly tickDelay: Histogram
@@ -52,7 +52,7 @@ export interface NodeFigures {
   readonly roundTrips: ReadonlyMap<string, Histogram>
 }
 
-export interface FigureParts {
+export interface NodeStatsSources {
   readonly options: NodeOptions
   readonly ports: NodePorts
   readonly driver: NodeDriver
@@ -62,7 +62,7 @@ export interface FigureParts {
   readonly space: SpaceGuard
 }
 
-export async function figuresOf(parts: FigureParts): Promise<NodeFigures> {
+export async function collectStats(parts: NodeStatsSources): Promise<NodeStats> {
   const { options, ports, driver, services, cluster, roster, space } = parts
   const { raft, applier, measures } = driver
   const { meta } = ports.states.current

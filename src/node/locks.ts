@@ -6,7 +6,7 @@ import type { CommandResult } from '../api/command-results.ts'
 import { QuorateError } from '../api/errors.ts'
 import { equalBytes, type KeyString } from '../lib/bytes.ts'
 import type { LockChange, CoordinationState } from '../kv/index.ts'
-import type { LockPlace } from './facade.ts'
+import type { LockQueueEntry } from './facade.ts'
 import { LIMITS } from './limits.ts'
 import type { Clock, Timer } from './ports.ts'
 import { overloaded, shuttingDown } from './refusals.ts'
@@ -18,11 +18,11 @@ export interface LockPort {
   readonly revision: number
   readonly clusterVersion: number
   /** Calls back when no entry is partly applied, possibly synchronously. Passes false if the node stops before that. */
-  betweenEntries(look: (isWhole: boolean) => void): void
+  betweenEntries(callback: (isComplete: boolean) => void): void
 }
 
 type Outcome = CommandResult | QuorateError
-type OnHolder = (holder: LockPlace | undefined, revision: number) => void
+type OnHolder = (holder: LockQueueEntry | undefined, revision: number) => void
 
 /**
  * A caller of `acquire`. Its stage is `asking` while the command that joins the queue is pending, `waiting` while
@@ -45,7 +45,7 @@ interface Waiter {
 interface Observer {
   readonly onHolder: OnHolder
   /** The holder that was last reported. Not set while `isNew`. */
-  last: LockPlace | undefined
+  last: LockQueueEntry | undefined
   isNew: boolean
 }
 
@@ -89,13 +89,13 @@ export class Locks {
     done: (outcome: Outcome) => void,
     author?: WriteAuthor,
   ): { abandon(): void } {
-    const refusal = this.#isClosed
+    const rejection = this.#isClosed
       ? shuttingDown()
       : this.#isFull(command)
         ? overloaded('callers waiting for locks')
         : undefined
-    if (refusal !== undefined) {
-      done(refusal)
+    if (rejection !== undefined) {
+      done(rejection)
       return { abandon: () => {} }
     }
     const waiter: Waiter = {
@@ -111,8 +111,8 @@ export class Locks {
     }
     this.#waiters.add(waiter)
     this.#countWaiter(command, 1)
-    const patientUntilMs = this.#clock.now() + command.waitMs
-    this.#writes.submit(command, timeoutMs, (outcome) => this.#onPlace(waiter, outcome, patientUntilMs), author)
+    const waitUntilMs = this.#clock.now() + command.waitMs
+    this.#writes.submit(command, timeoutMs, (outcome) => this.#onEnqueued(waiter, outcome, waitUntilMs), author)
     return { abandon: () => this.#abandon(waiter) }
   }
 
@@ -124,8 +124,8 @@ export class Locks {
     const observer: Observer = { onHolder, last: undefined, isNew: true }
     listeners.observers.add(observer)
     this.#clock.soon(() => {
-      this.#port.betweenEntries((isWhole) => {
-        if (isWhole && listeners.observers.has(observer) && observer.isNew) this.#notify(listeners, observer)
+      this.#port.betweenEntries((isComplete) => {
+        if (isComplete && listeners.observers.has(observer) && observer.isNew) this.#notify(listeners, observer)
       })
     })
     return {
@@ -144,9 +144,9 @@ export class Locks {
   explainFence(command: ClientCommand, done: WriteCallback): WriteCallback {
     const fence = 'fence' in command ? command.fence : undefined
     if (fence === undefined || this.#port.clusterVersion >= ELECTION_FENCE_VERSION) return done
-    return (outcome, course) => {
+    return (outcome, timing) => {
       const isLeader = this.#port.coordination.lock('election', fence.lock).holder?.token === fence.token
-      done(isLeader && isFenced(outcome) ? new QuorateError('UPGRADE_PENDING', NO_ELECTION_FENCE) : outcome, course)
+      done(isLeader && isFenced(outcome) ? new QuorateError('UPGRADE_PENDING', NO_ELECTION_FENCE) : outcome, timing)
     }
   }
 
@@ -183,24 +183,23 @@ export class Locks {
   }
 
   /** Called when the command that joins the queue has completed or failed. */
-  #onPlace(waiter: Waiter, outcome: Outcome, patientUntilMs: number): void {
-    const place = outcome instanceof QuorateError ? undefined : queuePlaceOf(outcome)
-    if (place === undefined) return this.#answer(waiter, outcome)
+  #onEnqueued(waiter: Waiter, outcome: Outcome, waitUntilMs: number): void {
+    const place = outcome instanceof QuorateError ? undefined : lockResultOf(outcome)
+    if (place === undefined) return this.#resolve(waiter, outcome)
     waiter.token = place.token
     waiter.result = outcome as CommandResult
     if (waiter.isAbandoned) return this.#leave(waiter, shuttingDown())
     // The queue may have changed since the result was computed, through later commands in the same entry or because the
     // result is a replay.
-    if (this.#isHolder(waiter)) return this.#answerHeld(waiter)
+    if (this.#isHolder(waiter)) return this.#resolveHeld(waiter)
     // Trust `isHeld` only for a new request. A replayed result is old, and the lock may have been lost since.
-    if (place.isHeld && waiter.result.kind === 'lock') return this.#answer(waiter, outcome)
-    if (!this.#isQueued(waiter))
-      return this.#answer(waiter, withoutPlace(outcome as CommandResult, this.#port.revision))
+    if (place.isHeld && waiter.result.kind === 'lock') return this.#resolve(waiter, outcome)
+    if (!this.#isQueued(waiter)) return this.#resolve(waiter, asLocked(outcome as CommandResult, this.#port.revision))
     if (this.#isClosed) return this.#leave(waiter, shuttingDown())
     waiter.stage = 'waiting'
     this.#listenersOf(waiter.command.kind, waiter.command.name).waiters.add(waiter)
-    const patienceMs = patientUntilMs - this.#clock.now()
-    waiter.timer = this.#clock.after(patienceMs, () => this.#leave(waiter, undefined))
+    const remainingMs = waitUntilMs - this.#clock.now()
+    waiter.timer = this.#clock.after(remainingMs, () => this.#leave(waiter, undefined))
   }
 
   /**
@@ -210,8 +209,8 @@ export class Locks {
    */
   #leave(waiter: Waiter, error: QuorateError | undefined): void {
     if (waiter.stage === 'leaving' || waiter.stage === 'done') return
-    if (error !== undefined && waiter.command.once !== undefined)
-      return this.#answer(waiter, new QuorateError(error.code, MAYBE_QUEUED, { outcome: 'unknown' }))
+    if (error !== undefined && waiter.command.dedup !== undefined)
+      return this.#resolve(waiter, new QuorateError(error.code, MAYBE_QUEUED, { outcome: 'unknown' }))
     waiter.stage = 'leaving'
     this.#removeWaiter(waiter)
     this.#release(waiter, error)
@@ -222,30 +221,30 @@ export class Locks {
    * this request on any node may already have been told so. Apply decides which happened first.
    */
   #release(waiter: Waiter, error: QuorateError | undefined): void {
-    const { kind, name, once } = waiter.command
+    const { kind, name, dedup } = waiter.command
     const limits = error === undefined ? { onlyWaiting: true } : {}
     const unlock = { op: 'unlock', kind, name, token: waiter.token, ...limits } as const
     const done = (outcome: Outcome): void => {
       if (!(outcome instanceof QuorateError)) {
         if (outcome.kind === 'refused' && outcome.reason === 'held') {
           // The caller disconnected during the release, and the request cannot be retried, so release the lock too.
-          if (waiter.isAbandoned && once === undefined) return this.#release(waiter, shuttingDown())
-          return this.#answerHeld(waiter)
+          if (waiter.isAbandoned && dedup === undefined) return this.#release(waiter, shuttingDown())
+          return this.#resolveHeld(waiter)
         }
         const { revision } = outcome
-        return this.#answer(waiter, error ?? { kind: 'refused', revision, reason: 'locked' })
+        return this.#resolve(waiter, error ?? { kind: 'refused', revision, reason: 'locked' })
       }
       const unknown = new QuorateError((error ?? outcome).code, MAYBE_QUEUED, { outcome: 'unknown' })
       const isKept = outcome.outcome === 'not-applied'
-      if (!isKept || error !== undefined) return this.#answer(waiter, unknown)
+      if (!isKept || error !== undefined) return this.#resolve(waiter, unknown)
       // The release was not applied. The entry may have acquired the lock meanwhile, and nothing else would release it.
-      this.#port.betweenEntries((isWhole) => {
-        if (isWhole && this.#isHolder(waiter)) this.#answerHeld(waiter)
-        else this.#answer(waiter, unknown)
+      this.#port.betweenEntries((isComplete) => {
+        if (isComplete && this.#isHolder(waiter)) this.#resolveHeld(waiter)
+        else this.#resolve(waiter, unknown)
       })
     }
     // Skip authorization. Even if the account has lost the lock permission, its queue entry must be released.
-    const author = { account: waiter.author?.account ?? '', refusal: () => undefined }
+    const author = { account: waiter.author?.account ?? '', rejection: () => undefined }
     this.#writes.submit(unlock, waiter.timeoutMs, done, author)
   }
 
@@ -256,7 +255,7 @@ export class Locks {
 
   #update(listeners: LockListeners): void {
     const holder = this.#port.coordination.lock(listeners.kind, listeners.name).holder
-    for (const waiter of listeners.waiters) if (waiter.token === holder?.token) this.#answerHeld(waiter)
+    for (const waiter of listeners.waiters) if (waiter.token === holder?.token) this.#resolveHeld(waiter)
     for (const observer of listeners.observers) {
       if (observer.isNew || !isSame(observer.last, holder)) this.#notify(listeners, observer)
     }
@@ -276,11 +275,11 @@ export class Locks {
     return this.#port.coordination.lock(command.kind, command.name).queue.some((place) => place.token === token)
   }
 
-  #answerHeld(waiter: Waiter): void {
-    this.#answer(waiter, withHeld(waiter.result!, this.#port.revision))
+  #resolveHeld(waiter: Waiter): void {
+    this.#resolve(waiter, withHeld(waiter.result!, this.#port.revision))
   }
 
-  #answer(waiter: Waiter, outcome: Outcome): void {
+  #resolve(waiter: Waiter, outcome: Outcome): void {
     if (waiter.stage === 'done') return
     waiter.stage = 'done'
     this.#removeWaiter(waiter)
@@ -324,11 +323,11 @@ function isFenced(outcome: Outcome): boolean {
 
 const idOf = (kind: LockKind, name: KeyString): string => `${kind}/${name}`
 
-type Place = Extract<CommandResult, { kind: 'lock' }>
+type LockResult = Extract<CommandResult, { kind: 'lock' }>
 
 /** Extracts the lock result from a new or replayed result. */
-function queuePlaceOf(result: CommandResult): Place | undefined {
-  if (result.kind === 'replayed') return queuePlaceOf(result.result)
+function lockResultOf(result: CommandResult): LockResult | undefined {
+  if (result.kind === 'replayed') return lockResultOf(result.result)
   return result.kind === 'lock' ? result : undefined
 }
 
@@ -338,12 +337,12 @@ function withHeld(result: CommandResult, revision: number): CommandResult {
 }
 
 /** The result for a retry whose queue entry has been released or has expired, so that waiting would be pointless. */
-function withoutPlace(result: CommandResult, revision: number): CommandResult {
-  const refused: CommandResult = { kind: 'refused', revision, reason: 'locked' }
-  return result.kind === 'replayed' ? { ...result, result: refused } : refused
+function asLocked(result: CommandResult, revision: number): CommandResult {
+  const rejected: CommandResult = { kind: 'refused', revision, reason: 'locked' }
+  return result.kind === 'replayed' ? { ...result, result: rejected } : rejected
 }
 
-function isSame(a: LockPlace | undefined, b: LockPlace | undefined): boolean {
+function isSame(a: LockQueueEntry | undefined, b: LockQueueEntry | undefined): boolean {
   if (a === undefined || b === undefined) return a === b
   return a.token === b.token && equalBytes(a.value, b.value)
 }

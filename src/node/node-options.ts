@@ -6,7 +6,7 @@ import { LIMITS } from './limits.ts'
 import type { RetentionOptions } from './driver/log-compaction.ts'
 import { TICK_MS } from './driver/node-driver.ts'
 import type {
-  AmnesiaNote,
+  AmnesiaFlag,
   AuditSink,
   Clock,
   DiskSpace,
@@ -14,7 +14,7 @@ import type {
   IncarnationRegistry,
   Logger,
   LostCluster,
-  MemberBook,
+  MemberStore,
   MemberInfo,
   PeerTransport,
   RaftStorage,
@@ -102,8 +102,8 @@ export interface NodePorts {
   readonly registry: IncarnationRegistry
   /** Undefined in a single-node cluster, where no peer could detect an older copy. */
   readonly starts: StartRegistry | undefined
-  readonly amnesia: AmnesiaNote
-  readonly book: MemberBook
+  readonly amnesia: AmnesiaFlag
+  readonly book: MemberStore
   readonly diskSpace: DiskSpace
   /** Undefined disables the audit log. */
   readonly audit?: AuditSink | undefined

@@ -6,16 +6,16 @@ import type { QuorateError } from '../api/errors.ts'
 import type { AuthState, CoordinationState } from '../kv/index.ts'
 import type { KeyString } from '../lib/bytes.ts'
 import type { LogIndex, NodeId, ProposeOutcome, ReadId, Term } from '../raft/index.ts'
-import type { Measures } from './driver/measures.ts'
+import type { DriverMetrics } from './driver/measures.ts'
 import type { NodeDriver } from './driver/node-driver.ts'
 import type { NodeOptions, NodePorts } from './node-options.ts'
-import type { ForwardAnswer, Found, StateStore } from './ports.ts'
+import type { ForwardResponse, LatestRecord, StateStore } from './ports.ts'
 import { ClusterClock } from './time/cluster-clock.ts'
 import { WallClock } from './time/wall-clock.ts'
 
 /** Decides whether client writes may be proposed now. */
 export interface WriteAdmission {
-  readonly refusal: (command: ClientCommand) => QuorateError | undefined
+  readonly rejection: (command: ClientCommand) => QuorateError | undefined
   readonly isBootstrapping: () => boolean
 }
 
@@ -23,7 +23,7 @@ export class NodeView {
   readonly clusterClock: ClusterClock
   readonly wallClock: WallClock
   /** Returns an error if this node must not propose the command now, for example because disk space is low. */
-  readonly refusal: (command: ClientCommand) => QuorateError | undefined
+  readonly rejection: (command: ClientCommand) => QuorateError | undefined
   readonly #admission: WriteAdmission
   readonly #driver: NodeDriver
   readonly #ports: NodePorts
@@ -37,7 +37,7 @@ export class NodeView {
   ) {
     this.clusterClock = new ClusterClock(timeStepMsMax)
     this.wallClock = new WallClock(ports.wallMs)
-    this.refusal = admission.refusal
+    this.rejection = admission.rejection
     this.#admission = admission
     this.#driver = driver
     this.#ports = ports
@@ -130,12 +130,12 @@ export class NodeView {
     return isConfirmed && freshAtMs > lostConnectionAtMs ? 0 : ageMs
   }
 
-  find(key: KeyString, done: (outcome: Found | Error) => void): void {
+  find(key: KeyString, done: (outcome: LatestRecord | Error) => void): void {
     this.store.read(key, done)
   }
 
-  betweenEntries(look: (isWhole: boolean) => void): void {
-    this.#driver.applier.betweenEntries(look)
+  betweenEntries(callback: (isComplete: boolean) => void): void {
+    this.#driver.applier.betweenEntries(callback)
   }
 
   requestTurn(): void {
@@ -152,12 +152,18 @@ export class NodeView {
     return this.#driver.raft.propose(data)
   }
 
-  onProposed(proposal: Parameters<Measures['onProposed']>[0]): void {
+  onProposed(proposal: Parameters<DriverMetrics['onProposed']>[0]): void {
     this.#driver.measures.onProposed(proposal)
   }
 
-  forward(to: NodeId, number: number, body: Uint8Array, answer: (answer: ForwardAnswer) => void, term?: Term): void {
-    this.#ports.transport.forward(to, number, body, answer, term)
+  forward(
+    to: NodeId,
+    number: number,
+    body: Uint8Array,
+    response: (response: ForwardResponse) => void,
+    term?: Term,
+  ): void {
+    this.#ports.transport.forward(to, number, body, response, term)
   }
 
   fail(error: unknown): void {

@@ -1,7 +1,7 @@
 // Ports are the interfaces through which the node uses disks, networks, clocks and loggers. Storage and transport
 // implement them for production. The simulator and the tests implement them in memory.
 import type { MemberInfo } from './configuration.ts'
-import type { Stage } from './course.ts'
+import type { RequestPhase } from './course.ts'
 import type { StateSnapshot } from './state-ports.ts'
 import type {
   Boot,
@@ -50,7 +50,7 @@ export interface SlowEntry {
   readonly members: readonly string[]
   readonly startedAtMs: number
   readonly endedAtMs: number
-  readonly stages: readonly Stage[]
+  readonly stages: readonly RequestPhase[]
 }
 
 /** Receives reports of slow entries that this node proposed as leader and that contain writes from other members. */
@@ -119,7 +119,7 @@ export interface RaftStorage {
 
 // --------------------------------------------------------------------------------------------------- the state on disk
 
-export type { ClusterConfiguration, MemberInfo, Membership, Succession } from './configuration.ts'
+export type { ClusterConfiguration, MemberInfo, MembershipState, Replacement } from './configuration.ts'
 export type * from './state-ports.ts'
 
 // ------------------------------------------------------------------------------------------------------------- peers
@@ -156,7 +156,7 @@ export interface ProcessStart {
   readonly token: string
 }
 
-export type PeerRefusal =
+export type PeerRejection =
   | 'cluster-id'
   | 'not-a-member'
   | 'secret'
@@ -175,9 +175,9 @@ export interface LostCluster {
 }
 
 /** Undefined means that the peer is admitted. */
-export type Admission = PeerRefusal | undefined
+export type Admission = PeerRejection | undefined
 
-export type ForwardAnswer =
+export type ForwardResponse =
   /** The leader appended the group in this entry. The entry may still be lost. */
   | { readonly kind: 'proposed'; readonly id: EntryId }
   /** The leader rejected the group. `code` is an `ErrorCode`. */
@@ -213,7 +213,7 @@ export interface PeerHandlers {
    */
   mustEncrypt(): boolean
   /** Called when a peer has rejected this node. */
-  onRefused(peer: NodeId, refusal: PeerRefusal, detail: string): void
+  onRejected(peer: NodeId, rejection: PeerRejection, detail: string): void
   onMessage(message: Message): void
   /**
    * `commands` is the body of one command group (api/FORMAT.md). Respond exactly once. The group may be proposed only
@@ -223,7 +223,7 @@ export interface PeerHandlers {
     from: PeerHello,
     number: number,
     commands: Uint8Array,
-    answer: (answer: ForwardAnswer) => void,
+    response: (response: ForwardResponse) => void,
     term?: Term,
   ): void
   onControl(from: PeerHello, kind: ControlKind, body: unknown): Promise<unknown>
@@ -254,11 +254,17 @@ export interface PeerTransport {
   /** Sends the control request `introduce` to whichever node is at the address. Rejects like `control`. */
   introduce(address: string, body: unknown, timeoutMs: number): Promise<unknown>
   /** Fences a member of a lost cluster: makes it connect to this node, which then rejects it permanently. */
-  summon(clusterId: string, member: MemberInfo, timeoutMs: number): void
+  fence(clusterId: string, member: MemberInfo, timeoutMs: number): void
   /** Best effort. Messages to one peer are delivered in order for as long as the connection lasts. */
   send(messages: readonly Message[]): void
   /** See `onForward` for `term`. Older releases reject a request that includes it. */
-  forward(to: NodeId, number: number, commands: Uint8Array, done: (answer: ForwardAnswer) => void, term?: Term): void
+  forward(
+    to: NodeId,
+    number: number,
+    commands: Uint8Array,
+    done: (response: ForwardResponse) => void,
+    term?: Term,
+  ): void
   /** Rejects with a plain Error if the peer is unreachable, rejects the request or does not respond in time. */
   control(to: NodeId, kind: ControlKind, body: unknown, timeoutMs: number): Promise<unknown>
   /** Resolves when the peer has installed the snapshot or does not need it. */
@@ -298,20 +304,20 @@ export interface StartRegistry {
    */
   renew(): Promise<void>
   /** Marks this directory as outdated, so that it can never be opened again. */
-  markSetBack(reason: string): Promise<void>
+  markOutdated(reason: string): Promise<void>
 }
 
 /**
  * A durable flag that is set when the log has lost acknowledged entries. The node must not vote, even after a restart,
  * until it has caught up and the flag is cleared.
  */
-export interface AmnesiaNote {
+export interface AmnesiaFlag {
   readonly isSet: boolean
   set(): Promise<void>
   clear(): Promise<void>
 }
 
-export interface MemberBook {
+export interface MemberStore {
   /** Persists the members and their addresses. Resolves when durable. */
   remember(members: readonly MemberInfo[]): Promise<void>
   /**

@@ -3,7 +3,7 @@
 import type { ClientCommand, LeaseId, LockCommand, LockKind } from '../api/commands.ts'
 import type { CommandResult } from '../api/command-results.ts'
 import { QuorateError } from '../api/errors.ts'
-import type { MemberOrder, MembersAnswer } from '../api/documents/members.ts'
+import type { MemberRequest, MembersAnswer } from '../api/documents/members.ts'
 import type { PurgeStatus } from '../api/documents/purge.ts'
 import type { ClusterStatus, HealthReport, NodeStatus } from '../api/documents/status.ts'
 import type { KeyString } from '../lib/bytes.ts'
@@ -11,12 +11,12 @@ import { type Deferred, deferred } from '../lib/deferred.ts'
 import { hashToHex } from '../lib/hash.ts'
 import { DIGEST_VERSION } from '../kv/index.ts'
 import type { LogIndex, RoleChange } from '../raft/index.ts'
-import { Gate } from './auth/gate.ts'
+import { AccessControl } from './auth/gate.ts'
 import { describeRole } from './cluster/cluster-view.ts'
 import { ClusterServices } from './cluster/cluster-services.ts'
 import type * as facade from './facade.ts'
-import { figuresOf } from './figures.ts'
-import type { NodeFigures } from './figures.ts'
+import { collectStats } from './figures.ts'
+import type { NodeStats } from './figures.ts'
 import { LIMITS } from './limits.ts'
 import { NodeDriver, TICK_MS } from './driver/node-driver.ts'
 import { raftConfig } from './node-options.ts'
@@ -29,10 +29,10 @@ import { statesDiffer } from './refusals.ts'
 import { NodeServices } from './services.ts'
 import { remainingOf } from './time/coordination-facts.ts'
 import type { WriteAuthor } from './writes/pending-write.ts'
-import { lowMembers, SpaceGuard, spaceRefusal } from './writes/space-guard.ts'
-import { changeUnderWay } from './members/news.ts'
+import { lowMembers, SpaceGuard, spaceRejection } from './writes/space-guard.ts'
+import { changeInProgress } from './members/news.ts'
 import { statusOf } from './status.ts'
-import { SpaceHandover } from './cluster/space-handover.ts'
+import { LowSpaceTransfer } from './cluster/space-handover.ts'
 
 export type { NodeOptions, NodePorts } from './node-options.ts'
 
@@ -49,8 +49,8 @@ export class QuorateNode implements facade.NodeFacade {
   readonly #roster: Roster
   readonly #cluster: ClusterServices
   readonly #space: SpaceGuard
-  readonly #spaceHandover: SpaceHandover
-  readonly #gate: Gate
+  readonly #lowSpaceTransfer: LowSpaceTransfer
+  readonly #accessControl: AccessControl
   readonly #failed: Deferred<Error> = deferred()
   readonly #startedMs: number
   #leaderName: string | undefined
@@ -93,7 +93,7 @@ export class QuorateNode implements facade.NodeFacade {
         raft: raftConfig(options, ports),
         init: recovery.init,
         logRetention: options.logRetention,
-        mayShareState: () => !this.#cluster.integrity.isStateDoubtful,
+        mayShareState: () => !this.#cluster.integrity.isStateDisputed,
       },
       {
         onRoleChange: (change) => this.#onRoleChange(change),
@@ -104,7 +104,7 @@ export class QuorateNode implements facade.NodeFacade {
       },
     )
     this.#services = new NodeServices(options, ports, this.#driver, {
-      refusal: (command) => this.#refusal(command),
+      rejection: (command) => this.#rejection(command),
       isBootstrapping: () => this.#cluster.upgrade.isBootstrapping,
     })
     this.#cluster = new ClusterServices(options, ports, {
@@ -112,12 +112,12 @@ export class QuorateNode implements facade.NodeFacade {
       roster: this.#roster,
       proposer: this.#services.proposer,
       writes: this.#services.writes,
-      refusal: (command) => this.#refusal(command),
+      rejection: (command) => this.#rejection(command),
     })
-    this.#gate = new Gate(this, this.#services, () => this.#cluster.spread())
-    this.#services.onAuthChange = () => this.#gate.review()
+    this.#accessControl = new AccessControl(this, this.#services, () => this.#cluster.spread())
+    this.#services.onAuthChange = () => this.#accessControl.review()
     this.#space = new SpaceGuard(ports.diskSpace, clock, options.spaceReserveBytes, logger)
-    this.#spaceHandover = new SpaceHandover(clock, {
+    this.#lowSpaceTransfer = new LowSpaceTransfer(clock, {
       raft: this.#driver.raft,
       space: this.#space,
       onOffered: (to) => {
@@ -150,8 +150,8 @@ export class QuorateNode implements facade.NodeFacade {
   }
 
   /** Collects statistics for the metrics endpoint. */
-  figures(): Promise<NodeFigures> {
-    return figuresOf({
+  stats(): Promise<NodeStats> {
+    return collectStats({
       options: this.#options,
       ports: this.#ports,
       driver: this.#driver,
@@ -162,15 +162,15 @@ export class QuorateNode implements facade.NodeFacade {
     })
   }
 
-  vitals(): facade.Vitals {
+  nodeInfo(): facade.NodeInfo {
     const { revision, clusterVersion } = this.#ports.states.current.meta
     const { name } = this.#options.self
     return { name, revision, clusterVersion, term: this.#driver.raft.term, leaderName: this.#leaderName }
   }
 
   /** Returns a view of the node that enforces this client's permissions. Call it once per request. */
-  nodeFor(...client: Parameters<Gate['nodeFor']>): facade.NodeFacade {
-    return this.#gate.nodeFor(...client)
+  nodeFor(...client: Parameters<AccessControl['nodeFor']>): facade.NodeFacade {
+    return this.#accessControl.nodeFor(...client)
   }
 
   write(command: ClientCommand, timeoutMs: number, done: Done<CommandResult>, author?: WriteAuthor): void {
@@ -178,47 +178,60 @@ export class QuorateNode implements facade.NodeFacade {
     writes.submit(command, timeoutMs, locks.explainFence(command, done), author)
   }
 
-  read(key: KeyString, options: facade.ReadOptions, done: Done<facade.ReadAnswer>): void {
+  read(key: KeyString, options: facade.NodeReadOptions, done: Done<facade.NodeReadResult>): void {
     this.#services.reads.read(key, options, done)
   }
 
-  readPast(key: KeyString, revision: number, options: facade.ReadOptions, done: Done<facade.ReadAnswer>): void {
-    this.#services.listings.readPast(key, revision, options, done)
+  readAtRevision(
+    key: KeyString,
+    revision: number,
+    options: facade.NodeReadOptions,
+    done: Done<facade.NodeReadResult>,
+  ): void {
+    this.#services.listings.readAtRevision(key, revision, options, done)
   }
 
-  list(request: facade.ListRequest, options: facade.ReadOptions, done: Done<facade.ListAnswer>): void {
+  list(request: facade.ListRequest, options: facade.NodeReadOptions, done: Done<facade.NodeListResult>): void {
     this.#services.listings.list(request, options, done)
   }
 
-  history(request: facade.HistoryRequest, options: facade.ReadOptions, done: Done<facade.HistoryAnswer>): void {
+  history(request: facade.HistoryRequest, options: facade.NodeReadOptions, done: Done<facade.NodeHistoryResult>): void {
     this.#services.listings.history(request, options, done)
   }
 
-  changedKeys(query: facade.ChangedKeysQuery, options: facade.ReadOptions, done: Done<facade.ChangedKeysResult>): void {
+  changedKeys(
+    query: facade.ChangedKeysQuery,
+    options: facade.NodeReadOptions,
+    done: Done<facade.ChangedKeysResult>,
+  ): void {
     this.#services.listings.changedKeys(query, options, done)
   }
 
-  revisionAt(atMs: number, options: facade.ReadOptions, done: Done<facade.Freshness & facade.Moment>): void {
+  revisionAt(
+    atMs: number,
+    options: facade.NodeReadOptions,
+    done: Done<facade.Freshness & facade.RevisionAtTime>,
+  ): void {
     this.#services.listings.revisionAt(atMs, options, done)
   }
 
-  stream(request: facade.ListRequest, options: facade.ReadOptions, done: Done<facade.EntryStream>): void {
+  stream(request: facade.ListRequest, options: facade.NodeReadOptions, done: Done<facade.EntryStream>): void {
     this.#services.listings.stream(request, options, done)
   }
 
   inspect<T>(
-    options: facade.ReadOptions,
-    look: (facts: facade.CoordinationFacts) => T,
+    options: facade.NodeReadOptions,
+    callback: (facts: facade.CoordinationView) => T,
     done: Done<facade.Freshness & { readonly found: T }>,
   ): void {
-    this.#services.inspect(options, look, done)
+    this.#services.inspect(options, callback, done)
   }
 
   leaseTtlMs(lease: LeaseId): number | undefined {
     return remainingOf(this.#driver.applier.coordination, lease, this.#services.timeMs)
   }
 
-  watch(request: facade.WatchRequest, sink: facade.WatchSink): facade.WatchHandle {
+  watch(request: facade.NodeWatchRequest, sink: facade.WatchSink): facade.WatchHandle {
     return this.#services.watches.watch(request, sink)
   }
 
@@ -234,7 +247,7 @@ export class QuorateNode implements facade.NodeFacade {
   observe(
     kind: LockKind,
     name: KeyString,
-    onHolder: (holder: facade.LockPlace | undefined, revision: number) => void,
+    onHolder: (holder: facade.LockQueueEntry | undefined, revision: number) => void,
   ): { cancel(): void } {
     return this.#services.locks.observe(kind, name, onHolder)
   }
@@ -258,10 +271,10 @@ export class QuorateNode implements facade.NodeFacade {
   }
 
   /** Whether this node should write the scheduled backups. Poll it every few seconds. */
-  async takeBackupDuty(): Promise<boolean> {
-    const hasDuty = this.readiness().ok && (await this.#cluster.control.takeBackupDuty())
-    if (!hasDuty) this.#driver.backedUpIndex = Infinity
-    return hasDuty
+  async claimBackupAssignment(): Promise<boolean> {
+    const isAssigned = this.readiness().ok && (await this.#cluster.control.claimBackupAssignment())
+    if (!isAssigned) this.#driver.backedUpIndex = Infinity
+    return isAssigned
   }
 
   /** The log index of the latest purge that this node has applied, or 0 if there is none. */
@@ -273,7 +286,7 @@ export class QuorateNode implements facade.NodeFacade {
     return this.#cluster.purgeStatus(this.#services.reads, request)
   }
 
-  identity(): facade.Identity {
+  identity(): facade.ServingIdentity {
     const { self, clusterId, lostClusters = [] } = this.#options
     return { name: self.name, clusterId, lostClusters, life: this.#roster.configuration.membership?.life ?? null }
   }
@@ -282,7 +295,7 @@ export class QuorateNode implements facade.NodeFacade {
     return statusOf(this.#options, this.#ports, this.#driver, {
       leader: this.#cluster.control.leader(),
       uptimeMs: Math.floor(this.#ports.clock.now() - this.#startedMs),
-      ...changeUnderWay(this.#driver.raft, (id) => this.#roster.nameOf(id)),
+      ...changeInProgress(this.#driver.raft, (id) => this.#roster.nameOf(id)),
     })
   }
 
@@ -294,7 +307,7 @@ export class QuorateNode implements facade.NodeFacade {
     return this.#cluster.control.raiseVersion(to, without)
   }
 
-  changeMembers(order: MemberOrder, timeoutMs: number): Promise<MembersAnswer> {
+  changeMembers(order: MemberRequest, timeoutMs: number): Promise<MembersAnswer> {
     return this.#cluster.control.changeMembers(order, timeoutMs)
   }
 
@@ -302,8 +315,8 @@ export class QuorateNode implements facade.NodeFacade {
     return this.#cluster.control.transferLeadership(to)
   }
 
-  permissions(): facade.Permissions {
-    return this.#gate.permissions()
+  permissions(): facade.AuthReport {
+    return this.#accessControl.permissions()
   }
 
   async self(): Promise<facade.SelfReport> {
@@ -387,9 +400,9 @@ export class QuorateNode implements facade.NodeFacade {
   #scheduleSweep(): void {
     this.#sweepTimer = this.#ports.clock.after(SWEEP_MS, () => {
       this.#services.sweep()
-      if (this.#driver.isActive) this.#spaceHandover.check()
+      if (this.#driver.isActive) this.#lowSpaceTransfer.check()
       this.#cluster.sweep()
-      this.#gate.sweep()
+      this.#accessControl.sweep()
       this.#scheduleSweep()
     })
   }
@@ -399,21 +412,21 @@ export class QuorateNode implements facade.NodeFacade {
   }
 
   /** Returns an error if this node must not propose the command now. */
-  #refusal(command: ClientCommand): QuorateError | undefined {
-    const refusal = this.#cluster.upgrade.refusal(command) ?? this.#spaceRefusal(command)
-    return refusal ?? (this.#cluster.integrity.isStateDoubtful ? statesDiffer() : undefined)
+  #rejection(command: ClientCommand): QuorateError | undefined {
+    const rejection = this.#cluster.upgrade.rejection(command) ?? this.#spaceRejection(command)
+    return rejection ?? (this.#cluster.integrity.isStateDisputed ? statesDiffer() : undefined)
   }
 
-  #spaceRefusal(command: ClientCommand): QuorateError | undefined {
+  #spaceRejection(command: ClientCommand): QuorateError | undefined {
     const { raft } = this.#driver
     // Nothing is proposed during a leadership transfer. Writes wait for the next leader, which checks them.
     if (!raft.isLeader || raft.isTransferring) return undefined
     const { level } = this.#space
     if (level === 'enough' && raft.hasQuorumSpace) return undefined
-    return spaceRefusal(command, {
+    return spaceRejection(command, {
       level,
       isQuorumLow: !raft.hasQuorumSpace,
-      isHandoverExpected: this.#spaceHandover.isExpected,
+      isTransferExpected: this.#lowSpaceTransfer.isExpected,
       lowMembers: () => lowMembers(raft.status().peers, level, this.#roster),
     })
   }

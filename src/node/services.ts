@@ -2,25 +2,25 @@
 // and the leader's own proposals (expiry and compaction).
 import { HISTORY_VERSION } from '../api/cluster-version.ts'
 import { timesOf } from '../api/command-codec.ts'
-import type { CoordinationFacts, Freshness, ReadOptions } from './facade.ts'
+import type { CoordinationView, Freshness, NodeReadOptions } from './facade.ts'
 import { shuttingDown } from './refusals.ts'
-import { coordinationFacts } from './time/coordination-facts.ts'
+import { coordinationView } from './time/coordination-facts.ts'
 import { QuorateError } from '../api/errors.ts'
 import type { AuthState } from '../kv/index.ts'
 import type { Revision } from '../kv/types.ts'
 import type { ConfirmedRead, Entry, LogIndex, RaftNode, ReadId } from '../raft/index.ts'
-import { Audit } from './auth/audit.ts'
-import { Shares } from './auth/shares.ts'
+import { AuditLog } from './auth/audit.ts'
+import { FairShare } from './auth/shares.ts'
 import type { RequestShares } from './auth/gate.ts'
 import { LIMITS } from './limits.ts'
 import { FirstAdministrator } from './auth/administrator.ts'
-import type { Applied } from './driver/applier.ts'
+import type { AppliedEntry } from './driver/applier.ts'
 import { Expiry } from './time/expiry.ts'
 import { HistoryLimits } from './time/history-limits.ts'
 import { Listings } from './reads/listings.ts'
 import { Locks } from './locks.ts'
 import type { DriverListener, NodeDriver } from './driver/node-driver.ts'
-import type { Measures } from './driver/measures.ts'
+import type { DriverMetrics } from './driver/measures.ts'
 import type { NodeOptions, NodePorts } from './node-options.ts'
 import { NodeView } from './node-view.ts'
 import type { WriteAdmission } from './node-view.ts'
@@ -29,7 +29,7 @@ import { Proposer } from './writes/proposer.ts'
 import { Reads } from './reads/reads.ts'
 import { StateCopies } from './reads/state-copies.ts'
 import { WatchHub } from './watches/watch-hub.ts'
-import { EntryReports } from './writes/entry-reports.ts'
+import { SlowEntryReporter } from './writes/entry-reports.ts'
 import { Writes } from './writes/writes.ts'
 
 /** Sweeps between two freshness probes, which stale reads depend on. */
@@ -49,8 +49,8 @@ export class NodeServices implements DriverListener {
   readonly proposer: Proposer
   readonly #clock: Clock
   readonly #raft: RaftNode
-  readonly #measures: Measures
-  readonly #entryReports: EntryReports | undefined
+  readonly #metrics: DriverMetrics
+  readonly #slowEntries: SlowEntryReporter | undefined
   readonly #view: NodeView
   readonly #expiry: Expiry
   readonly #history: HistoryLimits
@@ -59,7 +59,7 @@ export class NodeServices implements DriverListener {
    * it is opened.
    */
   #compactRevision: Revision
-  readonly audit: Audit | undefined
+  readonly audit: AuditLog | undefined
   readonly shares: RequestShares
   readonly #firstAdministrator: FirstAdministrator | undefined
   #sweeps = 0
@@ -73,9 +73,9 @@ export class NodeServices implements DriverListener {
     const self = { id: options.self.id, boot: options.boot }
     this.#clock = clock
     this.#raft = driver.raft
-    this.#measures = driver.measures
+    this.#metrics = driver.measures
     const { entryObserver } = ports
-    this.#entryReports = entryObserver && new EntryReports(clock, self.id, entryObserver, driver.nameOf)
+    this.#slowEntries = entryObserver && new SlowEntryReporter(clock, self.id, entryObserver, driver.nameOf)
     this.#view = view
     this.proposer = new Proposer(clock, self, view)
     this.writes = new Writes(clock, self, view, this.proposer)
@@ -89,11 +89,11 @@ export class NodeServices implements DriverListener {
     if (adminTokenHash !== undefined)
       this.#firstAdministrator = new FirstAdministrator(adminTokenHash, options, ports.logger, view)
     const { meta } = states.current
-    this.audit = ports.audit && new Audit(ports.audit, clock, meta.index)
+    this.audit = ports.audit && new AuditLog(ports.audit, clock, meta.index)
     this.shares = {
-      writes: new Shares(clock, LIMITS.inflightCommandsMax, 'pending writes'),
-      reads: new Shares(clock, LIMITS.waitingReadsMax, 'waiting reads'),
-      watches: new Shares(clock, LIMITS.watchersMax, 'open watches'),
+      writes: new FairShare(clock, LIMITS.inflightCommandsMax, 'pending writes'),
+      reads: new FairShare(clock, LIMITS.waitingReadsMax, 'waiting reads'),
+      watches: new FairShare(clock, LIMITS.watchersMax, 'open watches'),
     }
     view.clusterClock.atLeast(meta.clusterTimeMs)
     this.#history = new HistoryLimits(options.historyRetention, states.current, ports.wallMs)
@@ -121,19 +121,19 @@ export class NodeServices implements DriverListener {
   }
 
   /** Reads leases and locks once the read is confirmed. `callback` must be synchronous. */
-  inspect<T>(options: ReadOptions, look: (facts: CoordinationFacts) => T, done: Inspected<T>): void {
+  inspect<T>(options: NodeReadOptions, callback: (facts: CoordinationView) => T, done: Inspected<T>): void {
     this.reads.confirm(options, (outcome) => {
       if (outcome instanceof QuorateError) return done(outcome)
       const { stalenessMs } = outcome
-      this.#view.betweenEntries((isWhole) => {
-        if (!isWhole) return done(shuttingDown())
+      this.#view.betweenEntries((isComplete) => {
+        if (!isComplete) return done(shuttingDown())
         const { revision, coordination } = this.#view
-        done({ revision, stalenessMs, found: look(coordinationFacts(coordination, this.timeMs)) })
+        done({ revision, stalenessMs, found: callback(coordinationView(coordination, this.timeMs)) })
       })
     })
   }
 
-  onApplied(applied: Applied): void {
+  onApplied(applied: AppliedEntry): void {
     const { batch, changes, lockChanges, meta } = applied
     this.#view.clusterClock.atLeast(meta.clusterTimeMs)
     this.#history.observe(meta, changes)
@@ -142,9 +142,9 @@ export class NodeServices implements DriverListener {
       this.#view.store.removeHistory(meta.compactRevision)
     }
     this.proposer.onApplied(applied.id.index)
-    const times = this.#measures.applied(applied.id.index)
+    const times = this.#metrics.applied(applied.id.index)
     this.writes.onApplied(applied.id, batch, applied.results, times)
-    this.#entryReports?.onApplied(applied.id.index, batch, times)
+    this.#slowEntries?.onApplied(applied.id.index, batch, times)
     if (lockChanges.length > 0) this.locks.onApplied(lockChanges)
     this.watches.onApplied(applied)
     this.audit?.onApplied(applied)
@@ -241,7 +241,10 @@ export class NodeServices implements DriverListener {
   #proposeCompaction(): void {
     const revision = this.#history.target()
     if (revision === undefined) return
-    const sparesPasts = this.#view.clusterVersion >= HISTORY_VERSION
-    this.proposer.addOwn(sparesPasts ? { op: 'compact', revision, sparesPasts } : { op: 'compact', revision }, () => {})
+    const keepsVersions = this.#view.clusterVersion >= HISTORY_VERSION
+    this.proposer.addOwn(
+      keepsVersions ? { op: 'compact', revision, keepsVersions } : { op: 'compact', revision },
+      () => {},
+    )
   }
 }

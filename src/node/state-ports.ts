@@ -2,12 +2,22 @@
 import type { KeyString } from '../lib/bytes.ts'
 import type { KeyRange } from '../api/commands.ts'
 import type { Purges } from '../kv/purges.ts'
-import type { Change, Digest, KeyRecord, KvMeta, KvState, ReadSet, Revision, RevisionId, RowKey } from '../kv/types.ts'
+import type {
+  KeyChange,
+  Digest,
+  KeyRecord,
+  KvMeta,
+  KvState,
+  ReadSet,
+  Revision,
+  RevisionId,
+  RowKey,
+} from '../kv/types.ts'
 import type { ClusterConfiguration, MemberInfo } from './configuration.ts'
 import type { EntryId, LogIndex, SnapshotMeta } from '../raft/index.ts'
 
 /** The record of a key's latest change, which may be a tombstone. Undefined if there is none. */
-export type Found = KeyRecord | undefined
+export type LatestRecord = KeyRecord | undefined
 
 /**
  * The state machine's storage: LevelDB, behind an in-memory table of changes that have not been written yet. A disk
@@ -28,7 +38,7 @@ export interface StateStore extends KvState {
    * the keys returned by `ahead` are also loaded into the cache for later entries.
    */
   prefetch(wanted: ReadSet, ahead?: () => readonly KeyString[]): Promise<void> | undefined
-  put(change: Change): void
+  put(change: KeyChange): void
   /**
    * Completes an entry, which owns all changes since the previous call. `configuration` is set for a configuration
    * entry.
@@ -42,7 +52,7 @@ export interface StateStore extends KvState {
    * Reads the latest record as of the last committed entry. Calls back once, synchronously if the record is in memory.
    * An error is fatal for this store.
    */
-  read(key: KeyString, done: (outcome: Found | Error) => void): void
+  read(key: KeyString, done: (outcome: LatestRecord | Error) => void): void
   /**
    * Pins the state as of the last committed entry, for listings and past revisions. The view must be closed, or space
    * is never reclaimed.
@@ -183,7 +193,7 @@ export interface StateView {
    * True if the view has lost track of keys that were deleted, compacted and recreated while it was open. Its results
    * are then invalid once the store is compacted beyond the requested revision.
    */
-  readonly missesBuriedKeys: boolean
+  readonly missesRecreatedKeys: boolean
   /** The record that was current at that revision. Undefined if the key did not exist. */
   get(key: KeyString, revision: Revision): Promise<KeyRecord | undefined>
   /**
@@ -215,7 +225,7 @@ export interface StateSnapshot {
 }
 
 /** Writes a received snapshot into a new directory, which the pointer file does not refer to yet. */
-export interface SnapshotReceiver {
+export interface SnapshotSink {
   write(chunk: Uint8Array): Promise<void>
   /** Verifies the count, checksums and digest, and makes the directory durable. Rejects if verification fails. */
   finish(): Promise<ReceivedSnapshot>
@@ -245,7 +255,7 @@ export interface StateStorage {
    * the second time within a day. The node must then stop, and the error says what to do.
    */
   distrust(reason: string): Promise<void>
-  receive(): Promise<SnapshotReceiver>
+  receive(): Promise<SnapshotSink>
   /**
    * Opens the received state, makes it current with a pending marker in the pointer file, and syncs the directory. The
    * old store stays open.

@@ -3,7 +3,7 @@
 import { closeSync, openSync, readSync, renameSync, statSync } from 'node:fs'
 import type { AuditSink, Logger } from '../node/ports.ts'
 import { LineQueue } from './line-queue.ts'
-import { openOutlet } from './outlet.ts'
+import { openLogSink } from './outlet.ts'
 
 const WAITING_BYTES_MAX = 16 * 1024 * 1024
 /** The file is rotated at this size: it is renamed with the suffix `.1`, replacing the previous one. */
@@ -23,19 +23,19 @@ export class AuditFile implements AuditSink {
   constructor(path: string, logger: Logger, bytesMax = FILE_BYTES_MAX) {
     this.#path = path
     this.#logger = logger
-    const outlet = openOutlet(path)
+    const sink = openLogSink(path)
     const found = statSync(path)
     this.#bytes = found.size
     // Renaming a device such as /dev/stdout would break it for every other process.
     this.#bytesMax = found.isFile() && !STREAMS.test(path) ? bytesMax : Infinity
-    this.#queue = new LineQueue(outlet, {
+    this.#queue = new LineQueue(sink, {
       bytesMax: WAITING_BYTES_MAX,
       onRoom: (lines) => this.write({ op: 'gap', lines, outcome: 'left out, because the disk was slow or full' }),
       onFailing: (error) =>
         logger.error({ path, error: String(error) }, 'the audit trail cannot be written: its lines wait in memory'),
-      onEmpty: () => this.#renameFull(),
+      onEmpty: () => this.#rotate(),
     })
-    if (found.isFile() && endsInLine(path, found.size)) this.#queue.write('\n')
+    if (found.isFile() && endsMidLine(path, found.size)) this.#queue.write('\n')
   }
 
   write(record: Readonly<Record<string, unknown>>): void {
@@ -55,14 +55,14 @@ export class AuditFile implements AuditSink {
     if (lines > 0) this.#logger.error({ path: this.#path, lines }, `${lines} lines of the audit trail are lost`)
   }
 
-  #renameFull(): void {
+  #rotate(): void {
     if (this.#bytes < this.#bytesMax) return
     this.#bytes = 0
     const [path, old] = [this.#path, `${this.#path}.1`]
     try {
       renameSync(path, old)
       try {
-        this.#queue.replaceOutlet(openOutlet(path))
+        this.#queue.replaceSink(openLogSink(path))
       } catch (error) {
         renameSync(old, path)
         throw error
@@ -80,7 +80,7 @@ export class AuditFile implements AuditSink {
 }
 
 /** Detects a partial last line, left by a killed process or a full disk. */
-function endsInLine(path: string, size: number): boolean {
+function endsMidLine(path: string, size: number): boolean {
   if (size === 0) return false
   const fd = openSync(path, 'r')
   try {

@@ -1,14 +1,14 @@
 // Buffers lines for a sink that may be temporarily unwritable, such as a full disk or a stalled reader. Callers never
 // block. Lines are buffered up to a limit, beyond which they are dropped and counted. Every write error is retried,
 // because any of them can be transient.
-import type { Outlet } from './outlet.ts'
+import type { LogSink } from './outlet.ts'
 
 const RETRY_MS_MIN = 1
 const RETRY_MS_MAX = 500
 /** Maximum size of one write. */
-const PIECE_BYTES = 64 * 1024
+const CHUNK_BYTES = 64 * 1024
 /** How long to wait for a slow reader at process exit. */
-const LAST_MS = 300
+const EXIT_FLUSH_MS = 300
 /** How long `close` waits for a slow disk or reader. */
 const CLOSE_MS = 1_000
 
@@ -24,13 +24,13 @@ export interface LineQueueOptions {
 
 export class LineQueue {
   readonly #options: LineQueueOptions
-  #outlet: Outlet
+  #sink: LogSink
   #lines: Uint8Array[] = []
   #bytes = 0
   #lost = 0
   /** Number of lines at the head of the queue that are being written asynchronously. */
-  #underWay = 0
-  #underWaySinceMs = 0
+  #inFlight = 0
+  #inFlightSinceMs = 0
   #retryMs = RETRY_MS_MIN
   #timer: NodeJS.Timeout | undefined
   #isScheduled = false
@@ -39,8 +39,8 @@ export class LineQueue {
   #isClosed = false
   #onSettled: (() => void) | undefined
 
-  constructor(outlet: Outlet, options: LineQueueOptions) {
-    this.#outlet = outlet
+  constructor(sink: LogSink, options: LineQueueOptions) {
+    this.#sink = sink
     this.#options = options
   }
 
@@ -60,7 +60,7 @@ export class LineQueue {
     this.#lines.push(bytes)
     this.#bytes += bytes.length
     // Combine the lines logged in the same tick into one write.
-    if (this.#isScheduled || this.#underWay > 0 || this.#timer !== undefined) return
+    if (this.#isScheduled || this.#inFlight > 0 || this.#timer !== undefined) return
     this.#isScheduled = true
     queueMicrotask(() => {
       this.#isScheduled = false
@@ -69,21 +69,21 @@ export class LineQueue {
   }
 
   /** Switches to another sink. Call it only from `onEmpty`, when no write is in flight. */
-  replaceOutlet(outlet: Outlet): void {
-    this.#outlet.close()
-    this.#outlet = outlet
+  replaceSink(sink: LogSink): void {
+    this.#sink.close()
+    this.#sink = sink
   }
 
   /** Writes all buffered lines synchronously, unless the sink stalls. Lines already in flight may appear after them. */
   flushSync(): void {
     const startedAtMs = performance.now()
     // If the write in flight is hung, a synchronous write would hang too.
-    if (this.#isClosed || (this.#underWay > 0 && startedAtMs - this.#underWaySinceMs > LAST_MS)) return
-    const endsAtMs = startedAtMs + (this.#hasGivenUp ? 0 : LAST_MS)
-    while (this.#lines.length > this.#underWay) {
+    if (this.#isClosed || (this.#inFlight > 0 && startedAtMs - this.#inFlightSinceMs > EXIT_FLUSH_MS)) return
+    const endsAtMs = startedAtMs + (this.#hasGivenUp ? 0 : EXIT_FLUSH_MS)
+    while (this.#lines.length > this.#inFlight) {
       try {
-        const first = this.#underWay
-        this.#remove(this.#outlet.writeNow(this.#piece(first).bytes), first)
+        const first = this.#inFlight
+        this.#remove(this.#sink.writeSync(this.#chunk(first).bytes), first)
       } catch (error) {
         this.#hasGivenUp = !isStalled(error) || performance.now() >= endsAtMs
         if (this.#hasGivenUp) return
@@ -105,30 +105,30 @@ export class LineQueue {
       })
     clearTimeout(this.#timer)
     this.#isClosed = true
-    if (this.#underWay === 0) this.#outlet.close()
+    if (this.#inFlight === 0) this.#sink.close()
   }
 
   #pump(): void {
-    if (this.#underWay > 0 || this.#lines.length === 0 || this.#isClosed) return
+    if (this.#inFlight > 0 || this.#lines.length === 0 || this.#isClosed) return
     clearTimeout(this.#timer)
     this.#timer = undefined
-    const { bytes, lines } = this.#piece(0)
-    this.#underWay = lines
-    this.#underWaySinceMs = performance.now()
-    this.#outlet.write(bytes, (error, written) => {
-      this.#underWay = 0
-      if (this.#isClosed) this.#outlet.close()
+    const { bytes, lines } = this.#chunk(0)
+    this.#inFlight = lines
+    this.#inFlightSinceMs = performance.now()
+    this.#sink.write(bytes, (error, written) => {
+      this.#inFlight = 0
+      if (this.#isClosed) this.#sink.close()
       else if (error === null) this.#written(written)
       else this.#failed(error)
     })
   }
 
   /** Returns the next chunk to write: whole lines starting at `first`, or part of one long line. */
-  #piece(first: number): { readonly bytes: Uint8Array; readonly lines: number } {
+  #chunk(first: number): { readonly bytes: Uint8Array; readonly lines: number } {
     let size = this.#lines[first]!.length
-    if (size > PIECE_BYTES) return { bytes: this.#lines[first]!.subarray(0, PIECE_BYTES), lines: 1 }
+    if (size > CHUNK_BYTES) return { bytes: this.#lines[first]!.subarray(0, CHUNK_BYTES), lines: 1 }
     let end = first + 1
-    while (end < this.#lines.length && size + this.#lines[end]!.length <= PIECE_BYTES)
+    while (end < this.#lines.length && size + this.#lines[end]!.length <= CHUNK_BYTES)
       size += this.#lines[end++]!.length
     return { bytes: Buffer.concat(this.#lines.slice(first, end)), lines: end - first }
   }

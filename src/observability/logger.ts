@@ -28,7 +28,7 @@ const WAITING_BYTES_MAX = 4 * 1024 * 1024
 
 const CONTROLS = /[\p{Cc}\u2028\u2029]/gu
 /** Control characters that JSON does not escape in field values. */
-const LATE = /[\u0080-\u009f\u2028\u2029]/g
+const UNESCAPED_CONTROLS = /[\u0080-\u009f\u2028\u2029]/g
 
 /** Fixed paths, because wildcards halve the speed of logging. */
 const REDACTED = [
@@ -84,7 +84,7 @@ function readable(destination: DestinationStream, colorize = false): Destination
       escaped(typeof entry[messageKey] === 'string' ? entry[messageKey] : '', CONTROLS),
     errorLikeObjectKeys: ['err', 'error'],
   })
-  return { write: (line) => destination.write(escaped(format(line), LATE)) }
+  return { write: (line) => destination.write(escaped(format(line), UNESCAPED_CONTROLS)) }
 }
 
 /**

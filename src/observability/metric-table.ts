@@ -1,28 +1,28 @@
 // Defines every Quorate metric: its name, help text and source. docs/monitoring.md explains the important ones.
 import type { Histogram } from '../lib/histogram.ts'
-import type { NodeFigures } from '../node/figures.ts'
-import type { Figures, Metric, Sample } from './metrics.ts'
+import type { NodeStats } from '../node/figures.ts'
+import type { MetricsInput, MetricDefinition, MetricSample } from './metrics.ts'
 
-const one = <T>(value: T | undefined): readonly Sample<T>[] => (value === undefined ? [] : [[value, {}]])
+const one = <T>(value: T | undefined): readonly MetricSample<T>[] => (value === undefined ? [] : [[value, {}]])
 
-const ofNode = <T>(name: string, help: string, read: (node: NodeFigures) => T | undefined): Metric<T> => ({
+const ofNode = <T>(name: string, help: string, read: (node: NodeStats) => T | undefined): MetricDefinition<T> => ({
   name,
   help,
   read: ({ node }) => one(read(node)),
 })
 
 /** Returns one sample for each property of `counts`, labelled with its name. */
-const by = (label: string, counts: Readonly<Record<string, number>>): readonly Sample<number>[] =>
+const by = (label: string, counts: Readonly<Record<string, number>>): readonly MetricSample<number>[] =>
   Object.entries(counts).map(([name, count]) => [count, { [label]: name }])
 
 const seconds = (ms: number | undefined): number => (ms ?? 0) / 1_000
 
 /** During a replacement two members share a name; the better of their values is reported. */
 function byMember(
-  { cluster }: NodeFigures,
-  read: (member: NonNullable<NodeFigures['cluster']>['members'][number]) => number | null,
+  { cluster }: NodeStats,
+  read: (member: NonNullable<NodeStats['cluster']>['members'][number]) => number | null,
   better: (a: number, b: number) => number,
-): readonly Sample<number>[] {
+): readonly MetricSample<number>[] {
   const values = new Map<string, number>()
   for (const member of cluster?.members ?? []) {
     const value = read(member)
@@ -31,7 +31,7 @@ function byMember(
   return [...values].map(([member, value]) => [value, { member }])
 }
 
-export const GAUGES: readonly Metric<number>[] = [
+export const GAUGES: readonly MetricDefinition<number>[] = [
   {
     name: 'quorate_build_info',
     help: 'Always 1; the labels have the release and the cluster version.',
@@ -123,7 +123,7 @@ export const GAUGES: readonly Metric<number>[] = [
   },
 ]
 
-export const COUNTERS: readonly Metric<number>[] = [
+export const COUNTERS: readonly MetricDefinition<number>[] = [
   ofNode(
     'quorate_leader_changes_total',
     'How often this node has heard of another leader than before.',
@@ -135,7 +135,10 @@ export const COUNTERS: readonly Metric<number>[] = [
     labels: ['route', 'method', 'code'],
     read: ({ requests }) =>
       requests.flatMap(({ route, method, okCount, errors }) =>
-        [['OK', okCount] as const, ...errors].map(([code, count]): Sample<number> => [count, { route, method, code }]),
+        [['OK', okCount] as const, ...errors].map(([code, count]): MetricSample<number> => [
+          count,
+          { route, method, code },
+        ]),
       ),
   },
   {
@@ -177,13 +180,13 @@ const droppedBy = (transport: Readonly<Record<string, number>>): Record<string, 
       .map(([name, count]) => [name.slice(DROPPED.length), count]),
   )
 
-export const HISTOGRAMS: readonly Metric<Histogram>[] = [
+export const HISTOGRAMS: readonly MetricDefinition<Histogram>[] = [
   {
     name: 'quorate_http_request_duration_seconds',
     help: 'From the arrival of the whole request to its answer. Without requests that wait on purpose, such as watches.',
     labels: ['route', 'method'],
-    read: ({ requests }: Figures) =>
-      requests.map(({ route, method, durations }): Sample<Histogram> => [durations, { route, method }]),
+    read: ({ requests }: MetricsInput) =>
+      requests.map(({ route, method, durations }): MetricSample<Histogram> => [durations, { route, method }]),
   },
   {
     name: 'quorate_write_stage_seconds',

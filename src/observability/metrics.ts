@@ -4,13 +4,13 @@
 import { collectDefaultMetrics, Counter, Gauge, Histogram as PromHistogram, Registry } from 'prom-client'
 import type { RouteCounts } from '../http/answers/request-meter.ts'
 import type { Histogram } from '../lib/histogram.ts'
-import type { NodeFigures } from '../node/figures.ts'
+import type { NodeStats } from '../node/figures.ts'
 import { COUNTERS, GAUGES, HISTOGRAMS } from './metric-table.ts'
 
 /**
  * Progress of scheduled backups. Timestamps are in Unix milliseconds, and undefined until this node knows of a backup.
  */
-export interface BackupFigures {
+export interface BackupMetrics {
   /** Time of the last verified base backup. */
   readonly baseAtMs: number | undefined
   /** All writes before this time are backed up. */
@@ -19,19 +19,19 @@ export interface BackupFigures {
   readonly everyMs: number
 }
 
-export interface CertificateFigures {
+export interface CertificateMetrics {
   /** What the certificate is used for, such as `http`. */
   readonly use: string
   /** Unix milliseconds. */
   readonly expiresAtMs: number
 }
 
-export interface Figures {
-  readonly node: NodeFigures
+export interface MetricsInput {
+  readonly node: NodeStats
   readonly requests: readonly RouteCounts[]
   /** Undefined if scheduled backups are not configured. */
-  readonly backup: BackupFigures | undefined
-  readonly certificates: readonly CertificateFigures[]
+  readonly backup: BackupMetrics | undefined
+  readonly certificates: readonly CertificateMetrics[]
   /** The value of `--cache-size`. */
   readonly cacheBytesMax: number
 }
@@ -39,14 +39,14 @@ export interface Figures {
 type Labels = Readonly<Record<string, string>>
 
 /** A value with its labels. */
-export type Sample<T> = readonly [value: T, labels: Labels]
+export type MetricSample<T> = readonly [value: T, labels: Labels]
 
 /** A metric with no samples is omitted from the output, which is not the same as 0. */
-export interface Metric<T> {
+export interface MetricDefinition<T> {
   readonly name: string
   readonly help: string
   readonly labels?: readonly string[]
-  readonly read: (figures: Figures) => readonly Sample<T>[]
+  readonly read: (input: MetricsInput) => readonly MetricSample<T>[]
 }
 
 let processRegistry: Registry | undefined
@@ -61,15 +61,15 @@ function metricsOfProcess(): Registry {
   return processRegistry
 }
 
-export class MetricsPage {
+export class MetricsExporter {
   readonly #ofProcess = metricsOfProcess()
   readonly #registry = new Registry()
-  readonly #look: () => Promise<Figures>
-  #figures: Figures | undefined
+  readonly #collect: () => Promise<MetricsInput>
+  #input: MetricsInput | undefined
 
   /** @param collect Called once for each scrape. */
-  constructor(look: () => Promise<Figures>) {
-    this.#look = look
+  constructor(collect: () => Promise<MetricsInput>) {
+    this.#collect = collect
     for (const metric of GAUGES) this.#registry.registerMetric(gaugeOf(metric, () => this.#read(metric)))
     for (const metric of COUNTERS) this.#registry.registerMetric(counterOf(metric, () => this.#read(metric)))
     for (const metric of HISTOGRAMS)
@@ -77,17 +77,20 @@ export class MetricsPage {
   }
 
   async render(): Promise<{ readonly contentType: string; readonly text: string }> {
-    this.#figures = await this.#look()
+    this.#input = await this.#collect()
     const text = `${await this.#ofProcess.metrics()}\n${await this.#registry.metrics()}`
     return { contentType: this.#registry.contentType, text }
   }
 
-  #read<T>({ read }: Metric<T>): readonly Sample<T>[] {
-    return this.#figures === undefined ? [] : read(this.#figures)
+  #read<T>({ read }: MetricDefinition<T>): readonly MetricSample<T>[] {
+    return this.#input === undefined ? [] : read(this.#input)
   }
 }
 
-const gaugeOf = ({ name, help, labels = [] }: Metric<number>, samples: () => readonly Sample<number>[]): Gauge =>
+const gaugeOf = (
+  { name, help, labels = [] }: MetricDefinition<number>,
+  samples: () => readonly MetricSample<number>[],
+): Gauge =>
   new Gauge({
     name,
     help,
@@ -101,7 +104,10 @@ const gaugeOf = ({ name, help, labels = [] }: Metric<number>, samples: () => rea
     },
   })
 
-const counterOf = ({ name, help, labels = [] }: Metric<number>, samples: () => readonly Sample<number>[]): Counter =>
+const counterOf = (
+  { name, help, labels = [] }: MetricDefinition<number>,
+  samples: () => readonly MetricSample<number>[],
+): Counter =>
   new Counter({
     name,
     help,
@@ -117,10 +123,10 @@ const SECOND_MS = 1_000
 
 /** Exports a histogram that was recorded elsewhere, converting milliseconds to seconds. */
 class CountedHistogram extends PromHistogram {
-  readonly #metric: Metric<Histogram>
-  readonly #samples: () => readonly Sample<Histogram>[]
+  readonly #metric: MetricDefinition<Histogram>
+  readonly #samples: () => readonly MetricSample<Histogram>[]
 
-  constructor(metric: Metric<Histogram>, samples: () => readonly Sample<Histogram>[]) {
+  constructor(metric: MetricDefinition<Histogram>, samples: () => readonly MetricSample<Histogram>[]) {
     super({ name: metric.name, help: metric.help, registers: [] })
     this.#metric = metric
     this.#samples = samples

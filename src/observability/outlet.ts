@@ -2,36 +2,36 @@
 // reader.
 import { close, closeSync, constants, fstatSync, openSync, write, writeSync } from 'node:fs'
 
-export interface Outlet {
+export interface LogSink {
   /** Writes some or all of the bytes, or fails. Files are written on the thread pool, because a disk can be slow. */
   write(bytes: Uint8Array, done: (error: Error | null, written: number) => void): void
   /** Synchronous variant for use at process exit. Throws on failure. */
-  writeNow(bytes: Uint8Array): number
+  writeSync(bytes: Uint8Array): number
   close(): void
 }
 
 const { O_APPEND, O_CREAT, O_NOCTTY, O_NONBLOCK, O_WRONLY } = constants
 
 /** Opens a file for appending, and creates it readable only by its owner. Throws if it cannot be opened. */
-export const openOutlet = (path: string): Outlet =>
-  outletOf(openSync(path, O_WRONLY | O_APPEND | O_CREAT | O_NONBLOCK | O_NOCTTY, 0o600))
+export const openLogSink = (path: string): LogSink =>
+  sinkOf(openSync(path, O_WRONLY | O_APPEND | O_CREAT | O_NONBLOCK | O_NOCTTY, 0o600))
 
 /** Returns a sink for this process's stderr. */
-export function standardError(): Outlet {
+export function standardError(): LogSink {
   const fd = 2
-  if (fstatSync(fd).isFile()) return outletOf(fd)
+  if (fstatSync(fd).isFile()) return sinkOf(fd)
   try {
     // Reopen stderr so that non-blocking mode does not affect other processes that share the descriptor.
-    return outletOf(openSync(`/proc/self/fd/${fd}`, O_WRONLY | O_NONBLOCK | O_NOCTTY))
+    return sinkOf(openSync(`/proc/self/fd/${fd}`, O_WRONLY | O_NONBLOCK | O_NOCTTY))
   } catch {
     // Sockets cannot be reopened, and some systems have no /proc. Accessing `process.stderr` makes Node.js set the
     // descriptor itself to non-blocking.
     void process.stderr
-    return outletOf(fd)
+    return sinkOf(fd)
   }
 }
 
-function outletOf(fd: number): Outlet {
+function sinkOf(fd: number): LogSink {
   const isFile = fstatSync(fd).isFile()
   return {
     write(bytes, done) {
@@ -44,7 +44,7 @@ function outletOf(fd: number): Outlet {
       }
       done(null, written)
     },
-    writeNow: (bytes) => writeSync(fd, bytes),
+    writeSync: (bytes) => writeSync(fd, bytes),
     close: () => (isFile ? close(fd) : closeSync(fd)),
   }
 }

@@ -1,7 +1,7 @@
 // Logs slow requests with their cause, and publishes all requests to a diagnostics channel, from which subscribers can
 // create tracing spans.
 import { channel } from 'node:diagnostics_channel'
-import type { AnsweredRequest, RequestObserver } from '../http/answers/request-meter.ts'
+import type { CompletedRequest, RequestObserver } from '../http/answers/request-meter.ts'
 import type { EntryObserver, Logger, SlowEntry } from '../node/ports.ts'
 
 const LINES_PER_SECOND = 10
@@ -9,12 +9,12 @@ const SECOND_MS = 1_000
 
 const REQUESTS = channel('quorate:request')
 
-type StageName = AnsweredRequest['stages'][number]['name'] | 'rest'
+type StageName = CompletedRequest['stages'][number]['name'] | 'rest'
 
 /** How this node handled the request: a write as leader, a write forwarded to the leader, or a read. */
-type Place = 'leader' | 'follower' | 'read'
+type RequestRole = 'leader' | 'follower' | 'read'
 
-const CAUSES: Readonly<Record<Place, Partial<Record<StageName, string>>>> = {
+const CAUSES: Readonly<Record<RequestRole, Partial<Record<StageName, string>>>> = {
   leader: {
     wait: 'until this leader could take it (leadership was changing, or the process was busy)',
     log: 'for the disk of this node to store it',
@@ -33,7 +33,7 @@ const CAUSES: Readonly<Record<Place, Partial<Record<StageName, string>>>> = {
 }
 const REST = 'for this node (the process was busy, or read from its disk)'
 
-export class RequestReports implements RequestObserver, EntryObserver {
+export class RequestReporter implements RequestObserver, EntryObserver {
   readonly slowMs: number
   readonly #logger: Logger
   #secondEndsAtMs = -Infinity
@@ -51,35 +51,35 @@ export class RequestReports implements RequestObserver, EntryObserver {
     return REQUESTS.hasSubscribers
   }
 
-  report(request: AnsweredRequest): void {
+  report(request: CompletedRequest): void {
     if (REQUESTS.hasSubscribers) REQUESTS.publish(request)
     const { route, method, code, startedAtMs, endedAtMs, entry, keyBytes, prefix, traceparent } = request
     if (endedAtMs - startedAtMs < this.slowMs) return
-    const place = request.isLeading
+    const role = request.isLeading
       ? 'leader'
       : request.stages.some(({ name }) => name === 'confirm')
         ? 'read'
         : 'follower'
     const what = code === 'OK' ? `${method} ${route}` : `${method} ${route} (${code})`
-    this.#tell(what, place, request, { method, route, code, keyBytes, prefix, entry, trace: traceIn(traceparent) })
+    this.#log(what, role, request, { method, route, code, keyBytes, prefix, entry, trace: traceIn(traceparent) })
   }
 
   reportEntry(entry: SlowEntry): void {
     const { index, members } = entry
-    this.#tell(`an entry with writes of ${members.join(' and ')}`, 'leader', entry, { entry: index, members })
+    this.#log(`an entry with writes of ${members.join(' and ')}`, 'leader', entry, { entry: index, members })
   }
 
-  #tell(what: string, place: Place, times: Times, fields: Readonly<Record<string, unknown>>): void {
+  #log(what: string, role: RequestRole, times: Times, fields: Readonly<Record<string, unknown>>): void {
     const { startedAtMs, endedAtMs } = times
     const stages = durationsOf(times)
     const [longest, ms] = Object.entries(stages).reduce((a, b) => (b[1] > a[1] ? b : a)) as [StageName, number]
-    const cause = CAUSES[place][longest] ?? REST
-    if (!this.#hasRoom(cause)) return
+    const cause = CAUSES[role][longest] ?? REST
+    if (!this.#isWithinRateLimit(cause)) return
     const totalMs = Math.round(endedAtMs - startedAtMs)
     this.#logger.warn({ ...fields, ms: totalMs, stages }, `${what} took ${totalMs} ms: ${ms} ms ${cause}`)
   }
 
-  #hasRoom(cause: string): boolean {
+  #isWithinRateLimit(cause: string): boolean {
     const now = performance.now()
     if (now >= this.#secondEndsAtMs) {
       this.#secondEndsAtMs = now + SECOND_MS

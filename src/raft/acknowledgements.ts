@@ -1,7 +1,7 @@
 // Handles responses on the leader: updates match indices and advances the commit index (§3.5, §3.6.2).
 import type { Core } from './core.ts'
 import type { AppendEntriesResponse, HeartbeatResponse, RequestSnapshot } from './messages.ts'
-import type { Progress } from './progress.ts'
+import type { PeerProgress } from './progress.ts'
 import { quorumIndex } from './quorum.ts'
 import { confirmRounds } from './reads.ts'
 import { resignIfLeft } from './reconfiguration.ts'
@@ -9,7 +9,7 @@ import type { StepOutcome } from './ready.ts'
 import { ACCEPTED, dropped } from './ready.ts'
 import { needSnapshot } from './replication.ts'
 import type { LeaderRole } from './roles.ts'
-import { isNatural, isSensibleAnswer } from './message-checks.ts'
+import { isNatural, isValidAppendResponse } from './message-checks.ts'
 import { maybeSendTimeoutNow } from './transfer.ts'
 import type { NodeId } from './types.ts'
 
@@ -19,7 +19,7 @@ export function handleAppendEntriesResponse(core: Core, message: AppendEntriesRe
   const progress = leader.peers.get(message.from)
   if (progress === undefined) return dropped('not-a-member')
   const { result } = message
-  if (!isSensibleAnswer(message) || message.readRound > leader.reads.number) return dropped('malformed')
+  if (!isValidAppendResponse(message) || message.readRound > leader.reads.number) return dropped('malformed')
   if (result.kind === 'accepted' && result.matchIndex > core.log.lastIndex) return dropped('malformed')
 
   noteAnswer(core, leader, progress, message)
@@ -54,7 +54,7 @@ export function handleHeartbeatResponse(core: Core, message: HeartbeatResponse):
 function noteAnswer(
   core: Core,
   leader: LeaderRole,
-  progress: Progress,
+  progress: PeerProgress,
   answer: { readonly readRound: number; readonly isSpaceLow: boolean },
 ): void {
   progress.isHeard = true

@@ -7,7 +7,7 @@ import type { Core } from './core.ts'
 import { grantDueVote, requestDueVotes } from './election.ts'
 import { raiseAck, regainStanding, sendDueAck } from './following.ts'
 import { maybeCommit } from './acknowledgements.ts'
-import { confirmAnsweredReads } from './reads.ts'
+import { confirmForwardedReads } from './reads.ts'
 import type { SnapshotMeta, Write, WriteId } from './types.ts'
 
 /** The next write, if there is something to make durable and nothing in flight. */
@@ -63,10 +63,10 @@ function restored(core: Core, snapshot: SnapshotMeta): void {
 }
 
 /** Sends the messages whose term, vote or entries have become durable. Called after every input. */
-export function payDebts(core: Core): void {
+export function sendDeferredMessages(core: Core): void {
   requestDueVotes(core)
   grantDueVote(core)
   sendDueAck(core)
   regainStanding(core)
-  confirmAnsweredReads(core)
+  confirmForwardedReads(core)
 }

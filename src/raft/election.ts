@@ -8,7 +8,7 @@ import type {
   RequestVoteResponse,
   TimeoutNow,
 } from './messages.ts'
-import { goesBefore, tickFastElection, yieldToCandidate } from './fast-election.ts'
+import { winsTieBreak, tickFastElection, yieldToCandidate } from './fast-election.ts'
 import { voterIds, voteResult } from './quorum.ts'
 import type { StepOutcome } from './ready.ts'
 import { ACCEPTED, dropped } from './ready.ts'
@@ -23,7 +23,7 @@ import {
   voteFor,
 } from './transitions.ts'
 import type { EntryId, NodeId } from './types.ts'
-import { hasFollowing } from './withdrawal.ts'
+import { hasLeadershipQuorum } from './withdrawal.ts'
 
 /** Election timeouts after which an unfinished write counts as a stalled disk. */
 const STALLED_TIMEOUTS = 2
@@ -140,7 +140,7 @@ export function handleRequestPreVote(core: Core, message: RequestPreVote): StepO
     message.term > core.term
       ? core.standing !== 'amnesiac' && core.log.isUpToDate(message.last)
       : message.term === core.term && mayVoteFor(core, message.from, message.last)
-  const isGranted = isPossible && !goesBefore(core, message)
+  const isGranted = isPossible && !winsTieBreak(core, message)
   if (isGranted) yieldToCandidate(core)
   core.out.send({
     type: 'request-pre-vote-response',
@@ -222,6 +222,6 @@ export function checkQuorum(core: Core, leader: LeaderRole): void {
   if (leader.quorumCheckTicks < core.config.electionTimeoutTicks) return
   leader.quorumCheckTicks = 0
   const isHeard = (id: NodeId): boolean => id === core.id || leader.peers.get(id)?.isHeard === true
-  if (!hasFollowing(core, leader, isHeard)) return becomeFollower(core, core.term, undefined)
+  if (!hasLeadershipQuorum(core, leader, isHeard)) return becomeFollower(core, core.term, undefined)
   for (const progress of leader.peers.values()) progress.isHeard = false
 }

@@ -56,7 +56,7 @@ export function tickFastElection(core: Core): FastElection | undefined {
  * Breaks the tie between two pre-candidates with equal logs: the one with the lower id rejects the other's pre-vote. It
  * does so only while it has attempts left, so that a node that cannot win does not block the next one.
  */
-export function goesBefore(core: Core, { from, last }: RequestPreVote): boolean {
+export function winsTieBreak(core: Core, { from, last }: RequestPreVote): boolean {
   const own = core.log.last
   const isTie = last.term === own.term && last.index === own.index
   const mayAskAgain = core.role.kind === 'pre-candidate' && (core.role.fastElection?.attemptsLeft ?? 0) > 0

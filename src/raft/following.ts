@@ -6,12 +6,12 @@ import type { AppendEntries, Heartbeat, InstallSnapshot } from './messages.ts'
 import type { StepOutcome } from './ready.ts'
 import { ACCEPTED, dropped } from './ready.ts'
 import type { FollowerRole } from './roles.ts'
-import { isSensibleAppend, isSensibleHeartbeat, isSensibleSnapshot } from './message-checks.ts'
+import { isValidAppend, isValidHeartbeat, isValidSnapshot } from './message-checks.ts'
 import { becomeFollower, followLeader } from './transitions.ts'
 import type { LogIndex, NodeId } from './types.ts'
 
 export function handleAppendEntries(core: Core, message: AppendEntries): StepOutcome {
-  if (!isSensibleAppend(message)) return dropped('malformed')
+  if (!isValidAppend(message)) return dropped('malformed')
   const { log } = core
   // Entries up to the commit index are skipped; only the last skipped one is compared. Logs that agree in one entry
   // agree in all entries before it (Log Matching, §3.5).
@@ -85,7 +85,7 @@ function hearFrom(core: Core, leaderId: NodeId): FollowerRole | undefined {
 }
 
 export function handleHeartbeat(core: Core, message: Heartbeat): StepOutcome {
-  if (!isSensibleHeartbeat(message)) return dropped('malformed')
+  if (!isValidHeartbeat(message)) return dropped('malformed')
   const check = checkLeader(core, message)
   if (check.kind === 'dropped') return check
   const role = hearFrom(core, message.from)
@@ -125,7 +125,7 @@ export function askForProbe(core: Core, role: FollowerRole, readRound: number): 
 export function handleInstallSnapshot(core: Core, message: InstallSnapshot): StepOutcome {
   const { snapshot } = message
   const { log } = core
-  if (!isSensibleSnapshot(snapshot, core.term)) return dropped('malformed')
+  if (!isValidSnapshot(snapshot, core.term)) return dropped('malformed')
   if (core.role.kind === 'leader') return dropped('unexpected')
   if (core.pendingSnapshot !== undefined) return dropped('snapshot-pending')
   if (core.role.kind !== 'follower') becomeFollower(core, core.term, undefined)

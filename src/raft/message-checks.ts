@@ -9,7 +9,7 @@ import type { EntryId, SnapshotMeta, Term } from './types.ts'
 export const isNatural = (value: number): boolean => Number.isSafeInteger(value) && value >= 0
 
 /** Entries are contiguous after `prev`, and their terms never decrease or exceed the sender's. */
-export function isSensibleAppend(message: AppendEntries): boolean {
+export function isValidAppend(message: AppendEntries): boolean {
   const { prev, entries, term, commitIndex, lastIndex, readRound } = message
   if (![prev.index, prev.term, commitIndex, lastIndex, readRound].every(isNatural)) return false
   let before: EntryId = prev
@@ -21,11 +21,11 @@ export function isSensibleAppend(message: AppendEntries): boolean {
   return before.term <= term && before.index <= lastIndex
 }
 
-export function isSensibleHeartbeat({ commitIndex, lastIndex, readRound }: Heartbeat): boolean {
+export function isValidHeartbeat({ commitIndex, lastIndex, readRound }: Heartbeat): boolean {
   return [commitIndex, lastIndex, readRound].every(isNatural) && commitIndex <= lastIndex
 }
 
-export function isSensibleAnswer({ readRound, result }: AppendEntriesResponse): boolean {
+export function isValidAppendResponse({ readRound, result }: AppendEntriesResponse): boolean {
   const indices = result.kind === 'accepted' ? [result.matchIndex] : [result.index, result.hint.index, result.hint.term]
   return isNatural(readRound) && indices.every(isNatural)
 }
@@ -41,6 +41,6 @@ function isReadable(configuration: Uint8Array): boolean {
 }
 
 /** The snapshot's entry can exist by `term`. */
-export function isSensibleSnapshot(snapshot: SnapshotMeta, term: Term): boolean {
+export function isValidSnapshot(snapshot: SnapshotMeta, term: Term): boolean {
   return isNatural(snapshot.index) && isNatural(snapshot.term) && snapshot.index > 0 && snapshot.term <= term
 }

@@ -34,7 +34,7 @@ export interface ProgressLimits {
   readonly electionTimeoutTicks: number
 }
 
-export class Progress {
+export class PeerProgress {
   readonly #limits: ProgressLimits
   #state: ProgressState = { kind: 'probe', isSent: false, pausedTicks: 0 }
   #matchIndex: LogIndex = 0

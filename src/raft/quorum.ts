@@ -32,15 +32,16 @@ export function memberIds(conf: ConfState): readonly NodeId[] {
 }
 
 /** Whether a quorum satisfies `predicate`. A configuration without voters has no quorum. */
-export function hasQuorum(conf: ConfState, claim: (id: NodeId) => boolean): boolean {
+export function hasQuorum(conf: ConfState, predicate: (id: NodeId) => boolean): boolean {
   return (
-    holdsMajority(conf.voters, claim) && (conf.votersOutgoing.length === 0 || holdsMajority(conf.votersOutgoing, claim))
+    holdsMajority(conf.voters, predicate) &&
+    (conf.votersOutgoing.length === 0 || holdsMajority(conf.votersOutgoing, predicate))
   )
 }
 
-function holdsMajority(voters: readonly NodeId[], claim: (id: NodeId) => boolean): boolean {
+function holdsMajority(voters: readonly NodeId[], predicate: (id: NodeId) => boolean): boolean {
   let count = 0
-  for (const id of voters) if (claim(id)) count++
+  for (const id of voters) if (predicate(id)) count++
   return count >= majority(voters.length)
 }
 

@@ -6,7 +6,7 @@ import { handleAppendEntriesResponse, handleHeartbeatResponse, handleRequestSnap
 import type { RaftConfig, RaftInit } from './config.ts'
 import { assertConfig, assertInit } from './config.ts'
 import { Core } from './core.ts'
-import { nextWrite, persisted, payDebts } from './durability.ts'
+import { nextWrite, persisted, sendDeferredMessages } from './durability.ts'
 import {
   handleRequestPreVote,
   handleRequestPreVoteResponse,
@@ -136,7 +136,7 @@ export class RaftNode {
    * On the leader, starts a liveness probe of all members and returns its round number. A member has responded once its
    * `ackedRound` in the status has reached that number.
    */
-  callRoll(): number | undefined {
+  probeLiveness(): number | undefined {
     const { role } = this.#core
     if (role.kind !== 'leader') return undefined
     role.isHeartbeatDue = true
@@ -352,7 +352,7 @@ export class RaftNode {
 
   /** Called after every input: sends messages that have become due, and checks the invariants. */
   #finish(): void {
-    payDebts(this.#core)
+    sendDeferredMessages(this.#core)
     this.#invariants.check(this.#core)
   }
 

@@ -143,7 +143,7 @@ const isStateProven = ({ log }: Core, { matchedIndex }: FollowerRole): boolean =
  * index alone is not enough, because a node with a divergent history may already have applied more entries than that
  * (divergence.ts).
  */
-export function confirmAnsweredReads(core: Core): void {
+export function confirmForwardedReads(core: Core): void {
   const { role } = core
   if (role.kind !== 'follower' || role.answeredReads.size === 0 || !isStateProven(core, role)) return
   for (const [id, index] of role.answeredReads) if (role.reads.delete(id)) core.out.confirmRead(id, index)

@@ -3,7 +3,7 @@
 // could create two disjoint majorities.
 import { openConfiguration } from './conf-state-codec.ts'
 import type { Core } from './core.ts'
-import { Progress } from './progress.ts'
+import { PeerProgress } from './progress.ts'
 import { isSameVoters, memberIds } from './quorum.ts'
 import { confirmRounds } from './reads.ts'
 import type { ConfigurationOutcome } from './ready.ts'
@@ -11,7 +11,7 @@ import type { LeaderRole } from './roles.ts'
 import { bestMatched } from './transfer.ts'
 import { becomeFollower } from './transitions.ts'
 import type { ConfState, LogIndex } from './types.ts'
-import { isReturn, mayWithdraw } from './withdrawal.ts'
+import { isWithdrawal, mayWithdraw } from './withdrawal.ts'
 
 type Refusal = Extract<ConfigurationOutcome, { kind: 'dropped' }>['reason']
 const refused = (reason: Refusal): ConfigurationOutcome => ({ kind: 'dropped', reason })
@@ -25,7 +25,7 @@ export function proposeConfiguration(core: Core, data: Uint8Array, basedOn: LogI
   if (leader.kind !== 'leader') return refused('not-leader')
   if (leader.transfer !== undefined) return refused('transferring')
   const { confState } = openConfiguration(data)
-  if (mayWithdraw(core, leader) && isReturn(core.confState, confState)) return append(core, leader, data)
+  if (mayWithdraw(core, leader) && isWithdrawal(core.confState, confState)) return append(core, leader, data)
   const { latestIndex } = log.configurations
   if (latestIndex > log.commitIndex) return refused('change-in-flight')
   if (latestIndex > basedOn) return refused('outdated')
@@ -68,7 +68,7 @@ function followConfiguration(core: Core, leader: LeaderRole): void {
   for (const id of ids) {
     const known = peers.get(id)
     if (known !== undefined) known.stay()
-    else if (id !== core.id) peers.set(id, new Progress(core.config, core.log.lastIndex + 1))
+    else if (id !== core.id) peers.set(id, new PeerProgress(core.config, core.log.lastIndex + 1))
   }
   for (const [id, progress] of peers) if (!ids.includes(id)) progress.leave(core.log.lastIndex)
   leader.peers = new Map([...peers].sort(([a], [b]) => (a < b ? -1 : 1)))

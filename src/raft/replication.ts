@@ -3,7 +3,7 @@
 import type { Core } from './core.ts'
 import { checkQuorum } from './election.ts'
 import { entryBytes } from './log.ts'
-import type { Progress } from './progress.ts'
+import type { PeerProgress } from './progress.ts'
 import { isVoter } from './quorum.ts'
 import { confirmRounds, openRound } from './reads.ts'
 import { tickLeaving } from './reconfiguration.ts'
@@ -61,11 +61,11 @@ export function flush(core: Core, leader: LeaderRole): void {
 }
 
 /** The last committed entry that the peer is known to hold. */
-function committedAt(core: Core, progress: Progress): LogIndex {
+function committedAt(core: Core, progress: PeerProgress): LogIndex {
   return Math.min(core.log.commitIndex, progress.matchIndex)
 }
 
-function sendHeartbeat(core: Core, leader: LeaderRole, to: NodeId, progress: Progress): void {
+function sendHeartbeat(core: Core, leader: LeaderRole, to: NodeId, progress: PeerProgress): void {
   const commitIndex = committedAt(core, progress)
   progress.sentCommitIndex = Math.max(progress.sentCommitIndex, commitIndex)
   core.out.send({
@@ -80,7 +80,7 @@ function sendHeartbeat(core: Core, leader: LeaderRole, to: NodeId, progress: Pro
 }
 
 /** Returns whether it sent an append. */
-function sendAppends(core: Core, leader: LeaderRole, peer: NodeId, progress: Progress): boolean {
+function sendAppends(core: Core, leader: LeaderRole, peer: NodeId, progress: PeerProgress): boolean {
   let hasSent = false
   while (progress.wantsAppend(core.log.lastIndex)) {
     const prevIndex = progress.nextIndex - 1
@@ -100,7 +100,7 @@ function sendAppends(core: Core, leader: LeaderRole, peer: NodeId, progress: Pro
 
 interface Append {
   readonly to: NodeId
-  readonly progress: Progress
+  readonly progress: PeerProgress
   readonly prev: EntryId
   readonly entries: readonly Entry[]
 }
@@ -126,7 +126,7 @@ function sendAppend(core: Core, leader: LeaderRole, { to, progress, prev, entrie
 }
 
 /** The peer needs entries that are not in memory. Appends to it pause until they are loaded from disk. */
-function startLoad(core: Core, peer: NodeId, progress: Progress): void {
+function startLoad(core: Core, peer: NodeId, progress: PeerProgress): void {
   if (progress.state.kind === 'replicate' && progress.state.inflights.isFull) progress.becomeProbe()
   progress.loadFrom = progress.nextIndex
   core.out.load({
@@ -152,7 +152,7 @@ export function loaded(core: Core, peer: NodeId, slice: LogSlice | undefined): v
 }
 
 /** Asks the driver to send a snapshot, once until `reportSnapshot`. */
-export function needSnapshot(core: Core, peer: NodeId, progress: Progress): void {
+export function needSnapshot(core: Core, peer: NodeId, progress: PeerProgress): void {
   progress.becomeSnapshot()
   core.out.wantSnapshot(peer)
 }

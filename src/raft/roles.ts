@@ -1,7 +1,7 @@
 // The roles of a node (§3.3, §9.6) as tagged variants, each with the state that only this role needs. Each change of
 // role creates a new object, so no state of an earlier term remains.
 import type { LeaderReads } from './reads.ts'
-import type { Progress } from './progress.ts'
+import type { PeerProgress } from './progress.ts'
 import type { LogIndex, NodeId, ReadId } from './types.ts'
 
 /** The acknowledgement that waits for the disk. One is enough: a later one includes the earlier ones. */
@@ -72,7 +72,7 @@ export interface Transfer {
 export interface LeaderRole {
   readonly kind: 'leader'
   /** All other members, sorted by id. A removed member stays for a while (reconfiguration.ts). */
-  peers: Map<NodeId, Progress>
+  peers: Map<NodeId, PeerProgress>
   /** The index of this term's no-op. Only entries from this index on are committed by counting copies (§3.6.2). */
   readonly termStartIndex: LogIndex
   readonly reads: LeaderReads

@@ -3,7 +3,7 @@ import { assert } from '../lib/assert.ts'
 import { EMPTY_BYTES } from '../lib/bytes.ts'
 import type { Core } from './core.ts'
 import { newFollower } from './core.ts'
-import { Progress } from './progress.ts'
+import { PeerProgress } from './progress.ts'
 import { memberIds } from './quorum.ts'
 import { LeaderReads } from './reads.ts'
 import type { FastElection, PreCandidateRole, RoleState } from './roles.ts'
@@ -62,9 +62,9 @@ export function becomeLeader(core: Core): void {
   assert(core.role.kind === 'candidate', `a ${core.role.kind} cannot win an election`)
   assert(core.votedFor === core.id, `the leader of term ${core.term} voted for ${core.votedFor}`)
   const termStartIndex = core.log.lastIndex + 1
-  const peers = new Map<NodeId, Progress>()
+  const peers = new Map<NodeId, PeerProgress>()
   for (const id of memberIds(core.confState)) {
-    if (id !== core.id) peers.set(id, new Progress(core.config, termStartIndex))
+    if (id !== core.id) peers.set(id, new PeerProgress(core.config, termStartIndex))
   }
   leaveRole(core, {
     kind: 'leader',

@@ -18,14 +18,14 @@ export function mayWithdraw({ confState, log }: Core, leader: LeaderRole): boole
 }
 
 /** Whether `to` has the voters from before the joint configuration `from`. */
-export const isReturn = (from: ConfState, to: ConfState): boolean =>
+export const isWithdrawal = (from: ConfState, to: ConfState): boolean =>
   to.votersOutgoing.length === 0 && isSameVoters(from.votersOutgoing, to.voters)
 
 /**
  * Whether this leader may remain in office. While it can withdraw a change, the old voters are enough, because no other
  * node can be elected without a majority of them.
  */
-export function hasFollowing(core: Core, leader: LeaderRole, isHeard: (id: NodeId) => boolean): boolean {
+export function hasLeadershipQuorum(core: Core, leader: LeaderRole, isHeard: (id: NodeId) => boolean): boolean {
   const { confState } = core
   if (hasQuorum(confState, isHeard)) return true
   return mayWithdraw(core, leader) && hasQuorum({ ...confState, voters: confState.votersOutgoing }, isHeard)

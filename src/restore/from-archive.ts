@@ -1,9 +1,9 @@
 // Restores from scheduled backups: installs a base backup, then replays the log to its end, to a point in time, or to a
 // revision.
 import { chainFrom } from '../archive/archive.ts'
-import type { Archive, Base, LogPiece } from '../archive/archive.ts'
-import type { LogName } from '../archive/names.ts'
-import { ArchiveError, isDamage } from '../archive/place.ts'
+import type { Archive, BaseBackup, LogSegment } from '../archive/archive.ts'
+import type { LogSegmentName } from '../archive/names.ts'
+import { ArchiveError, isBackupDamage } from '../archive/place.ts'
 import { BackupError } from '../backup/errors.ts'
 import { clusterTimeOf } from '../api/command-codec.ts'
 import { hashToHex } from '../lib/hash.ts'
@@ -11,25 +11,25 @@ import type { StateStore } from '../node/ports.ts'
 import type { Entry } from '../raft/index.ts'
 import { restoreBackup } from './from-backup.ts'
 import type { Replay } from './replay.ts'
-import type { Outcome, Place } from './workshop.ts'
+import type { RestoreResult, RestoreDestination } from './workshop.ts'
 
 /** Where to stop replaying. With neither field set, the whole log is replayed. */
-export interface Goal {
+export interface RecoveryTarget {
   readonly atMs?: number | undefined
   readonly revision?: number | undefined
 }
 
 /** The objects that a restore will read. All of them have already been read and verified. */
-export interface Plan {
+export interface RestorePlan {
   readonly cluster: string
-  readonly base: Base
-  readonly logs: readonly LogName[]
+  readonly base: BaseBackup
+  readonly logs: readonly LogSegmentName[]
   /** The last membership recorded in those objects. */
-  readonly members: Base['preamble']['members']
+  readonly members: BaseBackup['preamble']['members']
 }
 
 /** The point in time and revision that a restore reached. */
-export interface Reached {
+export interface RecoveryPoint {
   readonly revision: number
   /** Time of the last restored write, or of the base backup if no write follows it. */
   readonly atMs: number
@@ -45,12 +45,12 @@ const READ_AHEAD = 8
 export async function planRestore(
   archive: Archive,
   cluster: string,
-  goal: Goal,
+  target: RecoveryTarget,
   onDamage: (error: Error) => void,
   beforeIndex = Infinity,
-): Promise<Plan> {
+): Promise<RestorePlan> {
   const bases = await archive.bases(cluster, onDamage)
-  const { atMs = Infinity, revision = Infinity } = goal
+  const { atMs = Infinity, revision = Infinity } = target
   const candidates = bases.filter(
     ({ preamble }) => preamble.takenAtMs <= atMs && preamble.revision <= revision && preamble.index < beforeIndex,
   )
@@ -58,32 +58,37 @@ export async function planRestore(
     try {
       await archive.checkBase(base)
     } catch (error) {
-      if (!isDamage(error)) throw error
+      if (!isBackupDamage(error)) throw error
       onDamage(error)
       continue
     }
-    return await planLogs(archive, cluster, base, goal)
+    return await planLogs(archive, cluster, base, target)
   }
   throw new ArchiveError('NO_BACKUP', `${archive.place.name} ${missing(bases)}`)
 }
 
 /** Verifies the log segments between a base backup and the target. */
-async function planLogs(archive: Archive, cluster: string, base: Base, goal: Goal): Promise<Plan> {
-  const { atMs = Infinity, revision = Infinity } = goal
+async function planLogs(
+  archive: Archive,
+  cluster: string,
+  base: BaseBackup,
+  target: RecoveryTarget,
+): Promise<RestorePlan> {
+  const { atMs = Infinity, revision = Infinity } = target
   const { index } = base.preamble
-  const logs: LogName[] = []
+  const logs: LogSegmentName[] = []
   let last = base.preamble
-  const pieces = piecesOf(archive, chainFrom(index, await archive.logs(cluster, index)))
+  const segments = readSegments(archive, chainFrom(index, await archive.logs(cluster, index)))
   try {
     // In a segment without a digest, the revision belongs to a later entry and cannot end the search.
     while (last.takenAtMs < atMs && (last.digest === '' || last.revision < revision)) {
-      const next = await pieces.next()
+      const next = await segments.next()
       if (next.done === true) break
       logs.push(next.value.name)
       last = next.value.piece.preamble
     }
   } catch (error) {
-    if (!isDamage(error)) throw error
+    if (!isBackupDamage(error)) throw error
     const end = `--at ${new Date(last.takenAtMs).toISOString()}`
     throw new ArchiveError('DAMAGED', `${error.message}. To restore what was written before it, add ${end}`, {
       cause: error,
@@ -92,7 +97,7 @@ async function planLogs(archive: Archive, cluster: string, base: Base, goal: Goa
   return { cluster, base, logs, members: last.members }
 }
 
-function missing(bases: readonly Base[]): string {
+function missing(bases: readonly BaseBackup[]): string {
   const oldest = bases[0]?.preamble
   if (oldest === undefined) return 'has no whole backup of this cluster'
   const since = `${new Date(oldest.takenAtMs).toISOString()}, revision ${oldest.revision}`
@@ -104,40 +109,40 @@ function missing(bases: readonly Base[]): string {
  * one.
  */
 export async function restoreArchive(
-  place: Place,
+  destination: RestoreDestination,
   archive: Archive,
-  plan: Plan,
-  goal: Goal,
+  plan: RestorePlan,
+  target: RecoveryTarget,
   onDamage: (error: Error) => void,
-): Promise<Outcome & { readonly reached: Reached }> {
+): Promise<RestoreResult & { readonly reached: RecoveryPoint }> {
   try {
-    return await restorePlan(place, archive, plan, goal)
+    return await restorePlan(destination, archive, plan, target)
   } catch (error) {
     if (!(error instanceof BackupError && error.code === 'DAMAGED')) throw error
     const { name, preamble } = plan.base
     onDamage(new BackupError('DAMAGED', `${name}: ${error.message}`, { cause: error }))
-    const earlier = await planRestore(archive, plan.cluster, goal, onDamage, preamble.index)
-    return await restoreArchive(place, archive, earlier, goal, onDamage)
+    const earlier = await planRestore(archive, plan.cluster, target, onDamage, preamble.index)
+    return await restoreArchive(destination, archive, earlier, target, onDamage)
   }
 }
 
 async function restorePlan(
-  place: Place,
+  destination: RestoreDestination,
   archive: Archive,
-  plan: Plan,
-  goal: Goal,
+  plan: RestorePlan,
+  target: RecoveryTarget,
   lastIndex = Infinity,
-): Promise<Outcome & { readonly reached: Reached }> {
+): Promise<RestoreResult & { readonly reached: RecoveryPoint }> {
   const { base, logs } = plan
-  const log = new LogReplay(archive, goal, lastIndex, base.preamble.takenAtMs)
+  const log = new LogReplay(archive, target, lastIndex, base.preamble.takenAtMs)
   try {
-    const outcome = await restoreBackup(place, await archive.openBase(base), (replay, store) =>
+    const outcome = await restoreBackup(destination, await archive.openBase(base), (replay, store) =>
       log.run(logs, replay, store),
     )
     return { ...outcome, reached: log.reached }
   } catch (error) {
     if (!(error instanceof Overshoot)) throw error
-    return await restorePlan(place, archive, plan, goal, error.index - 1)
+    return await restorePlan(destination, archive, plan, target, error.index - 1)
   }
 }
 
@@ -153,36 +158,36 @@ class Overshoot extends Error {
 
 class LogReplay {
   readonly #archive: Archive
-  readonly #goal: Goal
+  readonly #target: RecoveryTarget
   readonly #lastIndex: number
-  reached: Reached
+  reached: RecoveryPoint
 
-  constructor(archive: Archive, goal: Goal, lastIndex: number, atMs: number) {
+  constructor(archive: Archive, target: RecoveryTarget, lastIndex: number, atMs: number) {
     this.#archive = archive
-    this.#goal = goal
+    this.#target = target
     this.#lastIndex = lastIndex
     this.reached = { revision: 0, atMs }
   }
 
-  async run(logs: readonly LogName[], replay: Replay, store: StateStore): Promise<void> {
-    const { atMs = Infinity, revision = Infinity } = this.#goal
-    for await (const { piece } of piecesOf(this.#archive, logs)) {
+  async run(logs: readonly LogSegmentName[], replay: Replay, store: StateStore): Promise<void> {
+    const { atMs = Infinity, revision = Infinity } = this.#target
+    for await (const { piece } of readSegments(this.#archive, logs)) {
       const { preamble } = piece
       const rest = piece.entries.filter(({ index }) => index > store.meta.index && index <= this.#lastIndex)
       const times = timesOf(piece, rest, this.reached.atMs)
       const end = times.findIndex((timeMs) => timeMs > atMs)
       const wanted = end === -1 ? rest : rest.slice(0, end)
       if (preamble.revision <= revision || this.#lastIndex !== Infinity) await replay.apply(wanted)
-      else await applySlowly(wanted, replay, store, revision)
+      else await applyOneByOne(wanted, replay, store, revision)
       if (wanted.length > 0) this.reached = { ...this.reached, atMs: times[wanted.length - 1]! }
       if (store.meta.index < preamble.index) break
-      confirmDigest(preamble, store)
+      verifyDigest(preamble, store)
     }
     this.reached = { ...this.reached, revision: store.meta.revision }
   }
 }
 
-async function applySlowly(
+async function applyOneByOne(
   entries: readonly Entry[],
   replay: Replay,
   store: StateStore,
@@ -194,7 +199,7 @@ async function applySlowly(
   }
 }
 
-function confirmDigest({ digest, index }: LogPiece['preamble'], { meta }: StateStore): void {
+function verifyDigest({ digest, index }: LogSegment['preamble'], { meta }: StateStore): void {
   if (digest === '' || digest === hashToHex(meta.digest.live)) return
   throw new ArchiveError(
     'DAMAGED',
@@ -207,7 +212,7 @@ function confirmDigest({ digest, index }: LogPiece['preamble'], { meta }: StateS
  * Returns when each entry was written, by the wall clock of the node that archived it. An entry without a timestamp
  * inherits that of its predecessor.
  */
-function timesOf({ preamble }: LogPiece, entries: readonly Entry[], beforeMs: number): number[] {
+function timesOf({ preamble }: LogSegment, entries: readonly Entry[], beforeMs: number): number[] {
   const { takenAtMs, log } = preamble
   let timeMs = beforeMs
   return entries.map(({ kind, data }) => {
@@ -217,11 +222,11 @@ function timesOf({ preamble }: LogPiece, entries: readonly Entry[], beforeMs: nu
   })
 }
 
-async function* piecesOf(
+async function* readSegments(
   archive: Archive,
-  names: readonly LogName[],
-): AsyncGenerator<{ readonly name: LogName; readonly piece: LogPiece }> {
-  const reading = new Map<LogName, Promise<LogPiece>>()
+  names: readonly LogSegmentName[],
+): AsyncGenerator<{ readonly name: LogSegmentName; readonly piece: LogSegment }> {
+  const reading = new Map<LogSegmentName, Promise<LogSegment>>()
   for (const [at, name] of names.entries()) {
     for (const next of names.slice(at, at + READ_AHEAD)) {
       if (reading.has(next)) continue

@@ -2,44 +2,44 @@
 import { BackupError } from '../backup/errors.ts'
 import type { OpenedBackup } from '../backup/frames.ts'
 import { decompressed } from '../backup/compression.ts'
-import { ahead } from '../lib/ahead.ts'
+import { prefetchMap } from '../lib/ahead.ts'
 import { hashToHex } from '../lib/hash.ts'
 import type { ReceivedSnapshot, StateStorage, StateStore } from '../node/ports.ts'
 import { SnapshotStreamError } from '../storage/state-db/index.ts'
 import { Replay } from './replay.ts'
-import { type Outcome, type Place, Workshop } from './workshop.ts'
+import { type RestoreResult, type RestoreDestination, StagingDirectory } from './workshop.ts'
 
 /** Applies the entries that follow the state in the backup. */
-export type Continuation = (replay: Replay, store: StateStore) => Promise<void>
+export type ReplayHook = (replay: Replay, store: StateStore) => Promise<void>
 
 export async function restoreBackup(
-  place: Place,
+  destination: RestoreDestination,
   { preamble, parts }: OpenedBackup,
-  goOn: Continuation = () => Promise.resolve(),
-): Promise<Outcome> {
+  afterInstall: ReplayHook = () => Promise.resolve(),
+): Promise<RestoreResult> {
   if (preamble.log !== undefined)
     throw new BackupError(
       'INCOMPLETE',
       'this file is only a part of the log: give the folder or bucket that it is from',
     )
-  const workshop = await Workshop.open(place)
+  const staging = await StagingDirectory.open(destination)
   try {
-    const states = await workshop.openStates()
+    const states = await staging.openStates()
     try {
       await states.install(await receive(states, parts))
       // This closes the initial empty state. No install marker is needed, because there is no log yet.
       await states.finishInstall()
       const { digest } = states.current.meta
-      if (hashToHex(digest.live) !== preamble.digest) throw wrong('it has another digest than the backup says')
-      const replay = new Replay(states.current, place.clock)
-      await goOn(replay, states.current)
-      return await workshop.finish(states, replay)
+      if (hashToHex(digest.live) !== preamble.digest) throw invalidState('it has another digest than the backup says')
+      const replay = new Replay(states.current, destination.clock)
+      await afterInstall(replay, states.current)
+      return await staging.finish(states, replay)
     } catch (error) {
       await states.current.close()
       throw error
     }
   } catch (error) {
-    await workshop.abandon()
+    await staging.abandon()
     throw error
   }
 }
@@ -48,15 +48,15 @@ export async function restoreBackup(
 async function receive(states: StateStorage, parts: OpenedBackup['parts']): Promise<ReceivedSnapshot> {
   const receiver = await states.receive()
   try {
-    for await (const piece of ahead(parts, decompressed)) await receiver.write(piece)
+    for await (const piece of prefetchMap(parts, decompressed)) await receiver.write(piece)
     return await receiver.finish()
   } catch (error) {
-    throw error instanceof SnapshotStreamError ? wrong(error.message, error) : error
+    throw error instanceof SnapshotStreamError ? invalidState(error.message, error) : error
   }
 }
 
 /** The checksums matched, so the state was already invalid when the backup was written. */
-const wrong = (what: string, cause?: Error): BackupError =>
+const invalidState = (what: string, cause?: Error): BackupError =>
   new BackupError('DAMAGED', `the state in the backup was damaged before it was saved: ${what}. Use another backup`, {
     cause,
   })

@@ -4,25 +4,25 @@ import { randomBytes } from 'node:crypto'
 import { constants, promises as fs } from 'node:fs'
 import { tmpdir } from 'node:os'
 import type { LostCluster, MemberInfo, RaftStorage } from '../node/ports.ts'
-import type { Identity } from '../storage/identity-file.ts'
-import { lockUntouched } from '../storage/directory-lock.ts'
+import type { DirectoryIdentity } from '../storage/identity-file.ts'
+import { lockReadOnly } from '../storage/directory-lock.ts'
 import { CorruptionError, DataDirectoryError } from '../storage/errors.ts'
 import { nodeFileSystem } from '../storage/node-file-system.ts'
 import { readSmallFile } from '../storage/small-file.ts'
 import { PointerFile } from '../storage/state-db/disk/pointer-file.ts'
 import { openRaftLog } from '../storage/wal/index.ts'
 import { Replay } from './replay.ts'
-import { type Outcome, type Place, Workshop } from './workshop.ts'
+import { type RestoreResult, type RestoreDestination, StagingDirectory } from './workshop.ts'
 
-export interface Survivor {
+export interface SurvivorIdentity {
   readonly name: string
   readonly clusterId: string
   readonly members: readonly MemberInfo[]
   readonly lostClusters: readonly LostCluster[]
 }
 
-export async function survivorIn(path: string): Promise<Survivor> {
-  const identity = (await readSmallFile(nodeFileSystem, `${path}/identity`)) as Identity | undefined
+export async function readSurvivorIdentity(path: string): Promise<SurvivorIdentity> {
+  const identity = (await readSmallFile(nodeFileSystem, `${path}/identity`)) as DirectoryIdentity | undefined
   if (identity === undefined)
     throw new DataDirectoryError(
       'INCOMPLETE',
@@ -36,10 +36,10 @@ export async function survivorIn(path: string): Promise<Survivor> {
  * Runs `work` while preventing any node from starting on the directory, without modifying it. Rejects if a node is
  * using it.
  */
-export async function whileUnused<T>(path: string, work: () => Promise<T>): Promise<T> {
+export async function withDirectoryLock<T>(path: string, work: () => Promise<T>): Promise<T> {
   const scratch = await fs.mkdtemp(`${tmpdir()}/quorate-lock-`)
   try {
-    const lock = await lockUntouched(path, scratch)
+    const lock = await lockReadOnly(path, scratch)
     try {
       return await work()
     } finally {
@@ -51,33 +51,34 @@ export async function whileUnused<T>(path: string, work: () => Promise<T>): Prom
 }
 
 /** Restores everything that the node had, including entries that may never have been committed. */
-export const restoreDirectory = (place: Place, path: string): Promise<Outcome> =>
-  whileUnused(path, () => restoreUnused(place, path))
+export const restoreDirectory = (destination: RestoreDestination, path: string): Promise<RestoreResult> =>
+  withDirectoryLock(path, () => restoreLocked(destination, path))
 
-async function restoreUnused(place: Place, path: string): Promise<Outcome> {
-  const workshop = await Workshop.open(place)
+async function restoreLocked(destination: RestoreDestination, path: string): Promise<RestoreResult> {
+  const staging = await StagingDirectory.open(destination)
   try {
-    await copyState(`${path}/groups/0`, workshop.groupPath)
-    const states = await workshop.openStates()
+    await copyState(`${path}/groups/0`, staging.groupPath)
+    const states = await staging.openStates()
     try {
-      const replay = new Replay(states.current, place.clock)
+      const replay = new Replay(states.current, destination.clock)
       const { index } = states.current.meta
-      const scratch = `${workshop.groupPath}/source`
-      const log = await openCopiedLog(place, `${path}/groups/0`, scratch, index)
+      const scratch = `${staging.groupPath}/source`
+      const log = await openCopiedLog(destination, `${path}/groups/0`, scratch, index)
       try {
         if (log !== undefined) await replay.apply(entriesAfter(log, index, path))
-        else place.logger.warn({}, `the log in ${path} is damaged: what came after entry ${index} is lost with it`)
+        else
+          destination.logger.warn({}, `the log in ${path} is damaged: what came after entry ${index} is lost with it`)
       } finally {
         await log?.close()
       }
       await fs.rm(scratch, { recursive: true, force: true })
-      return await workshop.finish(states, replay)
+      return await staging.finish(states, replay)
     } catch (error) {
       await states.current.close()
       throw error
     }
   } catch (error) {
-    await workshop.abandon()
+    await staging.abandon()
     throw error
   }
 }
@@ -95,7 +96,7 @@ async function copyState(from: string, to: string): Promise<void> {
  */
 export async function usableState(group: string): Promise<number> {
   const pointer = await new PointerFile(nodeFileSystem, group).read()
-  const exists = pointer !== undefined && (await isFolder(`${group}/state/${pointer.state}`))
+  const exists = pointer !== undefined && (await isDirectory(`${group}/state/${pointer.state}`))
   if (!exists) throw new DataDirectoryError('INCOMPLETE', `${group} has no state`)
   const { distrusted, state } = pointer
   if (distrusted?.state === state)
@@ -106,7 +107,7 @@ export async function usableState(group: string): Promise<number> {
   return state
 }
 
-const isFolder = (path: string): Promise<boolean> =>
+const isDirectory = (path: string): Promise<boolean> =>
   fs.stat(path).then(
     (found) => found.isDirectory(),
     () => false,
@@ -117,7 +118,7 @@ const copy = (from: string, to: string): Promise<void> =>
 
 /** Opens a copy of the log. Returns undefined if the log is corrupt, in which case only the state can be restored. */
 export async function openCopiedLog(
-  { logger }: Pick<Place, 'logger'>,
+  { logger }: Pick<RestoreDestination, 'logger'>,
   from: string,
   scratch: string,
   applied: number,

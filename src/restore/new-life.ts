@@ -11,7 +11,7 @@ import { encodeConfiguration } from '../node/configuration-codec.ts'
 import type { ClusterConfiguration, MemberInfo } from '../node/ports.ts'
 import type { Entry } from '../raft/index.ts'
 
-type Part = Pick<Entry, 'kind' | 'data'>
+type EntryContent = Pick<Entry, 'kind' | 'data'>
 
 /** An upper bound on the revisions or fencing tokens that a cluster issues per millisecond. */
 const PER_MS = 100
@@ -31,12 +31,17 @@ export function firstNumber({ revision, lastToken }: Pick<KvMeta, 'revision' | '
 }
 
 /** @param auth Account and token changes to apply as part of the restore. */
-export function newLife(before: KvMeta, member: MemberInfo, nowMs: number, auth: readonly AuthChange[]): Entry[] {
+export function bootstrapEntries(
+  before: KvMeta,
+  member: MemberInfo,
+  nowMs: number,
+  auth: readonly AuthChange[],
+): Entry[] {
   const number = firstNumber(before, nowMs)
-  const normal = (command: Command): Part => ({ kind: 'normal', data: payloadOf(before, member, command) })
-  const parts: Part[] = [
+  const normal = (command: Command): EntryContent => ({ kind: 'normal', data: payloadOf(before, member, command) })
+  const parts: EntryContent[] = [
     normal({ op: 'raise-version', version: CLUSTER_VERSION_MAX }),
-    { kind: 'configuration', data: encodeConfiguration(alone(member)) },
+    { kind: 'configuration', data: encodeConfiguration(singleVoterConfiguration(member)) },
     normal({ op: 'begin-life', revision: number, token: number }),
   ]
   if (auth.length > 0) parts.push(normal({ op: 'auth', isFirst: false, changes: auth }))
@@ -46,10 +51,10 @@ export function newLife(before: KvMeta, member: MemberInfo, nowMs: number, auth:
 
 /** Revokes all tokens, because some may have been revoked after the backup, and adds the operator's new admin token. */
 export function newAdministrator({ accounts, tokens }: AuthState, hash: string, nowMs: number): readonly AuthChange[] {
-  const ends = [...tokens.keys()].map((id): AuthChange => ({ kind: 'token', id, token: null }))
+  const revocations = [...tokens.keys()].map((id): AuthChange => ({ kind: 'token', id, token: null }))
   // If there were no accounts, keep accepting clients that have no token yet.
   const mode: AuthChange[] = accounts.size === 0 ? [{ kind: 'mode', mode: 'permissive' }] : []
-  return [...ends, ...administrator(hash, 'restore', nowMs), ...mode]
+  return [...revocations, ...administrator(hash, 'restore', nowMs), ...mode]
 }
 
 function payloadOf({ clusterTimeMs }: KvMeta, { id }: MemberInfo, command: Command): Buffer {
@@ -58,7 +63,7 @@ function payloadOf({ clusterTimeMs }: KvMeta, { id }: MemberInfo, command: Comma
   return encodeEntry({ clusterTimeMs, groups: [{ tag: { member: id, boot: 0, number: 0 }, body: body.finish() }] })
 }
 
-const alone = (member: MemberInfo): ClusterConfiguration => ({
+const singleVoterConfiguration = (member: MemberInfo): ClusterConfiguration => ({
   confState: { voters: [member.id], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false },
   members: [member],
   membership: { life: randomBytes(8).toString('hex'), standbys: [], successions: [], removed: [] },

@@ -4,9 +4,9 @@ import { promises as fs } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { createLogger } from '../observability/logger.ts'
 import { systemClock } from '../start-node.ts'
-import type { Place } from './workshop.ts'
+import type { RestoreDestination } from './workshop.ts'
 
-export async function rehearse(restore: (place: Place) => Promise<unknown>): Promise<void> {
+export async function dryRunRestore(restore: (destination: RestoreDestination) => Promise<unknown>): Promise<void> {
   const { log: logger } = createLogger({ level: 'fatal', pretty: true, color: false, node: 'trial' })
   const folder = await fs.mkdtemp(`${tmpdir()}/quorate-verify-`)
   try {

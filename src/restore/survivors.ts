@@ -6,10 +6,10 @@ import type { Logger as PinoLogger } from 'pino'
 import { hashToHex } from '../lib/hash.ts'
 import type { EntryId } from '../raft/index.ts'
 import { peekState } from '../storage/state-db/index.ts'
-import { entriesAfter, openCopiedLog, survivorIn, usableState, whileUnused } from './from-directory.ts'
-import type { Survivor } from './from-directory.ts'
+import { entriesAfter, openCopiedLog, readSurvivorIdentity, usableState, withDirectoryLock } from './from-directory.ts'
+import type { SurvivorIdentity } from './from-directory.ts'
 
-export interface Remains extends Survivor {
+export interface SurvivorState extends SurvivorIdentity {
   readonly path: string
   /** The last log entry, or the last applied entry if the state is ahead of the log. */
   readonly last: EntryId
@@ -21,12 +21,12 @@ export interface Remains extends Survivor {
   readonly digest: string
 }
 
-export async function readRemains(path: string, logger: PinoLogger): Promise<Remains> {
-  const survivor = await survivorIn(path)
-  return await whileUnused(path, () => readUnused(path, survivor, logger))
+export async function readSurvivorState(path: string, logger: PinoLogger): Promise<SurvivorState> {
+  const survivor = await readSurvivorIdentity(path)
+  return await withDirectoryLock(path, () => readLocked(path, survivor, logger))
 }
 
-async function readUnused(path: string, survivor: Survivor, logger: PinoLogger): Promise<Remains> {
+async function readLocked(path: string, survivor: SurvivorIdentity, logger: PinoLogger): Promise<SurvivorState> {
   const scratch = await fs.mkdtemp(`${tmpdir()}/quorate-recover-`)
   try {
     const group = `${path}/groups/0`
@@ -57,8 +57,8 @@ async function readUnused(path: string, survivor: Survivor, logger: PinoLogger):
 /** Raft's up-to-date rule: the higher term wins, then the longer log. */
 const isLater = (a: EntryId, b: EntryId): boolean => a.term > b.term || (a.term === b.term && a.index > b.index)
 
-export const bestOf = (all: readonly Remains[]): Remains | undefined =>
-  all.reduce<Remains | undefined>(
+export const mostUpToDate = (all: readonly SurvivorState[]): SurvivorState | undefined =>
+  all.reduce<SurvivorState | undefined>(
     (best, next) => (best === undefined || isLater(next.last, best.last) ? next : best),
     undefined,
   )

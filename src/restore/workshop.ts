@@ -4,21 +4,21 @@
 import { randomBytes } from 'node:crypto'
 import { promises as fs } from 'node:fs'
 import type { Logger as PinoLogger } from 'pino'
-import { recordShare, rowShare } from '../kv/digest.ts'
+import { recordHash, rowHash } from '../kv/digest.ts'
 import { initialMeta } from '../kv/index.ts'
 import type { KvMeta } from '../kv/types.ts'
 import type { Clock, LostCluster, MemberInfo, StateStorage } from '../node/ports.ts'
 import { type DataDirectory, openDataDirectory } from '../storage/data-directory.ts'
-import { foreignContent } from '../storage/directory-lock.ts'
+import { findForeignFile } from '../storage/directory-lock.ts'
 import { DataDirectoryError } from '../storage/errors.ts'
 import { makeDirectories } from '../storage/make-directories.ts'
 import { nodeFileSystem } from '../storage/node-file-system.ts'
 import { openStateStorage, prepareLevelDb } from '../storage/state-db/index.ts'
 import { openRaftLog } from '../storage/wal/index.ts'
-import { newAdministrator, newLife } from './new-life.ts'
+import { newAdministrator, bootstrapEntries } from './new-life.ts'
 import { Replay } from './replay.ts'
 
-export interface Place {
+export interface RestoreDestination {
   readonly dataDir: string
   /** Name of the new member. */
   readonly name: string
@@ -33,7 +33,7 @@ export interface Place {
 }
 
 /** Describes the initial state of the restored cluster. */
-export interface Outcome {
+export interface RestoreResult {
   readonly clusterId: string
   /** Higher than any revision that the lost cluster issued. */
   readonly revision: number
@@ -42,36 +42,36 @@ export interface Outcome {
   readonly tokens: number
 }
 
-const UNFINISHED = 'restoring'
+const STAGING = 'restoring'
 
 /**
  * The contents of a data directory, in the order in which they are moved. A directory without `identity` is not in use.
  */
 const CONTENT = ['groups', 'incarnations', 'starts', 'identity'] as const
 
-export class Workshop {
-  readonly #place: Place
+export class StagingDirectory {
+  readonly #destination: RestoreDestination
   readonly #directory: DataDirectory
   readonly #member: MemberInfo
   /** Directories that this restore created, outermost first. */
-  readonly #made: readonly string[]
+  readonly #created: readonly string[]
 
-  private constructor(place: Place, directory: DataDirectory, made: readonly string[]) {
-    this.#place = place
+  private constructor(destination: RestoreDestination, directory: DataDirectory, created: readonly string[]) {
+    this.#destination = destination
     this.#directory = directory
-    this.#made = made
-    this.#member = { id: directory.identity.nodeId, name: place.name, peer: place.peer }
+    this.#created = created
+    this.#member = { id: directory.identity.nodeId, name: destination.name, peer: destination.peer }
   }
 
   /** Rejects if the destination is not empty. Removes the remains of an interrupted restore. */
-  static async open(place: Place): Promise<Workshop> {
-    const { dataDir, name, peer, logger, lostClusters = [] } = place
-    const made = makeDirectories(dataDir, 0o700)
+  static async open(destination: RestoreDestination): Promise<StagingDirectory> {
+    const { dataDir, name, peer, logger, lostClusters = [] } = destination
+    const created = makeDirectories(dataDir, 0o700)
     await clear(dataDir)
     const member = { id: randomId(), name, peer }
     try {
       const directory = await openDataDirectory({
-        path: `${dataDir}/${UNFINISHED}`,
+        path: `${dataDir}/${STAGING}`,
         identity: {
           clusterId: randomId(),
           nodeId: member.id,
@@ -83,9 +83,9 @@ export class Workshop {
         ballastBytes: 0,
         logger,
       })
-      return new Workshop(place, directory, made)
+      return new StagingDirectory(destination, directory, created)
     } catch (error) {
-      await remove(dataDir, made)
+      await remove(dataDir, created)
       throw error
     }
   }
@@ -96,13 +96,13 @@ export class Workshop {
   }
 
   async openStates(): Promise<StateStorage> {
-    const { clock, logger } = this.#place
-    const nobody = { voters: [], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false }
+    const { clock, logger } = this.#destination
+    const noMembers = { voters: [], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false }
     return await openStateStorage({
       directory: this.groupPath,
-      initial: { configuration: { confState: nobody, members: [] }, meta: initialMeta() },
-      recordDigest: recordShare,
-      rowDigest: rowShare,
+      initial: { configuration: { confState: noMembers, members: [] }, meta: initialMeta() },
+      recordDigest: recordHash,
+      rowDigest: rowHash,
       logger,
       clock,
       leveldb: await prepareLevelDb(this.groupPath, logger),
@@ -113,26 +113,26 @@ export class Workshop {
    * Bootstraps the new cluster, closes the states and publishes the directory. `replay` must already have applied
    * everything to be restored.
    */
-  async finish(states: StateStorage, replay: Replay): Promise<Outcome> {
+  async finish(states: StateStorage, replay: Replay): Promise<RestoreResult> {
     const { current } = states
-    const { adminTokenHash: hash } = this.#place
+    const { adminTokenHash: hash } = this.#destination
     const nowMs = Date.now()
     const auth = hash === undefined ? [] : newAdministrator(replay.auth, hash, nowMs)
-    await replay.apply(newLife(current.meta, this.#member, nowMs, auth))
+    await replay.apply(bootstrapEntries(current.meta, this.#member, nowMs, auth))
     const tokens = replay.auth.tokens.size
     await replay.finish()
     await this.#beginLog(current.meta, states)
     await current.close()
     const { clusterId } = this.#directory.identity
     await this.#directory.close()
-    await publish(this.#place.dataDir)
+    await publish(this.#destination.dataDir)
     return { clusterId, revision: current.meta.revision, keys: current.meta.liveKeys, tokens }
   }
 
   /** Removes everything that this restore created. */
   async abandon(): Promise<void> {
     await this.#directory.close()
-    await remove(this.#place.dataDir, this.#made)
+    await remove(this.#destination.dataDir, this.#created)
   }
 
   async #beginLog({ term, index }: KvMeta, states: StateStorage): Promise<void> {
@@ -143,7 +143,7 @@ export class Workshop {
       keepFrom: index + 1,
       memoryBytesMax: 0,
       random: randomBytes,
-      logger: this.#place.logger,
+      logger: this.#destination.logger,
     })
     try {
       const { confState } = states.current.configuration
@@ -166,10 +166,10 @@ async function clear(path: string): Promise<void> {
       `${path} is the data directory of a node, and would be lost. Give a new or empty directory as --data-dir`,
     )
   // A crash may have interrupted the final move. Without `identity`, whatever was moved is a leftover.
-  const isOurs = names.includes(UNFINISHED)
-  const leftovers = isOurs ? [UNFINISHED, ...CONTENT] : []
+  const isOurs = names.includes(STAGING)
+  const leftovers = isOurs ? [STAGING, ...CONTENT] : []
   const known = new Set(['lost+found', ...leftovers])
-  const foreign = await foreignContent(nodeFileSystem, path, (name) => known.has(name))
+  const foreign = await findForeignFile(nodeFileSystem, path, (name) => known.has(name))
   if (foreign !== undefined)
     throw new DataDirectoryError(
       'NOT_EMPTY',
@@ -179,15 +179,15 @@ async function clear(path: string): Promise<void> {
 }
 
 /** Removes the staging directory, and those of the `created` directories that are empty. */
-async function remove(dataDir: string, made: readonly string[]): Promise<void> {
-  await fs.rm(`${dataDir}/${UNFINISHED}`, { recursive: true, force: true })
-  for (const path of made.toReversed()) if ((await fs.readdir(path)).length === 0) await fs.rmdir(path)
+async function remove(dataDir: string, created: readonly string[]): Promise<void> {
+  await fs.rm(`${dataDir}/${STAGING}`, { recursive: true, force: true })
+  for (const path of created.toReversed()) if ((await fs.readdir(path)).length === 0) await fs.rmdir(path)
 }
 
 async function publish(path: string): Promise<void> {
   for (const name of CONTENT) {
-    await fs.rename(`${path}/${UNFINISHED}/${name}`, `${path}/${name}`)
+    await fs.rename(`${path}/${STAGING}/${name}`, `${path}/${name}`)
     await nodeFileSystem.syncDirectory(path)
   }
-  await fs.rm(`${path}/${UNFINISHED}`, { recursive: true, force: true })
+  await fs.rm(`${path}/${STAGING}`, { recursive: true, force: true })
 }

@@ -1,12 +1,12 @@
 // The `amnesia` file marks a log that has lost acknowledged entries. The node must not vote while the file exists, even
 // after another restart.
-import type { AmnesiaNote } from '../node/ports.ts'
+import type { AmnesiaFlag } from '../node/ports.ts'
 import type { FileSystem } from './file-system.ts'
 import { directoryOf } from './file-system.ts'
 import { readSmallFile, replaceSmallFile } from './small-file.ts'
 
 /** `path` is `groups/0/amnesia` in the data directory. */
-export async function openAmnesiaNote(fileSystem: FileSystem, path: string): Promise<AmnesiaNote> {
+export async function openAmnesiaFlag(fileSystem: FileSystem, path: string): Promise<AmnesiaFlag> {
   let isSet = (await readSmallFile(fileSystem, path)) !== undefined
   return {
     get isSet() {

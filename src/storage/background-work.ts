@@ -2,16 +2,16 @@
 // bounds the work's share of the event loop and the disk.
 import type { Clock, Timer } from '../node/ports.ts'
 
-export class BackgroundWork {
+export class BackgroundThrottle {
   readonly #clock: Clock
-  readonly #restFactor: number
-  #rest: { readonly timer: Timer; readonly end: () => void } | undefined
+  readonly #pauseFactor: number
+  #pause: { readonly timer: Timer; readonly end: () => void } | undefined
   #isStopped = false
 
   /** Each pause lasts `pauseFactor` times as long as the preceding slice. */
-  constructor(clock: Clock, restFactor: number) {
+  constructor(clock: Clock, pauseFactor: number) {
     this.#clock = clock
-    this.#restFactor = restFactor
+    this.#pauseFactor = pauseFactor
   }
 
   /** Callers check this before each slice. */
@@ -23,19 +23,19 @@ export class BackgroundWork {
    * Pauses after a slice that took `sliceMs`. The pause is clamped to the bounds, and `msMin` takes precedence. Returns
    * immediately after `stop`.
    */
-  async restAfter(sliceMs: number, msMin = 1, msMax = Infinity): Promise<void> {
+  async pauseAfter(sliceMs: number, msMin = 1, msMax = Infinity): Promise<void> {
     if (this.#isStopped) return
-    const ms = Math.max(msMin, Math.min(this.#restFactor * sliceMs, msMax))
+    const ms = Math.max(msMin, Math.min(this.#pauseFactor * sliceMs, msMax))
     await new Promise<void>((end) => {
-      this.#rest = { timer: this.#clock.after(ms, end), end }
+      this.#pause = { timer: this.#clock.after(ms, end), end }
     })
-    this.#rest = undefined
+    this.#pause = undefined
   }
 
   /** Ends the current pause and disables later ones. */
   stop(): void {
     this.#isStopped = true
-    this.#rest?.timer.cancel()
-    this.#rest?.end()
+    this.#pause?.timer.cancel()
+    this.#pause?.end()
   }
 }

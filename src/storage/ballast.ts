@@ -12,11 +12,11 @@ import type { FileSystem } from './file-system.ts'
 const FULL_BELOW_BYTES = 32 * 1024 * 1024
 
 /** The ballast is created only if several times its size is free, so that it never fills the disk itself. */
-const ROOM_FACTOR = 4
+const FREE_SPACE_FACTOR = 4
 
 export interface Ballast {
   readonly sizeBytes: number
-  isThere(): Promise<boolean>
+  exists(): Promise<boolean>
   /** Creates the file unless it exists or space is low. Failures are logged, not thrown. */
   ensure(): Promise<void>
   /** Deletes the file. Returns whether it existed. */
@@ -28,7 +28,7 @@ export class BallastFile implements Ballast, DiskSpace {
   readonly #fileSystem: FileSystem
   readonly #directory: string
   readonly #logger: Logger
-  #making: Promise<void> | undefined
+  #creating: Promise<void> | undefined
   #isClosed = false
 
   constructor(options: { fileSystem: FileSystem; directory: string; sizeBytes: number; logger: Logger }) {
@@ -45,25 +45,25 @@ export class BallastFile implements Ballast, DiskSpace {
   /** Also recreates the ballast if enough space is free. */
   async freeBytes(): Promise<number> {
     const free = await this.#fileSystem.freeBytes(this.#directory)
-    if (this.#hasRoom(free)) void this.ensure()
+    if (this.#hasSpace(free)) void this.ensure()
     return free
   }
 
-  async isThere(): Promise<boolean> {
+  async exists(): Promise<boolean> {
     return (await this.#fileSystem.stat(this.#path)) !== undefined
   }
 
   ensure(): Promise<void> {
     if (this.#isClosed || this.sizeBytes === 0) return Promise.resolve()
-    this.#making ??= this.#make()
-    return this.#making
+    this.#creating ??= this.#create()
+    return this.#creating
   }
 
   async release(): Promise<boolean> {
-    await this.#making
-    const isThere = await this.isThere()
-    if (isThere) await this.#fileSystem.remove(this.#path)
-    return isThere
+    await this.#creating
+    const exists = await this.exists()
+    if (exists) await this.#fileSystem.remove(this.#path)
+    return exists
   }
 
   /** Deletes the ballast if the disk is full. Called at startup. */
@@ -76,25 +76,25 @@ export class BallastFile implements Ballast, DiskSpace {
 
   async close(): Promise<void> {
     this.#isClosed = true
-    await this.#making
+    await this.#creating
   }
 
-  #hasRoom(freeBytes: number): boolean {
-    return freeBytes >= ROOM_FACTOR * this.sizeBytes
+  #hasSpace(freeBytes: number): boolean {
+    return freeBytes >= FREE_SPACE_FACTOR * this.sizeBytes
   }
 
-  async #make(): Promise<void> {
+  async #create(): Promise<void> {
     const temporary = `${this.#path}.tmp`
     try {
-      if (await this.isThere()) return
-      if (!this.#hasRoom(await this.#fileSystem.freeBytes(this.#directory))) return
+      if (await this.exists()) return
+      if (!this.#hasSpace(await this.#fileSystem.freeBytes(this.#directory))) return
       if ((await this.#fileSystem.stat(temporary)) !== undefined) await this.#fileSystem.remove(temporary)
       await createZeroFilled(this.#fileSystem, temporary, this.sizeBytes)
       await this.#fileSystem.rename(temporary, this.#path)
     } catch (error) {
       this.#logger.warn({ error: asError(error).message }, 'failed to create the ballast file')
     } finally {
-      this.#making = undefined
+      this.#creating = undefined
     }
   }
 }

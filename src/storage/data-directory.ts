@@ -5,12 +5,12 @@ import type { DiskSpace, IncarnationRegistry, Logger, MemberInfo, StartRegistry 
 import { CLUSTER_VERSION_MAX } from '../api/cluster-version.ts'
 import { BallastFile } from './ballast.ts'
 import type { Ballast } from './ballast.ts'
-import { foreignContent, lockDirectory } from './directory-lock.ts'
+import { findForeignFile, lockDirectory } from './directory-lock.ts'
 import type { DirectoryLock } from './directory-lock.ts'
 import { asError, DAMAGE_ADVICE, DataDirectoryError } from './errors.ts'
 import type { FileSystem } from './file-system.ts'
 import { readIdentity, writeIdentity } from './identity-file.ts'
-import type { Claim, Identity } from './identity-file.ts'
+import type { ExpectedIdentity, DirectoryIdentity } from './identity-file.ts'
 import { createIncarnations, openIncarnations } from './incarnation-registry.ts'
 import { makeDirectories } from './make-directories.ts'
 import { nodeFileSystem } from './node-file-system.ts'
@@ -18,7 +18,7 @@ import { OneAtATime } from './one-at-a-time.ts'
 import { finishRetirement, RETIRED } from './retirement.ts'
 import { openStarts } from './start-registry.ts'
 
-export type { Identity } from './identity-file.ts'
+export type { DirectoryIdentity } from './identity-file.ts'
 export type { Ballast } from './ballast.ts'
 
 export interface DataDirectoryOptions {
@@ -28,12 +28,12 @@ export interface DataDirectoryOptions {
   /**
    * The identity of this process. `members` is stored at the first start and ignored afterwards; see `updateMembers`.
    */
-  readonly identity: Omit<Identity, 'formatVersion' | 'founders'> & { readonly formatVersion?: number }
+  readonly identity: Omit<DirectoryIdentity, 'formatVersion' | 'founders'> & { readonly formatVersion?: number }
   /**
    * Returns true if a stored identity with a different cluster id still belongs to this cluster, because only member
    * addresses have changed. Defaults to false.
    */
-  readonly isSameCluster?: (remembered: Identity) => boolean
+  readonly isSameCluster?: (stored: DirectoryIdentity) => boolean
   /** Size of the ballast file; 0 disables it. Defaults to 64 MiB. */
   readonly ballastBytes?: number
   readonly logger: Logger
@@ -46,7 +46,7 @@ export interface DataDirectory {
   /** Directory of the Raft group: log, vote, state and pointer. */
   readonly groupPath: string
   /** The stored identity, including the latest member addresses. */
-  readonly identity: Identity
+  readonly identity: DirectoryIdentity
   readonly isNew: boolean
   readonly incarnations: IncarnationRegistry
   readonly starts: StartRegistry
@@ -67,7 +67,7 @@ const BALLAST_BYTES = 64 * 1024 * 1024
 /**
  * Files that an interrupted initialisation may leave, in addition to the lock files. Mount points have `lost+found`.
  */
-const BEGINNINGS = new Set([
+const INITIALISATION_FILES = new Set([
   'incarnations',
   'incarnations.tmp',
   'starts',
@@ -84,7 +84,7 @@ const cryptoRandom = (bytes: number): Uint8Array => globalThis.crypto.getRandomV
 export async function openDataDirectory(options: DataDirectoryOptions): Promise<DataDirectory> {
   const { path, logger } = options
   const fileSystem = options.fileSystem ?? nodeFileSystem
-  const self: Claim = {
+  const self: ExpectedIdentity = {
     formatVersion: options.identity.joined === undefined ? 1 : DATA_FORMAT_VERSION,
     founders: options.identity.members,
     foundedVersion: CLUSTER_VERSION_MAX,
@@ -92,7 +92,7 @@ export async function openDataDirectory(options: DataDirectoryOptions): Promise<
     isSameCluster: options.isSameCluster ?? (() => false),
   }
   await ensureDirectory(path)
-  await refuseForeignContent(fileSystem, path)
+  await checkNoForeignFiles(fileSystem, path)
   const sizeBytes = options.ballastBytes ?? BALLAST_BYTES
   const ballast = new BallastFile({ fileSystem, directory: path, sizeBytes, logger })
   let lock: DirectoryLock | undefined
@@ -100,38 +100,38 @@ export async function openDataDirectory(options: DataDirectoryOptions): Promise<
     lock = await lockDirectory(fileSystem, path, () => ballast.releaseIfFull())
     await ballast.releaseIfFull()
     await finishRetirement(fileSystem, path)
-    const places = { fileSystem, path, groupPath: `${path}/groups/0` }
-    return await openLocked(places, self, options.random ?? cryptoRandom, { lock, ballast })
+    const paths = { fileSystem, path, groupPath: `${path}/groups/0` }
+    return await openLocked(paths, self, options.random ?? cryptoRandom, { lock, ballast })
   } catch (error) {
     await lock?.release()
-    throw explained(path, error)
+    throw translateError(path, error)
   }
 }
 
-interface Places {
+interface DirectoryPaths {
   readonly fileSystem: FileSystem
   readonly path: string
   readonly groupPath: string
 }
 
 async function openLocked(
-  places: Places,
-  self: Claim,
+  paths: DirectoryPaths,
+  self: ExpectedIdentity,
   random: (bytes: number) => Uint8Array,
   held: { lock: DirectoryLock; ballast: BallastFile },
 ): Promise<DataDirectory> {
-  const { fileSystem, path, groupPath } = places
+  const { fileSystem, path, groupPath } = paths
   const { lock, ballast } = held
   const identityPath = `${path}/identity`
-  const remembered = await readIdentity(fileSystem, identityPath, { ...self, formatVersion: DATA_FORMAT_VERSION })
-  if (remembered === undefined) await initialise(places, self, random)
+  const stored = await readIdentity(fileSystem, identityPath, { ...self, formatVersion: DATA_FORMAT_VERSION })
+  if (stored === undefined) await initialise(paths, self, random)
   const incarnations = await openIncarnations(fileSystem, `${path}/incarnations`)
-  await refuseIncomplete(places, incarnations.isRegistered, remembered?.members.length ?? 1)
+  await checkComplete(paths, incarnations.isRegistered, stored?.members.length ?? 1)
   const starts = await openStarts(fileSystem, `${path}/starts`, random)
   void ballast.ensure()
   const updates = new OneAtATime()
-  let current: Identity = remembered ?? self
-  const change = (changes: Partial<Identity>): Promise<void> =>
+  let current: DirectoryIdentity = stored ?? self
+  const change = (changes: Partial<DirectoryIdentity>): Promise<void> =>
     updates.run(async () => {
       const next = { ...current, ...changes }
       await writeIdentity(fileSystem, identityPath, next)
@@ -143,7 +143,7 @@ async function openLocked(
     get identity() {
       return current
     },
-    isNew: remembered === undefined,
+    isNew: stored === undefined,
     incarnations,
     starts,
     diskSpace: ballast,
@@ -160,8 +160,12 @@ async function openLocked(
 }
 
 /** Writes the identity last: a directory without one has never been in use. */
-async function initialise(places: Places, self: Identity, random: (bytes: number) => Uint8Array): Promise<void> {
-  const { fileSystem, path, groupPath } = places
+async function initialise(
+  paths: DirectoryPaths,
+  self: DirectoryIdentity,
+  random: (bytes: number) => Uint8Array,
+): Promise<void> {
+  const { fileSystem, path, groupPath } = paths
   const groups = `${path}/groups`
   const found = (await fileSystem.stat(groupPath)) === undefined ? [] : await fileSystem.readDirectory(groupPath)
   if (found.length > 0) {
@@ -182,8 +186,8 @@ async function initialise(places: Places, self: Identity, random: (bytes: number
  * Checks that no required file is missing. A registered member has been in operation, so it must have its log and vote
  * file. The only member of a cluster must also have its state, because no peer can send one.
  */
-async function refuseIncomplete(
-  { fileSystem, path, groupPath }: Places,
+async function checkComplete(
+  { fileSystem, path, groupPath }: DirectoryPaths,
   isRegistered: boolean,
   members: number,
 ): Promise<void> {
@@ -198,9 +202,13 @@ async function refuseIncomplete(
 }
 
 /** Rejects a directory with unrelated content, for example after a typo in `--data-dir`. */
-async function refuseForeignContent(fileSystem: FileSystem, path: string): Promise<void> {
+async function checkNoForeignFiles(fileSystem: FileSystem, path: string): Promise<void> {
   if ((await fileSystem.stat(`${path}/identity`)) !== undefined) return
-  const foreign = await foreignContent(fileSystem, path, (name) => BEGINNINGS.has(name) || RETIRED.test(name))
+  const foreign = await findForeignFile(
+    fileSystem,
+    path,
+    (name) => INITIALISATION_FILES.has(name) || RETIRED.test(name),
+  )
   if (foreign === undefined) return
   throw new DataDirectoryError(
     'NOT_EMPTY',
@@ -214,12 +222,12 @@ async function ensureDirectory(path: string): Promise<void> {
     makeDirectories(path, 0o700)
     await fs.promises.access(path, fs.constants.R_OK | fs.constants.W_OK | fs.constants.X_OK)
   } catch (error) {
-    throw explained(path, error)
+    throw translateError(path, error)
   }
 }
 
 /** Translates common operating system errors into a DataDirectoryError. */
-function explained(path: string, error: unknown): Error {
+function translateError(path: string, error: unknown): Error {
   const { code } = error as { code?: string }
   const { message } = asError(error)
   if (

@@ -19,7 +19,7 @@ const ownLocks = new Set<string>()
  * Returns the name of a file that Quorate did not create, in a directory without `identity`. `isKnown` accepts names in
  * addition to the lock files. The lock database is never written to, so a non-empty one belongs to another application.
  */
-export async function foreignContent(
+export async function findForeignFile(
   fileSystem: FileSystem,
   path: string,
   isKnown: (name: string) => boolean,
@@ -43,21 +43,21 @@ export interface DirectoryLock {
 export async function lockDirectory(
   fileSystem: FileSystem,
   path: string,
-  makeRoom: () => Promise<boolean>,
+  freeSpace: () => Promise<boolean>,
 ): Promise<DirectoryLock> {
-  let failure = await attempt(path)
-  if (failure instanceof Error && (await makeRoom())) failure = await attempt(path)
+  let failure = await tryLock(path)
+  if (failure instanceof Error && (await freeSpace())) failure = await tryLock(path)
   if (failure instanceof Error) {
     // The database holds no data, so a corrupt one can be recreated.
     await removeDatabase(fileSystem, path)
-    failure = await attempt(path)
+    failure = await tryLock(path)
   }
   if (!(failure instanceof Error)) return failure
   throw new DataDirectoryError('NOT_WRITABLE', `${path} cannot be locked: ${failure.message}`, failure)
 }
 
 /** Returns the lock or the reason for the failure. Throws if another process holds the lock. */
-async function attempt(path: string): Promise<DirectoryLock | Error> {
+async function tryLock(path: string): Promise<DirectoryLock | Error> {
   const database = new Level(path, { keyEncoding: 'view', valueEncoding: 'view' })
   try {
     await database.open()
@@ -71,12 +71,12 @@ async function attempt(path: string): Promise<DirectoryLock | Error> {
     }
   } catch (error) {
     const cause = (error as Error).cause as (Error & { code?: string }) | undefined
-    if (cause?.code === 'LEVEL_LOCKED') throw locked(path, error)
+    if (cause?.code === 'LEVEL_LOCKED') throw lockedError(path, error)
     return cause ?? (error as Error)
   }
 }
 
-const locked = (path: string, error?: unknown): DataDirectoryError =>
+const lockedError = (path: string, error?: unknown): DataDirectoryError =>
   new DataDirectoryError(
     'LOCKED',
     `${path} is in use by another process. Each node needs a data directory of its own; stop the other process first`,
@@ -93,17 +93,17 @@ function fileId(path: string): string {
  * `scratch`, with a symlink to the real lock file. Returns undefined if no node can run in `path`, because it has no
  * lock file or is read-only.
  */
-export async function lockUntouched(path: string, scratch: string): Promise<DirectoryLock | undefined> {
+export async function lockReadOnly(path: string, scratch: string): Promise<DirectoryLock | undefined> {
   const file = resolve(path, 'LOCK')
   if (statSync(file, { throwIfNoEntry: false }) === undefined) return undefined
   // Closing any descriptor of the file would release the lock that this process already holds.
-  if (ownLocks.has(fileId(file))) throw locked(path)
+  if (ownLocks.has(fileId(file))) throw lockedError(path)
   await symlink(file, `${scratch}/LOCK`)
   try {
-    const lock = await attempt(scratch)
+    const lock = await tryLock(scratch)
     return lock instanceof Error ? undefined : lock
   } catch (error) {
-    throw locked(path, error)
+    throw lockedError(path, error)
   }
 }
 

@@ -2,7 +2,7 @@
 // restarts.
 import type { FileSystem } from './file-system.ts'
 import { lockDirectory } from './directory-lock.ts'
-import type { Identity } from './identity-file.ts'
+import type { DirectoryIdentity } from './identity-file.ts'
 import { nodeFileSystem } from './node-file-system.ts'
 import { finishRetirement, retireContent } from './retirement.ts'
 import { readSmallFile } from './small-file.ts'
@@ -25,7 +25,7 @@ export async function inspectDirectory(path: string, fileSystem: FileSystem = no
   // Opening the directory completes an interrupted retirement.
   if ((await fileSystem.stat(`${path}/retiring`)) !== undefined) return { kind: 'new' }
   try {
-    const identity = (await readSmallFile(fileSystem, `${path}/identity`)) as Partial<Identity> | undefined
+    const identity = (await readSmallFile(fileSystem, `${path}/identity`)) as Partial<DirectoryIdentity> | undefined
     if (identity === undefined) return { kind: 'new' }
     if (identity.removedAtMs !== undefined)
       return { kind: 'removed', atMs: identity.removedAtMs, reason: identity.removedBecause }

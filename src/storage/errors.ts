@@ -16,8 +16,8 @@ export class CorruptionError extends Error {
   readonly offset: number | undefined
 
   constructor(where: { file: string; offset: number | undefined }, what: string) {
-    const place = where.offset === undefined ? where.file : `${where.file} is damaged at offset ${where.offset}`
-    super(`${place}: ${what}. Writes or votes that this member has acknowledged may be lost. ${DAMAGE_ADVICE}`)
+    const location = where.offset === undefined ? where.file : `${where.file} is damaged at offset ${where.offset}`
+    super(`${location}: ${what}. Writes or votes that this member has acknowledged may be lost. ${DAMAGE_ADVICE}`)
     this.file = where.file
     this.offset = where.offset
   }

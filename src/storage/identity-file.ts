@@ -6,7 +6,7 @@ import { DAMAGE_ADVICE, DataDirectoryError } from './errors.ts'
 import type { FileSystem } from './file-system.ts'
 import { readSmallFile, replaceSmallFile } from './small-file.ts'
 
-export interface Identity {
+export interface DirectoryIdentity {
   /** 16 hex digits. */
   readonly clusterId: string
   readonly nodeId: NodeId
@@ -35,22 +35,22 @@ export interface Identity {
  * The identity that this process expects to find. `isSameCluster` returns true if a stored identity belongs to the same
  * cluster and only addresses have changed.
  */
-export interface Claim extends Identity {
-  isSameCluster(remembered: Identity): boolean
+export interface ExpectedIdentity extends DirectoryIdentity {
+  isSameCluster(stored: DirectoryIdentity): boolean
 }
 
-export const writeIdentity = (fileSystem: FileSystem, path: string, identity: Identity): Promise<void> =>
+export const writeIdentity = (fileSystem: FileSystem, path: string, identity: DirectoryIdentity): Promise<void> =>
   replaceSmallFile(fileSystem, path, identity)
 
 /** Reads the identity and checks it against the expected one. Returns undefined if the file does not exist. */
 export async function readIdentity(
   fileSystem: FileSystem,
   path: string,
-  expected: Claim,
-): Promise<Identity | undefined> {
+  expected: ExpectedIdentity,
+): Promise<DirectoryIdentity | undefined> {
   const content = await readSmallFile(fileSystem, path)
   if (content === undefined) return undefined
-  const found = content as Partial<Identity>
+  const found = content as Partial<DirectoryIdentity>
   checkVersion(path, found.formatVersion, expected.formatVersion)
   if (!isIdentity(found)) {
     throw new DataDirectoryError('INCOMPLETE', `${path} has invalid content. ${DAMAGE_ADVICE}`)
@@ -88,7 +88,7 @@ function checkVersion(path: string, found: unknown, known: number): void {
       )
 }
 
-function isIdentity(value: Partial<Identity>): value is Identity {
+function isIdentity(value: Partial<DirectoryIdentity>): value is DirectoryIdentity {
   const texts: unknown[] = [value.clusterId, value.nodeId, value.name]
   return (
     texts.every((text) => typeof text === 'string' && text !== '') &&

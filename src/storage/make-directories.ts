@@ -25,7 +25,7 @@ function makeOne(directory: string, mode: number): void {
   try {
     mkdirSync(directory, { mode })
   } catch (error) {
-    const isThere = statSync(directory, { throwIfNoEntry: false })?.isDirectory() ?? false
-    if (!isThere) throw error
+    const exists = statSync(directory, { throwIfNoEntry: false })?.isDirectory() ?? false
+    if (!exists) throw error
   }
 }

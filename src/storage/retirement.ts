@@ -21,9 +21,9 @@ export async function retireContent(fileSystem: FileSystem, path: string): Promi
 
 /** Completes an interrupted move. */
 export async function finishRetirement(fileSystem: FileSystem, path: string): Promise<void> {
-  const note = (await readSmallFile(fileSystem, `${path}/retiring`)) as { readonly folder: string } | undefined
-  if (note === undefined) return
-  const target = `${path}/${note.folder}`
+  const intent = (await readSmallFile(fileSystem, `${path}/retiring`)) as { readonly folder: string } | undefined
+  if (intent === undefined) return
+  const target = `${path}/${intent.folder}`
   if ((await fileSystem.stat(target)) === undefined) await fileSystem.makeDirectory(target)
   for (const name of CONTENT)
     if ((await fileSystem.stat(`${path}/${name}`)) !== undefined)

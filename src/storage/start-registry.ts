@@ -63,7 +63,7 @@ class FileStarts implements StartRegistry {
   admit(member: NodeId, start: ProcessStart): boolean | Promise<boolean> {
     const known = this.#content.members[member]
     if (!isAllowed(known, start)) return false
-    return !isNews(known, start) || this.#note(member, start)
+    return !isNewer(known, start) || this.#record(member, start)
   }
 
   markAdmitted(): Promise<void> {
@@ -74,17 +74,17 @@ class FileStarts implements StartRegistry {
     return this.#changeOwn({ number: this.#content.own.number + 1 })
   }
 
-  markSetBack(reason: string): Promise<void> {
+  markOutdated(reason: string): Promise<void> {
     return this.#changeOwn({ setBack: reason })
   }
 
   /** Repeats the check, because a later start of the member may have been recorded while this call was queued. */
-  async #note(member: NodeId, start: ProcessStart): Promise<boolean> {
+  async #record(member: NodeId, start: ProcessStart): Promise<boolean> {
     let isAdmitted = false
     await this.#changes.run(async () => {
       const known = this.#content.members[member]
       isAdmitted = isAllowed(known, start)
-      if (!isAdmitted || !isNews(known, start)) return
+      if (!isAdmitted || !isNewer(known, start)) return
       const { number, token } = start
       await this.#write({ ...this.#content, members: { ...this.#content.members, [member]: { number, token } } })
     })
@@ -108,7 +108,7 @@ class FileStarts implements StartRegistry {
 const isAllowed = (known: ProcessStart | undefined, start: ProcessStart): boolean =>
   known === undefined || known.token === start.token || start.number > known.number
 
-const isNews = (known: ProcessStart | undefined, start: ProcessStart): boolean =>
+const isNewer = (known: ProcessStart | undefined, start: ProcessStart): boolean =>
   known === undefined || start.number > known.number
 
 function validContent(path: string, value: unknown): Content {

@@ -3,38 +3,38 @@ import { decodeBatchRequest } from '../api/batch-codec.ts'
 import { memoryClusters } from '../client/network/memory-endpoints.ts'
 import type { MemoryPorts } from '../client/network/memory-endpoints.ts'
 import type { ClientClock, TransportRequest } from '../client/network/transport.ts'
-import type { MemoryEdge } from '../embed/memory-edge.ts'
+import type { MemoryServer } from '../embed/memory-edge.ts'
 import { MemoryHttp } from '../embed/memory-http.ts'
-import type { KitClock } from './kit-clock.ts'
+import type { ClusterClock } from './kit-clock.ts'
 
 /** The link from clients to one node. */
-export interface Line {
+export interface NodeLink {
   /** Undefined while the node is down or isolated. */
-  readonly edge: MemoryEdge | undefined
+  readonly server: MemoryServer | undefined
   /** One-way delay in milliseconds. */
   readonly delayMs: number
 }
 
-interface Access {
+interface ClientLink {
   readonly transport: MemoryHttp
-  isCut: boolean
+  isIsolated: boolean
 }
 
-export class ClientLines {
+export class ClientNetwork {
   /** The domain of this cluster. A node's host name is its name followed by this domain. */
   readonly #host: string
-  readonly #clock: KitClock
-  readonly #lineOf: (node: string) => Line | undefined
+  readonly #clock: ClusterClock
+  readonly #linkOf: (node: string) => NodeLink | undefined
   readonly #transports = new Set<MemoryHttp>()
-  readonly #accesses = new WeakMap<object, Access>()
-  #cut: Access[] = []
+  readonly #clientLinks = new WeakMap<object, ClientLink>()
+  #isolated: ClientLink[] = []
   /** Number of upcoming write responses to drop. */
-  #losses = 0
+  #responsesToDrop = 0
 
-  constructor(host: string, clock: KitClock, lineOf: (node: string) => Line | undefined) {
+  constructor(host: string, clock: ClusterClock, linkOf: (node: string) => NodeLink | undefined) {
     this.#host = host
     this.#clock = clock
-    this.#lineOf = lineOf
+    this.#linkOf = linkOf
     memoryClusters().set(host, (client) => this.#open(client))
   }
 
@@ -44,49 +44,49 @@ export class ClientLines {
 
   #open(client: object): MemoryPorts {
     const transport = new MemoryHttp({
-      edgeAt: (endpoint) => (access.isCut ? undefined : this.#lineOf(nodeAt(endpoint))?.edge),
-      carry: (endpoint, arrive) => {
-        const delayMs = this.#lineOf(nodeAt(endpoint))?.delayMs ?? 0
+      serverAt: (endpoint) => (link.isIsolated ? undefined : this.#linkOf(nodeAt(endpoint))?.server),
+      deliver: (endpoint, arrive) => {
+        const delayMs = this.#linkOf(nodeAt(endpoint))?.delayMs ?? 0
         if (delayMs > 0) this.#clock.after(delayMs, arrive)
         else this.#clock.soon(arrive)
       },
-      losesAnswer: (request) => this.#losses > 0 && writesKeys(request) && this.#losses-- > 0,
+      dropsResponse: (request) => this.#responsesToDrop > 0 && writesKeys(request) && this.#responsesToDrop-- > 0,
     })
-    const access: Access = { transport, isCut: false }
+    const link: ClientLink = { transport, isIsolated: false }
     this.#transports.add(transport)
-    this.#accesses.set(client, access)
+    this.#clientLinks.set(client, link)
     return { transport, clock: clientClock(this.#clock) }
   }
 
   /** Partitions a client from all nodes. */
   isolate(client: object): void {
-    const access = this.#accesses.get(client)
-    if (access === undefined) throw new TypeError('this client belongs to another cluster')
-    access.isCut = true
-    this.#cut.push(access)
-    access.transport.breakAll()
+    const link = this.#clientLinks.get(client)
+    if (link === undefined) throw new TypeError('this client belongs to another cluster')
+    link.isIsolated = true
+    this.#isolated.push(link)
+    link.transport.abortAll()
   }
 
   heal(): void {
-    for (const access of this.#cut) access.isCut = false
-    this.#cut = []
+    for (const link of this.#isolated) link.isIsolated = false
+    this.#isolated = []
   }
 
   loseNextAnswer(): void {
-    this.#losses++
+    this.#responsesToDrop++
   }
 
   /** Leaves calls in progress pending forever, as if the clients' process had died. New clients are rejected. */
   close(): void {
     memoryClusters().delete(this.#host)
-    for (const transport of this.#transports) transport.forgetAll()
+    for (const transport of this.#transports) transport.abandonAll()
   }
 }
 
 const nodeAt = (endpoint: string): string => new URL(endpoint).hostname.split('.', 1)[0]!
 
 /** Only the timers of calls in progress keep the process alive. */
-const clientClock = (clock: KitClock): ClientClock => ({
+const clientClock = (clock: ClusterClock): ClientClock => ({
   now: clock.now,
   after: (delayMs, callback) => clock.after(delayMs, callback, { isAwaited: true }),
   inBackground: (delayMs, callback) => clock.after(delayMs, callback),

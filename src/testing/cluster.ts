@@ -5,12 +5,12 @@ import { Client } from '../client/client.ts'
 import { memoryClusters } from '../client/network/memory-endpoints.ts'
 import type { ClientOptions } from '../client/values/options.ts'
 import type { Logger, MemberInfo } from '../node/ports.ts'
-import { ClientLines } from './client-lines.ts'
-import type { Line } from './client-lines.ts'
+import { ClientNetwork } from './client-lines.ts'
+import type { NodeLink } from './client-lines.ts'
 import { checkOptions, millisecondsOf } from './cluster-options.ts'
 import type { Duration, TestClusterOptions, Who } from './cluster-options.ts'
 import { fakeTimers } from './fake-timers.ts'
-import { KitClock } from './kit-clock.ts'
+import { ClusterClock } from './kit-clock.ts'
 import { MemberDisk } from './memory-member.ts'
 import { MemoryNetwork } from './memory-network.ts'
 import type { Delivery } from './memory-network.ts'
@@ -20,25 +20,25 @@ import type { MemberProcess } from './open-member.ts'
 /** A connected majority elects a leader within this many milliseconds, unless there is a bug. */
 const LEADER_MS_MAX = 60_000
 /** This many open clusters trigger a warning, because the tests probably do not close them. */
-const FORGOTTEN = 10
-const QUIET: Logger = { debug() {}, info() {}, warn() {}, error() {} }
+const OPEN_CLUSTERS_WARNING = 10
+const SILENT_LOGGER: Logger = { debug() {}, info() {}, warn() {}, error() {} }
 
 let clusters = 0
 
 /** A cluster member, running or not. */
-interface Member {
+interface TestMember {
   readonly info: MemberInfo
   readonly disk: MemberDisk
   process: MemberProcess | undefined
-  isCut: boolean
+  isIsolated: boolean
   delayMs: number
 }
 
 export class TestCluster implements AsyncDisposable {
-  readonly #clock = new KitClock()
-  readonly #members: ReadonlyMap<string, Member>
+  readonly #clock = new ClusterClock()
+  readonly #members: ReadonlyMap<string, TestMember>
   readonly #network: MemoryNetwork
-  readonly #lines: ClientLines
+  readonly #clientNetwork: ClientNetwork
   readonly #seed: string
   readonly #tick: TestClusterOptions['tick']
   readonly #logger: Logger
@@ -46,7 +46,7 @@ export class TestCluster implements AsyncDisposable {
   #isClosed = false
 
   /** @internal */
-  constructor({ nodes = 3, seed = Math.random(), tick, logger = QUIET }: TestClusterOptions) {
+  constructor({ nodes = 3, seed = Math.random(), tick, logger = SILENT_LOGGER }: TestClusterOptions) {
     this.#seed = String(seed)
     this.#tick = tick
     this.#logger = logger
@@ -54,7 +54,7 @@ export class TestCluster implements AsyncDisposable {
     this.#members = new Map(names.map((name, at) => [name, memberOf(name, at + 1)]))
     this.#network = this.#newNetwork()
     const host = `c${++clusters}-${process.pid}.quorate.test`
-    this.#lines = new ClientLines(host, this.#clock, (name) => this.#lineOf(name))
+    this.#clientNetwork = new ClientNetwork(host, this.#clock, (name) => this.#linkOf(name))
   }
 
   #newNetwork(): MemoryNetwork {
@@ -78,7 +78,7 @@ export class TestCluster implements AsyncDisposable {
   /** @internal */
   async start(): Promise<void> {
     await Promise.all([...this.#members.keys()].map((name) => this.#start(name)))
-    await this.#findLeader()
+    await this.#waitForLeader()
   }
 
   /**
@@ -86,19 +86,19 @@ export class TestCluster implements AsyncDisposable {
    * in this process.
    */
   get endpoints(): string[] {
-    return [...this.#members.keys()].map((name) => this.#lines.urlOf(name))
+    return [...this.#members.keys()].map((name) => this.#clientNetwork.urlOf(name))
   }
 
   /** The name of the leader, or undefined if no leader is followed by a majority. */
   get leader(): string | undefined {
-    const running = [...this.#members.values()].filter((member) => member.process !== undefined && !member.isCut)
+    const running = [...this.#members.values()].filter((member) => member.process !== undefined && !member.isIsolated)
     const leader = running.find(
       ({ process }) => process!.node.status().role === 'leader' && process!.node.readiness().ok,
     )
     if (leader === undefined) return undefined
-    const { term } = leader.process!.node.vitals()
-    const isFollowing = ({ process }: Member): boolean => {
-      const vitals = process!.node.vitals()
+    const { term } = leader.process!.node.nodeInfo()
+    const isFollowing = ({ process }: TestMember): boolean => {
+      const vitals = process!.node.nodeInfo()
       return vitals.term === term && vitals.leaderName === leader.info.name
     }
     return running.filter(isFollowing).length * 2 > this.#members.size ? leader.info.name : undefined
@@ -106,7 +106,7 @@ export class TestCluster implements AsyncDisposable {
 
   /** Creates a client of this cluster. */
   client(options: Omit<ClientOptions, 'endpoints'> = {}): Client {
-    this.#refuseClosed()
+    this.#assertOpen()
     return new Client({ ...options, endpoints: this.endpoints })
   }
 
@@ -115,7 +115,7 @@ export class TestCluster implements AsyncDisposable {
    * after everything that became due has run.
    */
   async advance(duration: Duration): Promise<void> {
-    this.#refuseClosed()
+    this.#assertOpen()
     const ms = millisecondsOf(duration)
     const beside = fakeTimers(this.#tick)
     // Node timers may fire late during a long advance. This saves CPU time and does not change the outcome.
@@ -128,7 +128,7 @@ export class TestCluster implements AsyncDisposable {
    * not advance time.
    */
   async settled(): Promise<void> {
-    this.#refuseClosed()
+    this.#assertOpen()
     await this.#clock.settled(4)
   }
 
@@ -138,7 +138,7 @@ export class TestCluster implements AsyncDisposable {
     if (member.process === undefined) throw new Error(`${member.info.name} does not run`)
     member.process.kill()
     member.process = undefined
-    await this.#findLeader()
+    await this.#waitForLeader()
     return member.info.name
   }
 
@@ -148,7 +148,7 @@ export class TestCluster implements AsyncDisposable {
     member.process?.kill()
     member.process = undefined
     await this.#start(member.info.name)
-    await this.#findLeader()
+    await this.#waitForLeader()
   }
 
   /**
@@ -157,17 +157,17 @@ export class TestCluster implements AsyncDisposable {
   async isolate<W extends Who | Client>(who: W): Promise<W extends Client ? undefined : string>
   async isolate(who: Who | Client): Promise<string | undefined> {
     if (typeof who !== 'string') {
-      this.#refuseClosed()
-      this.#lines.isolate(who)
+      this.#assertOpen()
+      this.#clientNetwork.isolate(who)
       await this.#clock.settled()
       return undefined
     }
     const member = this.#find(who)
-    member.isCut = true
+    member.isIsolated = true
     for (const { info } of this.#members.values())
       if (info !== member.info) this.#network.setLink(member.info.id, info.id, false)
-    member.process?.edge.kill()
-    await this.#findLeader()
+    member.process?.server.kill()
+    await this.#waitForLeader()
     return member.info.name
   }
 
@@ -178,21 +178,21 @@ export class TestCluster implements AsyncDisposable {
 
   /** Reverts `isolate` and `slow`. Resolves when there is a leader. */
   async heal(): Promise<void> {
-    this.#refuseClosed()
+    this.#assertOpen()
     const members = [...this.#members.values()]
     for (const member of members) {
-      if (member.isCut)
+      if (member.isIsolated)
         for (const { info } of members) if (info !== member.info) this.#network.setLink(member.info.id, info.id, true)
-      Object.assign(member, { isCut: false, delayMs: 0 })
+      Object.assign(member, { isIsolated: false, delayMs: 0 })
     }
-    this.#lines.heal()
-    await this.#findLeader()
+    this.#clientNetwork.heal()
+    await this.#waitForLeader()
   }
 
   /** Applies the next write to keys, from any client, but drops the connection before the response is sent. */
   loseNextAnswer(): void {
-    this.#refuseClosed()
-    this.#lines.loseNextAnswer()
+    this.#assertOpen()
+    this.#clientNetwork.loseNextAnswer()
   }
 
   /** Stops all nodes. Calls in progress stay pending, as if the process had died; later calls fail immediately. */
@@ -200,7 +200,7 @@ export class TestCluster implements AsyncDisposable {
     if (this.#isClosed) return
     this.#isClosed = true
     await this.#clock.settled(2)
-    this.#lines.close()
+    this.#clientNetwork.close()
     for (const member of this.#members.values()) {
       member.process?.kill()
       member.process = undefined
@@ -213,23 +213,23 @@ export class TestCluster implements AsyncDisposable {
     return this.close()
   }
 
-  #refuseClosed(): void {
+  #assertOpen(): void {
     if (this.#isClosed) throw new Error('this test cluster is closed')
   }
 
-  #lineOf(name: string): Line | undefined {
+  #linkOf(name: string): NodeLink | undefined {
     const member = this.#members.get(name)
-    return member && { edge: member.isCut ? undefined : member.process?.edge, delayMs: member.delayMs }
+    return member && { server: member.isIsolated ? undefined : member.process?.server, delayMs: member.delayMs }
   }
 
-  #find(who: Who): Member {
-    this.#refuseClosed()
+  #find(who: Who): TestMember {
+    this.#assertOpen()
     const { leader } = this
-    const isMeant = ({ info, process, isCut }: Member): boolean => {
+    const matches = ({ info, process, isIsolated: isCut }: TestMember): boolean => {
       if (who === 'follower') return process !== undefined && !isCut && info.name !== leader
       return info.name === (who === 'leader' ? leader : who)
     }
-    const found = [...this.#members.values()].find(isMeant)
+    const found = [...this.#members.values()].find(matches)
     if (found !== undefined) return found
     if (who === 'leader' || who === 'follower') throw new Error(`there is no ${who} now`)
     throw new TypeError(`there is no node ${who}: this cluster has ${[...this.#members.keys()].join(', ')}`)
@@ -240,7 +240,7 @@ export class TestCluster implements AsyncDisposable {
     member.process = await openMember({
       self: member.info,
       members: [...this.#members.values()].map(({ info }) => info),
-      url: this.#lines.urlOf(name),
+      url: this.#clientNetwork.urlOf(name),
       boot: ++this.#boots,
       seed: this.#seed,
       disk: member.disk,
@@ -254,8 +254,8 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /** Advances time until all connected nodes are ready. Does not advance it if they are not a majority. */
-  async #findLeader(): Promise<void> {
-    const connected = [...this.#members.values()].filter((member) => member.process !== undefined && !member.isCut)
+  async #waitForLeader(): Promise<void> {
+    const connected = [...this.#members.values()].filter((member) => member.process !== undefined && !member.isIsolated)
     if (connected.length * 2 <= this.#members.size) return this.#clock.settled()
     const until = (): boolean => this.leader !== undefined && connected.every(isReady)
     if (!(await this.#clock.advance(LEADER_MS_MAX, { until })))
@@ -264,14 +264,14 @@ export class TestCluster implements AsyncDisposable {
 }
 
 /** Also requires the latest cluster version, so that all features are available. */
-const isReady = ({ process }: Member): boolean =>
+const isReady = ({ process }: TestMember): boolean =>
   process!.node.readiness().ok && process!.states.current.meta.clusterVersion === CLUSTER_VERSION_MAX
 
-const memberOf = (name: string, number: number): Member => ({
+const memberOf = (name: string, number: number): TestMember => ({
   info: { id: number.toString(16).padStart(16, '0'), name, peer: `${name}:7701` },
   disk: new MemberDisk(number),
   process: undefined,
-  isCut: false,
+  isIsolated: false,
   delayMs: 0,
 })
 
@@ -279,9 +279,9 @@ const memberOf = (name: string, number: number): Member => ({
 export async function testCluster(options: TestClusterOptions = {}): Promise<TestCluster> {
   checkOptions(options)
   const cluster = new TestCluster(options)
-  if (memoryClusters().size === FORGOTTEN)
+  if (memoryClusters().size === OPEN_CLUSTERS_WARNING)
     process.emitWarning(
-      `${FORGOTTEN} test clusters are open. Close each one: await using cluster = await testCluster()`,
+      `${OPEN_CLUSTERS_WARNING} test clusters are open. Close each one: await using cluster = await testCluster()`,
     )
   await cluster.start()
   return cluster

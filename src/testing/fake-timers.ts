@@ -3,7 +3,7 @@
 import type { FakeTimers } from './kit-clock.ts'
 
 /** The clock of @sinonjs/fake-timers, which that library attaches to each function it replaces. */
-interface FoundClock {
+interface SinonClock {
   readonly now: number
   readonly timers?: Readonly<Record<string, { readonly callAt: number }>>
   tickAsync(ms: number): Promise<unknown>
@@ -15,7 +15,7 @@ const STEP_MS = 1_000
 /** Returns undefined if the timers are real. `tick` advances fake timers that cannot be detected. */
 export function fakeTimers(tick: ((ms: number) => unknown) | undefined): FakeTimers | undefined {
   if (tick !== undefined) return { nextMs: () => STEP_MS, tick }
-  const { clock } = globalThis.setTimeout as { clock?: FoundClock }
+  const { clock } = globalThis.setTimeout as { clock?: SinonClock }
   if (clock === undefined) return undefined
   return {
     nextMs: () => Math.min(...Object.values(clock.timers ?? {}).map(({ callAt }) => callAt - clock.now)),

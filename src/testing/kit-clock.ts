@@ -12,24 +12,24 @@ const perfNow = performance.now.bind(performance)
 const realNow = isFaked ? (): number => Number(hrtime.bigint()) / 1e6 : perfNow
 
 /** Interval at which the clock polls real time, in milliseconds. */
-const LOOK_MS = 20
+const POLL_MS = 20
 /**
  * The clock moves by at most this many milliseconds per poll, so that a breakpoint or a busy machine does not expire a
  * lease or cause an election.
  */
-const LOOK_MS_MAX = 50
+const POLL_STEP_MS_MAX = 50
 
 /** Waits for one turn of the event loop, by which time all pending microtasks have run. */
 export const turn = (): Promise<void> => new Promise((resolve) => void setImmediate(resolve))
 
-export interface TimerOptions {
+export interface ClusterTimerOptions {
   /** The timer may fire late during a long advance. Used for the timers of nodes. */
   readonly isCoarse?: boolean
   /** A caller is waiting for the timer. It keeps the process alive, and can be set even after `close`. */
   readonly isAwaited?: boolean
 }
 
-interface Planned extends TimerOptions {
+interface ScheduledTimer extends ClusterTimerOptions {
   readonly atMs: number
   readonly order: number
   readonly callback: () => void
@@ -52,23 +52,23 @@ export interface FakeTimers {
   tick(ms: number): unknown
 }
 
-export class KitClock {
+export class ClusterClock {
   #nowMs = 1_000
-  readonly #beganMs = Date.now() - this.#nowMs
-  #lookedAtMs = realNow()
+  readonly #epochMs = Date.now() - this.#nowMs
+  #polledAtMs = realNow()
   #isAdvancing = false
   #isClosed = false
   /** Sorted by due time, then by creation order. */
-  #timers: Planned[] = []
+  #timers: ScheduledTimer[] = []
   #order = 0
   #awaited = 0
   #underWay = 0
-  #look: { readonly timer: NodeJS.Timeout; readonly atMs: number } | undefined
+  #poll: { readonly timer: NodeJS.Timeout; readonly atMs: number } | undefined
 
   readonly now = (): number => this.#nowMs
 
   /** Wall-clock time in milliseconds since the Unix epoch: the real time at creation plus the simulated time since. */
-  readonly wallMs = (): number => this.#beganMs + this.#nowMs
+  readonly wallMs = (): number => this.#epochMs + this.#nowMs
 
   /** Number of `soon` callbacks that have not run yet. */
   get underWay(): number {
@@ -83,23 +83,23 @@ export class KitClock {
     })
   }
 
-  after(delayMs: number, callback: () => void, options: TimerOptions = {}): Timer {
-    const planned = { ...options, atMs: this.#nowMs + Math.max(0, delayMs), order: this.#order++, callback }
-    if (this.#isClosed && planned.isAwaited !== true) return { cancel: () => {} }
-    this.#timers.splice(this.#placeOf(planned), 0, planned)
-    if (planned.isAwaited === true && ++this.#awaited === 1) this.#look?.timer.ref()
-    if (this.#isClosed) void this.#hurry()
-    else this.#plan()
+  after(delayMs: number, callback: () => void, options: ClusterTimerOptions = {}): Timer {
+    const scheduled = { ...options, atMs: this.#nowMs + Math.max(0, delayMs), order: this.#order++, callback }
+    if (this.#isClosed && scheduled.isAwaited !== true) return { cancel: () => {} }
+    this.#timers.splice(this.#indexOf(scheduled), 0, scheduled)
+    if (scheduled.isAwaited === true && ++this.#awaited === 1) this.#poll?.timer.ref()
+    if (this.#isClosed) void this.#runAfterClose()
+    else this.#schedulePoll()
     return {
       cancel: () => {
-        const at = this.#placeOf(planned)
-        if (this.#timers[at] === planned) this.#remove(at)
+        const at = this.#indexOf(scheduled)
+        if (this.#timers[at] === scheduled) this.#remove(at)
       },
     }
   }
 
   /** Returns the index of a timer, or the index at which to insert it. */
-  #placeOf({ atMs, order }: Planned): number {
+  #indexOf({ atMs, order }: ScheduledTimer): number {
     let [low, high] = [0, this.#timers.length]
     while (low < high) {
       const middle = (low + high) >>> 1
@@ -110,31 +110,31 @@ export class KitClock {
     return low
   }
 
-  #remove(at: number): Planned {
+  #remove(at: number): ScheduledTimer {
     const [removed] = this.#timers.splice(at, 1)
-    if (removed!.isAwaited === true && --this.#awaited === 0) this.#look?.timer.unref()
+    if (removed!.isAwaited === true && --this.#awaited === 0) this.#poll?.timer.unref()
     return removed!
   }
 
   /** Schedules the next poll of real time. */
-  #plan(): void {
+  #schedulePoll(): void {
     const [next] = this.#timers
-    if (this.#isAdvancing || next === undefined || (this.#look !== undefined && this.#look.atMs <= next.atMs)) return
-    clearTimeout(this.#look?.timer)
-    const timer = setTimeout(() => this.#follow(), Math.max(LOOK_MS, next.atMs - this.#nowMs))
+    if (this.#isAdvancing || next === undefined || (this.#poll !== undefined && this.#poll.atMs <= next.atMs)) return
+    clearTimeout(this.#poll?.timer)
+    const timer = setTimeout(() => this.#followRealTime(), Math.max(POLL_MS, next.atMs - this.#nowMs))
     if (this.#awaited === 0) timer.unref()
-    this.#look = { timer, atMs: next.atMs }
+    this.#poll = { timer, atMs: next.atMs }
   }
 
-  #follow(): void {
-    this.#look = undefined
+  #followRealTime(): void {
+    this.#poll = undefined
     if (this.#isAdvancing || this.#isClosed) return
     const realMs = realNow()
-    const passedMs = Math.min(realMs - this.#lookedAtMs, LOOK_MS_MAX)
-    this.#lookedAtMs = realMs
+    const passedMs = Math.min(realMs - this.#polledAtMs, POLL_STEP_MS_MAX)
+    this.#polledAtMs = realMs
     this.#nowMs += passedMs
     this.#fire()
-    this.#plan()
+    this.#schedulePoll()
   }
 
   /** Runs the timers that are due. Timers that they create wait for the next call. */
@@ -153,14 +153,14 @@ export class KitClock {
     const startMs = this.#nowMs
     const endMs = startMs + ms
     // Fake timers accept only whole milliseconds.
-    let toldMs = 0
+    let tickedMs = 0
     try {
       await this.settled()
       while (!until()) {
         if (this.#isClosed || this.#nowMs >= endMs) return false
         this.#nowMs = Math.min(this.#nextMs(stepMs), this.#nowMs + Math.max(1, beside?.nextMs() ?? Infinity), endMs)
-        const newMs = Math.floor(this.#nowMs - startMs + 1e-6) - toldMs
-        toldMs += newMs
+        const newMs = Math.floor(this.#nowMs - startMs + 1e-6) - tickedMs
+        tickedMs += newMs
         if (newMs > 0) await beside?.tick(newMs)
         this.#fire()
         await this.settled()
@@ -168,8 +168,8 @@ export class KitClock {
       return true
     } finally {
       this.#isAdvancing = false
-      this.#lookedAtMs = realNow()
-      this.#plan()
+      this.#polledAtMs = realNow()
+      this.#schedulePoll()
     }
   }
 
@@ -182,12 +182,12 @@ export class KitClock {
   }
 
   /** Resolves when no `soon` callbacks have been pending for `idleTurns` turns of the event loop. */
-  async settled(calmTurns = 1): Promise<void> {
-    for (let calm = 0; calm < calmTurns; calm = this.#underWay === 0 ? calm + 1 : 0) await turn()
+  async settled(idleTurns = 1): Promise<void> {
+    for (let idle = 0; idle < idleTurns; idle = this.#underWay === 0 ? idle + 1 : 0) await turn()
   }
 
   /** Fires timers without waiting, so that calls made after `close` time out immediately. */
-  async #hurry(): Promise<void> {
+  async #runAfterClose(): Promise<void> {
     if (this.#isAdvancing) return
     this.#isAdvancing = true
     await this.settled(2)
@@ -202,8 +202,8 @@ export class KitClock {
   /** Discards all pending timers. Callers that wait for one of them are never resumed. */
   close(): void {
     this.#isClosed = true
-    clearTimeout(this.#look?.timer)
-    this.#look = undefined
+    clearTimeout(this.#poll?.timer)
+    this.#poll = undefined
     this.#timers = []
   }
 }

@@ -7,7 +7,7 @@ import type {
   EngineRow,
   EngineStore,
   PartitionName,
-  RangeOptions,
+  EngineRange,
   StateEngine,
 } from '../storage/state-db/disk/engine.ts'
 import { StateDirectoryError } from '../storage/state-db/format/errors.ts'
@@ -17,7 +17,7 @@ import type { PartitionStore } from '../storage/state-db/disk/partitioned-engine
 /** Runs one disk operation at a time that the simulator chooses. It may reject to simulate a disk failure. */
 export type ScheduleWork = <T>(kind: 'read' | 'write', work: () => T) => Promise<T>
 
-export const soonest: ScheduleWork = async (_kind, work) => {
+export const inMicrotask: ScheduleWork = async (_kind, work) => {
   await Promise.resolve()
   return work()
 }
@@ -51,17 +51,17 @@ class Contents {
   }
 
   put(key: string, value: Buffer): void {
-    this.#own()
+    this.#copyOf()
     if (!this.#values.has(key)) this.#sorted.splice(this.lowerBound(key), 0, key)
     this.#values.set(key, value)
   }
 
   delete(key: string): void {
-    this.#own()
+    this.#copyOf()
     if (this.#values.delete(key)) this.#sorted.splice(this.lowerBound(key), 1)
   }
 
-  #own(): void {
+  #copyOf(): void {
     if (!this.#isShared) return
     this.#values = new Map(this.#values)
     this.#sorted = [...this.#sorted]
@@ -84,7 +84,7 @@ class Contents {
 const text = (key: Uint8Array): string => Buffer.from(key).toString('latin1')
 
 /** Each reader gets a new buffer, as it would from a disk. */
-const own = (value: Buffer): Buffer => Buffer.from(value)
+const copyOf = (value: Buffer): Buffer => Buffer.from(value)
 
 type Write = { readonly key: string; readonly value: Buffer | undefined }
 
@@ -107,12 +107,12 @@ export class MemoryEngine implements Engine {
     return await this.#read(() =>
       names.map((name) => {
         const value = this.#contents.values.get(name)
-        return value === undefined ? undefined : own(value)
+        return value === undefined ? undefined : copyOf(value)
       }),
     )
   }
 
-  async rows({ gte, lt, isReverse = false }: RangeOptions, rowsMax: number): Promise<readonly EngineRow[]> {
+  async rows({ gte, lt, isReverse = false }: EngineRange, rowsMax: number): Promise<readonly EngineRow[]> {
     return await this.#read(() => {
       const { sorted, values } = this.#contents
       const from = this.#contents.lowerBound(text(gte))
@@ -120,7 +120,7 @@ export class MemoryEngine implements Engine {
       const keys = isReverse
         ? sorted.slice(Math.max(from, to - rowsMax), to).toReversed()
         : sorted.slice(from, Math.min(to, from + rowsMax))
-      return keys.map((key) => [Buffer.from(key, 'latin1'), own(present(values.get(key), 'a value'))])
+      return keys.map((key) => [Buffer.from(key, 'latin1'), copyOf(present(values.get(key), 'a value'))])
     })
   }
 
@@ -245,7 +245,7 @@ export class MemoryStore implements EngineStore {
   readonly #schedule: ScheduleWork
 
   constructor(options: { schedule?: ScheduleWork; from?: MemoryStore } = {}) {
-    this.#schedule = options.schedule ?? soonest
+    this.#schedule = options.schedule ?? inMicrotask
     for (const [number, contents] of options.from?.states() ?? []) this.#states.set(number, contents)
   }
 
@@ -300,7 +300,7 @@ export class MemoryStore implements EngineStore {
     const { all } = present(this.#states.get(number), 'the state')
     for (const contents of all) {
       for (const [key, value] of contents.values) {
-        const changed = change(Buffer.from(key, 'latin1'), own(value))
+        const changed = change(Buffer.from(key, 'latin1'), copyOf(value))
         if (changed === undefined) contents.delete(key)
         else contents.put(key, changed)
       }

@@ -1,12 +1,12 @@
 // The simulated disk of a cluster member, which survives restarts, and the clock of each of its processes.
 import { type Deferred, deferred } from '../lib/deferred.ts'
-import type { AmnesiaNote, Clock, IncarnationRegistry, MemberBook, MemberInfo, Timer } from '../node/ports.ts'
+import type { AmnesiaFlag, Clock, IncarnationRegistry, MemberStore, MemberInfo, Timer } from '../node/ports.ts'
 import { SimulatedFileSystem } from './simulated-file-system.ts'
 import { MemoryStore, type ScheduleWork } from './memory-engine.ts'
 import { MemoryLogDisk } from './memory-raft-log.ts'
 
 /** Blocks disk operations while it is shut, and fails them if `failure` is set. */
-export class Gate {
+export class DiskGate {
   #shut: Deferred<void> | undefined
   failure: Error | undefined
   /** Number of blocked operations. */
@@ -55,7 +55,7 @@ class MemoryRegistry implements IncarnationRegistry {
   }
 }
 
-class MemoryAmnesiaNote implements AmnesiaNote {
+class MemoryAmnesiaNote implements AmnesiaFlag {
   isSet = false
 
   set(): Promise<void> {
@@ -69,7 +69,7 @@ class MemoryAmnesiaNote implements AmnesiaNote {
   }
 }
 
-class MemoryBook implements MemberBook {
+class MemoryBook implements MemberStore {
   members: readonly MemberInfo[] | undefined
   isRemoved = false
 
@@ -102,8 +102,8 @@ export class MemberDisk {
   hasDirectory = false
   /** Latency of a log append or read. */
   latencyMs: () => number = () => 0
-  appends = new Gate()
-  stateWork = new Gate()
+  appends = new DiskGate()
+  stateWork = new DiskGate()
 
   constructor(number: number) {
     this.registry = new MemoryRegistry(number.toString(16).padStart(32, '0'))
@@ -112,8 +112,8 @@ export class MemberDisk {
 
   /** Simulates a crash: pending operations never complete, and completed ones remain visible to the next process. */
   crash(): void {
-    this.appends = new Gate()
-    this.stateWork = new Gate()
+    this.appends = new DiskGate()
+    this.stateWork = new DiskGate()
     this.store = this.#storeFrom(this.store)
   }
 

@@ -5,7 +5,7 @@ import { microtask } from '../lib/microtask.ts'
 import type {
   Admission,
   ControlKind,
-  ForwardAnswer,
+  ForwardResponse,
   PeerHandlers,
   PeerHello,
   PeerTransport,
@@ -37,7 +37,7 @@ export interface MemoryNetworkOptions {
 }
 
 /** The connection between two nodes. */
-interface Connection {
+interface PeerLink {
   isUp: boolean
   /** Callbacks that fail pending requests when the connection is cut. */
   readonly onCut: Set<() => void>
@@ -48,7 +48,7 @@ const pairOf = (a: NodeId, b: NodeId): string => (a < b ? `${a}/${b}` : `${b}/${
 export class MemoryNetwork {
   readonly #options: MemoryNetworkOptions
   readonly #nodes = new Map<NodeId, MemoryTransport>()
-  readonly #connections = new Map<string, Connection>()
+  readonly #connections = new Map<string, PeerLink>()
   readonly #cut = new Set<string>()
 
   constructor(options: MemoryNetworkOptions) {
@@ -113,7 +113,7 @@ export class MemoryNetwork {
   }
 
   /** @internal */
-  connection(a: NodeId, b: NodeId): Connection | undefined {
+  connection(a: NodeId, b: NodeId): PeerLink | undefined {
     return this.#connections.get(pairOf(a, b))
   }
 
@@ -149,7 +149,7 @@ export class MemoryNetwork {
     const pair = pairOf(a, b)
     if (this.#nodes.get(a) !== one || this.#nodes.get(b) !== other) return
     if (this.#cut.has(pair) || this.#connections.has(pair)) return
-    if (admissions.some((refusal) => refusal !== undefined)) return
+    if (admissions.some((rejection) => rejection !== undefined)) return
     this.#connections.set(pair, { isUp: true, onCut: new Set() })
     one.handlers.onConnection(b, true)
     other.handlers.onConnection(a, true)
@@ -189,13 +189,13 @@ class MemoryTransport implements PeerTransport {
 
   /** Decides whether this node admits a peer, and notifies the peer of a rejection. */
   admissionOf(peer: MemoryTransport): Admission | Promise<Admission> {
-    const tell = (refusal: Admission): Admission => {
-      const detail = `${this.self.name} does not admit ${peer.self.name}: ${refusal}`
-      if (refusal !== undefined) peer.handlers.onRefused(this.self.id, refusal, detail)
-      return refusal
+    const notify = (rejection: Admission): Admission => {
+      const detail = `${this.self.name} does not admit ${peer.self.name}: ${rejection}`
+      if (rejection !== undefined) peer.handlers.onRejected(this.self.id, rejection, detail)
+      return rejection
     }
     const admission = this.handlers.admit(peer.self)
-    return admission instanceof Promise ? admission.then(tell) : tell(admission)
+    return admission instanceof Promise ? admission.then(notify) : notify(admission)
   }
 
   start(handlers: PeerHandlers): Promise<void> {
@@ -218,7 +218,7 @@ class MemoryTransport implements PeerTransport {
   }
 
   /** Does nothing, because the network has no other cluster to fence. */
-  summon(): void {}
+  fence(): void {}
 
   send(messages: readonly Message[]): void {
     for (const message of messages) {
@@ -232,18 +232,24 @@ class MemoryTransport implements PeerTransport {
     }
   }
 
-  forward(to: NodeId, number: number, commands: Uint8Array, done: (answer: ForwardAnswer) => void, term?: Term): void {
+  forward(
+    to: NodeId,
+    number: number,
+    commands: Uint8Array,
+    done: (response: ForwardResponse) => void,
+    term?: Term,
+  ): void {
     const connection = this.#connection(to)
     if (connection === undefined) return microtask(() => done({ kind: 'unsent' }))
     const cut = (): void => done({ kind: 'lost' })
     connection.onCut.add(cut)
-    const reply = (peer: MemoryTransport, answer: ForwardAnswer): void =>
+    const reply = (peer: MemoryTransport, response: ForwardResponse): void =>
       peer.#schedule(connection, this.self.id, 'forward-answer', () => {
         connection.onCut.delete(cut)
-        done(answer)
+        done(response)
       })
     this.#schedule(connection, to, 'forward', (peer) =>
-      peer.handlers.onForward(this.self, number, commands, (answer) => reply(peer, answer), term),
+      peer.handlers.onForward(this.self, number, commands, (response) => reply(peer, response), term),
     )
   }
 
@@ -263,11 +269,11 @@ class MemoryTransport implements PeerTransport {
       connection.onCut.add(cut)
       const request = copyJson(body)
       this.#schedule(connection, to, 'control', (peer) => {
-        const answer = (settle: () => void): void =>
+        const response = (settle: () => void): void =>
           peer.#schedule(connection, this.self.id, 'control-answer', () => end(settle))
         peer.handlers.onControl(this.self, kind, request).then(
-          (result) => answer(() => resolve(copyJson(result))),
-          (error: Error) => answer(() => reject(new Error(error.message))),
+          (result) => response(() => resolve(copyJson(result))),
+          (error: Error) => response(() => reject(new Error(error.message))),
         )
       })
     })
@@ -306,12 +312,12 @@ class MemoryTransport implements PeerTransport {
     return Promise.resolve()
   }
 
-  #connection(to: NodeId): Connection | undefined {
+  #connection(to: NodeId): PeerLink | undefined {
     return this.#network.node(this.self.id) === this ? this.#network.connection(this.self.id, to) : undefined
   }
 
   /** The delivery has no effect if the link is cut or a node stops before it runs. */
-  #schedule(connection: Connection, to: NodeId, kind: Delivery['kind'], arrive: (peer: MemoryTransport) => void): void {
+  #schedule(connection: PeerLink, to: NodeId, kind: Delivery['kind'], arrive: (peer: MemoryTransport) => void): void {
     const deliver = (): void => {
       const peer = this.#network.node(to)
       if (connection.isUp && peer !== undefined) arrive(peer)
@@ -319,7 +325,7 @@ class MemoryTransport implements PeerTransport {
     this.#options.schedule({ from: this.self.id, to, kind, deliver })
   }
 
-  async *#stream(connection: Connection, snapshot: StateSnapshot): AsyncGenerator<Uint8Array, void, undefined> {
+  async *#stream(connection: PeerLink, snapshot: StateSnapshot): AsyncGenerator<Uint8Array, void, undefined> {
     for await (const chunk of snapshot.chunks()) {
       if (!connection.isUp) throw new Error(`the snapshot from ${this.self.name} broke off`)
       yield chunk

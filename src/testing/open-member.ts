@@ -1,7 +1,7 @@
 // Starts one node of a test cluster: the real node code on an in-memory disk.
 import { CLUSTER_VERSION_MAX } from '../api/cluster-version.ts'
-import { MemoryEdge } from '../embed/memory-edge.ts'
-import { recordShare, rowShare } from '../kv/digest.ts'
+import { MemoryServer } from '../embed/memory-edge.ts'
+import { recordHash, rowHash } from '../kv/digest.ts'
 import { initialMeta } from '../kv/index.ts'
 import { Prng } from '../lib/prng.ts'
 import type {
@@ -18,7 +18,7 @@ import { openStarts } from '../storage/start-registry.ts'
 import { PARTITION_LIMITS } from '../storage/state-db/history/partition-rule.ts'
 import { openStateDirectory } from '../storage/state-db/state-storage.ts'
 import { VERSION } from '../version.ts'
-import type { KitClock } from './kit-clock.ts'
+import type { ClusterClock } from './kit-clock.ts'
 import { ProcessClock } from './memory-member.ts'
 import type { MemberDisk } from './memory-member.ts'
 import type { MemoryNetwork } from './memory-network.ts'
@@ -40,7 +40,7 @@ const HISTORY_RETENTION = { ageMs: 3_600_000, revisions: 1_000_000, bytes: 256 *
 /** One run of a node, from start to crash. */
 export interface MemberProcess {
   readonly node: QuorateNode
-  readonly edge: MemoryEdge
+  readonly server: MemoryServer
   readonly states: StateStorage
   /** Crashes the node, like `kill -9`. */
   kill(): void
@@ -57,7 +57,7 @@ export interface OpenMemberOptions {
   readonly seed: string
   readonly disk: MemberDisk
   readonly network: MemoryNetwork
-  readonly clock: KitClock
+  readonly clock: ClusterClock
   readonly logger: Logger
 }
 
@@ -110,8 +110,8 @@ export async function openMember(options: OpenMemberOptions): Promise<MemberProc
   await node.start()
   const after = clock.after.bind(clock)
   const versions = { release: VERSION, node: process.version }
-  const edge = new MemoryEdge({ node, logger, after, wallMs: shared.wallMs, versions })
-  return { node, edge, states, kill: () => kill(clock, edge, transport, disk) }
+  const edge = new MemoryServer({ node, logger, after, wallMs: shared.wallMs, versions })
+  return { node, server: edge, states, kill: () => kill(clock, edge, transport, disk) }
 }
 
 const helloOf = ({ self, boot, disk, url }: OpenMemberOptions, start: ProcessStart): PeerHello => ({
@@ -127,7 +127,7 @@ const helloOf = ({ self, boot, disk, url }: OpenMemberOptions, start: ProcessSta
   peer: self.peer,
 })
 
-function kill(clock: ProcessClock, edge: MemoryEdge, transport: PeerTransport, disk: MemberDisk): void {
+function kill(clock: ProcessClock, edge: MemoryServer, transport: PeerTransport, disk: MemberDisk): void {
   clock.isDead = true
   edge.kill()
   void transport.close()
@@ -147,10 +147,10 @@ async function openStates({ disk, members, logger }: OpenMemberOptions, clock: P
     fileSystem: disk.fileSystem,
     store: disk.store,
     initial: { configuration, meta: initialMeta() },
-    recordDigest: recordShare,
-    rowDigest: rowShare,
+    recordDigest: recordHash,
+    rowDigest: rowHash,
     limits: LIMITS,
-    mayWait: members.length > 1,
+    mayRepair: members.length > 1,
     clock,
     logger,
   })

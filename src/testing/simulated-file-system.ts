@@ -29,7 +29,7 @@ export interface FileOperation {
   readonly number: number
 }
 
-export type Fault =
+export type DiskFault =
   /**
    * The operation fails without effect. After a failed `sync` or durable write, the data remains unsynced, so it may or
    * may not survive a crash.
@@ -42,7 +42,7 @@ export type Fault =
 
 export interface SimulatedDiskOptions {
   /** Decides for each operation whether it fails. */
-  readonly fault?: (operation: FileOperation) => Fault | undefined
+  readonly fault?: (operation: FileOperation) => DiskFault | undefined
   /** Awaited before an operation completes; the simulator controls when it resolves. */
   readonly delay?: (operation: FileOperation) => Promise<void>
   /** Writes beyond this size fail with ENOSPC. */
@@ -56,16 +56,16 @@ export type Survival =
   | { readonly keep: 'random'; readonly prng: Prng }
   | { readonly keep: 'torn'; readonly bytesOfLastWrite: number }
 
-type Node = SimulatedFile | 'directory'
+type Inode = SimulatedFile | 'directory'
 interface NameChange {
   readonly directory: string
   readonly removed: string | undefined
-  readonly added: { readonly path: string; readonly node: Node } | undefined
+  readonly added: { readonly path: string; readonly node: Inode } | undefined
 }
 
 export class SimulatedFileSystem implements FileSystem {
-  readonly #names: Map<string, Node>
-  readonly #durableNames: Map<string, Node>
+  readonly #names: Map<string, Inode>
+  readonly #durableNames: Map<string, Inode>
   #unsyncedNames: NameChange[] = []
   #options: SimulatedDiskOptions
   #isOff = false
@@ -73,7 +73,7 @@ export class SimulatedFileSystem implements FileSystem {
   readonly #counts = new Map<FileOperationKind, number>()
   #operations = 0
 
-  constructor(options: SimulatedDiskOptions = {}, names: ReadonlyMap<string, Node> = new Map()) {
+  constructor(options: SimulatedDiskOptions = {}, names: ReadonlyMap<string, Inode> = new Map()) {
     this.#options = options
     this.#names = new Map(names)
     this.#durableNames = new Map(names)
@@ -117,7 +117,7 @@ export class SimulatedFileSystem implements FileSystem {
 
   /** An independent copy of the visible content, as if everything had been synced. */
   clone(options: SimulatedDiskOptions = {}): SimulatedFileSystem {
-    const names = new Map<string, Node>()
+    const names = new Map<string, Inode>()
     for (const [path, node] of this.#names) names.set(path, node === 'directory' ? node : node.clone())
     return new SimulatedFileSystem(options, names)
   }
@@ -162,7 +162,7 @@ export class SimulatedFileSystem implements FileSystem {
   }
 
   async stat(path: string): Promise<{ isDirectory: boolean; sizeBytes: number } | undefined> {
-    let node: Node | undefined
+    let node: Inode | undefined
     await this.#operate('list', path, () => (node = this.#names.get(path)))
     if (node === undefined) return undefined
     return { isDirectory: node === 'directory', sizeBytes: node === 'directory' ? 0 : node.content.length }
@@ -248,7 +248,7 @@ export class SimulatedFileSystem implements FileSystem {
     complete()
   }
 
-  #add(path: string, node: Node): void {
+  #add(path: string, node: Inode): void {
     this.#directory(directoryOf(path), 'create')
     this.#names.set(path, node)
     this.#unsyncedNames.push({ directory: directoryOf(path), removed: undefined, added: { path, node } })

@@ -6,7 +6,7 @@ import { createSecureContext } from 'node:tls'
 import type { Logger } from 'pino'
 
 /** PEM text, as passed to `tls.createSecureContext`. */
-export interface Credentials {
+export interface TlsCredentials {
   readonly cert: string
   readonly key: string
   /** The CAs trusted for client certificates. */
@@ -30,7 +30,7 @@ export interface CertificateOptions {
 const EVERY_MS = 10_000
 const CONFIRM_MS = 1_000
 /** A warning is logged when less than this fraction of a certificate's lifetime remains. */
-const LATE_PART = 1 / 10
+const RENEWAL_FRACTION = 1 / 10
 
 /** The certificate files are unusable, so the node cannot start. */
 export class CertificateError extends Error {
@@ -38,8 +38,8 @@ export class CertificateError extends Error {
   readonly code = 'CERTIFICATE'
 }
 
-interface Reading {
-  readonly credentials?: Credentials
+interface FileSnapshot {
+  readonly credentials?: TlsCredentials
   /** Why a file could not be read. */
   readonly fault?: string
   /**
@@ -52,26 +52,26 @@ interface Reading {
 export class Certificates {
   readonly #files: CertificateFiles
   readonly #options: CertificateOptions
-  #credentials: Credentials
+  #credentials: TlsCredentials
   #leaf: X509Certificate
   /** Fingerprints of the last read, and of the last files that were accepted or rejected. */
   #read: string
-  #judged: string
+  #handled: string
   #timer: NodeJS.Timeout | undefined
   #isClosed = false
   #warned: 'nothing' | 'late' | 'expired' = 'nothing'
   /** Called with each new set of credentials. */
-  onChange: ((credentials: Credentials) => void) | undefined
+  onChange: ((credentials: TlsCredentials) => void) | undefined
 
-  private constructor(files: CertificateFiles, options: CertificateOptions, credentials: Credentials, read: string) {
+  private constructor(files: CertificateFiles, options: CertificateOptions, credentials: TlsCredentials, read: string) {
     this.#files = files
     this.#options = options
     this.#credentials = credentials
     this.#leaf = new X509Certificate(credentials.cert)
     this.#read = read
-    this.#judged = read
-    this.#remind()
-    this.#plan(options.everyMs ?? EVERY_MS)
+    this.#handled = read
+    this.#warnOfExpiry()
+    this.#schedule(options.everyMs ?? EVERY_MS)
   }
 
   /**
@@ -81,12 +81,12 @@ export class Certificates {
   static async open(files: CertificateFiles, options: CertificateOptions): Promise<Certificates> {
     const { credentials, fault, fingerprint } = await readAll(files)
     if (credentials === undefined) throw new CertificateError(fault)
-    const wrong = faultOf(credentials, files)
-    if (wrong !== undefined) throw new CertificateError(wrong)
+    const problem = validate(credentials, files)
+    if (problem !== undefined) throw new CertificateError(problem)
     return new Certificates(files, options, credentials, fingerprint)
   }
 
-  get credentials(): Credentials {
+  get credentials(): TlsCredentials {
     return this.#credentials
   }
 
@@ -100,7 +100,7 @@ export class Certificates {
     clearTimeout(this.#timer)
   }
 
-  #plan(delayMs: number): void {
+  #schedule(delayMs: number): void {
     if (!this.#isClosed) this.#timer = setTimeout(() => void this.#check(), delayMs).unref()
   }
 
@@ -110,20 +110,21 @@ export class Certificates {
    */
   async #check(): Promise<void> {
     const { everyMs = EVERY_MS, confirmMs = CONFIRM_MS } = this.#options
-    const reading = await readAll(this.#files)
-    const isConfirmed = reading.fingerprint === this.#read
-    this.#read = reading.fingerprint
-    if (reading.fingerprint !== this.#judged && isConfirmed) this.#judge(reading)
-    this.#remind()
-    this.#plan(this.#read === this.#judged ? everyMs : confirmMs)
+    const snapshot = await readAll(this.#files)
+    const isConfirmed = snapshot.fingerprint === this.#read
+    this.#read = snapshot.fingerprint
+    if (snapshot.fingerprint !== this.#handled && isConfirmed) this.#applyChange(snapshot)
+    this.#warnOfExpiry()
+    this.#schedule(this.#read === this.#handled ? everyMs : confirmMs)
   }
 
-  #judge({ credentials, fault, fingerprint }: Reading): void {
-    this.#judged = fingerprint
+  #applyChange({ credentials, fault, fingerprint }: FileSnapshot): void {
+    this.#handled = fingerprint
     const { logger } = this.#options
-    const wrong = credentials === undefined ? fault : (faultOf(credentials, this.#files) ?? expiry(credentials))
-    if (credentials === undefined || wrong !== undefined) {
-      logger.error(`the changed certificate files are not used, and the earlier ones stay in use: ${wrong}`)
+    const problem =
+      credentials === undefined ? fault : (validate(credentials, this.#files) ?? validityProblem(credentials))
+    if (credentials === undefined || problem !== undefined) {
+      logger.error(`the changed certificate files are not used, and the earlier ones stay in use: ${problem}`)
       return
     }
     this.#credentials = credentials
@@ -134,7 +135,7 @@ export class Certificates {
   }
 
   /** Logs once when the certificate in use is about to expire, and once when it has expired. */
-  #remind(): void {
+  #warnOfExpiry(): void {
     const { validFrom, validTo } = this.#leaf
     const leftMs = Date.parse(validTo) - Date.now()
     const { certFile } = this.#files
@@ -146,7 +147,7 @@ export class Certificates {
       )
     } else if (
       leftMs > 0 &&
-      leftMs < LATE_PART * (Date.parse(validTo) - Date.parse(validFrom)) &&
+      leftMs < RENEWAL_FRACTION * (Date.parse(validTo) - Date.parse(validFrom)) &&
       this.#warned === 'nothing'
     ) {
       this.#warned = 'late'
@@ -155,7 +156,7 @@ export class Certificates {
   }
 }
 
-async function readAll({ certFile, keyFile, clientCaFile }: CertificateFiles): Promise<Reading> {
+async function readAll({ certFile, keyFile, clientCaFile }: CertificateFiles): Promise<FileSnapshot> {
   const paths = [certFile, keyFile, ...(clientCaFile === undefined ? [] : [clientCaFile])]
   try {
     const [cert = '', key = '', ca] = await Promise.all(paths.map(readPem))
@@ -175,13 +176,13 @@ const readPem = async (path: string): Promise<string> =>
 
 const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g
 /** Matches the start of any PEM block, even a truncated one, except keys and parameters, which may share the file. */
-const BEGINNING = /-----BEGIN(?! [A-Z ]*(?:PRIVATE KEY|PARAMETERS)-----)/g
+const BLOCK_START = /-----BEGIN(?! [A-Z ]*(?:PRIVATE KEY|PARAMETERS)-----)/g
 
 /** Parses the certificates in PEM text. Returns undefined if there are none or any is incomplete. */
 export function certificatesIn(text: string): readonly X509Certificate[] | undefined {
   const blocks = text.match(CERTIFICATE) ?? []
   // OpenSSL would ignore a truncated final certificate.
-  if (blocks.length === 0 || blocks.length !== text.match(BEGINNING)?.length) return undefined
+  if (blocks.length === 0 || blocks.length !== text.match(BLOCK_START)?.length) return undefined
   try {
     return blocks.map((block) => new X509Certificate(block))
   } catch {
@@ -190,7 +191,7 @@ export function certificatesIn(text: string): readonly X509Certificate[] | undef
 }
 
 /** Returns why the credentials are unusable, or undefined if they are valid. */
-function faultOf({ cert, key, ca }: Credentials, files: CertificateFiles): string | undefined {
+function validate({ cert, key, ca }: TlsCredentials, files: CertificateFiles): string | undefined {
   const { certFile, keyFile, clientCaFile } = files
   const expected = 'certificates in PEM, each from BEGIN CERTIFICATE to END CERTIFICATE'
   const [leaf] = certificatesIn(cert) ?? []
@@ -211,7 +212,7 @@ function faultOf({ cert, key, ca }: Credentials, files: CertificateFiles): strin
   return undefined
 }
 
-function expiry({ cert }: Credentials): string | undefined {
+function validityProblem({ cert }: TlsCredentials): string | undefined {
   const { validFrom, validTo } = new X509Certificate(cert)
   if (Date.parse(validTo) <= Date.now()) return `the certificate expired at ${validTo}`
   return Date.parse(validFrom) > Date.now() ? `the certificate is valid only from ${validFrom}` : undefined

@@ -10,7 +10,7 @@ export interface KeyedCertificate {
   readonly key: string
 }
 
-export interface Subject {
+export interface CertificateSubject {
   readonly name: string
   /** Host names and IP addresses of a server. Client certificates need none. */
   readonly hosts?: readonly string[]
@@ -97,7 +97,7 @@ interface Issuer {
 }
 
 /** Without an issuer, builds a self-signed CA certificate. */
-function build({ name, hosts, from, to }: Subject, issuer: Issuer | undefined) {
+function build({ name, hosts, from, to }: CertificateSubject, issuer: Issuer | undefined) {
   const { publicKey, privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
   const keyInfo = publicKey.export({ type: 'spki', format: 'der' })
   const keyId = createHash('sha1').update(keyInfo).digest()
@@ -141,7 +141,7 @@ const pem = (bytes: Buffer): string =>
   `-----BEGIN CERTIFICATE-----\n${bytes.toString('base64').replaceAll(/.{64}(?=.)/g, '$&\n')}\n-----END CERTIFICATE-----\n`
 
 /** A certificate authority whose private key exists only in this object. */
-export class Authority {
+export class CertificateAuthority {
   readonly cert: string
   readonly #issuer: Issuer
 
@@ -151,7 +151,7 @@ export class Authority {
     this.#issuer = { name, key: privateKey, keyId }
   }
 
-  issue(subject: Subject): KeyedCertificate {
+  issue(subject: CertificateSubject): KeyedCertificate {
     const { cert, privateKey } = build(subject, this.#issuer)
     return { cert, key: privateKey.export({ type: 'pkcs8', format: 'pem' }) as string }
   }

@@ -1,44 +1,44 @@
 // The server side of forward and discovery connections. It passes forwarded commands and control requests to the
 // driver, and sends back the responses.
 import { assert, AssertionError } from '../lib/assert.ts'
-import type { ForwardAnswer, PeerHello } from '../node/ports.ts'
-import type { Connection, FrameHandler } from './connection.ts'
+import type { ForwardResponse, PeerHello } from '../node/ports.ts'
+import type { PeerConnection, FrameHandler } from './connection.ts'
 import { messageOf } from './environment.ts'
-import type { Environment } from './environment.ts'
+import type { TransportEnvironment } from './environment.ts'
 import { FRAME } from './frame.ts'
 import type { Frame, OutgoingFrame } from './frame.ts'
 import {
   decodeControl,
   decodeForward,
-  encodeControlAnswer,
-  encodeForwardAnswer,
+  encodeControlResponse,
+  encodeForwardResponse,
   encodeJson,
   isControlKind,
-  refuseFrame,
+  rejectFrame,
 } from './link-codec.ts'
 
 const CONTROL_ERROR_LENGTH_MAX = 1_024
 
-export class Answers implements FrameHandler {
-  readonly #environment: Environment
-  readonly #connection: Connection
+export class RequestServer implements FrameHandler {
+  readonly #environment: TransportEnvironment
+  readonly #connection: PeerConnection
   readonly #peer: PeerHello
-  readonly #isIntroduction: boolean
+  readonly #isDiscovery: boolean
   /** The number of pending control requests. */
   #controls = 0
 
   /** A peer on a discovery connection has not been admitted, so it may send only the `introduce` request. */
-  constructor(environment: Environment, connection: Connection, peer: PeerHello, isIntroduction = false) {
+  constructor(environment: TransportEnvironment, connection: PeerConnection, peer: PeerHello, isDiscovery = false) {
     this.#environment = environment
     this.#connection = connection
     this.#peer = peer
-    this.#isIntroduction = isIntroduction
+    this.#isDiscovery = isDiscovery
   }
 
   onFrame(frame: Frame): void {
-    if (frame.type === FRAME.forward && !this.#isIntroduction) this.#onForward(frame)
+    if (frame.type === FRAME.forward && !this.#isDiscovery) this.#onForward(frame)
     else if (frame.type === FRAME.control) this.#onControl(frame)
-    else refuseFrame(frame, 'forward')
+    else rejectFrame(frame, 'forward')
   }
 
   /** Requests that the driver has already received continue, but their responses are dropped. */
@@ -47,16 +47,16 @@ export class Answers implements FrameHandler {
   #onForward(frame: Frame): void {
     const { counters, handlers } = this.#environment
     const { request, number, commands, term } = decodeForward(frame)
-    let isAnswered = false
+    let hasResponded = false
     counters.add('forwards_received')
-    const reply = (answer: ForwardAnswer): void => {
-      assert(!isAnswered, `forward ${number} of ${this.#peer.name} was answered twice`)
-      isAnswered = true
+    const reply = (respond: ForwardResponse): void => {
+      assert(!hasResponded, `forward ${number} of ${this.#peer.name} was answered twice`)
+      hasResponded = true
       assert(
-        answer.kind === 'proposed' || answer.kind === 'not-proposed',
-        `a forward can be answered proposed or not-proposed, not ${answer.kind}`,
+        respond.kind === 'proposed' || respond.kind === 'not-proposed',
+        `a forward can be answered proposed or not-proposed, not ${respond.kind}`,
       )
-      this.#reply(encodeForwardAnswer(request, answer))
+      this.#reply(encodeForwardResponse(request, respond))
     }
     handlers.onForward(this.#peer, number, commands, reply, term)
   }
@@ -65,26 +65,26 @@ export class Answers implements FrameHandler {
     const { limits, counters } = this.#environment
     const { request, kind, body } = decodeControl(frame, limits.controlBytesMax)
     counters.add('controls_received')
-    if (this.#controls < limits.controlsMax) void this.#answer(request, kind, body)
-    else this.#reply(encodeControlAnswer(request, false, encodeJson('too many control requests are pending')))
+    if (this.#controls < limits.controlsMax) void this.#respond(request, kind, body)
+    else this.#reply(encodeControlResponse(request, false, encodeJson('too many control requests are pending')))
   }
 
-  async #answer(request: number, kind: string, body: unknown): Promise<void> {
+  async #respond(request: number, kind: string, body: unknown): Promise<void> {
     this.#controls++
     try {
-      this.#reply(encodeControlAnswer(request, true, await this.#ask(kind, body)))
+      this.#reply(encodeControlResponse(request, true, await this.#handle(kind, body)))
     } catch (error) {
       if (error instanceof AssertionError) throw error
       const text = messageOf(error).slice(0, CONTROL_ERROR_LENGTH_MAX)
-      this.#reply(encodeControlAnswer(request, false, encodeJson(text)))
+      this.#reply(encodeControlResponse(request, false, encodeJson(text)))
     } finally {
       this.#controls--
     }
   }
 
-  async #ask(kind: string, body: unknown): Promise<Buffer> {
+  async #handle(kind: string, body: unknown): Promise<Buffer> {
     const { limits, handlers } = this.#environment
-    if (!isControlKind(kind) || (kind === 'introduce') !== this.#isIntroduction)
+    if (!isControlKind(kind) || (kind === 'introduce') !== this.#isDiscovery)
       throw new Error(`this node does not know the control request "${kind}"`)
     const json = encodeJson(await handlers.onControl(this.#peer, kind, body))
     if (json.length > limits.controlBytesMax)

@@ -13,8 +13,8 @@ import type { Handshake, HandshakeOutcome, HandshakeProgress } from './handshake
 import type { TransportLimits } from './limits.ts'
 import { OutgoingQueue } from './outgoing-queue.ts'
 
-export type Accepted = Extract<HandshakeOutcome, { kind: 'accepted' }>
-export type Refused = Extract<HandshakeOutcome, { kind: 'refused' }>
+export type AcceptedHandshake = Extract<HandshakeOutcome, { kind: 'accepted' }>
+export type RejectedHandshake = Extract<HandshakeOutcome, { kind: 'refused' }>
 
 /** Receives the frames and the close event of an established connection. */
 export interface FrameHandler {
@@ -23,14 +23,14 @@ export interface FrameHandler {
   onClose(reason: string): void
 }
 
-export interface ConnectionOptions {
+export interface PeerConnectionOptions {
   readonly limits: TransportLimits
   readonly clock: Clock
   readonly counters: Counters
   makeHandshake(send: (frame: OutgoingFrame) => void): Handshake
-  onAccepted(accepted: Accepted): FrameHandler
+  onAccepted(accepted: AcceptedHandshake): FrameHandler
   /** Called instead of `onAccepted` if the handshake is rejected. The connection then closes. */
-  onRefused(refused: Refused): void
+  onRejected(rejected: RejectedHandshake): void
   /** Called instead of both if the connection is lost, receives invalid data, or times out during the handshake. */
   onFailed(reason: string): void
   /** Called when invalid data is received, before `onFailed` or the handler's `onClose`. */
@@ -39,9 +39,9 @@ export interface ConnectionOptions {
 
 const ALIVE = encodeFrame(FRAME.alive, Buffer.alloc(0))
 
-export class Connection {
+export class PeerConnection {
   readonly #socket: Socket
-  readonly #options: ConnectionOptions
+  readonly #options: PeerConnectionOptions
   readonly #reader: FrameReader
   readonly #queue: OutgoingQueue
   #handshake: Handshake | undefined
@@ -63,7 +63,7 @@ export class Connection {
   readonly closed: Promise<void>
 
   /** `socket` must be connected. */
-  constructor(socket: Socket, options: ConnectionOptions) {
+  constructor(socket: Socket, options: PeerConnectionOptions) {
     const { limits, clock } = options
     this.#socket = socket
     this.#options = options
@@ -207,7 +207,7 @@ export class Connection {
     this.#timer?.cancel()
     if (outcome.kind === 'refused') {
       this.#closeAfterLastFrame()
-      this.#options.onRefused(outcome)
+      this.#options.onRejected(outcome)
       return
     }
     this.#reader.setBytesMax(limits.frameBytesMax)

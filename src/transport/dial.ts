@@ -3,20 +3,20 @@
 import { connect } from 'node:net'
 import type { Socket } from 'node:net'
 import type { MemberInfo, PeerHello } from '../node/ports.ts'
-import { Connection } from './connection.ts'
-import type { FrameHandler, Refused } from './connection.ts'
-import { encryptCall } from './encryption.ts'
+import { PeerConnection } from './connection.ts'
+import type { FrameHandler, RejectedHandshake } from './connection.ts'
+import { encryptOutbound } from './encryption.ts'
 import { track } from './environment.ts'
-import type { Environment } from './environment.ts'
+import type { TransportEnvironment } from './environment.ts'
 import type { Channel } from './handshake-codec.ts'
-import { isFatalRefusal, isPeerRefusal } from './handshake-codec.ts'
-import { CallerHandshake, ONE_SECRET } from './handshake.ts'
-import { firstWay, wayAfterRefusal, wayWithoutEncryption } from './ways.ts'
-import type { Way } from './ways.ts'
+import { isFatalRejection, isPeerRejection } from './handshake-codec.ts'
+import { CallerHandshake, SAME_SECRET_ADVICE } from './handshake.ts'
+import { initialDialOptions, optionsAfterRejection, plaintextFallback } from './ways.ts'
+import type { DialOptions } from './ways.ts'
 
 export interface DialEvents {
-  onAccepted(connection: Connection, peer: PeerHello): FrameHandler
-  onRefused(refused: Refused): void
+  onAccepted(connection: PeerConnection, peer: PeerHello): FrameHandler
+  onRejected(rejected: RejectedHandshake): void
   /** `isGone` is true if the peer's process has probably exited. */
   onFailed(reason: string, isGone: boolean): void
 }
@@ -26,8 +26,13 @@ export interface DialAttempt {
   close(reason: string): void
 }
 
-export function dial(environment: Environment, member: MemberInfo, channel: Channel, events: DialEvents): DialAttempt {
-  const { counters, encrypting } = environment
+export function dial(
+  environment: TransportEnvironment,
+  member: MemberInfo,
+  channel: Channel,
+  events: DialEvents,
+): DialAttempt {
+  const { counters, encryptedAddresses: encrypting } = environment
   let isClosed = false
   let attempt: DialAttempt
   const fail = (reason: string, isGone: boolean): void => {
@@ -35,14 +40,14 @@ export function dial(environment: Environment, member: MemberInfo, channel: Chan
     events.onFailed(reason, isGone)
   }
   /** Returns false if there are no options left to try. */
-  const goOn = (next: Way | undefined): boolean => {
+  const tryNext = (next: DialOptions | undefined): boolean => {
     if (next === undefined || isClosed) return false
     open(next)
     return true
   }
-  const open = (way: Way): void => {
+  const open = (way: DialOptions): void => {
     attempt = openConnection(
-      { environment, member, channel, way },
+      { environment, member, channel, dialOptions: way },
       {
         onAccepted: (connection, peer) => {
           counters.add('connections_opened')
@@ -50,20 +55,20 @@ export function dial(environment: Environment, member: MemberInfo, channel: Chan
           else encrypting.add(member.peer)
           return events.onAccepted(connection, peer)
         },
-        onRefused: (refused) => {
-          if (goOn(wayAfterRefusal(way, refused.code))) return
-          reportRefusal(environment, member, refused)
-          events.onRefused(refused)
+        onRejected: (rejected) => {
+          if (tryNext(optionsAfterRejection(way, rejected.code))) return
+          reportRejection(environment, member, rejected)
+          events.onRejected(rejected)
         },
         onFailed: fail,
         onNotEncrypted: (reason) => {
-          if (goOn(wayWithoutEncryption(way))) return
+          if (tryNext(plaintextFallback(way))) return
           fail(`no encrypted connection (${reason}); release 0.1.0 cannot encrypt`, false)
         },
       },
     )
   }
-  open(firstWay(environment, member.peer, channel))
+  open(initialDialOptions(environment, member.peer, channel))
   return {
     close: (reason) => {
       isClosed = true
@@ -73,10 +78,10 @@ export function dial(environment: Environment, member: MemberInfo, channel: Chan
 }
 
 interface Destination {
-  readonly environment: Environment
+  readonly environment: TransportEnvironment
   readonly member: MemberInfo
   readonly channel: Channel
-  readonly way: Way
+  readonly dialOptions: DialOptions
 }
 
 interface OpeningEvents extends DialEvents {
@@ -86,24 +91,24 @@ interface OpeningEvents extends DialEvents {
 
 /** Opens one connection with the given options. */
 function openConnection(destination: Destination, events: OpeningEvents): DialAttempt {
-  const { environment, member, way } = destination
+  const { environment, member, dialOptions: way } = destination
   const { limits, clock } = environment
   const socket = connect({ ...parseAddress(member.peer), noDelay: true })
-  let connection: Connection | undefined
+  let connection: PeerConnection | undefined
   let isConnected = false
-  let isOver = false
+  let isFinished = false
   const end = (report: () => void): void => {
-    if (isOver || connection !== undefined) return
-    isOver = true
+    if (isFinished || connection !== undefined) return
+    isFinished = true
     timer.cancel()
     socket.destroy()
     report()
   }
   const fail = (reason: string, isGone = false): void => end(() => events.onFailed(reason, isGone))
   const up = (stream: Socket): void => {
-    if (isOver) return
+    if (isFinished) return
     timer.cancel()
-    connection = shakeHands(destination, stream, () => connection!, events)
+    connection = startHandshake(destination, stream, () => connection!, events)
     track(environment, connection)
   }
   const startedAt = clock.now()
@@ -114,15 +119,15 @@ function openConnection(destination: Destination, events: OpeningEvents): DialAt
     if (!isConnected) fail(error.message, error.code === 'ECONNREFUSED' || clock.now() - startedAt <= limits.goneMsMax)
   })
   socket.once('connect', () => {
-    if (isOver) return
+    if (isFinished) return
     isConnected = true
     if (way.encryption === 'none') return up(socket)
     timer.cancel()
     timer = clock.after(limits.handshakeMsMax, () => fail(`no encryption within ${limits.handshakeMsMax} ms`))
-    encryptCall(socket, way.secrets[0]!, {
+    encryptOutbound(socket, way.secrets[0]!, {
       onSecure: up,
       onFailed: ({ reason, isOtherSecret }) =>
-        end(() => (isOtherSecret ? events.onRefused(OTHER_SECRET) : events.onNotEncrypted(reason))),
+        end(() => (isOtherSecret ? events.onRejected(OTHER_SECRET) : events.onNotEncrypted(reason))),
     })
   })
   return {
@@ -130,29 +135,29 @@ function openConnection(destination: Destination, events: OpeningEvents): DialAt
   }
 }
 
-const OTHER_SECRET: Refused = {
+const OTHER_SECRET: RejectedHandshake = {
   kind: 'refused',
   by: 'peer',
   code: 'secret',
-  detail: `it does not know the peer secret of this node: ${ONE_SECRET}`,
-  isProven: false,
+  detail: `it does not know the peer secret of this node: ${SAME_SECRET_ADVICE}`,
+  isAuthenticated: false,
 }
 
-function shakeHands(
-  { environment, member, channel, way }: Destination,
+function startHandshake(
+  { environment, member, channel, dialOptions: way }: Destination,
   socket: Socket,
-  self: () => Connection,
+  self: () => PeerConnection,
   events: OpeningEvents,
-): Connection {
+): PeerConnection {
   const { limits, clock, counters, log } = environment
   const handshake = { ...environment.handshake, secrets: way.secrets }
-  return new Connection(socket, {
+  return new PeerConnection(socket, {
     limits,
     clock,
     counters,
     makeHandshake: (send) => new CallerHandshake(handshake, member, channel, send),
     onAccepted: ({ peer }) => events.onAccepted(self(), peer),
-    onRefused: (refused) => events.onRefused(refused),
+    onRejected: (rejected) => events.onRejected(rejected),
     // The TCP connection was accepted, so the process is running.
     onFailed: (reason) => events.onFailed(reason, false),
     onCorrupt: (reason) =>
@@ -164,21 +169,21 @@ function shakeHands(
   })
 }
 
-function reportRefusal(environment: Environment, member: MemberInfo, refused: Refused): void {
+function reportRejection(environment: TransportEnvironment, member: MemberInfo, rejected: RejectedHandshake): void {
   const { counters, handlers, log } = environment
-  const { code, detail, isProven } = refused
+  const { code, detail, isAuthenticated: isProven } = rejected
   const fields = { peer: member.name, refusal: code }
-  if (refused.by === 'us') {
+  if (rejected.by === 'us') {
     counters.add('handshakes_refused_by_us')
     log.warn(`refused/${member.name}/by us`, fields, `refused the connection to ${member.name}: ${detail}`)
     return
   }
   counters.add('handshakes_refused_by_peer')
-  const cause = `refused/${member.name}/${isPeerRefusal(code) ? code : 'unknown code'}`
-  const isNews = log.warn(cause, fields, `${member.name} at ${member.peer} refused this node: ${detail}`)
-  if (!isPeerRefusal(code)) return
+  const cause = `refused/${member.name}/${isPeerRejection(code) ? code : 'unknown code'}`
+  const wasLogged = log.warn(cause, fields, `${member.name} at ${member.peer} refused this node: ${detail}`)
+  if (!isPeerRejection(code)) return
   // A fatal rejection stops this node, so it is honoured only if the peer has proved that it knows the secret.
-  if (isFatalRefusal(code) ? isProven : isNews) handlers.onRefused(member.id, code, detail)
+  if (isFatalRejection(code) ? isProven : wasLogged) handlers.onRejected(member.id, code, detail)
 }
 
 /** Parses `host:port`. An IPv6 address must be in brackets. */

@@ -58,7 +58,7 @@ export const callerOptions = (secret: string): ConnectionOptions => ({
 })
 
 /** Starts TLS as the caller. Calls back once, unless the socket is destroyed first. */
-export function encryptCall(
+export function encryptOutbound(
   socket: Socket,
   secret: string,
   events: { onSecure(socket: TLSSocket): void; onFailed(failure: EncryptionFailure): void },
@@ -72,7 +72,7 @@ export function encryptCall(
   })
 }
 
-export interface ReceptionOptions {
+export interface AcceptOptions {
   /** All secrets that callers may use. */
   readonly secrets: readonly string[]
   readonly clock: Clock
@@ -84,12 +84,12 @@ export interface ReceptionOptions {
 }
 
 /** Accepts a socket as the callee. The caller's first byte shows whether it uses TLS. */
-export function receiveCall(socket: Socket, options: ReceptionOptions): void {
+export function acceptSocket(socket: Socket, options: AcceptOptions): void {
   const { clock, timeoutMs } = options
-  let isOver = false
+  let isFinished = false
   const end = (report: () => void): void => {
-    if (isOver) return
-    isOver = true
+    if (isFinished) return
+    isFinished = true
     timer.cancel()
     report()
   }
@@ -126,7 +126,7 @@ export function receiveCall(socket: Socket, options: ReceptionOptions): void {
   })
 }
 
-function calleeOptions({ secrets, timeoutMs }: ReceptionOptions): TlsOptions {
+function calleeOptions({ secrets, timeoutMs }: AcceptOptions): TlsOptions {
   const keys = new Map(secrets.map(keyOf).map(({ identity, psk }) => [identity, psk]))
   return {
     ...PROTOCOL,

@@ -1,12 +1,12 @@
 // The objects shared by all parts of one transport: limits, clock, counters, logging and the driver's handlers.
 import type { Clock, Logger, PeerHandlers } from '../node/ports.ts'
-import type { Connection } from './connection.ts'
+import type { PeerConnection } from './connection.ts'
 import type { Counters } from './counters.ts'
 import type { HandshakeContext } from './handshake.ts'
 import type { TransportLimits } from './limits.ts'
 import type { RateLimitedLog } from './rate-limited-log.ts'
 
-export interface Environment {
+export interface TransportEnvironment {
   readonly limits: TransportLimits
   readonly clock: Clock
   readonly logger: Logger
@@ -16,13 +16,13 @@ export interface Environment {
   readonly handlers: PeerHandlers
   readonly handshake: HandshakeContext
   /** All connections whose sockets are still open. */
-  readonly connections: Set<Connection>
+  readonly connections: Set<PeerConnection>
   /** Addresses whose latest connection was encrypted. */
-  readonly encrypting: Set<string>
+  readonly encryptedAddresses: Set<string>
 }
 
 /** Registers a connection until its socket is closed, so that the transport can close all of them. */
-export function track(environment: Environment, connection: Connection): void {
+export function track(environment: TransportEnvironment, connection: PeerConnection): void {
   environment.connections.add(connection)
   void connection.closed.then(() => environment.connections.delete(connection))
 }

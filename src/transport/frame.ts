@@ -30,9 +30,9 @@ export const FRAME = {
   readIndexResponse: 0x1c,
 
   forward: 0x30,
-  forwardAnswer: 0x31,
+  forwardResponse: 0x31,
   control: 0x32,
-  controlAnswer: 0x33,
+  controlResponse: 0x33,
 
   snapshotBegin: 0x40,
   snapshotChunk: 0x41,
@@ -124,7 +124,7 @@ export class FrameReader {
       if (this.#filled < this.#partial.length) return
       const whole = this.#partial
       this.#partial = undefined
-      if (!onFrame(parseWhole(whole))) return
+      if (!onFrame(parseOwned(whole))) return
     }
     if (this.#head.length > 0) {
       rest = Buffer.concat([this.#head, rest])
@@ -151,7 +151,7 @@ export class FrameReader {
         this.#fill(this.#partial, rest)
         return
       }
-      const isContinued = onFrame(parseWithin(rest.subarray(0, end)))
+      const isContinued = onFrame(parseBorrowed(rest.subarray(0, end)))
       rest = rest.subarray(end)
       if (!isContinued) return
     }
@@ -197,13 +197,13 @@ const headerEnd = (frame: Buffer): number => PREFIX_BYTES + frame.readUInt32LE(8
 const NO_BYTES = Buffer.alloc(0)
 
 /** Parses a frame that has its own buffer, without copying. */
-function parseWhole(frame: Buffer): Frame {
+function parseOwned(frame: Buffer): Frame {
   const end = headerEnd(frame)
   return { type: frame[4]!, header: frame.subarray(PREFIX_BYTES, end), body: frame.subarray(end) }
 }
 
 /** Parses a frame inside a read buffer, and copies its body. */
-function parseWithin(frame: Buffer): Frame {
+function parseBorrowed(frame: Buffer): Frame {
   const end = headerEnd(frame)
   const body = end === frame.length ? NO_BYTES : copyOf(frame.subarray(end))
   return { type: frame[4]!, header: frame.subarray(PREFIX_BYTES, end), body }

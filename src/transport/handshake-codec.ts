@@ -2,7 +2,7 @@
 // future version must be able to read this layout in order to reject a peer with a reason, so new fields go at the end.
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import { ByteReader, ByteWriter, DecodeError, varintLength } from '../lib/bytes.ts'
-import type { PeerHello, PeerRefusal, ProcessStart } from '../node/ports.ts'
+import type { PeerHello, PeerRejection, ProcessStart } from '../node/ports.ts'
 import type { NodeId } from '../raft/types.ts'
 import { isNodeId } from './header.ts'
 
@@ -45,12 +45,12 @@ export interface Challenge {
   readonly callee: PeerHello
 }
 
-export interface Refusal {
+export interface HandshakeRejection {
   readonly code: string
   readonly detail: string
 }
 
-const REFUSALS: readonly string[] = [
+const REJECTION_CODES: readonly string[] = [
   'cluster-id',
   'not-a-member',
   'secret',
@@ -61,16 +61,16 @@ const REFUSALS: readonly string[] = [
   'removed',
   'wrong-node',
   'declared-lost',
-] satisfies PeerRefusal[]
+] satisfies PeerRejection[]
 
 /**
  * A node that receives one of these must stop. They are honoured only if the peer has proved that it knows the secret.
  */
-const FATAL_REFUSALS: ReadonlySet<PeerRefusal> = new Set(['incarnation', 'set-back', 'removed', 'declared-lost'])
+const FATAL_REJECTIONS: ReadonlySet<PeerRejection> = new Set(['incarnation', 'set-back', 'removed', 'declared-lost'])
 
-export const isFatalRefusal = (code: PeerRefusal): boolean => FATAL_REFUSALS.has(code)
+export const isFatalRejection = (code: PeerRejection): boolean => FATAL_REJECTIONS.has(code)
 
-export const isPeerRefusal = (code: string): code is PeerRefusal => REFUSALS.includes(code)
+export const isPeerRejection = (code: string): code is PeerRejection => REJECTION_CODES.includes(code)
 
 const DETAIL_LENGTH_MAX = 1_024
 const CODE_LENGTH_MAX = 64
@@ -82,7 +82,7 @@ const VERSION_TEXT = /^[\x21-\x7e]{1,64}$/
 const PEER_ADDRESS = /^(?:\[[0-9a-f:.]+\]|[\w.-]{1,253}):\d{1,5}$/i
 
 export function encodeHello(hello: Hello): Buffer {
-  const writer = writeOpening(hello)
+  const writer = writePreamble(hello)
   writeIdentity(writer, hello.caller)
   writer.uint8(CHANNELS.indexOf(hello.channel))
   writeText(writer, hello.callee.id)
@@ -93,7 +93,7 @@ export function encodeHello(hello: Hello): Buffer {
 
 export function decodeHello(bytes: Uint8Array): Hello {
   const reader = new ByteReader(bytes)
-  const opening = readOpening(reader)
+  const opening = readPreamble(reader)
   const caller = readIdentity(reader)
   const channel = CHANNELS[reader.uint8()]
   if (channel === undefined) throw new DecodeError('hello: the channel is unknown')
@@ -107,7 +107,7 @@ export function decodeVersions(bytes: Uint8Array): VersionRange {
 }
 
 export function encodeChallenge(challenge: Challenge): Buffer {
-  const writer = writeOpening(challenge)
+  const writer = writePreamble(challenge)
   writeIdentity(writer, challenge.callee)
   writeTail(writer, challenge.callee)
   return writer.finish()
@@ -115,7 +115,7 @@ export function encodeChallenge(challenge: Challenge): Buffer {
 
 export function decodeChallenge(bytes: Uint8Array): Challenge {
   const reader = new ByteReader(bytes)
-  const opening = readOpening(reader)
+  const opening = readPreamble(reader)
   const callee = readIdentity(reader)
   return { ...opening, callee: { ...callee, ...readTail(reader) } }
 }
@@ -126,29 +126,33 @@ export function decodeProof(bytes: Uint8Array): Buffer {
 }
 
 /** Encodes the part of a verdict that follows its MAC and is covered by it. Pass undefined to accept the caller. */
-export function encodeAnswer(refusal: Refusal | undefined): Buffer {
-  return refusal === undefined ? Buffer.of(1) : Buffer.concat([Buffer.of(0), encodeRefusal(refusal)])
+export function encodeDecision(rejection: HandshakeRejection | undefined): Buffer {
+  return rejection === undefined ? Buffer.of(1) : Buffer.concat([Buffer.of(0), encodeRejection(rejection)])
 }
 
-export function decodeVerdict(bytes: Uint8Array): { mac: Buffer; answer: Buffer; refusal: Refusal | undefined } {
+export function decodeVerdict(bytes: Uint8Array): {
+  mac: Buffer
+  answer: Buffer
+  refusal: HandshakeRejection | undefined
+} {
   const reader = new ByteReader(bytes)
   const mac = reader.bytes(MAC_BYTES)
-  const answer = reader.bytes(reader.remaining)
-  const answered = new ByteReader(answer)
+  const response = reader.bytes(reader.remaining)
+  const answered = new ByteReader(response)
   const isAccepted = answered.uint8()
   if (isAccepted > 1) throw new DecodeError(`verdict: the answer must be 0 or 1, not ${isAccepted}`)
-  const refusal = isAccepted === 1 ? undefined : decodeRefusal(answer.subarray(answered.offset))
-  return { mac, answer, refusal }
+  const rejection = isAccepted === 1 ? undefined : decodeRejection(response.subarray(answered.offset))
+  return { mac, answer: response, refusal: rejection }
 }
 
-export function encodeRefusal(refusal: Refusal): Buffer {
+export function encodeRejection(rejection: HandshakeRejection): Buffer {
   const writer = new ByteWriter()
-  writeText(writer, refusal.code)
-  writeText(writer, printable(refusal.detail))
+  writeText(writer, rejection.code)
+  writeText(writer, printable(rejection.detail))
   return writer.finish()
 }
 
-export function decodeRefusal(bytes: Uint8Array): Refusal {
+export function decodeRejection(bytes: Uint8Array): HandshakeRejection {
   const reader = new ByteReader(bytes)
   const code = reader.latin1(length(reader, CODE_LENGTH_MAX, 'code'))
   return { code: printable(code), detail: printable(reader.latin1(length(reader, DETAIL_LENGTH_MAX, 'detail'))) }
@@ -185,9 +189,9 @@ export function checkIdentity(identity: PeerHello): void {
 
 // ----------------------------------------------------------------------------------------------------------- helpers
 
-type Opening = Pick<Hello, 'versions' | 'clusterId' | 'hasSecret' | 'nonce'>
+type Preamble = Pick<Hello, 'versions' | 'clusterId' | 'hasSecret' | 'nonce'>
 
-function writeOpening(opening: Opening): ByteWriter {
+function writePreamble(opening: Preamble): ByteWriter {
   const writer = new ByteWriter().varint(opening.versions.min).varint(opening.versions.max)
   writeText(writer, opening.clusterId)
   return writer.uint8(opening.hasSecret ? 1 : 0).bytes(opening.nonce)
@@ -200,7 +204,7 @@ function readVersions(reader: ByteReader): VersionRange {
   return versions
 }
 
-function readOpening(reader: ByteReader): Opening {
+function readPreamble(reader: ByteReader): Preamble {
   const versions = readVersions(reader)
   const clusterId = readNodeId(reader)
   const hasSecret = reader.uint8()

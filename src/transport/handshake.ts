@@ -11,7 +11,7 @@
 import { SECURITY_VERSION } from '../api/cluster-version.ts'
 import { unreachable } from '../lib/assert.ts'
 import { DecodeError } from '../lib/bytes.ts'
-import type { Admission, MemberInfo, PeerHello, PeerRefusal } from '../node/ports.ts'
+import type { Admission, MemberInfo, PeerHello, PeerRejection } from '../node/ports.ts'
 import type { NodeId } from '../raft/types.ts'
 import { encodeFrame, FRAME } from './frame.ts'
 import type { Frame, FrameType, OutgoingFrame } from './frame.ts'
@@ -19,18 +19,18 @@ import {
   decodeChallenge,
   decodeHello,
   decodeProof,
-  decodeRefusal,
+  decodeRejection,
   decodeVerdict,
   decodeVersions,
-  encodeAnswer,
+  encodeDecision,
   encodeChallenge,
   encodeHello,
-  encodeRefusal,
+  encodeRejection,
   isEqualProof,
   NONCE_BYTES,
   proofOf,
 } from './handshake-codec.ts'
-import type { Challenge, Channel, Hello, Refusal, VersionRange } from './handshake-codec.ts'
+import type { Challenge, Channel, Hello, HandshakeRejection, VersionRange } from './handshake-codec.ts'
 
 /** Callers that support this cluster version understand the rejection code `declared-lost`. */
 const DECLARED_LOST_SINCE = 5
@@ -64,7 +64,7 @@ export type HandshakeOutcome =
       readonly by: 'us' | 'peer'
       readonly code: string
       readonly detail: string
-      readonly isProven: boolean
+      readonly isAuthenticated: boolean
     }
 
 /** Undefined while the handshake is in progress. */
@@ -87,7 +87,7 @@ export class CallerHandshake implements Handshake {
   readonly #channel: Channel
   readonly #send: Send
   readonly #transcript: Uint8Array[] = []
-  #answered: { peer: PeerHello; version: number } | undefined
+  #challenger: { peer: PeerHello; version: number } | undefined
 
   constructor(context: HandshakeContext, callee: MemberInfo, channel: Channel, send: Send) {
     this.#context = context
@@ -95,7 +95,7 @@ export class CallerHandshake implements Handshake {
     this.#channel = channel
     this.#send = send
     const hello = encodeHello({
-      ...opening(context),
+      ...preamble(context),
       caller: context.self,
       channel,
       callee: { id: callee.id, name: callee.name },
@@ -105,59 +105,59 @@ export class CallerHandshake implements Handshake {
   }
 
   receive(frame: Frame): HandshakeProgress | Promise<HandshakeProgress> {
-    if (frame.type === FRAME.refusal) return refusedByPeer(decodeRefusal(frame.header), false)
-    return this.#answered === undefined ? this.#onChallenge(frame) : this.#onVerdict(frame, this.#answered)
+    if (frame.type === FRAME.refusal) return rejectedByPeer(decodeRejection(frame.header), false)
+    return this.#challenger === undefined ? this.#onChallenge(frame) : this.#onVerdict(frame, this.#challenger)
   }
 
   #onChallenge(frame: Frame): HandshakeOutcome | undefined {
     const bytes = expect(frame, FRAME.challenge, 'a challenge')
     const version = commonVersion(this.#context.versions, decodeVersions(bytes))
-    if (version === undefined) return this.#refuse(versionRefusal(this.#context, decodeVersions(bytes)))
+    if (version === undefined) return this.#reject(versionRejection(this.#context, decodeVersions(bytes)))
     const challenge = decodeChallenge(bytes)
     const { callee } = challenge
-    const refusal = this.#refusalOf(challenge)
-    if (refusal !== undefined) return this.#refuse(refusal)
+    const rejection = this.#rejectionOf(challenge)
+    if (rejection !== undefined) return this.#reject(rejection)
     this.#transcript.push(Buffer.from(bytes))
     const proof = proofOf(this.#context.secrets[0], 'caller', this.#transcript)
     this.#transcript.push(proof)
-    this.#answered = { peer: callee, version }
+    this.#challenger = { peer: callee, version }
     this.#send(encodeFrame(FRAME.proof, proof))
     return undefined
   }
 
-  #refusalOf({ clusterId, callee, hasSecret }: Challenge): Refusal | undefined {
+  #rejectionOf({ clusterId, callee, hasSecret }: Challenge): HandshakeRejection | undefined {
     if (this.#channel !== 'introduction') {
-      if (clusterId !== this.#context.clusterId) return clusterRefusal(this.#context, clusterId)
+      if (clusterId !== this.#context.clusterId) return clusterRejection(this.#context, clusterId)
       if (callee.id !== this.#callee.id || callee.name !== this.#callee.name) return wrongNode(this.#callee, callee)
     }
-    return secretRefusal(this.#context, hasSecret)
+    return secretRejection(this.#context, hasSecret)
   }
 
   #onVerdict(
     frame: Frame,
-    answered: { peer: PeerHello; version: number },
+    challenger: { peer: PeerHello; version: number },
   ): HandshakeProgress | Promise<HandshakeProgress> {
-    const { mac, answer, refusal } = decodeVerdict(expect(frame, FRAME.verdict, 'a verdict'))
-    const expected = proofOf(this.#context.secrets[0], 'callee', [...this.#transcript, answer])
+    const { mac, answer: sendVerdict, refusal: rejection } = decodeVerdict(expect(frame, FRAME.verdict, 'a verdict'))
+    const expected = proofOf(this.#context.secrets[0], 'callee', [...this.#transcript, sendVerdict])
     if (!isEqualProof(mac, expected))
-      return this.#refuse({
+      return this.#reject({
         code: 'secret',
-        detail: `${answered.peer.name} does not know the peer secret of ${this.#context.self.name}: ${ONE_SECRET}`,
+        detail: `${challenger.peer.name} does not know the peer secret of ${this.#context.self.name}: ${SAME_SECRET_ADVICE}`,
       })
-    if (refusal !== undefined) return refusedByPeer(refusal, true)
-    const admission = this.#channel === 'introduction' ? undefined : this.#context.admit(answered.peer)
-    return afterAdmission(admission, (code) => this.#conclude(code, answered))
+    if (rejection !== undefined) return rejectedByPeer(rejection, true)
+    const admission = this.#channel === 'introduction' ? undefined : this.#context.admit(challenger.peer)
+    return afterAdmission(admission, (code) => this.#conclude(code, challenger))
   }
 
-  #conclude(code: Admission, answered: { peer: PeerHello; version: number }): HandshakeOutcome {
-    if (code !== undefined) return this.#refuse(admissionRefusal(code, this.#context.self, answered.peer))
+  #conclude(code: Admission, challenger: { peer: PeerHello; version: number }): HandshakeOutcome {
+    if (code !== undefined) return this.#reject(admissionRejection(code, this.#context.self, challenger.peer))
     this.#send(encodeFrame(FRAME.ready, Buffer.alloc(0)))
-    return { kind: 'accepted', channel: this.#channel, ...answered }
+    return { kind: 'accepted', channel: this.#channel, ...challenger }
   }
 
-  #refuse(refusal: Refusal): HandshakeOutcome {
-    this.#send(encodeFrame(FRAME.refusal, encodeRefusal(refusal)))
-    return { kind: 'refused', by: 'us', ...refusal, isProven: false }
+  #reject(rejection: HandshakeRejection): HandshakeOutcome {
+    this.#send(encodeFrame(FRAME.refusal, encodeRejection(rejection)))
+    return { kind: 'refused', by: 'us', ...rejection, isAuthenticated: false }
   }
 }
 
@@ -183,7 +183,7 @@ export class CalleeHandshake implements Handshake {
   }
 
   receive(frame: Frame): HandshakeProgress | Promise<HandshakeProgress> {
-    if (frame.type === FRAME.refusal) return refusedByPeer(decodeRefusal(frame.header), false)
+    if (frame.type === FRAME.refusal) return rejectedByPeer(decodeRejection(frame.header), false)
     const state = this.#state
     switch (state.at) {
       case 'hello':
@@ -201,11 +201,11 @@ export class CalleeHandshake implements Handshake {
   #onHello(frame: Frame): HandshakeOutcome | undefined {
     const bytes = Buffer.from(expect(frame, FRAME.hello, 'a hello'))
     const version = commonVersion(this.#context.versions, decodeVersions(bytes))
-    if (version === undefined) return this.#refuse(versionRefusal(this.#context, decodeVersions(bytes)))
+    if (version === undefined) return this.#reject(versionRejection(this.#context, decodeVersions(bytes)))
     const hello = decodeHello(bytes)
-    const refusal = this.#refusalOf(hello)
-    if (refusal !== undefined) return this.#refuse(refusal)
-    const challenge = encodeChallenge(this.#faceFor(hello))
+    const rejection = this.#rejectionOf(hello)
+    if (rejection !== undefined) return this.#reject(rejection)
+    const challenge = encodeChallenge(this.#challengeFor(hello))
     this.#state = { at: 'proof', hello, version, transcript: [bytes, challenge] }
     this.#send(encodeFrame(FRAME.challenge, challenge))
     return undefined
@@ -215,19 +215,21 @@ export class CalleeHandshake implements Handshake {
    * A member of a lost cluster honours only an authenticated rejection, and authenticates only with the member that it
    * dialled. This node therefore responds with that member's identity.
    */
-  #faceFor({ clusterId, callee }: Hello): Challenge {
+  #challengeFor({ clusterId, callee }: Hello): Challenge {
     const { self, lostClusters } = this.#context
-    const face = { ...opening(this.#context), callee: self }
-    return lostClusters?.has(clusterId) === true ? { ...face, clusterId, callee: { ...self, ...callee } } : face
+    const challenge = { ...preamble(this.#context), callee: self }
+    return lostClusters?.has(clusterId) === true
+      ? { ...challenge, clusterId, callee: { ...self, ...callee } }
+      : challenge
   }
 
-  #refusalOf(hello: Hello): Refusal | undefined {
+  #rejectionOf(hello: Hello): HandshakeRejection | undefined {
     const { clusterId, self, members, lostClusters } = this.#context
     if (!this.#context.isEncrypted && this.#canEncrypt(hello))
       return { code: 'encryption', detail: `${self.name} encrypts its connections, and so can the caller` }
     if (hello.channel === 'introduction' || lostClusters?.has(hello.clusterId) === true)
-      return secretRefusal(this.#context, hello.hasSecret)
-    if (hello.clusterId !== clusterId) return clusterRefusal(this.#context, hello.clusterId)
+      return secretRejection(this.#context, hello.hasSecret)
+    if (hello.clusterId !== clusterId) return clusterRejection(this.#context, hello.clusterId)
     if (hello.callee.id !== self.id || hello.callee.name !== self.name) return wrongNode(hello.callee, self)
     const { caller } = hello
     // Accept an unknown member that joined later, because it may need this node's vote (Raft thesis, §4.1).
@@ -237,7 +239,7 @@ export class CalleeHandshake implements Handshake {
         code: 'not-a-member',
         detail: `${caller.name} (${caller.id}) is not among the other members that ${self.name} knows`,
       }
-    return secretRefusal(this.#context, hello.hasSecret)
+    return secretRejection(this.#context, hello.hasSecret)
   }
 
   /** Only release 0.1.0 cannot encrypt, and it never uses the discovery channel. */
@@ -251,34 +253,35 @@ export class CalleeHandshake implements Handshake {
     const { secrets } = this.#context
     const accepted: readonly (string | undefined)[] = secrets.length === 0 ? [undefined] : secrets
     const at = accepted.findIndex((secret) => isEqualProof(proof, proofOf(secret, 'caller', state.transcript)))
-    if (at === -1) return this.#refuse(unknownSecret(this.#context))
+    if (at === -1) return this.#reject(unknownSecret(this.#context))
     const { caller, channel, clusterId } = state.hello
-    const answer = (refusal?: Refusal): HandshakeProgress => this.#answer(refusal, proof, accepted[at], state)
-    if (channel === 'introduction') return answer()
+    const sendVerdict = (rejection?: HandshakeRejection): HandshakeProgress =>
+      this.#sendVerdict(rejection, proof, accepted[at], state)
+    if (channel === 'introduction') return sendVerdict()
     const reason = this.#context.lostClusters?.get(clusterId)
-    if (reason !== undefined) return answer(lostRefusal(caller, reason))
+    if (reason !== undefined) return sendVerdict(lostClusterRejection(caller, reason))
     return afterAdmission(this.#context.admit(caller), (code) =>
-      answer(code === undefined ? undefined : admissionRefusal(code, this.#context.self, caller)),
+      sendVerdict(code === undefined ? undefined : admissionRejection(code, this.#context.self, caller)),
     )
   }
 
-  #answer(
-    refusal: Refusal | undefined,
+  #sendVerdict(
+    rejection: HandshakeRejection | undefined,
     proof: Buffer,
     secret: string | undefined,
     state: CalleeState & { at: 'proof' },
   ): HandshakeProgress {
-    const answer = encodeAnswer(refusal)
-    const mac = proofOf(secret, 'callee', [...state.transcript, proof, answer])
-    this.#send(encodeFrame(FRAME.verdict, Buffer.concat([mac, answer])))
-    if (refusal !== undefined) return { kind: 'refused', by: 'us', ...refusal, isProven: true }
+    const sendVerdict = encodeDecision(rejection)
+    const mac = proofOf(secret, 'callee', [...state.transcript, proof, sendVerdict])
+    this.#send(encodeFrame(FRAME.verdict, Buffer.concat([mac, sendVerdict])))
+    if (rejection !== undefined) return { kind: 'refused', by: 'us', ...rejection, isAuthenticated: true }
     this.#state = { at: 'ready', hello: state.hello, version: state.version }
     return undefined
   }
 
-  #refuse(refusal: Refusal): HandshakeOutcome {
-    this.#send(encodeFrame(FRAME.refusal, encodeRefusal(refusal)))
-    return { kind: 'refused', by: 'us', ...refusal, isProven: false }
+  #reject(rejection: HandshakeRejection): HandshakeOutcome {
+    this.#send(encodeFrame(FRAME.refusal, encodeRejection(rejection)))
+    return { kind: 'refused', by: 'us', ...rejection, isAuthenticated: false }
   }
 }
 
@@ -292,7 +295,7 @@ function afterAdmission(
   return admission instanceof Promise ? admission.then(proceed) : proceed(admission)
 }
 
-const opening = (context: HandshakeContext): Pick<Hello, 'versions' | 'clusterId' | 'hasSecret' | 'nonce'> => ({
+const preamble = (context: HandshakeContext): Pick<Hello, 'versions' | 'clusterId' | 'hasSecret' | 'nonce'> => ({
   versions: context.versions,
   clusterId: context.clusterId,
   hasSecret: context.secrets.length > 0,
@@ -312,38 +315,38 @@ function expect(frame: Frame, type: FrameType, what: string): Uint8Array {
   return frame.header
 }
 
-const refusedByPeer = (refusal: Refusal, isProven: boolean): HandshakeOutcome => ({
+const rejectedByPeer = (rejection: HandshakeRejection, isProven: boolean): HandshakeOutcome => ({
   kind: 'refused',
   by: 'peer',
-  ...refusal,
-  isProven,
+  ...rejection,
+  isAuthenticated: isProven,
 })
 
-export const ONE_SECRET = 'all members need the same one (--peer-secret-file or QUORATE_PEER_SECRET)'
+export const SAME_SECRET_ADVICE = 'all members need the same one (--peer-secret-file or QUORATE_PEER_SECRET)'
 
 /** The rejection for a caller that uses a different secret, or a secret while this node has none. */
-export const unknownSecret = (context: HandshakeContext): Refusal =>
-  secretRefusal(context, true) ?? {
+export const unknownSecret = (context: HandshakeContext): HandshakeRejection =>
+  secretRejection(context, true) ?? {
     code: 'secret',
-    detail: `the caller does not know the peer secret of ${context.self.name}: ${ONE_SECRET}`,
+    detail: `the caller does not know the peer secret of ${context.self.name}: ${SAME_SECRET_ADVICE}`,
   }
 
 const rangeText = (range: VersionRange): string =>
   range.min === range.max ? `version ${range.min}` : `versions ${range.min} to ${range.max}`
 
-const versionRefusal = (context: HandshakeContext, theirs: VersionRange): Refusal => ({
+const versionRejection = (context: HandshakeContext, theirs: VersionRange): HandshakeRejection => ({
   code: 'protocol-version',
   detail: `${context.self.name} supports ${rangeText(context.versions)} of the peer protocol, the other node ${rangeText(theirs)}: upgrade the older one`,
 })
 
-const clusterRefusal = (context: HandshakeContext, theirs: string): Refusal => ({
+const clusterRejection = (context: HandshakeContext, theirs: string): HandshakeRejection => ({
   code: 'cluster-id',
   detail:
     `${context.self.name} belongs to cluster ${context.clusterId}, the other node to ${theirs}: ` +
     'all members need the same --initial-cluster and --cluster-token',
 })
 
-const wrongNode = (wanted: { id: NodeId; name: string }, found: PeerHello): Refusal => ({
+const wrongNode = (wanted: { id: NodeId; name: string }, found: PeerHello): HandshakeRejection => ({
   code: 'wrong-node',
   detail:
     found.name === wanted.name
@@ -351,23 +354,23 @@ const wrongNode = (wanted: { id: NodeId; name: string }, found: PeerHello): Refu
       : `this address leads to ${found.name} (${found.id}), not to ${wanted.name} (${wanted.id})`,
 })
 
-function secretRefusal(context: HandshakeContext, otherHasSecret: boolean): Refusal | undefined {
+function secretRejection(context: HandshakeContext, otherHasSecret: boolean): HandshakeRejection | undefined {
   const hasSecret = context.secrets.length > 0
   if (hasSecret === otherHasSecret) return undefined
   const detail = hasSecret
-    ? `${context.self.name} has a peer secret, the other node has none: ${ONE_SECRET}`
-    : `${context.self.name} has no peer secret, the other node has one: ${ONE_SECRET}`
+    ? `${context.self.name} has a peer secret, the other node has none: ${SAME_SECRET_ADVICE}`
+    : `${context.self.name} has no peer secret, the other node has one: ${SAME_SECRET_ADVICE}`
   return { code: 'secret', detail }
 }
 
 /** Release 0.2.0 does not know `declared-lost`, but `removed` also stops it permanently. */
-const lostRefusal = ({ clusterVersionMax = 1 }: PeerHello, detail: string): Refusal => ({
+const lostClusterRejection = ({ clusterVersionMax = 1 }: PeerHello, detail: string): HandshakeRejection => ({
   code: clusterVersionMax < DECLARED_LOST_SINCE ? 'removed' : 'declared-lost',
   detail,
 })
 
-function admissionRefusal(code: PeerRefusal, self: PeerHello, peer: PeerHello): Refusal {
-  const reasons: Partial<Record<PeerRefusal, string>> = {
+function admissionRejection(code: PeerRejection, self: PeerHello, peer: PeerHello): HandshakeRejection {
+  const reasons: Partial<Record<PeerRejection, string>> = {
     incarnation: `${self.name} knows another incarnation of ${peer.name} than ${peer.incarnation}: that member has lost its data`,
     'set-back':
       `${self.name} has already seen start ${peer.start?.number ?? 0} of ${peer.name}, or a later one, by another process: ` +

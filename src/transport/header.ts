@@ -35,26 +35,26 @@ export class HeaderReader {
   /** Reads an integer in [0, max]. */
   integer(name: string, max: number = Number.MAX_SAFE_INTEGER): number {
     const value = this.#next(name)
-    if (!isWhole(value, max)) return this.#refuse(name, `a whole number from 0 to ${max}`, value)
+    if (!isNonNegativeInteger(value, max)) return this.#reject(name, `a whole number from 0 to ${max}`, value)
     // Turns -0 into 0.
     return value + 0
   }
 
   boolean(name: string): boolean {
     const value = this.#next(name)
-    return typeof value === 'boolean' ? value : this.#refuse(name, 'true or false', value)
+    return typeof value === 'boolean' ? value : this.#reject(name, 'true or false', value)
   }
 
   nodeId(name: string): NodeId {
     const value = this.#next(name)
-    return isNodeId(value) ? value : this.#refuse(name, '16 hex digits', value)
+    return isNodeId(value) ? value : this.#reject(name, '16 hex digits', value)
   }
 
   text(name: string, lengthMax: number): string {
     const value = this.#next(name)
     return typeof value === 'string' && value.length <= lengthMax
       ? value
-      : this.#refuse(name, `a text of at most ${lengthMax}`, value)
+      : this.#reject(name, `a text of at most ${lengthMax}`, value)
   }
 
   entryId(name: string): EntryId {
@@ -64,9 +64,10 @@ export class HeaderReader {
   /** Reads an array of non-negative integers. */
   integers(name: string): readonly number[] {
     const value = this.#next(name)
-    if (!Array.isArray(value)) return this.#refuse(name, 'an array', value)
+    if (!Array.isArray(value)) return this.#reject(name, 'an array', value)
     for (const item of value as readonly unknown[])
-      if (!isWhole(item, Number.MAX_SAFE_INTEGER)) return this.#refuse(name, 'an array of whole numbers', item)
+      if (!isNonNegativeInteger(item, Number.MAX_SAFE_INTEGER))
+        return this.#reject(name, 'an array of whole numbers', item)
     return value as readonly number[]
   }
 
@@ -85,12 +86,12 @@ export class HeaderReader {
     return this.#fields[this.#at++]
   }
 
-  #refuse(name: string, wanted: string, value: unknown): never {
+  #reject(name: string, wanted: string, value: unknown): never {
     throw new DecodeError(`${this.#what}: ${name} must be ${wanted}, not ${describe(value)}`)
   }
 }
 
-function isWhole(value: unknown, max: number): value is number {
+function isNonNegativeInteger(value: unknown, max: number): value is number {
   return Number.isSafeInteger(value) && (value as number) >= 0 && (value as number) <= max
 }
 

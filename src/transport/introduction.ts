@@ -4,52 +4,52 @@ import { deferred } from '../lib/deferred.ts'
 import type { Clock, Logger, MemberInfo, PeerHandlers, PeerHello } from '../node/ports.ts'
 import { Counters } from './counters.ts'
 import { dial } from './dial.ts'
-import type { Environment } from './environment.ts'
+import type { TransportEnvironment } from './environment.ts'
 import { FRAME } from './frame.ts'
 import type { Frame } from './frame.ts'
 import { PROTOCOL_VERSIONS } from './handshake.ts'
 import { TRANSPORT_LIMITS } from './limits.ts'
-import { decodeControlAnswer, encodeControl, encodeJson, refuseFrame } from './link-codec.ts'
+import { decodeControlResponse, encodeControl, encodeJson, rejectFrame } from './link-codec.ts'
 import { RateLimitedLog } from './rate-limited-log.ts'
 
 const REQUEST = 1
 /** A placeholder for the id and name that the caller does not know. */
-const ANYBODY = { id: '0'.repeat(16), name: '-' }
+const UNKNOWN_MEMBER = { id: '0'.repeat(16), name: '-' }
 
 /** No response was received. The request may or may not have arrived. */
-export class Unanswered extends Error {
+export class NoResponseError extends Error {
   override readonly name = 'Unanswered'
 }
 
 /** Sends the control request `introduce` and resolves with the response. */
 export async function introduce(
-  environment: Environment,
+  environment: TransportEnvironment,
   address: string,
   body: unknown,
   timeoutMs: number,
 ): Promise<unknown> {
   const { limits, clock } = environment
-  const answer = deferred<unknown>()
-  const member: MemberInfo = { ...ANYBODY, peer: address }
-  const refuse = (reason: string): void => answer.reject(new Error(`${address}: ${reason}`))
-  const fail = (reason: string): void => answer.reject(new Unanswered(`${address}: ${reason}`))
+  const response = deferred<unknown>()
+  const member: MemberInfo = { ...UNKNOWN_MEMBER, peer: address }
+  const reject = (reason: string): void => response.reject(new Error(`${address}: ${reason}`))
+  const fail = (reason: string): void => response.reject(new NoResponseError(`${address}: ${reason}`))
   const onFrame = (frame: Frame): void => {
-    if (frame.type !== FRAME.controlAnswer) return refuseFrame(frame, 'introduction')
-    const { isOk, body: said } = decodeControlAnswer(frame, limits.controlBytesMax)
-    if (isOk) answer.resolve(said)
-    else refuse(String(said))
+    if (frame.type !== FRAME.controlResponse) return rejectFrame(frame, 'introduction')
+    const { isOk, body: result } = decodeControlResponse(frame, limits.controlBytesMax)
+    if (isOk) response.resolve(result)
+    else reject(String(result))
   }
   const attempt = dial(environment, member, 'introduction', {
     onAccepted: (connection) => {
       connection.send(encodeControl(REQUEST, 'introduce', encodeJson(body)))
       return { onFrame, onClose: fail }
     },
-    onRefused: ({ detail }) => refuse(detail),
+    onRejected: ({ detail }) => reject(detail),
     onFailed: fail,
   })
   const timer = clock.after(timeoutMs, () => fail(`no answer within ${timeoutMs} ms`))
   try {
-    return await answer.promise
+    return await response.promise
   } finally {
     timer.cancel()
     attempt.close('the question is answered')
@@ -61,17 +61,22 @@ export async function introduce(
  * rejected. Only a callee can send an authenticated rejection (handshake.ts), and nothing else stops a node of release
  * 0.2.0.
  */
-export function summon(environment: Environment, clusterId: string, member: MemberInfo, timeoutMs: number): void {
+export function fence(
+  environment: TransportEnvironment,
+  clusterId: string,
+  member: MemberInfo,
+  timeoutMs: number,
+): void {
   const handshake = { ...environment.handshake, clusterId, admit: () => undefined }
   const attempt = dial({ ...environment, handshake }, member, 'raft', {
-    onAccepted: () => ({ onFrame: nothing, onClose: nothing }),
-    onRefused: nothing,
-    onFailed: nothing,
+    onAccepted: () => ({ onFrame: noop, onClose: noop }),
+    onRejected: noop,
+    onFailed: noop,
   })
   environment.clock.after(timeoutMs, () => attempt.close('it had time to call back'))
 }
 
-export interface Stranger {
+export interface UnregisteredNode {
   readonly name: string
   readonly version: string
   /** The peer secrets. The first one is tried first. */
@@ -82,17 +87,17 @@ export interface Stranger {
 }
 
 /** Like {@link introduce}, for a process that is not a node yet. */
-export function introduceStranger(
-  stranger: Stranger,
+export function discoverAsUnregistered(
+  node: UnregisteredNode,
   address: string,
   body: unknown,
   timeoutMs: number,
 ): Promise<unknown> {
-  const { clock, logger, secrets } = stranger
-  const hex = (bytes: number): string => Buffer.from(stranger.random(bytes)).toString('hex')
-  const { name, version } = stranger
+  const { clock, logger, secrets } = node
+  const hex = (bytes: number): string => Buffer.from(node.random(bytes)).toString('hex')
+  const { name, version } = node
   const self: PeerHello = { id: hex(8), name, boot: 0, incarnation: hex(16), url: '', version }
-  const environment: Environment = {
+  const environment: TransportEnvironment = {
     limits: TRANSPORT_LIMITS,
     clock,
     logger,
@@ -101,32 +106,32 @@ export function introduceStranger(
     counters: new Counters(),
     handlers: NO_HANDLERS,
     connections: new Set(),
-    encrypting: new Set(),
+    encryptedAddresses: new Set(),
     handshake: {
-      clusterId: ANYBODY.id,
+      clusterId: UNKNOWN_MEMBER.id,
       self,
       secrets,
       versions: PROTOCOL_VERSIONS,
       members: new Map(),
-      random: (bytes) => stranger.random(bytes),
+      random: (bytes) => node.random(bytes),
       admit: () => undefined,
     },
   }
   return introduce(environment, address, body, timeoutMs)
 }
 
-const nothing = (): void => {}
-const SILENT: Logger = { debug: nothing, info: nothing, warn: nothing, error: nothing }
+const noop = (): void => {}
+const SILENT: Logger = { debug: noop, info: noop, warn: noop, error: noop }
 
 /** This process does not listen, so it receives no requests. */
 const NO_HANDLERS: PeerHandlers = {
   admit: () => undefined,
   mustEncrypt: () => false,
-  onRefused: nothing,
-  onMessage: nothing,
-  onForward: nothing,
+  onRejected: noop,
+  onMessage: noop,
+  onForward: noop,
   onControl: () => Promise.reject(new Error('this process is not a node yet')),
   onSnapshot: () => Promise.reject(new Error('this process is not a node yet')),
-  onConnection: nothing,
-  onGone: nothing,
+  onConnection: noop,
+  onGone: noop,
 }

@@ -1,6 +1,6 @@
 // Encodes and decodes frames other than Raft messages: forwarded commands, control requests, snapshots.
 import { DecodeError } from '../lib/bytes.ts'
-import type { ControlKind, ForwardAnswer } from '../node/ports.ts'
+import type { ControlKind, ForwardResponse } from '../node/ports.ts'
 import type { Term } from '../raft/types.ts'
 import { encodeFrame, FRAME } from './frame.ts'
 import type { Frame, OutgoingFrame } from './frame.ts'
@@ -28,7 +28,7 @@ const CONTROL_KINDS: readonly string[] = [
 export const isControlKind = (kind: string): kind is ControlKind => CONTROL_KINDS.includes(kind)
 
 /** The responses that a leader sends. The forwarding node generates the other two kinds locally. */
-export type SentAnswer = Extract<ForwardAnswer, { kind: 'proposed' | 'not-proposed' }>
+export type SentForwardResponse = Extract<ForwardResponse, { kind: 'proposed' | 'not-proposed' }>
 
 /** A decoded forward frame. */
 interface Forward {
@@ -50,18 +50,18 @@ export function decodeForward(frame: Frame): Forward {
   return { request, number, commands: frame.body, term }
 }
 
-export const encodeForwardAnswer = (request: number, answer: SentAnswer): OutgoingFrame =>
+export const encodeForwardResponse = (request: number, response: SentForwardResponse): OutgoingFrame =>
   encodeFrame(
-    FRAME.forwardAnswer,
-    answer.kind === 'proposed'
-      ? packHeader([request, true, answer.id.term, answer.id.index])
-      : packHeader([request, false, clip(answer.code, CODE_LENGTH_MAX), clip(answer.detail, DETAIL_LENGTH_MAX)]),
+    FRAME.forwardResponse,
+    response.kind === 'proposed'
+      ? packHeader([request, true, response.id.term, response.id.index])
+      : packHeader([request, false, clip(response.code, CODE_LENGTH_MAX), clip(response.detail, DETAIL_LENGTH_MAX)]),
   )
 
-export function decodeForwardAnswer(frame: Frame): { request: number; answer: SentAnswer } {
+export function decodeForwardResponse(frame: Frame): { request: number; answer: SentForwardResponse } {
   const header = new HeaderReader(frame.header, 'forward answer')
   const request = header.integer('request')
-  const answer: SentAnswer = header.boolean('isProposed')
+  const response: SentForwardResponse = header.boolean('isProposed')
     ? { kind: 'proposed', id: header.entryId('id') }
     : {
         kind: 'not-proposed',
@@ -70,7 +70,7 @@ export function decodeForwardAnswer(frame: Frame): { request: number; answer: Se
       }
   header.end()
   expectNoBody(frame, 'forward answer')
-  return { request, answer }
+  return { request, answer: response }
 }
 
 export const encodeControl = (request: number, kind: ControlKind, body: Uint8Array): OutgoingFrame =>
@@ -85,10 +85,13 @@ export function decodeControl(frame: Frame, bytesMax: number): { request: number
 }
 
 /** `body` is the result, or the error message if `isOk` is false. */
-export const encodeControlAnswer = (request: number, isOk: boolean, body: Uint8Array): OutgoingFrame =>
-  encodeFrame(FRAME.controlAnswer, packHeader([request, isOk]), [body])
+export const encodeControlResponse = (request: number, isOk: boolean, body: Uint8Array): OutgoingFrame =>
+  encodeFrame(FRAME.controlResponse, packHeader([request, isOk]), [body])
 
-export function decodeControlAnswer(frame: Frame, bytesMax: number): { request: number; isOk: boolean; body: unknown } {
+export function decodeControlResponse(
+  frame: Frame,
+  bytesMax: number,
+): { request: number; isOk: boolean; body: unknown } {
   const header = new HeaderReader(frame.header, 'control answer')
   const request = header.integer('request')
   const isOk = header.boolean('isOk')
@@ -155,7 +158,7 @@ function decodeJson(bytes: Uint8Array, bytesMax: number, what: string): unknown 
 }
 
 /** Throws for a frame that is not allowed on this connection in this direction. */
-export function refuseFrame(frame: Frame, channel: string): never {
+export function rejectFrame(frame: Frame, channel: string): never {
   throw new DecodeError(`a frame of type 0x${frame.type.toString(16)} is not allowed on a ${channel} connection`)
 }
 

@@ -1,14 +1,14 @@
 // Maintains one outgoing connection to a peer. It reconnects immediately after a loss, then with jittered exponential
 // backoff.
 import type { MemberInfo, PeerHello, Timer } from '../node/ports.ts'
-import type { Connection, FrameHandler } from './connection.ts'
+import type { PeerConnection, FrameHandler } from './connection.ts'
 import { dial } from './dial.ts'
 import type { DialAttempt } from './dial.ts'
-import type { Environment } from './environment.ts'
+import type { TransportEnvironment } from './environment.ts'
 import type { Channel } from './handshake-codec.ts'
 
 export interface LiveLink {
-  readonly connection: Connection
+  readonly connection: PeerConnection
   readonly peer: PeerHello
 }
 
@@ -20,7 +20,7 @@ export interface LinkEvents {
 }
 
 export class Link {
-  readonly #environment: Environment
+  readonly #environment: TransportEnvironment
   readonly #member: MemberInfo
   readonly #channel: Channel
   readonly #events: LinkEvents
@@ -34,10 +34,10 @@ export class Link {
   #soonestDialMs: number
   /** True if a connection was lost and has been neither replaced nor reported through `onGone`. */
   #isLossUnreported = false
-  #isRefused = false
+  #isRejected = false
   #isClosed = false
 
-  constructor(environment: Environment, member: MemberInfo, channel: Channel, events: LinkEvents) {
+  constructor(environment: TransportEnvironment, member: MemberInfo, channel: Channel, events: LinkEvents) {
     this.#environment = environment
     this.#member = member
     this.#channel = channel
@@ -61,7 +61,7 @@ export class Link {
    * node.
    */
   retryNow(): void {
-    if (this.#timer === undefined || this.#isRefused || this.#isClosed) return
+    if (this.#timer === undefined || this.#isRejected || this.#isClosed) return
     this.#timer.cancel()
     this.#timer = undefined
     this.#dial()
@@ -90,12 +90,12 @@ export class Link {
     if (this.#isClosed) return
     this.#attempt = dial(this.#environment, this.#member, this.#channel, {
       onAccepted: (connection, peer) => this.#up({ connection, peer }),
-      onRefused: () => {
-        this.#isRefused = true
+      onRejected: () => {
+        this.#isRejected = true
         this.#retry()
       },
       onFailed: (reason, isGone) => {
-        this.#isRefused = false
+        this.#isRejected = false
         this.#reportFailure(reason)
         this.#retry()
         if (isGone) this.#reportGone()
@@ -106,7 +106,7 @@ export class Link {
   #up(live: LiveLink): FrameHandler {
     this.#live = live
     this.#isLossUnreported = false
-    this.#isRefused = false
+    this.#isRejected = false
     this.#backoffMs = this.#environment.limits.backoffMsMin
     this.#environment.log.forget(this.#cause)
     this.#environment.log.forget(`refused/${this.#member.name}/`)

@@ -56,13 +56,13 @@ export function encodeMessage(message: WireMessage): OutgoingFrame {
 
 function encodeAppend(message: AppendEntries): OutgoingFrame {
   const { from, to, term, prev, commitIndex, readRound, lastIndex } = message
-  const table: number[] = []
+  const entryTable: number[] = []
   const body: Uint8Array[] = []
   for (const entry of message.entries) {
-    table.push(entry.term, ENTRY_KINDS.indexOf(entry.kind), entry.data.length)
+    entryTable.push(entry.term, ENTRY_KINDS.indexOf(entry.kind), entry.data.length)
     if (entry.data.length > 0) body.push(entry.data)
   }
-  const header = packHeader([from, to, term, prev.term, prev.index, commitIndex, readRound, lastIndex, table])
+  const header = packHeader([from, to, term, prev.term, prev.index, commitIndex, readRound, lastIndex, entryTable])
   return encodeFrame(FRAME.appendEntries, header, body)
 }
 
@@ -205,20 +205,20 @@ function decodeAppend(header: HeaderReader, { from, to, term }: Envelope, body: 
   return { type: 'append-entries', from, to, term, prev, entries, commitIndex, readRound, lastIndex }
 }
 
-function decodeEntries(prev: EntryId, table: readonly number[], body: Uint8Array): Entry[] {
-  if (table.length % FIELDS_PER_ENTRY !== 0)
-    throw new DecodeError(`append-entries: ${table.length} numbers do not describe whole entries`)
-  const count = table.length / FIELDS_PER_ENTRY
+function decodeEntries(prev: EntryId, entryTable: readonly number[], body: Uint8Array): Entry[] {
+  if (entryTable.length % FIELDS_PER_ENTRY !== 0)
+    throw new DecodeError(`append-entries: ${entryTable.length} numbers do not describe whole entries`)
+  const count = entryTable.length / FIELDS_PER_ENTRY
   if (prev.index + count > Number.MAX_SAFE_INTEGER) throw new DecodeError('append-entries: an index is above 2^53 - 1')
   const entries: Entry[] = []
   let start = 0
   for (let at = 0; at < count; at++) {
-    const kind = ENTRY_KINDS[table[at * FIELDS_PER_ENTRY + 1]!]
+    const kind = ENTRY_KINDS[entryTable[at * FIELDS_PER_ENTRY + 1]!]
     if (kind === undefined) throw new DecodeError('append-entries: an entry is of an unknown kind')
-    const length = table[at * FIELDS_PER_ENTRY + 2]!
+    const length = entryTable[at * FIELDS_PER_ENTRY + 2]!
     if (length > body.length - start) throw new DecodeError('append-entries: the entries are cut short')
     entries.push({
-      term: table[at * FIELDS_PER_ENTRY]!,
+      term: entryTable[at * FIELDS_PER_ENTRY]!,
       index: prev.index + 1 + at,
       kind,
       data: body.subarray(start, start + length),

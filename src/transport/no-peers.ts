@@ -1,8 +1,8 @@
 // The transport of a single node that has no peer port.
 import { microtask } from '../lib/microtask.ts'
-import type { ForwardAnswer, PeerTransport } from '../node/ports.ts'
+import type { ForwardResponse, PeerTransport } from '../node/ports.ts'
 
-const nobody = (): Promise<never> => Promise.reject(new Error('this node has no port for other nodes'))
+const rejectNoPeers = (): Promise<never> => Promise.reject(new Error('this node has no port for other nodes'))
 
 export class NoPeers implements PeerTransport {
   start(): Promise<void> {
@@ -11,13 +11,13 @@ export class NoPeers implements PeerTransport {
 
   setMembers(): void {}
   review(): void {}
-  summon(): void {}
+  fence(): void {}
   send(): void {}
-  introduce = nobody
-  control = nobody
-  sendSnapshot = nobody
+  introduce = rejectNoPeers
+  control = rejectNoPeers
+  sendSnapshot = rejectNoPeers
 
-  forward(_to: unknown, _number: unknown, _commands: unknown, done: (answer: ForwardAnswer) => void): void {
+  forward(_to: unknown, _number: unknown, _commands: unknown, done: (response: ForwardResponse) => void): void {
     microtask(() => done({ kind: 'unsent' }))
   }
 

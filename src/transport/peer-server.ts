@@ -3,16 +3,16 @@ import { createServer } from 'node:net'
 import type { Server, Socket } from 'node:net'
 import type { PeerHello } from '../node/ports.ts'
 import type { NodeId } from '../raft/index.ts'
-import { Connection } from './connection.ts'
-import type { FrameHandler, Refused } from './connection.ts'
+import { PeerConnection } from './connection.ts'
+import type { FrameHandler, RejectedHandshake } from './connection.ts'
 import { track } from './environment.ts'
-import type { Environment } from './environment.ts'
+import type { TransportEnvironment } from './environment.ts'
 import type { Channel } from './handshake-codec.ts'
-import { receiveCall } from './encryption.ts'
+import { acceptSocket } from './encryption.ts'
 import { CalleeHandshake, unknownSecret } from './handshake.ts'
 
-export interface Accepted {
-  readonly connection: Connection
+export interface InboundConnection {
+  readonly connection: PeerConnection
   readonly peer: PeerHello
   readonly channel: Channel
 }
@@ -23,16 +23,16 @@ export interface ListenAddress {
 }
 
 export class PeerServer {
-  readonly #environment: Environment
-  readonly #onUp: (accepted: Accepted) => FrameHandler
+  readonly #environment: TransportEnvironment
+  readonly #onUp: (accepted: InboundConnection) => FrameHandler
   readonly #server: Server
   /** Keyed by channel and peer. A new connection replaces the old one, which the peer has abandoned. */
-  readonly #current = new Map<string, Accepted>()
+  readonly #current = new Map<string, InboundConnection>()
   /** Sockets that have not sent their first byte or are still in the TLS handshake. */
   readonly #receiving = new Set<Socket>()
   #handshakes = 0
 
-  constructor(environment: Environment, onUp: (accepted: Accepted) => FrameHandler) {
+  constructor(environment: TransportEnvironment, onUp: (accepted: InboundConnection) => FrameHandler) {
     this.#environment = environment
     this.#onUp = onUp
     this.#server = createServer({ noDelay: true }, (socket) => this.#accept(socket))
@@ -106,7 +106,7 @@ export class PeerServer {
     this.#handshakes++
     this.#receiving.add(socket)
     socket.once('close', () => this.#receiving.delete(socket))
-    receiveCall(socket, {
+    acceptSocket(socket, {
       secrets: handshake.secrets,
       clock,
       timeoutMs: limits.handshakeMsMax,
@@ -115,7 +115,7 @@ export class PeerServer {
         this.#open(stream, remote, isEncrypted)
       },
       onFailed: ({ reason, isOtherSecret }) => {
-        if (isOtherSecret) this.#refused({ by: 'us', ...unknownSecret(handshake) }, remote)
+        if (isOtherSecret) this.#rejected({ by: 'us', ...unknownSecret(handshake) }, remote)
         else this.#failed(reason, remote)
       },
     })
@@ -123,8 +123,8 @@ export class PeerServer {
 
   #open(socket: Socket, remote: string, isEncrypted: boolean): void {
     const { limits, clock, counters, log, handshake } = this.#environment
-    let known: Accepted | undefined
-    const connection = new Connection(socket, {
+    let known: InboundConnection | undefined
+    const connection = new PeerConnection(socket, {
       limits,
       clock,
       counters,
@@ -135,7 +135,7 @@ export class PeerServer {
         known = { connection, peer, channel }
         return this.#register(known)
       },
-      onRefused: (refused) => this.#refused(refused, remote),
+      onRejected: (rejected) => this.#rejected(rejected, remote),
       onFailed: (reason) => this.#failed(reason, remote),
       onCorrupt: (reason) => {
         const from = known === undefined ? 'an unknown node' : known.peer.name
@@ -149,7 +149,7 @@ export class PeerServer {
     track(this.#environment, connection)
   }
 
-  #register(accepted: Accepted): FrameHandler {
+  #register(accepted: InboundConnection): FrameHandler {
     const key = keyOf(accepted.peer.id, accepted.channel)
     const earlier = this.#current.get(key)
     this.#current.set(key, accepted)
@@ -171,16 +171,16 @@ export class PeerServer {
     log.warn('incoming', { remote, reason }, `the handshake with ${remote} failed: ${reason}`)
   }
 
-  #refused(refused: Pick<Refused, 'by' | 'code' | 'detail'>, remote: string): void {
+  #rejected(rejected: Pick<RejectedHandshake, 'by' | 'code' | 'detail'>, remote: string): void {
     const { counters, log } = this.#environment
     this.#handshakes--
     // Not an error: the caller reconnects with TLS.
-    if (refused.code === 'encryption') return
-    counters.add(refused.by === 'us' ? 'handshakes_refused_by_us' : 'handshakes_refused_by_peer')
-    const who = refused.by === 'us' ? `refused the connection from ${remote}` : `${remote} refused this node`
+    if (rejected.code === 'encryption') return
+    counters.add(rejected.by === 'us' ? 'handshakes_refused_by_us' : 'handshakes_refused_by_peer')
+    const who = rejected.by === 'us' ? `refused the connection from ${remote}` : `${remote} refused this node`
     // A peer's rejection code is not validated, so using it as a cause could grow the log's map without bound.
-    const cause = refused.by === 'us' ? refused.code : 'peer'
-    log.warn(`refused/in/${cause}`, { remote, refusal: refused.code }, `${who}: ${refused.detail}`)
+    const cause = rejected.by === 'us' ? rejected.code : 'peer'
+    log.warn(`refused/in/${cause}`, { remote, refusal: rejected.code }, `${who}: ${rejected.detail}`)
   }
 }
 

@@ -3,25 +3,25 @@
 import { deferred } from '../lib/deferred.ts'
 import type { Deferred } from '../lib/deferred.ts'
 import { TransientMap } from '../lib/transient.ts'
-import type { ControlKind, ForwardAnswer, MemberInfo, PeerHello, Timer } from '../node/ports.ts'
+import type { ControlKind, ForwardResponse, MemberInfo, PeerHello, Timer } from '../node/ports.ts'
 import type { Term } from '../raft/types.ts'
-import type { Environment } from './environment.ts'
+import type { TransportEnvironment } from './environment.ts'
 import { FRAME } from './frame.ts'
 import type { Frame, OutgoingFrame } from './frame.ts'
 import type { LiveLink } from './link.ts'
 import { Link } from './link.ts'
 import {
-  decodeControlAnswer,
-  decodeForwardAnswer,
+  decodeControlResponse,
+  decodeForwardResponse,
   encodeControl,
   encodeForward,
   encodeJson,
-  refuseFrame,
+  rejectFrame,
 } from './link-codec.ts'
 
 interface PendingForward {
   readonly frame: OutgoingFrame
-  readonly done: (answer: ForwardAnswer) => void
+  readonly done: (response: ForwardResponse) => void
 }
 
 interface PendingControl {
@@ -29,8 +29,8 @@ interface PendingControl {
   readonly timer: Timer
 }
 
-export class Requests {
-  readonly #environment: Environment
+export class RequestClient {
+  readonly #environment: TransportEnvironment
   readonly #member: MemberInfo
   readonly #link: Link
   /** Pending requests by number. Numbers are never reused, so late responses are recognised. */
@@ -40,7 +40,7 @@ export class Requests {
   #lastRequest = 0
 
   /** `onUp` is called for each new connection. */
-  constructor(environment: Environment, member: MemberInfo, onUp: (peer: PeerHello) => void) {
+  constructor(environment: TransportEnvironment, member: MemberInfo, onUp: (peer: PeerHello) => void) {
     this.#environment = environment
     this.#member = member
     this.#link = new Link(environment, member, 'forward', {
@@ -55,7 +55,7 @@ export class Requests {
     return this.#link
   }
 
-  forward(number: number, commands: Uint8Array, done: (answer: ForwardAnswer) => void, term?: Term): void {
+  forward(number: number, commands: Uint8Array, done: (response: ForwardResponse) => void, term?: Term): void {
     const { counters } = this.#environment
     const live = this.#link.live
     if (live === undefined) {
@@ -64,10 +64,10 @@ export class Requests {
       return
     }
     const frame = encodeForward(this.#nextRequest(), number, commands, term)
-    const refusal = this.#refusalOf(frame, live)
-    if (refusal !== undefined) {
+    const rejection = this.#rejectionOf(frame, live)
+    if (rejection !== undefined) {
       counters.add('forwards_overloaded')
-      queueMicrotask(() => done(refusal))
+      queueMicrotask(() => done(rejection))
       return
     }
     counters.add('forwards_sent')
@@ -89,15 +89,15 @@ export class Requests {
         new Error(`the control request has ${json.length} bytes, the limit is ${limits.controlBytesMax}`),
       )
     const request = this.#nextRequest()
-    const answer = deferred<unknown>()
+    const response = deferred<unknown>()
     const timer = clock.after(timeoutMs, () => {
       this.#controls.delete(request)
-      answer.reject(new Error(`${name} did not answer within ${timeoutMs} ms`))
+      response.reject(new Error(`${name} did not answer within ${timeoutMs} ms`))
     })
-    this.#controls.set(request, { answer, timer })
+    this.#controls.set(request, { answer: response, timer })
     counters.add('controls_sent')
     live.connection.send(encodeControl(request, kind, json))
-    return answer.promise
+    return response.promise
   }
 
   #nextRequest(): number {
@@ -106,7 +106,7 @@ export class Requests {
   }
 
   /** Returns the reason why the frame cannot be sent, or undefined if it can. */
-  #refusalOf(frame: OutgoingFrame, live: LiveLink): ForwardAnswer | undefined {
+  #rejectionOf(frame: OutgoingFrame, live: LiveLink): ForwardResponse | undefined {
     const { limits } = this.#environment
     const name = this.#member.name
     if (frame.bytes > limits.frameBytesMax)
@@ -123,22 +123,22 @@ export class Requests {
   }
 
   #received(frame: Frame): void {
-    if (frame.type === FRAME.forwardAnswer) this.#forwardAnswered(frame)
-    else if (frame.type === FRAME.controlAnswer) this.#controlAnswered(frame)
-    else refuseFrame(frame, 'forward')
+    if (frame.type === FRAME.forwardResponse) this.#onForwardResponse(frame)
+    else if (frame.type === FRAME.controlResponse) this.#onControlResponse(frame)
+    else rejectFrame(frame, 'forward')
   }
 
-  #forwardAnswered(frame: Frame): void {
-    const { request, answer } = decodeForwardAnswer(frame)
+  #onForwardResponse(frame: Frame): void {
+    const { request, answer: response } = decodeForwardResponse(frame)
     const pending = this.#forwards.delete(request)
     if (pending === undefined) return this.#environment.counters.add('late_answers')
     this.#forwardBytes -= pending.frame.bytes
-    pending.done(answer)
+    pending.done(response)
   }
 
-  #controlAnswered(frame: Frame): void {
+  #onControlResponse(frame: Frame): void {
     const { limits, counters } = this.#environment
-    const { request, isOk, body } = decodeControlAnswer(frame, limits.controlBytesMax)
+    const { request, isOk, body } = decodeControlResponse(frame, limits.controlBytesMax)
     const pending = this.#controls.delete(request)
     if (pending === undefined) return counters.add('late_answers')
     pending.timer.cancel()
@@ -153,9 +153,9 @@ export class Requests {
     this.#forwards.clear()
     this.#controls.clear()
     this.#forwardBytes = 0
-    for (const { answer, timer } of controls) {
+    for (const { answer: response, timer } of controls) {
       timer.cancel()
-      answer.reject(new Error(`the connection to ${this.#member.name} was lost before it answered`))
+      response.reject(new Error(`the connection to ${this.#member.name} was lost before it answered`))
     }
     for (const { frame, done } of forwards) {
       counters.add(frame.isStarted ? 'forwards_lost' : 'forwards_unsent')
@@ -164,4 +164,4 @@ export class Requests {
   }
 }
 
-const notProposed = (code: string, detail: string): ForwardAnswer => ({ kind: 'not-proposed', code, detail })
+const notProposed = (code: string, detail: string): ForwardResponse => ({ kind: 'not-proposed', code, detail })

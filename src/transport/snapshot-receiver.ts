@@ -4,9 +4,9 @@ import { AssertionError } from '../lib/assert.ts'
 import { DecodeError } from '../lib/bytes.ts'
 import type { PeerHello, Timer } from '../node/ports.ts'
 import type { Term } from '../raft/types.ts'
-import type { Connection, FrameHandler } from './connection.ts'
+import type { PeerConnection, FrameHandler } from './connection.ts'
 import { messageOf } from './environment.ts'
-import type { Environment } from './environment.ts'
+import type { TransportEnvironment } from './environment.ts'
 import { FRAME } from './frame.ts'
 import type { Frame } from './frame.ts'
 import {
@@ -15,12 +15,12 @@ import {
   decodeSnapshotChunk,
   decodeSnapshotEnd,
   encodeSnapshotDone,
-  refuseFrame,
+  rejectFrame,
 } from './link-codec.ts'
 
 /** Buffers received chunks for a single consumer. */
 class ChunkQueue implements AsyncIterable<Uint8Array> {
-  readonly #connection: Connection
+  readonly #connection: PeerConnection
   readonly #bytesMax: number
   #chunks: Uint8Array[] = []
   #bytes = 0
@@ -29,7 +29,7 @@ class ChunkQueue implements AsyncIterable<Uint8Array> {
   #isPaused = false
   #wake: (() => void) | undefined
 
-  constructor(connection: Connection, bytesMax: number) {
+  constructor(connection: PeerConnection, bytesMax: number) {
     this.#connection = connection
     this.#bytesMax = bytesMax
   }
@@ -97,15 +97,15 @@ class ChunkQueue implements AsyncIterable<Uint8Array> {
 }
 
 export class SnapshotReceiver implements FrameHandler {
-  readonly #environment: Environment
-  readonly #connection: Connection
+  readonly #environment: TransportEnvironment
+  readonly #connection: PeerConnection
   readonly #peer: PeerHello
   #chunks: ChunkQueue | undefined
   #received = 0
   #isEnded = false
   #idleTimer: Timer
 
-  constructor(environment: Environment, connection: Connection, peer: PeerHello) {
+  constructor(environment: TransportEnvironment, connection: PeerConnection, peer: PeerHello) {
     this.#environment = environment
     this.#connection = connection
     this.#peer = peer
@@ -125,7 +125,7 @@ export class SnapshotReceiver implements FrameHandler {
       case FRAME.snapshotAbort:
         return this.#aborted(decodeSnapshotAbort(frame))
       default:
-        return refuseFrame(frame, 'snapshot')
+        return rejectFrame(frame, 'snapshot')
     }
   }
 

@@ -4,11 +4,11 @@ import { deferred } from '../lib/deferred.ts'
 import type { Deferred } from '../lib/deferred.ts'
 import type { MemberInfo, StateSnapshot } from '../node/ports.ts'
 import type { Term } from '../raft/types.ts'
-import type { Connection, FrameHandler } from './connection.ts'
+import type { PeerConnection, FrameHandler } from './connection.ts'
 import { dial } from './dial.ts'
 import type { DialAttempt } from './dial.ts'
 import { messageOf } from './environment.ts'
-import type { Environment } from './environment.ts'
+import type { TransportEnvironment } from './environment.ts'
 import { FRAME } from './frame.ts'
 import type { Frame } from './frame.ts'
 import {
@@ -17,17 +17,17 @@ import {
   encodeSnapshotBegin,
   encodeSnapshotChunk,
   encodeSnapshotEnd,
-  refuseFrame,
+  rejectFrame,
 } from './link-codec.ts'
 
 export class SnapshotSender {
-  readonly #environment: Environment
+  readonly #environment: TransportEnvironment
   readonly #member: MemberInfo
   /** The result of the current transfer: the peer's response, or the failure that ended the transfer. */
   #outcome: Deferred<void> | undefined
   #attempt: DialAttempt | undefined
 
-  constructor(environment: Environment, member: MemberInfo) {
+  constructor(environment: TransportEnvironment, member: MemberInfo) {
     this.#environment = environment
     this.#member = member
   }
@@ -60,16 +60,18 @@ export class SnapshotSender {
     this.#attempt?.close(reason)
   }
 
-  async #connect(outcome: Deferred<void>): Promise<Connection> {
-    const up = deferred<Connection>()
+  async #connect(outcome: Deferred<void>): Promise<PeerConnection> {
+    const up = deferred<PeerConnection>()
     const name = this.#member.name
     this.#attempt = dial(this.#environment, this.#member, 'snapshot', {
       onAccepted: (connection) => {
         up.resolve(connection)
         return this.#handler(outcome)
       },
-      onRefused: (refused) =>
-        up.reject(new Error(`${refused.by === 'us' ? 'this node refused' : 'refused by'} ${name}: ${refused.detail}`)),
+      onRejected: (rejected) =>
+        up.reject(
+          new Error(`${rejected.by === 'us' ? 'this node refused' : 'refused by'} ${name}: ${rejected.detail}`),
+        ),
       onFailed: (reason) => up.reject(new Error(`cannot reach ${name}: ${reason}`)),
     })
     return up.promise
@@ -78,7 +80,7 @@ export class SnapshotSender {
   #handler(outcome: Deferred<void>): FrameHandler {
     const name = this.#member.name
     const received = (frame: Frame): void => {
-      if (frame.type !== FRAME.snapshotDone) refuseFrame(frame, 'snapshot')
+      if (frame.type !== FRAME.snapshotDone) rejectFrame(frame, 'snapshot')
       const failure = decodeSnapshotDone(frame)
       if (failure === undefined) outcome.resolve()
       else outcome.reject(new Error(`${name} could not install the snapshot: ${failure}`))
@@ -90,7 +92,12 @@ export class SnapshotSender {
   }
 
   /** The peer may respond before the stream ends, if it has failed or no longer needs the snapshot. */
-  async #stream(connection: Connection, term: Term, snapshot: StateSnapshot, outcome: Deferred<void>): Promise<void> {
+  async #stream(
+    connection: PeerConnection,
+    term: Term,
+    snapshot: StateSnapshot,
+    outcome: Deferred<void>,
+  ): Promise<void> {
     let isSettled = false
     const settled = outcome.promise.then(
       () => (isSettled = true),
@@ -126,7 +133,7 @@ export class SnapshotSender {
   }
 
   /** Sends the reason, and waits until the peer responds or `lastFrameMsMax` has passed. */
-  async #abort(connection: Connection, reason: string, settled: Promise<unknown>): Promise<void> {
+  async #abort(connection: PeerConnection, reason: string, settled: Promise<unknown>): Promise<void> {
     connection.send(encodeSnapshotAbort(reason))
     const { limits, clock } = this.#environment
     const late = deferred<void>()
@@ -139,7 +146,7 @@ export class SnapshotSender {
    * Closes the connection if the peer stops consuming, because an open snapshot holds resources. Stopped after the last
    * chunk.
    */
-  #watchIdle(connection: Connection): { moved(): void; stop(): void } {
+  #watchIdle(connection: PeerConnection): { moved(): void; stop(): void } {
     const { limits, clock } = this.#environment
     const watch = (): { cancel(): void } =>
       clock.after(limits.snapshotIdleMsMax, () =>

@@ -5,7 +5,7 @@ import { assert, unreachable } from '../lib/assert.ts'
 import type {
   Clock,
   ControlKind,
-  ForwardAnswer,
+  ForwardResponse,
   Logger,
   MemberInfo,
   PeerHandlers,
@@ -14,26 +14,26 @@ import type {
   StateSnapshot,
 } from '../node/ports.ts'
 import type { Message, NodeId, Term } from '../raft/index.ts'
-import { Answers } from './answers.ts'
-import type { Connection, FrameHandler } from './connection.ts'
+import { RequestServer } from './answers.ts'
+import type { PeerConnection, FrameHandler } from './connection.ts'
 import { Counters } from './counters.ts'
 import { parseAddress } from './dial.ts'
-import type { Environment } from './environment.ts'
+import type { TransportEnvironment } from './environment.ts'
 import { checkIdentity } from './handshake-codec.ts'
 import type { VersionRange } from './handshake-codec.ts'
 import { PROTOCOL_VERSIONS } from './handshake.ts'
 import { isNodeId } from './header.ts'
 import { TRANSPORT_LIMITS } from './limits.ts'
 import type { TransportLimits } from './limits.ts'
-import { refuseFrame } from './link-codec.ts'
-import { introduce, summon } from './introduction.ts'
+import { rejectFrame } from './link-codec.ts'
+import { introduce, fence } from './introduction.ts'
 import { Link } from './link.ts'
 import type { LiveLink } from './link.ts'
 import { decodeMessage, encodeMessage } from './message-codec.ts'
 import { PeerServer } from './peer-server.ts'
-import type { Accepted, ListenAddress } from './peer-server.ts'
+import type { InboundConnection, ListenAddress } from './peer-server.ts'
 import { RateLimitedLog } from './rate-limited-log.ts'
-import { Requests } from './requests.ts'
+import { RequestClient } from './requests.ts'
 import { SnapshotReceiver } from './snapshot-receiver.ts'
 import { SnapshotSender } from './snapshot-sender.ts'
 
@@ -63,12 +63,12 @@ interface Peer {
   /** Mutable, so that each new connection uses the member's latest address. */
   readonly member: { -readonly [Name in keyof MemberInfo]: MemberInfo[Name] }
   readonly raft: Link
-  readonly requests: Requests
+  readonly requests: RequestClient
   readonly snapshots: SnapshotSender
 }
 
 interface Started {
-  readonly environment: Environment
+  readonly environment: TransportEnvironment
   readonly server: PeerServer
   readonly peers: Map<NodeId, Peer>
 }
@@ -140,9 +140,9 @@ export class TcpTransport implements PeerTransport {
     const callees = [...peers.values()].flatMap(({ raft }) => (raft.live === undefined ? [] : [raft.live.peer]))
     for (const peer of [...server.callers, ...callees]) {
       // A promise means that the peer is admitted and its admission is being recorded.
-      const refusal = environment.handlers.admit(peer)
-      if (typeof refusal !== 'string') continue
-      const reason = `${peer.name} is not admitted any more: ${refusal}`
+      const rejection = environment.handlers.admit(peer)
+      if (typeof rejection !== 'string') continue
+      const reason = `${peer.name} is not admitted any more: ${rejection}`
       server.closeAll(peer.id, reason)
       const known = peers.get(peer.id)
       for (const link of [known?.raft, known?.requests.link]) link?.live?.connection.close(reason)
@@ -154,15 +154,21 @@ export class TcpTransport implements PeerTransport {
     return introduce(this.#started.environment, address, body, timeoutMs)
   }
 
-  summon(clusterId: string, member: MemberInfo, timeoutMs: number): void {
-    if (this.#started !== undefined && !this.#isClosed) summon(this.#started.environment, clusterId, member, timeoutMs)
+  fence(clusterId: string, member: MemberInfo, timeoutMs: number): void {
+    if (this.#started !== undefined && !this.#isClosed) fence(this.#started.environment, clusterId, member, timeoutMs)
   }
 
   send(messages: readonly Message[]): void {
     for (const message of messages) this.#sendOne(message)
   }
 
-  forward(to: NodeId, number: number, commands: Uint8Array, done: (answer: ForwardAnswer) => void, term?: Term): void {
+  forward(
+    to: NodeId,
+    number: number,
+    commands: Uint8Array,
+    done: (response: ForwardResponse) => void,
+    term?: Term,
+  ): void {
     const peer = this.#peer(to)
     if (peer === undefined) queueMicrotask(() => done({ kind: 'unsent' }))
     else peer.requests.forward(number, commands, done, term)
@@ -220,7 +226,7 @@ export class TcpTransport implements PeerTransport {
     return this.#isClosed ? undefined : this.#started?.peers.get(id)
   }
 
-  #makeEnvironment(handlers: PeerHandlers): Environment {
+  #makeEnvironment(handlers: PeerHandlers): TransportEnvironment {
     const { clusterId, self, secrets, logger, clock } = this.#options
     const limits: TransportLimits = { ...TRANSPORT_LIMITS, ...this.#options.limits }
     return {
@@ -231,7 +237,7 @@ export class TcpTransport implements PeerTransport {
       counters: this.#counters,
       handlers,
       connections: new Set(),
-      encrypting: new Set(),
+      encryptedAddresses: new Set(),
       handshake: {
         clusterId,
         self,
@@ -245,7 +251,7 @@ export class TcpTransport implements PeerTransport {
     }
   }
 
-  #startPeer(environment: Environment, { id, name, peer: address }: MemberInfo): Peer {
+  #startPeer(environment: TransportEnvironment, { id, name, peer: address }: MemberInfo): Peer {
     const member = { id, name, peer: address }
     const peer: Peer = {
       member,
@@ -253,7 +259,7 @@ export class TcpTransport implements PeerTransport {
         onUp: (live) => this.#raftUp(live),
         onGone: () => this.#portRefused(member.id),
       }),
-      requests: new Requests(environment, member, (peer) => this.#noteBoot(peer)),
+      requests: new RequestClient(environment, member, (peer) => this.#noteBoot(peer)),
       snapshots: new SnapshotSender(environment, member),
     }
     peer.raft.start()
@@ -269,7 +275,7 @@ export class TcpTransport implements PeerTransport {
     else this.#sendOn(connection, message)
   }
 
-  #sendOn(connection: Connection, message: Exclude<Message, { type: 'install-snapshot' }>): void {
+  #sendOn(connection: PeerConnection, message: Exclude<Message, { type: 'install-snapshot' }>): void {
     const { limits, log } = this.#started!.environment
     // Checked before encoding, to save that cost when the queue is full.
     if (connection.queuedBytes >= limits.queueBytesMax) return this.#counters.add('dropped_queue_full')
@@ -310,16 +316,16 @@ export class TcpTransport implements PeerTransport {
     environment.logger.info({ peer: name, url, version, encrypted: connection.isEncrypted }, `connected to ${name}`)
     environment.handlers.onConnection(peer.id, true)
     return {
-      onFrame: (frame) => refuseFrame(frame, 'raft'),
+      onFrame: (frame) => rejectFrame(frame, 'raft'),
       onClose: () => {
         if (!this.#isClosed) environment.handlers.onConnection(peer.id, false)
       },
     }
   }
 
-  #accepted({ connection, peer, channel }: Accepted): FrameHandler {
+  #accepted({ connection, peer, channel }: InboundConnection): FrameHandler {
     const { environment, peers } = this.#started!
-    if (channel === 'introduction') return new Answers(environment, connection, peer, true)
+    if (channel === 'introduction') return new RequestServer(environment, connection, peer, true)
     this.#noteBoot(peer)
     const known = peers.get(peer.id)
     if (known !== undefined) retryNow(known)
@@ -327,7 +333,7 @@ export class TcpTransport implements PeerTransport {
       case 'raft':
         return this.#receiveMessages(peer)
       case 'forward':
-        return new Answers(environment, connection, peer)
+        return new RequestServer(environment, connection, peer)
       case 'snapshot':
         return new SnapshotReceiver(environment, connection, peer)
       default:

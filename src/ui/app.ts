@@ -3,42 +3,42 @@ import { render } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { html } from './parts/html.ts'
 import { Icon, IconButton } from './parts/icons.ts'
-import { Notices, Questions } from './parts/notices.ts'
-import { place } from './parts/place.ts'
-import { useStore } from './parts/store.ts'
+import { Notifications, ConfirmationDialog } from './parts/notices.ts'
+import { route } from './parts/place.ts'
+import { useObservable } from './parts/store.ts'
 import { focusHome } from './parts/focus.ts'
 import { VIEWS } from './pure/address.ts'
-import type { View } from './pure/address.ts'
-import { followHealth } from './server/health.ts'
-import { followFigures } from './server/readings.ts'
+import type { ViewName } from './pure/address.ts'
+import { pollHealth } from './server/health.ts'
+import { pollMetrics } from './server/readings.ts'
 import { isLoginNeeded } from './server/request.ts'
 import { Cluster } from './views/cluster.ts'
-import { Figures } from './views/figures.ts'
+import { Metrics } from './views/figures.ts'
 import { Jump, JumpButton } from './views/jump.ts'
 import { Keys } from './views/keys.ts'
 import { Live } from './views/live.ts'
 import { Locks } from './views/locks.ts'
 import { Account, Login } from './views/login.ts'
 import { Shortcuts, useShortcuts } from './views/shortcuts.ts'
-import { Banner, Main, State } from './views/state.ts'
-import { nextTheme } from './parts/theme.ts'
+import { Banner, Main, ClusterBadge } from './views/state.ts'
+import { toggleTheme } from './parts/theme.ts'
 
-const TITLES: Readonly<Record<View, string>> = {
+const TITLES: Readonly<Record<ViewName, string>> = {
   keys: 'Keys',
   live: 'Live',
   cluster: 'Cluster',
   locks: 'Locks',
   figures: 'Figures',
 }
-const CONTENT = { keys: Keys, live: Live, cluster: Cluster, locks: Locks, figures: Figures }
+const CONTENT = { keys: Keys, live: Live, cluster: Cluster, locks: Locks, figures: Metrics }
 
 function App() {
-  const { view } = useStore(place)
-  const isLogin = useStore(isLoginNeeded)
+  const { view } = useObservable(route)
+  const isLogin = useObservable(isLoginNeeded)
   const [isHelp, setHelp] = useState(false)
   const [isJump, setJump] = useState(false)
   useEffect(() => {
-    const ends = isLogin ? [] : [followHealth(), followFigures()]
+    const ends = isLogin ? [] : [pollHealth(), pollMetrics()]
     return () => ends.forEach((end) => end())
   }, [isLogin])
   useShortcuts({ onHelp: () => setHelp(true), onJump: () => setJump(!isLogin) })
@@ -57,16 +57,16 @@ function App() {
             </a>`,
         )}
       </nav>
-      ${!isLogin && html`<${JumpButton} onClick=${() => setJump(true)} /><${State} />`}
+      ${!isLogin && html`<${JumpButton} onClick=${() => setJump(true)} /><${ClusterBadge} />`}
       <${Account} />
-      <${IconButton} icon="theme" label="Light or dark" onClick=${nextTheme} />
+      <${IconButton} icon="theme" label="Light or dark" onClick=${toggleTheme} />
     </header>
     ${!isLogin && html`<${Banner} />`}
     <${Main}>${isLogin ? html`<${Login} />` : html`<${CONTENT[view]} />`}<//>
     ${isJump && html`<${Jump} onClose=${() => setJump(false)} />`}
     <${Shortcuts} isOpen=${isHelp} onOpen=${setHelp} />
-    <${Notices} />
-    <${Questions} />
+    <${Notifications} />
+    <${ConfirmationDialog} />
   `
 }
 

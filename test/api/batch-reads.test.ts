@@ -8,7 +8,7 @@ import {
   encodeBatchRequest,
   encodeBatchResponse,
 } from '../../src/api/batch-codec.ts'
-import type { BatchAnswer, BatchItem } from '../../src/api/batch-codec.ts'
+import type { BatchItemResponse, BatchItem } from '../../src/api/batch-codec.ts'
 import { decodeCommands } from '../../src/api/command-codec.ts'
 import { DecodeError } from '../../src/lib/bytes.ts'
 
@@ -19,11 +19,11 @@ const READS: readonly BatchItem[] = [
   { op: 'read', key: 'b', consistency: 'stale', maxStaleMs: 500, minRevision: 17 },
 ]
 const entry = { value: Buffer.from('hi'), contentType: '', createRevision: 7, modRevision: 17, version: 3, lease: '' }
-const ANSWERS: readonly BatchAnswer[] = [
+const ANSWERS: readonly BatchItemResponse[] = [
   { kind: 'read', revision: 17, stalenessMs: undefined, entry, ttlMs: undefined },
   { kind: 'read', revision: 17, stalenessMs: 5, entry: undefined, ttlMs: undefined },
 ]
-const MORE: readonly BatchAnswer[] = [
+const MORE: readonly BatchItemResponse[] = [
   ...ANSWERS,
   {
     kind: 'read',

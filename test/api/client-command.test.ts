@@ -104,17 +104,17 @@ describe('a client’s command', () => {
     ['a session for too long', { op: 'session-open', session: '00000000000000a1', ttlMs: 86_400_001 }, /time to live/],
     [
       'sequence 0',
-      put('k', { once: { ...session, sequence: 0, acknowledgedBelow: 0 } }),
+      put('k', { dedup: { ...session, sequence: 0, acknowledgedBelow: 0 } }),
       /sequence number must be a positive integer/,
     ],
     [
       'a future acknowledged',
-      put('k', { once: { ...session, sequence: 2, acknowledgedBelow: 3 } }),
+      put('k', { dedup: { ...session, sequence: 2, acknowledgedBelow: 3 } }),
       /acknowledged mark must be from 0 to/,
     ],
     [
       'an idempotency key too long',
-      put('k', { once: { kind: 'key', key: 'x'.repeat(385), fingerprint: '00000000000000f1' } }),
+      put('k', { dedup: { kind: 'key', key: 'x'.repeat(385), fingerprint: '00000000000000f1' } }),
       /the limit is 384/,
     ],
     [

@@ -2,11 +2,11 @@
 import * as fc from 'fast-check'
 import { encodeCommand, encodeEntry } from '../../src/api/command-codec.ts'
 import { NO_CONDITION } from '../../src/api/commands.ts'
-import type { ClientCommand, Command, Compare, Condition, KeyRange, Once } from '../../src/api/commands.ts'
+import type { ClientCommand, Command, Compare, Condition, KeyRange, DedupId } from '../../src/api/commands.ts'
 import type { EntryBatch, GroupTag } from '../../src/api/log-entries.ts'
 import { OPERATIONS } from '../../src/api/operations.ts'
 import { ByteWriter, keyFromBytes } from '../../src/lib/bytes.ts'
-import { commandsOfTable, mixOf } from './commands-of-table.ts'
+import { commandArbitraries, mixOf } from './commands-of-table.ts'
 
 const latin1 = (size: { minLength: number; maxLength: number }): fc.Arbitrary<string> =>
   fc.uint8Array(size).map((bytes) => keyFromBytes(bytes))
@@ -21,8 +21,8 @@ const positive = fc.maxSafeNat().filter((number) => number > 0)
 const rarely = <T>(arbitrary: fc.Arbitrary<T>): fc.Arbitrary<T | undefined> =>
   fc.oneof({ weight: 3, arbitrary: fc.constant(undefined) }, { weight: 1, arbitrary })
 
-export const once: fc.Arbitrary<Once> = fc.oneof(
-  fc.tuple(id, positive, fc.maxSafeNat()).map(([session, a, b]): Once => ({
+export const once: fc.Arbitrary<DedupId> = fc.oneof(
+  fc.tuple(id, positive, fc.maxSafeNat()).map(([session, a, b]): DedupId => ({
     kind: 'session',
     session,
     sequence: Math.max(a, b),
@@ -76,15 +76,15 @@ const SAMPLES = {
   name,
   newLease: rarely(fc.oneof(lease, fc.constant(''))),
   newValue: rarely(value),
-  once: rarely(once),
+  dedup: rarely(once),
   onlyWaiting: fc.constantFrom(undefined, true),
   order: fc.constantFrom('key', 'version', 'createRevision', 'modRevision', 'value'),
-  sparesPasts: fc.constantFrom(undefined, true),
+  keepsVersions: fc.constantFrom(undefined, true),
   owner: fc.string({ maxLength: 50, unit: 'grapheme' }),
   'put.lease': rarely(lease),
   'put.ttlMs': rarely(fc.integer({ min: 1, max: 315_360_000_000 })),
   range,
-  remark: rarely(fc.record({ client: fc.constantFrom('', 'ädä@laptop'), note: fc.constantFrom('why', '✓') })),
+  annotation: rarely(fc.record({ client: fc.constantFrom('', 'ädä@laptop'), note: fc.constantFrom('why', '✓') })),
   reverse: fc.boolean(),
   revision: fc.maxSafeNat(),
   'advance-revision.revision': fc.integer({ min: 0, max: 1e15 }),
@@ -99,7 +99,7 @@ const SAMPLES = {
   wantsPrevious: fc.boolean(),
 }
 
-const table: Record<string, fc.Arbitrary<Command>> = commandsOfTable(SAMPLES)
+const table: Record<string, fc.Arbitrary<Command>> = commandArbitraries(SAMPLES)
 const WEIGHTS = { put: 8, delete: 4, txn: 4 }
 
 const isSingle = ([op]: [string, unknown]): boolean =>

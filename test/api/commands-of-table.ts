@@ -26,7 +26,7 @@ const branches = (operation) => ({
  * By operation: random commands of it. `samples` has values by the name of the field, or by operation and field, such as 'lock.value'.
  * A value that is undefined leaves the field out. Combinations that clients may not send are left out.
  */
-export function commandsOfTable(samples) {
+export function commandArbitraries(samples) {
   const valuesOf = (op, field) => {
     const found = samples[`${op}.${field}`] ?? samples[field]
     if (found === undefined)
@@ -43,7 +43,7 @@ export function commandsOfTable(samples) {
       if (isInside && isOuter) continue
       parts[field] = more[field] ?? valuesOf(op, field)
     }
-    if (!isInside && 'once' in codec.fields) parts.remark = valuesOf(op, 'remark')
+    if (!isInside && 'dedup' in codec.fields) parts.annotation = valuesOf(op, 'annotation')
     if (isInside && 'condition' in codec.fields) parts.condition = fc.constant(NO_CONDITION)
     return fc.record(parts).map(withoutAbsent).filter(isAllowed(codec))
   }

@@ -41,7 +41,7 @@ test.each<[string, ...number[]]>([
   ['keys of one lease; of all', KV_LIMITS.leaseKeysMax, KV_LIMITS.attachedKeysMax],
   ['name of a lock or an election', WIRE_LIMITS.lockNameBytesMax],
   ['owner; value of an election', WIRE_LIMITS.ownerBytesMax, WIRE_LIMITS.proclaimedBytesMax],
-  ['queue of one lock', KV_LIMITS.lockPlacesMax],
+  ['queue of one lock', KV_LIMITS.lockQueueMax],
   ['`Idempotency-Key`', WIRE_LIMITS.idempotencyKeyBytesMax],
   ['remembered idempotency keys', KV_LIMITS.idempotencyKeysMax, KV_LIMITS.idempotencyMs],
   ['answer that a repeat can get', KV_LIMITS.resultBytesMax],

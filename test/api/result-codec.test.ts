@@ -8,7 +8,7 @@ import {
   encodeBatchRequest,
   encodeBatchResponse,
 } from '../../src/api/batch-codec.ts'
-import type { BatchAnswer } from '../../src/api/batch-codec.ts'
+import type { BatchItemResponse } from '../../src/api/batch-codec.ts'
 import { NO_CONDITION } from '../../src/api/commands.ts'
 import type { ClientCommand } from '../../src/api/commands.ts'
 import type { CommandResult, KeyEntry, TxnOperationResult } from '../../src/api/command-results.ts'
@@ -115,18 +115,18 @@ describe('a batch', () => {
     contentType: '',
     condition: NO_CONDITION,
     wantsPrevious: false,
-    once: { kind: 'session', session: '00000000000000a1', sequence: 2, acknowledgedBelow: 1 },
+    dedup: { kind: 'session', session: '00000000000000a1', sequence: 2, acknowledgedBelow: 1 },
   }
 
   test('carries commands and answers in order', () => {
     const commands: ClientCommand[] = [put, { op: 'lease-keep-alive', lease: '0000000000000001' }]
     expect(decodeBatchRequest(encodeBatchRequest(commands))).toEqual(commands)
-    const answers: BatchAnswer[] = [
+    const responses: BatchItemResponse[] = [
       ...RESULTS.map((result) => ({ kind: 'result' as const, result })),
       { kind: 'error', code: 'OVERLOADED', outcome: 'not-applied', retryAfterMs: 250, detail: 'später' },
       { kind: 'error', code: 'TIMEOUT', outcome: 'unknown', detail: '' },
     ]
-    expect(decodeBatchResponse(encodeBatchResponse(answers))).toEqual(answers)
+    expect(decodeBatchResponse(encodeBatchResponse(responses))).toEqual(responses)
   })
 
   test.each([
@@ -141,7 +141,7 @@ describe('a batch', () => {
     ],
     [
       'an idempotency key, whose scope only the server may say',
-      encodeBatchRequest([{ ...put, once: { kind: 'key', key: 'other/x', fingerprint: '00000000000000f1' } }]),
+      encodeBatchRequest([{ ...put, dedup: { kind: 'key', key: 'other/x', fingerprint: '00000000000000f1' } }]),
       /cannot have an idempotency key/,
     ],
   ])('is refused with %s', (_what, bytes, message) => {

@@ -5,9 +5,9 @@ import { readFileSync } from 'node:fs'
 import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { DELETE_LAYOUT, KEY_OPERATIONS, PUT_LAYOUT } from '../../src/api/key-operations.ts'
-import { READ_NUMBER, REMARK_NUMBER, VOUCH_NUMBER } from '../../src/api/operation.ts'
+import { READ_NUMBER, ANNOTATION_NUMBER, AUTH_STAMP_NUMBER } from '../../src/api/operation.ts'
 import { OPERATIONS } from '../../src/api/operations.ts'
-import { REFUSALS } from '../../src/api/refusals.ts'
+import { REJECTIONS } from '../../src/api/refusals.ts'
 import { RESULTS } from '../../src/api/results.ts'
 import { CLUSTER_VERSION_MAX } from '../../src/api/cluster-version.ts'
 import { buildProgram } from '../../src/cli/main.ts'
@@ -67,7 +67,7 @@ describe('FORMAT.md shows', () => {
   })
 
   test('each refusal', () => {
-    const rows = byNumber(REFUSALS).map(([name, { number, code }]) => `| ${number} | ${name} | ${code} |`)
+    const rows = byNumber(REJECTIONS).map(([name, { number, code }]) => `| ${number} | ${name} | ${code} |`)
     expect(rowsUnder('Refusals')).toEqual(rows)
   })
 })
@@ -75,10 +75,13 @@ describe('FORMAT.md shows', () => {
 test.each([
   [
     'operations',
-    [...Object.values(OPERATIONS), ...[READ_NUMBER, VOUCH_NUMBER, REMARK_NUMBER].map((number) => ({ number }))],
+    [
+      ...Object.values(OPERATIONS),
+      ...[READ_NUMBER, AUTH_STAMP_NUMBER, ANNOTATION_NUMBER].map((number) => ({ number })),
+    ],
   ],
   ['results', Object.values(RESULTS)],
-  ['refusals', Object.values(REFUSALS)],
+  ['refusals', Object.values(REJECTIONS)],
 ])('the numbers of %s are all different', (_table, rows) => {
   const numbers = rows.map(({ number }) => number)
   const taken = numbers.filter((number, at) => numbers.indexOf(number) !== at)

@@ -3,24 +3,24 @@ import { mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
 import { Archive } from '../../src/archive/archive.ts'
-import { FolderPlace } from '../../src/archive/folder-place.ts'
-import { S3Place } from '../../src/archive/s3-place.ts'
+import { DirectoryBackend } from '../../src/archive/folder-place.ts'
+import { S3Backend } from '../../src/archive/s3-place.ts'
 import { planRestore } from '../../src/restore/from-archive.ts'
 import { KEYS, MockS3, REGION } from './mock-s3.ts'
-import { DAY_MS, HOUR_MS, MINUTE_MS, TimedArchivist } from './timed-archivist.ts'
-import { temporaryFolder, WrittenState } from './written-state.ts'
+import { DAY_MS, HOUR_MS, MINUTE_MS, SchedulerHarness } from './timed-archivist.ts'
+import { temporaryDirectory, TestSource } from './written-state.ts'
 
 const CLUSTER = '00000000000000aa-a1'
 
 async function begun(archive, schedule) {
-  const source = await WrittenState.open()
+  const source = await TestSource.open()
   await source.write({ a: 'first' })
-  const timed = new TimedArchivist(source, archive, schedule)
+  const timed = new SchedulerHarness(source, archive, schedule)
   await timed.pass(MINUTE_MS)
   return { source, timed }
 }
 
-const folderArchive = (folder = temporaryFolder(), key) => new Archive(new FolderPlace(folder), key)
+const folderArchive = (folder = temporaryDirectory(), key) => new Archive(new DirectoryBackend(folder), key)
 const basesOf = async (archive) => (await archive.bases(CLUSTER)).map(({ preamble }) => preamble.index)
 /** Index of the last entry that a restore can reach. */
 async function reached(archive, goal = {}) {
@@ -44,7 +44,7 @@ it('a base backup between two log segments leaves no gap in the log', async () =
 })
 
 it('an emptied directory gets a new base backup immediately, and reports no backup until then', async () => {
-  const folder = join(temporaryFolder(), 'place')
+  const folder = join(temporaryDirectory(), 'place')
   mkdirSync(folder)
   const archive = folderArchive(folder)
   const { source, timed } = await begun(archive)
@@ -52,7 +52,7 @@ it('an emptied directory gets a new base backup immediately, and reports no back
   mkdirSync(folder)
   const copyState = source.copyState.bind(source)
   source.copyState = (timeoutMs) => {
-    expect(timed.archivist.status).toEqual({ baseAgeMs: null, logAgeMs: null })
+    expect(timed.scheduler.status).toEqual({ baseAgeMs: null, logAgeMs: null })
     return copyState(timeoutMs)
   }
   await source.write({ a: 'second' })
@@ -69,7 +69,7 @@ it('an emptied directory gets a new base backup immediately, and reports no back
   await timed.pass(MINUTE_MS)
   expect(await basesOf(archive)).toEqual([1])
   expect(await reached(archive)).toBe(3)
-  expect(timed.archivist.status).toEqual({ baseAgeMs: expect.any(Number), logAgeMs: expect.any(Number) })
+  expect(timed.scheduler.status).toEqual({ baseAgeMs: expect.any(Number), logAgeMs: expect.any(Number) })
 })
 
 it.each([
@@ -77,7 +77,7 @@ it.each([
   ['the copy', /0000$/, 3],
   ['the last piece of the log', /log-/, 3],
 ])('detects damage to %s within one interval', async (_, pattern, expected) => {
-  const folder = temporaryFolder()
+  const folder = temporaryDirectory()
   const archive = folderArchive(folder)
   const { source, timed } = await begun(archive)
   await source.write({ a: 'second' })
@@ -93,13 +93,13 @@ it.each([
 })
 
 it('a new encryption key causes a new base backup', async () => {
-  const folder = temporaryFolder()
+  const folder = temporaryDirectory()
   const key = Buffer.from('a key of at least 16 bytes')
   const { source, timed } = await begun(folderArchive(folder, key))
-  await timed.archivist.close()
+  await timed.scheduler.close()
   await source.write({ a: 'second' })
   const archive = folderArchive(folder, Buffer.from('another key of 16 bytes'))
-  await new TimedArchivist(source, archive).pass(MINUTE_MS)
+  await new SchedulerHarness(source, archive).pass(MINUTE_MS)
   expect(await reached(archive)).toBe(2)
 })
 
@@ -111,7 +111,7 @@ it('intervals are unaffected by changes to the wall clock', async () => {
     await source.write({ a: `${aheadMs}` })
     await timed.pass(MINUTE_MS)
     expect(await reached(archive)).toBe(source.log.length)
-    expect(timed.archivist.status.logAgeMs).toBeLessThan(MINUTE_MS)
+    expect(timed.scheduler.status.logAgeMs).toBeLessThan(MINUTE_MS)
     const before = (await basesOf(archive)).length
     await timed.pass(DAY_MS)
     expect((await basesOf(archive)).length).toBe(before + 1)
@@ -119,24 +119,30 @@ it('intervals are unaffected by changes to the wall clock', async () => {
 })
 
 it('a base backup dated in the future does not delay the next one', async () => {
-  const folder = temporaryFolder()
-  const source = await WrittenState.open()
+  const folder = temporaryDirectory()
+  const source = await TestSource.open()
   await source.write({ a: 'first' })
-  const wrong = new TimedArchivist(source, folderArchive(folder))
+  const wrong = new SchedulerHarness(source, folderArchive(folder))
   wrong.aheadMs = 365 * DAY_MS
   await wrong.pass(MINUTE_MS)
-  await wrong.archivist.close()
+  await wrong.scheduler.close()
   await source.write({ a: 'second' })
   const archive = folderArchive(folder)
-  await new TimedArchivist(source, archive).pass(MINUTE_MS)
+  await new SchedulerHarness(source, archive).pass(MINUTE_MS)
   expect(await basesOf(archive)).toEqual([1, 2])
 })
 
 it('retention keeps two weeks, ignores a fast wall clock, and tolerates a bucket that forbids deletion', async () => {
   const mock = await MockS3.start()
   mock.page = 1_000
-  const place = new S3Place({ url: 's3://backups', region: REGION, endpoint: mock.endpoint, keys: KEYS, pauseMs: 1 })
-  const archive = new Archive(place, undefined)
+  const backend = new S3Backend({
+    url: 's3://backups',
+    region: REGION,
+    endpoint: mock.endpoint,
+    keys: KEYS,
+    pauseMs: 1,
+  })
+  const archive = new Archive(backend, undefined)
   const { source, timed } = await begun(archive)
   const days = async (count) => {
     for (let day = 0; day < count; day++) {
@@ -159,7 +165,7 @@ it('retention keeps two weeks, ignores a fast wall clock, and tolerates a bucket
 })
 
 it('a failed base backup leaves no files, and an abandoned one is removed', async () => {
-  const folder = temporaryFolder()
+  const folder = temporaryDirectory()
   const archive = folderArchive(folder)
   const abandoned = `${CLUSTER}/base-0000000000000001-20260228T000000Z-0badcafe/0000`
   await archive.place.put(abandoned, Buffer.from('x'))
@@ -172,7 +178,7 @@ it('a failed base backup leaves no files, and an abandoned one is removed', asyn
   const files = () =>
     readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter((name) => /base-.*\/|partial/.test(name))
   expect(timed.warnings[0]).toContain('no space left')
-  expect(timed.archivist.status).toBeUndefined()
+  expect(timed.scheduler.status).toBeUndefined()
   expect(files()).toEqual([abandoned])
   // While the disk is full, the backup is retried every minute.
   for (let minute = 0; minute < 65; minute++) await timed.pass(MINUTE_MS)

@@ -2,11 +2,11 @@
 import { existsSync, mkdirSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
-import { Drive } from '../../src/archive/drive.ts'
-import { temporaryFolder } from './written-state.ts'
+import { MountGuard } from '../../src/archive/drive.ts'
+import { temporaryDirectory } from './written-state.ts'
 
 function machine() {
-  const root = realpathSync(temporaryFolder())
+  const root = realpathSync(temporaryDirectory())
   const folder = join(root, 'my nas')
   mkdirSync(join(folder, 'quorate'), { recursive: true })
   const system = { mounts: join(root, 'mountinfo'), table: join(root, 'fstab') }
@@ -26,36 +26,36 @@ const unmounted = { code: 'NO_FOLDER', message: expect.stringContaining('is not 
 
 it('detects an unmounted drive that is listed in fstab', async () => {
   const { folder, system, mount, table } = machine()
-  const below = new Drive(join(folder, 'quorate'), system)
-  await below.confirm()
+  const below = new MountGuard(join(folder, 'quorate'), system)
+  await below.check()
   table('defaults')
-  await expect(below.confirm()).rejects.toMatchObject(unmounted)
-  await expect(new Drive(folder, system).confirm()).rejects.toMatchObject(unmounted)
+  await expect(below.check()).rejects.toMatchObject(unmounted)
+  await expect(new MountGuard(folder, system).check()).rejects.toMatchObject(unmounted)
   mount(true)
-  await below.confirm()
+  await below.check()
   mount(false)
   table('ro,noauto')
-  await new Drive(folder, system).confirm()
+  await new MountGuard(folder, system).check()
 })
 
 it('detects an unmounted drive that was mounted earlier, even after a restart', async () => {
   const { folder, system, mount } = machine()
   const link = `${folder}.link`
   symlinkSync(folder, link)
-  const drives = [new Drive(join(folder, 'quorate'), system), new Drive(link, system)]
+  const drives = [new MountGuard(join(folder, 'quorate'), system), new MountGuard(link, system)]
   mount(true)
-  for (const drive of drives) await drive.confirm()
+  for (const drive of drives) await drive.check()
   mount(false)
-  for (const drive of [...drives, new Drive(folder, system)])
-    await expect(drive.confirm()).rejects.toMatchObject(unmounted)
+  for (const drive of [...drives, new MountGuard(folder, system)])
+    await expect(drive.check()).rejects.toMatchObject(unmounted)
   expect(existsSync(`${folder}/quorate.quorate-drive`)).toBe(false)
   rmSync(`${folder}.quorate-drive`)
-  await new Drive(folder, system).confirm()
+  await new MountGuard(folder, system).check()
 })
 
 it('assumes that the drive is mounted if the system has no mount table', async () => {
   const { folder, system, table } = machine()
   rmSync(system.mounts)
   table('defaults')
-  await new Drive(folder, system).confirm()
+  await new MountGuard(folder, system).check()
 })

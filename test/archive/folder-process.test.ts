@@ -3,8 +3,8 @@ import { execFileSync } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { FolderProcess } from '../../src/archive/folder-process.ts'
-import { temporaryFolder } from './written-state.ts'
+import { SubprocessBackend } from '../../src/archive/folder-process.ts'
+import { temporaryDirectory } from './written-state.ts'
 
 const flags = process.execArgv
 // The child process runs the TypeScript sources.
@@ -12,37 +12,37 @@ beforeEach(() => (process.execArgv = ['--import', 'tsx']))
 afterEach(() => (process.execArgv = flags))
 
 function hanging(timeoutMs) {
-  const path = temporaryFolder()
+  const path = temporaryDirectory()
   mkdirSync(join(path, 'a'))
   // Opening a FIFO blocks until it has a writer.
   execFileSync('mkfifo', [join(path, 'a/pipe')])
   const closing = new AbortController()
-  return { place: new FolderProcess(path, { writer: 'n1', signal: closing.signal, timeoutMs }), closing }
+  return { place: new SubprocessBackend(path, { writer: 'n1', signal: closing.signal, timeoutMs }), closing }
 }
 
 it('kills a hung child process and continues with a new one', async () => {
-  const { place, closing } = hanging(5_000)
+  const { place: backend, closing } = hanging(5_000)
   const names = Array.from({ length: 40 }, (_, number) => `b/${100 + number}`)
-  for (const name of names) await place.put(name, Buffer.from(name))
-  await expect(place.get('a/pipe')).rejects.toMatchObject({
+  for (const name of names) await backend.put(name, Buffer.from(name))
+  await expect(backend.get('a/pipe')).rejects.toMatchObject({
     code: 'PLACE_FAILED',
     message: expect.stringContaining('does not answer: nothing for 5 s'),
   })
-  expect((await place.get('b/100')).toString()).toBe('b/100')
+  expect((await backend.get('b/100')).toString()).toBe('b/100')
   const found = []
-  for await (const name of place.list('b/')) found.push(name)
+  for await (const name of backend.list('b/')) found.push(name)
   expect(found).toEqual(names)
-  expect(await place.folders()).toEqual(['a', 'b'])
-  expect(await place.remove('b/100')).toBe(true)
-  await expect(place.get('b/100')).rejects.toMatchObject({ code: 'MISSING_OBJECT' })
+  expect(await backend.folders()).toEqual(['a', 'b'])
+  expect(await backend.remove('b/100')).toBe(true)
+  await expect(backend.get('b/100')).rejects.toMatchObject({ code: 'MISSING_OBJECT' })
   closing.abort()
 })
 
 it("does not delay the node's shutdown", async () => {
-  const { place, closing } = hanging(60_000)
-  await place.folders()
-  const asked = expect(place.get('a/pipe')).rejects.toThrow('the node ends')
+  const { place: backend, closing } = hanging(60_000)
+  await backend.folders()
+  const asked = expect(backend.get('a/pipe')).rejects.toThrow('the node ends')
   closing.abort()
   await asked
-  await expect(place.folders()).rejects.toThrow('the node ends')
+  await expect(backend.folders()).rejects.toThrow('the node ends')
 })

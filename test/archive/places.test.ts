@@ -3,14 +3,14 @@ import { mkdirSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { Archive } from '../../src/archive/archive.ts'
-import { FolderPlace } from '../../src/archive/folder-place.ts'
+import { DirectoryBackend } from '../../src/archive/folder-place.ts'
 import { newLogName } from '../../src/archive/names.ts'
-import { S3Place } from '../../src/archive/s3-place.ts'
+import { S3Backend } from '../../src/archive/s3-place.ts'
 import { KEYS, MockS3, REGION } from './mock-s3.ts'
-import { temporaryFolder } from './written-state.ts'
+import { temporaryDirectory } from './written-state.ts'
 
 const bucket = (mock, options = {}) =>
-  new S3Place({
+  new S3Backend({
     url: 's3://backups/of & us/a+b',
     region: REGION,
     endpoint: mock.endpoint,
@@ -42,45 +42,45 @@ const unheard = (request, response) => {
 }
 
 describe.each([
-  ['a folder', () => new FolderPlace(temporaryFolder())],
+  ['a folder', () => new DirectoryBackend(temporaryDirectory())],
   ['a bucket', async () => bucket(await MockS3.start())],
 ])('%s', (_name, open) => {
   it('stores objects and lists them in name order', async () => {
-    const place = await open()
+    const backend = await open()
     const names = ['a-b/0000', 'a/x-1', 'a/x-2', 'a/x-3/0000', 'a/x-3/done', 'b/x']
-    for (const name of names.toReversed()) await place.put(name, bytes(name))
-    expect(await all(place.list(''))).toEqual(names)
-    expect(await all(place.list('a/x'))).toEqual(names.slice(1, 5))
-    expect(await all(place.list('a/x', 'a/x-2'))).toEqual(names.slice(3, 5))
-    expect(await all(place.list('', 'a/~'))).toEqual(['b/x'])
-    expect((await place.folders()).toSorted()).toEqual(['a', 'a-b', 'b'])
-    expect((await place.get('a/x-3/done')).toString()).toBe('a/x-3/done')
-    expect(await place.remove('a/x-3/done')).toBe(true)
-    expect(await place.remove('a/x-3/done')).toBe(true)
-    await expect(place.get('a/x-3/done')).rejects.toMatchObject({ code: 'MISSING_OBJECT' })
-    expect(await all(place.list('a/x-3'))).toEqual(['a/x-3/0000'])
+    for (const name of names.toReversed()) await backend.put(name, bytes(name))
+    expect(await all(backend.list(''))).toEqual(names)
+    expect(await all(backend.list('a/x'))).toEqual(names.slice(1, 5))
+    expect(await all(backend.list('a/x', 'a/x-2'))).toEqual(names.slice(3, 5))
+    expect(await all(backend.list('', 'a/~'))).toEqual(['b/x'])
+    expect((await backend.folders()).toSorted()).toEqual(['a', 'a-b', 'b'])
+    expect((await backend.get('a/x-3/done')).toString()).toBe('a/x-3/done')
+    expect(await backend.remove('a/x-3/done')).toBe(true)
+    expect(await backend.remove('a/x-3/done')).toBe(true)
+    await expect(backend.get('a/x-3/done')).rejects.toMatchObject({ code: 'MISSING_OBJECT' })
+    expect(await all(backend.list('a/x-3'))).toEqual(['a/x-3/0000'])
   })
 })
 
 it('does not mistake unrelated files and directories for clusters', async () => {
-  const place = new FolderPlace(temporaryFolder())
-  const archive = new Archive(place, undefined)
+  const backend = new DirectoryBackend(temporaryDirectory())
+  const archive = new Archive(backend, undefined)
   const cluster = '00000000000000aa-a1'
   const foreign = ['documents/Übersicht.txt', '~$plan.docx', 'übrig/~/log-1', `${cluster}~/x`, '00000000000000bb/log-x']
-  for (const name of foreign) await place.put(name, bytes('x'))
+  for (const name of foreign) await backend.put(name, bytes('x'))
   expect(await archive.clusters()).toEqual([])
-  await place.put(`${cluster}/Thumbs.db`, bytes('x'))
-  await place.put(newLogName(cluster, 1, 2), bytes('x'))
+  await backend.put(`${cluster}/Thumbs.db`, bytes('x'))
+  await backend.put(newLogName(cluster, 1, 2), bytes('x'))
   expect(await archive.clusters()).toEqual([cluster])
 })
 
 it('a missing directory is an error, not an empty archive', async () => {
-  const path = join(temporaryFolder(), 'mount')
+  const path = join(temporaryDirectory(), 'mount')
   mkdirSync(path)
-  const place = new FolderPlace(path)
-  await place.put('a/b', bytes('c'))
+  const backend = new DirectoryBackend(path)
+  await backend.put('a/b', bytes('c'))
   rmSync(path, { recursive: true })
-  for (const attempt of [() => place.put('a/b', bytes('c')), () => new Archive(place, undefined).clusters()])
+  for (const attempt of [() => backend.put('a/b', bytes('c')), () => new Archive(backend, undefined).clusters()])
     await expect(attempt()).rejects.toMatchObject({
       code: 'NO_FOLDER',
       message: expect.stringContaining('mount its disk'),
@@ -88,10 +88,10 @@ it('a missing directory is an error, not an empty archive', async () => {
 })
 
 it('a failed write leaves nothing in the directory', async () => {
-  const path = temporaryFolder()
-  const place = new FolderPlace(path)
+  const path = temporaryDirectory()
+  const backend = new DirectoryBackend(path)
   mkdirSync(join(path, 'a/b/c'), { recursive: true })
-  await expect(place.put('a/b', bytes('d'))).rejects.toThrow()
+  await expect(backend.put('a/b', bytes('d'))).rejects.toThrow()
   expect(readdirSync(join(path, 'a'))).toEqual(['b'])
 })
 
@@ -115,9 +115,9 @@ describe('the S3 backend', () => {
   it("uses the server's time if the local clock is wrong", async () => {
     const mock = await MockS3.start()
     mock.aheadMs = 86_400_000
-    const place = bucket(mock)
-    await place.put('a', bytes('b'))
-    await place.put('b', bytes('b'))
+    const backend = bucket(mock)
+    await backend.put('a', bytes('b'))
+    await backend.put('b', bytes('b'))
     expect(mock.requests).toBe(3)
   })
 
@@ -132,9 +132,9 @@ describe('the S3 backend', () => {
   it('tolerates a bucket that forbids deletion', async () => {
     const mock = await MockS3.start()
     mock.refusesRemoval = true
-    const place = bucket(mock)
-    await place.put('a', bytes('b'))
-    expect(await place.remove('a')).toBe(false)
+    const backend = bucket(mock)
+    await backend.put('a', bytes('b'))
+    expect(await backend.remove('a')).toBe(false)
   })
 
   it('aborts immediately when the node shuts down', async () => {

@@ -1,15 +1,15 @@
 // Tests that an idle store is still backed up and that its backups keep passing verification.
 import { expect, it } from 'vitest'
 import { Archive } from '../../src/archive/archive.ts'
-import { FolderPlace } from '../../src/archive/folder-place.ts'
-import { DAY_MS, HOUR_MS, TimedArchivist } from './timed-archivist.ts'
-import { temporaryFolder, WrittenState } from './written-state.ts'
+import { DirectoryBackend } from '../../src/archive/folder-place.ts'
+import { DAY_MS, HOUR_MS, SchedulerHarness } from './timed-archivist.ts'
+import { temporaryDirectory, TestSource } from './written-state.ts'
 
 it('backups continue from the retained base backup after older log segments are removed', async () => {
-  const source = await WrittenState.open()
+  const source = await TestSource.open()
   await source.write({ a: 'first' })
-  const archive = new Archive(new FolderPlace(temporaryFolder()), undefined)
-  const timed = new TimedArchivist(source, archive, { keepMs: DAY_MS })
+  const archive = new Archive(new DirectoryBackend(temporaryDirectory()), undefined)
+  const timed = new SchedulerHarness(source, archive, { keepMs: DAY_MS })
   await timed.pass(HOUR_MS)
   await source.write({ a: 'last' })
   for (let day = 0; day < 4; day++) await timed.pass(DAY_MS)

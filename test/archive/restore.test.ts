@@ -6,17 +6,17 @@ import { isDeepStrictEqual } from 'node:util'
 import pino from 'pino'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { Archive } from '../../src/archive/archive.ts'
-import { Archivist } from '../../src/archive/archivist.ts'
+import { BackupScheduler } from '../../src/archive/archivist.ts'
 import { newLogName } from '../../src/archive/names.ts'
 import { removeOutdated } from '../../src/archive/retention.ts'
-import { FolderPlace } from '../../src/archive/folder-place.ts'
-import { S3Place } from '../../src/archive/s3-place.ts'
+import { DirectoryBackend } from '../../src/archive/folder-place.ts'
+import { S3Backend } from '../../src/archive/s3-place.ts'
 import { preambleOf } from '../../src/backup/preamble.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import { planRestore, restoreArchive } from '../../src/restore/from-archive.ts'
 import { systemClock } from '../../src/start-node.ts'
 import { KEYS, MockS3, REGION } from './mock-s3.ts'
-import { contentOf, quiet, temporaryFolder, WrittenState } from './written-state.ts'
+import { contentOf, quiet, temporaryDirectory, TestSource } from './written-state.ts'
 
 const CLUSTER = '00000000000000aa-a1'
 const DAY_MS = 86_400_000
@@ -25,10 +25,10 @@ const patient = { timeout: 30_000, interval: 5 }
 
 function archivistOf(source, archive, schedule = {}) {
   const times = { everyMs: DAY_MS, logEveryMs: 5, keepMs: DAY_MS, ...schedule }
-  const archivist = new Archivist(source, archive, times, { release: '1', logger: quiet, clock: systemClock })
-  archivist.start()
-  onTestFinished(() => archivist.close())
-  return archivist
+  const scheduler = new BackupScheduler(source, archive, times, { release: '1', logger: quiet, clock: systemClock })
+  scheduler.start()
+  onTestFinished(() => scheduler.close())
+  return scheduler
 }
 
 /** Waits until all writes are archived. */
@@ -42,10 +42,10 @@ const covers = (archive, source) =>
     .toBe(source.log.length)
 
 async function restored(archive, goal = {}, onDamage = vi.fn()) {
-  const dataDir = join(temporaryFolder(), 'n1')
-  const place = { dataDir, name: 'n1', peer: '127.0.0.1:1', clock: systemClock, logger: pino({ level: 'silent' }) }
+  const dataDir = join(temporaryDirectory(), 'n1')
+  const backend = { dataDir, name: 'n1', peer: '127.0.0.1:1', clock: systemClock, logger: pino({ level: 'silent' }) }
   const plan = await planRestore(archive, CLUSTER, goal, onDamage)
-  const outcome = await restoreArchive(place, archive, plan, goal, onDamage)
+  const outcome = await restoreArchive(backend, archive, plan, goal, onDamage)
   return { ...outcome, content: await contentOf(dataDir) }
 }
 
@@ -60,8 +60,8 @@ async function writeRandomly(source, prng, count) {
 
 it('restores any revision, or the last one before the log entry that contains it', async () => {
   const prng = new Prng('revisions')
-  const source = await WrittenState.open()
-  const archive = new Archive(new FolderPlace(temporaryFolder()), KEY)
+  const source = await TestSource.open()
+  const archive = new Archive(new DirectoryBackend(temporaryDirectory()), KEY)
   await writeRandomly(source, prng, 10)
   archivistOf(source, archive)
   for (let round = 0; round < 5; round++) {
@@ -84,8 +84,8 @@ it('restores any revision, or the last one before the log entry that contains it
 }, 120_000)
 
 it('restores any point in time, including times between entries', async () => {
-  const source = await WrittenState.open()
-  const archive = new Archive(new FolderPlace(temporaryFolder()), undefined)
+  const source = await TestSource.open()
+  const archive = new Archive(new DirectoryBackend(temporaryDirectory()), undefined)
   await source.write({ a: 'before' })
   archivistOf(source, archive)
   await covers(archive, source)
@@ -115,9 +115,15 @@ it('tolerates two concurrent writers and intermittent service failures', async (
     return 'served'
   }
   mock.faults.shift = () => unreliable
-  const source = await WrittenState.open()
-  const place = new S3Place({ url: 's3://backups/x', region: REGION, endpoint: mock.endpoint, keys: KEYS, pauseMs: 1 })
-  const archive = new Archive(place, KEY)
+  const source = await TestSource.open()
+  const backend = new S3Backend({
+    url: 's3://backups/x',
+    region: REGION,
+    endpoint: mock.endpoint,
+    keys: KEYS,
+    pauseMs: 1,
+  })
+  const archive = new Archive(backend, KEY)
   archivistOf(source, archive)
   archivistOf(source, archive, { logEveryMs: 8 })
   for (let round = 0; round < 10; round++) {
@@ -131,8 +137,8 @@ it('tolerates two concurrent writers and intermittent service failures', async (
 }, 60_000)
 
 it('takes a new base backup if the log was compacted before it was archived', async () => {
-  const source = await WrittenState.open()
-  const archive = new Archive(new FolderPlace(temporaryFolder()), undefined)
+  const source = await TestSource.open()
+  const archive = new Archive(new DirectoryBackend(temporaryDirectory()), undefined)
   await source.write({ a: '1' })
   const first = archivistOf(source, archive)
   await covers(archive, source)
@@ -145,9 +151,9 @@ it('takes a new base backup if the log was compacted before it was archived', as
 }, 60_000)
 
 it('skips a damaged base backup and replays the log from the previous one', async () => {
-  const source = await WrittenState.open()
-  const folder = temporaryFolder()
-  const archive = new Archive(new FolderPlace(folder), undefined)
+  const source = await TestSource.open()
+  const folder = temporaryDirectory()
+  const archive = new Archive(new DirectoryBackend(folder), undefined)
   await source.write({ a: '1' })
   archivistOf(source, archive, { everyMs: 1 })
   await covers(archive, source)
@@ -162,8 +168,8 @@ it('skips a damaged base backup and replays the log from the previous one', asyn
 }, 60_000)
 
 it('skips a base backup with valid checksums but an invalid state', async () => {
-  const source = await WrittenState.open()
-  const archive = new Archive(new FolderPlace(temporaryFolder()), undefined)
+  const source = await TestSource.open()
+  const archive = new Archive(new DirectoryBackend(temporaryDirectory()), undefined)
   await source.write({ a: '1' })
   const first = archivistOf(source, archive)
   await covers(archive, source)
@@ -182,9 +188,9 @@ it('skips a base backup with valid checksums but an invalid state', async () => 
 }, 60_000)
 
 it('restores the writes that precede a damaged log segment', async () => {
-  const source = await WrittenState.open()
-  const folder = temporaryFolder()
-  const archive = new Archive(new FolderPlace(folder), KEY)
+  const source = await TestSource.open()
+  const folder = temporaryDirectory()
+  const archive = new Archive(new DirectoryBackend(folder), KEY)
   await source.write({ a: '0' })
   archivistOf(source, archive)
   for (const value of ['1', '2', '3']) {
@@ -203,20 +209,20 @@ it('restores the writes that precede a damaged log segment', async () => {
   expect((await restored(archive, { atMs })).content).toEqual({ a: '2' })
   expect((await restored(archive, { revision: source.model[1].revision })).content).toEqual({ a: '1' })
 
-  const withoutKey = new Archive(new FolderPlace(folder), undefined)
+  const withoutKey = new Archive(new DirectoryBackend(folder), undefined)
   await expect(restored(withoutKey)).rejects.toMatchObject({ code: 'KEY_NEEDED' })
 }, 60_000)
 
 it('detects a flipped bit in any byte before writing anything', async () => {
-  const source = await WrittenState.open()
-  const folder = temporaryFolder()
-  const archive = new Archive(new FolderPlace(folder), KEY)
+  const source = await TestSource.open()
+  const folder = temporaryDirectory()
+  const archive = new Archive(new DirectoryBackend(folder), KEY)
   await source.write({ a: '1' })
-  const archivist = archivistOf(source, archive)
+  const scheduler = archivistOf(source, archive)
   await covers(archive, source)
   await source.write({ a: '2' })
   await covers(archive, source)
-  await archivist.close()
+  await scheduler.close()
   const files = readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter((name) =>
     /0000$|done$|log-/.test(name),
   )
@@ -239,12 +245,12 @@ it('detects a flipped bit in any byte before writing anything', async () => {
 }, 120_000)
 
 it('finds a revision beyond log segments that do not record their own', async () => {
-  const source = await WrittenState.open()
-  const archive = new Archive(new FolderPlace(temporaryFolder()), undefined)
+  const source = await TestSource.open()
+  const archive = new Archive(new DirectoryBackend(temporaryDirectory()), undefined)
   await source.write({ a: '1' })
-  const archivist = archivistOf(source, archive)
+  const scheduler = archivistOf(source, archive)
   await covers(archive, source)
-  await archivist.close()
+  await scheduler.close()
   for (const value of ['2', '3', '4', '5']) await source.write({ a: value })
   // As after a large write, both segments describe only the state after the second one.
   const { entries, state, clusterTimeMs } = await source.copyLog(1)
@@ -260,8 +266,8 @@ it('finds a revision beyond log segments that do not record their own', async ()
 }, 60_000)
 
 it('removes old base backups and their log, but keeps the retention window restorable', async () => {
-  const archive = new Archive(new FolderPlace(temporaryFolder()), undefined)
-  const { place } = archive
+  const archive = new Archive(new DirectoryBackend(temporaryDirectory()), undefined)
+  const { place: backend } = archive
   const identity = { clusterId: '00000000000000aa', life: 'a1', takenAtMs: 0 }
   const base = (index, daysAgo) =>
     archive.writeBase(preambleOf({ ...identity, index, clusterTimeMs: (20 - daysAgo) * DAY_MS }), Readable.from([]))
@@ -277,7 +283,7 @@ it('removes old base backups and their log, but keeps the retention window resto
   ])
     await base(index, daysAgo)
   await base(50, 0)
-  for (const last of [15, 20, 25, 45]) await place.put(newLogName(CLUSTER, last - 4, last), Buffer.from('x'))
+  for (const last of [15, 20, 25, 45]) await backend.put(newLogName(CLUSTER, last - 4, last), Buffer.from('x'))
 
   // Six days ago falls between the base backups at 20 and 30.
   await removeOutdated(archive, CLUSTER, 6 * DAY_MS, quiet)
@@ -285,24 +291,24 @@ it('removes old base backups and their log, but keeps the retention window resto
   await removeOutdated(archive, CLUSTER, 0, quiet)
   expect(await left()).toEqual({ bases: [40, 50], logs: [45] })
 
-  const refused = vi.spyOn(place, 'remove').mockResolvedValue(false)
+  const refused = vi.spyOn(backend, 'remove').mockResolvedValue(false)
   await base(60, 0)
   await removeOutdated(archive, CLUSTER, 0, quiet)
   expect(refused).toHaveBeenCalledOnce()
 })
 
 it('stores a large state in small chunks', async () => {
-  const source = await WrittenState.open()
+  const source = await TestSource.open()
   const mock = await MockS3.start()
   const prng = new Prng('size')
-  const place = new S3Place({ url: 's3://backups', region: REGION, endpoint: mock.endpoint, keys: KEYS })
-  const archive = new Archive(place, undefined)
+  const backend = new S3Backend({ url: 's3://backups', region: REGION, endpoint: mock.endpoint, keys: KEYS })
+  const archive = new Archive(backend, undefined)
   // Random data, because chunks are compressed.
   const text = () => Array.from({ length: 100_000 }, () => String.fromCodePoint(33 + prng.below(90))).join('')
   for (let entry = 0; entry < 130; entry++) await source.write({ [`k${entry}`]: text() })
-  const archivist = archivistOf(source, archive)
+  const scheduler = archivistOf(source, archive)
   await covers(archive, source)
-  await archivist.close()
+  await scheduler.close()
   const [{ pieces }] = await archive.bases(CLUSTER)
   expect(pieces.length).toBeGreaterThan(1)
   expect(Math.max(...[...mock.objects.values()].map(({ length }) => length))).toBeLessThan(10 * 2 ** 20)

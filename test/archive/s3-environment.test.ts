@@ -5,14 +5,14 @@ import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { openBucket } from '../../src/archive/s3-environment.ts'
 import { KEYS, MockS3, REGION } from './mock-s3.ts'
-import { temporaryFolder } from './written-state.ts'
+import { temporaryDirectory } from './written-state.ts'
 
 const { accessKeyId, secretAccessKey, sessionToken } = KEYS
 const CONTENT = Buffer.from('content')
 
 async function environment(more = {}) {
   const mock = await MockS3.start()
-  const file = join(temporaryFolder(), 'credentials')
+  const file = join(temporaryDirectory(), 'credentials')
   const env = {
     AWS_SHARED_CREDENTIALS_FILE: file,
     AWS_DEFAULT_REGION: REGION,
@@ -29,20 +29,20 @@ test('picks up changes to the credentials file at run time', async () => {
   const { mock, file, open } = await environment({ AWS_PROFILE: 'backup' })
   writeFileSync(file, `# made by a tool\n${section('default', 'other')}\n${section('backup', 'first')}`)
   mock.sessionToken = 'first'
-  const place = await open()
-  await place.put('a', CONTENT)
+  const backend = await open()
+  await backend.put('a', CONTENT)
   mock.sessionToken = 'second'
   writeFileSync(file, section('backup', 'second'))
-  expect(await place.get('a')).toEqual(CONTENT)
+  expect(await backend.get('a')).toEqual(CONTENT)
 })
 
 test('a node starts before the credentials file exists', async () => {
   const { file, open } = await environment()
   const notices = []
-  const place = await open({ onNotice: (text) => notices.push(text) })
+  const backend = await open({ onNotice: (text) => notices.push(text) })
   expect(notices).toEqual([expect.stringContaining('a bucket needs keys')])
   writeFileSync(file, section('default', sessionToken))
-  await place.put('a', CONTENT)
+  await backend.put('a', CONTENT)
 })
 
 test('flags override S3-specific variables, which override general variables and the file', async () => {

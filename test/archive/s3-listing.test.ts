@@ -1,7 +1,7 @@
 // Tests listings from services that paginate differently from AWS. Either all names are returned, or the listing fails.
 import { expect, test } from 'vitest'
-import { allNames } from '../../src/archive/s3-listing.ts'
-import { S3Place } from '../../src/archive/s3-place.ts'
+import { listAllNames } from '../../src/archive/s3-listing.ts'
+import { S3Backend } from '../../src/archive/s3-place.ts'
 import { KEYS, MockS3, REGION } from './mock-s3.ts'
 
 const NAMES = ['a/1', 'a/2', 'a/3', 'a/4', 'a/5', 'a0/x', 'b-b/x', 'b/1', 'b/2', 'c/1', 'top']
@@ -11,8 +11,14 @@ async function filled(listing = {}) {
   mock.listing = listing
   for (const name of [...NAMES, '']) mock.objects.set(`q/${name}`, Buffer.from('x'))
   mock.objects.set('of others', Buffer.from('x'))
-  const place = new S3Place({ url: 's3://backups/q', region: REGION, endpoint: mock.endpoint, keys: KEYS, pauseMs: 1 })
-  return { mock, place }
+  const backend = new S3Backend({
+    url: 's3://backups/q',
+    region: REGION,
+    endpoint: mock.endpoint,
+    keys: KEYS,
+    pauseMs: 1,
+  })
+  return { mock, place: backend }
 }
 
 const all = async (listed) => {
@@ -29,11 +35,11 @@ test.each([
   ['without a token', { hasNoToken: true }],
   ['without a token and a delimiter', { hasNoToken: true, ignores: ['delimiter'] }],
 ])('returns all names from a service that lists %s', async (_, listing) => {
-  const { place } = await filled(listing)
-  expect(await all(place.list(''))).toEqual(NAMES)
-  expect(await all(place.list('a/'))).toEqual(NAMES.slice(0, 5))
-  expect(await all(place.list('a/', 'a/3'))).toEqual(['a/4', 'a/5'])
-  expect((await place.folders()).toSorted()).toEqual(['a', 'a0', 'b', 'b-b', 'c'])
+  const { place: backend } = await filled(listing)
+  expect(await all(backend.list(''))).toEqual(NAMES)
+  expect(await all(backend.list('a/'))).toEqual(NAMES.slice(0, 5))
+  expect(await all(backend.list('a/', 'a/3'))).toEqual(['a/4', 'a/5'])
+  expect((await backend.folders()).toSorted()).toEqual(['a', 'a0', 'b', 'b-b', 'c'])
 })
 
 test.each([
@@ -42,12 +48,12 @@ test.each([
   ['names of others', { ignores: ['prefix'] }, /lists of others, which is outside/],
   ['the same page after each name', { hasNoToken: true, ignores: ['start-after'] }, /same page again and again/],
 ])('rejects an unreliable listing: %s', async (_, listing, message) => {
-  const { mock, place } = await filled(listing)
-  await expect(all(place.list(''))).rejects.toMatchObject({
+  const { mock, place: backend } = await filled(listing)
+  await expect(all(backend.list(''))).rejects.toMatchObject({
     code: 'PLACE_FAILED',
     message: expect.stringMatching(message),
   })
-  await expect(place.folders()).rejects.toMatchObject({ code: 'PLACE_FAILED' })
+  await expect(backend.folders()).rejects.toMatchObject({ code: 'PLACE_FAILED' })
   expect(mock.requests).toBeLessThan(9)
 })
 
@@ -59,18 +65,18 @@ const page = (number, name = '') =>
 test('accepts empty pages, but not indefinitely', async () => {
   const last = Buffer.from('<ListBucketResult><Contents><Key>b</Key></Contents></ListBucketResult>')
   const pages = [page(1), page(2, '<Contents><Key>a</Key></Contents>'), page(3), last]
-  expect([...(await allNames('s3://x', async () => pages.shift()))]).toEqual(['a', 'b'])
+  expect([...(await listAllNames('s3://x', async () => pages.shift()))]).toEqual(['a', 'b'])
   let number = 0
-  await expect(allNames('s3://x', async () => page(number++))).rejects.toThrow('has no end')
+  await expect(listAllNames('s3://x', async () => page(number++))).rejects.toThrow('has no end')
 })
 
 test('decodes names that a service URL-encodes unasked', async () => {
-  const { mock, place } = await filled()
+  const { mock, place: backend } = await filled()
   mock.faults.push((_request, response) => {
     response.end(
       '<ListBucketResult><EncodingType>url</EncodingType><Contents><Key>q/a+b%2Fc%C3%A4</Key></Contents></ListBucketResult>',
     )
     return 'served'
   })
-  expect(await all(place.list(''))).toEqual(['a b/cä'])
+  expect(await all(backend.list(''))).toEqual(['a b/cä'])
 })

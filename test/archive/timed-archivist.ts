@@ -1,32 +1,32 @@
 // Runs a backup scheduler on a manual clock, so that days pass instantly. The backends and states are real.
 import type { Archive } from '../../src/archive/archive.ts'
-import { Archivist } from '../../src/archive/archivist.ts'
-import type { Schedule } from '../../src/archive/archivist.ts'
+import { BackupScheduler } from '../../src/archive/archivist.ts'
+import type { BackupSchedule } from '../../src/archive/archivist.ts'
 import type { LogCopy, StateCopy } from '../../src/node/facade.ts'
 import { onTestFinished } from 'vitest'
 import { VirtualClock } from '../support/virtual-clock.ts'
-import type { WrittenState } from './written-state.ts'
+import type { TestSource } from './written-state.ts'
 
 export const MINUTE_MS = 60_000
 export const HOUR_MS = 60 * MINUTE_MS
 export const DAY_MS = 24 * HOUR_MS
 const START_MS = Date.UTC(2026, 2, 1)
-const SCHEDULE: Schedule = { everyMs: DAY_MS, logEveryMs: 10_000, keepMs: 14 * DAY_MS }
+const SCHEDULE: BackupSchedule = { everyMs: DAY_MS, logEveryMs: 10_000, keepMs: 14 * DAY_MS }
 
-export class TimedArchivist {
+export class SchedulerHarness {
   readonly clock = new VirtualClock()
-  readonly archivist: Archivist
+  readonly scheduler: BackupScheduler
   readonly warnings: string[] = []
   /** Error of the simulated wall clock. */
   aheadMs = 0
   #working = 0
 
-  constructor(source: WrittenState, archive: Archive, schedule: Partial<Schedule> = {}) {
+  constructor(source: TestSource, archive: Archive, schedule: Partial<BackupSchedule> = {}) {
     const note = (_: unknown, message: string): void => void this.warnings.push(message)
     source.clusterTimeMs = () => this.clock.now()
     const own = {
       identity: () => source.identity(),
-      takeBackupDuty: () => source.takeBackupDuty(),
+      claimBackupAssignment: () => source.claimBackupAssignment(),
       lastPurgeIndex: () => source.lastPurgeIndex(),
       copyLog: (index: number): Promise<LogCopy | 'compacted' | undefined> => source.copyLog(index),
       copyState: async (timeoutMs: number): Promise<StateCopy> => {
@@ -40,7 +40,7 @@ export class TimedArchivist {
         }
       },
     }
-    this.archivist = new Archivist(
+    this.scheduler = new BackupScheduler(
       own,
       this.#watched(archive),
       { ...SCHEDULE, ...schedule },
@@ -51,8 +51,8 @@ export class TimedArchivist {
         timeOfDay: () => this.#date(),
       },
     )
-    this.archivist.start()
-    onTestFinished(() => this.archivist.close())
+    this.scheduler.start()
+    onTestFinished(() => this.scheduler.close())
   }
 
   /** The true wall-clock time. */
@@ -79,17 +79,17 @@ export class TimedArchivist {
 
   /** Counts the backend operations in progress. */
   #watched(archive: Archive): Archive {
-    const { place } = archive
+    const { place: backend } = archive
     for (const operation of ['put', 'get', 'remove'] as const) {
-      const original = place[operation].bind(place) as (...args: unknown[]) => Promise<unknown>
+      const original = backend[operation].bind(backend) as (...args: unknown[]) => Promise<unknown>
       const counted = (...args: unknown[]): Promise<unknown> => {
         this.#working++
         return original(...args).finally(() => void this.#working--)
       }
-      Object.assign(place, { [operation]: counted })
+      Object.assign(backend, { [operation]: counted })
     }
-    const list = place.list.bind(place)
-    place.list = async function* (this: TimedArchivist, ...args: Parameters<typeof list>) {
+    const list = backend.list.bind(backend)
+    backend.list = async function* (this: SchedulerHarness, ...args: Parameters<typeof list>) {
       this.#working++
       try {
         yield* list(...args)

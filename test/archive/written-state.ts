@@ -8,8 +8,8 @@ import { encodeCommand, encodeEntry } from '../../src/api/command-codec.ts'
 import { NO_CONDITION } from '../../src/api/commands.ts'
 import type { Command } from '../../src/api/commands.ts'
 import { ALL_KEYS } from '../../src/api/ranges.ts'
-import type { Source } from '../../src/archive/archivist.ts'
-import { recordShare, rowShare } from '../../src/kv/digest.ts'
+import type { BackupSource } from '../../src/archive/archivist.ts'
+import { recordHash, rowHash } from '../../src/kv/digest.ts'
 import { initialMeta } from '../../src/kv/index.ts'
 import { ByteWriter } from '../../src/lib/bytes.ts'
 import type { Logger, StateStorage } from '../../src/node/ports.ts'
@@ -24,7 +24,7 @@ const MEMBER = '0000000000000001'
 
 export const quiet: Logger = { debug() {}, info() {}, warn() {}, error() {} }
 
-export function temporaryFolder(): string {
+export function temporaryDirectory(): string {
   const folder = mkdtempSync(join(tmpdir(), 'quorate-archive-'))
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }))
   return folder
@@ -40,15 +40,15 @@ export const openStates = (directory: string): Promise<StateStorage> =>
       },
       meta: initialMeta(),
     },
-    recordDigest: recordShare,
-    rowDigest: rowShare,
+    recordDigest: recordHash,
+    rowDigest: rowHash,
     logger: quiet,
     clock: systemClock,
   })
 
 type Content = Readonly<Record<string, string>>
 
-export class WrittenState implements Source {
+export class TestSource implements BackupSource {
   readonly log: Entry[] = []
   /** The contents after each entry. */
   readonly model: { readonly revision: number; readonly atMs: number; readonly content: Content }[] = []
@@ -71,10 +71,10 @@ export class WrittenState implements Source {
     )
   }
 
-  static async open(): Promise<WrittenState> {
-    const states = await openStates(temporaryFolder())
+  static async open(): Promise<TestSource> {
+    const states = await openStates(temporaryDirectory())
     onTestFinished(() => states.current.close())
-    return new WrittenState(states)
+    return new TestSource(states)
   }
 
   get revision(): number {
@@ -116,7 +116,7 @@ export class WrittenState implements Source {
     return { name: 'n1', clusterId: CLUSTER_ID, life: this.life }
   }
 
-  takeBackupDuty(): Promise<boolean> {
+  claimBackupAssignment(): Promise<boolean> {
     return Promise.resolve(this.hasDuty)
   }
 

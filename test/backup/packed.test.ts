@@ -1,7 +1,7 @@
 // Tests backups that were compressed or archived with another tool.
 import { gzipSync } from 'node:zlib'
 import { expect, it } from 'vitest'
-import { unpacked } from '../../src/backup/packed.ts'
+import { withoutExternalCompression } from '../../src/backup/packed.ts'
 
 const PLAIN = Buffer.from('a backup of some length '.repeat(100))
 
@@ -10,7 +10,7 @@ async function read(bytes, chunkBytes = bytes.length) {
     for (let at = 0; at < bytes.length; at += chunkBytes) yield bytes.subarray(at, at + chunkBytes)
   })()
   const chunks = []
-  for await (const chunk of unpacked(source, 'monday.backup.x')) chunks.push(chunk)
+  for await (const chunk of withoutExternalCompression(source, 'monday.backup.x')) chunks.push(chunk)
   return Buffer.concat(chunks)
 }
 

@@ -1,6 +1,6 @@
 // The response parser gives the same result however the bytes are split, and detects the end of each response.
 import { describe, expect, test } from 'vitest'
-import { AnswerReader } from '../../scripts/bench/load/http-answer.ts'
+import { ResponseParser } from '../../scripts/bench/load/http-answer.ts'
 
 const SIZED = 'HTTP/1.1 200 OK\r\nContent-Length: 5\r\nETag: "1"\r\n\r\nhello'
 const EMPTY = 'HTTP/1.1 201 Created\r\ncontent-length: 0\r\n\r\n'
@@ -21,7 +21,7 @@ const ALL: readonly (readonly [string, string, number])[] = [
 describe.each(ALL)('a response %s', (_what, text, status) => {
   test('is complete with its last byte', () => {
     for (let cut = 0; cut <= text.length; cut++) {
-      const reader = new AnswerReader()
+      const reader = new ResponseParser()
       const first = cut > 0 && reader.read(Buffer.from(text.slice(0, cut)))
       expect(first, `after ${cut} bytes`).toBe(cut === text.length)
       if (!first) expect(reader.read(Buffer.from(text.slice(cut))), `cut at ${cut}`).toBe(true)
@@ -30,14 +30,14 @@ describe.each(ALL)('a response %s', (_what, text, status) => {
   })
 
   test('can arrive byte by byte', () => {
-    const reader = new AnswerReader()
+    const reader = new ResponseParser()
     const complete = Array.from(Buffer.from(text), (byte) => reader.read(Buffer.from([byte])))
     expect(complete.indexOf(true)).toBe(text.length - 1)
   })
 })
 
 test('a reader can read different responses in sequence', () => {
-  const reader = new AnswerReader()
+  const reader = new ResponseParser()
   for (const [, text, status] of [...ALL, ...ALL]) {
     expect(reader.read(Buffer.from(text))).toBe(true)
     expect(reader.status).toBe(status)
@@ -45,7 +45,7 @@ test('a reader can read different responses in sequence', () => {
 })
 
 test('only an error keeps the start of its body', () => {
-  const reader = new AnswerReader()
+  const reader = new ResponseParser()
   reader.read(Buffer.from(ERROR))
   expect(reader.sample).toBe('no leader')
   reader.read(Buffer.from(SIZED))
@@ -53,5 +53,5 @@ test('only an error keeps the start of its body', () => {
 })
 
 test('a response without a length is an error', () => {
-  expect(() => new AnswerReader().read(Buffer.from('HTTP/1.1 200 OK\r\n\r\n'))).toThrow(/without a length/)
+  expect(() => new ResponseParser().read(Buffer.from('HTTP/1.1 200 OK\r\n\r\n'))).toThrow(/without a length/)
 })

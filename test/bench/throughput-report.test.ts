@@ -2,12 +2,12 @@
 import { expect, test } from 'vitest'
 import { verdictOn } from '../../scripts/bench/goals.ts'
 import type { GoalId } from '../../scripts/bench/goals.ts'
-import type { Kind, Way } from '../../scripts/bench/parts/contenders.ts'
+import type { Kind, DriveMode } from '../../scripts/bench/parts/contenders.ts'
 import type { Measurement } from '../../scripts/bench/parts/throughput.ts'
 import { throughputGoals, throughputTables } from '../../scripts/bench/parts/throughput-report.ts'
 
 interface Taken {
-  readonly way: Way
+  readonly way: DriveMode
   readonly kind?: Kind
   readonly clients?: number
   /** One value for each round. */

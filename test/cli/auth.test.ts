@@ -20,9 +20,9 @@ import { startNode } from '../../src/start-node.ts'
 import { refusedEndpoint } from '../support/scripted-node.ts'
 import { run } from './data-harness.ts'
 
-let folder
+let directory
 let node
-const pathOf = (name) => join(folder, name)
+const pathOf = (name) => join(directory, name)
 const textOf = (name) => readFileSync(pathOf(name), 'utf8')
 const modeOf = (name) => statSync(pathOf(name)).mode & 0o777
 
@@ -48,7 +48,7 @@ async function redirected(name, args) {
 }
 
 beforeEach(async () => {
-  folder = mkdtempSync(join(tmpdir(), 'quorate-auth-'))
+  directory = mkdtempSync(join(tmpdir(), 'quorate-auth-'))
   writeFileSync(pathOf('secret'), 'a-secret-that-the-nodes-share-0123456789')
   const { config } = loadConfig({
     flags: {
@@ -65,7 +65,7 @@ beforeEach(async () => {
   node = await startNode(config, pino({ level: 'silent' }))
   return async () => {
     await node.close()
-    rmSync(folder, { recursive: true, force: true })
+    rmSync(directory, { recursive: true, force: true })
   }
 })
 
@@ -108,7 +108,7 @@ describe('a new token', () => {
       expect(again).toMatchObject({ exitCode: 1, stderr: expect.stringContaining('is back') })
       expect(textOf('admin.token')).toBe(first)
     }
-    const copies = readdirSync(folder).filter((name) => name.endsWith('~'))
+    const copies = readdirSync(directory).filter((name) => name.endsWith('~'))
     expect(copies.map(modeOf)).toEqual([0o600])
   })
 

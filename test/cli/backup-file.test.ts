@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
 import { writeBackup } from '../../src/backup/frames.ts'
 import { preambleOf } from '../../src/backup/preamble.ts'
-import { temporaryFolder } from '../archive/written-state.ts'
+import { temporaryDirectory } from '../archive/written-state.ts'
 import { ScriptedCluster } from '../support/scripted-node.ts'
 import { run } from './data-harness.ts'
 
@@ -21,7 +21,7 @@ async function backupOf(bytes, prepare = () => {}) {
   const cluster = await ScriptedCluster.start(['n1'])
   onTestFinished(() => cluster[Symbol.asyncDispose]())
   cluster.script((_, response) => response.writeHead(200).end(bytes))
-  const file = join(temporaryFolder(), 'today.backup')
+  const file = join(temporaryDirectory(), 'today.backup')
   writeFileSync(file, 'earlier')
   prepare(file)
   const { exitCode, stderr } = await run(['backup', file, '--endpoints', cluster.endpoints[0]])

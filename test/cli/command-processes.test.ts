@@ -6,7 +6,7 @@ import { afterEach, expect, test, vi } from 'vitest'
 import { processGroup, processTree } from '../../src/cli/held/command-processes.ts'
 import type { CommandProcesses } from '../../src/cli/held/command-processes.ts'
 import { listProcesses, processesOfPs, treeOf } from '../../src/cli/held/process-table.ts'
-import { Stopper } from '../../src/cli/held/stopper.ts'
+import { Terminator } from '../../src/cli/held/stopper.ts'
 
 let shell: ChildProcess | undefined
 afterEach(() => {
@@ -38,7 +38,7 @@ test('a signal to a group reaches orphaned processes', async () => {
 test('a tree keeps track of processes whose parent has exited', async () => {
   const pids = await started('sh -c "sleep 100 & echo \\$!; wait" & echo $!; wait', { detached: false, count: 2 })
   const tree = processTree(pids[0]!, 'no such mark')
-  tree.look()
+  tree.refresh()
   process.kill(pids[0]!, 'SIGKILL')
   await vi.waitFor(() => expect(running(pids)).toHaveLength(2), { timeout: 20_000 })
   expect(tree.isAnyAlive()).toBe(true)
@@ -78,12 +78,12 @@ test('a tree includes grandchildren regardless of listing order', () => {
 function obeying(last: NodeJS.Signals | undefined): CommandProcesses & { readonly signals: NodeJS.Signals[] } {
   const signals: NodeJS.Signals[] = []
   const isAnyAlive = (): boolean => last === undefined || !signals.includes(last)
-  return { signals, send: (signal) => void signals.push(signal), isAnyAlive, isAnyLeft: isAnyAlive, look: () => {} }
+  return { signals, send: (signal) => void signals.push(signal), isAnyAlive, isAnyLeft: isAnyAlive, refresh: () => {} }
 }
 
 test('the earliest deadline applies, and SIGTERM is sent only once', async () => {
   const processes = obeying('SIGKILL')
-  const stopper = new Stopper(processes)
+  const stopper = new Terminator(processes)
   await stopper.allEnded()
   expect(processes.signals).toEqual([])
   stopper.stop(60_000)
@@ -94,7 +94,7 @@ test('the earliest deadline applies, and SIGTERM is sent only once', async () =>
 })
 
 test('gives up on processes that survive SIGKILL', async () => {
-  const stopper = new Stopper(obeying(undefined))
+  const stopper = new Terminator(obeying(undefined))
   stopper.stop(0)
   expect(await stopper.givenUp).toBe('given up')
   await stopper.allEnded()

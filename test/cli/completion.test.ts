@@ -50,10 +50,10 @@ describe('candidates', () => {
 const BASH = ['/bin/bash', '/usr/bin/bash', '/usr/local/bin/bash'].find((path) => existsSync(path))
 
 describe.skipIf(BASH === undefined)('the bash script', () => {
-  const folder = mkdtempSync(join(tmpdir(), 'quorate-completion-'))
-  const work = mkdtempSync(join(folder, 'work-'))
-  afterAll(() => rmSync(folder, { recursive: true, force: true }))
-  const shim = join(folder, 'quorate')
+  const directory = mkdtempSync(join(tmpdir(), 'quorate-completion-'))
+  const work = mkdtempSync(join(directory, 'work-'))
+  afterAll(() => rmSync(directory, { recursive: true, force: true }))
+  const shim = join(directory, 'quorate')
   // Run in the project root, where Node.js finds the TypeScript loader.
   writeFileSync(shim, `#!/bin/sh\ncd ${shellQuote(process.cwd())}\nexec ${commandLine([])} "$@"\n`, { mode: 0o755 })
 
@@ -62,7 +62,7 @@ describe.skipIf(BASH === undefined)('the bash script', () => {
     const script = `${SCRIPTS.bash}
 COMP_WORDS=(quorate "$@"); COMP_CWORD=$#
 _quorate; printf '%s\\n' "\${COMPREPLY[@]}"`
-    const env = { ...process.env, PATH: `${folder}${delimiter}${process.env.PATH}` }
+    const env = { ...process.env, PATH: `${directory}${delimiter}${process.env.PATH}` }
     const { stdout, stderr } = spawnSync(BASH, ['-c', script, 'bash', ...words], { cwd: work, env, encoding: 'utf8' })
     expect(stderr).toBe('')
     return stdout.trim().split('\n')

@@ -6,14 +6,14 @@ import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import { QuorateError } from '../../src/api/errors.ts'
 import type { ErrorCode } from '../../src/api/errors.ts'
 import { buildApp } from '../../src/http/app.ts'
-import type { App } from '../../src/http/app.ts'
+import type { HttpApp } from '../../src/http/app.ts'
 import { MemoryNode } from '../support/memory-node.ts'
 import { refusedEndpoint } from '../support/scripted-node.ts'
 import { run } from './data-harness.ts'
 import type { Run, RunOptions } from './data-harness.ts'
 
 let node: MemoryNode
-let app: App
+let app: HttpApp
 let endpoint: string
 
 beforeAll(async () => {
@@ -158,7 +158,7 @@ describe('exit codes', () => {
     })
   })
 
-  const answers: readonly (readonly [ErrorCode, number])[] = [
+  const responses: readonly (readonly [ErrorCode, number])[] = [
     ['NO_SPACE', 1],
     ['FORBIDDEN', 1],
     ['CONFLICT', 1],
@@ -168,7 +168,7 @@ describe('exit codes', () => {
     ['TIMEOUT', 6],
     ['INTERNAL', 6],
   ]
-  for (const [code, expected] of answers) {
+  for (const [code, expected] of responses) {
     test(`${expected}: a put that fails with ${code}`, async () => {
       // The suggested retry delay exceeds the timeout, so the client gives up after the first response.
       node.failure = new QuorateError(code, `about ${code}`, { details: { retryAfterMs: 30_000 } })

@@ -5,7 +5,7 @@ import { registerBackupCommands } from '../../src/cli/backup/backup-commands.ts'
 import { registerDataCommands } from '../../src/cli/data-commands.ts'
 import { reportAsJson } from '../../src/cli/main.ts'
 import { registerMapReduce } from '../../src/cli/mapreduce/mapreduce-commands.ts'
-import type { DataIo, Output } from '../../src/cli/shared/data-io.ts'
+import type { DataIo, OutputStream } from '../../src/cli/shared/data-io.ts'
 import type { StopSignal } from '../../src/cli/shared/signals.ts'
 
 export interface Run {
@@ -24,7 +24,7 @@ export interface RunOptions {
   /** Called with each chunk written to stderr. */
   readonly onStderr?: (text: string) => void
   /** Replaces stdout. */
-  readonly stdout?: Output
+  readonly stdout?: OutputStream
 }
 
 /** A commander program that throws instead of exiting the process. */
@@ -73,7 +73,7 @@ export async function run(args: readonly string[], options: RunOptions = {}): Pr
   return { stdout: Buffer.concat(stdout), stderr, exitCode }
 }
 
-const sink = (isTTY: boolean, take: (chunk: Buffer) => void): Output => ({
+const sink = (isTTY: boolean, take: (chunk: Buffer) => void): OutputStream => ({
   isTTY,
   write(chunk, done) {
     take(Buffer.from(chunk))

@@ -13,7 +13,7 @@ it('contacts the leaving nodes while their replacements join, and the replacemen
   await using cluster = await ScriptedCluster.start(['n1', 'n2'])
   const dataDir = await mkdtemp(join(tmpdir(), 'quorate-dev-members-'))
   await nodeFileSystem.makeDirectory(join(dataDir, 'n2'))
-  const [n1, n2] = cluster.nodes.map(({ name, url }) => ({ name, url, part: name === 'n1' ? 'joins' : 'leaves' }))
+  const [n1, n2] = cluster.nodes.map(({ name, url }) => ({ name, url, membership: name === 'n1' ? 'joins' : 'leaves' }))
   const running = new Set(['n2'])
   const tokens = new Set()
   vi.stubEnv('QUORATE_TOKEN', 'of-an-administrator')

@@ -3,7 +3,7 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { describe, expect, it } from 'vitest'
-import { askLeader, bannerText, commandName, prefixLines } from '../../src/cli/dev/dev-output.ts'
+import { fetchLeader, bannerText, commandName, prefixLines } from '../../src/cli/dev/dev-output.ts'
 import { planNodes } from '../../src/cli/dev/dev-plan.ts'
 
 async function prefixed(...chunks: readonly (string | Buffer)[]): Promise<string> {
@@ -40,13 +40,13 @@ const banner = (nodes, basePort = 7700, upCount = nodes, news = []) =>
     leader: 'n2',
     dataDir: './data',
     command: 'quorate',
-    news,
+    changes: news,
   })
 
 describe('the banner', () => {
   it('shows how to use HTTPS', () => {
     const nodes = planNodes({ nodes: 1, basePort: 7700, dataDir: './data', logLevel: 'info' })
-    const facts = { upCount: 1, leader: 'n1', dataDir: './data', command: 'quorate', news: [] }
+    const facts = { upCount: 1, leader: 'n1', dataDir: './data', command: 'quorate', changes: [] }
     expect(bannerText({ nodes, ...facts, caFile: 'data/tls/ca.pem' })).toContain(`
   n1  https://127.0.0.1:7700
 
@@ -101,10 +101,10 @@ describe('fetching the leader', () => {
       server.listen({ host: '127.0.0.1', port: 0 }, resolve)
     })
     const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
-    expect(await askLeader(url)).toBe(expected)
+    expect(await fetchLeader(url)).toBe(expected)
     await new Promise((resolve) => {
       server.close(resolve)
     })
-    expect(await askLeader(url)).toBeUndefined()
+    expect(await fetchLeader(url)).toBeUndefined()
   })
 })

@@ -13,7 +13,7 @@ import { loadConfig } from '../../src/config/index.ts'
 import { lockDirectory } from '../../src/storage/directory-lock.ts'
 import { nodeFileSystem } from '../../src/storage/node-file-system.ts'
 import { replaceSmallFile } from '../../src/storage/small-file.ts'
-import { Authority } from '../../src/tls/issue.ts'
+import { CertificateAuthority } from '../../src/tls/issue.ts'
 
 const OPTIONS = { nodes: 3, dataDir: './data', basePort: 7700, logLevel: 'info' }
 
@@ -32,25 +32,25 @@ describe('the plan', () => {
   })
 
   it('creates a local certificate, and reuses it and its CA until its last day', () => {
-    const folder = mkdtempSync(join(tmpdir(), 'quorate-dev-'))
+    const directory = mkdtempSync(join(tmpdir(), 'quorate-dev-'))
     try {
-      const certificates = prepareCertificates(folder)
+      const certificates = prepareCertificates(directory)
       const { caFile, certFile, keyFile } = certificates
       const read = () => [caFile, certFile, keyFile].map((path) => readFileSync(path, 'utf8'))
       const [ca, cert, key] = read()
       const leaf = new X509Certificate(cert!)
       expect(leaf.verify(new X509Certificate(ca!).publicKey) && leaf.checkPrivateKey(createPrivateKey(key!))).toBe(true)
       expect([leaf.checkIP('127.0.0.1'), leaf.checkHost('localhost')]).toEqual(['127.0.0.1', 'localhost'])
-      prepareCertificates(folder)
+      prepareCertificates(directory)
       expect(read()).toEqual([ca, cert, key])
-      writeFileSync(certFile, new Authority('Other').issue({ name: 'n1' }).cert)
-      prepareCertificates(folder)
+      writeFileSync(certFile, new CertificateAuthority('Other').issue({ name: 'n1' }).cert)
+      prepareCertificates(directory)
       expect(read()[0]).not.toBe(ca)
       const flags = planNodes(OPTIONS, undefined, certificates)[1]!.args.filter((arg) => /tls|advertise/.test(arg))
       const advertise = '--advertise=https://127.0.0.1:7710'
       expect(flags).toEqual([`--tls-cert=${certFile}`, `--tls-key=${keyFile}`, '--tls=accept', advertise])
     } finally {
-      rmSync(folder, { recursive: true })
+      rmSync(directory, { recursive: true })
     }
   })
 
@@ -62,7 +62,7 @@ describe('the plan', () => {
       ['n5', []],
     ])
     const nodes = planNodes(OPTIONS, holdings)
-    expect(nodes.map(({ name, part }) => [name, part])).toEqual([
+    expect(nodes.map(({ name, membership: part }) => [name, part])).toEqual([
       ['n1', 'stays'],
       ['n2', 'stays'],
       ['n3', 'joins'],
@@ -119,10 +119,10 @@ describe('the data directory', () => {
 
   /** Creates a directory in the state in which a node leaves it. */
   const fill = async (name, identity, isRegistered = true) => {
-    const folder = join(root, 'data', name)
-    mkdirSync(folder, { recursive: true })
-    await replaceSmallFile(nodeFileSystem, join(folder, 'identity'), { name, ...identity })
-    await replaceSmallFile(nodeFileSystem, join(folder, 'incarnations'), { isRegistered })
+    const directory = join(root, 'data', name)
+    mkdirSync(directory, { recursive: true })
+    await replaceSmallFile(nodeFileSystem, join(directory, 'identity'), { name, ...identity })
+    await replaceSmallFile(nodeFileSystem, join(directory, 'incarnations'), { isRegistered })
   }
   it('is created with one subdirectory per node, and can be reused', async () => {
     expect(await prepareDirectory(options(3))).toEqual(new Map())
@@ -182,7 +182,7 @@ describe('ports', () => {
       server.listen({ host: '127.0.0.1', port: 0 }, resolve)
     })
     const { port } = server.address() as AddressInfo
-    const node = { name: 'n2', httpPort: port, peerPort: port, url: '', part: 'stays', args: [] }
+    const node = { name: 'n2', httpPort: port, peerPort: port, url: '', membership: 'stays', args: [] }
     const taken = await checkPorts([node]).catch((error: unknown) => error)
     expect(taken).toBeInstanceOf(DevError)
     expect(String(taken)).toMatch(

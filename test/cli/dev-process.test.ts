@@ -6,24 +6,24 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { commandLine, freeBasePort, isAlive, quorate } from './support-process.ts'
-import type { Running } from './support-process.ts'
+import type { RunningCli } from './support-process.ts'
 
-let folder = ''
-let running: Running | undefined
+let directory = ''
+let running: RunningCli | undefined
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'quorate-dev-'))
+  directory = mkdtempSync(join(tmpdir(), 'quorate-dev-'))
 })
 afterEach(async () => {
   running?.child.kill('SIGTERM')
   await running?.exitCode
-  rmSync(folder, { recursive: true, force: true })
+  rmSync(directory, { recursive: true, force: true })
 })
 
 const pidsIn = (output: string): number[] => [...output.matchAll(/\| pid (\d+)$/gm)].map((match) => Number(match[1]))
 
 it('runs a cluster that survives a kill, restarts the node, and exits with 0 leaving no processes', async () => {
   const basePort = await freeBasePort(3)
-  running = quorate(['dev', `--data-dir=${folder}`, `--base-port=${basePort}`])
+  running = quorate(['dev', `--data-dir=${directory}`, `--base-port=${basePort}`])
   await running.until(/Quorate is ready: 3 nodes are up, n[123] leads/)
   const put = await fetch(`http://127.0.0.1:${basePort}/v1/kv/a`, { method: 'PUT', body: 'one' })
   expect(put.status).toBe(201)
@@ -44,7 +44,7 @@ it('runs a cluster that survives a kill, restarts the node, and exits with 0 lea
 }, 60_000)
 
 it('children shut down when their parent is killed', async () => {
-  running = quorate(['dev', '--nodes=1', `--data-dir=${folder}`, `--base-port=${await freeBasePort(1)}`])
+  running = quorate(['dev', '--nodes=1', `--data-dir=${directory}`, `--base-port=${await freeBasePort(1)}`])
   await running.until(/Quorate is ready: one node is up, n1 leads/)
   const [pid] = pidsIn(running.output())
   running.child.kill('SIGKILL')
@@ -52,7 +52,7 @@ it('children shut down when their parent is killed', async () => {
 })
 
 it('exits with its nodes when its output is closed', async () => {
-  const line = commandLine(['dev', '--nodes=1', `--data-dir=${folder}`, `--base-port=${await freeBasePort(1)}`])
+  const line = commandLine(['dev', '--nodes=1', `--data-dir=${directory}`, `--base-port=${await freeBasePort(1)}`])
   const shell = spawn('sh', ['-c', `${line} 2>&1 >/dev/null | grep -m1 'pid [0-9]*$'`], {
     stdio: ['ignore', 'pipe', 'inherit'],
   })
@@ -76,7 +76,7 @@ it('grows and shrinks the cluster without losing data when the number of nodes c
       /one node is up.*\nn2 and n3 left the cluster\. What they had is kept in .*n2\/retired-1 and .*n3\/retired-1\./,
     ],
   ] as const) {
-    running = quorate(['dev', `--nodes=${nodes}`, `--data-dir=${folder}`, `--base-port=${basePort}`])
+    running = quorate(['dev', `--nodes=${nodes}`, `--data-dir=${directory}`, `--base-port=${basePort}`])
     await running.until(banner)
     const cluster = await (await fetch(`http://127.0.0.1:${basePort}/v1/cluster`)).json()
     expect(cluster).toMatchObject({ members: Array.from({ length: nodes }, () => ({ kind: 'voter' })) })

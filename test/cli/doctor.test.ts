@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { diagnose } from '../../src/cli/doctor/findings.ts'
-import { Samples } from '../../src/cli/doctor/samples.ts'
+import { MetricSamples } from '../../src/cli/doctor/samples.ts'
 import { countsOf, rowOf } from '../../src/cli/doctor/top.ts'
 import { ok, problem as problemStep, refusedEndpoint, ScriptedCluster } from '../support/scripted-node.ts'
 import { run } from './data-harness.ts'
@@ -46,7 +46,7 @@ function nodesWith({ cluster = {}, metrics = {}, node = {} } = {}) {
       endpoint: `http://10.0.0.${name.slice(1)}:7700`,
       status,
       cluster: view,
-      samples: new Samples(lines.join('\n')),
+      samples: new MetricSamples(lines.join('\n')),
       unready: {},
       ...node[name],
     }
@@ -231,13 +231,13 @@ describe('identifies the cause', () => {
 })
 
 /** A node whose metrics change between two samples. */
-async function scripted(...answers) {
+async function scripted(...responses) {
   const cluster = await ScriptedCluster.start(['n1'])
   onTestFinished(() => cluster[Symbol.asyncDispose]())
   const usual = ok()
   cluster.script((request, response, socket) => {
     if (request.url !== '/metrics') return usual(request, response, socket)
-    const answer = answers.length > 1 ? answers.shift() : answers[0]
+    const answer = responses.length > 1 ? responses.shift() : responses[0]
     if (typeof answer === 'string') response.writeHead(200, { 'content-type': 'text/plain' }).end(answer)
     else answer(request, response, socket)
   })
@@ -255,10 +255,10 @@ it('samples twice and judges only current behavior', async () => {
 })
 
 it('a support bundle lists what it is missing', async () => {
-  const folder = mkdtempSync(join(tmpdir(), 'quorate-doctor-'))
-  onTestFinished(() => rmSync(folder, { recursive: true }))
+  const directory = mkdtempSync(join(tmpdir(), 'quorate-doctor-'))
+  onTestFinished(() => rmSync(directory, { recursive: true }))
   const quorate = await scripted(problemStep('PERMISSION_DENIED'))
-  const { stdout } = await quorate('support', 'bundle', join(folder, 'a.gz'), '--json')
+  const { stdout } = await quorate('support', 'bundle', join(directory, 'a.gz'), '--json')
   expect(JSON.parse(stdout.toString())).toMatchObject({
     nodes: 1,
     answering: 1,
@@ -276,7 +276,7 @@ it('nodes that require a token are not reported as unreachable', async () => {
   expect(await run(['top', '--endpoints', cluster.endpoints[0]])).toMatchObject({ exitCode: 1 })
 })
 
-const delays = (sum, count, before) => new Samples(`delay_sum ${sum}\ndelay_count ${count}`, before)
+const delays = (sum, count, before) => new MetricSamples(`delay_sum ${sum}\ndelay_count ${count}`, before)
 
 describe('the mean of a histogram', () => {
   it('covers the interval between two samples', () => {
@@ -285,7 +285,7 @@ describe('the mean of a histogram', () => {
   })
 
   it('does not mix two nodes behind one address', () => {
-    const other = new Samples('process_start_time_seconds 1\ndelay_sum 1\ndelay_count 900')
+    const other = new MetricSamples('process_start_time_seconds 1\ndelay_sum 1\ndelay_count 900')
     expect(delays(500, 1_000, other).mean('delay')).toBe(0.5)
   })
 
@@ -298,7 +298,7 @@ describe('the mean of a histogram', () => {
 const busyNode = (cpuSeconds, syncs) => ({
   endpoint: 'http://n1',
   status: { name: 'n1', role: 'leader' },
-  samples: new Samples(`process_cpu_seconds_total ${cpuSeconds}\nquorate_log_sync_seconds_count ${syncs}`),
+  samples: new MetricSamples(`process_cpu_seconds_total ${cpuSeconds}\nquorate_log_sync_seconds_count ${syncs}`),
 })
 const rowAfter = (before, now) => rowOf(now, countsOf(before, 0), countsOf(now, 2_000))
 
@@ -308,10 +308,10 @@ it('top shows no rates for a node that has just restarted', () => {
 })
 
 it('commands exit with 5 if no node responds, and with 1 if the bundle cannot be written', async () => {
-  const folder = mkdtempSync(join(tmpdir(), 'quorate-doctor-'))
-  onTestFinished(() => rmSync(folder, { recursive: true }))
+  const directory = mkdtempSync(join(tmpdir(), 'quorate-doctor-'))
+  onTestFinished(() => rmSync(directory, { recursive: true }))
   const endpoints = ['--endpoints', await refusedEndpoint()]
-  const bundle = (file) => run(['support', 'bundle', join(folder, file), ...endpoints])
+  const bundle = (file) => run(['support', 'bundle', join(directory, file), ...endpoints])
   expect(await run(['doctor', ...endpoints])).toMatchObject({ exitCode: 5 })
   expect(await run(['top', ...endpoints])).toMatchObject({
     exitCode: 5,

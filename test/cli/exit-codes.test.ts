@@ -11,15 +11,15 @@ import { startNode } from '../../src/start-node.ts'
 import { refusedEndpoint } from '../support/scripted-node.ts'
 import { run } from './data-harness.ts'
 
-const folder = mkdtempSync(join(tmpdir(), 'quorate-exit-codes-'))
-const file = (name) => join(folder, name)
+const directory = mkdtempSync(join(tmpdir(), 'quorate-exit-codes-'))
+const file = (name) => join(directory, name)
 let node
 let endpoint
 let nobody
 
 beforeAll(async () => {
   // `mapreduce` and `worker` write a marker file into the current directory.
-  vi.spyOn(process, 'cwd').mockReturnValue(folder)
+  vi.spyOn(process, 'cwd').mockReturnValue(directory)
   nobody = await refusedEndpoint()
   const flags = { name: 'n1', 'data-dir': file('n1'), listen: '127.0.0.1:0', 'peer-listen': '127.0.0.1:0' }
   const { config } = loadConfig({ flags: { ...flags, 'initial-cluster': 'n1=127.0.0.1:7701' }, env: {} })
@@ -34,7 +34,7 @@ beforeAll(async () => {
 }, 60_000)
 afterAll(async () => {
   await node?.close()
-  rmSync(folder, { recursive: true, force: true })
+  rmSync(directory, { recursive: true, force: true })
 })
 
 const NONE = '00000000000000ff'

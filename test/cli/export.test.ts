@@ -7,12 +7,12 @@ import { ModelCluster } from '../client/model-cluster.ts'
 import { run } from './data-harness.ts'
 
 let cluster
-let folder
+let directory
 let client
 beforeAll(async () => {
   cluster = await ModelCluster.start()
   client = cluster.client({ sessions: false })
-  folder = mkdtempSync(join(tmpdir(), 'quorate-export-'))
+  directory = mkdtempSync(join(tmpdir(), 'quorate-export-'))
   await client.put('config/color', 'dark')
   await client.putJson('config/app', { port: 8080 })
   await client.put(Uint8Array.of(0xff, 0x00), Uint8Array.of(0xfe), { ttlMs: 60_000 })
@@ -21,7 +21,7 @@ beforeAll(async () => {
 afterAll(async () => {
   await client.close()
   await cluster[Symbol.asyncDispose]()
-  rmSync(folder, { recursive: true })
+  rmSync(directory, { recursive: true })
 })
 beforeEach(() => {
   cluster.node.failure = undefined
@@ -41,8 +41,8 @@ describe('an export', () => {
   test('has entries in the format of the HTTP API, and a trailer with their count', async () => {
     const { stdout, stderr, exitCode } = await exported([])
     expect({ stderr, exitCode }).toEqual({ stderr: '', exitCode: 0 })
-    const answer = await fetch(`${cluster.endpoints[0]}/v1/kv`, { headers: { accept: 'application/x-ndjson' } })
-    const entries = linesOf(await answer.text())
+    const response = await fetch(`${cluster.endpoints[0]}/v1/kv`, { headers: { accept: 'application/x-ndjson' } })
+    const entries = linesOf(await response.text())
     expect(linesOf(stdout)).toEqual([...entries, { end: true, count: 4, revision: cluster.node.revision }])
     expect(stdout.toString()).toMatch(
       /^{"key":"config\/app","value":"{\\"port\\":8080}","contentType":"application\/json",/,
@@ -90,7 +90,7 @@ describe('an export', () => {
 
 describe('an export to a file', () => {
   test('replaces the file on completion and reports the count', async () => {
-    const [file, link] = [join(folder, 'all.jsonl'), join(folder, 'link')]
+    const [file, link] = [join(directory, 'all.jsonl'), join(directory, 'link')]
     writeFileSync(file, 'older', { mode: 0o600 })
     symlinkSync(file, link)
     const { stdout, exitCode } = await exported(['--output', link])
@@ -102,35 +102,35 @@ describe('an export to a file', () => {
     expect(statSync(file).mode & 0o777).toBe(0o600)
     const json = await exported(['--output', file, '--json', '--prefix', 'empty'])
     expect(linesOf(json.stdout)).toEqual([{ count: 1, revision: cluster.node.revision }])
-    expect(readdirSync(folder).toSorted()).toEqual(['all.jsonl', 'link'])
+    expect(readdirSync(directory).toSorted()).toEqual(['all.jsonl', 'link'])
   })
 
   test('leaves the file unchanged and no temporary file after a failure', async () => {
-    const file = join(folder, 'kept.jsonl')
+    const file = join(directory, 'kept.jsonl')
     writeFileSync(file, 'older')
-    const before = readdirSync(folder)
+    const before = readdirSync(directory)
     cluster.node.failAtPage = 1
     expect(await exported(['--output', file])).toMatchObject({ exitCode: 5 })
     expect(readFileSync(file, 'utf8')).toBe('older')
-    expect(readdirSync(folder)).toEqual(before)
+    expect(readdirSync(directory)).toEqual(before)
   })
 
   test('removes the temporary file after a signal', async () => {
-    const before = readdirSync(folder)
-    const file = join(folder, 'interrupted.jsonl')
+    const before = readdirSync(directory)
+    const file = join(directory, 'interrupted.jsonl')
     const interrupted = await exported(['--output', file], {
       onReady: (interrupt) => queueMicrotask(() => interrupt('SIGTERM')),
     })
     expect(interrupted).toMatchObject({ exitCode: 143, stderr: expect.stringMatching(/interrupted after 0 keys/) })
-    expect(readdirSync(folder)).toEqual(before)
+    expect(readdirSync(directory)).toEqual(before)
   })
 
   test('fails if the file cannot be created', async () => {
-    expect(await exported(['--output', folder])).toMatchObject({
+    expect(await exported(['--output', directory])).toMatchObject({
       exitCode: 1,
       stderr: expect.stringMatching(/is not a file; use > instead/),
     })
-    expect(await exported(['--output', join(folder, 'no', 'file')])).toMatchObject({
+    expect(await exported(['--output', join(directory, 'no', 'file')])).toMatchObject({
       exitCode: 1,
       stderr: expect.stringMatching(/cannot be written: ENOENT/),
     })

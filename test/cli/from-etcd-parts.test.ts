@@ -16,7 +16,7 @@ test.each(['', ',', 'a b', 'ftp://a', 'http://a/v3', 'http://user:secret@a'])('r
 )
 
 const event = (revision, key, type = 0) => ({ type, kv: { key: Buffer.from(key), mod_revision: revision } })
-const answer = (events, more = {}) => ({ events, fragment: false, created: false, header: { revision: 99 }, ...more })
+const response = (events, more = {}) => ({ events, fragment: false, created: false, header: { revision: 99 }, ...more })
 const read = (reader) => {
   const { revisions = [], through } = reader.delivery() ?? {}
   return [through, ...revisions.map(({ revision, changes }) => `${revision}:${changes.map(({ kv }) => kv.key)}`)]
@@ -25,30 +25,30 @@ const read = (reader) => {
 describe('complete revisions', () => {
   test('are split from one response and assembled from several', () => {
     const reader = new RevisionReader(4, Buffer.alloc(0))
-    reader.take(answer([], { created: true }))
+    reader.take(response([], { created: true }))
     expect(read(reader)).toEqual([undefined])
-    reader.take(answer([event(4, 'old'), event(5, 'a'), event(5, 'b'), event(7, 'c')]))
+    reader.take(response([event(4, 'old'), event(5, 'a'), event(5, 'b'), event(7, 'c')]))
     expect(read(reader)).toEqual([7, '5:a,b', '7:c'])
-    reader.take(answer([event(8, 'd'), event(9, 'e')], { fragment: true }))
+    reader.take(response([event(8, 'd'), event(9, 'e')], { fragment: true }))
     expect(read(reader)).toEqual([8, '8:d'])
-    reader.take(answer([event(9, 'f')], { fragment: true }))
+    reader.take(response([event(9, 'f')], { fragment: true }))
     expect(read(reader)).toEqual([undefined])
-    reader.take(answer([event(9, 'g')]))
+    reader.take(response([event(9, 'g')]))
     expect(read(reader)).toEqual([9, '9:e,f,g'])
   })
 
   test('omit keys outside the prefix, but still advance the position', () => {
     const reader = new RevisionReader(1, Buffer.from('shop/'))
-    reader.take(answer([event(2, 'shop'), event(3, 'shop/a'), event(3, 'bank/a'), event(4, 'bank/a', 1)]))
+    reader.take(response([event(2, 'shop'), event(3, 'shop/a'), event(3, 'bank/a'), event(4, 'bank/a', 1)]))
     expect(read(reader)).toEqual([4, '3:shop/a'])
   })
 
   test('ignore repeated responses, and advance on progress notifications', () => {
     const reader = new RevisionReader(1, Buffer.alloc(0))
-    reader.take(answer([event(2, 'a'), event(3, 'a')]))
-    reader.take(answer([event(2, 'a'), event(3, 'a'), event(4, 'b')]))
+    reader.take(response([event(2, 'a'), event(3, 'a')]))
+    reader.take(response([event(2, 'a'), event(3, 'a'), event(4, 'b')]))
     expect(read(reader)).toEqual([4, '2:a', '3:a', '4:b'])
-    reader.take(answer([], { header: { revision: 12 } }))
+    reader.take(response([], { header: { revision: 12 } }))
     expect(read(reader)).toEqual([12])
   })
 })

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { Client } from '../../src/client/index.ts'
-import { Authority } from '../../src/tls/issue.ts'
+import { CertificateAuthority } from '../../src/tls/issue.ts'
 import { bytes, openNode, under } from '../etcd/harness.ts'
 import { until } from '../support/real-cluster.ts'
 import { run } from './data-harness.ts'
@@ -255,11 +255,11 @@ test('rejects an etcd that is behind the checkpoint, and the destination cluster
 })
 
 describe('with accounts', () => {
-  let folder
+  let directory
   let guarded
   let admin
   beforeAll(async () => {
-    folder = mkdtempSync(join(tmpdir(), 'quorate-from-etcd-'))
+    directory = mkdtempSync(join(tmpdir(), 'quorate-from-etcd-'))
     guarded = await openNode({ name: 'n3', 'initial-cluster': 'n3=127.0.0.1:7701' })
     const endpoints = `http://127.0.0.1:${guarded.port}`
     const order = async (path, body, token) => {
@@ -279,18 +279,18 @@ describe('with accounts', () => {
     const accounts = { reader: { roles: ['reader'] }, mover: { roles: ['mover'] } }
     await order('', { roles, accounts, mode: 'enforce' }, token)
     for (const account of ['reader', 'mover'])
-      writeFileSync(join(folder, account), `${(await order('/tokens', { account }, token)).token}\n`)
+      writeFileSync(join(directory, account), `${(await order('/tokens', { account }, token)).token}\n`)
   })
   afterAll(async () => {
     await admin.close()
-    rmSync(folder, { recursive: true })
+    rmSync(directory, { recursive: true })
   })
 
   test('authenticates as an etcd user who can see only some keys', async () => {
     await admin.put('users/a', '1')
     const refused = await imported('users/', [], {}, guarded.port)
     expect(refused).toMatchObject({ stderr: 'error: etcd has users: name one with --etcd-user\n', exitCode: 1 })
-    const args = ['--etcd-user', 'reader', '--etcd-password-file', join(folder, 'reader')]
+    const args = ['--etcd-user', 'reader', '--etcd-password-file', join(directory, 'reader')]
     const denied = await imported('', args, {}, guarded.port)
     expect(denied.stderr).toContain('the user of etcd may not read these keys: choose others with --prefix')
     const work = async () => {
@@ -302,7 +302,7 @@ describe('with accounts', () => {
 
   test('needs permissions only on its own keys', async () => {
     await put('rights/a', '1')
-    const args = ['--endpoints', `http://127.0.0.1:${guarded.port}`, '--token-file', join(folder, 'mover')]
+    const args = ['--endpoints', `http://127.0.0.1:${guarded.port}`, '--token-file', join(directory, 'mover')]
     expect(await once('rights/', ...args)).toMatchObject({ stderr: PREFIX_WARNING, exitCode: 0 })
     const work = async () => {
       await put('rights/a', '2')
@@ -313,11 +313,11 @@ describe('with accounts', () => {
 })
 
 test('verifies etcd against its CA, and presents a client certificate', async () => {
-  const folder = mkdtempSync(join(tmpdir(), 'quorate-from-etcd-'))
-  const authority = new Authority('etcd')
+  const directory = mkdtempSync(join(tmpdir(), 'quorate-from-etcd-'))
+  const authority = new CertificateAuthority('etcd')
   const saved = (name, text) => {
-    writeFileSync(join(folder, name), `\ufeff${text}`)
-    return join(folder, name)
+    writeFileSync(join(directory, name), `\ufeff${text}`)
+    return join(directory, name)
   }
   const ca = saved('ca.pem', authority.cert)
   const [cert, key] = Object.entries(authority.issue({ name: 'n4', hosts: ['127.0.0.1'] })).map((one) => saved(...one))
@@ -332,7 +332,7 @@ test('verifies etcd against its CA, and presents a client certificate', async ()
   const shown = ['--etcd-ca', ca, '--etcd-cert', cert, '--etcd-key', key]
   expect(await copied(...shown)).toMatchObject({ stderr: PREFIX_WARNING, exitCode: 0 })
   expect(await content('tls/')).toEqual({ a: '1' })
-  rmSync(folder, { recursive: true })
+  rmSync(directory, { recursive: true })
 })
 
 test('Ctrl-C copies what etcd received up to that time', async () => {

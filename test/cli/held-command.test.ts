@@ -9,18 +9,18 @@ import { ModelCluster } from '../client/model-cluster.ts'
 import { run } from './data-harness.ts'
 import type { Run } from './data-harness.ts'
 import { hasTerminals, quorate, quorateOnTerminal } from './support-process.ts'
-import type { OnTerminal } from './support-process.ts'
+import type { TerminalSession } from './support-process.ts'
 
 let cluster: ModelCluster
-let folder = ''
+let directory = ''
 beforeAll(async () => {
   cluster = await ModelCluster.start()
 })
 afterAll(() => cluster[Symbol.asyncDispose]())
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'quorate-held-'))
+  directory = mkdtempSync(join(tmpdir(), 'quorate-held-'))
 })
-afterEach(() => rmSync(folder, { recursive: true, force: true }))
+afterEach(() => rmSync(directory, { recursive: true, force: true }))
 
 const holder = (name: string) => cluster.node.locks.get(`lock/${name}`)?.holder
 const runs = (pid: number): boolean => listProcesses().some((process) => process.pid === pid)
@@ -29,7 +29,7 @@ const runs = (pid: number): boolean => listProcesses().some((process) => process
 const pidsOf = (count: number): Promise<number[]> =>
   vi.waitFor(
     () => {
-      const pids = readFileSync(join(folder, 'pids'), 'utf8').split('\n').slice(0, -1).map(Number)
+      const pids = readFileSync(join(directory, 'pids'), 'utf8').split('\n').slice(0, -1).map(Number)
       expect(pids).toHaveLength(count)
       return pids
     },
@@ -47,12 +47,12 @@ interface UnderLock {
 function underLock(name: string, script: string, options: readonly string[] = []): UnderLock {
   let signal: UnderLock['signal'] = nothing
   const words = ['lock', name, ...options, '--endpoints', cluster.endpoints.join(',')]
-  const text = `PIDS=${folder}/pids; ${script}`
+  const text = `PIDS=${directory}/pids; ${script}`
   const ended = run([...words, '--', 'sh', '-c', text], { onReady: (send) => (signal = send) })
   return { ended, signal: (name) => signal(name) }
 }
 
-const onTerminal = (name: string, script: string): OnTerminal =>
+const onTerminal = (name: string, script: string): TerminalSession =>
   quorateOnTerminal(['lock', name, '--endpoints', cluster.endpoints.join(','), '--', 'sh', '-c', script])
 
 const WORK = 'sleep 100 & echo $! >> $PIDS; wait'
@@ -124,7 +124,7 @@ describe('a command under a lock', () => {
 
   test('is terminated when leadership of an election is lost', async () => {
     const words = ['elect', 'chief', '--ttl', '3s', '--endpoints', cluster.endpoints.join(',')]
-    const ended = run([...words, '--', 'sh', '-c', `echo $QUORATE_LEADER_TOKEN >> ${folder}/pids; sleep 100`])
+    const ended = run([...words, '--', 'sh', '-c', `echo $QUORATE_LEADER_TOKEN >> ${directory}/pids; sleep 100`])
     const [token] = await pidsOf(1)
     const leader = cluster.node.locks.get('election/chief')!.holder!
     expect(leader.token).toBe(token)
@@ -142,7 +142,7 @@ describe('a command under a lock', () => {
 
   test('does not outlive quorate, even after SIGKILL', async () => {
     const endpoints = cluster.endpoints.join(',')
-    const script = `PIDS=${folder}/pids; ${WORK}`
+    const script = `PIDS=${directory}/pids; ${WORK}`
     const running = quorate(['lock', 'killed', '--ttl', '3s', '--endpoints', endpoints, '--', 'sh', '-c', script])
     const [worker] = await pidsOf(1)
     running.child.kill('SIGKILL')
@@ -151,12 +151,12 @@ describe('a command under a lock', () => {
 
   test('still succeeds if the lock cannot be released', async () => {
     const gone = await ModelCluster.start()
-    const script = `echo $$ >> ${folder}/pids; while [ ! -e ${folder}/go ]; do sleep 0.1; done; exit 4`
+    const script = `echo $$ >> ${directory}/pids; while [ ! -e ${directory}/go ]; do sleep 0.1; done; exit 4`
     const words = ['lock', 'stuck', '--timeout', '500ms', '--endpoints', gone.endpoints.join(',')]
     const ended = run([...words, '--', 'sh', '-c', script])
     await pidsOf(1)
     await gone[Symbol.asyncDispose]()
-    writeFileSync(join(folder, 'go'), '')
+    writeFileSync(join(directory, 'go'), '')
     expect(await ended).toMatchObject({
       exitCode: 4,
       stderr: expect.stringMatching(/^warning: the lock stuck could not be released and ends within 15000 ms: .*\n$/),
@@ -188,7 +188,7 @@ describe.skipIf(!hasTerminals)('on a terminal', () => {
   }, 40_000)
 
   test('Ctrl-C terminates a command and its background processes', async () => {
-    const { type, running } = onTerminal('left', `PIDS=${folder}/pids; ${WORK}`)
+    const { type, running } = onTerminal('left', `PIDS=${directory}/pids; ${WORK}`)
     const [worker] = await pidsOf(1)
     type('\x03')
     expect(await running.exitCode).toBe(130)
@@ -198,7 +198,7 @@ describe.skipIf(!hasTerminals)('on a terminal', () => {
 
   test('a command and its background processes are terminated when quorate is killed', async () => {
     // When the session leader exits, the other processes on the terminal receive SIGHUP.
-    const { running } = onTerminal('orphaned', `trap '' HUP; PIDS=${folder}/pids; ${WORK}`)
+    const { running } = onTerminal('orphaned', `trap '' HUP; PIDS=${directory}/pids; ${WORK}`)
     const [worker] = await pidsOf(1)
     process.kill(listProcesses().find(({ parent }) => parent === running.child.pid)!.pid, 'SIGKILL')
     await vi.waitFor(() => expect(runs(worker!)).toBe(false), { timeout: 20_000 })

@@ -11,9 +11,9 @@ describe.each([1, 65_536])('in chunks of %i bytes', (size) => {
     const reader = new InputReader()
     const entries = []
     for (let at = 0; at < bytes.length; at += size) entries.push(...reader.push(bytes.subarray(at, at + size)))
-    const { entries: last, lack } = reader.end()
+    const { entries: last, incompleteness: lack } = reader.end()
     const pairs = [...entries, ...last].map(({ key, value }) => `${String(key)}=${Buffer.from(value).toString()}`)
-    return { pairs, lack }
+    return { pairs, incompleteness: lack }
   }
 
   test.each([
@@ -30,7 +30,7 @@ describe.each([1, 65_536])('in chunks of %i bytes', (size) => {
     [line('a', null, { value64: 'MQ' }), ['a=1']],
     [`${line('a', '1')}\n${line('a', '2')}`, ['a=1', 'a=2']],
     [`[${line('key', 'key')},${line('b', 'value')}]`, ['key=key', 'b=value']],
-  ])('reads %j', (text, pairs) => expect(read(text)).toEqual({ pairs, lack: undefined }))
+  ])('reads %j', (text, pairs) => expect(read(text)).toEqual({ pairs, incompleteness: undefined }))
 
   test.each([
     ['', 'is empty'],
@@ -38,7 +38,7 @@ describe.each([1, 65_536])('in chunks of %i bytes', (size) => {
     ['{}', 'is empty'],
     [`${EXPORTED}\n`, 'does not end with'],
     [`${EXPORTED}\n{"key":"b","val`, 'ends within line 2'],
-  ])('reports %j as incomplete', (text, lack) => expect(read(text).lack).toContain(lack))
+  ])('reports %j as incomplete', (text, lack) => expect(read(text).incompleteness).toContain(lack))
 
   test.each([
     [`${line('a', '1')}\n{"key":"b","value":"2"`, 'line 2'],

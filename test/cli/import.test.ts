@@ -14,15 +14,15 @@ import { startNode } from '../../src/start-node.ts'
 import { ModelCluster } from '../client/model-cluster.ts'
 import { run } from './data-harness.ts'
 
-let folder
+let directory
 let node
 let endpoint
 let client
 beforeAll(async () => {
-  folder = mkdtempSync(join(tmpdir(), 'quorate-import-'))
+  directory = mkdtempSync(join(tmpdir(), 'quorate-import-'))
   const flags = {
     name: 'n1',
-    'data-dir': join(folder, 'data'),
+    'data-dir': join(directory, 'data'),
     listen: '127.0.0.1:0',
     'peer-listen': '127.0.0.1:0',
     'initial-cluster': 'n1=127.0.0.1:7701',
@@ -35,7 +35,7 @@ beforeAll(async () => {
 afterAll(async () => {
   await client.close()
   await node.close()
-  rmSync(folder, { recursive: true })
+  rmSync(directory, { recursive: true })
 })
 beforeEach(() => client.deleteRange({ prefix: '' }))
 
@@ -44,7 +44,7 @@ const exported = async () => (await quorate(['export'])).stdout.toString()
 
 /** Imports a file with this content. */
 function imported(content, ...args) {
-  const file = join(folder, 'input')
+  const file = join(directory, 'input')
   writeFileSync(file, content)
   return quorate(['import', file, ...args])
 }
@@ -234,11 +234,11 @@ describe('malformed input', () => {
     ['{"kvs": [{"key": "a"}]}', /the "key" of entry 1 is not base64/],
     ['{"kvs": [5]}', /entry 1 is not an object/],
   ])('%j is rejected before anything is written', async (text, expected) => {
-    const refusal = { exitCode: 2, stderr: expect.stringMatching(expected) }
-    expect(await imported(text)).toMatchObject(refusal)
+    const rejection = { exitCode: 2, stderr: expect.stringMatching(expected) }
+    expect(await imported(text)).toMatchObject(rejection)
     // The reported position is the same when the input arrives byte by byte.
     const bytes = [...Buffer.from(text)].map((byte) => Buffer.of(byte))
-    expect(await piped(Readable.from(bytes))).toMatchObject(refusal)
+    expect(await piped(Readable.from(bytes))).toMatchObject(rejection)
     expect(await content()).toEqual({})
   })
 
@@ -252,7 +252,7 @@ describe('malformed input', () => {
   })
 
   test('a missing file is reported', async () => {
-    expect(await quorate(['import', join(folder, 'missing')])).toMatchObject({
+    expect(await quorate(['import', join(directory, 'missing')])).toMatchObject({
       exitCode: 2,
       stderr: expect.stringMatching(/missing cannot be read: ENOENT/),
     })

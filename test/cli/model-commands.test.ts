@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { ModelCluster } from '../client/model-cluster.ts'
-import type { Output } from '../../src/cli/shared/data-io.ts'
+import type { OutputStream } from '../../src/cli/shared/data-io.ts'
 import { run } from './data-harness.ts'
 import type { Run, RunOptions } from './data-harness.ts'
 
@@ -46,7 +46,7 @@ describe('ranges', () => {
     const input = Array.from({ length: 2_500 }, (_, nth) => ({ key: `many/${10_000 + nth}`, value: 'x'.repeat(40) }))
     await quorate(['import', '-', '--incomplete'], { stdin: input.map((entry) => JSON.stringify(entry)).join('\n') })
     const pieces: string[] = []
-    const stdout: Output = {
+    const stdout: OutputStream = {
       write(chunk, done) {
         pieces.push(chunk.toString())
         done()
@@ -238,9 +238,9 @@ test('the help of each command has examples', async () => {
 
 describe('auth', () => {
   test('init works when its token file is the output file, which the shell has truncated', async () => {
-    const folder = mkdtempSync(join(tmpdir(), 'quorate-init-'))
-    onTestFinished(() => rmSync(folder, { recursive: true }))
-    const file = join(folder, 'admin.token')
+    const directory = mkdtempSync(join(tmpdir(), 'quorate-init-'))
+    onTestFinished(() => rmSync(directory, { recursive: true }))
+    const file = join(directory, 'admin.token')
     writeFileSync(file, '')
     const made = await quorate(['auth', 'init', '--token-file', file])
     expect(made).toMatchObject({ exitCode: 0 })

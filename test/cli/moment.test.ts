@@ -1,6 +1,6 @@
 // Tests parsing of the timestamps for `restore --at`.
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { momentIn } from '../../src/cli/backup/moment.ts'
+import { parseTimestamp } from '../../src/cli/backup/moment.ts'
 
 const zone = process.env.TZ
 beforeEach(() => (process.env.TZ = 'America/New_York'))
@@ -28,7 +28,7 @@ it.each([
   ['Sun, 01 Mar 2026 09:30:00 GMT', '2026-03-01T09:30:00.000Z'],
   ['Sun Mar  1 09:30:00 UTC 2026', '2026-03-01T09:30:00.000Z'],
 ])('%s', (text, expected) => {
-  expect(new Date(momentIn(text)).toISOString()).toBe(expected)
+  expect(new Date(parseTimestamp(text)).toISOString()).toBe(expected)
 })
 
 it.each([
@@ -47,5 +47,5 @@ it.each([
   '2026-03-01 09:30 +99:00',
   '2026-03/01',
 ])('%s is ambiguous or invalid', (text) => {
-  expect(momentIn(text)).toBeUndefined()
+  expect(parseTimestamp(text)).toBeUndefined()
 })

@@ -1,6 +1,6 @@
 // Tests that the exit of the npm shell counts as a signal, unless the script contains other commands.
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { endWithNpm } from '../../src/cli/npm-shell.ts'
+import { exitWithNpmShell } from '../../src/cli/npm-shell.ts'
 
 beforeEach(() => void vi.useFakeTimers())
 afterEach(() => void vi.useRealTimers())
@@ -14,7 +14,7 @@ test.each(["'quorate'", 'quorate', 'quorate serve --config node.json'])(
   '%s receives one SIGTERM when its shell exits',
   (script) => {
     const host = startedBy(script)
-    endWithNpm(host)
+    exitWithNpmShell(host)
     vi.advanceTimersByTime(10_000)
     expect(host.kill).not.toHaveBeenCalled()
     host.ppid = 1
@@ -28,7 +28,7 @@ test.each([undefined, 'quorate serve & sleep 1', 'quorate dev; echo done', 'node
   '%s may outlive its shell',
   (script) => {
     const host = startedBy(script)
-    endWithNpm(host)
+    exitWithNpmShell(host)
     host.ppid = 1
     vi.advanceTimersByTime(10_000)
     expect(host.kill).not.toHaveBeenCalled()

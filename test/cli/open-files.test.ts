@@ -1,7 +1,7 @@
 // Tests how the open file limit is divided, including when it changes at run time.
 import { execFileSync } from 'node:child_process'
 import { expect, it } from 'vitest'
-import { adviceOn, fileShares, openFilesLimit } from '../../src/open-files.ts'
+import { lowFileLimitWarning, fileShares, openFilesLimit } from '../../src/open-files.ts'
 
 it.each([256, 1_024, 4_096, 20_000, 1_048_576])('a limit of %i files leaves room for every component', (limit) => {
   const { data, clients } = fileShares(limit)
@@ -16,8 +16,10 @@ it('a limit below the needs of the node leaves nothing, and no limit means unlim
 })
 
 it('a low limit produces advice that names both shares', () => {
-  expect(adviceOn(1_024)).toMatch(/1024 files: 448 connections of clients and 448 files of data.*LimitNOFILE/)
-  expect(adviceOn(65_536)).toBeUndefined()
+  expect(lowFileLimitWarning(1_024)).toMatch(
+    /1024 files: 448 connections of clients and 448 files of data.*LimitNOFILE/,
+  )
+  expect(lowFileLimitWarning(65_536)).toBeUndefined()
 })
 
 it.runIf(process.platform === 'linux')('reads the current limit', () => {

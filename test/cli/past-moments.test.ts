@@ -1,6 +1,6 @@
 // Tests parsing of points in time, in the local time zone.
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { localTime, readMoment } from '../../src/cli/history/moments.ts'
+import { localTime, parsePointInTime } from '../../src/cli/history/moments.ts'
 
 const zone = process.env.TZ
 beforeEach(() => (process.env.TZ = 'America/New_York'))
@@ -40,11 +40,11 @@ it.each([
   ['Dec 24', '2025-12-24 00:00:00'],
   ['24. december 2024 8:00', '2024-12-24 08:00:00'],
 ])('%s is %s', (typed, expected) => {
-  const { moment, text } = readMoment(typed, now())
+  const { moment, text } = parsePointInTime(typed, now())
   expect(text).toBe(expected)
   expect(localTime(moment)).toBe(expected)
   // The printed form can be parsed again.
-  expect(readMoment(text, now()).moment).toEqual(moment)
+  expect(parsePointInTime(text, now()).moment).toEqual(moment)
 })
 
 it.each([
@@ -59,14 +59,14 @@ it.each([
   ['a day ago', 86_400_000],
   ['2 weeks ago', 1_209_600_000],
 ])('%s is relative to the clock of the node', (typed, agoMs) => {
-  expect(readMoment(typed, now())).toEqual({
+  expect(parsePointInTime(typed, now())).toEqual({
     moment: `${agoMs}ms`,
     text: localTime(new Date(now().getTime() - agoMs)),
   })
 })
 
 it('r812 is a revision', () => {
-  expect(readMoment(' R812 ', now())).toEqual({ moment: 812, text: 'revision 812' })
+  expect(parsePointInTime(' R812 ', now())).toEqual({ moment: 812, text: 'revision 812' })
 })
 
 describe('rejects ambiguous and future times', () => {
@@ -85,7 +85,7 @@ describe('rejects ambiguous and future times', () => {
     'fr',
     'someday 10:30',
   ])('%j', (typed) => {
-    expect(readMoment(typed, now())).toBeUndefined()
+    expect(parsePointInTime(typed, now())).toBeUndefined()
   })
 })
 
@@ -93,7 +93,7 @@ it('every printed time is read back exactly, also in the hour that occurs twice'
   for (const start of ['2025-11-02T05:30:00Z', '2025-11-02T06:30:00Z'])
     for (let ms = 0; ms < 1_000; ms++) {
       const time = new Date(Date.parse(start) + ms)
-      expect(readMoment(localTime(time), now()).moment).toEqual(time)
+      expect(parsePointInTime(localTime(time), now()).moment).toEqual(time)
     }
-  expect(readMoment('2026-07-15 10:30:00, revision 812', now()).moment).toBe(812)
+  expect(parsePointInTime('2026-07-15 10:30:00, revision 812', now()).moment).toBe(812)
 })

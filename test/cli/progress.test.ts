@@ -1,6 +1,6 @@
 // Tests the progress line with a simulated clock.
 import { expect, test } from 'vitest'
-import { Progress } from '../../src/cli/shared/progress.ts'
+import { ProgressLine } from '../../src/cli/shared/progress.ts'
 
 function terminal(options) {
   let nowMs = 5_000
@@ -15,7 +15,7 @@ function terminal(options) {
     on: () => undefined,
     off: () => undefined,
   }
-  const progress = new Progress(output, { verb: 'copied', unit: 'keys', now: () => nowMs, ...options })
+  const progress = new ProgressLine(output, { verb: 'copied', unit: 'keys', now: () => nowMs, ...options })
   const at = (ms, done, detail) => {
     nowMs = 5_000 + ms
     progress.update(done, detail)

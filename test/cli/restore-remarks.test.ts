@@ -2,9 +2,9 @@
 import { Readable } from 'node:stream'
 import { expect, it } from 'vitest'
 import { Archive } from '../../src/archive/archive.ts'
-import { FolderPlace } from '../../src/archive/folder-place.ts'
+import { DirectoryBackend } from '../../src/archive/folder-place.ts'
 import { preambleOf } from '../../src/backup/preamble.ts'
-import { temporaryFolder } from '../archive/written-state.ts'
+import { temporaryDirectory } from '../archive/written-state.ts'
 import { run } from './data-harness.ts'
 
 const MINUTE_MS = 60_000
@@ -18,8 +18,8 @@ const preamble = (index) => {
 
 /** A base backup at entry 10, and one log segment of ten entries per minute. */
 async function backupsWith(...pieces) {
-  const folder = temporaryFolder()
-  const archive = new Archive(new FolderPlace(folder), undefined)
+  const directory = temporaryDirectory()
+  const archive = new Archive(new DirectoryBackend(directory), undefined)
   await archive.writeBase(preamble(10), Readable.from([]))
   for (const last of pieces) {
     const entries = Array.from({ length: 10 }, (_, at) => ({
@@ -31,18 +31,18 @@ async function backupsWith(...pieces) {
     await archive.writeLog({ ...preamble(last), log: { after: last - 10, clusterTimeMs: 0 } }, entries)
   }
   // The restore is planned, and then fails on the destination directory.
-  const restore = (...args) => run(['restore', folder, '--data-dir', folder, '--name', 'n1', '--copy', ...args])
-  return { archive, folder, restore }
+  const restore = (...args) => run(['restore', directory, '--data-dir', directory, '--name', 'n1', '--copy', ...args])
+  return { archive, folder: directory, restore }
 }
 
 const at = (minute) => ['--at', new Date(START_MS + minute * MINUTE_MS).toISOString()]
 
 it('warns about unreachable log segments if the target needs them', async () => {
-  const { folder, restore } = await backupsWith(20, 40, 50)
+  const { folder: directory, restore } = await backupsWith(20, 40, 50)
   const gap = /up to \S+ and revision 50, that no restore can reach: entries 21 to 30 before them are missing/
   for (const args of [[], at(4.5), ['--revision', '45']]) expect((await restore(...args)).stderr).toMatch(gap)
   for (const args of [at(1.5), ['--revision', '15']]) expect((await restore(...args)).stderr).not.toContain('warning')
-  expect((await run(['backup', 'list', folder])).stderr).toMatch(gap)
+  expect((await run(['backup', 'list', directory])).stderr).toMatch(gap)
 })
 
 it('warns that the backups end before the requested point', async () => {

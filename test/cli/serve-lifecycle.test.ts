@@ -3,7 +3,7 @@
 import { EventEmitter } from 'node:events'
 import { expect, it, vi } from 'vitest'
 import { CLOSE_DEADLINE_MS, superviseNode } from '../../src/cli/serve/serve-lifecycle.ts'
-import type { Host, StoppableNode } from '../../src/cli/serve/serve-lifecycle.ts'
+import type { HostProcess, StoppableNode } from '../../src/cli/serve/serve-lifecycle.ts'
 import { SAME_SIGNAL_MS } from '../../src/cli/shared/signals.ts'
 import { deferred } from '../../src/lib/deferred.ts'
 import type { Deferred } from '../../src/lib/deferred.ts'
@@ -77,7 +77,7 @@ function scene(channel: 'none' | 'open' | 'closed' = 'none', settings: object = 
   }
   superviseNode({
     nodeLog: { log: nodeLog.log, flush: () => (self.isFlushed = true) },
-    host: host as unknown as Host,
+    host: host as unknown as HostProcess,
     version: '0.1.0',
     config,
     start: () => {

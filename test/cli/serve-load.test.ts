@@ -9,19 +9,19 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
 import { quorate } from './support-process.ts'
-import type { Running } from './support-process.ts'
+import type { RunningCli } from './support-process.ts'
 
 interface Served {
-  readonly running: Running
+  readonly running: RunningCli
   readonly port: number
 }
 
 async function serve(): Promise<Served> {
-  const folder = mkdtempSync(join(tmpdir(), 'quorate-load-'))
+  const directory = mkdtempSync(join(tmpdir(), 'quorate-load-'))
   const running = quorate([
     'serve',
     '--name=n1',
-    `--data-dir=${folder}/n1`,
+    `--data-dir=${directory}/n1`,
     '--listen=127.0.0.1:0',
     '--peer-listen=127.0.0.1:0',
     '--initial-cluster=n1=127.0.0.1:7701',
@@ -29,7 +29,7 @@ async function serve(): Promise<Served> {
   onTestFinished(async () => {
     running.child.kill('SIGKILL')
     await running.exitCode
-    rmSync(folder, { recursive: true, force: true })
+    rmSync(directory, { recursive: true, force: true })
   })
   const [, port] = await running.until(/n1 \(pid \d+\) serves http:\/\/127\.0\.0\.1:(\d+)/)
   return { running, port: Number(port) }
@@ -37,8 +37,8 @@ async function serve(): Promise<Served> {
 
 function put(port: number, agent: Agent, key: string, value: Uint8Array): Promise<number | undefined> {
   return new Promise((resolve, reject) => {
-    const asked = request({ port, host: '127.0.0.1', method: 'PUT', path: `/v1/kv/${key}`, agent }, (answer) => {
-      answer.resume().on('end', () => resolve(answer.statusCode))
+    const asked = request({ port, host: '127.0.0.1', method: 'PUT', path: `/v1/kv/${key}`, agent }, (response) => {
+      response.resume().on('end', () => resolve(response.statusCode))
     })
     asked.on('error', reject).end(value)
   })

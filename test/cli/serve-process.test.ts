@@ -5,23 +5,23 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, it, onTestFinished } from 'vitest'
 import { commandLine, freeBasePort, quorate } from './support-process.ts'
-import type { Running } from './support-process.ts'
+import type { RunningCli } from './support-process.ts'
 
-let folder = ''
-let running: Running | undefined
+let directory = ''
+let running: RunningCli | undefined
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'quorate-serve-'))
+  directory = mkdtempSync(join(tmpdir(), 'quorate-serve-'))
 })
 afterEach(() => {
   running?.child.kill('SIGKILL')
-  rmSync(folder, { recursive: true, force: true })
+  rmSync(directory, { recursive: true, force: true })
 })
 
-const serve = (...more: readonly string[]): Running =>
+const serve = (...more: readonly string[]): RunningCli =>
   (running = quorate([
     'serve',
     '--name=n1',
-    `--data-dir=${folder}/n1`,
+    `--data-dir=${directory}/n1`,
     '--listen=127.0.0.1:0',
     '--peer-listen=127.0.0.1:0',
     '--initial-cluster=n1=127.0.0.1:7701',
@@ -66,7 +66,7 @@ it('a second process on the same data directory exits with 1', async () => {
   const second = quorate([
     'serve',
     '--name=n1',
-    `--data-dir=${folder}/n1`,
+    `--data-dir=${directory}/n1`,
     '--listen=127.0.0.1:0',
     '--peer-listen=127.0.0.1:0',
     '--initial-cluster=n1=127.0.0.1:7701',
@@ -81,7 +81,7 @@ it.runIf(process.platform === 'linux')(
     const port = await freeBasePort(1)
     const flags = [
       '--name=n1',
-      `--data-dir=${folder}/n1`,
+      `--data-dir=${directory}/n1`,
       '--initial-cluster=n1=127.0.0.1:7701',
       '--peer-listen=127.0.0.1:0',
     ]

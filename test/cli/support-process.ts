@@ -21,7 +21,7 @@ function command(): readonly string[] {
 const COMMAND = command()
 const START_MS = 25_000
 
-export interface Running {
+export interface RunningCli {
   readonly child: ChildProcess
   readonly exitCode: Promise<number | null>
   readonly output: () => string
@@ -29,14 +29,14 @@ export interface Running {
   readonly until: (pattern: RegExp) => Promise<RegExpExecArray>
 }
 
-export const quorate = (args: readonly string[], env: Readonly<Record<string, string>> = {}): Running =>
+export const quorate = (args: readonly string[], env: Readonly<Record<string, string>> = {}): RunningCli =>
   run([process.execPath, ...COMMAND, ...args], { stdin: 'ignore', env })
 
 /** Whether util-linux `script` is available to run a process on a pseudo-terminal. */
 export const hasTerminals = process.platform === 'linux' && existsSync('/usr/bin/script')
 
-export interface OnTerminal {
-  readonly running: Running
+export interface TerminalSession {
+  readonly running: RunningCli
   /** Sends keystrokes; `\x03` is Ctrl-C. */
   readonly type: (text: string) => void
 }
@@ -45,7 +45,7 @@ export interface OnTerminal {
 export const commandLine = (args: readonly string[]): string =>
   [process.execPath, ...COMMAND, ...args].map(shellQuote).join(' ')
 
-export function quorateOnTerminal(args: readonly string[]): OnTerminal {
+export function quorateOnTerminal(args: readonly string[]): TerminalSession {
   const line = commandLine(args)
   const script = ['/usr/bin/script', '--quiet', '--return', '--flush', '--command', `exec ${line}`, '/dev/null']
   const running = run(script, { stdin: 'pipe', env: {} })
@@ -57,7 +57,7 @@ interface Surroundings {
   readonly env: Readonly<Record<string, string>>
 }
 
-function run([file, ...args]: readonly string[], { stdin, env }: Surroundings): Running {
+function run([file, ...args]: readonly string[], { stdin, env }: Surroundings): RunningCli {
   const child = spawn(file!, args, {
     stdio: [stdin, 'pipe', 'pipe'],
     env: { PATH: process.env['PATH'], HOME: process.env['HOME'], ...env },

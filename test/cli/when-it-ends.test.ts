@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest'
 import { WIRE_LIMITS } from '../../src/api/limits.ts'
-import { ImpatientTransport } from '../../src/cli/shared/impatient-transport.ts'
+import { FailFastTransport } from '../../src/cli/shared/impatient-transport.ts'
 import { Cancellation, TransportError } from '../../src/client/network/transport.ts'
 import type { TransportRequest } from '../../src/client/network/transport.ts'
 import { ModelCluster } from '../client/model-cluster.ts'
@@ -56,23 +56,23 @@ describe('when no endpoint listens', () => {
   })
 
   test('calls and streams wait for a node that was reachable earlier', async () => {
-    const refusal = new TransportError('not-sent', 'refused', Object.assign(new Error(), { code: 'ECONNREFUSED' }))
-    const answers = [Promise.reject(refusal), Promise.resolve({ status: 200 }), ...Array<unknown>(4)]
+    const rejection = new TransportError('not-sent', 'refused', Object.assign(new Error(), { code: 'ECONNREFUSED' }))
+    const responses = [Promise.reject(rejection), Promise.resolve({ status: 200 }), ...Array<unknown>(4)]
     const next = async (): Promise<never> => {
-      const answer = await answers.shift()
-      if (answer === undefined) throw refusal
-      return answer as never
+      const response = await responses.shift()
+      if (response === undefined) throw rejection
+      return response as never
     }
-    const transport = new ImpatientTransport(['http://a:1', 'http://b:1'], {
+    const transport = new FailFastTransport(['http://a:1', 'http://b:1'], {
       send: next,
       stream: next,
       close: () => Promise.resolve(),
     })
-    await expect(transport.send(ask('http://a:1'))).rejects.toBe(refusal)
+    await expect(transport.send(ask('http://a:1'))).rejects.toBe(rejection)
     await transport.stream(ask('http://b:1'))
     for (const endpoint of ['http://a:1', 'http://b:1']) {
-      await expect(transport.send(ask(endpoint))).rejects.toBe(refusal)
-      await expect(transport.stream(ask(endpoint))).rejects.toBe(refusal)
+      await expect(transport.send(ask(endpoint))).rejects.toBe(rejection)
+      await expect(transport.stream(ask(endpoint))).rejects.toBe(rejection)
     }
   })
 })

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest'
 import { Client, ClientError, TransportError } from '../../src/client/index.ts'
 import type { ClientClock } from '../../src/client/index.ts'
 import { Prng } from '../../src/lib/prng.ts'
-import { FakeTransport, healthyNode, neverAnswers, problemAnswer } from '../support/fake-transport.ts'
+import { FakeTransport, healthyNode, neverResponds, problemResponse } from '../support/fake-transport.ts'
 import type { FakeEndpoint } from '../support/fake-transport.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
 
@@ -37,7 +37,7 @@ async function failureOf(clock: VirtualClock, call: Promise<unknown>): Promise<{
 
 describe('deadlines', () => {
   test('a write without a response fails as unknown at the deadline, after one attempt', async () => {
-    const { clock, client, transport } = setUp({ [A]: neverAnswers, [B]: neverAnswers })
+    const { clock, client, transport } = setUp({ [A]: neverResponds, [B]: neverResponds })
     const { error, tookMs } = await failureOf(clock, client.put('k', 'v', { timeoutMs: 3_000 }))
     expect(error).toMatchObject({ code: 'TIMEOUT', outcome: 'unknown', retryable: true, attempts: 1 })
     expect(error.message).toMatch(/may or may not have been applied/)
@@ -46,7 +46,7 @@ describe('deadlines', () => {
   })
 
   test('a read does not spend its whole timeout on one unresponsive node', async () => {
-    const { clock, client, transport } = setUp({ [A]: neverAnswers, [B]: healthyNode('b', cluster) })
+    const { clock, client, transport } = setUp({ [A]: neverResponds, [B]: healthyNode('b', cluster) })
     // The first endpoint is random, so some of these reads start at the unresponsive one.
     for (let read = 0; read < 5; read++) {
       const answer = client.get('k', { timeoutMs: 3_000 })
@@ -59,7 +59,7 @@ describe('deadlines', () => {
   })
 
   test('a read without a response times out as not-applied', async () => {
-    const { clock, client } = setUp({ [A]: neverAnswers, [B]: neverAnswers })
+    const { clock, client } = setUp({ [A]: neverResponds, [B]: neverResponds })
     const { error, tookMs } = await failureOf(clock, client.get('k', { timeoutMs: 6_000 }))
     expect(error).toMatchObject({ code: 'TIMEOUT', outcome: 'not-applied', attempts: 3 })
     expect(tookMs).toBeCloseTo(6_000, -1)
@@ -75,7 +75,7 @@ describe('deadlines', () => {
   })
 
   test('fails immediately if the backoff would outlast the deadline', async () => {
-    const { clock, client } = setUp({ [A]: problemAnswer('OVERLOADED', 429, { retryAfterMs: 60_000 }) })
+    const { clock, client } = setUp({ [A]: problemResponse('OVERLOADED', 429, { retryAfterMs: 60_000 }) })
     const { error, tookMs } = await failureOf(clock, client.put('k', 'v'))
     expect(error).toMatchObject({
       code: 'OVERLOADED',
@@ -88,7 +88,7 @@ describe('deadlines', () => {
   })
 
   test('reports the last failure instead of a timeout when attempts keep failing', async () => {
-    const { clock, client } = setUp({ [A]: problemAnswer('NO_LEADER', 503, { retryAfterMs: 100 }) })
+    const { clock, client } = setUp({ [A]: problemResponse('NO_LEADER', 503, { retryAfterMs: 100 }) })
     const { error, tookMs } = await failureOf(clock, client.put('k', 'v', { timeoutMs: 1_000 }))
     expect(error).toMatchObject({ code: 'NO_LEADER', outcome: 'not-applied' })
     expect(error.attempts).toBeGreaterThan(3)
@@ -97,7 +97,7 @@ describe('deadlines', () => {
   })
 
   test('a rejected write does not become unknown because the deadline cut off its last attempt', async () => {
-    const refuses = problemAnswer('NO_LEADER', 503, { retryAfterMs: 10 })
+    const refuses = problemResponse('NO_LEADER', 503, { retryAfterMs: 10 })
     const refusesLate: FakeEndpoint = async (request) => {
       await new Promise<void>((resolve, reject) => {
         const timer = clock.after(40, resolve)
@@ -147,7 +147,7 @@ describe('cancellation', () => {
   })
 
   test('aborting in flight makes a write unknown, but not a read', async () => {
-    const { clock, client } = setUp({ [A]: neverAnswers })
+    const { clock, client } = setUp({ [A]: neverResponds })
     for (const [call, outcome] of [
       [(signal: AbortSignal) => client.put('k', 'v', { signal }), 'unknown'],
       [(signal: AbortSignal) => client.get('k', { signal }), 'not-applied'],
@@ -161,7 +161,7 @@ describe('cancellation', () => {
   })
 
   test('aborting during a backoff fails the call immediately as not-applied', async () => {
-    const { clock, client } = setUp({ [A]: problemAnswer('NO_LEADER', 503, { retryAfterMs: 2_000 }) })
+    const { clock, client } = setUp({ [A]: problemResponse('NO_LEADER', 503, { retryAfterMs: 2_000 }) })
     const controller = new AbortController()
     clock.after(50, () => controller.abort())
     const { error, tookMs } = await failureOf(clock, client.put('k', 'v', { signal: controller.signal }))
@@ -170,7 +170,7 @@ describe('cancellation', () => {
   })
 
   test('closing cancels the calls in flight and rejects new ones', async () => {
-    const { clock, client, transport } = setUp({ [A]: neverAnswers })
+    const { clock, client, transport } = setUp({ [A]: neverResponds })
     const write = client.put('k', 'v')
     await clock.drain()
     await client.close()
@@ -216,7 +216,7 @@ describe('cancellation', () => {
 /** Returns the requests that a client with seed 7 sends to a failing cluster. */
 async function trace(): Promise<string[]> {
   const clock = new VirtualClock()
-  const transport = new FakeTransport({ [A]: problemAnswer('NO_LEADER', 503, {}), [B]: neverAnswers })
+  const transport = new FakeTransport({ [A]: problemResponse('NO_LEADER', 503, {}), [B]: neverResponds })
   const client = new Client(
     { sessions: false, endpoints: [A, B, 'http://c:1'] },
     { transport, clock, prng: new Prng(7) },
@@ -231,7 +231,7 @@ test('the same seed and responses produce the same requests', async () => {
 })
 
 test('many calls may share one signal', async () => {
-  const { clock, client } = setUp({ [A]: neverAnswers })
+  const { clock, client } = setUp({ [A]: neverResponds })
   const controller = new AbortController()
   const warnings: Error[] = []
   const onWarning = (warning: Error): void => void warnings.push(warning)

@@ -4,7 +4,7 @@ import { pid } from 'node:process'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { Client, TransportError } from '../../src/client/index.ts'
 import type { Leader, TransportRequest } from '../../src/client/index.ts'
-import { FakeTransport, neverAnswers } from '../support/fake-transport.ts'
+import { FakeTransport, neverResponds } from '../support/fake-transport.ts'
 import type { FakeEndpoint } from '../support/fake-transport.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
 import { decodeBatchRequest, encodeBatchResponse } from '../../src/api/batch-codec.ts'
@@ -184,7 +184,7 @@ describe('a lock', () => {
       }
       const [command] = decodeBatchRequest(body!)
       expect(command).toMatchObject({ op: 'lease-keep-alive', lease: held.lease })
-      if (keepAlives++ > 0) return neverAnswers({ cancellation } as TransportRequest)
+      if (keepAlives++ > 0) return neverResponds({ cancellation } as TransportRequest)
       await after(4_000)
       const result = { kind: 'lease', revision: 1, lease: held.lease, ttlMs: 9_000 } as const
       const batch = { ...headers, 'content-type': 'application/vnd.quorate.batch' }

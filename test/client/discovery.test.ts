@@ -3,7 +3,7 @@
 import { beforeEach, describe, expect, test } from 'vitest'
 import { Client } from '../../src/client/index.ts'
 import { Prng } from '../../src/lib/prng.ts'
-import { FakeTransport, healthyNode, neverAnswers } from '../support/fake-transport.ts'
+import { FakeTransport, healthyNode, neverResponds } from '../support/fake-transport.ts'
 import { countHeld } from '../support/memory.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
 
@@ -184,7 +184,7 @@ describe('replaced members', () => {
 describe('an advertised address', () => {
   test.each([
     ['nobody answers', () => undefined],
-    ['a connection gets no answer', () => neverAnswers],
+    ['a connection gets no answer', () => neverResponds],
     ['another cluster answers', () => node('d', { clusterId: 'two' })],
     ['another member answers', () => node('e')],
     ['another service answers', () => html],
@@ -330,7 +330,7 @@ describe('the client', () => {
   })
 
   test('sends nothing and leaves no timer after closing, even during a probe', async () => {
-    join('d', url('d'), neverAnswers)
+    join('d', url('d'), neverResponds)
     const client = await following()
     expect(asked(url('d'))).toHaveLength(1)
     await client.close()

@@ -5,11 +5,11 @@ import pino from 'pino'
 import { QuorateError } from '../../src/api/errors.ts'
 import { Client } from '../../src/client/index.ts'
 import { buildApp } from '../../src/http/app.ts'
-import type { App } from '../../src/http/app.ts'
+import type { HttpApp } from '../../src/http/app.ts'
 import { MemoryNode } from '../support/memory-node.ts'
 
 let node: MemoryNode
-let app: App
+let app: HttpApp
 let client: Client
 
 beforeAll(async () => {

@@ -3,7 +3,7 @@
 // a spread, or an AbortController per attempt.
 import { expect, test } from 'vitest'
 import { decodeBatchRequest, encodeBatchResponse } from '../../src/api/batch-codec.ts'
-import type { BatchAnswer, BatchItem } from '../../src/api/batch-codec.ts'
+import type { BatchItemResponse, BatchItem } from '../../src/api/batch-codec.ts'
 import { Client } from '../../src/client/index.ts'
 import type { Transport } from '../../src/client/index.ts'
 import { BATCH_TYPE } from '../support/batch-answers.ts'
@@ -16,7 +16,7 @@ const LEFT_BYTES_MAX = 2_500
 
 const value = Buffer.from('hello')
 
-function answerTo(item: BatchItem): BatchAnswer {
+function answerTo(item: BatchItem): BatchItemResponse {
   if (item.op === 'read') {
     const entry = { value, contentType: '', createRevision: 7, modRevision: 17, version: 3, lease: '' }
     return { kind: 'read', revision: 42, stalenessMs: undefined, entry, ttlMs: undefined }

@@ -5,16 +5,16 @@ import { join } from 'node:path'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { Client } from '../../src/client/index.ts'
 import type { TlsClientOptions } from '../../src/client/index.ts'
-import { Authority, DAY_MS } from '../../src/tls/issue.ts'
-import { listenBench } from '../http/harness.ts'
+import { CertificateAuthority, DAY_MS } from '../../src/tls/issue.ts'
+import { listenApp } from '../http/harness.ts'
 
-const authority = new Authority('Servers')
-const clients = new Authority('Clients')
+const authority = new CertificateAuthority('Servers')
+const clients = new CertificateAuthority('Clients')
 const issue = (hosts = ['127.0.0.1', 'localhost'], dates = {}) => authority.issue({ name: 'n1', hosts, ...dates })
 
 const serve = async ({ credentials = issue(), ...rest } = {}) => {
   const tls = { mode: 'accept' as const, needsClientCertificate: false, credentials, ...rest }
-  return listenBench({ tls, allowedHosts: ['localhost'] })
+  return listenApp({ tls, allowedHosts: ['localhost'] })
 }
 
 function open(endpoints: string, tls?: TlsClientOptions, timeoutMs = 5_000): Client {
@@ -78,13 +78,13 @@ describe('a client with https endpoints', () => {
   })
 
   it('reports a port without TLS, and a port that requires it', async () => {
-    const plain = await listenBench()
+    const plain = await listenApp()
     expect(await failureOf(open(`https://127.0.0.1:${plain.port}`, {}, 300))).toMatchObject({
       code: 'UNAVAILABLE',
       message: expect.stringContaining('this port speaks no TLS. Use http://') as string,
     })
     const tls = { mode: 'require' as const, needsClientCertificate: false, credentials: issue() }
-    const secure = await listenBench({ tls })
+    const secure = await listenApp({ tls })
     expect(await failureOf(open(`http://127.0.0.1:${secure.port}`, {}, 300))).toMatchObject({
       code: 'NOT_READY',
       outcome: 'not-applied',
@@ -97,7 +97,7 @@ describe('a client with https endpoints', () => {
     const folder = mkdtempSync(join(tmpdir(), 'quorate-https-'))
     onTestFinished(() => rmSync(folder, { recursive: true, force: true }))
     const [cert, key] = [join(folder, 'cert.pem'), join(folder, 'key.pem')]
-    const write = (issuer: Authority) => {
+    const write = (issuer: CertificateAuthority) => {
       const issued = issuer.issue({ name: 'app' })
       writeFileSync(cert, issued.cert)
       writeFileSync(key, issued.key)

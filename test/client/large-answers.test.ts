@@ -7,7 +7,7 @@ import type { Client, TxnStep } from '../../src/client/index.ts'
 import { KV_LIMITS } from '../../src/kv/limits.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import { put, Replica } from '../kv/replica.ts'
-import type { Fate } from './model-cluster.ts'
+import type { RequestOutcome } from './model-cluster.ts'
 import { BIG, ReplicaNode } from './replica-node.ts'
 import { SEED } from '../support/seed.ts'
 
@@ -65,7 +65,7 @@ describe('a write that returns a large value', () => {
   test('returns each replaced value to exactly one caller, under contention and faults', async () => {
     const seed = `large answers ${SEED}`
     const prng = new Prng(seed)
-    const fates: [Fate, ...Fate[]] = ['lost answer', 'lost request', 'not sent']
+    const fates: [RequestOutcome, ...RequestOutcome[]] = ['lost answer', 'lost request', 'not sent']
     const node = new ReplicaNode()
     node.fate = (items) => (isCommand(items) && prng.chance(1, 6) ? prng.pick(fates) : 'answered')
     await using one = node.client({}, `${seed} one`)
@@ -122,7 +122,7 @@ describe('a transaction with a large result', () => {
     expect(moved.succeeded && moved.results[1].entries.map(({ key }) => key)).toEqual(['a', 'b'])
     node.fate = (items) => {
       const [command] = items
-      const isWhole = command?.op === 'txn' && !('once' in command) && command.success.some(({ op }) => op === 'put')
+      const isWhole = command?.op === 'txn' && !('dedup' in command) && command.success.some(({ op }) => op === 'put')
       return isWhole ? 'lost answer' : 'answered'
     }
     await expect(move.commit()).rejects.toMatchObject({ code: 'CONNECTION_LOST', outcome: 'unknown' })
@@ -132,7 +132,7 @@ describe('a transaction with a large result', () => {
   test('has the same result and effect as the unsplit transaction, under faults', async () => {
     const seed = `large transactions ${SEED}`
     const prng = new Prng(seed)
-    const fates: [Fate, ...Fate[]] = ['lost answer', 'lost request', 'not sent']
+    const fates: [RequestOutcome, ...RequestOutcome[]] = ['lost answer', 'lost request', 'not sent']
     const node = new ReplicaNode()
     const model = new Replica()
     await using client = node.client({}, seed)
@@ -140,7 +140,7 @@ describe('a transaction with a large result', () => {
     for (let round = 0; round < 100; round++) {
       // Commands that are sent only once must not lose their responses here.
       node.fate = (items) => {
-        const isRepeated = items.every((item) => 'once' in item || item.op === 'session-open')
+        const isRepeated = items.every((item) => 'dedup' in item || item.op === 'session-open')
         return isRepeated && prng.chance(1, 10) ? prng.pick(fates) : 'answered'
       }
       const txn = client
@@ -161,7 +161,7 @@ describe('a transaction with a large result', () => {
       const wanted = read(decodeResult(encodeResult(expected)) as typeof expected)
       // vitest takes seconds to compare large values, so it is only used to describe a known difference.
       if (!isDeepStrictEqual(answer, wanted)) expect(answer, where).toEqual(wanted)
-      large += node.commands.some((command) => command.op === 'txn' && command.once === undefined) ? 1 : 0
+      large += node.commands.some((command) => command.op === 'txn' && command.dedup === undefined) ? 1 : 0
       node.commands.length = 0
       expect(node.replica.meta.revision, where).toBe(model.meta.revision)
     }

@@ -6,7 +6,7 @@ import { Client, TransportError } from '../../src/client/index.ts'
 import type { ClientError, TransportRequest } from '../../src/client/index.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import { readsOf } from '../support/batch-answers.ts'
-import { FakeTransport, healthyNode, neverAnswers } from '../support/fake-transport.ts'
+import { FakeTransport, healthyNode, neverResponds } from '../support/fake-transport.ts'
 import type { FakeEndpoint } from '../support/fake-transport.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
 import { ModelCluster } from './model-cluster.ts'
@@ -73,7 +73,7 @@ describe('calls beyond inflightMax', () => {
 
   test('fail unsent on timeout, abort or close', async () => {
     const clock = new VirtualClock()
-    const transport = new FakeTransport({ [A]: neverAnswers })
+    const transport = new FakeTransport({ [A]: neverResponds })
     const client = new Client(
       { endpoints: A, sessions: false, inflightMax: 1, waitingMax: 1_000, timeoutMs: 5_000 },
       { transport, clock },

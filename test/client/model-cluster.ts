@@ -13,7 +13,7 @@ import type {
 } from '../../src/client/index.ts'
 import { UndiciTransport } from '../../src/client/network/undici-transport.ts'
 import { buildApp } from '../../src/http/app.ts'
-import type { App } from '../../src/http/app.ts'
+import type { HttpApp } from '../../src/http/app.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import { ModelNode } from './model-node.ts'
 
@@ -21,15 +21,15 @@ import { ModelNode } from './model-node.ts'
  * What happens to a request: it succeeds, is lost before arriving, is executed but its response is lost, or is
  * definitely not sent.
  */
-export type Fate = 'answered' | 'lost request' | 'lost answer' | 'not sent'
+export type RequestOutcome = 'answered' | 'lost request' | 'lost answer' | 'not sent'
 
 export class ModelCluster {
   readonly node = new ModelNode()
   readonly requests: TransportRequest[] = []
-  fate: (request: TransportRequest) => Fate = () => 'answered'
+  fate: (request: TransportRequest) => RequestOutcome = () => 'answered'
   /** Number of bytes after which a stream breaks. */
   streamBytes: () => number = () => Infinity
-  readonly #apps: App[] = []
+  readonly #apps: HttpApp[] = []
 
   static async start(): Promise<ModelCluster> {
     const cluster = new ModelCluster()

@@ -1,9 +1,9 @@
 // Extends the in-memory node with minimal sessions, leases and transactions. Commands execute sequentially.
-import type { ClientCommand, Compare, LockCommand, Once, TxnCommand, TxnOperation } from '../../src/api/commands.ts'
+import type { ClientCommand, Compare, LockCommand, DedupId, TxnCommand, TxnOperation } from '../../src/api/commands.ts'
 import type { CommandResult, TxnOperationResult } from '../../src/api/command-results.ts'
 import { QuorateError } from '../../src/api/errors.ts'
 import { isInRange } from '../../src/api/ranges.ts'
-import type { LockPlace } from '../../src/node/facade.ts'
+import type { LockQueueEntry } from '../../src/node/facade.ts'
 import { MemoryNode } from '../support/memory-node.ts'
 
 type Outcome = CommandResult | QuorateError
@@ -20,12 +20,12 @@ export class ModelNode extends MemoryNode {
   /** Errors to return for the next commands, after executing them. */
   readonly lostAnswers: QuorateError[] = []
   #tokens = 0
-  #waiting: { place: LockPlace; done: (outcome: Outcome) => void; key: string }[] = []
+  #waiting: { place: LockQueueEntry; done: (outcome: Outcome) => void; key: string }[] = []
 
   override write(command: ClientCommand, _timeoutMs: number, done: (outcome: Outcome) => void): void {
-    const once = 'once' in command ? command.once : undefined
+    const dedup = 'dedup' in command ? command.dedup : undefined
     setImmediate(() => {
-      const outcome = once?.kind === 'session' ? this.#once(command, once) : this.#run(command)
+      const outcome = dedup?.kind === 'session' ? this.#dedup(command, dedup) : this.#run(command)
       done(this.lostAnswers.shift() ?? outcome)
     })
   }
@@ -33,7 +33,7 @@ export class ModelNode extends MemoryNode {
   override acquire(command: LockCommand, _timeoutMs: number, done: (outcome: Outcome) => void): { abandon(): void } {
     const key = `${command.kind}/${command.name}`
     const { lease, owner, value, ttlMs, waitMs } = command
-    const place: LockPlace = { token: ++this.#tokens, lease, owner, value }
+    const place: LockQueueEntry = { token: ++this.#tokens, lease, owner, value }
     this.leaseInfos.push({ lease, ttlMs, remainingMs: ttlMs, keys: [] })
     const info = this.locks.get(key) ?? { holder: undefined, queue: [] }
     if (info.holder === undefined) {
@@ -48,18 +48,18 @@ export class ModelNode extends MemoryNode {
     return { abandon: () => this.#leave(key, place.token) }
   }
 
-  #once(command: ClientCommand, once: Once & { kind: 'session' }): Outcome {
+  #dedup(command: ClientCommand, dedup: DedupId & { kind: 'session' }): Outcome {
     const { revision } = this
-    const session = this.sessions.get(once.session)
+    const session = this.sessions.get(dedup.session)
     if (session === undefined) return { kind: 'refused', revision, reason: 'session-gone' }
-    session.acknowledgedBelow = Math.max(session.acknowledgedBelow, once.acknowledgedBelow)
+    session.acknowledgedBelow = Math.max(session.acknowledgedBelow, dedup.acknowledgedBelow)
     for (const sequence of session.results.keys())
       if (sequence < session.acknowledgedBelow) session.results.delete(sequence)
-    if (once.sequence < session.acknowledgedBelow) return { kind: 'refused', revision, reason: 'sequence-forgotten' }
-    const first = session.results.get(once.sequence)
+    if (dedup.sequence < session.acknowledgedBelow) return { kind: 'refused', revision, reason: 'sequence-forgotten' }
+    const first = session.results.get(dedup.sequence)
     if (first !== undefined && 'kind' in first) return { kind: 'replayed', revision, result: first }
     const outcome = this.#run(command)
-    session.results.set(once.sequence, outcome)
+    session.results.set(dedup.sequence, outcome)
     return outcome
   }
 
@@ -143,13 +143,13 @@ export class ModelNode extends MemoryNode {
     for (const [key, { holder }] of this.locks) if (holder?.lease === id) this.#leave(key, holder.token)
   }
 
-  #hold(key: string, holder: LockPlace | undefined, queue: readonly LockPlace[]): void {
+  #hold(key: string, holder: LockQueueEntry | undefined, queue: readonly LockQueueEntry[]): void {
     this.locks.set(key, { holder, queue })
     for (const { kind, name, onHolder } of this.observations)
       if (`${kind}/${name}` === key) onHolder(holder, this.revision)
   }
 
-  #locked({ token, lease }: LockPlace, isHeld: boolean): CommandResult {
+  #locked({ token, lease }: LockQueueEntry, isHeld: boolean): CommandResult {
     return { kind: 'lock', revision: this.revision, token, lease, isHeld }
   }
 

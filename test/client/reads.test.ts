@@ -6,14 +6,14 @@ import { QuorateError } from '../../src/api/errors.ts'
 import { WIRE_LIMITS } from '../../src/api/limits.ts'
 import { Deadlines } from '../../src/client/network/deadlines.ts'
 import { Client, TransportError } from '../../src/client/index.ts'
-import { Gate } from '../../src/client/batches/gate.ts'
+import { BatchLimiter } from '../../src/client/batches/gate.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
 import { BATCH_TYPE, readsOf } from '../support/batch-answers.ts'
 import { FakeTransport } from '../support/fake-transport.ts'
 import type { FakeEndpoint } from '../support/fake-transport.ts'
 import { ModelCluster } from './model-cluster.ts'
-import type { Fate } from './model-cluster.ts'
+import type { RequestOutcome } from './model-cluster.ts'
 import { SEED } from '../support/seed.ts'
 
 let cluster: ModelCluster
@@ -51,7 +51,13 @@ describe('batched reads', () => {
     const prng = new Prng(seed)
     await using client = cluster.client({ timeoutMs: 20_000, readFrom: 'any' }, { seed })
     for (const key of keys(20)) await client.put(key, key)
-    const fates: readonly [Fate, ...Fate[]] = ['answered', 'answered', 'lost answer', 'lost request', 'not sent']
+    const fates: readonly [RequestOutcome, ...RequestOutcome[]] = [
+      'answered',
+      'answered',
+      'lost answer',
+      'lost request',
+      'not sent',
+    ]
     cluster.fate = () => prng.pick(fates)
     for (let round = 0; round < 10; round++) {
       const entries = await Promise.all(keys(20).map((key) => client.get(key)))
@@ -191,7 +197,7 @@ describe('the batch limiter', () => {
   test('admits two batches immediately and one more after a delay, up to its maximum', () => {
     const clock = new VirtualClock()
     let opened = 0
-    const gate = new Gate(clock, 3, () => opened++)
+    const gate = new BatchLimiter(clock, 3, () => opened++)
     expect([gate.enter(), gate.enter(), gate.enter()]).toEqual([true, true, false])
     clock.advance(20)
     expect(opened).toBe(1)
@@ -209,12 +215,12 @@ describe('deadlines', () => {
   test('each fire once and on time, as others are added and removed', () => {
     const clock = new VirtualClock()
     const told: number[] = []
-    const deadlines = new Deadlines<{ deadlineMs: number; place: number; late(): void }>(clock)
+    const deadlines = new Deadlines<{ deadlineMs: number; place: number; onTimeout(): void }>(clock)
     const wait = (deadlineMs: number) => {
       const waiting = {
         deadlineMs: clock.now() + deadlineMs,
         place: -1,
-        late: () => {
+        onTimeout: () => {
           told.push(deadlineMs)
           deadlines.delete(waiting)
         },

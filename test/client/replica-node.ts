@@ -1,6 +1,6 @@
 // A node that executes batches with the real state machine, over a connection that tests can break.
 import { decodeBatchRequest, encodeBatchResponse } from '../../src/api/batch-codec.ts'
-import type { BatchAnswer, BatchItem } from '../../src/api/batch-codec.ts'
+import type { BatchItemResponse, BatchItem } from '../../src/api/batch-codec.ts'
 import type { Command } from '../../src/api/commands.ts'
 import { Client, TransportError } from '../../src/client/index.ts'
 import type { ClientOptions } from '../../src/client/index.ts'
@@ -9,7 +9,7 @@ import { toEntry } from '../../src/node/reads/reads.ts'
 import { Replica } from '../kv/replica.ts'
 import { BATCH_TYPE } from '../support/batch-answers.ts'
 import { FakeTransport } from '../support/fake-transport.ts'
-import type { Fate } from './model-cluster.ts'
+import type { RequestOutcome } from './model-cluster.ts'
 
 export const BIG = 20_000
 
@@ -17,7 +17,7 @@ export class ReplicaNode {
   readonly replica = new Replica()
   readonly commands: Command[] = []
   /** Chooses what happens to each request. */
-  fate: (items: readonly BatchItem[]) => Fate = () => 'answered'
+  fate: (items: readonly BatchItem[]) => RequestOutcome = () => 'answered'
   /** Called before each command. */
   onCommand: (command: Command) => void = () => {}
 
@@ -39,7 +39,7 @@ export class ReplicaNode {
     return new Client({ endpoints: 'http://a:1', timeoutMs: 30_000, ...options }, { transport, prng: new Prng(seed) })
   }
 
-  #answer(item: BatchItem): BatchAnswer {
+  #answer(item: BatchItem): BatchItemResponse {
     const { state, meta } = this.replica
     if (item.op === 'read') {
       const pointer = state.peek(item.key)

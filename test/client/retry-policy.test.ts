@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { ERRORS } from '../../src/api/errors.ts'
 import type { ErrorCode } from '../../src/api/errors.ts'
 import { Client, ClientError } from '../../src/client/index.ts'
-import { decide, PAUSE, pauseMs } from '../../src/client/network/retry-policy.ts'
+import { decide, BACKOFF, backoffMs } from '../../src/client/network/retry-policy.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import { cut, garbage, ok, page, problem, refusedEndpoint, reset, ScriptedCluster } from '../support/scripted-node.ts'
 import type { Step } from '../support/scripted-node.ts'
@@ -210,12 +210,12 @@ describe('the policy', () => {
   test('the backoff doubles up to a maximum, has jitter, and honors retryAfterMs', () => {
     const prng = new Prng('pauses')
     for (let pauses = 0; pauses < 40; pauses++) {
-      const ceiling = Math.min(PAUSE.msMax, PAUSE.msMin * 2 ** pauses)
-      const pause = pauseMs(pauses, 0, prng)
+      const ceiling = Math.min(BACKOFF.msMax, BACKOFF.msMin * 2 ** pauses)
+      const pause = backoffMs(pauses, 0, prng)
       expect(pause).toBeGreaterThanOrEqual(ceiling / 2)
       expect(pause).toBeLessThanOrEqual(ceiling)
-      expect(pauseMs(pauses, 3_000, prng)).toBeGreaterThanOrEqual(3_000)
+      expect(backoffMs(pauses, 3_000, prng)).toBeGreaterThanOrEqual(3_000)
     }
-    expect(new Set(Array.from({ length: 50 }, () => pauseMs(0, 400, prng))).size).toBeGreaterThan(20)
+    expect(new Set(Array.from({ length: 50 }, () => backoffMs(0, 400, prng))).size).toBeGreaterThan(20)
   })
 })

@@ -2,14 +2,14 @@
 import { expect, test } from 'vitest'
 import { KV_LIMITS } from '../../src/kv/limits.ts'
 import { Prng } from '../../src/lib/prng.ts'
-import type { Fate } from './model-cluster.ts'
+import type { RequestOutcome } from './model-cluster.ts'
 import { ReplicaNode } from './replica-node.ts'
 import { SEED } from '../support/seed.ts'
 
 test('bursts larger than the session window are applied exactly once under faults', async () => {
   const seed = `session life ${SEED}`
   const prng = new Prng(seed)
-  const fates: [Fate, ...Fate[]] = ['lost answer', 'lost request', 'not sent']
+  const fates: [RequestOutcome, ...RequestOutcome[]] = ['lost answer', 'lost request', 'not sent']
   const node = new ReplicaNode()
   node.fate = () => (prng.chance(1, 6) ? prng.pick(fates) : 'answered')
   await using client = node.client({}, seed)

@@ -1,10 +1,10 @@
 // Tests that writes in a session are retried after any failure and applied exactly once.
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { QuorateError } from '../../src/api/errors.ts'
-import { Session, SESSION } from '../../src/client/batches/session.ts'
+import { ClientSession, SESSION } from '../../src/client/batches/session.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import { ModelCluster } from './model-cluster.ts'
-import type { Fate } from './model-cluster.ts'
+import type { RequestOutcome } from './model-cluster.ts'
 import { SEED } from '../support/seed.ts'
 
 let cluster: ModelCluster
@@ -14,7 +14,7 @@ beforeEach(async () => {
 afterEach(() => cluster[Symbol.asyncDispose]())
 
 /** Scripts what happens to the first requests. All later requests succeed. */
-function script(...fates: Fate[]): void {
+function script(...fates: RequestOutcome[]): void {
   cluster.fate = ({ path }) => (path.startsWith('/v1/batch') ? (fates.shift() ?? 'answered') : 'answered')
 }
 
@@ -31,7 +31,13 @@ describe('a write in a session', () => {
     const seed = `sessions ${SEED}`
     const prng = new Prng(seed)
     await using client = cluster.client({ timeoutMs: 20_000 }, { seed })
-    const fates: readonly [Fate, ...Fate[]] = ['answered', 'answered', 'lost answer', 'lost request', 'not sent']
+    const fates: readonly [RequestOutcome, ...RequestOutcome[]] = [
+      'answered',
+      'answered',
+      'lost answer',
+      'lost request',
+      'not sent',
+    ]
     cluster.fate = () => prng.pick(fates)
     const sums: bigint[] = []
     for (let round = 0; round < 10; round++)
@@ -151,18 +157,18 @@ describe('a session', () => {
   })
 
   test('acknowledges in order, and bounds the results that the store keeps', () => {
-    const session = new Session('0000000000000001', 0)
+    const session = new ClientSession('0000000000000001', 0)
     const numbers = Array.from({ length: SESSION.windowMax }, () => session.take())
-    expect(session.hasRoom).toBe(false)
+    expect(session.hasCapacity).toBe(false)
     session.resolve(numbers[1]!)
     expect(session.acknowledgedBelow).toBe(1)
     session.resolve(numbers[0]!)
     expect(session.acknowledgedBelow).toBe(3)
-    expect(session.hasRoom).toBe(true)
+    expect(session.hasCapacity).toBe(true)
   })
 
   test('is used only while it cannot have expired', () => {
-    const session = new Session('0000000000000001', 1_000)
+    const session = new ClientSession('0000000000000001', 1_000)
     expect(session.isUsable(1_000 + SESSION.usableMs - 1)).toBe(true)
     expect(session.isUsable(1_000 + SESSION.usableMs)).toBe(false)
     session.used(5_000)

@@ -1,11 +1,11 @@
 // Tests that a lease's TTL counts from its request, and that a retried write's timeout counts from the original call.
 import { expect, test } from 'vitest'
 import { decodeBatchRequest, encodeBatchResponse } from '../../src/api/batch-codec.ts'
-import { writeInHalves } from '../../src/client/batches/large-answers.ts'
+import { writeInTwoPhases } from '../../src/client/batches/large-answers.ts'
 import { Client } from '../../src/client/index.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import { BATCH_TYPE } from '../support/batch-answers.ts'
-import { FakeTransport, neverAnswers } from '../support/fake-transport.ts'
+import { FakeTransport, neverResponds } from '../support/fake-transport.ts'
 import type { FakeEndpoint } from '../support/fake-transport.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
 
@@ -14,7 +14,7 @@ test('a slow keep-alive response does not extend the lease', async () => {
   let answers = 0
   const node: FakeEndpoint = async (request) => {
     const [command] = decodeBatchRequest(request.body!)
-    if (++answers > 2 || command === undefined || !('lease' in command)) return neverAnswers(request)
+    if (++answers > 2 || command === undefined || !('lease' in command)) return neverResponds(request)
     if (answers === 2) await new Promise<void>((resolve) => void clock.after(2_500, resolve))
     const result = { kind: 'lease', revision: 1, lease: command.lease, ttlMs: 9_000 } as const
     return { status: 200, headers: BATCH_TYPE, body: encodeBatchResponse([{ kind: 'result', result }]) }
@@ -46,18 +46,18 @@ test('a write retried after contention gets only the remaining time', async () =
   const writer = {
     timeoutMs: 5_000,
     context: { clock, prng: new Prng('again') },
-    writeAlone: async (_command: unknown, options: object) => {
+    writeWithoutSession: async (_command: unknown, options: object) => {
       await answered(options)
       return { result: { kind: 'txn', revision: 1, succeeded: true, results: [absent] }, attempts: 1 }
     },
-    writeNumbered: async (_command: unknown, options: object) => {
+    writeInSession: async (_command: unknown, options: object) => {
       await answered(options)
       return tooLarge
     },
   }
   const command = { op: 'delete', key: 'k', condition: { kind: 'none' }, wantsPrevious: true } as const
   const writing = expect(
-    writeInHalves(writer as never, command, { name: 'delete' }, clock.now()),
+    writeInTwoPhases(writer as never, command, { name: 'delete' }, clock.now()),
   ).rejects.toMatchObject({
     code: 'TIMEOUT',
     outcome: 'not-applied',

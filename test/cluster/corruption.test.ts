@@ -42,10 +42,10 @@ function damage(node, pattern, prng) {
 async function readAll(node, { mayMiss = false } = {}) {
   let errors = 0
   for (let at = 0; at < KEYS; at++) {
-    const answer = await node.http('GET', `/v1/kv/k${at}`).catch(() => undefined)
-    if (answer?.status === 200) expect(answer.text).toBe(valueOf(at))
+    const response = await node.http('GET', `/v1/kv/k${at}`).catch(() => undefined)
+    if (response?.status === 200) expect(response.text).toBe(valueOf(at))
     else {
-      if (!mayMiss) expect(answer?.status, `k${at}`).not.toBe(404)
+      if (!mayMiss) expect(response?.status, `k${at}`).not.toBe(404)
       errors++
     }
   }

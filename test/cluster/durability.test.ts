@@ -16,9 +16,9 @@ function loggedAt(calls: readonly SystemCall[], value: string): number {
 }
 
 function answeredAt(calls: readonly SystemCall[]): number {
-  const answer = calls.find((call) => call.args.includes('"HTTP/1.1 201 '))
-  expect(answer?.args).toContain('TCP:[')
-  return answer!.startedAt
+  const response = calls.find((call) => call.args.includes('"HTTP/1.1 201 '))
+  expect(response?.args).toContain('TCP:[')
+  return response!.startedAt
 }
 
 describe.skipIf(NO_STRACE !== undefined)('durable before acknowledged, as strace sees it', () => {
@@ -38,9 +38,9 @@ describe.skipIf(NO_STRACE !== undefined)('durable before acknowledged, as strace
       traces.set(node, await Trace.attach(node.pid, slow.includes(node) ? DELAY_MS : 0))
     }
     const sentMs = performance.now()
-    const answer = await through.http('PUT', `/v1/kv/${key}`, value)
+    const response = await through.http('PUT', `/v1/kv/${key}`, value)
     const tookMs = performance.now() - sentMs
-    expect(answer.status).toBe(201)
+    expect(response.status).toBe(201)
     // The slow ones have all of it once they can read it back.
     for (const node of cluster.nodes) expect((await node.http('GET', `/v1/kv/${key}`)).text).toBe(value)
     const calls = new Map<RealNode, SystemCall[]>()

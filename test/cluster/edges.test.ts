@@ -117,12 +117,12 @@ it('an answer says who gave it, who leads, and how old it may be', async () => {
 it('handing leadership over is not called done when nobody can take over', async () => {
   const last = await cluster.leader()
   await Promise.all(cluster.nodes.filter((node) => node !== last).map((node) => node.stop()))
-  const answer = await last.http('POST', '/v1/leader/transfer')
+  const response = await last.http('POST', '/v1/leader/transfer')
   // Without a majority it leads for a moment more, or no longer.
-  const { code, outcome } = problemOf(answer)
+  const { code, outcome } = problemOf(response)
   expect([
     [409, 'CONFLICT'],
     [503, 'NO_LEADER'],
-  ]).toContainEqual([answer.status, code])
+  ]).toContainEqual([response.status, code])
   expect(outcome).toBe('not-applied')
 })

@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, it } from 'vitest'
 import { Client, ClientError, type Transaction } from '../../src/client/index.ts'
 import { RealCluster, until } from '../support/real-cluster.ts'
-import { IS_FULL, LONG_MS, scaled, tell } from '../support/scale.ts'
+import { IS_FULL, LONG_MS, scaled, printResult } from '../support/scale.ts'
 
 /** Long enough for an election or two. */
 const TIMEOUT_MS = 30_000
@@ -99,8 +99,10 @@ describe('while leaders are killed', () => {
     await killLeaders(IS_FULL ? [total / 5, (2 * total) / 5, (3 * total) / 5] : [total / 5, total / 2], outcome)
     await Promise.all([increments, adds, puts])
     const tookMs = Math.round(performance.now() - startMs)
-    tell(`${total} increments by ${clients} clients in ${tookMs} ms, ${outcome.runs} runs, ${outcome.unknown} unknown`)
-    tell(
+    printResult(
+      `${total} increments by ${clients} clients in ${tookMs} ms, ${outcome.runs} runs, ${outcome.unknown} unknown`,
+    )
+    printResult(
       `${adders * addsEach} adds, ${added.unknown} unknown; ${putters * putsEach} puts by ${putters} clients, ${put.unknown} unknown`,
     )
     expect(outcome.done + outcome.unknown).toBe(total)

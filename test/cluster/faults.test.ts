@@ -101,9 +101,9 @@ describe('three real nodes', () => {
 
   it('leadership moves where it is told to, through any node', async () => {
     for (const target of cluster.nodes) {
-      const answer = await cluster.nodes[0]!.http('POST', '/v1/leader/transfer', JSON.stringify({ to: target.name }))
-      expect([answer.status, answer.text]).toEqual([expect.any(Number), expect.any(String)])
-      expect(answer.status).toBeLessThan(300)
+      const response = await cluster.nodes[0]!.http('POST', '/v1/leader/transfer', JSON.stringify({ to: target.name }))
+      expect([response.status, response.text]).toEqual([expect.any(Number), expect.any(String)])
+      expect(response.status).toBeLessThan(300)
       expect((await cluster.leader()).name).toBe(target.name)
     }
     const unknown = await cluster.nodes[0]!.http('POST', '/v1/leader/transfer', JSON.stringify({ to: 'nobody' }))

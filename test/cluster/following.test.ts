@@ -6,7 +6,7 @@ import { afterEach, expect, it } from 'vitest'
 import { Client } from '../../src/client/index.ts'
 import { SYSTEM_CLOCK } from '../../src/client/network/transport.ts'
 import { LOCAL, RealCluster, type RealNode, until } from '../support/real-cluster.ts'
-import { LONG_MS, pauseFor, tell } from '../support/scale.ts'
+import { LONG_MS, pauseFor, printResult } from '../support/scale.ts'
 
 const CLIENT = new URL('../../dist/client/index.js', import.meta.url).href
 /** The client's next work in the background would come later. */
@@ -84,12 +84,12 @@ class Worker {
 /** Resolves when the node has left. */
 async function remove(old: RealNode, by: RealNode): Promise<void> {
   // A new leader may not have heard of all members yet.
-  let answer = ''
+  let response = ''
   await until(
-    () => `${old.name} is removed: ${answer}`,
+    () => `${old.name} is removed: ${response}`,
     async () => {
       const { status, text } = await by.http('DELETE', `/v1/members?names=${old.name}&timeout=30s`)
-      answer = text
+      response = text
       return status === 200
     },
   )
@@ -112,7 +112,7 @@ it(
     for (const node of old) await remove(node, next[0]!)
     await worker.client.put('fenced', 'yes', { fence: lock })
     await worker.stop()
-    tell(`${worker.written.length} writes, the slowest call took ${Math.round(worker.slowestMs)} ms`)
+    printResult(`${worker.written.length} writes, the slowest call took ${Math.round(worker.slowestMs)} ms`)
     expect(worker.failures).toEqual([])
     expect(worker.watched).toEqual(worker.written)
     expect(lock.signal.aborted).toBe(false)

@@ -5,11 +5,11 @@ import { join } from 'node:path'
 import { connect } from 'node:tls'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { Client } from '../../src/client/index.ts'
-import { Authority } from '../../src/tls/issue.ts'
+import { CertificateAuthority } from '../../src/tls/issue.ts'
 import { LOCAL, RealCluster, until } from '../support/real-cluster.ts'
 import { WriteLoad } from '../support/write-load.ts'
 
-const authority = new Authority('Quorate test')
+const authority = new CertificateAuthority('Quorate test')
 const issue = (name) => authority.issue({ name, hosts: ['127.0.0.1'] })
 
 let folder

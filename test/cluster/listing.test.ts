@@ -5,7 +5,7 @@ import { afterEach, describe, expect, it } from 'vitest'
 import { Client, op } from '../../src/client/index.ts'
 import { hasCurl } from '../support/curl.ts'
 import { RealCluster, type RealNode } from '../support/real-cluster.ts'
-import { IS_FULL, LONG_MS, mappedFiles, median, residentMiB, scaled, tell } from '../support/scale.ts'
+import { IS_FULL, LONG_MS, mappedFiles, median, residentMiB, scaled, printResult } from '../support/scale.ts'
 
 const KEYS = scaled(50_000, 1_000_000)
 const KEYS_A_WRITE = 125
@@ -47,8 +47,8 @@ async function readWhile(node: RealNode, isWanted: (count: number) => boolean): 
   const tookMs: number[] = []
   while (isWanted(tookMs.length)) {
     const startMs = performance.now()
-    const answer = await node.http('GET', `/v1/kv/${keyOf(17)}`)
-    expect(answer.status).toBe(200)
+    const response = await node.http('GET', `/v1/kv/${keyOf(17)}`)
+    expect(response.status).toBe(200)
     tookMs.push(performance.now() - startMs)
   }
   return tookMs
@@ -101,10 +101,10 @@ describe.skipIf(!hasCurl())('a listing of everything with curl', () => {
     await watchingMemory
     const samples = await sampling
     const busy = median(samples)
-    tell(
+    printResult(
       `${KEYS} keys, written in ${filledMs} ms, listed ${rounds.length} times in ${tookMs} ms; ${node.name} ${before} MiB, at most ${peak} MiB`,
     )
-    tell(`reads: median ${quiet.toFixed(2)} ms, meanwhile ${busy.toFixed(2)} ms of ${samples.length}`)
+    printResult(`reads: median ${quiet.toFixed(2)} ms, meanwhile ${busy.toFixed(2)} ms of ${samples.length}`)
     for (const { lines, strays } of rounds) expect([lines, strays]).toEqual([KEYS, 0])
     // All of the database was just read.
     expect((await mappedFiles(node)).filter((file) => file.includes('/state/'))).toEqual([])

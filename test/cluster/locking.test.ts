@@ -9,7 +9,7 @@ import { Client } from '../../src/client/index.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import { historyOf } from '../support/event-consumer.ts'
 import { RealCluster, type RealNode, until } from '../support/real-cluster.ts'
-import { LONG_MS, pauseFor, scaled, tell } from '../support/scale.ts'
+import { LONG_MS, pauseFor, scaled, printResult } from '../support/scale.ts'
 
 const WORKER = fileURLToPath(new URL('../support/lock-worker.mjs', import.meta.url))
 const BIN = fileURLToPath(new URL('../../dist/cli/quorate.cjs', import.meta.url))
@@ -146,7 +146,7 @@ describe('a lock that is passed around', () => {
     )
     turns.pop()
     const holders = new Set(turns.map(({ token }) => token)).size
-    tell(
+    printResult(
       `seed ${seed}: ${turns.length} writes by ${holders} holders; ${crowd.kills} killed, ${crowd.stops} stopped, ${crowd.fenced} refused by the fence`,
     )
     expect(interleavings(turns)).toEqual([])
@@ -172,9 +172,9 @@ interface Life {
 async function observe(node: RealNode, life: Life): Promise<void> {
   if (life.missedMs !== undefined) return
   const sentMs = performance.now()
-  const answer = await node.http('GET', `/v1/kv/${life.key}`).catch(() => undefined)
-  if (answer?.status === 200) life.lastSeenMs = sentMs
-  else if (answer?.status === 404) life.missedMs = performance.now()
+  const response = await node.http('GET', `/v1/kv/${life.key}`).catch(() => undefined)
+  if (response?.status === 200) life.lastSeenMs = sentMs
+  else if (response?.status === 404) life.missedMs = performance.now()
 }
 
 describe('keys with a time to live', () => {
@@ -196,7 +196,9 @@ describe('keys with a time to live', () => {
     })
     const early = lives.filter(({ sentMs, missedMs }) => missedMs! - sentMs < TTL_MS)
     const late = lives.map(({ acknowledgedMs, lastSeenMs }) => lastSeenMs - acknowledgedMs - TTL_MS)
-    tell(`${lives.length} keys of ${TTL_MS} ms; the last was seen ${Math.round(Math.max(...late))} ms after its time`)
+    printResult(
+      `${lives.length} keys of ${TTL_MS} ms; the last was seen ${Math.round(Math.max(...late))} ms after its time`,
+    )
     expect(early).toEqual([])
     expect(Math.max(...late)).toBeLessThan(LATE_MS_MAX)
     leader.start()

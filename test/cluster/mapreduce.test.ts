@@ -6,10 +6,10 @@ import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { Client } from '../../src/client/index.ts'
-import { Attempts } from '../../src/mapreduce/attempts.ts'
+import { AttemptRunner } from '../../src/mapreduce/attempts.ts'
 import { namesOf } from '../../src/mapreduce/pool.ts'
 import { PoolState } from '../../src/mapreduce/pool-state.ts'
-import { folderWith } from '../mapreduce/folder.ts'
+import { directoryWith } from '../mapreduce/folder.ts'
 import { BIN, LOCAL, RealCluster, until } from '../support/real-cluster.ts'
 
 let cluster
@@ -75,7 +75,7 @@ const byText = (a, b) => (a < b ? -1 : 1)
 const filesOf = (folder) => readdirSync(folder).sort(byText)
 
 test('each word counts once, though the master, its tasks and the command are killed', async () => {
-  const folder = folderWith({ 'words.mjs': WORDS, 'broken.mjs': BROKEN, ...FILES })
+  const folder = directoryWith({ 'words.mjs': WORDS, 'broken.mjs': BROKEN, ...FILES })
   const before = [...filesOf(folder), '.quorate-mapreduce']
   const first = start(folder, 'worker', '--tasks', '2')
   await until('the first worker is ready', () => first.output.includes('ready for 2 tasks'))
@@ -168,7 +168,7 @@ async function expectResult(folder, command) {
 }
 
 test('map outputs that are gone with their worker are made again, however many', async () => {
-  const folder = folderWith({ 'words.mjs': HELD, hold: '', ...INPUTS })
+  const folder = directoryWith({ 'words.mjs': HELD, hold: '', ...INPUTS })
   const first = start(folder, 'worker', '--tasks', '1')
   const command = await startHeld(folder, [first])
   first.child.kill('SIGKILL')
@@ -181,8 +181,8 @@ test('map outputs that are gone with their worker are made again, however many',
 })
 
 test('map outputs that workers keep on their machines are fetched, and made again when their worker is gone', async () => {
-  const folder = folderWith({ 'words.mjs': HELD, hold: '', ...INPUTS })
-  const machines = ['a', 'b', 'c'].map(() => folderWith())
+  const folder = directoryWith({ 'words.mjs': HELD, hold: '', ...INPUTS })
+  const machines = ['a', 'b', 'c'].map(() => directoryWith())
   const workers = machines.map((machine) =>
     start(folder, 'worker', '--tasks', '1', '--local-dir', machine, '--listen', '127.0.0.1:0'),
   )
@@ -213,7 +213,7 @@ test('map outputs that workers keep on their machines are fetched, and made agai
 })
 
 test('workers that run but cannot reach each other do not hold up a job', async () => {
-  const folder = folderWith({ 'words.mjs': WORDS, ...FILES })
+  const folder = directoryWith({ 'words.mjs': WORDS, ...FILES })
   const workers = []
   for (let number = 0; number < 2; number++) {
     // In the place of the worker, as behind a firewall.
@@ -221,7 +221,7 @@ test('workers that run but cannot reach each other do not hold up a job', async 
     await new Promise((resolve) => wall.listen(0, '127.0.0.1', resolve))
     onTestFinished(() => new Promise((resolve) => wall.close(resolve)))
     const addresses = ['--listen', '127.0.0.1:0', '--advertise', `http://127.0.0.1:${wall.address().port}`]
-    workers.push(start(folder, 'worker', '--tasks', '1', '--local-dir', folderWith(), ...addresses))
+    workers.push(start(folder, 'worker', '--tasks', '1', '--local-dir', directoryWith(), ...addresses))
   }
   for (const worker of workers) await until('the worker is ready', () => worker.output.includes('ready for 1 task'))
   const sizes = ['--split-size', '300', '--reducers', '1']
@@ -233,7 +233,7 @@ test('workers that run but cannot reach each other do not hold up a job', async 
 
 /** A task that is given to a worker of this process, as the store and a mirror show it. */
 async function givenTask(id, name, files = {}) {
-  const pool = { client, folder: folderWith(files), id }
+  const pool = { client, folder: directoryWith(files), id }
   const names = namesOf(pool)
   const record = { phase: 'running', module: 'words.mjs', out: 'o', work: '', maps: 1, reducers: 1 }
   await client.putJson(names.job('j'), record)
@@ -262,13 +262,13 @@ async function expectWaiting(pool, name) {
 test('a reduce task whose input was lost while it was given out waits again, and is not counted as tried', async () => {
   const { pool, mirror, state, attempt } = await givenTask('input-lost', 'reduce-00000')
   const { signal } = new AbortController()
-  await new Attempts({ pool, mirror, state }).run(attempt, { unwanted: signal, signal })
+  await new AttemptRunner({ pool, mirror, state }).run(attempt, { unwanted: signal, signal })
   await expectWaiting(pool, 'reduce-00000')
 })
 
 test('an attempt that is ended because another one was faster is no failure', async () => {
   const files = { 'words.mjs': HELD.replaceAll("'hold'", "name + '.hold'").replace("'calls'", 'name') }
-  const folder = folderWith({ 'last.txt': 'a', 'last.txt.hold': '' })
+  const folder = directoryWith({ 'last.txt': 'a', 'last.txt.hold': '' })
   const { pool, mirror, state, attempt } = await givenTask('ended', 'map-00000', files)
   await client.putJson(namesOf(pool).pieces('j', 'map-00000'), [[join(folder, 'last.txt'), 0, 1]])
   // Compiled, because its threads run without the loader of the tests.

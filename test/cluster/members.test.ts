@@ -2,7 +2,7 @@
 import { rm } from 'node:fs/promises'
 import { afterEach, expect, it } from 'vitest'
 import { RealCluster, until } from '../support/real-cluster.ts'
-import { tell } from '../support/scale.ts'
+import { printResult } from '../support/scale.ts'
 import { WriteLoad } from '../support/write-load.ts'
 
 /** An election takes a tenth of it. Machines are shared. */
@@ -13,15 +13,15 @@ afterEach(() => cluster.close())
 
 /** Repeats an order while the cluster starts, or changes its members for another reason. */
 async function order(node, method, path) {
-  let answer
+  let response
   await until(
-    () => `${method} ${path}; the last answer was ${answer?.text}`,
+    () => `${method} ${path}; the last answer was ${response?.text}`,
     async () => {
-      answer = await node.http(method, path)
-      return answer.status === 200
+      response = await node.http(method, path)
+      return response.status === 200
     },
   )
-  return JSON.parse(answer.text)
+  return JSON.parse(response.text)
 }
 
 const clusterAt = async (node) => JSON.parse((await node.http('GET', '/v1/cluster')).text)
@@ -36,9 +36,9 @@ async function lose(node) {
   await rm(node.dataDir, { recursive: true })
 }
 
-async function expectWhole(load, nodes) {
+async function expectIntact(load, nodes) {
   await load.stop()
-  tell(`${load.acknowledgedCount} writes, the slowest took ${Math.round(load.slowestMs)} ms`)
+  printResult(`${load.acknowledgedCount} writes, the slowest took ${Math.round(load.slowestMs)} ms`)
   for (const node of nodes) expect(await load.contradictions([node.url])).toEqual([])
   expect([load.refusedCount, load.unknownCount]).toEqual([0, 0])
   expect(load.slowestMs).toBeLessThan(PAUSE_MAX_MS)
@@ -65,7 +65,7 @@ it('one node becomes three, by itself, then five, three and one, by order', asyn
   for (const node of [n3, n4]) expect(await node.exit()).toBe(7)
 
   expect(await votersAt(n5)).toEqual(['n5'])
-  await expectWhole(load, [n5])
+  await expectIntact(load, [n5])
 })
 
 it('a machine that lost its directory is replaced by order, and another one by itself', async () => {
@@ -90,5 +90,5 @@ it('a machine that lost its directory is replaced by order, and another one by i
   await n2.ready()
 
   await until('the lost members are gone', async () => (await votersAt(n1)).join() === 'n1,n2,n3')
-  await expectWhole(load, cluster.nodes)
+  await expectIntact(load, cluster.nodes)
 })

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { afterEach, expect, it } from 'vitest'
 import { Client } from '../../src/client/index.ts'
 import { Prng } from '../../src/lib/prng.ts'
-import { temporaryFolder } from '../archive/written-state.ts'
+import { temporaryDirectory } from '../archive/written-state.ts'
 import { filesWith } from '../support/find-in-files.ts'
 import { BIN, RealCluster, until } from '../support/real-cluster.ts'
 import { run } from '../support/releases.ts'
@@ -125,7 +125,7 @@ it('finishes after kills in the middle, and loses no write', async () => {
 })
 
 it('continues scheduled backups from a new base, from which a cluster without the secret is restored', async () => {
-  const backups = temporaryFolder()
+  const backups = temporaryDirectory()
   cluster = await RealCluster.start({ nodes: 1, flags: ['--backup-to', backups, '--backup-log-every', '1s'] })
   const [node] = cluster.nodes
   const secret = secretOf('backup')
@@ -159,7 +159,7 @@ it('continues scheduled backups from a new base, from which a cluster without th
   expect(node.output).not.toMatch(/log was shortened|backup failed/)
   await node.stop()
 
-  const restored = join(temporaryFolder(), 'restored')
+  const restored = join(temporaryDirectory(), 'restored')
   const outcome = await quorate('restore', backups, '--data-dir', restored, '--name', 'n1', '--dead', 'n1', '--json')
   expect(outcome).toMatchObject({ code: 0 })
   expect(JSON.parse(outcome.stdout).keys).toBe(1)

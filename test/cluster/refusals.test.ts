@@ -127,10 +127,10 @@ describe('the peers refuse a node', () => {
       () => `the refusal is told on both sides; the logs end with: ${[one, two, three].map(logEnd).join('\n')}`,
       () => /secret/i.test(three.output) && /secret/i.test(one.output + two.output),
     )
-    const answer = await until('it answers at all', () =>
+    const response = await until('it answers at all', () =>
       three.http('GET', '/v1/kv/a?timeout=500ms').catch(() => undefined),
     )
-    expect([answer.status, problem(answer.text)['outcome']]).toEqual([503, 'not-applied'])
+    expect([response.status, problem(response.text)['outcome']]).toEqual([503, 'not-applied'])
     expect(one.output + two.output + three.output).not.toMatch(/a-secret-that|a-secret-of/)
     await three.stop()
     three.start([], { QUORATE_PEER_SECRET: 'a-secret-that-all-members-know' })
@@ -144,8 +144,8 @@ describe('the peers refuse a node', () => {
     two.start()
     three.start(['--cluster-token', 'other'])
     await until('the refusal is told', () => /cluster/i.test(three.output) && /refuse/i.test(three.output))
-    const answer = await until('it answers at all', () => one.http('GET', '/readyz').catch(() => undefined))
-    expect(answer.status).toBe(503)
+    const response = await until('it answers at all', () => one.http('GET', '/readyz').catch(() => undefined))
+    expect(response.status).toBe(503)
   })
 })
 
@@ -195,8 +195,8 @@ describe('a full disk', () => {
     }
     for (const node of cluster.nodes) {
       const refused = await until(`${node.name} refuses writes`, async () => {
-        const answer = await node.http('PUT', '/v1/kv/more', 'x')
-        return answer.status === 507 ? answer : undefined
+        const response = await node.http('PUT', '/v1/kv/more', 'x')
+        return response.status === 507 ? response : undefined
       })
       expect(problem(refused.text)).toMatchObject({ code: 'NO_SPACE', outcome: 'not-applied', retryable: false })
       expect((await node.http('GET', '/v1/kv/kept')).text).toBe('here')

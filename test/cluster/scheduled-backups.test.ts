@@ -4,9 +4,9 @@ import { rm, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterEach, expect, it } from 'vitest'
 import { Archive } from '../../src/archive/archive.ts'
-import { S3Place } from '../../src/archive/s3-place.ts'
+import { S3Backend } from '../../src/archive/s3-place.ts'
 import { KEYS, MockS3, REGION } from '../archive/mock-s3.ts'
-import { temporaryFolder } from '../archive/written-state.ts'
+import { temporaryDirectory } from '../archive/written-state.ts'
 import { BIN, RealCluster, until } from '../support/real-cluster.ts'
 import { run } from '../support/releases.ts'
 
@@ -25,14 +25,17 @@ afterEach(() => cluster.close())
 
 it('a killed node leaves no half backup, and a cluster without disks begins again only by order', async () => {
   const mock = await MockS3.start()
-  const keyFile = join(temporaryFolder(), 'key')
+  const keyFile = join(temporaryDirectory(), 'key')
   await writeFile(keyFile, 'a key of at least 16 bytes')
   const key = ['--key-file', keyFile]
   const place = ['--backup-to', URL, '--backup-endpoint', mock.endpoint, '--backup-key-file', keyFile]
   const flags = [...place, '--backup-log-every', '1s']
   cluster = await RealCluster.create({ nodes: 1, flags })
   const [node] = cluster.nodes
-  const archive = new Archive(new S3Place({ url: URL, region: REGION, endpoint: mock.endpoint, keys: KEYS }), undefined)
+  const archive = new Archive(
+    new S3Backend({ url: URL, region: REGION, endpoint: mock.endpoint, keys: KEYS }),
+    undefined,
+  )
   const start = (...extra) => node.start(extra, ENVIRONMENT)
 
   // The first piece of the first backup is stored, and its answer never comes.
@@ -98,7 +101,7 @@ it('a killed node leaves no half backup, and a cluster without disks begins agai
 }, 180_000)
 
 it('a drive that hangs holds up neither requests nor the end of a node', async () => {
-  const place = temporaryFolder()
+  const place = temporaryDirectory()
   cluster = await RealCluster.create({ nodes: 1, flags: ['--backup-to', place, '--backup-log-every', '1s'] })
   const [node] = cluster.nodes
   await node.start().ready()

@@ -65,7 +65,7 @@ const finish = (node, order = {}) => node.http('POST', '/v1/cluster/version', JS
 const clusterStatus = async (node) => JSON.parse((await node.http('GET', '/v1/cluster')).text)
 
 /** The error that answers a request. */
-const problem = async (answer) => JSON.parse((await answer).text)
+const problem = async (response) => JSON.parse((await response).text)
 const PENDING = { status: 409, code: 'UPGRADE_PENDING' }
 const conflict = (detail) => ({ status: 409, code: 'CONFLICT', detail: expect.stringContaining(detail) })
 

@@ -4,7 +4,7 @@ import { afterEach, describe, expect, it } from 'vitest'
 import { Client, op, type PutResult, type TxnStep } from '../../src/client/index.ts'
 import { EventConsumer, historyOf } from '../support/event-consumer.ts'
 import { RealCluster, type RealNode, until } from '../support/real-cluster.ts'
-import { IS_FULL, LONG_MS, pauseFor, residentMiB, scaled, tell } from '../support/scale.ts'
+import { IS_FULL, LONG_MS, pauseFor, residentMiB, scaled, printResult } from '../support/scale.ts'
 
 const WATCHERS = scaled(300, 1_000)
 const WRITES = scaled(120, 1_200)
@@ -71,7 +71,7 @@ describe('a crowd of watchers', () => {
     await using client = new Client({ endpoints: cluster.urls })
     const first = (await client.put('crowd/first', 'before anybody watches')).revision + 1
     const before = await residentMiB(victim)
-    tell(`before: ${await memory()}`)
+    printResult(`before: ${await memory()}`)
     const order = [victim, ...cluster.nodes.filter((node) => node !== victim)].map((node) => node.url)
     // All begin on the victim; their second choices differ.
     const choices = [order, [order[0]!, order[2]!, order[1]!]]
@@ -86,10 +86,10 @@ describe('a crowd of watchers', () => {
     await Promise.all(restarted)
     const history = await historyOf(victim.url, query, last)
     await until('all have heard all', () => watchers.every(({ heard }) => heard.length >= history.length))
-    tell(
+    printResult(
       `${WATCHERS} watchers, ${history.length} events each; ${victim.name} had grown by ${grown} MiB when it was killed`,
     )
-    tell(`after: ${await memory()}`)
+    printResult(`after: ${await memory()}`)
     for (const watcher of watchers) expect(difference(watcher.heard, history)).toBeUndefined()
     expect(watchers.flatMap(({ endings }) => endings).filter((ending) => !ending.startsWith('status 503'))).toEqual([])
     expect(watchers.every(({ connections }) => connections >= 2)).toBe(true)

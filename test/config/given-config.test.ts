@@ -1,12 +1,12 @@
 // Tests hand-written configurations for `startNode`.
 import { expect, it } from 'vitest'
 import { completeConfig, ConfigError, loadConfig } from '../../src/config/index.ts'
-import { firstConfig } from '../support/first-config.ts'
+import { minimalConfig } from '../support/first-config.ts'
 
 const flags = { name: 'n1', 'data-dir': 'data', 'initial-cluster': 'n1=127.0.0.1:7701' }
 const { config } = loadConfig({ flags, env: {} })
 
-const first = firstConfig(config)
+const first = minimalConfig(config)
 
 it('uses the defaults for fields added after release 0.1.0', () => {
   expect(first).not.toHaveProperty('whenLost')

@@ -7,12 +7,12 @@ import { Agent, fetch } from 'undici'
 import { afterAll, expect, it, onTestFinished } from 'vitest'
 import { loadConfig } from '../../src/config/index.ts'
 import { startNode } from '../../src/start-node.ts'
-import { Authority } from '../../src/tls/issue.ts'
+import { CertificateAuthority } from '../../src/tls/issue.ts'
 import { until } from '../support/real-cluster.ts'
 import { bytes, Client } from './harness.ts'
 
 const TOKEN = '0123456789abcdef'.repeat(4)
-const authority = new Authority('Trusted')
+const authority = new CertificateAuthority('Trusted')
 const directory = mkdtempSync(join(tmpdir(), 'quorate-certificates-'))
 afterAll(() => rmSync(directory, { recursive: true }))
 
@@ -68,7 +68,7 @@ it('maps the common name to an account if the request has no token', async () =>
   await expect(stranger.etcd.call('KV/Put', { key: bytes('a') })).rejects.toThrow('user name is empty')
   expect(await stranger.etcd.call('Maintenance/Status')).toMatchObject({ dbSize: 0, raftIndex: 0, raftTerm: 1 })
 
-  const untrusted = connectAs('admin', new Authority('Trusted'))
+  const untrusted = connectAs('admin', new CertificateAuthority('Trusted'))
   expect((await untrusted.send('/v1/kv/a', PUT)).status).toBe(403)
   expect((await untrusted.send('/health')).status).toBe(200)
 })

@@ -27,13 +27,16 @@ it('returns the status, alarms and hashes', async () => {
 })
 
 it('rejects unsupported methods and names the alternative', async () => {
-  const refusal = (name, request) => expect(etcd.call(name, request)).rejects
-  await refusal('Cluster/MemberAdd').toMatchObject({ code: 12, message: expect.stringContaining('--join') })
-  await refusal('Maintenance/Snapshot').toMatchObject({ code: 12, message: expect.stringContaining('quorate backup') })
-  await refusal('Maintenance/Alarm', { action: 1 }).toMatchObject({ code: 12 })
-  await refusal('Maintenance/HashKV', { revision: 99 }).toMatchObject({ code: 12 })
-  await refusal('Auth/UserAdd').toMatchObject({ code: 12, message: expect.stringContaining('quorate auth') })
-  await refusal('Cluster/MemberRemove', { ID: '00000000000000ab' }).toMatchObject({
+  const rejection = (name, request) => expect(etcd.call(name, request)).rejects
+  await rejection('Cluster/MemberAdd').toMatchObject({ code: 12, message: expect.stringContaining('--join') })
+  await rejection('Maintenance/Snapshot').toMatchObject({
+    code: 12,
+    message: expect.stringContaining('quorate backup'),
+  })
+  await rejection('Maintenance/Alarm', { action: 1 }).toMatchObject({ code: 12 })
+  await rejection('Maintenance/HashKV', { revision: 99 }).toMatchObject({ code: 12 })
+  await rejection('Auth/UserAdd').toMatchObject({ code: 12, message: expect.stringContaining('quorate auth') })
+  await rejection('Cluster/MemberRemove', { ID: '00000000000000ab' }).toMatchObject({
     code: 5,
     message: 'etcdserver: member not found',
   })
@@ -87,8 +90,8 @@ it('authenticates with an account name as the user and a token as the password',
   const watch = etcd.stream('Watch/Watch', { token })
   watch.send({ create_request: { key: bytes('shop/a') } })
   watch.send({ create_request: { key: bytes('bank/a') } })
-  const answers = [await watch.next(), await watch.next()]
-  const denied = answers.find(({ canceled }) => canceled)
+  const responses = [await watch.next(), await watch.next()]
+  const denied = responses.find(({ canceled }) => canceled)
   expect(denied).toMatchObject({ created: true, cancel_reason: expect.stringContaining('permission denied') })
   watch.send({ create_request: { key: bytes('bank/a'), start_revision: 1 } })
   expect(await watch.next()).toMatchObject({ ...denied, header: {}, watch_id: -1 })

@@ -143,9 +143,9 @@ it('limits the watches of a connection, and releases those of a closed stream', 
   let call = greedy.stream('Watch/Watch')
   const last = async (count) => {
     for (let at = 0; at < count; at++) call.send({ create_request: { key: bytes('w'), start_revision: 1_000_000 } })
-    let answer
-    for (let at = 0; at < count; at++) answer = await call.next()
-    return answer
+    let response
+    for (let at = 0; at < count; at++) response = await call.next()
+    return response
   }
   expect(await last(5_000)).toMatchObject({ created: true, canceled: false })
   expect(await last(500)).toMatchObject({ canceled: true, cancel_reason: expect.stringContaining('too many watches') })

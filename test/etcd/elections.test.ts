@@ -19,9 +19,9 @@ function begin(name, request) {
   call.send(request)
   call.end()
   let isAnswered = false
-  const answer = call.next()
-  void answer.then(() => (isAnswered = true))
-  return { ...call, answer, isAnswered: () => isAnswered }
+  const response = call.next()
+  void response.then(() => (isAnswered = true))
+  return { ...call, answer: response, isAnswered: () => isAnswered }
 }
 const lock = (name, lease) => begin('v3lockpb.Lock/Lock', { name: bytes(name), lease })
 const unlock = (key) => etcd.call('v3lockpb.Lock/Unlock', { key })
@@ -70,8 +70,8 @@ it('waits behind clients that write their own lock key', async () => {
 
 async function ask(path, body) {
   const url = `http://127.0.0.1:${node.port}/v3/${path}`
-  const answer = await fetch(url, { method: 'POST', body: JSON.stringify(body) })
-  return [answer.status, await answer.json()]
+  const response = await fetch(url, { method: 'POST', body: JSON.stringify(body) })
+  return [response.status, await response.json()]
 }
 
 it('responds to a lock request over the gateway with a single document', async () => {

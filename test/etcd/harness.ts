@@ -7,7 +7,7 @@ import pino from 'pino'
 import { afterAll } from 'vitest'
 import { loadConfig } from '../../src/config/index.ts'
 import { CLUSTER_VERSION_MAX } from '../../src/api/cluster-version.ts'
-import { Frames } from '../../src/etcd/frames.ts'
+import { FrameReader } from '../../src/etcd/frames.ts'
 import { METHODS } from '../../src/etcd/methods.ts'
 import { decode, encode } from '../../src/etcd/protobuf.ts'
 import { startNode } from '../../src/start-node.ts'
@@ -52,7 +52,7 @@ export async function openNode(flags = {}) {
 }
 
 /** The status code and message of a failed call. */
-export class Refusal extends Error {
+export class RpcFailure extends Error {
   constructor(code, message) {
     super(message)
     this.code = code
@@ -90,7 +90,10 @@ export class Client {
     return new Promise((resolve, reject) => {
       const stream = this.#open(path, metadata)
       const { frames, result } = listen(stream)
-      result.then(({ code, message }) => (code === 0 ? resolve(frames[0]) : reject(new Refusal(code, message))), reject)
+      result.then(
+        ({ code, message }) => (code === 0 ? resolve(frames[0]) : reject(new RpcFailure(code, message))),
+        reject,
+      )
       stream.end(bytes)
     })
   }
@@ -126,7 +129,7 @@ export function frame(message, value) {
 
 function listen(stream, onMessage) {
   const frames = []
-  const reader = new Frames(Infinity)
+  const reader = new FrameReader(Infinity)
   let end
   const note = (headers) => {
     if (headers['grpc-status'] === undefined) return

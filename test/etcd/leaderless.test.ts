@@ -1,7 +1,7 @@
 // Streams that require a leader, as those of the Go client do, on a node that has none.
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest'
-import { Store } from '../../src/etcd/store.ts'
-import { needLeader } from '../../src/etcd/work.ts'
+import { EtcdServer } from '../../src/etcd/store.ts'
+import { monitorLeader } from '../../src/etcd/work.ts'
 import { systemClock } from '../../src/start-node.ts'
 import { LOCAL, RealCluster, until } from '../support/real-cluster.ts'
 import { bytes, Client } from './harness.ts'
@@ -81,8 +81,8 @@ describe('a node whose peers stop', () => {
 function endOf(leads: (ms: number) => boolean): number | undefined {
   vi.useFakeTimers()
   let endedMs
-  const node = { vitals: () => ({ leaderName: leads(performance.now()) ? 'n2' : undefined }) }
-  needLeader(new Store({ node }, systemClock), () => (endedMs = performance.now()))
+  const node = { nodeInfo: () => ({ leaderName: leads(performance.now()) ? 'n2' : undefined }) }
+  monitorLeader(new EtcdServer({ node }, systemClock), () => (endedMs = performance.now()))
   vi.advanceTimersByTime(60_000)
   return endedMs
 }

@@ -1,6 +1,6 @@
 // The Lease service over gRPC.
 import { beforeAll, expect, it } from 'vitest'
-import { UNANSWERED_MAX } from '../../src/etcd/keep-alive.ts'
+import { PENDING_RENEWALS_MAX } from '../../src/etcd/keep-alive.ts'
 import { LeaseRequest } from '../../src/etcd/messages.ts'
 import { bytes, frame, openNode } from './harness.ts'
 
@@ -50,8 +50,8 @@ it('renews the leases of a stream in order, and returns a TTL of zero for a miss
   const { ID } = await lease('Grant', { TTL: 40 })
   const stream = etcd.stream('Lease/LeaseKeepAlive')
   for (const one of [ID, '0000000000000123', 'ffffffffffffffff', ID]) stream.send({ ID: one })
-  const answers = [await stream.next(), await stream.next(), await stream.next(), await stream.next()]
-  expect(answers.map((answer) => answer.TTL)).toEqual([40, 0, 0, 40])
+  const responses = [await stream.next(), await stream.next(), await stream.next(), await stream.next()]
+  expect(responses.map((response) => response.TTL)).toEqual([40, 0, 0, 40])
   stream.end()
   expect(await stream.result).toEqual({ code: 0, message: '' })
 })
@@ -61,7 +61,7 @@ it('responds to every renewal of a long backlog in order, with few log entries',
   const index = async () => Number((await etcd.call('Maintenance/Status')).raftIndex)
   const before = await index()
   // The Go client resends all due leases until it gets their responses.
-  const sent = Array.from({ length: (3 * UNANSWERED_MAX) / ids.length }, () => ids).flat()
+  const sent = Array.from({ length: (3 * PENDING_RENEWALS_MAX) / ids.length }, () => ids).flat()
   const stream = etcd.stream('Lease/LeaseKeepAlive')
   stream.stream.end(Buffer.concat(sent.map((ID) => frame(LeaseRequest, { ID }))))
   expect(await stream.result).toEqual({ code: 0, message: '' })

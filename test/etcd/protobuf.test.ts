@@ -72,14 +72,14 @@ it('encodes and decodes the same bytes as the protobuf library', () => {
 })
 
 it('decodes packed repeated fields, as clients use for watch filters', () => {
-  const { create_request: request } = decode(m.WatchRequest, Buffer.from('0a0b0a016b18052a0200013001', 'hex'))
+  const { create_request: request } = decode(m.EtcdWatchRequest, Buffer.from('0a0b0a016b18052a0200013001', 'hex'))
   expect(request).toMatchObject({ start_revision: 5, filters: [0, 1], prev_kv: true })
 })
 
 it('fills absent fields with their default, and distinguishes an absent operand from zero', () => {
   expect(decode(m.PutRequest, Buffer.alloc(0))).toMatchObject({ lease: ZERO_ID, prev_kv: false })
-  expect(decode(m.Compare, Buffer.alloc(0)).version).toBeUndefined()
-  expect(decode(m.Compare, encode(m.Compare, { version: 0 })).version).toBe(0)
+  expect(decode(m.EtcdCompare, Buffer.alloc(0)).version).toBeUndefined()
+  expect(decode(m.EtcdCompare, encode(m.EtcdCompare, { version: 0 })).version).toBe(0)
 })
 
 it('skips unknown fields', () => {

@@ -17,32 +17,32 @@ export async function openAccounts(options = {}) {
   })
   await server.ready()
 
-  const bench = {
+  const fixture = {
     /** The administrator's token, once it has been created. */
     admin: '',
 
     /** Sends the administrator's token by default. An empty string sends no token. */
-    async ask(method, url, { token = bench.admin, body, headers = {} } = {}) {
+    async ask(method, url, { token = fixture.admin, body, headers = {} } = {}) {
       const authorization = token === '' ? {} : { authorization: `Bearer ${token}` }
       const isPlain = body === undefined || typeof body === 'string' || Buffer.isBuffer(body)
       const payload = isPlain ? body : JSON.stringify(body)
-      const answer = await cluster.settled(
+      const response = await cluster.settled(
         server.inject({ method, url, payload, headers: { ...authorization, ...headers } }),
       )
-      const isProblem = answer.headers['content-type'] === 'application/problem+json'
-      const code = isProblem ? answer.json().code : undefined
-      return { status: answer.statusCode, code, text: answer.payload, headers: answer.headers }
+      const isProblem = response.headers['content-type'] === 'application/problem+json'
+      const code = isProblem ? response.json().code : undefined
+      return { status: response.statusCode, code, text: response.payload, headers: response.headers }
     },
 
     async init() {
-      bench.admin = JSON.parse((await bench.ask('POST', '/v1/auth/init', { body: {} })).text).token
+      fixture.admin = JSON.parse((await fixture.ask('POST', '/v1/auth/init', { body: {} })).text).token
     },
 
     async tokenOf(account) {
-      return JSON.parse((await bench.ask('POST', '/v1/auth/tokens', { body: { account } })).text).token
+      return JSON.parse((await fixture.ask('POST', '/v1/auth/tokens', { body: { account } })).text).token
     },
 
     close: () => server.close(),
   }
-  return bench
+  return fixture
 }

@@ -1,13 +1,13 @@
 // Connection reuse: no request, error or stream may affect the next request on its connection or leak a slot.
 import { expect, it } from 'vitest'
 import { HTTP_LIMITS } from '../../src/http/limits.ts'
-import { eventually, expectProblem, listenBench } from './harness.ts'
+import { eventually, expectProblem, listenApp } from './harness.ts'
 
 const HOST = 'Host: localhost\r\n'
 const LINES = `GET /v1/kv HTTP/1.1\r\n${HOST}Accept: application/x-ndjson\r\n\r\n`
 
 it('a connection can carry several streams in sequence', async () => {
-  const { connect, app } = await listenBench()
+  const { connect, app } = await listenApp()
   await app.server.inject({ method: 'PUT', url: '/v1/kv/a', payload: 'x' })
   const connection = await connect()
   for (let count = 0; count < HTTP_LIMITS.streamsPerConnectionMax + 2; count++) {
@@ -18,7 +18,7 @@ it('a connection can carry several streams in sequence', async () => {
 })
 
 it('sends 100 Continue for each body, and closes the connection if it sends an error instead', async () => {
-  const { connect, node } = await listenBench()
+  const { connect, node } = await listenApp()
   const connection = await connect()
   const put = (target: string): void =>
     connection.send(`PUT ${target} HTTP/1.1\r\n${HOST}Expect: 100-continue\r\nContent-Length: 1\r\n\r\n`)
@@ -36,7 +36,7 @@ it('sends 100 Continue for each body, and closes the connection if it sends an e
 })
 
 it('a rejected JSON body leaves the connection usable', async () => {
-  const { connect } = await listenBench()
+  const { connect } = await listenApp()
   const connection = await connect()
   const grant = (body: string, headers = ''): void =>
     connection.send(`POST /v1/txn HTTP/1.1\r\n${HOST}${headers}Content-Length: ${body.length}\r\n\r\n${body}`)
@@ -49,7 +49,7 @@ it('a rejected JSON body leaves the connection usable', async () => {
 })
 
 it('a connection slot is released when the client disconnects', async () => {
-  const { app, connect } = await listenBench()
+  const { app, connect } = await listenApp()
   app.server.server.maxConnections = 1
   const ask = `GET /v1/kv/a HTTP/1.1\r\n${HOST}\r\n`
   for (let count = 0; count < 3; count++) {

@@ -1,23 +1,23 @@
 // Finishing an upgrade over HTTP, and append, an operation that requires the new cluster version.
 import { describe, expect, it } from 'vitest'
 import { QuorateError } from '../../src/api/errors.ts'
-import { expectInjectedProblem, openBench } from './harness.ts'
+import { expectInjectedProblem, openApp } from './harness.ts'
 
 describe('POST /v1/cluster/version', () => {
   const url = '/v1/cluster/version'
 
   it('accepts an optional version and a list of lost members', async () => {
-    const { app, node } = openBench()
+    const { app, node } = openApp()
     for (const payload of ['', '{}', '{"to":2,"without":["n2","n3"]}', '{"without":[]}']) {
-      const answer = await app.server.inject({ method: 'POST', url, payload })
-      expect([answer.statusCode, answer.payload]).toEqual([200, '{"clusterVersion":2}'])
+      const response = await app.server.inject({ method: 'POST', url, payload })
+      expect([response.statusCode, response.payload]).toEqual([200, '{"clusterVersion":2}'])
     }
     const plain = { to: undefined, without: [] }
     expect(node.raises).toEqual([plain, plain, { to: 2, without: ['n2', 'n3'] }, plain])
   })
 
   it('rejects any other body, parameter or method', async () => {
-    const { app, node } = openBench()
+    const { app, node } = openApp()
     const bad = ['[]', '2', '{"to":0}', '{"to":"2"}', '{"to":1.5}', '{"without":"n3"}', '{"without":[3]}']
     for (const payload of [...bad, '{"without":["a b"]}', '{"without":null}', '{"version":2}'])
       expectInjectedProblem(await app.server.inject({ method: 'POST', url, payload }), 400, 'BAD_REQUEST')
@@ -27,17 +27,17 @@ describe('POST /v1/cluster/version', () => {
   })
 
   it("returns the leader's error", async () => {
-    const { app, node } = openBench()
+    const { app, node } = openApp()
     node.failure = new QuorateError('CONFLICT', 'n3 runs release 0.1.0: upgrade it.')
-    const answer = await app.server.inject({ method: 'POST', url })
-    expectInjectedProblem(answer, 409, 'CONFLICT')
-    expect(answer.json()).toMatchObject({ detail: 'n3 runs release 0.1.0: upgrade it.', outcome: 'not-applied' })
+    const response = await app.server.inject({ method: 'POST', url })
+    expectInjectedProblem(response, 409, 'CONFLICT')
+    expect(response.json()).toMatchObject({ detail: 'n3 runs release 0.1.0: upgrade it.', outcome: 'not-applied' })
   })
 })
 
 describe('POST ?append', () => {
   it('appends the body and honors write preconditions', async () => {
-    const { app, node } = openBench()
+    const { app, node } = openApp()
     node.script = () => ({ kind: 'put', revision: 7, isCreated: node.writes.length === 1, previous: undefined })
     const post = (parameters: string) =>
       app.server.inject({ method: 'POST', url: `/v1/kv/log?${parameters}`, payload: 'line' })
@@ -55,10 +55,10 @@ describe('POST ?append', () => {
   })
 
   it('returns 409 until the upgrade is finished', async () => {
-    const { app, node } = openBench()
+    const { app, node } = openApp()
     node.script = () => ({ kind: 'refused', revision: 7, reason: 'upgrade-pending' })
-    const answer = await app.server.inject({ method: 'POST', url: '/v1/kv/log?append', payload: 'line' })
-    expectInjectedProblem(answer, 409, 'UPGRADE_PENDING')
-    expect(answer.json()).toMatchObject({ detail: expect.stringContaining('quorate upgrade finish') as string })
+    const response = await app.server.inject({ method: 'POST', url: '/v1/kv/log?append', payload: 'line' })
+    expectInjectedProblem(response, 409, 'UPGRADE_PENDING')
+    expect(response.json()).toMatchObject({ detail: expect.stringContaining('quorate upgrade finish') as string })
   })
 })

@@ -1,7 +1,7 @@
 // Combinations of options in one request: every option of a write or read reaches the node, whatever other options are
 // set.
 import { describe, expect, it } from 'vitest'
-import { openBench } from './harness.ts'
+import { openApp } from './harness.ts'
 
 const LEASE = '00000000000000ff'
 
@@ -38,7 +38,7 @@ const ENDS: readonly Option[] = [
 const PREVIOUS: readonly Option[] = [{ query: 'prev', means: { wantsPrevious: true } }]
 const FENCE: readonly Option[] = [{ query: 'fence=jobs:3', means: { fence: { lock: 'jobs', token: 3 } } }]
 const ONCE: readonly Option[] = [
-  { headers: { 'idempotency-key': '"a b"' }, means: { once: expect.objectContaining({ key: '"a b"' }) as object } },
+  { headers: { 'idempotency-key': '"a b"' }, means: { dedup: expect.objectContaining({ key: '"a b"' }) as object } },
 ]
 
 describe('every write option reaches the command', () => {
@@ -47,8 +47,8 @@ describe('every write option reaches the command', () => {
     ['DELETE', '', { op: 'delete', key: 'a' }, [CONDITIONS, PREVIOUS, FENCE, ONCE]],
     ['POST', 'add=-2', { op: 'add', key: 'a', by: -2n }, [CONDITIONS, FENCE, ONCE]],
   ] as const)('for a %s', async (method, first, command, groups) => {
-    const { app, node } = openBench()
-    const absent = ['ttlMs', 'lease', 'fence', 'once']
+    const { app, node } = openApp()
+    const absent = ['ttlMs', 'lease', 'fence', 'dedup']
     for (const options of combinations(groups)) {
       await app.server.inject(requestOf(method, options, first))
       const found = node.writes.at(-1)!.command
@@ -62,7 +62,7 @@ describe('every write option reaches the command', () => {
 })
 
 it('every read option reaches the node', async () => {
-  const { app, node } = openBench()
+  const { app, node } = openApp()
   const groups: Option[][] = [
     [
       { query: 'consistency=stale', means: { consistency: 'stale' } },

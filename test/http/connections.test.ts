@@ -4,8 +4,8 @@ import { networkInterfaces } from 'node:os'
 import { describe, expect, it } from 'vitest'
 import { HTTP_LIMITS } from '../../src/http/limits.ts'
 import { RawConnection } from '../support/raw-http.ts'
-import { connectionsOf, eventually, expectProblem, listenBench } from './harness.ts'
-import type { SocketBench } from './harness.ts'
+import { connectionsOf, eventually, expectProblem, listenApp } from './harness.ts'
+import type { ListeningApp } from './harness.ts'
 
 const WAYS = [
   ['the fast lane', 'Host: localhost\r\n'],
@@ -26,7 +26,7 @@ const watch = 'GET /v1/watch HTTP/1.1\r\nHost: localhost\r\n\r\n'
 const LARGE = Buffer.alloc(16 * 1_048_576, 'v')
 
 /** Opens a client that requests a lot of data and reads none of it. */
-async function stalledClient({ node, connect }: SocketBench, headers: string): Promise<RawConnection> {
+async function stalledClient({ node, connect }: ListeningApp, headers: string): Promise<RawConnection> {
   node.entries.set('large', { ...node.entries.get('a')!, key: 'large', value: LARGE })
   const connection = await connect()
   connection.socket.pause()
@@ -38,7 +38,7 @@ const hasClosed = (socket: Socket): Promise<unknown> => new Promise((resolve) =>
 
 describe.each(WAYS)('too many connections on %s', (_way, headers) => {
   it('cause the longest-idle connections to be closed', async () => {
-    const { connect } = await listenBench({ connectionsMax: () => 3 })
+    const { connect } = await listenApp({ connectionsMax: () => 3 })
     const clients = [await connect(), await connect(), await connect()] as const
     for (const client of clients) await ask(client, headers)
     await ask(clients[0], headers)
@@ -50,7 +50,7 @@ describe.each(WAYS)('too many connections on %s', (_way, headers) => {
   })
 
   it('are rejected if none is idle, and accepted again each time one closes', async () => {
-    const { connect, node } = await listenBench({ connectionsMax: () => 2 })
+    const { connect, node } = await listenApp({ connectionsMax: () => 2 })
     const watching = await connect()
     watching.send(watch)
     await watching.head()
@@ -59,10 +59,10 @@ describe.each(WAYS)('too many connections on %s', (_way, headers) => {
       const busy = await connect()
       busy.send(put('a', headers))
       await eventually(() => node.held).toBe(1)
-      const refused = await connect()
-      const document = expectProblem(await refused.answer(), 429, 'OVERLOADED')
+      const rejected = await connect()
+      const document = expectProblem(await rejected.answer(), 429, 'OVERLOADED')
       expect([document.outcome, document.retryable]).toEqual(['not-applied', true])
-      await refused.closed()
+      await rejected.closed()
       node.release()
       expect((await busy.answer()).status).toBe(round === 1 ? 201 : 200)
     }
@@ -73,7 +73,7 @@ describe.each(WAYS)('too many connections on %s', (_way, headers) => {
 describe('the connection limit', () => {
   it('when lowered, closes idle connections and then the oldest streams, and can be raised again', async () => {
     let connectionsMax = 8
-    const { app, connect, logged } = await listenBench({ connectionsMax: () => connectionsMax })
+    const { app, connect, logged } = await listenApp({ connectionsMax: () => connectionsMax })
     const idle = [await connect(), await connect(), await connect()]
     const watching: RawConnection[] = []
     for (let count = 1; count <= 4; count++) {
@@ -105,9 +105,9 @@ describe('the connection limit', () => {
   })
 
   it('also bounds pending rejections: excess connections are closed without a response', async () => {
-    const { port } = await listenBench({ connectionsMax: () => 0 })
+    const { port } = await listenApp({ connectionsMax: () => 0 })
     const open = (): Promise<RawConnection> => RawConnection.open(port)
-    const count = HTTP_LIMITS.refusalsMax + 8
+    const count = HTTP_LIMITS.rejectionsMax + 8
     // With TLS, they are closed before the handshake.
     const opened = await Promise.allSettled(Array.from({ length: count }, open))
     const clients = opened.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []))
@@ -120,14 +120,14 @@ describe('the connection limit', () => {
 
 describe.each(WAYS)('a client on %s', (_way, headers) => {
   it('that does not read is disconnected after a timeout', async () => {
-    const bench = await listenBench()
-    bench.app.server.server.keepAliveTimeout = 200
-    bench.app.server.server.timeout = 200
-    const writer = await bench.connect()
+    const fixture = await listenApp()
+    fixture.app.server.server.keepAliveTimeout = 200
+    fixture.app.server.server.timeout = 200
+    const writer = await fixture.connect()
     writer.send(put('a', headers))
     await writer.answer()
-    const stalled = await stalledClient(bench, headers)
-    await connectionsOf(bench).toBe(0)
+    const stalled = await stalledClient(fixture, headers)
+    await connectionsOf(fixture).toBe(0)
     const closed = hasClosed(stalled.socket)
     stalled.socket.resume()
     await closed
@@ -135,37 +135,37 @@ describe.each(WAYS)('a client on %s', (_way, headers) => {
   })
 
   it('that does not read cannot block shutdown, and requests in progress complete', async () => {
-    const bench = await listenBench()
-    const { app, node, connect } = bench
+    const fixture = await listenApp()
+    const { app, node, connect } = fixture
     const writer = await connect()
     writer.send(put('a', headers))
     await writer.answer()
-    const stalled = await stalledClient(bench, headers)
+    const stalled = await stalledClient(fixture, headers)
     await eventually(() => node.reads.length).toBeGreaterThan(0)
     node.isHolding = true
     writer.send(put('b', headers))
     await eventually(() => node.held).toBe(1)
     await app.drain()
-    await connectionsOf(bench).toBe(1)
+    await connectionsOf(fixture).toBe(1)
     const closing = app.server.close()
     node.release()
-    const answer = await writer.answer()
-    expect([answer.status, answer.headers.get('connection')]).toEqual([201, 'close'])
+    const response = await writer.answer()
+    expect([response.status, response.headers.get('connection')]).toEqual([201, 'close'])
     await closing
     stalled.close()
   })
 
   it('that sends a request during shutdown receives an error', async () => {
-    const { app, connect } = await listenBench()
+    const { app, connect } = await listenApp()
     const connection = await connect()
     connection.send(get('a', headers))
     await connection.answer()
     await app.drain()
     const closing = app.server.close()
     connection.send(get('a', headers))
-    const answer = await connection.answer()
-    expectProblem(answer, 503, 'SHUTTING_DOWN')
-    expect(answer.headers.get('connection')).toBe('close')
+    const response = await connection.answer()
+    expectProblem(response, 503, 'SHUTTING_DOWN')
+    expect(response.headers.get('connection')).toBe('close')
     await connection.closed()
     await closing
   })
@@ -177,17 +177,17 @@ describe('the address localhost', () => {
   )
 
   it.runIf(hasIpv6)('binds 127.0.0.1 and ::1, which share the limits and both close with the server', async () => {
-    const { app, port } = await listenBench({}, 'localhost')
+    const { app, port } = await listenApp({}, 'localhost')
     const surplus = Array.from({ length: 101 }, (_, at) => `X-${at}: 1\r\n`).join('')
     const clients: RawConnection[] = []
     for (const host of ['127.0.0.1', '::1']) {
       const client = await RawConnection.open(port, host)
       await ask(client, WAYS[0][1])
       clients.push(client)
-      const refused = await RawConnection.open(port, host)
-      refused.send(get('a', `Host: localhost\r\n${surplus}`))
-      expectProblem(await refused.answer(), 431, 'HEADERS_TOO_LARGE')
-      refused.close()
+      const rejected = await RawConnection.open(port, host)
+      rejected.send(get('a', `Host: localhost\r\n${surplus}`))
+      expectProblem(await rejected.answer(), 431, 'HEADERS_TOO_LARGE')
+      rejected.close()
     }
     await app.server.close()
     for (const client of clients) await client.closed()

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import type { KeyEntry } from '../../src/api/command-results.ts'
 import { entryDocument, entryText } from '../../src/http/answers/entry-json.ts'
-import type { Origin } from '../../src/api/origin.ts'
+import type { ChangeMetadata } from '../../src/api/origin.ts'
 import { Prng } from '../../src/lib/prng.ts'
 
 const SEED = process.env['SEED'] ?? '20241121'
@@ -38,7 +38,7 @@ const PARTS = [
 const some = (prng: Prng, lengthMax: number): string =>
   Array.from({ length: prng.below(lengthMax) }, () => (prng.chance(3, 4) ? 'x' : prng.pick(PARTS))).join('')
 
-const originAt = (prng: Prng): Origin => ({
+const originAt = (prng: Prng): ChangeMetadata => ({
   atMs: prng.below(60_000) * prng.pick([1, 1_000, 70_000_000]),
   account: '',
   client: '',

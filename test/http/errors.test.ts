@@ -3,53 +3,53 @@ import { describe, expect, it } from 'vitest'
 import { ERRORS, QuorateError } from '../../src/api/errors.ts'
 import type { ErrorCode } from '../../src/api/errors.ts'
 import { assert } from '../../src/lib/assert.ts'
-import { expectInjectedProblem, openBench } from './harness.ts'
+import { expectInjectedProblem, openApp } from './harness.ts'
 
 const codes = Object.keys(ERRORS) as ErrorCode[]
 
 describe('an error from the node', () => {
   it('has the status, outcome and fields of its code on a write', async () => {
-    const { app, node } = openBench()
+    const { app, node } = openApp()
     for (const code of codes) {
       node.failure = new QuorateError(code, 'For a test.', { details: { compactRevision: 7 } })
-      const answer = await app.server.inject({ method: 'PUT', url: '/v1/kv/a', payload: 'x' })
+      const response = await app.server.inject({ method: 'PUT', url: '/v1/kv/a', payload: 'x' })
       const row = ERRORS[code]
-      const document = expectInjectedProblem(answer, row.status, code)
+      const document = expectInjectedProblem(response, row.status, code)
       expect(document).toMatchObject({ detail: 'For a test.', outcome: row.outcome, compactRevision: 7 })
       expect(document.retryable).toBe(row.isRetryable)
       const saysWhen = row.status === 429 || row.status === 503
       expect('retryAfterMs' in document).toBe(saysWhen)
-      if (saysWhen) expect(answer.headers['retry-after']).toMatch(/^[1-9]\d*$/)
-      else expect(answer.headers).not.toHaveProperty('retry-after')
+      if (saysWhen) expect(response.headers['retry-after']).toMatch(/^[1-9]\d*$/)
+      else expect(response.headers).not.toHaveProperty('retry-after')
     }
   })
 
   it('is always not-applied on a read', async () => {
-    const { app, node } = openBench()
+    const { app, node } = openApp()
     for (const code of codes) {
       node.failure = new QuorateError(code, 'For a test.', { outcome: 'unknown' })
-      const answer = await app.server.inject({ url: '/v1/kv/a' })
-      expect(expectInjectedProblem(answer, ERRORS[code].status, code).outcome).toBe('not-applied')
+      const response = await app.server.inject({ url: '/v1/kv/a' })
+      expect(expectInjectedProblem(response, ERRORS[code].status, code).outcome).toBe('not-applied')
     }
   })
 
   it('keeps an outcome that the node has set explicitly', async () => {
-    const { app, node } = openBench()
+    const { app, node } = openApp()
     node.failure = new QuorateError('SHUTTING_DOWN', 'Already proposed.', { outcome: 'unknown' })
-    const answer = await app.server.inject({ method: 'DELETE', url: '/v1/kv/a' })
-    expect(expectInjectedProblem(answer, 503, 'SHUTTING_DOWN').outcome).toBe('unknown')
+    const response = await app.server.inject({ method: 'DELETE', url: '/v1/kv/a' })
+    expect(expectInjectedProblem(response, 503, 'SHUTTING_DOWN').outcome).toBe('unknown')
   })
 
   it('can specify its own retry delay', async () => {
-    const { app, node } = openBench()
+    const { app, node } = openApp()
     node.failure = new QuorateError('OVERLOADED', 'Wait.', { details: { retryAfterMs: 2_500 } })
-    const answer = await app.server.inject({ method: 'PUT', url: '/v1/kv/a' })
-    expect(expectInjectedProblem(answer, 429, 'OVERLOADED')['retryAfterMs']).toBe(2_500)
-    expect(answer.headers['retry-after']).toBe('3')
+    const response = await app.server.inject({ method: 'PUT', url: '/v1/kv/a' })
+    expect(expectInjectedProblem(response, 429, 'OVERLOADED')['retryAfterMs']).toBe(2_500)
+    expect(response.headers['retry-after']).toBe('3')
   })
 
   it('that is unexpected is logged and returned as INTERNAL without details', async () => {
-    const { app, node, logged } = openBench()
+    const { app, node, logged } = openApp()
     node.read = () => {
       throw new Error('secret at /src/somewhere.ts')
     }
@@ -64,7 +64,7 @@ describe('an error from the node', () => {
 
   it('that is a failed assertion is escalated beyond the request', async () => {
     const broken: Error[] = []
-    const { app, node } = openBench({ onBrokenClaim: (error) => broken.push(error) })
+    const { app, node } = openApp({ onAssertionFailure: (error) => broken.push(error) })
     node.read = () => assert(false, 'one is two')
     node.write = () => assert(false, 'two is three')
     expectInjectedProblem(await app.server.inject({ url: '/v1/kv/a' }), 500, 'INTERNAL')
@@ -74,18 +74,18 @@ describe('an error from the node', () => {
   })
 
   it('omits the leader header if there is no leader', async () => {
-    const { app, node } = openBench()
+    const { app, node } = openApp()
     node.leaderName = undefined
     node.failure = new QuorateError('NO_LEADER', 'There is no leader.')
-    const answer = await app.server.inject({ url: '/v1/kv/a' })
-    expect(answer.headers).not.toHaveProperty('quorate-leader')
-    expect(answer.headers['quorate-term']).toBe('3')
+    const response = await app.server.inject({ url: '/v1/kv/a' })
+    expect(response.headers).not.toHaveProperty('quorate-leader')
+    expect(response.headers['quorate-term']).toBe('3')
   })
 })
 
 describe('the router', () => {
   it('returns a problem document for an unknown path, for any method and body', async () => {
-    const { app } = openBench()
+    const { app } = openApp()
     for (const url of ['/x', '/v1', '/v1/kv2', '/v1/status/', '/v1/txn/', '/_', '/%zz', '/%ff'])
       for (const method of ['GET', 'PUT', 'POST', 'DELETE', 'PATCH', 'OPTIONS'] as const) {
         const headers = { 'content-type': 'foo' }
@@ -95,7 +95,7 @@ describe('the router', () => {
   })
 
   it('returns 405 with Allow for an unsupported method, and 204 for OPTIONS', async () => {
-    const { app, node } = openBench()
+    const { app, node } = openApp()
     const cases = [
       ['/v1/kv/a', 'GET, HEAD, PUT, POST, DELETE, OPTIONS', ['PATCH']],
       ['/v1/kv?prefix=a', 'GET, HEAD, DELETE, OPTIONS', ['PUT', 'POST']],
@@ -110,9 +110,9 @@ describe('the router', () => {
     ] as const
     for (const [url, allow, methods] of cases) {
       for (const method of methods) {
-        const answer = await app.server.inject({ method, url })
-        expect([answer.statusCode, answer.headers['allow']]).toEqual([405, allow])
-        if (method !== 'HEAD') expectInjectedProblem(answer, 405, 'METHOD_NOT_ALLOWED')
+        const response = await app.server.inject({ method, url })
+        expect([response.statusCode, response.headers['allow']]).toEqual([405, allow])
+        if (method !== 'HEAD') expectInjectedProblem(response, 405, 'METHOD_NOT_ALLOWED')
       }
       const options = await app.server.inject({ method: 'OPTIONS', url })
       expect([options.statusCode, options.headers['allow'], options.payload]).toEqual([204, allow, ''])
@@ -125,7 +125,7 @@ describe('the router', () => {
 describe('the log', () => {
   it('records each request with its encoded target at debug level, but not at info level', async () => {
     for (const level of ['info', 'debug']) {
-      const { app, logged } = openBench({ level })
+      const { app, logged } = openApp({ level })
       await app.server.inject({ method: 'PUT', url: '/v1/kv/a%0d%0ab', payload: 'secret' })
       const line = { msg: 'request', method: 'PUT', target: '/v1/kv/a%0d%0ab', status: 201 }
       expect(logged).toEqual(level === 'info' ? [] : [expect.objectContaining(line)])

@@ -5,8 +5,8 @@ import { BATCH_MEDIA_TYPE, encodeBatchRequest } from '../../src/api/batch-codec.
 import type { BatchItem } from '../../src/api/batch-codec.ts'
 import { NO_CONDITION } from '../../src/api/commands.ts'
 import { QuorateError } from '../../src/api/errors.ts'
-import { eventually, expectProblem, listenBench } from './harness.ts'
-import type { SocketBench } from './harness.ts'
+import { eventually, expectProblem, listenApp } from './harness.ts'
+import type { ListeningApp } from './harness.ts'
 
 const HOST = 'Host: localhost\r\n'
 /** A harmless header that the fast path does not recognize. */
@@ -37,16 +37,16 @@ const BATCH = batchOf(batchPut, batchRead)
 const batch = (body: string, query = '', headers = HOST, type: string = BATCH_MEDIA_TYPE): string =>
   `POST /v1/batch${query} HTTP/1.1\r\n${headers}Content-Type: ${type}\r\nContent-Length: ${body.length}\r\n\r\n${body}`
 
-interface LaneBench extends SocketBench {
+interface LaneBench extends ListeningApp {
   /** Requests that were handled by Node's server. */
   readonly byNode: () => number
 }
 
-async function laneBench(options: Parameters<typeof listenBench>[0] = {}): Promise<LaneBench> {
-  const bench = await listenBench(options)
+async function laneBench(options: Parameters<typeof listenApp>[0] = {}): Promise<LaneBench> {
+  const fixture = await listenApp(options)
   let count = 0
-  bench.app.server.server.on('request', () => count++)
-  return { ...bench, byNode: () => count }
+  fixture.app.server.server.on('request', () => count++)
+  return { ...fixture, byNode: () => count }
 }
 
 describe('a fast-path response', () => {
@@ -80,8 +80,8 @@ describe('a fast-path response', () => {
       onLane.send(request)
       onNode.send(request.replace(HOST, HOST + STRANGE))
       const [found, expected] = [await onLane.answer(), await onNode.answer()]
-      const headers = (answer: typeof found): string[] =>
-        [...answer.headers].filter(([name]) => name !== 'date').map(([name, value]) => `${name}: ${value}`)
+      const headers = (response: typeof found): string[] =>
+        [...response.headers].filter(([name]) => name !== 'date').map(([name, value]) => `${name}: ${value}`)
       expect([found.status, headers(found), found.body]).toEqual([expected.status, headers(expected), expected.body])
       expect(found.headers.get('date')).toMatch(/GMT$/)
     }
@@ -94,9 +94,9 @@ describe('a fast-path response', () => {
     node.failure = new QuorateError('NO_LEADER', 'Nobody leads.')
     for (const request of [get('a'), put('a', 'x')]) {
       connection.send(request)
-      const answer = await connection.answer()
-      expect([answer.status, answer.headers.get('retry-after')]).toEqual([503, '1'])
-      expect(JSON.parse(answer.body.toString())).toMatchObject({ code: 'NO_LEADER', outcome: 'not-applied' })
+      const response = await connection.answer()
+      expect([response.status, response.headers.get('retry-after')]).toEqual([503, '1'])
+      expect(JSON.parse(response.body.toString())).toMatchObject({ code: 'NO_LEADER', outcome: 'not-applied' })
     }
     expect(byNode()).toBe(0)
   })
@@ -227,8 +227,8 @@ describe('a fast-path connection', () => {
     await connection.answer()
     await app.drain()
     connection.send(get('a'))
-    const answer = await connection.answer()
-    expect([answer.status, answer.headers.get('connection')]).toEqual([503, 'close'])
+    const response = await connection.answer()
+    expect([response.status, response.headers.get('connection')]).toEqual([503, 'close'])
     await connection.closed()
   })
 

@@ -1,13 +1,13 @@
 // Host and Origin checks, which keep a web page from reaching a node on its visitor's machine, and behavior during
 // shutdown.
 import { describe, expect, it } from 'vitest'
-import { eventually, expectInjectedProblem, expectProblem, listenBench, openBench } from './harness.ts'
+import { eventually, expectInjectedProblem, expectProblem, listenApp, openApp } from './harness.ts'
 
 const get = (host: string, headers: Record<string, string> = {}) => ({ url: '/version', headers: { host, ...headers } })
 
 describe('on a loopback listener, Host', () => {
   it('must be localhost, an IP literal or one of the node’s names', async () => {
-    const { app } = openBench({ allowedHosts: ['Store.example'] })
+    const { app } = openApp({ allowedHosts: ['Store.example'] })
     const good = [
       'localhost',
       'LOCALHOST:7700',
@@ -29,7 +29,7 @@ describe('on a loopback listener, Host', () => {
   })
 
   it('is rejected if malformed', async () => {
-    const { app } = openBench()
+    const { app } = openApp()
     for (const host of [
       'a b',
       'localhost:x',
@@ -43,7 +43,7 @@ describe('on a loopback listener, Host', () => {
   })
 
   it('is checked on every path, including unknown paths', async () => {
-    const { app, node } = openBench()
+    const { app, node } = openApp()
     const headers = { host: 'evil.example' }
     for (const url of ['/', '/v1/kv/a', '/v1/status', '/livez', '/nothing'])
       for (const method of ['GET', 'PUT', 'OPTIONS'] as const)
@@ -54,14 +54,14 @@ describe('on a loopback listener, Host', () => {
 
 describe('on other listeners, Host', () => {
   it('may be any name', async () => {
-    const { app } = openBench({ isLoopback: false })
+    const { app } = openApp({ isLoopback: false })
     expect((await app.server.inject(get('kv.internal:7700'))).statusCode).toBe(200)
   })
 })
 
 describe('Origin', () => {
   it('must be the node’s own', async () => {
-    const { app, node } = openBench({ allowedHosts: ['store.example'] })
+    const { app, node } = openApp({ allowedHosts: ['store.example'] })
     for (const host of ['localhost:7700', '127.0.0.1:7700', '[::1]:7700', 'store.example'])
       expect((await app.server.inject(get(host, { origin: `http://${host}` }))).statusCode).toBe(200)
     const bad = [
@@ -81,15 +81,15 @@ describe('Origin', () => {
   })
 
   it('that only matches a foreign Host is rejected on any listener', async () => {
-    const { app } = openBench({ isLoopback: false })
+    const { app } = openApp({ isLoopback: false })
     for (const scheme of ['http', 'https']) {
-      const answer = await app.server.inject(get('evil.example', { origin: `${scheme}://evil.example` }))
-      expectInjectedProblem(answer, 403, 'FORBIDDEN')
+      const response = await app.server.inject(get('evil.example', { origin: `${scheme}://evil.example` }))
+      expectInjectedProblem(response, 403, 'FORBIDDEN')
     }
   })
 
   it('is accepted behind a TLS-terminating proxy, but only for the advertised name', async () => {
-    const { app } = openBench({ isLoopback: false, allowedHosts: ['kv.example', 'localhost', '10.0.0.1', '[::1]'] })
+    const { app } = openApp({ isLoopback: false, allowedHosts: ['kv.example', 'localhost', '10.0.0.1', '[::1]'] })
     const status = async (host: string, origin: string): Promise<number> =>
       (await app.server.inject(get(host, { origin }))).statusCode
     for (const host of ['kv.example', 'KV.example', 'kv.example:443'])
@@ -108,7 +108,7 @@ describe('a page from an allowed origin', () => {
   const page = { host: 'localhost:7700', origin: ORIGIN }
 
   it('can read every response, including errors', async () => {
-    const { app } = openBench({ allowedOrigins: [ORIGIN] })
+    const { app } = openApp({ allowedOrigins: [ORIGIN] })
     for (const [method, url, status] of [
       ['PUT', '/v1/kv/a', 201],
       ['GET', '/v1/kv/a', 200],
@@ -117,15 +117,15 @@ describe('a page from an allowed origin', () => {
       ['GET', '/v1/kv/a?nonsense', 400],
       ['PUT', '/v1/status', 405],
     ] as const) {
-      const answer = await app.server.inject({ method, url, headers: page })
-      expect([answer.statusCode, answer.headers['access-control-allow-origin']]).toEqual([status, ORIGIN])
-      expect(answer.headers).toMatchObject({ 'access-control-expose-headers': '*', vary: 'Origin' })
-      expect(answer.headers['quorate-node']).toBe('n1')
+      const response = await app.server.inject({ method, url, headers: page })
+      expect([response.statusCode, response.headers['access-control-allow-origin']]).toEqual([status, ORIGIN])
+      expect(response.headers).toMatchObject({ 'access-control-expose-headers': '*', vary: 'Origin' })
+      expect(response.headers['quorate-node']).toBe('n1')
     }
   })
 
   it('passes the preflight for a write', async () => {
-    const { app, node } = openBench({ allowedOrigins: [ORIGIN] })
+    const { app, node } = openApp({ allowedOrigins: [ORIGIN] })
     const headers = { ...page, 'access-control-request-method': 'PUT', 'access-control-request-headers': 'if-match' }
     const asked = await app.server.inject({ method: 'OPTIONS', url: '/v1/kv/a', headers })
     expect(asked.statusCode).toBe(204)
@@ -138,7 +138,7 @@ describe('a page from an allowed origin', () => {
   })
 
   it('can use custom headers and streams', async () => {
-    const { connect } = await listenBench({ allowedOrigins: [ORIGIN] })
+    const { connect } = await listenApp({ allowedOrigins: [ORIGIN] })
     const connection = await connect()
     const ask = (target: string): void =>
       connection.send(`GET ${target} HTTP/1.1\r\nHost: localhost\r\nOrigin: ${ORIGIN}\r\n\r\n`)
@@ -150,7 +150,7 @@ describe('a page from an allowed origin', () => {
   })
 
   it('does not open the node to other origins or a foreign Host', async () => {
-    const { app, node } = openBench({ allowedOrigins: [ORIGIN] })
+    const { app, node } = openApp({ allowedOrigins: [ORIGIN] })
     for (const origin of [
       'http://app.example',
       'https://app.example:444',
@@ -158,9 +158,9 @@ describe('a page from an allowed origin', () => {
       'null',
       `${ORIGIN}, ${ORIGIN}`,
     ]) {
-      const answer = await app.server.inject({ method: 'PUT', url: '/v1/kv/a', headers: { ...page, origin } })
-      expectInjectedProblem(answer, 403, 'FORBIDDEN')
-      expect(answer.headers).not.toHaveProperty('access-control-allow-origin')
+      const response = await app.server.inject({ method: 'PUT', url: '/v1/kv/a', headers: { ...page, origin } })
+      expectInjectedProblem(response, 403, 'FORBIDDEN')
+      expect(response.headers).not.toHaveProperty('access-control-allow-origin')
     }
     const rebound = await app.server.inject({
       method: 'PUT',
@@ -174,7 +174,7 @@ describe('a page from an allowed origin', () => {
 
 describe('a draining server', () => {
   it('rejects new requests, completes those in progress and closes their connections', async () => {
-    const { app, node, connect, port } = await listenBench()
+    const { app, node, connect, port } = await listenApp()
     node.isHolding = true
     const underway = await connect()
     underway.send(`PUT /v1/kv/a HTTP/1.1\r\nHost: localhost:${port}\r\nContent-Length: 1\r\n\r\nx`)
@@ -187,25 +187,25 @@ describe('a draining server', () => {
 
     await app.drain()
     idle.send(`GET /v1/kv/a HTTP/1.1\r\nHost: localhost:${port}\r\n\r\n`)
-    const refused = await idle.answer()
-    const document = expectProblem(refused, 503, 'SHUTTING_DOWN')
+    const rejected = await idle.answer()
+    const document = expectProblem(rejected, 503, 'SHUTTING_DOWN')
     expect(document).toMatchObject({ outcome: 'not-applied', retryable: true, retryAfterMs: 1_000 })
-    expect(refused.headers.get('retry-after')).toBe('1')
-    expect(refused.headers.get('connection')).toBe('close')
+    expect(rejected.headers.get('retry-after')).toBe('1')
+    expect(rejected.headers.get('connection')).toBe('close')
     await idle.closed()
 
     uploading.send('y')
     await eventually(() => node.held).toBe(2)
     node.release()
     for (const connection of [underway, uploading]) {
-      const answer = await connection.answer()
-      expect([answer.status, answer.headers.get('connection')]).toEqual([201, 'close'])
+      const response = await connection.answer()
+      expect([response.status, response.headers.get('connection')]).toEqual([201, 'close'])
       await connection.closed()
     }
   })
 
   it('still serves health checks, and reports that it is not ready', async () => {
-    const { app } = openBench()
+    const { app } = openApp()
     await app.drain()
     expect((await app.server.inject('/livez')).statusCode).toBe(200)
     const ready = await app.server.inject('/readyz')
@@ -215,7 +215,7 @@ describe('a draining server', () => {
   })
 
   it('completes requests in progress before it closes', async () => {
-    const { app, node, connect, port } = await listenBench()
+    const { app, node, connect, port } = await listenApp()
     node.isHolding = true
     const underway = await connect()
     underway.send(`GET /v1/kv/a HTTP/1.1\r\nHost: localhost:${port}\r\n\r\n`)

@@ -4,14 +4,14 @@ import type { AddressInfo } from 'node:net'
 import pino from 'pino'
 import { expect, onTestFinished } from 'vitest'
 import { buildApp } from '../../src/http/app.ts'
-import type { App, AppOptions } from '../../src/http/app.ts'
+import type { HttpApp, HttpAppOptions } from '../../src/http/app.ts'
 import { MemoryNode } from '../support/memory-node.ts'
 import { RawConnection } from '../support/raw-http.ts'
-import type { RawAnswer } from '../support/raw-http.ts'
+import type { RawResponse } from '../support/raw-http.ts'
 
-export interface Bench {
+export interface TestApp {
   readonly node: MemoryNode
-  readonly app: App
+  readonly app: HttpApp
   /** The parsed log records. */
   readonly logged: Record<string, unknown>[]
 }
@@ -19,9 +19,9 @@ export interface Bench {
 const metrics = () => Promise.resolve({ contentType: 'text/plain', text: 'up 1\n' })
 
 /** Default options for every server that a test file opens. */
-export const common: { options: Partial<AppOptions> } = { options: {} }
+export const common: { options: Partial<HttpAppOptions> } = { options: {} }
 
-export function openBench(options: Partial<AppOptions> & { level?: string } = {}): Bench {
+export function openApp(options: Partial<HttpAppOptions> & { level?: string } = {}): TestApp {
   const { level = 'info', ...rest } = options
   const node = new MemoryNode()
   const logged: Record<string, unknown>[] = []
@@ -35,25 +35,25 @@ export function openBench(options: Partial<AppOptions> & { level?: string } = {}
   return { node, app, logged }
 }
 
-export interface SocketBench extends Bench {
+export interface ListeningApp extends TestApp {
   readonly port: number
   readonly connect: () => Promise<RawConnection>
   /** Sends one request on a new connection, adding `Host` and `Connection: close`. */
-  readonly ask: (requestLine: string, headers?: readonly string[], body?: string) => Promise<RawAnswer>
+  readonly ask: (requestLine: string, headers?: readonly string[], body?: string) => Promise<RawResponse>
 }
 
 /** Opens a server that listens on 127.0.0.1. Connections are closed when the test ends. */
-export async function listenBench(options: Partial<AppOptions> = {}, host = '127.0.0.1'): Promise<SocketBench> {
-  const bench = openBench(options)
-  await bench.app.listen({ port: 0, host })
-  const { port } = bench.app.server.server.address() as AddressInfo
+export async function listenApp(options: Partial<HttpAppOptions> = {}, host = '127.0.0.1'): Promise<ListeningApp> {
+  const fixture = openApp(options)
+  await fixture.app.listen({ port: 0, host })
+  const { port } = fixture.app.server.server.address() as AddressInfo
   const connect = async (): Promise<RawConnection> => {
     const connection = await RawConnection.open(port)
     onTestFinished(() => connection.close())
     return connection
   }
   return {
-    ...bench,
+    ...fixture,
     port,
     connect,
     async ask(requestLine, headers = [], body = '') {
@@ -61,9 +61,9 @@ export async function listenBench(options: Partial<AppOptions> = {}, host = '127
       const length = body === '' ? [] : [`Content-Length: ${body.length}`]
       const lines = [`${requestLine} HTTP/1.1`, `Host: 127.0.0.1:${port}`, 'Connection: close', ...length, ...headers]
       connection.send(`${lines.join('\r\n')}\r\n\r\n${body}`)
-      const answer = await connection.answer({ isHead: requestLine.startsWith('HEAD') })
+      const response = await connection.answer({ isHead: requestLine.startsWith('HEAD') })
       connection.close()
-      return answer
+      return response
     },
   }
 }
@@ -72,7 +72,7 @@ export async function listenBench(options: Partial<AppOptions> = {}, host = '127
 export const eventually = <T>(look: () => T) => expect.poll(look, { timeout: 20_000, interval: 5 })
 
 /** Polls the server's connection count, with the same timeout. */
-export const connectionsOf = ({ app }: Bench) =>
+export const connectionsOf = ({ app }: TestApp) =>
   expect.poll(() => new Promise((resolve) => app.server.server.getConnections((_, count) => resolve(count))), {
     timeout: 20_000,
     interval: 5,
@@ -86,17 +86,17 @@ export interface ProblemDocument {
   readonly [member: string]: unknown
 }
 
-interface AnyAnswer {
+interface AnyResponse {
   readonly status: number
   readonly contentType: string | undefined
   readonly text: string
 }
 
-function checkProblem(answer: AnyAnswer, status: number, code: string): ProblemDocument {
-  expect(answer.text).toContain(code)
-  expect(answer.status).toBe(status)
-  expect(answer.contentType).toBe('application/problem+json')
-  const document = JSON.parse(answer.text) as ProblemDocument
+function checkProblem(response: AnyResponse, status: number, code: string): ProblemDocument {
+  expect(response.text).toContain(code)
+  expect(response.status).toBe(status)
+  expect(response.contentType).toBe('application/problem+json')
+  const document = JSON.parse(response.text) as ProblemDocument
   expect(document).toMatchObject({
     type: `urn:quorate:problem:${code.toLowerCase().replaceAll('_', '-')}`,
     title: expect.stringMatching(/\w/) as string,
@@ -106,16 +106,16 @@ function checkProblem(answer: AnyAnswer, status: number, code: string): ProblemD
     outcome: expect.stringMatching(/^(not-applied|unknown)$/) as string,
     retryable: expect.any(Boolean) as boolean,
   })
-  expect(answer.text).not.toMatch(/\bat .*\.(ts|js)|node_modules|\/src\//)
+  expect(response.text).not.toMatch(/\bat .*\.(ts|js)|node_modules|\/src\//)
   return document
 }
 
 /** Checks the status, the media type and the fields that every problem document has. */
-export function expectProblem(answer: RawAnswer, status: number, code: string): ProblemDocument {
-  expect(answer.headers.get('quorate-node')).toBe('n1')
-  expect(answer.headers.get('cache-control')).toBe('no-store')
-  const contentType = answer.headers.get('content-type')
-  return checkProblem({ status: answer.status, contentType, text: answer.body.toString() }, status, code)
+export function expectProblem(response: RawResponse, status: number, code: string): ProblemDocument {
+  expect(response.headers.get('quorate-node')).toBe('n1')
+  expect(response.headers.get('cache-control')).toBe('no-store')
+  const contentType = response.headers.get('content-type')
+  return checkProblem({ status: response.status, contentType, text: response.body.toString() }, status, code)
 }
 
 interface Injected {
@@ -124,10 +124,10 @@ interface Injected {
   readonly payload: string
 }
 
-export function expectInjectedProblem(answer: Injected, status: number, code: string): ProblemDocument {
-  expect(answer.headers['quorate-revision']).toMatch(/^\d+$/)
-  expect(answer.headers['quorate-node']).toBe('n1')
-  expect(answer.headers['cache-control']).toBe('no-store')
-  const contentType = answer.headers['content-type'] as string
-  return checkProblem({ status: answer.statusCode, contentType, text: answer.payload }, status, code)
+export function expectInjectedProblem(response: Injected, status: number, code: string): ProblemDocument {
+  expect(response.headers['quorate-revision']).toMatch(/^\d+$/)
+  expect(response.headers['quorate-node']).toBe('n1')
+  expect(response.headers['cache-control']).toBe('no-store')
+  const contentType = response.headers['content-type'] as string
+  return checkProblem({ status: response.statusCode, contentType, text: response.payload }, status, code)
 }

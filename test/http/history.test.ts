@@ -21,8 +21,8 @@ async function openStore(options = { isNew: true }) {
   await server.ready()
   const ask = (method, url, payload) => cluster.settled(server.inject({ method, url, payload }))
   const get = async (url, schema) => {
-    const answer = await ask('GET', url)
-    const document = answer.json()
+    const response = await ask('GET', url)
+    const document = response.json()
     if (schema !== undefined) expect([...Value.Errors(schema, document)]).toEqual([])
     return document
   }

@@ -2,13 +2,13 @@
 // slow clients. Every invalid request gets a problem document and never reaches the node.
 import { randomBytes } from 'node:crypto'
 import { describe, expect, it } from 'vitest'
-import { eventually, expectProblem, listenBench } from './harness.ts'
+import { eventually, expectProblem, listenApp } from './harness.ts'
 
 const MiB = 1_048_576
 
 describe('over a socket, a key', () => {
   it('containing any byte round-trips', async () => {
-    const { node, connect, port } = await listenBench()
+    const { node, connect, port } = await listenApp()
     const connection = await connect()
     for (let byte = 0; byte < 256; byte++) {
       const target = `/v1/kv/k%${byte.toString(16).padStart(2, '0')}`
@@ -22,7 +22,7 @@ describe('over a socket, a key', () => {
   })
 
   it('arrives unchanged, including dots, slashes and characters that URLs forbid', async () => {
-    const { node, ask } = await listenBench()
+    const { node, ask } = await listenApp()
     for (const key of ['.', '..', '../..', 'a//b', 'a/', '/', 'a+b', 'x/../y', '"<>\\^`{|}', "!$&'()*,;=:@[]"]) {
       expect((await ask(`PUT /v1/kv/${key}`)).status).toBe(201)
       expect([...node.entries.keys()].at(-1)).toBe(key)
@@ -34,26 +34,26 @@ describe('over a socket, a key', () => {
   })
 
   it('with a raw # is rejected, in the path or after it', async () => {
-    const { ask, node } = await listenBench()
+    const { ask, node } = await listenApp()
     for (const target of ['/v1/kv/a#b', '/v1/kv/a?cas=1#b', '/v1/kv/#'])
       expectProblem(await ask(`PUT ${target}`), 400, 'BAD_REQUEST')
     expect(node.writes).toEqual([])
   })
 
   it('of 4,096 encoded bytes is accepted, and a longer one is rejected', async () => {
-    const { ask } = await listenBench()
+    const { ask } = await listenApp()
     expect((await ask(`PUT /v1/kv/${'%ff'.repeat(4_096)}`)).status).toBe(201)
     expectProblem(await ask(`PUT /v1/kv/${'%ff'.repeat(4_097)}`), 400, 'KEY_TOO_LONG')
   })
 
   it('with a malformed escape is rejected for every method', async () => {
-    const { ask } = await listenBench()
+    const { ask } = await listenApp()
     for (const method of ['GET', 'PUT', 'DELETE', 'POST', 'OPTIONS'])
       for (const key of ['%zz', '%', '%f']) expectProblem(await ask(`${method} /v1/kv/${key}`), 400, 'BAD_REQUEST')
   })
 
   it('is found in an absolute-form target, whose authority is used as Host', async () => {
-    const { ask, node } = await listenBench()
+    const { ask, node } = await listenApp()
     expect((await ask('PUT http://localhost:1/v1/kv/a%00')).status).toBe(201)
     expect(node.entries.has('a\0')).toBe(true)
     expectProblem(await ask('GET http://evil.example/v1/kv/a'), 403, 'FORBIDDEN')
@@ -62,7 +62,7 @@ describe('over a socket, a key', () => {
 
 describe('over a socket, a value', () => {
   it('of 0, 1 MiB − 1 or 1 MiB arbitrary bytes round-trips', async () => {
-    const { connect, port } = await listenBench()
+    const { connect, port } = await listenApp()
     const connection = await connect()
     for (const size of [0, 1, 16_384, 16_385, 65_536, MiB - 1, MiB]) {
       const value = randomBytes(size)
@@ -78,7 +78,7 @@ describe('over a socket, a value', () => {
   })
 
   it('of 1.5 MiB + 1 is rejected before it is uploaded', async () => {
-    const { connect, port, node } = await listenBench()
+    const { connect, port, node } = await listenApp()
     const connection = await connect()
     connection.send(`PUT /v1/kv/a HTTP/1.1\r\nHost: localhost:${port}\r\nContent-Length: ${1.5 * MiB + 1}\r\n\r\n`)
     expectProblem(await connection.answer(), 413, 'VALUE_TOO_LARGE')
@@ -90,7 +90,7 @@ describe('over a socket, a value', () => {
   })
 
   it('with chunked encoding is stored intact and limited in size', async () => {
-    const { connect, port, node } = await listenBench()
+    const { connect, port, node } = await listenApp()
     const connection = await connect()
     const start = `PUT /v1/kv/a HTTP/1.1\r\nHost: localhost:${port}\r\nTransfer-Encoding: chunked\r\n\r\n`
     connection.send(`${start}2\r\nab\r\n1\r\nc\r\n0\r\n\r\n`)
@@ -110,7 +110,7 @@ describe('over a socket, a value', () => {
   })
 
   it('gets either 100 Continue or an error', async () => {
-    const { connect, port, node } = await listenBench()
+    const { connect, port, node } = await listenApp()
     const expectant = (target: string, length: number): string =>
       `PUT ${target} HTTP/1.1\r\nHost: localhost:${port}\r\nExpect: 100-continue\r\nContent-Length: ${length}\r\n\r\n`
     const willing = await connect()
@@ -126,9 +126,9 @@ describe('over a socket, a value', () => {
       ['/v1/status', 1, 405, 'METHOD_NOT_ALLOWED'],
     ] as const
     for (const [target, length, status, code] of cases) {
-      const refused = await connect()
-      refused.send(expectant(target, length))
-      expectProblem(await refused.answer(), status, code)
+      const rejected = await connect()
+      rejected.send(expectant(target, length))
+      expectProblem(await rejected.answer(), status, code)
     }
     expect(node.writes).toHaveLength(1)
     const transfer = await connect()
@@ -139,7 +139,7 @@ describe('over a socket, a value', () => {
   })
 
   it('that is truncated has no effect, for PUT and DELETE', async () => {
-    const { connect, port, node, ask } = await listenBench()
+    const { connect, port, node, ask } = await listenApp()
     for (const method of ['PUT', 'DELETE'])
       for (const framing of ['Content-Length: 9', 'Transfer-Encoding: chunked']) {
         const connection = await connect()
@@ -155,7 +155,7 @@ describe('over a socket, a value', () => {
 
 describe('an invalid HTTP request', () => {
   it('gets a problem document with the common headers, and the connection is closed', async () => {
-    const { connect, node } = await listenBench()
+    const { connect, node } = await listenApp()
     const host = 'Host: localhost'
     const malformed = [
       'nonsense\r\n\r\n',
@@ -176,10 +176,10 @@ describe('an invalid HTTP request', () => {
     for (const text of malformed) {
       const connection = await connect()
       connection.send(text)
-      const answer = await connection.answer()
-      expectProblem(answer, 400, 'MALFORMED_HTTP')
-      expect(answer.headers.get('quorate-revision')).toBe('1')
-      expect(answer.headers.get('connection')).toBe('close')
+      const response = await connection.answer()
+      expectProblem(response, 400, 'MALFORMED_HTTP')
+      expect(response.headers.get('quorate-revision')).toBe('1')
+      expect(response.headers.get('connection')).toBe('close')
       await connection.closed()
     }
     expect(node.writes).toEqual([])
@@ -187,7 +187,7 @@ describe('an invalid HTTP request', () => {
   })
 
   it('includes a missing or duplicate Host', async () => {
-    const { connect } = await listenBench()
+    const { connect } = await listenApp()
     for (const headers of ['', 'Host: localhost\r\nHost: localhost\r\n']) {
       const connection = await connect()
       connection.send(`GET /v1/kv/a HTTP/1.1\r\n${headers}\r\n`)
@@ -196,7 +196,7 @@ describe('an invalid HTTP request', () => {
   })
 
   it('includes non-ASCII characters in a query, and the error explains how to encode them', async () => {
-    const { connect } = await listenBench()
+    const { connect } = await listenApp()
     for (const target of ['/v1/kv?prefix=größe/', '/v1/watch?key=日本']) {
       const connection = await connect()
       connection.socket.write(Buffer.from(`GET ${target} HTTP/1.1\r\nHost: localhost\r\n\r\n`))
@@ -206,14 +206,14 @@ describe('an invalid HTTP request', () => {
   })
 
   it('includes duplicate preconditions, which form a list rather than being dropped', async () => {
-    const { ask, node } = await listenBench()
+    const { ask, node } = await listenApp()
     expectProblem(await ask('PUT /v1/kv/a', ['If-Match: "1"', 'If-Match: "2"']), 400, 'BAD_REQUEST')
     expectProblem(await ask('PUT /v1/kv/a', ['If-None-Match: *', 'If-None-Match: *']), 400, 'BAD_REQUEST')
     expect(node.writes).toEqual([])
   })
 
   it('includes oversized headers and too many headers', async () => {
-    const { ask, node } = await listenBench()
+    const { ask, node } = await listenApp()
     expectProblem(await ask('PUT /v1/kv/a', [`X: ${'x'.repeat(17_000)}`]), 431, 'HEADERS_TOO_LARGE')
     expectProblem(await ask(`PUT /v1/kv/${'x'.repeat(17_000)}`), 431, 'HEADERS_TOO_LARGE')
     const many = Array.from({ length: 200 }, (_, i) => `X-${i}: 1`)
@@ -224,28 +224,28 @@ describe('an invalid HTTP request', () => {
   })
 
   it('includes unsupported methods, which get an Allow header', async () => {
-    const { ask, connect } = await listenBench()
+    const { ask, connect } = await listenApp()
     for (const method of ['TRACE', 'PATCH', 'LOCK', 'PROPFIND']) {
-      const answer = await ask(`${method} /v1/kv/a`)
-      expectProblem(answer, 405, 'METHOD_NOT_ALLOWED')
-      expect(answer.headers.get('allow')).toBe('GET, HEAD, PUT, POST, DELETE, OPTIONS')
+      const response = await ask(`${method} /v1/kv/a`)
+      expectProblem(response, 405, 'METHOD_NOT_ALLOWED')
+      expect(response.headers.get('allow')).toBe('GET, HEAD, PUT, POST, DELETE, OPTIONS')
     }
     const connection = await connect()
     connection.send('CONNECT example.com:80 HTTP/1.1\r\nHost: example.com\r\n\r\n')
-    const answer = await connection.answer()
-    expectProblem(answer, 405, 'METHOD_NOT_ALLOWED')
-    expect(answer.headers.get('allow')).toMatch(/GET/)
+    const response = await connection.answer()
+    expectProblem(response, 405, 'METHOD_NOT_ALLOWED')
+    expect(response.headers.get('allow')).toMatch(/GET/)
     const options = await ask('OPTIONS *')
     expect([options.status, options.headers.get('allow')]).toEqual([204, 'GET, HEAD, PUT, POST, DELETE, OPTIONS'])
   })
 
   it('includes an expectation other than 100-continue', async () => {
-    const { ask } = await listenBench()
+    const { ask } = await listenApp()
     expectProblem(await ask('PUT /v1/kv/a', ['Expect: miracles'], 'x'), 417, 'EXPECTATION_FAILED')
   })
 
   it('gets no response while an earlier request is pending, whose outcome is unknown', async () => {
-    const { connect, node } = await listenBench()
+    const { connect, node } = await listenApp()
     node.isHolding = true
     const connection = await connect()
     connection.send('PUT /v1/kv/a?timeout=5s HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\nx')
@@ -259,7 +259,7 @@ describe('an invalid HTTP request', () => {
 
 describe('unusual but valid HTTP', () => {
   it('is served: HTTP/1.0 with and without Host', async () => {
-    const { connect } = await listenBench()
+    const { connect } = await listenApp()
     for (const headers of ['', 'Host: localhost\r\n']) {
       const connection = await connect()
       connection.send(`PUT /v1/kv/a HTTP/1.0\r\nContent-Length: 1\r\n${headers}\r\nx`)
@@ -269,7 +269,7 @@ describe('unusual but valid HTTP', () => {
   })
 
   it('is served in order: pipelined requests', async () => {
-    const { connect } = await listenBench()
+    const { connect } = await listenApp()
     const connection = await connect()
     const put = 'PUT /v1/kv/a HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\n'
     connection.send(`${put}1${put}2GET /v1/kv/a HTTP/1.1\r\nHost: localhost\r\n\r\n`)
@@ -279,7 +279,7 @@ describe('unusual but valid HTTP', () => {
   })
 
   it('is served: a malformed or empty content type, and a GET with a body', async () => {
-    const { ask } = await listenBench()
+    const { ask } = await listenApp()
     expect((await ask('PUT /v1/kv/a', ['Content-Type: foo'], 'x')).status).toBe(201)
     expect((await ask('GET /v1/kv/a')).headers.get('content-type')).toBe('foo')
     expect((await ask('PUT /v1/kv/a', ['Content-Type:'], 'x')).status).toBe(200)
@@ -290,7 +290,7 @@ describe('unusual but valid HTTP', () => {
 
 describe('a slow client', () => {
   it('that does not send its headers or body in time gets an error and is disconnected', async () => {
-    const { app, connect, node, port } = await listenBench()
+    const { app, connect, node, port } = await listenApp()
     // Shorter versions of the production timeouts. Node checks them every two seconds.
     app.server.server.headersTimeout = 200
     app.server.server.requestTimeout = 300
@@ -307,7 +307,7 @@ describe('a slow client', () => {
   })
 
   it('is subject to the configured time and header limits', async () => {
-    const { app } = await listenBench()
+    const { app } = await listenApp()
     const { server } = app.server
     expect(server.headersTimeout).toBe(10_000)
     expect(server.requestTimeout).toBe(30_000)
@@ -317,7 +317,7 @@ describe('a slow client', () => {
   })
 
   it('that disconnects while its request is pending is cleaned up', async () => {
-    const { connect, node, ask, logged } = await listenBench()
+    const { connect, node, ask, logged } = await listenApp()
     node.isHolding = true
     const connection = await connect()
     connection.send('PUT /v1/kv/a HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\nx')

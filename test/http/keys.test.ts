@@ -1,13 +1,13 @@
 // Reading and writing a single key over HTTP.
 import { describe, expect, it } from 'vitest'
 import type { InjectOptions, LightMyRequestResponse } from 'fastify'
-import { expectInjectedProblem, openBench } from './harness.ts'
-import type { Bench } from './harness.ts'
+import { expectInjectedProblem, openApp } from './harness.ts'
+import type { TestApp } from './harness.ts'
 
 type Headers = Record<string, string>
 
 const send = (
-  { app }: Bench,
+  { app }: TestApp,
   method: 'GET' | 'HEAD' | 'PUT' | 'DELETE',
   url: string,
   headers: Headers = {},
@@ -17,13 +17,13 @@ const send = (
   return app.server.inject(options)
 }
 
-const put = (bench: Bench, url: string, value: string | Buffer = 'x', headers: Headers = {}) =>
-  send(bench, 'PUT', url, headers, value)
+const put = (fixture: TestApp, url: string, value: string | Buffer = 'x', headers: Headers = {}) =>
+  send(fixture, 'PUT', url, headers, value)
 
 describe('PUT of a key', () => {
   it('returns 201 on create and 200 on replace, with an empty body and an ETag', async () => {
-    const bench = openBench()
-    const created = await put(bench, '/v1/kv/a', 'one')
+    const fixture = openApp()
+    const created = await put(fixture, '/v1/kv/a', 'one')
     expect(created.statusCode).toBe(201)
     expect(created.headers).toMatchObject({
       etag: '"2"',
@@ -35,41 +35,41 @@ describe('PUT of a key', () => {
       'quorate-leader': 'n1',
     })
     expect(created.payload).toBe('')
-    const replaced = await put(bench, '/v1/kv/a', 'two')
+    const replaced = await put(fixture, '/v1/kv/a', 'two')
     expect([replaced.statusCode, replaced.headers['etag']]).toEqual([200, '"3"'])
   })
 
   it('without a body stores an empty value', async () => {
-    const bench = openBench()
-    expect((await send(bench, 'PUT', '/v1/kv/a')).statusCode).toBe(201)
-    const read = await send(bench, 'GET', '/v1/kv/a')
+    const fixture = openApp()
+    expect((await send(fixture, 'PUT', '/v1/kv/a')).statusCode).toBe(201)
+    const read = await send(fixture, 'GET', '/v1/kv/a')
     expect([read.statusCode, read.headers['content-length'], read.payload]).toEqual([200, '0', ''])
   })
 
   it('accepts one precondition, and returns the current revision if it fails', async () => {
-    const bench = openBench()
-    const refused = async (url: string, headers: Headers, currentRevision: number): Promise<void> => {
-      const answer = await put(bench, url, 'no', headers)
-      const document = expectInjectedProblem(answer, 412, 'PRECONDITION_FAILED')
+    const fixture = openApp()
+    const rejected = async (url: string, headers: Headers, currentRevision: number): Promise<void> => {
+      const response = await put(fixture, url, 'no', headers)
+      const document = expectInjectedProblem(response, 412, 'PRECONDITION_FAILED')
       expect(document).toMatchObject({ currentRevision, outcome: 'not-applied', retryable: false })
-      expect(Number(answer.headers['quorate-revision'])).toBeGreaterThanOrEqual(currentRevision)
+      expect(Number(response.headers['quorate-revision'])).toBeGreaterThanOrEqual(currentRevision)
     }
-    await refused('/v1/kv/a', { 'if-match': '*' }, 0)
-    await refused('/v1/kv/a', { 'if-match': '"1"' }, 0)
-    await refused('/v1/kv/a?cas=1', {}, 0)
-    expect((await put(bench, '/v1/kv/a', '1', { 'if-none-match': '*' })).statusCode).toBe(201)
-    await refused('/v1/kv/a', { 'if-none-match': '*' }, 2)
-    await refused('/v1/kv/a?cas=0', {}, 2)
-    await refused('/v1/kv/a', { 'if-match': '"3"' }, 2)
-    for (const tag of ['"a"', '""', 'W/"3"']) await refused('/v1/kv/a', { 'if-match': tag }, 2)
-    expect((await put(bench, '/v1/kv/a', '2', { 'if-match': '"2"' })).headers['etag']).toBe('"3"')
-    expect((await put(bench, '/v1/kv/a?cas=3', '3')).headers['etag']).toBe('"4"')
-    expect((await put(bench, '/v1/kv/a', '4', { 'if-match': '*' })).headers['etag']).toBe('"5"')
-    expect((await put(bench, '/v1/kv/new?cas=0', '5')).statusCode).toBe(201)
+    await rejected('/v1/kv/a', { 'if-match': '*' }, 0)
+    await rejected('/v1/kv/a', { 'if-match': '"1"' }, 0)
+    await rejected('/v1/kv/a?cas=1', {}, 0)
+    expect((await put(fixture, '/v1/kv/a', '1', { 'if-none-match': '*' })).statusCode).toBe(201)
+    await rejected('/v1/kv/a', { 'if-none-match': '*' }, 2)
+    await rejected('/v1/kv/a?cas=0', {}, 2)
+    await rejected('/v1/kv/a', { 'if-match': '"3"' }, 2)
+    for (const tag of ['"a"', '""', 'W/"3"']) await rejected('/v1/kv/a', { 'if-match': tag }, 2)
+    expect((await put(fixture, '/v1/kv/a', '2', { 'if-match': '"2"' })).headers['etag']).toBe('"3"')
+    expect((await put(fixture, '/v1/kv/a?cas=3', '3')).headers['etag']).toBe('"4"')
+    expect((await put(fixture, '/v1/kv/a', '4', { 'if-match': '*' })).headers['etag']).toBe('"5"')
+    expect((await put(fixture, '/v1/kv/new?cas=0', '5')).statusCode).toBe(201)
   })
 
   it('rejects malformed, listed and duplicate preconditions with 400, and writes nothing', async () => {
-    const bench = openBench()
+    const fixture = openApp()
     const cases: [string, Headers][] = [
       ['/v1/kv/a', { 'if-match': '17' }],
       ['/v1/kv/a', { 'if-match': '"1", "2"' }],
@@ -77,17 +77,17 @@ describe('PUT of a key', () => {
       ['/v1/kv/a', { 'if-match': '"1"', 'if-none-match': '*' }],
       ['/v1/kv/a?cas=1', { 'if-match': '"1"' }],
     ]
-    for (const [url, headers] of cases) expectInjectedProblem(await put(bench, url, 'x', headers), 400, 'BAD_REQUEST')
+    for (const [url, headers] of cases) expectInjectedProblem(await put(fixture, url, 'x', headers), 400, 'BAD_REQUEST')
     for (const query of ['cas=', 'cas', 'cas=x', 'cas=-1', 'cas=1&cas=1', 'cas=1e1'])
-      expectInjectedProblem(await put(bench, `/v1/kv/a?${query}`), 400, 'BAD_PARAMETER')
-    expect(bench.node.writes).toEqual([])
+      expectInjectedProblem(await put(fixture, `/v1/kv/a?${query}`), 400, 'BAD_PARAMETER')
+    expect(fixture.node.writes).toEqual([])
   })
 
   it('with ?prev returns the replaced entry', async () => {
-    const bench = openBench()
-    const created = await put(bench, '/v1/kv/a?prev', 'one', { 'content-type': 'text/plain' })
+    const fixture = openApp()
+    const created = await put(fixture, '/v1/kv/a?prev', 'one', { 'content-type': 'text/plain' })
     expect([created.statusCode, created.json()]).toEqual([201, { prev: null }])
-    const replaced = await put(bench, '/v1/kv/a?prev=true', Buffer.from([0xff]))
+    const replaced = await put(fixture, '/v1/kv/a?prev=true', Buffer.from([0xff]))
     expect([replaced.statusCode, replaced.headers['etag'], replaced.headers['content-type']]).toEqual([
       200,
       '"3"',
@@ -96,13 +96,13 @@ describe('PUT of a key', () => {
     expect(replaced.json()).toEqual({
       prev: { key: 'a', value: 'one', contentType: 'text/plain', createRevision: 2, modRevision: 2, version: 1 },
     })
-    const third = await put(bench, '/v1/kv/a?prev', 'three')
+    const third = await put(fixture, '/v1/kv/a?prev', 'three')
     expect(third.json()).toEqual({ prev: { key: 'a', value64: '_w', createRevision: 2, modRevision: 3, version: 2 } })
-    expect((await put(bench, '/v1/kv/a?prev=false', 'four')).payload).toBe('')
+    expect((await put(fixture, '/v1/kv/a?prev=false', 'four')).payload).toBe('')
   })
 
   it('rejects unsupported options instead of ignoring them', async () => {
-    const bench = openBench()
+    const fixture = openApp()
     for (const query of [
       'ttl=0',
       'ttl=x',
@@ -118,17 +118,17 @@ describe('PUT of a key', () => {
       'timeout=61s',
       'prev=1',
     ])
-      expectInjectedProblem(await put(bench, `/v1/kv/a?${query}`), 400, 'BAD_PARAMETER')
-    const keyed = await put(bench, '/v1/kv/a', 'x', { 'idempotency-key': 'k k' })
+      expectInjectedProblem(await put(fixture, `/v1/kv/a?${query}`), 400, 'BAD_PARAMETER')
+    const keyed = await put(fixture, '/v1/kv/a', 'x', { 'idempotency-key': 'k k' })
     expectInjectedProblem(keyed, 400, 'BAD_REQUEST')
-    expect(bench.node.writes).toEqual([])
+    expect(fixture.node.writes).toEqual([])
   })
 
   it('passes its timeout to the node', async () => {
-    const bench = openBench()
-    await put(bench, '/v1/kv/a?timeout=250ms')
-    await put(bench, '/v1/kv/a')
-    expect(bench.node.writes.map((write) => write.timeoutMs)).toEqual([250, 5_000])
+    const fixture = openApp()
+    await put(fixture, '/v1/kv/a?timeout=250ms')
+    await put(fixture, '/v1/kv/a')
+    expect(fixture.node.writes.map((write) => write.timeoutMs)).toEqual([250, 5_000])
   })
 })
 
@@ -148,42 +148,42 @@ describe('the content type of a value', () => {
     ['is kept with 255 bytes', `a/${'b'.repeat(253)}`, `a/${'b'.repeat(253)}`],
   ]
   it.each(stored)('%s', async (_, type, expected) => {
-    const bench = openBench()
+    const fixture = openApp()
     const headers: Headers = type === undefined ? {} : { 'content-type': type }
-    expect((await put(bench, '/v1/kv/a', Buffer.from('{'), headers)).statusCode).toBe(201)
-    const read = await send(bench, 'GET', '/v1/kv/a')
+    expect((await put(fixture, '/v1/kv/a', Buffer.from('{'), headers)).statusCode).toBe(201)
+    const read = await send(fixture, 'GET', '/v1/kv/a')
     expect([read.headers['content-type'], read.payload]).toEqual([expected, '{'])
   })
 
   it('is limited to 255 bytes', async () => {
-    const answer = await put(openBench(), '/v1/kv/a', 'x', { 'content-type': 'a'.repeat(256) })
-    expectInjectedProblem(answer, 400, 'BAD_REQUEST')
+    const response = await put(openApp(), '/v1/kv/a', 'x', { 'content-type': 'a'.repeat(256) })
+    expectInjectedProblem(response, 400, 'BAD_REQUEST')
   })
 
   it('is replaced by each PUT', async () => {
-    const bench = openBench()
-    await put(bench, '/v1/kv/a', 'x', { 'content-type': 'text/plain' })
-    await put(bench, '/v1/kv/a', 'x', { 'content-type': '' })
-    expect((await send(bench, 'GET', '/v1/kv/a')).headers['content-type']).toBe('application/octet-stream')
+    const fixture = openApp()
+    await put(fixture, '/v1/kv/a', 'x', { 'content-type': 'text/plain' })
+    await put(fixture, '/v1/kv/a', 'x', { 'content-type': '' })
+    expect((await send(fixture, 'GET', '/v1/kv/a')).headers['content-type']).toBe('application/octet-stream')
   })
 
   it('cannot be combined with Content-Encoding or Content-Range', async () => {
-    const bench = openBench()
-    const encoded = await put(bench, '/v1/kv/a', 'x', { 'content-encoding': 'gzip' })
+    const fixture = openApp()
+    const encoded = await put(fixture, '/v1/kv/a', 'x', { 'content-encoding': 'gzip' })
     expectInjectedProblem(encoded, 415, 'UNSUPPORTED_MEDIA_TYPE')
-    expectInjectedProblem(await put(bench, '/v1/kv/a', 'x', { 'content-range': 'bytes 0-0/2' }), 400, 'BAD_REQUEST')
-    expect(bench.node.writes).toEqual([])
-    expect((await put(bench, '/v1/kv/a', 'x', { 'content-encoding': 'Identity' })).statusCode).toBe(201)
+    expectInjectedProblem(await put(fixture, '/v1/kv/a', 'x', { 'content-range': 'bytes 0-0/2' }), 400, 'BAD_REQUEST')
+    expect(fixture.node.writes).toEqual([])
+    expect((await put(fixture, '/v1/kv/a', 'x', { 'content-encoding': 'Identity' })).statusCode).toBe(201)
   })
 })
 
 describe('GET of a key', () => {
   it('returns the value with all metadata', async () => {
-    const bench = openBench()
-    await put(bench, '/v1/kv/a', 'one')
-    await put(bench, '/v1/kv/b', 'other')
-    await put(bench, '/v1/kv/a', 'two')
-    const read = await send(bench, 'GET', '/v1/kv/a')
+    const fixture = openApp()
+    await put(fixture, '/v1/kv/a', 'one')
+    await put(fixture, '/v1/kv/b', 'other')
+    await put(fixture, '/v1/kv/a', 'two')
+    const read = await send(fixture, 'GET', '/v1/kv/a')
     expect(read.statusCode).toBe(200)
     expect(read.payload).toBe('two')
     expect(read.headers).toMatchObject({
@@ -202,33 +202,35 @@ describe('GET of a key', () => {
   })
 
   it('returns the lease of a leased key', async () => {
-    const bench = openBench()
-    await put(bench, '/v1/kv/a', 'one')
-    bench.node.entries.set('a', { ...bench.node.entries.get('a')!, lease: '00000000000000ff' })
-    expect((await send(bench, 'GET', '/v1/kv/a')).headers['quorate-lease']).toBe('00000000000000ff')
-    expect((await send(bench, 'DELETE', '/v1/kv/a?prev')).json()).toMatchObject({ prev: { lease: '00000000000000ff' } })
+    const fixture = openApp()
+    await put(fixture, '/v1/kv/a', 'one')
+    fixture.node.entries.set('a', { ...fixture.node.entries.get('a')!, lease: '00000000000000ff' })
+    expect((await send(fixture, 'GET', '/v1/kv/a')).headers['quorate-lease']).toBe('00000000000000ff')
+    expect((await send(fixture, 'DELETE', '/v1/kv/a?prev')).json()).toMatchObject({
+      prev: { lease: '00000000000000ff' },
+    })
   })
 
   it('returns 404 for a missing key, as does HEAD without a body', async () => {
-    const bench = openBench()
-    const document = expectInjectedProblem(await send(bench, 'GET', '/v1/kv/a'), 404, 'KEY_NOT_FOUND')
+    const fixture = openApp()
+    const document = expectInjectedProblem(await send(fixture, 'GET', '/v1/kv/a'), 404, 'KEY_NOT_FOUND')
     expect(document).toMatchObject({ outcome: 'not-applied', retryable: false })
-    const head = await send(bench, 'HEAD', '/v1/kv/a')
+    const head = await send(fixture, 'HEAD', '/v1/kv/a')
     expect([head.statusCode, head.payload, head.headers['content-type']]).toEqual([404, '', 'application/problem+json'])
-    await put(bench, '/v1/kv/a', 'one')
-    const found = await send(bench, 'HEAD', '/v1/kv/a')
-    const { date: _, ...headers } = (await send(bench, 'GET', '/v1/kv/a')).headers
+    await put(fixture, '/v1/kv/a', 'one')
+    const found = await send(fixture, 'HEAD', '/v1/kv/a')
+    const { date: _, ...headers } = (await send(fixture, 'GET', '/v1/kv/a')).headers
     expect([found.statusCode, found.payload]).toEqual([200, ''])
     expect(found.headers).toMatchObject(headers)
   })
 
   it('returns 304 with the ETag and metadata, and 412 with the current revision', async () => {
-    const bench = openBench()
-    await put(bench, '/v1/kv/a', 'one')
+    const fixture = openApp()
+    await put(fixture, '/v1/kv/a', 'one')
     for (const tags of ['"2"', 'W/"2"', '"1", "2"', '*']) {
-      const answer = await send(bench, 'GET', '/v1/kv/a', { 'if-none-match': tags })
-      expect([answer.statusCode, answer.payload]).toEqual([304, ''])
-      expect(answer.headers).toMatchObject({
+      const response = await send(fixture, 'GET', '/v1/kv/a', { 'if-none-match': tags })
+      expect([response.statusCode, response.payload]).toEqual([304, ''])
+      expect(response.headers).toMatchObject({
         etag: '"2"',
         'cache-control': 'no-cache',
         'quorate-create-revision': '2',
@@ -236,15 +238,15 @@ describe('GET of a key', () => {
         'quorate-revision': '2',
       })
     }
-    expect((await send(bench, 'GET', '/v1/kv/a', { 'if-none-match': '"1"' })).statusCode).toBe(200)
-    expect((await send(bench, 'GET', '/v1/kv/a', { 'if-match': '"1", "2"' })).statusCode).toBe(200)
-    const failed = await send(bench, 'GET', '/v1/kv/a', { 'if-match': '"1"' })
+    expect((await send(fixture, 'GET', '/v1/kv/a', { 'if-none-match': '"1"' })).statusCode).toBe(200)
+    expect((await send(fixture, 'GET', '/v1/kv/a', { 'if-match': '"1", "2"' })).statusCode).toBe(200)
+    const failed = await send(fixture, 'GET', '/v1/kv/a', { 'if-match': '"1"' })
     expect(expectInjectedProblem(failed, 412, 'PRECONDITION_FAILED')['currentRevision']).toBe(2)
-    expectInjectedProblem(await send(bench, 'GET', '/v1/kv/none', { 'if-none-match': '2' }), 400, 'BAD_REQUEST')
+    expectInjectedProblem(await send(fixture, 'GET', '/v1/kv/none', { 'if-none-match': '2' }), 400, 'BAD_REQUEST')
   })
 
   it('passes its consistency, bounds and timeout to the node', async () => {
-    const bench = openBench()
+    const fixture = openApp()
     const cases = [
       ['', 'linearizable', undefined, undefined, 5_000],
       ['?consistency=linearizable&timeout=1s', 'linearizable', undefined, undefined, 1_000],
@@ -254,8 +256,8 @@ describe('GET of a key', () => {
       ['?minRevision=0', 'linearizable', undefined, 0, 5_000],
     ] as const
     for (const [query, consistency, maxStaleMs, minRevision, timeoutMs] of cases) {
-      await send(bench, 'GET', `/v1/kv/a${query}`)
-      expect(bench.node.reads.at(-1)!.options).toEqual({ consistency, maxStaleMs, minRevision, timeoutMs })
+      await send(fixture, 'GET', `/v1/kv/a${query}`)
+      expect(fixture.node.reads.at(-1)!.options).toEqual({ consistency, maxStaleMs, minRevision, timeoutMs })
     }
     const bad = [
       'consistency=weak',
@@ -271,83 +273,86 @@ describe('GET of a key', () => {
       'wait=1s&revision=1',
       'wait=25h',
     ]
-    for (const query of bad) expectInjectedProblem(await send(bench, 'GET', `/v1/kv/a?${query}`), 400, 'BAD_PARAMETER')
+    for (const query of bad)
+      expectInjectedProblem(await send(fixture, 'GET', `/v1/kv/a?${query}`), 400, 'BAD_PARAMETER')
   })
 
   it('reports the staleness of a stale read if it is known, even for a missing key', async () => {
-    const bench = openBench()
-    bench.node.stalenessMs = 40
-    await put(bench, '/v1/kv/a', 'one')
+    const fixture = openApp()
+    fixture.node.stalenessMs = 40
+    await put(fixture, '/v1/kv/a', 'one')
     for (const url of ['/v1/kv/a?consistency=stale', '/v1/kv/none?consistency=stale'])
-      expect((await send(bench, 'GET', url)).headers['quorate-staleness-ms']).toBe('40')
-    bench.node.stalenessMs = undefined
-    expect((await send(bench, 'GET', '/v1/kv/a?consistency=stale')).headers).not.toHaveProperty('quorate-staleness-ms')
-    expectInjectedProblem(await send(bench, 'GET', '/v1/kv/a?maxStale=2s'), 503, 'TOO_STALE')
+      expect((await send(fixture, 'GET', url)).headers['quorate-staleness-ms']).toBe('40')
+    fixture.node.stalenessMs = undefined
+    expect((await send(fixture, 'GET', '/v1/kv/a?consistency=stale')).headers).not.toHaveProperty(
+      'quorate-staleness-ms',
+    )
+    expectInjectedProblem(await send(fixture, 'GET', '/v1/kv/a?maxStale=2s'), 503, 'TOO_STALE')
   })
 })
 
 describe('DELETE of a key', () => {
   it('returns the number of deleted keys, including zero', async () => {
-    const bench = openBench()
-    await put(bench, '/v1/kv/a', 'one')
-    const deleted = await send(bench, 'DELETE', '/v1/kv/a')
+    const fixture = openApp()
+    await put(fixture, '/v1/kv/a', 'one')
+    const deleted = await send(fixture, 'DELETE', '/v1/kv/a')
     expect([deleted.statusCode, deleted.json(), deleted.headers['quorate-revision']]).toEqual([
       200,
       { deleted: 1, revision: 3 },
       '3',
     ])
     expect(deleted.headers).toMatchObject({ 'content-type': 'application/json', 'cache-control': 'no-store' })
-    expect((await send(bench, 'DELETE', '/v1/kv/a')).json()).toEqual({ deleted: 0, revision: 3 })
+    expect((await send(fixture, 'DELETE', '/v1/kv/a')).json()).toEqual({ deleted: 0, revision: 3 })
   })
 
   it('accepts preconditions and ?prev', async () => {
-    const bench = openBench()
-    await put(bench, '/v1/kv/%ff', '')
-    const failed = await send(bench, 'DELETE', '/v1/kv/%ff', { 'if-match': '"9"' })
+    const fixture = openApp()
+    await put(fixture, '/v1/kv/%ff', '')
+    const failed = await send(fixture, 'DELETE', '/v1/kv/%ff', { 'if-match': '"9"' })
     expect(expectInjectedProblem(failed, 412, 'PRECONDITION_FAILED')['currentRevision']).toBe(2)
-    expect((await send(bench, 'DELETE', '/v1/kv/%ff?cas=2&prev')).json()).toEqual({
+    expect((await send(fixture, 'DELETE', '/v1/kv/%ff?cas=2&prev')).json()).toEqual({
       deleted: 1,
       revision: 3,
       prev: { key64: '_w', value: '', createRevision: 2, modRevision: 2, version: 1 },
     })
-    expect((await send(bench, 'DELETE', '/v1/kv/%ff?prev')).json()).toEqual({ deleted: 0, revision: 3, prev: null })
+    expect((await send(fixture, 'DELETE', '/v1/kv/%ff?prev')).json()).toEqual({ deleted: 0, revision: 3, prev: null })
   })
 
   it('ignores a body', async () => {
-    const bench = openBench()
-    const answer = await send(bench, 'DELETE', '/v1/kv/a', { 'content-type': 'foo' }, 'x')
-    expect(answer.json()).toEqual({ deleted: 0, revision: 1 })
+    const fixture = openApp()
+    const response = await send(fixture, 'DELETE', '/v1/kv/a', { 'content-type': 'foo' }, 'x')
+    expect(response.json()).toEqual({ deleted: 0, revision: 1 })
   })
 })
 
 describe('a key', () => {
   it('may have the name of an Object.prototype property', async () => {
-    const bench = openBench()
+    const fixture = openApp()
     for (const key of ['__proto__', 'constructor', 'toString', 'hasOwnProperty']) {
-      expect((await send(bench, 'GET', `/v1/kv/${key}`)).statusCode).toBe(404)
-      expect((await put(bench, `/v1/kv/${key}`, key)).statusCode).toBe(201)
-      expect((await put(bench, `/v1/kv/${key}?prev`, key)).json()).toMatchObject({ prev: { key, value: key } })
-      expect((await send(bench, 'GET', `/v1/kv/${key}`)).payload).toBe(key)
+      expect((await send(fixture, 'GET', `/v1/kv/${key}`)).statusCode).toBe(404)
+      expect((await put(fixture, `/v1/kv/${key}`, key)).statusCode).toBe(201)
+      expect((await put(fixture, `/v1/kv/${key}?prev`, key)).json()).toMatchObject({ prev: { key, value: key } })
+      expect((await send(fixture, 'GET', `/v1/kv/${key}`)).payload).toBe(key)
     }
   })
 
   it('is the same resource in base64url', async () => {
-    const bench = openBench()
-    await put(bench, '/v1/kv/a%00/..%2F', 'x')
+    const fixture = openApp()
+    await put(fixture, '/v1/kv/a%00/..%2F', 'x')
     const key64 = Buffer.from('a\0/../').toString('base64url')
-    expect((await send(bench, 'GET', `/v1/kv64/${key64}`)).payload).toBe('x')
-    expect((await send(bench, 'DELETE', `/v1/kv64/${key64}`)).json()).toMatchObject({ deleted: 1 })
+    expect((await send(fixture, 'GET', `/v1/kv64/${key64}`)).payload).toBe('x')
+    expect((await send(fixture, 'DELETE', `/v1/kv64/${key64}`)).json()).toMatchObject({ deleted: 1 })
   })
 
   it('is required and limited in length for every method', async () => {
-    const bench = openBench()
+    const fixture = openApp()
     for (const method of ['GET', 'HEAD', 'PUT', 'DELETE', 'POST', 'PATCH', 'OPTIONS'] as const)
       for (const url of ['/v1/kv/', '/v1/kv64/', '/v1/kv/?prev']) {
-        const answer = await bench.app.server.inject({ method, url })
-        expect(answer.statusCode).toBe(400)
-        if (method !== 'HEAD') expectInjectedProblem(answer, 400, 'KEY_REQUIRED')
+        const response = await fixture.app.server.inject({ method, url })
+        expect(response.statusCode).toBe(400)
+        if (method !== 'HEAD') expectInjectedProblem(response, 400, 'KEY_REQUIRED')
       }
-    expectInjectedProblem(await send(bench, 'GET', `/v1/kv/${'a'.repeat(4_097)}`), 400, 'KEY_TOO_LONG')
-    expect((await put(bench, `/v1/kv/${'a'.repeat(4_096)}`)).statusCode).toBe(201)
+    expectInjectedProblem(await send(fixture, 'GET', `/v1/kv/${'a'.repeat(4_097)}`), 400, 'KEY_TOO_LONG')
+    expect((await put(fixture, `/v1/kv/${'a'.repeat(4_096)}`)).statusCode).toBe(201)
   })
 })

@@ -1,7 +1,7 @@
 // Membership changes over HTTP: what reaches the node, and what is rejected first.
 import { describe, expect, it } from 'vitest'
 import { QuorateError } from '../../src/api/errors.ts'
-import { expectInjectedProblem, openBench } from './harness.ts'
+import { expectInjectedProblem, openApp } from './harness.ts'
 
 describe('a membership request', () => {
   it.each([
@@ -17,9 +17,9 @@ describe('a membership request', () => {
     ['POST', '/v1/members/n3/replace', '', { action: 'replace', names: ['n3'], by: 'n3' }],
     ['POST', '/v1/members/n3/replace', '{"by":"n6"}', { action: 'replace', names: ['n3'], by: 'n6' }],
   ] as const)('%s %s %s', async (method, url, payload, order) => {
-    const { app, node } = openBench()
-    const answer = await app.server.inject({ method, url, payload })
-    expect([answer.statusCode, answer.payload]).toEqual([200, '{"voters":3,"tolerance":1}'])
+    const { app, node } = openApp()
+    const response = await app.server.inject({ method, url, payload })
+    expect([response.statusCode, response.payload]).toEqual([200, '{"voters":3,"tolerance":1}'])
     expect(node.orders).toEqual([{ order, timeoutMs: url.includes('timeout') ? 9_000 : 5_000 }])
   })
 
@@ -41,19 +41,19 @@ describe('a membership request', () => {
     ['POST', '/v1/members/n3/replace', '{"by":6}', 'BAD_REQUEST'],
     ['POST', '/v1/members/n3/replace', '{"with":"n6"}', 'BAD_REQUEST'],
   ] as const)('%s %s %s is rejected', async (method, url, payload, code) => {
-    const { app, node } = openBench()
+    const { app, node } = openApp()
     expectInjectedProblem(await app.server.inject({ method, url, payload }), 400, code)
     expect(node.orders).toEqual([])
   })
 
   it('has no other paths or methods', async () => {
-    const { app } = openBench()
+    const { app } = openApp()
     expectInjectedProblem(await app.server.inject({ method: 'POST', url: '/v1/members/n4/exile' }), 404, 'NOT_FOUND')
     for (const url of ['/v1/members/n4', '/v1/members/'])
       expectInjectedProblem(await app.server.inject({ method: 'POST', url }), 405, 'METHOD_NOT_ALLOWED')
-    const answer = await app.server.inject({ method: 'GET', url: '/v1/members' })
-    expectInjectedProblem(answer, 405, 'METHOD_NOT_ALLOWED')
-    expect(answer.headers['allow']).toBe('DELETE, OPTIONS')
+    const response = await app.server.inject({ method: 'GET', url: '/v1/members' })
+    expectInjectedProblem(response, 405, 'METHOD_NOT_ALLOWED')
+    expect(response.headers['allow']).toBe('DELETE, OPTIONS')
   })
 
   it.each([
@@ -64,10 +64,10 @@ describe('a membership request', () => {
     ['CHANGE_IN_PROGRESS', 409, true],
     ['MEMBER_NOT_FOUND', 404, false],
   ] as const)('returns the leader’s %s', async (code, status, retryable) => {
-    const { app, node } = openBench()
+    const { app, node } = openApp()
     node.failure = new QuorateError(code, 'n3 has been silent for 12 min: replace it first.')
-    const answer = await app.server.inject({ method: 'POST', url: '/v1/members/n2/demote' })
-    expect(expectInjectedProblem(answer, status, code)).toMatchObject({
+    const response = await app.server.inject({ method: 'POST', url: '/v1/members/n2/demote' })
+    expect(expectInjectedProblem(response, status, code)).toMatchObject({
       detail: 'n3 has been silent for 12 min: replace it first.',
       outcome: 'not-applied',
       retryable,

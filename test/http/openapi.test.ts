@@ -18,7 +18,7 @@ import {
   REPLACE_ROUTE,
 } from '../../src/api/routes.ts'
 import * as schemas from '../../src/api/documents/schemas.ts'
-import { openBench } from './harness.ts'
+import { openApp } from './harness.ts'
 
 interface Document {
   readonly openapi: string
@@ -28,9 +28,9 @@ interface Document {
 }
 
 const describeApi = async (): Promise<{ document: Document; text: string }> => {
-  const { app } = openBench()
-  const answer = await app.server.inject('/v1/openapi.json')
-  return { document: answer.json(), text: answer.payload }
+  const { app } = openApp()
+  const response = await app.server.inject('/v1/openapi.json')
+  return { document: response.json(), text: response.payload }
 }
 
 /** The public paths of routes that have path parameters. */
@@ -74,7 +74,7 @@ describe('the OpenAPI description', () => {
 
   it('describes only operations that the server routes', async () => {
     const { document } = await describeApi()
-    const { app, node } = openBench()
+    const { app, node } = openApp()
     const lease = '00000000000000ff'
     node.leaseInfos.push({ lease, ttlMs: 9, remainingMs: 1, keys: [] })
     // Makes a watch terminate.
@@ -88,10 +88,10 @@ describe('the OpenAPI description', () => {
           .replace('{id}', lease)
         const url = filled === '/v1/watch' ? `${filled}?revision=0` : filled
         await app.server.inject({ method: 'PUT', url: '/v1/kv/a', payload: 'x' })
-        const answer = await app.server.inject({ method: method as 'get', url })
-        expect([path, method, answer.statusCode]).not.toContain(405)
-        expect([path, method, answer.statusCode]).not.toContain(404)
-        expect(Object.keys(item[method]!.responses!)).toContain(String(answer.statusCode))
+        const response = await app.server.inject({ method: method as 'get', url })
+        expect([path, method, response.statusCode]).not.toContain(405)
+        expect([path, method, response.statusCode]).not.toContain(404)
+        expect(Object.keys(item[method]!.responses!)).toContain(String(response.statusCode))
       }
   })
 
@@ -115,7 +115,7 @@ const fits = (schema: TSchema, document: unknown): void => expect([...Value.Erro
 
 describe('a schema', () => {
   it('matches the server’s responses', async () => {
-    const { app } = openBench()
+    const { app } = openApp()
     const ask = async (method: 'GET' | 'PUT' | 'DELETE', url: string, payload?: string): Promise<unknown> =>
       (await app.server.inject({ method, url, ...(payload === undefined ? {} : { payload }) })).json()
     fits(schemas.PutAnswer, await ask('PUT', '/v1/kv/a?prev', 'x'))
@@ -133,7 +133,7 @@ describe('a schema', () => {
   })
 
   it('matches the responses for ranges, leases, locks and elections', async () => {
-    const { app, node } = openBench()
+    const { app, node } = openApp()
     const lease = '00000000000000ff'
     const ask = async (method: 'GET' | 'POST' | 'DELETE', url: string, payload?: string): Promise<unknown> =>
       (await app.server.inject({ method, url, ...(payload === undefined ? {} : { payload }) })).json()

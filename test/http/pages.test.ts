@@ -1,18 +1,18 @@
 // The status routes of the node and the cluster, and leadership transfer.
 import { describe, expect, it } from 'vitest'
 import { QuorateError } from '../../src/api/errors.ts'
-import { expectInjectedProblem, openBench } from './harness.ts'
+import { expectInjectedProblem, openApp } from './harness.ts'
 
 const PAGES = ['/', '/version', '/v1/status', '/v1/cluster', '/v1/openapi.json', '/livez', '/readyz']
 
 describe('a status route', () => {
   it('returns JSON with the common headers for GET and HEAD, and rejects unknown parameters', async () => {
-    const { app } = openBench()
+    const { app } = openApp()
     for (const url of PAGES) {
       for (const method of ['GET', 'HEAD'] as const) {
-        const answer = await app.server.inject({ method, url })
-        expect(answer.statusCode).toBe(200)
-        expect(answer.headers).toMatchObject({
+        const response = await app.server.inject({ method, url })
+        expect(response.statusCode).toBe(200)
+        expect(response.headers).toMatchObject({
           'content-type': 'application/json',
           'cache-control': 'no-store',
           'quorate-revision': '1',
@@ -20,28 +20,28 @@ describe('a status route', () => {
           'quorate-node': 'n1',
           'quorate-leader': 'n1',
         })
-        if (method === 'GET') expect(answer.json()).toBeTypeOf('object')
-        else expect(answer.payload).toBe('')
+        if (method === 'GET') expect(response.json()).toBeTypeOf('object')
+        else expect(response.payload).toBe('')
       }
       expectInjectedProblem(await app.server.inject({ url: `${url}?nonsense` }), 400, 'BAD_PARAMETER')
     }
   })
 
   it('at / returns working links', async () => {
-    const { app } = openBench()
+    const { app } = openApp()
     const root: { name: string; version: string; links: Record<string, string> } = (await app.server.inject('/')).json()
     expect(root).toMatchObject({ name: 'quorate', version: '0.1.0' })
     for (const link of Object.values(root.links)) expect((await app.server.inject(link)).statusCode).toBe(200)
   })
 
   it('at /version returns the release, the Node.js and API versions, the node and its cluster', async () => {
-    const { app, node } = openBench()
+    const { app, node } = openApp()
     const versions = { version: '0.1.0', node: 'v20.0.0', api: 1 }
     expect((await app.server.inject('/version')).json()).toEqual({ ...versions, ...node.identity() })
   })
 
   it('returns the node and cluster status that the node reports', async () => {
-    const { app, node } = openBench()
+    const { app, node } = openApp()
     expect((await app.server.inject('/v1/status')).json()).toEqual(node.status())
     expect((await app.server.inject('/v1/cluster')).json()).toEqual(await node.cluster())
     node.failure = new QuorateError('NO_LEADER', 'There is no leader to ask.')
@@ -51,7 +51,7 @@ describe('a status route', () => {
 
 describe('the health checks', () => {
   it('return 503 with the failed checks if the node is not ready, while liveness still passes', async () => {
-    const { app, node } = openBench()
+    const { app, node } = openApp()
     node.isReady = false
     const ready = await app.server.inject('/readyz')
     expect([ready.statusCode, ready.headers['retry-after']]).toEqual([503, '1'])
@@ -60,7 +60,7 @@ describe('the health checks', () => {
   })
 
   it('list all checks on request', async () => {
-    const { app } = openBench()
+    const { app } = openApp()
     expect((await app.server.inject('/readyz')).json()).toEqual({ ok: true, checks: {} })
     const verbose = await app.server.inject('/readyz?verbose')
     expect(verbose.json()).toEqual({ ok: true, checks: { leader: 'ok', disk: 'ok', http: 'ok' } })
@@ -72,17 +72,17 @@ describe('a leadership transfer', () => {
   const url = '/v1/leader/transfer'
 
   it('accepts a member name or any form of empty body', async () => {
-    const { app, node } = openBench()
+    const { app, node } = openApp()
     const types = ['application/json', 'application/json; charset=utf-8', 'application/x-www-form-urlencoded']
     for (const type of types) {
-      const answer = await app.server.inject({
+      const response = await app.server.inject({
         method: 'POST',
         url,
         headers: { 'content-type': type },
         payload: '{"to":"n2"}',
       })
-      expect([answer.statusCode, answer.payload]).toEqual([204, ''])
-      expect(answer.headers).toMatchObject({ 'quorate-leader': 'n2', 'cache-control': 'no-store' })
+      expect([response.statusCode, response.payload]).toEqual([204, ''])
+      expect(response.headers).toMatchObject({ 'quorate-leader': 'n2', 'cache-control': 'no-store' })
     }
     expect((await app.server.inject({ method: 'POST', url })).statusCode).toBe(204)
     expect((await app.server.inject({ method: 'POST', url, payload: '{}' })).statusCode).toBe(204)
@@ -92,7 +92,7 @@ describe('a leadership transfer', () => {
   })
 
   it('rejects any other body', async () => {
-    const { app, node } = openBench()
+    const { app, node } = openApp()
     const post = (payload: string, type = 'application/json') =>
       app.server.inject({ method: 'POST', url, headers: { 'content-type': type }, payload })
     const bad = ['[]', 'null', '1', '"n2"', '{"to":1}', '{"to":null}', '{"to":""}', '{"to":"a b"}', '{"To":"n2"}']
@@ -116,8 +116,8 @@ describe('a leadership transfer', () => {
   })
 
   it('to an unknown member fails with MEMBER_NOT_FOUND', async () => {
-    const { app } = openBench()
-    const answer = await app.server.inject({ method: 'POST', url, payload: '{"to":"n9"}' })
-    expectInjectedProblem(answer, 404, 'MEMBER_NOT_FOUND')
+    const { app } = openApp()
+    const response = await app.server.inject({ method: 'POST', url, payload: '{"to":"n9"}' })
+    expectInjectedProblem(response, 404, 'MEMBER_NOT_FOUND')
   })
 })

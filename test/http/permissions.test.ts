@@ -6,8 +6,8 @@ import { beforeAll, describe, expect, it } from 'vitest'
 import { BATCH_MEDIA_TYPE, encodeBatchRequest } from '../../src/api/batch-codec.ts'
 import { openAccounts } from './accounts-bench.ts'
 
-let bench
-const ask = (...request) => bench.ask(...request)
+let fixture
+const ask = (...request) => fixture.ask(...request)
 
 /** Creates an account with one role that has these grants, and returns its token. */
 async function accountWith(name, role) {
@@ -15,12 +15,12 @@ async function accountWith(name, role) {
     body: { roles: { [name]: role }, accounts: { [name]: { roles: [name] } } },
   })
   expect(made).toMatchObject({ status: 200 })
-  return bench.tokenOf(name)
+  return fixture.tokenOf(name)
 }
 
 beforeAll(async () => {
-  bench = await openAccounts()
-  return bench.close
+  fixture = await openAccounts()
+  return fixture.close
 })
 
 /** The permission that a request requires, and on which names. `{}` means the admin role. */
@@ -146,7 +146,7 @@ describe('permissions', () => {
     expect(await ask('PUT', '/v1/kv/web/a', { body: '1', token: '' })).toMatchObject({ status: 201 })
     const made = await ask('POST', '/v1/auth/init', { body: {}, token: '' })
     expect(made.status).toBe(200)
-    bench.admin = JSON.parse(made.text).token
+    fixture.admin = JSON.parse(made.text).token
     expect(await ask('POST', '/v1/auth/init', { body: {} })).toMatchObject({ status: 409, code: 'CONFLICT' })
     // If the response was lost, the caller has no token to retry with.
     const again = await ask('POST', '/v1/auth/init', { body: {}, token: '' })
@@ -170,21 +170,21 @@ describe('permissions', () => {
 
   it('are enforced for every operation, kind of grant and entry point', async () => {
     for (const [name, role] of Object.entries(ROLES)) {
-      const token = role === undefined ? bench.admin : await accountWith(name, role)
+      const token = role === undefined ? fixture.admin : await accountWith(name, role)
       for (const { what, method, url, more, needs } of REQUESTS) {
-        const answer = await ask(method, url, { ...more, token })
-        const isRefused = answer.code === 'PERMISSION_DENIED' || answer.text.includes('has no permission to')
-        expect(isRefused, `${name}: ${what}: ${answer.text.slice(0, 200)}`).toBe(
+        const response = await ask(method, url, { ...more, token })
+        const isRefused = response.code === 'PERMISSION_DENIED' || response.text.includes('has no permission to')
+        expect(isRefused, `${name}: ${what}: ${response.text.slice(0, 200)}`).toBe(
           !needs.every((need) => isAllowed(role, need)),
         )
-        expect(answer.status).not.toBe(401)
+        expect(response.status).not.toBe(401)
       }
     }
     const { paths } = JSON.parse((await ask('GET', '/v1/openapi.json')).text)
     for (const { what, method, url, more } of REQUESTS) {
-      const answer = await ask(method, url, { ...more, token: '' })
-      expect(answer, what).toMatchObject({ status: 401, code: 'UNAUTHENTICATED' })
-      expect(answer.headers, what).toMatchObject({ 'www-authenticate': 'Bearer realm="quorate"' })
+      const response = await ask(method, url, { ...more, token: '' })
+      expect(response, what).toMatchObject({ status: 401, code: 'UNAUTHENTICATED' })
+      expect(response.headers, what).toMatchObject({ 'www-authenticate': 'Bearer realm="quorate"' })
       const described = describedAs(url)
       expect(paths[described][method.toLowerCase()].responses, what).toHaveProperty('401.headers.WWW-Authenticate')
     }
@@ -196,9 +196,9 @@ describe('permissions', () => {
     const token = await accountWith('blind', { grants: [{ prefix: 'web/', allow: ['write'] }] })
     const headers = { 'if-match': '"99999"', 'idempotency-key': 'twice' }
     for (const _ of ['first', 'repeated']) {
-      const answer = await ask('PUT', '/v1/kv/web/a', { token, body: 'x', headers })
-      expect(answer).toMatchObject({ status: 412, code: 'PRECONDITION_FAILED' })
-      expect(JSON.parse(answer.text)).not.toHaveProperty('currentRevision')
+      const response = await ask('PUT', '/v1/kv/web/a', { token, body: 'x', headers })
+      expect(response).toMatchObject({ status: 412, code: 'PRECONDITION_FAILED' })
+      expect(JSON.parse(response.text)).not.toHaveProperty('currentRevision')
     }
     expect(
       JSON.parse((await ask('PUT', '/v1/kv/web/a', { body: 'x', headers: { 'if-match': '"99999"' } })).text),

@@ -3,24 +3,24 @@
 import { beforeEach, describe, expect, it } from 'vitest'
 import { openAccounts } from './accounts-bench.ts'
 
-let bench
+let fixture
 let lines
-const ask = (...request) => bench.ask(...request)
+const ask = (...request) => fixture.ask(...request)
 const change = async (body) => expect(await ask('POST', '/v1/auth', { body })).toMatchObject({ status: 200 })
 const missing = async () => JSON.parse((await ask('GET', '/v1/auth')).text).missing
 const allowing = (allow, ...prefixes) => ({ grants: prefixes.map((prefix) => ({ prefix, allow: [allow] })) })
 
 beforeEach(async () => {
   lines = []
-  bench = await openAccounts({ audit: { write: (line) => lines.push(line) } })
-  await bench.init()
+  fixture = await openAccounts({ audit: { write: (line) => lines.push(line) } })
+  await fixture.init()
   await change({ roles: { web: {} }, accounts: { shop: { roles: ['web'] } } })
-  return bench.close
+  return fixture.close
 })
 
 describe('in permissive mode', () => {
   it('each request is counted once, under the prefix that its role lacks', async () => {
-    const token = await bench.tokenOf('shop')
+    const token = await fixture.tokenOf('shop')
     for (const key of ['a', 'b', 'c']) await ask('PUT', `/v1/kv/services/web/${key}`, { token, body: 'x' })
     await ask('GET', '/v1/kv?prefix=config/', { token })
     await ask('GET', '/v1/kv?from=config/a&to=config/z', { token })
@@ -38,7 +38,7 @@ describe('in permissive mode', () => {
   })
 
   it('a permission that has since been granted is no longer reported as missing', async () => {
-    const token = await bench.tokenOf('shop')
+    const token = await fixture.tokenOf('shop')
     await ask('PUT', '/v1/kv/a/1', { token, body: 'x' })
     await ask('PUT', '/v1/kv/b/1', { token, body: 'x' })
     await change({ roles: { web: allowing('write', 'a/') } })
@@ -53,7 +53,7 @@ describe('in permissive mode', () => {
       ['POST', '/v1/compact', { revision: 1 }, 200],
       ['DELETE', '/v1/members?names=n9', undefined, 200],
       ['POST', '/v1/cluster/version', {}, 200],
-      ['POST', '/v1/auth', { accounts: { guest: { roles: ['admin'] } } }, 401],
+      ['POST', '/v1/auth', { accounts: { protocolHandler: { roles: ['admin'] } } }, 401],
       ['POST', '/v1/auth/tokens', { account: 'admin' }, 401],
     ]
     for (const [method, url, body, status] of requests)
@@ -74,7 +74,7 @@ describe('the audit log', () => {
   it('records every rejection with the client address and token id', async () => {
     const { token, id } = JSON.parse((await ask('POST', '/v1/auth/tokens', { body: { account: 'shop' } })).text)
     await change({ mode: 'enforce' })
-    const refused = [
+    const rejected = [
       ['GET', '/v1/kv/a'],
       ['GET', '/v1/kv/a?consistency=stale'],
       ['GET', '/v1/kv?prefix=', undefined, { accept: 'application/x-ndjson' }],
@@ -91,7 +91,7 @@ describe('the audit log', () => {
       ['DELETE', '/v1/members?names=n9'],
       ['POST', '/v1/leader/transfer', {}],
     ]
-    for (const [method, url, body, headers] of refused) {
+    for (const [method, url, body, headers] of rejected) {
       lines.length = 0
       expect(await ask(method, url, { token, body, headers }), url).toMatchObject({ code: 'PERMISSION_DENIED' })
       const who = { account: 'shop', token: id, address: '127.0.0.1' }

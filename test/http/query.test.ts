@@ -5,7 +5,7 @@ import { choice, duration, flag, integer, parseQuery, timeoutMs } from '../../sr
 
 const known = ['a', 'b', 'timeout']
 const parse = (query: string) => parseQuery(query, known)
-const refused = (run: () => unknown): void => {
+const rejected = (run: () => unknown): void => {
   expect(run).toThrow(QuorateError)
   expect(run).toThrow(expect.objectContaining({ code: 'BAD_PARAMETER' }) as Error)
 }
@@ -26,7 +26,7 @@ describe('a query', () => {
 
   it('rejects unknown, repeated and malformed parameters', () => {
     for (const bad of ['c', 'c=1', 'A=1', 'a=1&a=1', 'a&b&a', 'a=%', 'a=%zz', 'a=%ff', '=1', '__proto__=1', 'a[]=1'])
-      refused(() => parse(bad))
+      rejected(() => parse(bad))
   })
 })
 
@@ -39,7 +39,7 @@ describe('a parameter', () => {
       ['', false],
     ] as const)
       expect(flag(parse(text), 'a')).toBe(value)
-    for (const bad of ['a=', 'a=1', 'a=0', 'a=yes', 'a=TRUE']) refused(() => flag(parse(bad), 'a'))
+    for (const bad of ['a=', 'a=1', 'a=0', 'a=yes', 'a=TRUE']) rejected(() => flag(parse(bad), 'a'))
   })
 
   it('that is a number has 1 to 15 decimal digits', () => {
@@ -48,7 +48,7 @@ describe('a parameter', () => {
     expect(integer(parse('b=1'), 'a')).toBeUndefined()
     const bad = ['', '=', '=%20', '=1e3', '=0x10', '=12abc', '=-0', '=-1', '=+1', '=NaN', '=Infinity', '=1.0', '=%201']
     for (const text of [...bad, '=9007199254740993', '=1%0a', '=1%00', '=١'])
-      refused(() => integer(parse(`a${text}`), 'a'))
+      rejected(() => integer(parse(`a${text}`), 'a'))
   })
 
   it('that is a duration has a unit or is in seconds', () => {
@@ -63,18 +63,18 @@ describe('a parameter', () => {
     ])
       expect(duration(parse(`a=${text}`), 'a')).toBe(ms)
     for (const bad of ['', '=', '=s', '=1.5s', '=-1s', '=1S', '=1 s', '=1sec', '=999999999999999d'])
-      refused(() => duration(parse(`a${bad}`), 'a'))
+      rejected(() => duration(parse(`a${bad}`), 'a'))
   })
 
   it('that is a timeout ranges from 1ms to 60s and defaults to 5s', () => {
     expect(timeoutMs(parse(''))).toBe(5_000)
     expect(timeoutMs(parse('timeout=60s'))).toBe(60_000)
     expect(timeoutMs(parse('timeout=1ms'))).toBe(1)
-    for (const bad of ['0', '0ms', '61s', '60001ms']) refused(() => timeoutMs(parse(`timeout=${bad}`)))
+    for (const bad of ['0', '0ms', '61s', '60001ms']) rejected(() => timeoutMs(parse(`timeout=${bad}`)))
   })
 
   it('that is a choice must be one of its values', () => {
     expect(choice(parse('a=x'), 'a', ['x', 'y'])).toBe('x')
-    for (const bad of ['a', 'a=', 'a=X', 'a=z']) refused(() => choice(parse(bad), 'a', ['x', 'y']))
+    for (const bad of ['a', 'a=', 'a=X', 'a=z']) rejected(() => choice(parse(bad), 'a', ['x', 'y']))
   })
 })

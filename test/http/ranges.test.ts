@@ -1,8 +1,8 @@
 // Ranges over HTTP: consistent pagination, streaming with backpressure, and atomic deletion.
 import { describe, expect, it } from 'vitest'
 import { curl, hasCurl } from '../support/curl.ts'
-import { expectInjectedProblem, eventually, listenBench, openBench } from './harness.ts'
-import type { Bench } from './harness.ts'
+import { expectInjectedProblem, eventually, listenApp, openApp } from './harness.ts'
+import type { TestApp } from './harness.ts'
 
 interface Page {
   readonly revision: number
@@ -14,14 +14,14 @@ interface Page {
   readonly prefixes64?: readonly string[]
 }
 
-async function fill(bench: Bench, ...keys: string[]): Promise<void> {
-  for (const key of keys) await bench.app.server.inject({ method: 'PUT', url: `/v1/kv/${key}`, payload: `of ${key}` })
+async function fill(fixture: TestApp, ...keys: string[]): Promise<void> {
+  for (const key of keys) await fixture.app.server.inject({ method: 'PUT', url: `/v1/kv/${key}`, payload: `of ${key}` })
 }
 
-const list = async (bench: Bench, query: string): Promise<Page> => {
-  const answer = await bench.app.server.inject(`/v1/kv${query}`)
-  expect([query, answer.statusCode]).toEqual([query, 200])
-  return answer.json()
+const list = async (fixture: TestApp, query: string): Promise<Page> => {
+  const response = await fixture.app.server.inject(`/v1/kv${query}`)
+  expect([query, response.statusCode]).toEqual([query, 200])
+  return response.json()
 }
 
 const keysOf = ({ entries = [] }: Page): unknown[] => entries.map(({ key, key64 }) => key ?? { key64 })
@@ -33,15 +33,15 @@ const ask = (port: number, query = ''): string =>
 
 describe('a listing', () => {
   it('returns the entries of a range with all their metadata', async () => {
-    const bench = openBench()
-    await fill(bench, 'a/1', 'b', 'a/2')
-    const answer = await bench.app.server.inject('/v1/kv?prefix=a/')
-    expect(answer.headers).toMatchObject({
+    const fixture = openApp()
+    await fill(fixture, 'a/1', 'b', 'a/2')
+    const response = await fixture.app.server.inject('/v1/kv?prefix=a/')
+    expect(response.headers).toMatchObject({
       'content-type': 'application/json',
       'cache-control': 'no-store',
       'quorate-revision': '4',
     })
-    expect(answer.json()).toEqual({
+    expect(response.json()).toEqual({
       revision: 4,
       count: 2,
       more: false,
@@ -53,8 +53,8 @@ describe('a listing', () => {
   })
 
   it('accepts a prefix or from and to, as text or base64url, and defaults to all keys', async () => {
-    const bench = openBench()
-    await fill(bench, 'a', 'a%ff', 'a+b', 'b', '%ff%ff')
+    const fixture = openApp()
+    await fill(fixture, 'a', 'a%ff', 'a+b', 'b', '%ff%ff')
     const a = [0x61]
     const cases: [string, unknown[]][] = [
       ['', ['a', 'a+b', { key64: b64([...a, 0xff]) }, 'b', { key64: '__8' }]],
@@ -69,39 +69,40 @@ describe('a listing', () => {
       ['?to=a%2B', ['a']],
       ['?from=b&to=a', []],
     ]
-    for (const [query, expected] of cases) expect([query, keysOf(await list(bench, query))]).toEqual([query, expected])
+    for (const [query, expected] of cases)
+      expect([query, keysOf(await list(fixture, query))]).toEqual([query, expected])
   })
 
   it('returns all pages at one revision despite concurrent writes', async () => {
-    const bench = openBench()
-    await fill(bench, 'a/1', 'a/2', 'a/3', 'a/4', 'a/5')
-    const first = await list(bench, '?prefix=a/&limit=2')
+    const fixture = openApp()
+    await fill(fixture, 'a/1', 'a/2', 'a/3', 'a/4', 'a/5')
+    const first = await list(fixture, '?prefix=a/&limit=2')
     expect(first).toMatchObject({ revision: 6, count: 2, more: true })
     expect(first.cursor).toMatch(/^[A-Za-z0-9_-]+$/)
-    await fill(bench, 'a/31', 'a/9', 'a/4')
-    await bench.app.server.inject({ method: 'DELETE', url: '/v1/kv/a/5' })
-    const second = await list(bench, `?prefix=a/&limit=3&cursor=${first.cursor}`)
+    await fill(fixture, 'a/31', 'a/9', 'a/4')
+    await fixture.app.server.inject({ method: 'DELETE', url: '/v1/kv/a/5' })
+    const second = await list(fixture, `?prefix=a/&limit=3&cursor=${first.cursor}`)
     expect(second).toMatchObject({ revision: 6, count: 3, more: false })
     expect([...keysOf(first), ...keysOf(second)]).toEqual(['a/1', 'a/2', 'a/3', 'a/4', 'a/5'])
     expect(second).not.toHaveProperty('cursor')
-    expect(bench.node.lists.at(-1)).toMatchObject({ request: { revision: 6 }, options: { minRevision: 6 } })
-    bench.node.compactRevision = 7
-    const late = await bench.app.server.inject(`/v1/kv?prefix=a/&cursor=${first.cursor}`)
+    expect(fixture.node.lists.at(-1)).toMatchObject({ request: { revision: 6 }, options: { minRevision: 6 } })
+    fixture.node.compactRevision = 7
+    const late = await fixture.app.server.inject(`/v1/kv?prefix=a/&cursor=${first.cursor}`)
     expect(expectInjectedProblem(late, 410, 'COMPACTED')).toMatchObject({ compactRevision: 7, outcome: 'not-applied' })
   })
 
   it('can be paginated in reverse', async () => {
-    const bench = openBench()
-    await fill(bench, 'a', 'b', 'c')
-    const first = await list(bench, '?reverse&limit=2')
+    const fixture = openApp()
+    await fill(fixture, 'a', 'b', 'c')
+    const first = await list(fixture, '?reverse&limit=2')
     expect(keysOf(first)).toEqual(['c', 'b'])
-    expect(keysOf(await list(bench, `?reverse&limit=2&cursor=${first.cursor}`))).toEqual(['a'])
+    expect(keysOf(await list(fixture, `?reverse&limit=2&cursor=${first.cursor}`))).toEqual(['a'])
   })
 
   it('rejects a forged cursor, or one from a listing with different parameters', async () => {
-    const bench = openBench()
-    await fill(bench, 'a/1', 'a/2', 'a/3')
-    const { cursor } = await list(bench, '?prefix=a/&limit=1')
+    const fixture = openApp()
+    await fill(fixture, 'a/1', 'a/2', 'a/3')
+    const { cursor } = await list(fixture, '?prefix=a/&limit=1')
     const others = [
       'prefix=b/',
       '',
@@ -111,67 +112,67 @@ describe('a listing', () => {
       'prefix=a/&revision=4',
     ]
     for (const other of others)
-      expectInjectedProblem(await bench.app.server.inject(`/v1/kv?${other}&cursor=${cursor}`), 400, 'BAD_PARAMETER')
+      expectInjectedProblem(await fixture.app.server.inject(`/v1/kv?${other}&cursor=${cursor}`), 400, 'BAD_PARAMETER')
     const tampered = Buffer.from(cursor!, 'base64url')
     const wrong = ['', 'x', `${cursor}=`, `${cursor}AA`, cursor!.slice(4), tampered.fill(0, 0, 1).toString('base64url')]
     for (const token of wrong)
-      expectInjectedProblem(await bench.app.server.inject(`/v1/kv?prefix=a/&cursor=${token}`), 400, 'BAD_PARAMETER')
+      expectInjectedProblem(await fixture.app.server.inject(`/v1/kv?prefix=a/&cursor=${token}`), 400, 'BAD_PARAMETER')
   })
 
   it('can omit values, or count the whole range', async () => {
-    const bench = openBench()
-    await fill(bench, 'a', 'b', 'c')
-    const { entries } = await list(bench, '?keysOnly&limit=1')
+    const fixture = openApp()
+    await fill(fixture, 'a', 'b', 'c')
+    const { entries } = await list(fixture, '?keysOnly&limit=1')
     expect(entries).toEqual([{ key: 'a', createRevision: 2, modRevision: 2, version: 1 }])
-    expect(await list(bench, '?countOnly&from=b')).toEqual({ revision: 4, count: 2, more: false })
-    expect(keysOf(await list(bench, '?keysOnly=false&countOnly=false'))).toHaveLength(3)
+    expect(await list(fixture, '?countOnly&from=b')).toEqual({ revision: 4, count: 2, more: false })
+    expect(keysOf(await list(fixture, '?keysOnly=false&countOnly=false'))).toHaveLength(3)
   })
 
   it('groups keys by the first separator after the prefix', async () => {
-    const bench = openBench()
-    await fill(bench, 'a/b/1', 'a/b/2', 'a/c', 'a/%ff/1', 'a/d/1')
-    const page = await list(bench, '?prefix=a/&separator=/')
+    const fixture = openApp()
+    await fill(fixture, 'a/b/1', 'a/b/2', 'a/c', 'a/%ff/1', 'a/d/1')
+    const page = await list(fixture, '?prefix=a/&separator=/')
     expect(page).toMatchObject({ count: 1, prefixes: ['a/b/', 'a/d/'], prefixes64: ['YS__Lw'] })
     expect(keysOf(page)).toEqual(['a/c'])
-    const first = await list(bench, '?prefix=a/&separator=/&limit=1')
+    const first = await list(fixture, '?prefix=a/&separator=/&limit=1')
     expect(first).toMatchObject({ count: 0, prefixes: ['a/b/'], more: true })
-    expect(keysOf(await list(bench, `?prefix=a/&separator=/&limit=1&cursor=${first.cursor}`))).toEqual(['a/c'])
+    expect(keysOf(await list(fixture, `?prefix=a/&separator=/&limit=1&cursor=${first.cursor}`))).toEqual(['a/c'])
   })
 
   it('can read an earlier revision until it is compacted, but not a future one', async () => {
-    const bench = openBench()
-    await fill(bench, 'a', 'b', 'a')
-    expect(await list(bench, '?revision=3')).toMatchObject({
+    const fixture = openApp()
+    await fill(fixture, 'a', 'b', 'a')
+    expect(await list(fixture, '?revision=3')).toMatchObject({
       revision: 3,
       entries: [{ modRevision: 2 }, { modRevision: 3 }],
     })
-    expect((await bench.app.server.inject('/v1/kv?revision=3')).headers['quorate-revision']).toBe('4')
-    expectInjectedProblem(await bench.app.server.inject('/v1/kv?revision=9'), 400, 'BAD_PARAMETER')
-    bench.node.compactRevision = 4
-    const answer = await bench.app.server.inject('/v1/kv?revision=3')
-    expect(expectInjectedProblem(answer, 410, 'COMPACTED')).toMatchObject({ compactRevision: 4 })
+    expect((await fixture.app.server.inject('/v1/kv?revision=3')).headers['quorate-revision']).toBe('4')
+    expectInjectedProblem(await fixture.app.server.inject('/v1/kv?revision=9'), 400, 'BAD_PARAMETER')
+    fixture.node.compactRevision = 4
+    const response = await fixture.app.server.inject('/v1/kv?revision=3')
+    expect(expectInjectedProblem(response, 410, 'COMPACTED')).toMatchObject({ compactRevision: 4 })
   })
 
   it('accepts the common read parameters, and reports its staleness', async () => {
-    const bench = openBench()
-    bench.node.stalenessMs = 40
-    const answer = await bench.app.server.inject('/v1/kv?maxStale=2s&minRevision=1&timeout=1s')
-    expect(answer.headers['quorate-staleness-ms']).toBe('40')
+    const fixture = openApp()
+    fixture.node.stalenessMs = 40
+    const response = await fixture.app.server.inject('/v1/kv?maxStale=2s&minRevision=1&timeout=1s')
+    expect(response.headers['quorate-staleness-ms']).toBe('40')
     const options = { consistency: 'stale', maxStaleMs: 2_000, minRevision: 1, timeoutMs: 1_000 }
-    expect(bench.node.lists.at(-1)).toMatchObject({ options, request: { limit: 100 } })
+    expect(fixture.node.lists.at(-1)).toMatchObject({ options, request: { limit: 100 } })
   })
 
   it('reports the remaining TTL of leased entries', async () => {
-    const bench = openBench()
+    const fixture = openApp()
     const lease = '00000000000000ff'
-    await bench.app.server.inject({ method: 'PUT', url: `/v1/kv/a?lease=${lease}`, payload: 'x' })
-    bench.node.leaseInfos.push({ lease, ttlMs: 1_000, remainingMs: 900, keys: ['a'] })
-    expect((await list(bench, '')).entries).toMatchObject([{ lease, ttlMs: 900 }])
-    expect((await list(bench, '?revision=2')).entries![0]).not.toHaveProperty('ttlMs')
+    await fixture.app.server.inject({ method: 'PUT', url: `/v1/kv/a?lease=${lease}`, payload: 'x' })
+    fixture.node.leaseInfos.push({ lease, ttlMs: 1_000, remainingMs: 900, keys: ['a'] })
+    expect((await list(fixture, '')).entries).toMatchObject([{ lease, ttlMs: 900 }])
+    expect((await list(fixture, '?revision=2')).entries![0]).not.toHaveProperty('ttlMs')
   })
 
   it('rejects conflicting and out-of-range parameters', async () => {
-    const bench = openBench()
+    const fixture = openApp()
     const bad = [
       'limit=0',
       'limit=1001',
@@ -191,18 +192,18 @@ describe('a listing', () => {
       'key=a',
     ]
     for (const query of bad)
-      expectInjectedProblem(await bench.app.server.inject(`/v1/kv?${query}`), 400, 'BAD_PARAMETER')
-    expectInjectedProblem(await bench.app.server.inject(`/v1/kv?prefix=${'a'.repeat(4_097)}`), 400, 'KEY_TOO_LONG')
-    expect(bench.node.lists).toEqual([])
+      expectInjectedProblem(await fixture.app.server.inject(`/v1/kv?${query}`), 400, 'BAD_PARAMETER')
+    expectInjectedProblem(await fixture.app.server.inject(`/v1/kv?prefix=${'a'.repeat(4_097)}`), 400, 'KEY_TOO_LONG')
+    expect(fixture.node.lists).toEqual([])
   })
 })
 
 describe('a streamed listing', () => {
   it('returns the whole range at one revision, one entry per line', async () => {
-    const bench = await listenBench()
-    await fill(bench, ...Array.from({ length: 7 }, (_, at) => `a/${at}`), 'b')
-    const connection = await bench.connect()
-    connection.send(ask(bench.port, '?prefix=a/&keysOnly&reverse'))
+    const fixture = await listenApp()
+    await fill(fixture, ...Array.from({ length: 7 }, (_, at) => `a/${at}`), 'b')
+    const connection = await fixture.connect()
+    connection.send(ask(fixture.port, '?prefix=a/&keysOnly&reverse'))
     const { status, headers } = await connection.head()
     expect([
       status,
@@ -221,42 +222,42 @@ describe('a streamed listing', () => {
       'a/0',
     ])
     expect(lines[0]).toBe('{"key":"a/6","createRevision":8,"modRevision":8,"version":1}')
-    expect(bench.node.openStreams).toBe(0)
+    expect(fixture.node.openStreams).toBe(0)
   })
 
   it('truncates values on request, and reports their sizes', async () => {
-    const bench = await listenBench()
-    await bench.app.server.inject({ method: 'PUT', url: '/v1/kv/a', payload: 'größer' })
-    const connection = await bench.connect()
-    connection.send(ask(bench.port, '?valueBytes=3'))
+    const fixture = await listenApp()
+    await fixture.app.server.inject({ method: 'PUT', url: '/v1/kv/a', payload: 'größer' })
+    const connection = await fixture.connect()
+    connection.send(ask(fixture.port, '?valueBytes=3'))
     await connection.head()
     // The third byte is in the middle of a character.
     const expected = { key: 'a', value: 'gr', bytes: 8 }
     expect(JSON.parse(await connection.streamEnd())).toMatchObject(expected)
-    const page = await bench.app.server.inject('/v1/kv?valueBytes=3')
+    const page = await fixture.app.server.inject('/v1/kv?valueBytes=3')
     expect(page.json()).toMatchObject({ entries: [expected] })
-    expect((await bench.app.server.inject('/v1/kv?valueBytes=3&keysOnly')).statusCode).toBe(400)
+    expect((await fixture.app.server.inject('/v1/kv?valueBytes=3&keysOnly')).statusCode).toBe(400)
   })
 
   it('supports separators and empty ranges, and rejects limit, cursor and countOnly', async () => {
-    const bench = await listenBench()
-    await fill(bench, 'a/1', 'a/2', 'b')
+    const fixture = await listenApp()
+    await fill(fixture, 'a/1', 'a/2', 'b')
     for (const [query, expected] of [
       ['?separator=/&keysOnly', '{"prefix":"a/"}\n{"key":"b","createRevision":4,"modRevision":4,"version":1}\n'],
       ['?prefix=x', ''],
     ] as const) {
-      const connection = await bench.connect()
-      connection.send(ask(bench.port, query))
+      const connection = await fixture.connect()
+      connection.send(ask(fixture.port, query))
       await connection.head()
       expect(await connection.streamEnd()).toBe(expected)
     }
     for (const query of ['limit=1', 'cursor=x', 'countOnly']) {
       const headers = { accept: 'text/html, application/x-ndjson;q=0.9' }
       const url = `/v1/kv?${query}`
-      expect((await bench.app.server.inject({ url, headers })).statusCode).toBe(400)
+      expect((await fixture.app.server.inject({ url, headers })).statusCode).toBe(400)
     }
-    bench.node.compactRevision = 2
-    const past = await bench.app.server.inject({
+    fixture.node.compactRevision = 2
+    const past = await fixture.app.server.inject({
       url: '/v1/kv?revision=1',
       headers: { accept: 'application/x-ndjson' },
     })
@@ -264,45 +265,45 @@ describe('a streamed listing', () => {
   })
 
   it('pauses while the client is not reading, and closes when it disconnects', async () => {
-    const bench = await listenBench()
+    const fixture = await listenApp()
     const value = Buffer.alloc(500_000, 'v')
     for (let at = 0; at < 100; at++)
-      await bench.app.server.inject({ method: 'PUT', url: `/v1/kv/${at}`, payload: value })
-    bench.node.streamPage = 1
-    const connection = await bench.connect()
+      await fixture.app.server.inject({ method: 'PUT', url: `/v1/kv/${at}`, payload: value })
+    fixture.node.streamPage = 1
+    const connection = await fixture.connect()
     connection.socket.pause()
-    connection.send(ask(bench.port))
+    connection.send(ask(fixture.port))
     // Wait until the kernel's buffers and the server's are full.
     let taken = -1
     await expect
       .poll(
         () => {
-          const isStill = bench.node.pagesTaken > 0 && bench.node.pagesTaken === taken
-          taken = bench.node.pagesTaken
+          const isStill = fixture.node.pagesTaken > 0 && fixture.node.pagesTaken === taken
+          taken = fixture.node.pagesTaken
           return isStill
         },
         { timeout: 20_000, interval: 300 },
       )
       .toBe(true)
     expect(taken).toBeLessThan(60)
-    expect(bench.node.openStreams).toBe(1)
+    expect(fixture.node.openStreams).toBe(1)
     connection.close()
-    await eventually(() => bench.node.openStreams).toBe(0)
-    expect(bench.node.pagesTaken).toBeLessThan(62)
+    await eventually(() => fixture.node.openStreams).toBe(0)
+    expect(fixture.node.pagesTaken).toBeLessThan(62)
   })
 
   it('that fails aborts the connection, so that it cannot be mistaken for a complete listing', async () => {
-    const bench = await listenBench()
-    await fill(bench, 'a', 'b', 'c', 'd')
-    bench.node.failAtPage = 1
-    const connection = await bench.connect()
-    connection.send(ask(bench.port))
+    const fixture = await listenApp()
+    await fill(fixture, 'a', 'b', 'c', 'd')
+    fixture.node.failAtPage = 1
+    const connection = await fixture.connect()
+    connection.send(ask(fixture.port))
     expect((await connection.head()).status).toBe(200)
     await expect(connection.streamEnd()).rejects.toThrow('the connection ended')
-    expect(bench.node.openStreams).toBe(0)
-    bench.node.failAtPage = 0
+    expect(fixture.node.openStreams).toBe(0)
+    fixture.node.failAtPage = 0
     const headers = { accept: 'application/x-ndjson' }
-    expectInjectedProblem(await bench.app.server.inject({ url: '/v1/kv', headers }), 500, 'INTERNAL')
+    expectInjectedProblem(await fixture.app.server.inject({ url: '/v1/kv', headers }), 500, 'INTERNAL')
   })
 })
 
@@ -312,10 +313,10 @@ describe('a streamed listing over HTTP/1.0, which ends when the connection close
   const listing = 'GET /v1/kv HTTP/1.0\r\nAccept: application/x-ndjson\r\n\r\n'
 
   it.each([1, 2, 3])('ends in the middle of a line if it fails after %i pages', async (pages) => {
-    const bench = await listenBench()
-    await fill(bench, ...Array.from({ length: 8 }, (_, at) => `a/${at}`))
-    bench.node.failAtPage = pages
-    const connection = await bench.connect()
+    const fixture = await listenApp()
+    await fill(fixture, ...Array.from({ length: 8 }, (_, at) => `a/${at}`))
+    fixture.node.failAtPage = pages
+    const connection = await fixture.connect()
     connection.send(listing)
     const lines = bodyOf(await connection.closed()).split('\n')
     expect(lines).toHaveLength(2 * pages)
@@ -324,19 +325,19 @@ describe('a streamed listing over HTTP/1.0, which ends when the connection close
   })
 
   it.skipIf(!hasCurl())('makes curl report an error if it fails', async () => {
-    const bench = await listenBench()
-    await fill(bench, 'a', 'b', 'c', 'd')
-    const ask = ['--http1.0', '--header', 'Accept: application/x-ndjson', `http://127.0.0.1:${bench.port}/v1/kv`]
-    bench.node.failAtPage = 1
+    const fixture = await listenApp()
+    await fill(fixture, 'a', 'b', 'c', 'd')
+    const ask = ['--http1.0', '--header', 'Accept: application/x-ndjson', `http://127.0.0.1:${fixture.port}/v1/kv`]
+    fixture.node.failAtPage = 1
     await expect(curl(ask)).rejects.toThrow('reset')
-    bench.node.failAtPage = Infinity
+    fixture.node.failAtPage = Infinity
     expect((await curl(ask)).text).toContain('"key":"d"')
   })
 
   it('is complete otherwise', async () => {
-    const bench = await listenBench()
-    await fill(bench, 'a', 'b', 'c')
-    const connection = await bench.connect()
+    const fixture = await listenApp()
+    await fill(fixture, 'a', 'b', 'c')
+    const connection = await fixture.connect()
     connection.send(listing)
     const text = bodyOf(await connection.closed())
     expect(text.endsWith('}\n')).toBe(true)
@@ -346,37 +347,37 @@ describe('a streamed listing over HTTP/1.0, which ends when the connection close
 
 describe('DELETE of a range', () => {
   it('deletes all keys in one revision', async () => {
-    const bench = openBench()
-    await fill(bench, 'a/1', 'a/2', 'b')
-    const answer = await bench.app.server.inject({ method: 'DELETE', url: '/v1/kv?prefix=a/' })
-    expect([answer.statusCode, answer.json(), answer.headers['quorate-revision']]).toEqual([
+    const fixture = openApp()
+    await fill(fixture, 'a/1', 'a/2', 'b')
+    const response = await fixture.app.server.inject({ method: 'DELETE', url: '/v1/kv?prefix=a/' })
+    expect([response.statusCode, response.json(), response.headers['quorate-revision']]).toEqual([
       200,
       { deleted: 2, revision: 5 },
       '5',
     ])
-    const none = await bench.app.server.inject({ method: 'DELETE', url: '/v1/kv?from=x&to=y&timeout=1s&fence=l:3' })
+    const none = await fixture.app.server.inject({ method: 'DELETE', url: '/v1/kv?from=x&to=y&timeout=1s&fence=l:3' })
     expect(none.json()).toEqual({ deleted: 0, revision: 5 })
-    expect(bench.node.writes.at(-1)).toEqual({
+    expect(fixture.node.writes.at(-1)).toEqual({
       command: { op: 'delete-range', range: { from: 'x', to: 'y' }, fence: { lock: 'l', token: 3 } },
       timeoutMs: 1_000,
     })
-    expect((await bench.app.server.inject({ method: 'DELETE', url: '/v1/kv?prefix=' })).json()).toMatchObject({
+    expect((await fixture.app.server.inject({ method: 'DELETE', url: '/v1/kv?prefix=' })).json()).toMatchObject({
       deleted: 1,
     })
   })
 
   it('requires an explicit range to delete everything, and rejects preconditions', async () => {
-    const bench = openBench()
+    const fixture = openApp()
     const refuse = async (url: string, code: string, headers: Record<string, string> = {}): Promise<void> =>
-      void expectInjectedProblem(await bench.app.server.inject({ method: 'DELETE', url, headers }), 400, code)
+      void expectInjectedProblem(await fixture.app.server.inject({ method: 'DELETE', url, headers }), 400, code)
     await refuse('/v1/kv', 'BAD_REQUEST')
     await refuse('/v1/kv?timeout=1s', 'BAD_REQUEST')
     await refuse('/v1/kv?from=', 'BAD_PARAMETER')
     await refuse('/v1/kv?prefix=a&prev', 'BAD_PARAMETER')
     await refuse('/v1/kv?prefix=a&limit=1', 'BAD_PARAMETER')
     await refuse('/v1/kv?prefix=a', 'BAD_REQUEST', { 'if-match': '*' })
-    expect(bench.node.writes).toEqual([])
-    bench.node.script = () => ({ kind: 'refused', revision: 1, reason: 'range-too-large' })
+    expect(fixture.node.writes).toEqual([])
+    fixture.node.script = () => ({ kind: 'refused', revision: 1, reason: 'range-too-large' })
     await refuse('/v1/kv?prefix=a', 'RANGE_TOO_LARGE')
   })
 })

@@ -118,8 +118,8 @@ it('applies a retry with an If-Match list once, although the first attempt chang
   const put = (key: string) =>
     ask('PUT', '/v1/kv/a', { payload: 'x', headers: { 'if-match': '"2", "3"', 'idempotency-key': key } })
   for (const replayed of [undefined, 'true', 'true']) {
-    const answer = await put('"order 17"')
-    expect([answer.statusCode, answer.headers['etag'], answer.headers['quorate-replayed']]).toEqual([
+    const response = await put('"order 17"')
+    expect([response.statusCode, response.headers['etag'], response.headers['quorate-replayed']]).toEqual([
       200,
       '"4"',
       replayed,

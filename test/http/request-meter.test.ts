@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import { BATCH_MEDIA_TYPE, encodeBatchRequest } from '../../src/api/batch-codec.ts'
 import { QuorateError } from '../../src/api/errors.ts'
-import { eventually, expectInjectedProblem, listenBench, openBench } from './harness.ts'
+import { eventually, expectInjectedProblem, listenApp, openApp } from './harness.ts'
 
 /** Returns the nonzero counts by route, method and code. */
 const countsIn = (meter) =>
@@ -16,15 +16,15 @@ const countsIn = (meter) =>
 
 async function measuredBench(observer) {
   let meter
-  const bench = await listenBench({
+  const fixture = await listenApp({
     observer,
     metrics: (its) => {
       meter = its
       return Promise.resolve({ contentType: 'text/plain', text: 'up 1\n' })
     },
   })
-  await bench.ask('GET /metrics')
-  return { ...bench, meter }
+  await fixture.ask('GET /metrics')
+  return { ...fixture, meter }
 }
 
 describe('the meter', () => {
@@ -87,11 +87,11 @@ describe('the meter', () => {
     await ask('PUT /v1/kv/users/anna', [], 'x')
     for (const path of ['users/anna', 'anna']) {
       node.isHolding = true
-      const answer = ask(`PUT /v1/kv/${path}`, [`traceparent: ${traceparent}`], 'x')
+      const response = ask(`PUT /v1/kv/${path}`, [`traceparent: ${traceparent}`], 'x')
       await eventually(() => node.held).toBe(1)
       await new Promise((resolve) => setTimeout(resolve, 40))
       node.release()
-      await answer
+      await response
     }
     expect(reports).toMatchObject([
       { route: '/v1/kv/{key}', method: 'PUT', code: 'OK', keyBytes: 10, prefix: 'users/', traceparent },
@@ -102,6 +102,6 @@ describe('the meter', () => {
 })
 
 it('a server without metrics returns an error for /metrics', async () => {
-  const { app } = openBench({ metrics: undefined })
+  const { app } = openApp({ metrics: undefined })
   expectInjectedProblem(await app.server.inject('/metrics'), 404, 'NOT_FOUND')
 })

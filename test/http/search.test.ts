@@ -1,9 +1,9 @@
 // Searching key names with the `contains` parameter.
 import { expect, it } from 'vitest'
-import { expectInjectedProblem, openBench } from './harness.ts'
+import { expectInjectedProblem, openApp } from './harness.ts'
 
 it('finds keys that contain all words, in any order and case', async () => {
-  const { app } = openBench()
+  const { app } = openApp()
   for (const key of ['config/web/Timeout', 'config/web/port', 'times/web', 'grÖße/web', 'weB'])
     await app.server.inject({ method: 'PUT', url: `/v1/kv/${encodeURIComponent(key)}`, payload: 'x' })
   await app.server.inject({ method: 'PUT', url: '/v1/kv/x/%ff/web', payload: 'x' })

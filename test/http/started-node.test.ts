@@ -6,7 +6,7 @@ import pino from 'pino'
 import { expect, it, onTestFinished } from 'vitest'
 import { loadConfig } from '../../src/config/index.ts'
 import { startNode } from '../../src/start-node.ts'
-import { firstConfig } from '../support/first-config.ts'
+import { minimalConfig } from '../support/first-config.ts'
 import { RawConnection } from '../support/raw-http.ts'
 
 async function start(flags: Record<string, string>, programs = (config) => config) {
@@ -51,6 +51,6 @@ it('accepts the origin of its advertised address behind a TLS-terminating proxy,
 })
 
 it('starts with a configuration written for release 0.1.0', async () => {
-  const status = await start({}, firstConfig)
+  const status = await start({}, minimalConfig)
   expect(await status('localhost', 'http://localhost')).toBe(200)
 })

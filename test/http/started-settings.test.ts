@@ -8,7 +8,7 @@ import { loadConfig } from '../../src/config/index.ts'
 import { QuorateNode } from '../../src/node/quorate-node.ts'
 import { startNode } from '../../src/start-node.ts'
 import { Certificates } from '../../src/tls/certificates.ts'
-import { Authority } from '../../src/tls/issue.ts'
+import { CertificateAuthority } from '../../src/tls/issue.ts'
 import { RawConnection } from '../support/raw-http.ts'
 import { openTls } from '../support/tls-connection.ts'
 import { eventually, expectProblem } from './harness.ts'
@@ -71,7 +71,7 @@ it('new certificates are presented to later connections', async () => {
   const opening = vi.spyOn(Certificates, 'open')
   opening.mockImplementation((files, options) => open(files, { ...options, everyMs: 20, confirmMs: 5 }))
   onTestFinished(() => opening.mockRestore())
-  const authority = new Authority('Servers')
+  const authority = new CertificateAuthority('Servers')
   const folder = newFolder()
   const [certFile, keyFile] = ['cert', 'key'].map((name) => join(folder, name))
   const renew = () => {
@@ -91,7 +91,7 @@ it('new certificates are presented to later connections', async () => {
 })
 
 it('port and disk protection settings take effect', async () => {
-  const [servers, clients] = [new Authority('Servers'), new Authority('Clients')]
+  const [servers, clients] = [new CertificateAuthority('Servers'), new CertificateAuthority('Clients')]
   const folder = newFolder()
   const file = (name: string, content = '') => {
     writeFileSync(join(folder, name), content)

@@ -4,22 +4,22 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { ConnectionOptions } from 'node:tls'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import type { TlsOptions } from '../../src/http/connections/first-byte.ts'
+import type { HttpsOptions } from '../../src/http/connections/first-byte.ts'
 import { HTTP_LIMITS } from '../../src/http/limits.ts'
-import { Authority } from '../../src/tls/issue.ts'
+import { CertificateAuthority } from '../../src/tls/issue.ts'
 import { curl, hasCurl } from '../support/curl.ts'
 import { RawConnection } from '../support/raw-http.ts'
 import { openTls } from '../support/tls-connection.ts'
-import { connectionsOf, expectProblem, listenBench } from './harness.ts'
+import { connectionsOf, expectProblem, listenApp } from './harness.ts'
 
 const HOSTS = ['127.0.0.1']
-const authority = new Authority('Servers')
-const clients = new Authority('Clients')
+const authority = new CertificateAuthority('Servers')
+const clients = new CertificateAuthority('Clients')
 const credentials = authority.issue({ name: 'n1', hosts: HOSTS })
 const trust = { ca: authority.cert }
 
-const benchWith = (tls: Partial<TlsOptions>) =>
-  listenBench({ tls: { mode: 'accept', needsClientCertificate: false, credentials, ...tls } })
+const benchWith = (tls: Partial<HttpsOptions>) =>
+  listenApp({ tls: { mode: 'accept', needsClientCertificate: false, credentials, ...tls } })
 
 async function ask(connection: RawConnection, path: string, headers = '') {
   connection.send(`GET ${path} HTTP/1.1\r\nHost: 127.0.0.1\r\n${headers}\r\n`)
@@ -38,15 +38,15 @@ describe('a port that accepts both', () => {
   })
 
   it('drops a failed handshake and continues to serve', async () => {
-    const bench = await benchWith({})
-    const { port, logged, connect } = bench
+    const fixture = await benchWith({})
+    const { port, logged, connect } = fixture
     const broken = await connect()
     broken.send('\x16\x03\x01\x00\x05hello')
     await broken.closed()
     await expect.poll(() => logged.some(({ msg }) => String(msg).includes('handshake'))).toBe(true)
     const startMs = performance.now()
     await expect(openTls(port, {})).rejects.toThrow('unable to verify the first certificate')
-    await connectionsOf(bench).toBe(0)
+    await connectionsOf(fixture).toBe(0)
     // The connection closes immediately, not after the handshake timeout.
     expect(performance.now() - startMs).toBeLessThan(HTTP_LIMITS.headersTimeoutMs)
     const { connection } = await openTls(port, trust)
@@ -122,10 +122,10 @@ describe('with a client CA', () => {
     for (const [stranger, reason] of strangers) {
       const { connection } = await openTls(port, { ...trust, ...stranger })
       for (const path of ['/livez', '/readyz', '/version']) expect((await ask(connection, path)).status).toBe(200)
-      const refusal = expectProblem(await ask(connection, '/v1/kv/a'), 403, 'FORBIDDEN')
-      expect(refusal).toMatchObject({ retryable: false, needs: 'client-certificate' })
-      expect(refusal.detail).toContain('--tls-client-ca')
-      expect(refusal.detail).toContain(reason)
+      const rejection = expectProblem(await ask(connection, '/v1/kv/a'), 403, 'FORBIDDEN')
+      expect(rejection).toMatchObject({ retryable: false, needs: 'client-certificate' })
+      expect(rejection.detail).toContain('--tls-client-ca')
+      expect(rejection.detail).toContain(reason)
       await connection.closed()
     }
     expect(node.reads).toEqual([])
@@ -171,7 +171,7 @@ describe('with a client CA', () => {
       expect(resumed.socket.isSessionReused()).toBe(true)
       expect((await ask(resumed.connection, '/v1/kv/a')).status).toBe(404)
 
-      const others = new Authority('Other clients')
+      const others = new CertificateAuthority('Other clients')
       app.useCredentials({ ...authority.issue({ name: 'n1 again', hosts: HOSTS }), ca: others.cert })
       const after = await openTls(port, { ...client, session })
       expect(after.socket.getPeerCertificate().subject.CN).toBe('n1 again')

@@ -7,13 +7,13 @@ import { describe, expect, it } from 'vitest'
 import type { TxnCommand } from '../../src/api/commands.ts'
 import type { CommandResult, KeyEntry } from '../../src/api/command-results.ts'
 import { NO_CONDITION } from '../../src/api/commands.ts'
-import { expectInjectedProblem, openBench } from './harness.ts'
-import type { Bench } from './harness.ts'
+import { expectInjectedProblem, openApp } from './harness.ts'
+import type { TestApp } from './harness.ts'
 
 const DONE: CommandResult = { kind: 'txn', revision: 18, succeeded: true, results: [] }
 
-const post = (bench: Bench, document: unknown, query = '', headers: Record<string, string> = {}) =>
-  bench.app.server.inject({
+const post = (fixture: TestApp, document: unknown, query = '', headers: Record<string, string> = {}) =>
+  fixture.app.server.inject({
     method: 'POST',
     url: `/v1/txn${query}`,
     headers,
@@ -21,11 +21,11 @@ const post = (bench: Bench, document: unknown, query = '', headers: Record<strin
   })
 
 async function commandOf(document: unknown, query = ''): Promise<TxnCommand> {
-  const bench = openBench()
-  bench.node.script = () => DONE
-  const answer = await post(bench, document, query)
-  expect(answer.payload).toBe('{"succeeded":true,"revision":18,"results":[]}')
-  return bench.node.writes[0]!.command as TxnCommand
+  const fixture = openApp()
+  fixture.node.script = () => DONE
+  const response = await post(fixture, document, query)
+  expect(response.payload).toBe('{"succeeded":true,"revision":18,"results":[]}')
+  return fixture.node.writes[0]!.command as TxnCommand
 }
 
 const one = (key: string) => ({ from: key, to: `${key}\0` })
@@ -112,7 +112,7 @@ describe('a transaction', () => {
   })
 
   it('returns the result of each operation in the executed branch', async () => {
-    const bench = openBench()
+    const fixture = openApp()
     const entry: KeyEntry = {
       key: 'b',
       value: Buffer.from('x'),
@@ -125,7 +125,7 @@ describe('a transaction', () => {
     const shown = { key: 'b', value: 'x', createRevision: 2, modRevision: 3, version: 2 }
     const { value: _, ...keyOnly } = shown
     const range = { kind: 'range', revision: 18, isMore: true } as const
-    bench.node.script = () => ({
+    fixture.node.script = () => ({
       kind: 'txn',
       revision: 18,
       succeeded: false,
@@ -141,7 +141,7 @@ describe('a transaction', () => {
         { kind: 'txn', revision: 18, succeeded: true, results: [{ kind: 'added', revision: 18, value: -1n }] },
       ],
     })
-    const answer = await post(bench, {
+    const response = await post(fixture, {
       else: [
         { put: { key: 'a', value: '', prev: true } },
         { put: { key: 'b', value: '', prev: true } },
@@ -154,7 +154,7 @@ describe('a transaction', () => {
         { txn: { then: [{ add: { key: 'm', by: -1 } }] } },
       ],
     })
-    expect(answer.json()).toEqual({
+    expect(response.json()).toEqual({
       succeeded: false,
       revision: 18,
       results: [
@@ -169,7 +169,7 @@ describe('a transaction', () => {
         { txn: { succeeded: true, results: [{ add: { value: '-1' } }] } },
       ],
     })
-    expect(answer.headers['quorate-revision']).toBe('18')
+    expect(response.headers['quorate-revision']).toBe('18')
   })
 
   const nested = (depth: number): object => (depth === 0 ? {} : { then: [{ txn: nested(depth - 1) }] })
@@ -218,14 +218,14 @@ describe('a transaction', () => {
     [{ then: [{ add: { key: 'a', by: 1 } }, { delete: { prefix: '' } }] }, 'write the key "a" twice'],
     [{ then: Array.from({ length: 129 }, (_, at) => ({ get: { key: `${at}` } })) }, 'at most 128 operations'],
   ])('explains what is wrong with %j', async (document, detail) => {
-    const bench = openBench()
-    const answer = await post(bench, document)
-    expect(expectInjectedProblem(answer, 400, 'BAD_REQUEST').detail).toContain(detail)
-    expect(bench.node.writes).toEqual([])
+    const fixture = openApp()
+    const response = await post(fixture, document)
+    expect(expectInjectedProblem(response, 400, 'BAD_REQUEST').detail).toContain(detail)
+    expect(fixture.node.writes).toEqual([])
   })
 
   it('rejects malformed and ambiguous bodies', async () => {
-    const bench = openBench()
+    const fixture = openApp()
     const bad = [
       '[]',
       '{',
@@ -234,12 +234,12 @@ describe('a transaction', () => {
       `{"then":${'['.repeat(50)}`,
       '{"if":[{"key":"\\ud800","version":0}]}',
     ]
-    for (const body of bad) expectInjectedProblem(await post(bench, body), 400, 'BAD_REQUEST')
-    expectInjectedProblem(await post(bench, {}, '', { 'content-type': 'text/plain' }), 415, 'UNSUPPORTED_MEDIA_TYPE')
-    expectInjectedProblem(await post(bench, {}, '', { 'if-match': '*' }), 400, 'BAD_REQUEST')
-    expectInjectedProblem(await post(bench, {}, '?prev'), 400, 'BAD_PARAMETER')
-    expectInjectedProblem(await post(bench, ' '.repeat(3 * 1_048_576 + 1)), 413, 'VALUE_TOO_LARGE')
-    expect(bench.node.writes).toEqual([])
+    for (const body of bad) expectInjectedProblem(await post(fixture, body), 400, 'BAD_REQUEST')
+    expectInjectedProblem(await post(fixture, {}, '', { 'content-type': 'text/plain' }), 415, 'UNSUPPORTED_MEDIA_TYPE')
+    expectInjectedProblem(await post(fixture, {}, '', { 'if-match': '*' }), 400, 'BAD_REQUEST')
+    expectInjectedProblem(await post(fixture, {}, '?prev'), 400, 'BAD_PARAMETER')
+    expectInjectedProblem(await post(fixture, ' '.repeat(3 * 1_048_576 + 1)), 413, 'VALUE_TOO_LARGE')
+    expect(fixture.node.writes).toEqual([])
   })
 
   it('can contain a maximum-size value', async () => {
@@ -254,10 +254,10 @@ describe('a transaction', () => {
     ['fenced', 412, 'PRECONDITION_FAILED'],
     ['result-too-large', 400, 'BAD_REQUEST'],
   ] as const)('reports a rejection as %s', async (reason, status, code) => {
-    const bench = openBench()
-    bench.node.script = () => ({ kind: 'refused', revision: 5, reason })
-    const answer = await post(bench, {})
-    expect(expectInjectedProblem(answer, status, code).outcome).toBe('not-applied')
-    expect(answer.headers['quorate-revision']).toBe('5')
+    const fixture = openApp()
+    fixture.node.script = () => ({ kind: 'refused', revision: 5, reason })
+    const response = await post(fixture, {})
+    expect(expectInjectedProblem(response, status, code).outcome).toBe('not-applied')
+    expect(response.headers['quorate-revision']).toBe('5')
   })
 })

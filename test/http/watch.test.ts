@@ -2,10 +2,10 @@
 import { describe, expect, it } from 'vitest'
 import type { KeyEntry } from '../../src/api/command-results.ts'
 import { QuorateError } from '../../src/api/errors.ts'
-import type { WatchEvent } from '../../src/node/facade.ts'
+import type { NodeWatchEvent } from '../../src/node/facade.ts'
 import type { RawConnection } from '../support/raw-http.ts'
-import { eventually, expectInjectedProblem, expectProblem, listenBench, openBench } from './harness.ts'
-import type { SocketBench } from './harness.ts'
+import { eventually, expectInjectedProblem, expectProblem, listenApp, openApp } from './harness.ts'
+import type { ListeningApp } from './harness.ts'
 
 const entry = (key: string, modRevision: number, value = 'x'): KeyEntry => ({
   key,
@@ -17,35 +17,35 @@ const entry = (key: string, modRevision: number, value = 'x'): KeyEntry => ({
   lease: '',
 })
 
-const put = (key: string, revision: number, previous?: KeyEntry): WatchEvent => ({
+const put = (key: string, revision: number, previous?: KeyEntry): NodeWatchEvent => ({
   kind: 'put',
   entry: entry(key, revision),
   previous,
 })
 
-async function watch(bench: SocketBench, query = '', headers: readonly string[] = []): Promise<RawConnection> {
-  const connection = await bench.connect()
-  const lines = [`GET /v1/watch${query} HTTP/1.1`, `Host: localhost:${bench.port}`, ...headers]
+async function watch(fixture: ListeningApp, query = '', headers: readonly string[] = []): Promise<RawConnection> {
+  const connection = await fixture.connect()
+  const lines = [`GET /v1/watch${query} HTTP/1.1`, `Host: localhost:${fixture.port}`, ...headers]
   connection.send(`${lines.join('\r\n')}\r\n\r\n`)
-  await eventually(() => bench.node.watches.length).toBeGreaterThan(0)
+  await eventually(() => fixture.node.watches.length).toBeGreaterThan(0)
   return connection
 }
 
 /** Opens a watch whose events the test supplies. */
 async function scripted(query = '', headers: readonly string[] = []) {
-  const bench = await listenBench()
-  bench.node.isWatchScripted = true
-  const connection = await watch(bench, query, headers)
-  const { sink, request } = bench.node.watches[0]!
-  return { bench, connection, sink, request, state: bench.node.watches[0]! }
+  const fixture = await listenApp()
+  fixture.node.isWatchScripted = true
+  const connection = await watch(fixture, query, headers)
+  const { sink, request } = fixture.node.watches[0]!
+  return { bench: fixture, connection, sink, request, state: fixture.node.watches[0]! }
 }
 
 const NDJSON = ['Accept: application/x-ndjson']
 
 describe('a watch', () => {
   it('streams puts and deletes as server-sent events', async () => {
-    const bench = await listenBench()
-    const connection = await watch(bench, '?prefix=a/&prev')
+    const fixture = await listenApp()
+    const connection = await watch(fixture, '?prefix=a/&prev')
     const { status, headers } = await connection.head()
     expect([
       status,
@@ -53,9 +53,9 @@ describe('a watch', () => {
       headers.get('cache-control'),
       headers.get('quorate-revision'),
     ]).toEqual([200, 'text/event-stream', 'no-store', '1'])
-    await bench.app.server.inject({ method: 'PUT', url: '/v1/kv/a/1', payload: 'one' })
-    await bench.app.server.inject({ method: 'PUT', url: '/v1/kv/b', payload: 'other' })
-    await bench.app.server.inject({ method: 'DELETE', url: '/v1/kv/a/1' })
+    await fixture.app.server.inject({ method: 'PUT', url: '/v1/kv/a/1', payload: 'one' })
+    await fixture.app.server.inject({ method: 'PUT', url: '/v1/kv/b', payload: 'other' })
+    await fixture.app.server.inject({ method: 'DELETE', url: '/v1/kv/a/1' })
     expect(await connection.streamed('id: 4')).toBe(
       'event: progress\nid: 1\ndata: {"revision":1}\n\n' +
         'event: put\nid: 2\ndata: {"revision":2,"key":"a/1","value":"one","createRevision":2,"modRevision":2,"version":1}\n\n' +
@@ -63,7 +63,7 @@ describe('a watch', () => {
         '"prev":{"key":"a/1","value":"one","createRevision":2,"modRevision":2,"version":1}}\n\n',
     )
     connection.close()
-    await eventually(() => bench.node.watches[0]!.isCancelled).toBe(true)
+    await eventually(() => fixture.node.watches[0]!.isCancelled).toBe(true)
   })
 
   it('streams the same events as NDJSON', async () => {
@@ -114,9 +114,9 @@ describe('a watch', () => {
   })
 
   it('sends the current entries first, without ids, then sync', async () => {
-    const bench = await listenBench()
-    await bench.app.server.inject({ method: 'PUT', url: '/v1/kv/a', payload: 'x' })
-    const connection = await watch(bench, '?initial&key=a')
+    const fixture = await listenApp()
+    await fixture.app.server.inject({ method: 'PUT', url: '/v1/kv/a', payload: 'x' })
+    const connection = await watch(fixture, '?initial&key=a')
     await connection.head()
     const text = await connection.streamed('sync')
     expect(text).toMatch(
@@ -149,7 +149,7 @@ describe('a watch', () => {
     ['?revision=7', { 'last-event-id': '41' }, { fromRevision: 42 }],
     ['?revision=70', { 'last-event-id': '41' }, { fromRevision: 70 }],
   ])('%s %o starts at the right revision', async (query, headers, expected) => {
-    const { app, node } = openBench()
+    const { app, node } = openApp()
     // Makes the watch terminate.
     node.failure = new QuorateError('OVERLOADED', 'For a test.')
     expectInjectedProblem(await app.server.inject({ url: `/v1/watch${query}`, headers }), 429, 'OVERLOADED')
@@ -157,7 +157,7 @@ describe('a watch', () => {
   })
 
   it('rejects invalid parameters', async () => {
-    const { app, node } = openBench()
+    const { app, node } = openApp()
     const bad = [
       'revision=x',
       'initial&revision=3',
@@ -170,21 +170,21 @@ describe('a watch', () => {
     for (const query of bad) expectInjectedProblem(await app.server.inject(`/v1/watch?${query}`), 400, 'BAD_PARAMETER')
     expectInjectedProblem(await app.server.inject('/v1/watch?key='), 400, 'KEY_REQUIRED')
     for (const id of ['x', '', '-1', '1, 2', '1e3']) {
-      const answer = await app.server.inject({ url: '/v1/watch', headers: { 'last-event-id': id } })
-      expectInjectedProblem(answer, 400, 'BAD_REQUEST')
+      const response = await app.server.inject({ url: '/v1/watch', headers: { 'last-event-id': id } })
+      expectInjectedProblem(response, 400, 'BAD_REQUEST')
     }
     expect(node.watches).toEqual([])
   })
 
   it('from a compacted revision fails immediately with 410', async () => {
-    const { app, node } = openBench()
+    const { app, node } = openApp()
     node.compactRevision = 9
-    const answer = await app.server.inject('/v1/watch?revision=3')
-    expect(expectInjectedProblem(answer, 410, 'COMPACTED')).toMatchObject({
+    const response = await app.server.inject('/v1/watch?revision=3')
+    expect(expectInjectedProblem(response, 410, 'COMPACTED')).toMatchObject({
       compactRevision: 9,
       outcome: 'not-applied',
     })
-    const failed = openBench()
+    const failed = openApp()
     failed.node.failure = new QuorateError('NO_LEADER', 'There is no leader.')
     expectInjectedProblem(await failed.app.server.inject('/v1/watch'), 503, 'NO_LEADER')
   })
@@ -218,19 +218,19 @@ describe('a watch', () => {
   })
 
   it('ends with its resume position when the server drains, and releases its connection', async () => {
-    const { bench, connection, sink, state } = await scripted()
+    const { bench: fixture, connection, sink, state } = await scripted()
     sink.onEvents(5, [put('a', 5)])
-    await bench.app.drain()
+    await fixture.app.drain()
     await connection.head()
     expect((await connection.streamEnd()).endsWith('event: progress\nid: 5\ndata: {"revision":5}\n\n')).toBe(true)
     expect(state.isCancelled).toBe(true)
-    await bench.app.server.close()
+    await fixture.app.server.close()
   })
 
   it('pauses while the client is not reading, and resumes afterwards', async () => {
     const { connection, sink, state } = await scripted()
     connection.socket.pause()
-    const large: WatchEvent = { kind: 'put', entry: entry('a', 2, 'v'.repeat(1_000_000)), previous: undefined }
+    const large: NodeWatchEvent = { kind: 'put', entry: entry('a', 2, 'v'.repeat(1_000_000)), previous: undefined }
     let taken = 0
     while (sink.onEvents(2 + taken, [{ ...large }])) {
       taken++
@@ -246,10 +246,10 @@ describe('a watch', () => {
   })
 
   it('is encoded once for all watchers', async () => {
-    const bench = await listenBench()
-    bench.node.isWatchScripted = true
-    for (let at = 0; at < 5; at++) await watch(bench)
-    await eventually(() => bench.node.watches.length).toBe(5)
+    const fixture = await listenApp()
+    fixture.node.isWatchScripted = true
+    for (let at = 0; at < 5; at++) await watch(fixture)
+    await eventually(() => fixture.node.watches.length).toBe(5)
     let encodings = 0
     const counted = {
       ...entry('a', 5),
@@ -258,143 +258,143 @@ describe('a watch', () => {
         return Buffer.from('x')
       },
     }
-    const events: WatchEvent[] = [{ kind: 'put', entry: counted, previous: undefined }, put('b', 5)]
-    for (const { sink } of bench.node.watches) sink.onEvents(5, events)
+    const events: NodeWatchEvent[] = [{ kind: 'put', entry: counted, previous: undefined }, put('b', 5)]
+    for (const { sink } of fixture.node.watches) sink.onEvents(5, events)
     expect(encodings).toBe(1)
   })
 
   it('is limited to one per connection', async () => {
-    const { bench, connection, sink } = await scripted()
-    connection.send(`GET /v1/watch HTTP/1.1\r\nHost: localhost:${bench.port}\r\n\r\n`)
-    connection.send(`GET /v1/kv HTTP/1.1\r\nHost: localhost:${bench.port}\r\nAccept: application/x-ndjson\r\n\r\n`)
+    const { bench: fixture, connection, sink } = await scripted()
+    connection.send(`GET /v1/watch HTTP/1.1\r\nHost: localhost:${fixture.port}\r\n\r\n`)
+    connection.send(`GET /v1/kv HTTP/1.1\r\nHost: localhost:${fixture.port}\r\nAccept: application/x-ndjson\r\n\r\n`)
     // The node sees this request only after it has processed the earlier ones.
-    connection.send(`DELETE /v1/kv/a HTTP/1.1\r\nHost: localhost:${bench.port}\r\n\r\n`)
-    await eventually(() => bench.node.writes.length).toBe(1)
+    connection.send(`DELETE /v1/kv/a HTTP/1.1\r\nHost: localhost:${fixture.port}\r\n\r\n`)
+    await eventually(() => fixture.node.writes.length).toBe(1)
     sink.onLagging(1)
     await connection.head()
     expect(await connection.streamEnd()).toContain('lagging')
-    expect([bench.node.watches.length, bench.node.lists.length]).toEqual([1, 0])
+    expect([fixture.node.watches.length, fixture.node.lists.length]).toEqual([1, 0])
   })
 })
 
-const poll = async (bench: SocketBench, query: string): Promise<RawConnection> => {
-  const connection = await bench.connect()
-  connection.send(`GET /v1/kv/a?${query} HTTP/1.1\r\nHost: localhost:${bench.port}\r\n\r\n`)
+const poll = async (fixture: ListeningApp, query: string): Promise<RawConnection> => {
+  const connection = await fixture.connect()
+  connection.send(`GET /v1/kv/a?${query} HTTP/1.1\r\nHost: localhost:${fixture.port}\r\n\r\n`)
   return connection
 }
-const write = (bench: SocketBench, payload: string, key = 'a') =>
-  bench.app.server.inject({ method: 'PUT', url: `/v1/kv/${key}`, payload })
+const write = (fixture: ListeningApp, payload: string, key = 'a') =>
+  fixture.app.server.inject({ method: 'PUT', url: `/v1/kv/${key}`, payload })
 
 describe('the long poll', () => {
   it('responds immediately if the key has already changed after the revision', async () => {
-    const bench = await listenBench()
-    await write(bench, 'one')
-    await write(bench, 'two')
-    const answer = await (await poll(bench, 'wait=30s&after=2')).answer()
-    expect([answer.status, answer.body.toString(), answer.headers.get('etag')]).toEqual([200, 'two', '"3"'])
-    expect(bench.node.watches).toEqual([])
+    const fixture = await listenApp()
+    await write(fixture, 'one')
+    await write(fixture, 'two')
+    const response = await (await poll(fixture, 'wait=30s&after=2')).answer()
+    expect([response.status, response.body.toString(), response.headers.get('etag')]).toEqual([200, 'two', '"3"'])
+    expect(fixture.node.watches).toEqual([])
   })
 
   it('waits for the next change to this key only', async () => {
-    const bench = await listenBench()
-    await write(bench, 'one')
+    const fixture = await listenApp()
+    await write(fixture, 'one')
     for (const query of ['wait=30s&after=2', 'wait=30s']) {
-      const connection = await poll(bench, query)
-      const before = bench.node.watches.length
-      await eventually(() => bench.node.watches.length).toBe(before + 1)
-      await write(bench, 'x', 'b')
-      await write(bench, query)
-      const answer = await connection.answer()
-      expect([answer.status, answer.body.toString()]).toEqual([200, query])
-      expect(answer.headers.get('quorate-revision')).toBe(String(bench.node.revision))
-      expect(bench.node.watches.at(-1)!.isCancelled).toBe(true)
+      const connection = await poll(fixture, query)
+      const before = fixture.node.watches.length
+      await eventually(() => fixture.node.watches.length).toBe(before + 1)
+      await write(fixture, 'x', 'b')
+      await write(fixture, query)
+      const response = await connection.answer()
+      expect([response.status, response.body.toString()]).toEqual([200, query])
+      expect(response.headers.get('quorate-revision')).toBe(String(fixture.node.revision))
+      expect(fixture.node.watches.at(-1)!.isCancelled).toBe(true)
     }
   })
 
   it('returns 404 for a deletion, even one that preceded the request', async () => {
-    const bench = await listenBench()
-    await write(bench, 'one')
-    const connection = await poll(bench, 'wait=30s&after=2')
-    await eventually(() => bench.node.watches.length).toBe(1)
-    await bench.app.server.inject({ method: 'DELETE', url: '/v1/kv/a' })
+    const fixture = await listenApp()
+    await write(fixture, 'one')
+    const connection = await poll(fixture, 'wait=30s&after=2')
+    await eventually(() => fixture.node.watches.length).toBe(1)
+    await fixture.app.server.inject({ method: 'DELETE', url: '/v1/kv/a' })
     expectProblem(await connection.answer(), 404, 'KEY_NOT_FOUND')
-    expectProblem(await (await poll(bench, 'wait=30s&after=2')).answer(), 404, 'KEY_NOT_FOUND')
+    expectProblem(await (await poll(fixture, 'wait=30s&after=2')).answer(), 404, 'KEY_NOT_FOUND')
   })
 
   it('does not wait if the client disconnected during the initial read', async () => {
-    const bench = await listenBench()
-    const read = bench.node.read.bind(bench.node)
+    const fixture = await listenApp()
+    const read = fixture.node.read.bind(fixture.node)
     const reads: (() => void)[] = []
-    bench.node.read = (...parameters) => void reads.push(() => read(...parameters))
+    fixture.node.read = (...parameters) => void reads.push(() => read(...parameters))
     let closed = 0
-    bench.app.server.server.on('connection', (socket) => socket.on('close', () => closed++))
-    const connection = await poll(bench, 'wait=24h')
+    fixture.app.server.server.on('connection', (socket) => socket.on('close', () => closed++))
+    const connection = await poll(fixture, 'wait=24h')
     await eventually(() => reads.length).toBe(1)
     connection.close()
     await eventually(() => closed).toBe(1)
     reads[0]!()
-    await eventually(() => bench.node.watches.map(({ isCancelled }) => isCancelled)).toEqual([true])
+    await eventually(() => fixture.node.watches.map(({ isCancelled }) => isCancelled)).toEqual([true])
   })
 
   it('detects a disconnect, and closes a connection on which pipelined responses accumulate', async () => {
-    const bench = await listenBench()
-    await write(bench, 'x'.repeat(80_000), 'large') // Node.js stops reading when 16 KiB are buffered, or 64 KiB since version 22.
+    const fixture = await listenApp()
+    await write(fixture, 'x'.repeat(80_000), 'large') // Node.js stops reading when 16 KiB are buffered, or 64 KiB since version 22.
     for (const piled of [1, 2]) {
-      const connection = await poll(bench, 'wait=24h')
-      await eventually(() => bench.node.watches.length).toBe(piled)
-      connection.send(`GET /v1/kv/large HTTP/1.1\r\nHost: localhost:${bench.port}\r\n\r\n`.repeat(piled))
+      const connection = await poll(fixture, 'wait=24h')
+      await eventually(() => fixture.node.watches.length).toBe(piled)
+      connection.send(`GET /v1/kv/large HTTP/1.1\r\nHost: localhost:${fixture.port}\r\n\r\n`.repeat(piled))
       if (piled === 1) connection.close()
-      await eventually(() => bench.node.watches.at(-1)!.isCancelled).toBe(true)
+      await eventually(() => fixture.node.watches.at(-1)!.isCancelled).toBe(true)
     }
   })
 
   it('does not leak a timer when it is rejected', async () => {
-    const bench = await listenBench()
+    const fixture = await listenApp()
     const timersBefore = process.getActiveResourcesInfo().filter((kind) => kind === 'Timeout').length
-    const connection = await poll(bench, 'wait=24h')
-    await eventually(() => bench.node.watches.length).toBe(1)
-    const request = `GET /v1/kv/a?wait=24h HTTP/1.1\r\nHost: localhost:${bench.port}\r\n\r\n`
+    const connection = await poll(fixture, 'wait=24h')
+    await eventually(() => fixture.node.watches.length).toBe(1)
+    const request = `GET /v1/kv/a?wait=24h HTTP/1.1\r\nHost: localhost:${fixture.port}\r\n\r\n`
     connection.send(request.repeat(20))
     // The node sees this request only after it has processed the earlier ones.
-    connection.send(`DELETE /v1/kv/a HTTP/1.1\r\nHost: localhost:${bench.port}\r\n\r\n`)
-    await eventually(() => bench.node.writes.length).toBe(1)
+    connection.send(`DELETE /v1/kv/a HTTP/1.1\r\nHost: localhost:${fixture.port}\r\n\r\n`)
+    await eventually(() => fixture.node.writes.length).toBe(1)
     const timers = process.getActiveResourcesInfo().filter((kind) => kind === 'Timeout').length
     expect(timers - timersBefore).toBeLessThan(15)
     connection.close()
-    await eventually(() => bench.node.watches[0]!.isCancelled).toBe(true)
+    await eventually(() => fixture.node.watches[0]!.isCancelled).toBe(true)
   })
 
   it('returns 204 with the last revision seen if nothing changes in time', async () => {
-    const bench = await listenBench()
-    await write(bench, 'one')
-    await write(bench, 'x', 'b')
-    const answer = await (await poll(bench, 'wait=20ms&after=2')).answer()
-    expect([answer.status, answer.headers.get('quorate-revision'), answer.body.length]).toEqual([204, '3', 0])
-    expect(bench.node.watches[0]!.isCancelled).toBe(true)
+    const fixture = await listenApp()
+    await write(fixture, 'one')
+    await write(fixture, 'x', 'b')
+    const response = await (await poll(fixture, 'wait=20ms&after=2')).answer()
+    expect([response.status, response.headers.get('quorate-revision'), response.body.length]).toEqual([204, '3', 0])
+    expect(fixture.node.watches[0]!.isCancelled).toBe(true)
   })
 
   it('ends when the client disconnects or the server shuts down', async () => {
-    const bench = await listenBench()
-    const gone = await poll(bench, 'wait=30s')
-    await eventually(() => bench.node.watches.length).toBe(1)
+    const fixture = await listenApp()
+    const gone = await poll(fixture, 'wait=30s')
+    await eventually(() => fixture.node.watches.length).toBe(1)
     gone.close()
-    await eventually(() => bench.node.watches[0]!.isCancelled).toBe(true)
-    const drained = await poll(bench, 'wait=30s')
-    await eventually(() => bench.node.watches.length).toBe(2)
-    await bench.app.drain()
+    await eventually(() => fixture.node.watches[0]!.isCancelled).toBe(true)
+    const drained = await poll(fixture, 'wait=30s')
+    await eventually(() => fixture.node.watches.length).toBe(2)
+    await fixture.app.drain()
     expect((await drained.answer()).status).toBe(204)
   })
 
   it('reports compacted history and node failures', async () => {
-    const bench = await listenBench()
-    bench.node.revision = 10
-    bench.node.compactRevision = 9
-    const answer = await (await poll(bench, 'wait=30s&after=3')).answer()
-    expect(expectProblem(answer, 410, 'COMPACTED')).toMatchObject({ compactRevision: 9 })
-    bench.node.isWatchScripted = true
-    const connection = await poll(bench, 'wait=30s')
-    await eventually(() => bench.node.watches.length).toBe(2)
-    bench.node.watches[1]!.sink.onFailure(new QuorateError('SHUTTING_DOWN', 'Bye.'))
+    const fixture = await listenApp()
+    fixture.node.revision = 10
+    fixture.node.compactRevision = 9
+    const response = await (await poll(fixture, 'wait=30s&after=3')).answer()
+    expect(expectProblem(response, 410, 'COMPACTED')).toMatchObject({ compactRevision: 9 })
+    fixture.node.isWatchScripted = true
+    const connection = await poll(fixture, 'wait=30s')
+    await eventually(() => fixture.node.watches.length).toBe(2)
+    fixture.node.watches[1]!.sink.onFailure(new QuorateError('SHUTTING_DOWN', 'Bye.'))
     expectProblem(await connection.answer(), 503, 'SHUTTING_DOWN')
   })
 })

@@ -1,7 +1,7 @@
 // Accounts, roles and tokens in the state machine, and what belongs to accounts.
 import { beforeEach, describe, expect, test } from 'vitest'
 import type { AuthChange, Role } from '../../src/api/auth.ts'
-import { CLUSTER_VERSION_MAX, RIGHTS_VERSION } from '../../src/api/cluster-version.ts'
+import { CLUSTER_VERSION_MAX, PERMISSION_RULES_VERSION } from '../../src/api/cluster-version.ts'
 import type { Command } from '../../src/api/commands.ts'
 import type { CommandResult } from '../../src/api/command-results.ts'
 import { put, Replica } from './replica.ts'
@@ -25,7 +25,8 @@ let nowMs: number
 function as(account: string, command: Command): CommandResult {
   const tag = { member: '00000000000000a1', boot: 1, number: 1 }
   const vouch = { authRevision: replica.coordination.auth.revision, accounts: [account], of: [] }
-  return replica.applyBatch({ clusterTimeMs: nowMs, groups: [{ tag, vouch, commands: [command] }] }).results[0]![0]!
+  return replica.applyBatch({ clusterTimeMs: nowMs, groups: [{ tag, authStamp: vouch, commands: [command] }] })
+    .results[0]![0]!
 }
 
 const change = (...changes: AuthChange[]): CommandResult => as('admin', { op: 'auth', isFirst: false, changes })
@@ -132,7 +133,7 @@ describe('the end of a lease that has keys', () => {
 describe('before the upgrade is finished', () => {
   test('all of it is decided as the release before does', () => {
     replica = new Replica()
-    replica.do({ op: 'raise-version', version: RIGHTS_VERSION - 1 })
+    replica.do({ op: 'raise-version', version: PERMISSION_RULES_VERSION - 1 })
     begin(token('admin', 'b', 1_000), enforce)
     expect(change(noToken('a'))).toMatchObject({ kind: 'auth-changed' })
     as('shop', { op: 'lease-grant', lease: LEASE, ttlMs: 9_000 })

@@ -2,9 +2,9 @@
 import * as fc from 'fast-check'
 import { CLUSTER_VERSION_MAX } from '../../src/api/cluster-version.ts'
 import { NO_CONDITION } from '../../src/api/commands.ts'
-import type { Command, Compare, Condition, KeyRange, Once } from '../../src/api/commands.ts'
+import type { Command, Compare, Condition, KeyRange, DedupId } from '../../src/api/commands.ts'
 import { rangeOfKey, rangeOfPrefix } from '../../src/api/ranges.ts'
-import { commandsOfTable, mixOf } from '../api/commands-of-table.ts'
+import { commandArbitraries, mixOf } from '../api/commands-of-table.ts'
 
 export const KEYS = ['a', 'ab', 'b', 'c', '__proto__', '\xff'] as const
 export const SESSIONS = ['00000000000000a1', 'ffffffffffffffff'] as const
@@ -46,8 +46,8 @@ const compare: fc.Arbitrary<Compare> = fc.oneof(
   fc.record({ range, operator, target: fc.constant('lease' as const), operand: fc.oneof(lease, fc.constant('')) }),
 )
 
-const once: fc.Arbitrary<Once> = fc.oneof(
-  fc.tuple(session, fc.integer({ min: 1, max: 30 }), fc.nat({ max: 30 })).map(([session, sequence, below]): Once => {
+const dedup: fc.Arbitrary<DedupId> = fc.oneof(
+  fc.tuple(session, fc.integer({ min: 1, max: 30 }), fc.nat({ max: 30 })).map(([session, sequence, below]): DedupId => {
     const acknowledgedBelow = Math.min(sequence, below) % 12
     return { kind: 'session', session, sequence, acknowledgedBelow }
   }),
@@ -82,7 +82,7 @@ const SAMPLES = {
   name: fc.constantFrom('l', 'l', 'l', 'm'),
   newLease: rarely(fc.oneof(lease, fc.constant(''))),
   newValue: fc.option(value, { nil: undefined }),
-  once: rarely(once),
+  dedup: rarely(dedup),
   onlyWaiting: fc.constantFrom(undefined, true),
   order: fc.constantFrom('key', 'version', 'createRevision', 'modRevision', 'value'),
   owner: fc.constantFrom('', 'ö'),
@@ -90,14 +90,14 @@ const SAMPLES = {
   'put.lease': rarely(lease),
   'put.ttlMs': rarely(ttlMs),
   range,
-  remark: rarely(fc.record({ client: fc.constant('ada'), note: fc.constantFrom('', '', 'why') })),
+  annotation: rarely(fc.record({ client: fc.constant('ada'), note: fc.constantFrom('', '', 'why') })),
   reverse: fc.boolean(),
   revision: fc.nat({ max: 20 }),
   'advance-revision.revision': fc.nat({ max: 60 }),
   'begin-life.revision': fc.nat({ max: 40 }),
   session,
   sessions: fc.array(session, { maxLength: 2 }),
-  sparesPasts: fc.constantFrom(undefined, true),
+  keepsVersions: fc.constantFrom(undefined, true),
   token: fc.integer({ min: 1, max: 4 }),
   'begin-life.token': fc.integer({ min: 1, max: 9 }),
   ttlMs,
@@ -108,7 +108,7 @@ const SAMPLES = {
 }
 
 /** The leader proposes `expire` for what is due: the tests do so, too. */
-const { expire: _, ...table }: Record<string, fc.Arbitrary<Command>> = commandsOfTable(SAMPLES)
+const { expire: _, ...table }: Record<string, fc.Arbitrary<Command>> = commandArbitraries(SAMPLES)
 
 export const anyCommand: fc.Arbitrary<Command> = mixOf(table, {
   put: 12,

@@ -1,7 +1,7 @@
 // Leases, locks, sessions and idempotency keys: one rule for each test, and every refusal. The model test covers their combinations.
 import { describe, expect, test } from 'vitest'
 import { NO_CONDITION } from '../../src/api/commands.ts'
-import type { AddCommand, Command, LockCommand, Once, TxnCommand, TxnOperation } from '../../src/api/commands.ts'
+import type { AddCommand, Command, LockCommand, DedupId, TxnCommand, TxnOperation } from '../../src/api/commands.ts'
 import { rangeOfKey, rangeOfPrefix } from '../../src/api/ranges.ts'
 import { KV_LIMITS } from '../../src/kv/limits.ts'
 import { atRevision, deletion, put, Replica } from './replica.ts'
@@ -25,11 +25,11 @@ const lock = (lease: string, fields: Partial<LockCommand> = {}): LockCommand => 
 })
 const unlock = (token: number): Command => ({ op: 'unlock', kind: 'lock', name: 'l', token })
 const open = (ttlMs = 1000): Command => ({ op: 'session-open', session: SESSION, ttlMs })
-const once = (sequence: number, acknowledgedBelow = 1): { once: Once } => ({
-  once: { kind: 'session', session: SESSION, sequence, acknowledgedBelow },
+const dedup = (sequence: number, acknowledgedBelow = 1): { dedup: DedupId } => ({
+  dedup: { kind: 'session', session: SESSION, sequence, acknowledgedBelow },
 })
-const byKey = (key: string, fingerprint = '00000000000000f1'): { once: Once } => ({
-  once: { kind: 'key', key, fingerprint },
+const byKey = (key: string, fingerprint = '00000000000000f1'): { dedup: DedupId } => ({
+  dedup: { kind: 'key', key, fingerprint },
 })
 const add = (key: string, by: bigint, fields: Partial<AddCommand> = {}): AddCommand => ({
   op: 'add',
@@ -196,7 +196,7 @@ describe('a lock', () => {
 
   test('lets its queue grow to a limit', () => {
     const replica = new Replica()
-    replica.entry(Array.from({ length: KV_LIMITS.lockPlacesMax }, (_, at) => lock(id(at))))
+    replica.entry(Array.from({ length: KV_LIMITS.lockQueueMax }, (_, at) => lock(id(at))))
     expect(replica.do(lock(id(5000)))).toMatchObject(refused('queue-full'))
   })
 
@@ -218,10 +218,10 @@ describe('a session', () => {
   test('applies a repeated write once, and answers it alike, also after a restart', () => {
     const replica = new Replica()
     replica.do(open())
-    const first = replica.do(add('n', 1n, once(1)))
-    expect(replica.do(add('n', 1n, once(1)))).toEqual({ kind: 'replayed', revision: 2, result: first })
+    const first = replica.do(add('n', 1n, dedup(1)))
+    expect(replica.do(add('n', 1n, dedup(1)))).toEqual({ kind: 'replayed', revision: 2, result: first })
     replica.restart()
-    expect(replica.entry([put('x', ''), add('n', 1n, once(1))])[1]).toEqual({
+    expect(replica.entry([put('x', ''), add('n', 1n, dedup(1))])[1]).toEqual({
       kind: 'replayed',
       revision: 3,
       result: first,
@@ -231,14 +231,14 @@ describe('a session', () => {
 
   test('remembers sequences one by one, in whatever order they arrive', () => {
     const replica = new Replica()
-    replica.entry([open(), put('a', '3', once(3)), put('a', '1', once(1)), put('a', '3', once(3))])
+    replica.entry([open(), put('a', '3', dedup(3)), put('a', '1', dedup(1)), put('a', '3', dedup(3))])
     expect(replica.changes.map(({ record }) => String(record.value))).toEqual(['3', '1'])
   })
 
   test('repeats a refusal too: what was told not to be applied never is', () => {
     const replica = new Replica()
-    const write = put('a', '1', { condition: { kind: 'exists' }, ...once(1) })
-    const guarded = put('a', '2', { fence: { lock: 'l', token: 1 }, ...once(2) })
+    const write = put('a', '1', { condition: { kind: 'exists' }, ...dedup(1) })
+    const guarded = put('a', '2', { fence: { lock: 'l', token: 1 }, ...dedup(2) })
     const first = replica.entry([open(), write, guarded]).slice(1)
     replica.entry([put('a', ''), lock(LEASE)])
     expect(replica.entry([write, guarded])).toMatchObject(first.map((result) => ({ kind: 'replayed', result })))
@@ -247,10 +247,10 @@ describe('a session', () => {
 
   test('that is gone executes nothing, and says so', () => {
     const replica = new Replica()
-    expect(replica.do(put('a', '', once(1)))).toMatchObject(refused('session-gone'))
+    expect(replica.do(put('a', '', dedup(1)))).toMatchObject(refused('session-gone'))
     replica.entry([open()], 0)
     replica.entry([due(replica, 1000)], 1000)
-    expect(replica.do(put('a', '', once(1)))).toMatchObject(refused('session-gone'))
+    expect(replica.do(put('a', '', dedup(1)))).toMatchObject(refused('session-gone'))
     for (const op of ['session-keep-alive', 'session-close'] as const)
       expect(replica.do({ op, session: SESSION })).toMatchObject(refused('session-gone'))
     expect(replica.changes).toEqual([])
@@ -260,28 +260,28 @@ describe('a session', () => {
   test('lives on with each use, by cluster time', () => {
     const replica = new Replica()
     replica.entry([open()], 0)
-    replica.entry([put('a', '', once(1))], 900)
+    replica.entry([put('a', '', dedup(1))], 900)
     expect(replica.coordination.session(SESSION)).toEqual({ expiresAtMs: 1900 })
     expect(replica.coordination.due(1899)).toBeUndefined()
   })
 
   test('forgets what was acknowledged, and executes none of it again', () => {
     const replica = new Replica()
-    replica.entry([open(), put('a', '', once(1)), put('a', '', once(2)), put('a', '', once(3, 3))])
+    replica.entry([open(), put('a', '', dedup(1)), put('a', '', dedup(2)), put('a', '', dedup(3, 3))])
     expect(rowsOf(replica)).toHaveLength(2)
-    expect(replica.do(put('a', '', once(2, 1)))).toMatchObject(refused('sequence-forgotten'))
+    expect(replica.do(put('a', '', dedup(2, 1)))).toMatchObject(refused('sequence-forgotten'))
     expect(replica.changes).toHaveLength(3)
   })
 
   test('remembers so many results and no more', () => {
     const replica = new Replica()
     const max = KV_LIMITS.sessionResultsMax
-    replica.entry([open(), ...Array.from({ length: max }, (_, at) => put('a', '', once(at + 1)))])
-    expect(replica.do(put('a', '', once(max + 1)))).toMatchObject(refused('too-many-sequences'))
-    expect(replica.do(put('a', '', once(max + 1, 2)))).toMatchObject({ kind: 'put' })
-    expect(replica.do(put('a', '', once(max + 2, 2)))).toMatchObject(refused('too-many-sequences'))
+    replica.entry([open(), ...Array.from({ length: max }, (_, at) => put('a', '', dedup(at + 1)))])
+    expect(replica.do(put('a', '', dedup(max + 1)))).toMatchObject(refused('too-many-sequences'))
+    expect(replica.do(put('a', '', dedup(max + 1, 2)))).toMatchObject({ kind: 'put' })
+    expect(replica.do(put('a', '', dedup(max + 2, 2)))).toMatchObject(refused('too-many-sequences'))
     replica.restart()
-    expect(replica.do(put('a', '', once(max + 2, 2)))).toMatchObject(refused('too-many-sequences'))
+    expect(replica.do(put('a', '', dedup(max + 2, 2)))).toMatchObject(refused('too-many-sequences'))
   })
 
   test('refuses a result too large to remember before it has any effect, and again when repeated', () => {
@@ -297,9 +297,9 @@ describe('a session', () => {
     }
     replica.entry([open(), put('a', large)])
     const writes = [
-      put('a', '', { wantsPrevious: true, ...once(1) }),
-      deletion('a', { wantsPrevious: true, ...once(2) }),
-      { ...txn(put('b', '', { ttlMs: 5 }), get), ...once(3) },
+      put('a', '', { wantsPrevious: true, ...dedup(1) }),
+      deletion('a', { wantsPrevious: true, ...dedup(2) }),
+      { ...txn(put('b', '', { ttlMs: 5 }), get), ...dedup(3) },
       put('a', '', { wantsPrevious: true, ...byKey('u/1') }),
     ]
     for (const write of writes) expect(replica.do(write)).toMatchObject(refused('result-too-large'))
@@ -312,8 +312,8 @@ describe('a session', () => {
 
   test('opened again is the same one', () => {
     const replica = new Replica()
-    replica.entry([open(), put('a', '', once(1)), open(5000)])
-    expect(replica.do(put('a', '', once(1)))).toMatchObject({ kind: 'replayed' })
+    replica.entry([open(), put('a', '', dedup(1)), open(5000)])
+    expect(replica.do(put('a', '', dedup(1)))).toMatchObject({ kind: 'replayed' })
     expect(replica.coordination.session(SESSION)).toEqual({ expiresAtMs: 5000 })
   })
 

@@ -1,7 +1,7 @@
 // The digest: depends on every logical field, and on nothing about storage.
 import { describe, expect, test } from 'vitest'
 import type { Command } from '../../src/api/commands.ts'
-import { recordShare } from '../../src/kv/digest.ts'
+import { recordHash } from '../../src/kv/digest.ts'
 import type { KeyRecord } from '../../src/kv/types.ts'
 import { hashToHex, ZERO_HASH } from '../../src/lib/hash.ts'
 import { deletion, put, Replica } from './replica.ts'
@@ -17,7 +17,7 @@ const record: KeyRecord = {
   predecessor: undefined,
   skip: undefined,
 }
-const shareOf = (fields: Partial<KeyRecord>): string => hashToHex(recordShare({ ...record, ...fields }))
+const shareOf = (fields: Partial<KeyRecord>): string => hashToHex(recordHash({ ...record, ...fields }))
 const after = (...commands: Command[]): Replica => {
   const replica = new Replica()
   for (const command of commands) replica.do(command)

@@ -1,6 +1,6 @@
 // Limits that were reached: every way to remove items makes room for as many new ones.
 import { describe, expect, test } from 'vitest'
-import type { Command, LockCommand, Once, TxnCommand } from '../../src/api/commands.ts'
+import type { Command, LockCommand, DedupId, TxnCommand } from '../../src/api/commands.ts'
 import type { CommandResult } from '../../src/api/command-results.ts'
 import { KV_LIMITS } from '../../src/kv/limits.ts'
 import type { CoordinationTables } from '../../src/kv/coordination-tables.ts'
@@ -17,11 +17,11 @@ const lock = (lease: string, more: Partial<LockCommand> = {}): Command => {
   const place = { name: 'l', lease, ttlMs: 100, waitMs: 50, owner: '', value: Buffer.alloc(0) }
   return { op: 'lock', kind: 'lock', ...place, ...more }
 }
-const numbered = (sequence: number, acknowledgedBelow = 0, session = SESSION): { once: Once } => ({
-  once: { kind: 'session', session, sequence, acknowledgedBelow },
+const numbered = (sequence: number, acknowledgedBelow = 0, session = SESSION): { dedup: DedupId } => ({
+  dedup: { kind: 'session', session, sequence, acknowledgedBelow },
 })
 
-const byKey = (key: string): { once: Once } => ({ once: { kind: 'key', key, fingerprint: id(1) } })
+const byKey = (key: string): { dedup: DedupId } => ({ dedup: { kind: 'key', key, fingerprint: id(1) } })
 
 const outcomeOf = (result: CommandResult): string => (result.kind === 'refused' ? result.reason : result.kind)
 /** The tables behind what the node sees. */
@@ -54,8 +54,8 @@ describe('there is room again', () => {
 
   test('in the queue of a lock when a place was given back, by its holder or by who waits', () => {
     const replica = new Replica()
-    replica.entry(Array.from({ length: KV_LIMITS.lockPlacesMax }, (_, at) => lock(id(at + 1))))
-    for (const [nth, token] of [1, 500, KV_LIMITS.lockPlacesMax].entries()) {
+    replica.entry(Array.from({ length: KV_LIMITS.lockQueueMax }, (_, at) => lock(id(at + 1))))
+    for (const [nth, token] of [1, 500, KV_LIMITS.lockQueueMax].entries()) {
       const next = lock(id(0xf000 + nth))
       const unlock: Command = { op: 'unlock', kind: 'lock', name: 'l', token }
       const after = lock(id(0xff00 + nth))

@@ -3,7 +3,7 @@
 import { isInRange } from '../../src/api/ranges.ts'
 import type { KeyString } from '../../src/lib/bytes.ts'
 import type {
-  Change,
+  KeyChange,
   KeyPointer,
   KeyRecord,
   KvState,
@@ -61,7 +61,7 @@ export class MapState implements KvState {
     return keys
   }
 
-  put({ pointer, record }: Change): void {
+  put({ pointer, record }: KeyChange): void {
     this.#pointers.set(record.key, pointer)
     this.#records.set(at(record.at), record)
   }
@@ -95,7 +95,7 @@ export class MapState implements KvState {
     for (const record of [...this.#records.values()].sort((a, b) => compareIds(a.at, b.at))) {
       const { revision } = record.at
       if (revision < this.#removedBelow || revision > compactRevision) continue
-      const { predecessor, pastStep } = record
+      const { predecessor, retentionStep: pastStep } = record
       if (predecessor !== undefined && pastStep?.keepsReplaced !== true) this.#records.delete(at(predecessor))
       for (const left of pastStep?.left ?? []) this.#records.delete(at(left))
       if (record.value !== undefined || revision === compactRevision) continue

@@ -12,7 +12,7 @@ import type { CommandResult, KeyEntry } from '../../src/api/command-results.ts'
 import { OPERATIONS } from '../../src/api/operations.ts'
 import { isInRange } from '../../src/api/ranges.ts'
 import { unreachable } from '../../src/lib/assert.ts'
-import type { RefusalReason } from '../../src/api/refusals.ts'
+import type { RejectionReason } from '../../src/api/refusals.ts'
 
 export type Entries = ReadonlyMap<string, KeyEntry>
 
@@ -22,7 +22,7 @@ export interface ModelLease {
   readonly isPrivate: boolean
 }
 
-export interface ModelPlace {
+export interface ModelQueueEntry {
   readonly token: number
   readonly lock: string
   readonly lease: string
@@ -57,7 +57,7 @@ export interface State {
   lastToken: number
   version: number
   leases: ReadonlyMap<string, ModelLease>
-  places: readonly ModelPlace[]
+  places: readonly ModelQueueEntry[]
   sessions: ReadonlyMap<string, ModelSession>
   idempotency: ReadonlyMap<string, { fingerprint: string; expiresAtMs: number; result: CommandResult }>
   changes: readonly ModelChange[]
@@ -95,17 +95,17 @@ export const history = {
     return { kind: 'purged', revision: state.revision, index, currentRevision: current?.modRevision ?? 0 }
   },
 
-  compact(state: State, { revision, sparesPasts = false }: CompactCommand): void {
-    if (revision > state.revision) throw new Refusal('future-revision')
-    if (revision <= (sparesPasts ? state.compactRevision : state.forgottenBelow)) throw new Refusal('compacted')
+  compact(state: State, { revision, keepsVersions: sparesPasts = false }: CompactCommand): void {
+    if (revision > state.revision) throw new Rejection('future-revision')
+    if (revision <= (sparesPasts ? state.compactRevision : state.forgottenBelow)) throw new Rejection('compacted')
     state.compactRevision = Math.max(state.compactRevision, revision)
     if (!sparesPasts) state.forgottenBelow = revision
   },
 }
 
-export class Refusal extends Error {
-  readonly reason: RefusalReason
-  constructor(reason: RefusalReason) {
+export class Rejection extends Error {
+  readonly reason: RejectionReason
+  constructor(reason: RejectionReason) {
     super(reason)
     this.reason = reason
   }
@@ -147,9 +147,9 @@ export function isMet(condition: Condition, currentRevision: number): boolean {
 
 /** The cluster version that the command, or an operation of the transaction, needs. */
 export function versionOf(command: Command | TxnOperation): number {
-  if ('remark' in command && command.remark !== undefined && command.remark.note !== '')
+  if ('annotation' in command && command.annotation !== undefined && command.annotation.note !== '')
     return Math.max(5, OPERATIONS[command.op].since)
-  if (command.op === 'compact' && command.sparesPasts === true) return 5
+  if (command.op === 'compact' && command.keepsVersions === true) return 5
   if (command.op !== 'txn') return OPERATIONS[command.op].since
   return Math.max(1, ...[...command.success, ...command.failure].map(versionOf))
 }
@@ -182,6 +182,6 @@ export function holds(compare: Compare, live: Entries): boolean {
 
 export function leaseIn({ leases }: State, id: string): ModelLease {
   const lease = leases.get(id)
-  if (lease === undefined) throw new Refusal('lease-not-found')
+  if (lease === undefined) throw new Rejection('lease-not-found')
   return lease
 }

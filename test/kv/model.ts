@@ -1,16 +1,16 @@
 // A second state machine, simple and slow: it keeps a complete map for every revision, copies everything before each command, and restores the
 // copy after a refusal. The real one must give exactly the same results.
-import type { Command, LockKind, Once, PutCommand, TxnCommand, TxnOperation } from '../../src/api/commands.ts'
+import type { Command, LockKind, DedupId, PutCommand, TxnCommand, TxnOperation } from '../../src/api/commands.ts'
 import type { CommandResult, KeyEntry, TxnOperationResult } from '../../src/api/command-results.ts'
-import type { RefusalReason } from '../../src/api/refusals.ts'
+import type { RejectionReason } from '../../src/api/refusals.ts'
 import { ELECTION_FENCE_VERSION, HISTORY_VERSION } from '../../src/api/cluster-version.ts'
 import { encodeResult } from '../../src/api/result-codec.ts'
 import { unreachable } from '../../src/lib/assert.ts'
 import { findIn, getIn, keysIn } from './model-reads.ts'
 import { privateLeaseId } from '../../src/kv/key-commands.ts'
 import { KV_LIMITS } from '../../src/kv/limits.ts'
-import { history, holds, initialState, isMet, leaseIn, lockOf, Refusal, versionOf, without } from './model-state.ts'
-import type { Entries, ModelLease, ModelPlace, State } from './model-state.ts'
+import { history, holds, initialState, isMet, leaseIn, lockOf, Rejection, versionOf, without } from './model-state.ts'
+import type { Entries, ModelLease, ModelQueueEntry, State } from './model-state.ts'
 
 export class Model {
   /** By revision. */
@@ -47,17 +47,17 @@ export class Model {
   }
 
   execute(command: Command): CommandResult {
-    return 'once' in command && command.once ? this.#once(command, command.once) : this.#run(command)
+    return 'dedup' in command && command.dedup ? this.#dedup(command, command.dedup) : this.#run(command)
   }
 
   #run(command: Command, bytesMax = Infinity): CommandResult {
     const before = { ...this.state }
     try {
       const result = this.#perform(command)
-      if (encodeResult(result).length > bytesMax) throw new Refusal('result-too-large')
+      if (encodeResult(result).length > bytesMax) throw new Rejection('result-too-large')
       return result
     } catch (error) {
-      if (!(error instanceof Refusal)) throw error
+      if (!(error instanceof Rejection)) throw error
       this.state = before
       this.#isInTxn = false
       const isOfCompaction = command.op === 'compact' && error.reason !== 'upgrade-pending'
@@ -66,41 +66,41 @@ export class Model {
     }
   }
 
-  #once(command: Command, once: Once): CommandResult {
+  #dedup(command: Command, dedup: DedupId): CommandResult {
     const { revision } = this
-    const refused = (reason: RefusalReason): CommandResult => ({ kind: 'refused', revision, reason })
-    if (once.kind === 'key') {
-      const known = this.state.idempotency.get(once.key)
+    const refused = (reason: RejectionReason): CommandResult => ({ kind: 'refused', revision, reason })
+    if (dedup.kind === 'key') {
+      const known = this.state.idempotency.get(dedup.key)
       if (known !== undefined && known.expiresAtMs > this.#nowMs) {
-        if (known.fingerprint !== once.fingerprint) return refused('idempotency-mismatch')
+        if (known.fingerprint !== dedup.fingerprint) return refused('idempotency-mismatch')
         return { kind: 'replayed', revision, result: known.result }
       }
       const result = this.#run(command, KV_LIMITS.resultBytesMax)
       const expiresAtMs = this.#nowMs + KV_LIMITS.idempotencyMs
-      const { fingerprint } = once
-      this.state.idempotency = new Map(this.state.idempotency).set(once.key, { fingerprint, expiresAtMs, result })
+      const { fingerprint } = dedup
+      this.state.idempotency = new Map(this.state.idempotency).set(dedup.key, { fingerprint, expiresAtMs, result })
       return result
     }
-    const session = this.state.sessions.get(once.session)
+    const session = this.state.sessions.get(dedup.session)
     if (session === undefined) return refused('session-gone')
-    const acknowledgedBelow = Math.max(session.acknowledgedBelow, once.acknowledgedBelow)
+    const acknowledgedBelow = Math.max(session.acknowledgedBelow, dedup.acknowledgedBelow)
     const results = new Map([...session.results].filter(([sequence]) => sequence >= acknowledgedBelow))
     const used = { ...session, expiresAtMs: this.#nowMs + session.ttlMs, acknowledgedBelow, results }
-    this.state.sessions = new Map(this.state.sessions).set(once.session, used)
-    if (once.sequence < acknowledgedBelow) return refused('sequence-forgotten')
-    const known = results.get(once.sequence)
+    this.state.sessions = new Map(this.state.sessions).set(dedup.session, used)
+    if (dedup.sequence < acknowledgedBelow) return refused('sequence-forgotten')
+    const known = results.get(dedup.sequence)
     if (known !== undefined) return { kind: 'replayed', revision, result: known }
     const result = this.#run(command, KV_LIMITS.resultBytesMax)
-    results.set(once.sequence, result)
+    results.set(dedup.sequence, result)
     return result
   }
 
   #perform(command: Command): CommandResult {
-    if (this.state.version < versionOf(command)) throw new Refusal('upgrade-pending')
+    if (this.state.version < versionOf(command)) throw new Rejection('upgrade-pending')
     if ('fence' in command && command.fence !== undefined) {
       const { lock, token } = command.fence
       const kinds: LockKind[] = this.state.version >= ELECTION_FENCE_VERSION ? ['lock', 'election'] : ['lock']
-      if (kinds.every((kind) => this.#queue(kind, lock)[0]?.token !== token)) throw new Refusal('fenced')
+      if (kinds.every((kind) => this.#queue(kind, lock)[0]?.token !== token)) throw new Rejection('fenced')
     }
     switch (command.op) {
       case 'put':
@@ -177,10 +177,10 @@ export class Model {
       case 'add': {
         const current = this.live.get(operation.key)
         const text = current === undefined ? '0' : Buffer.from(current.value).toString('latin1')
-        if (!/^-?\d{1,19}$/.test(text) || BigInt(text).toString() !== text) throw new Refusal('not-a-number')
+        if (!/^-?\d{1,19}$/.test(text) || BigInt(text).toString() !== text) throw new Rejection('not-a-number')
         const value = BigInt(text) + operation.by
         if (BigInt.asIntN(64, value) !== value || BigInt.asIntN(64, BigInt(text)) !== BigInt(text))
-          throw new Refusal('not-a-number')
+          throw new Rejection('not-a-number')
         const content = { contentType: current?.contentType ?? '', lease: current?.lease ?? '' }
         this.#change(operation.key, { value: Buffer.from(String(value)), ...content })
         return { kind: 'added', revision: this.revision, value }
@@ -197,10 +197,10 @@ export class Model {
         return findIn(this.live, this.revision, operation)
       case 'revise': {
         const current = this.live.get(operation.key)
-        if (current === undefined) throw new Refusal('key-missing')
+        if (current === undefined) throw new Rejection('key-missing')
         const { newValue, newLease, wantsPrevious } = operation
         if (newLease !== undefined && newLease !== '' && !this.state.leases.has(newLease))
-          throw new Refusal('lease-not-found')
+          throw new Rejection('lease-not-found')
         const kept = newValue === undefined ? current : { value: newValue, contentType: '' }
         this.#change(operation.key, { ...kept, lease: newLease ?? current.lease })
         return { kind: 'put', revision: this.revision, isCreated: false, previous: wantsPrevious ? current : undefined }
@@ -226,7 +226,7 @@ export class Model {
   #put(command: PutCommand): TxnOperationResult {
     const { key, value, contentType, ttlMs } = command
     let lease = command.lease ?? ''
-    if (lease !== '' && !this.state.leases.has(lease)) throw new Refusal('lease-not-found')
+    if (lease !== '' && !this.state.leases.has(lease)) throw new Rejection('lease-not-found')
     if (ttlMs !== undefined) {
       do lease = privateLeaseId(this.#index, this.#privateLeases++)
       while (this.state.leases.has(lease))
@@ -302,7 +302,7 @@ export class Model {
       case 'session-keep-alive': {
         const { session } = command
         const known = state.sessions.get(session)
-        if (known === undefined && command.op === 'session-keep-alive') throw new Refusal('session-gone')
+        if (known === undefined && command.op === 'session-keep-alive') throw new Rejection('session-gone')
         const ttlMs = command.op === 'session-open' ? command.ttlMs : known!.ttlMs
         const fields = { acknowledgedBelow: 0, results: new Map(), ...known, ttlMs, expiresAtMs: this.#nowMs + ttlMs }
         state.sessions = new Map(state.sessions).set(session, fields)
@@ -314,7 +314,7 @@ export class Model {
       case 'begin-life':
         return this.#beginLife(command)
       case 'session-close':
-        if (!state.sessions.has(command.session)) throw new Refusal('session-gone')
+        if (!state.sessions.has(command.session)) throw new Rejection('session-gone')
         state.sessions = without(state.sessions, command.session)
         return { kind: 'session-closed', revision }
       case 'expire':
@@ -332,22 +332,22 @@ export class Model {
     const queue = this.#queue(command.op === 'proclaim' ? 'election' : command.kind, command.name)
     if (command.op === 'lock') {
       const { lease, owner, value, ttlMs, waitMs } = command
-      if (state.leases.has(lease)) throw new Refusal('lease-exists')
+      if (state.leases.has(lease)) throw new Rejection('lease-exists')
       const isHeld = queue.length === 0
-      if (!isHeld && waitMs === 0) throw new Refusal('locked')
+      if (!isHeld && waitMs === 0) throw new Rejection('locked')
       this.#grant(lease, ttlMs, isHeld ? ttlMs : waitMs + ttlMs)
       const token = ++state.lastToken
       state.places = [...state.places, { token, lock: lockOf(command.kind, command.name), lease, owner, value }]
       return { kind: 'lock', revision, token, lease, isHeld }
     }
     const place = queue.find(({ token }) => token === command.token)
-    if (place === undefined) throw new Refusal('token-not-found')
+    if (place === undefined) throw new Rejection('token-not-found')
     if (command.op === 'unlock') {
-      if (command.onlyWaiting === true && place === queue[0]) throw new Refusal('held')
+      if (command.onlyWaiting === true && place === queue[0]) throw new Rejection('held')
       this.#end(place.lease)
       return { kind: 'unlocked', revision: this.revision, wasHeld: place === queue[0] }
     }
-    if (place !== queue[0]) throw new Refusal('fenced')
+    if (place !== queue[0]) throw new Rejection('fenced')
     state.places = state.places.map((other) =>
       other === place ? Object.assign({}, place, { value: command.value }) : other,
     )
@@ -380,7 +380,7 @@ export class Model {
     return { kind: 'expired', revision: this.revision, count }
   }
 
-  #queue(kind: LockKind, name: string): ModelPlace[] {
+  #queue(kind: LockKind, name: string): ModelQueueEntry[] {
     return this.state.places.filter(({ lock }) => lock === lockOf(kind, name))
   }
 
@@ -389,7 +389,7 @@ export class Model {
     void (this.state.leases = new Map(this.state.leases).set(id, { ...this.#lease(id), expiresAtMs }))
 
   #grant(id: string, ttlMs: number, livesMs: number): void {
-    if (this.state.leases.has(id)) throw new Refusal('lease-exists')
+    if (this.state.leases.has(id)) throw new Rejection('lease-exists')
     const lease = { ttlMs, expiresAtMs: this.#nowMs + livesMs, isPrivate: false }
     this.state.leases = new Map(this.state.leases).set(id, lease)
   }

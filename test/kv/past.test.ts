@@ -2,13 +2,13 @@
 import { describe, expect, test } from 'vitest'
 import { Prng } from '../../src/lib/prng.ts'
 import { KV_LIMITS } from '../../src/kv/limits.ts'
-import { pastAfter, valuesOf, weightOf } from '../../src/kv/past.ts'
+import { versionsAfterPut, decodeVersions, weightOf } from '../../src/kv/past.ts'
 import { deletion, put, Replica } from './replica.ts'
 
 const SEED = process.env['SEED'] ?? 'pasts'
 const UNIT = 256
-const MAX = KV_LIMITS.pastBytesMax / UNIT
-const BRIEF_MAX = KV_LIMITS.pastBriefBytesMax / UNIT
+const MAX = KV_LIMITS.retainedBytesMax / UNIT
+const BRIEF_MAX = KV_LIMITS.shortLivedBytesMax / UNIT
 
 /** Keys of which only the pasts are kept. */
 class Pasts {
@@ -26,7 +26,7 @@ class Pasts {
       this.keys.set(key, { at, weight, sinceS: 0, changes: 1, past: undefined, entered: [] })
       return []
     }
-    const { past, step } = pastAfter(last.past, last, this.revision, { weight: this.weight, nowS: stoodS })
+    const { past, step } = versionsAfterPut(last.past, last, this.revision, { weight: this.weight, nowS: stoodS })
     this.weight += (past?.weight ?? 0) - (last.past?.weight ?? 0)
     const left = step?.left.map(({ revision }) => revision) ?? []
     const entered = last.entered.filter((revision) => !left.includes(revision))
@@ -36,7 +36,7 @@ class Pasts {
   }
 
   values(key) {
-    return valuesOf(this.keys.get(key).past).map(({ at }) => at.revision)
+    return decodeVersions(this.keys.get(key).past).map(({ at }) => at.revision)
   }
 }
 
@@ -56,8 +56,8 @@ describe('the past of a key', () => {
       const { entered, past } = pasts.keys.get(key)
       // Each value that entered is there until the step of a change names it.
       expect(pasts.values(key)).toEqual(entered)
-      expect(entered.length).toBeLessThanOrEqual(KV_LIMITS.pastValuesMax)
-      expect(past?.weight ?? 0).toBe(valuesOf(past).reduce((sum, { weight }) => sum + weight, 0))
+      expect(entered.length).toBeLessThanOrEqual(KV_LIMITS.retainedVersionsMax)
+      expect(past?.weight ?? 0).toBe(decodeVersions(past).reduce((sum, { weight }) => sum + weight, 0))
       expect(pasts.weight).toBeLessThanOrEqual(MAX)
     }
     expect(pasts.weight).toBeGreaterThan(MAX / 2)
@@ -94,7 +94,7 @@ const started = () => {
   replica.do({ op: 'raise-version', version: 5 })
   return replica
 }
-const pastOf = (replica, key) => valuesOf(replica.state.peek(key)?.past).map(({ at }) => at.revision)
+const pastOf = (replica, key) => decodeVersions(replica.state.peek(key)?.past).map(({ at }) => at.revision)
 
 describe('a state machine', () => {
   test('keeps no past before cluster version 5, and from then on the values of before, too', () => {
@@ -109,7 +109,7 @@ describe('a state machine', () => {
   test('ends the past of a key with its deletion', () => {
     const replica = started()
     replica.entry([put('a', '1'), put('a', '2'), put('a', '3'), deletion('a'), put('a', '4'), put('a', '5')])
-    expect(replica.changes[3].record.pastStep).toEqual({
+    expect(replica.changes[3].record.retentionStep).toEqual({
       keepsReplaced: false,
       left: [
         { revision: 2, sub: 0 },
@@ -121,7 +121,7 @@ describe('a state machine', () => {
 
   test('knows since when no deletion is missing, except those by the end of a lease', () => {
     const replica = started()
-    const spare = (revision) => replica.do({ op: 'compact', revision, sparesPasts: true })
+    const spare = (revision) => replica.do({ op: 'compact', revision, keepsVersions: true })
     replica.entry([put('a', '1'), deletion('a'), put('b', '1', { ttlMs: 10 }), put('c', '1')])
     spare(replica.meta.revision)
     expect(replica.meta.past.deletionsFrom).toBe(3)
@@ -143,8 +143,8 @@ describe('a state machine', () => {
     const replica = started()
     replica.entry([put('a', '1'), put('a', '2'), put('a', '3')])
     expect(replica.meta.past.weight).toBe(6)
-    expect(replica.do({ op: 'compact', revision: 4, sparesPasts: true }).kind).toBe('compacted')
-    expect(replica.do({ op: 'compact', revision: 4, sparesPasts: true }).reason).toBe('compacted')
+    expect(replica.do({ op: 'compact', revision: 4, keepsVersions: true }).kind).toBe('compacted')
+    expect(replica.do({ op: 'compact', revision: 4, keepsVersions: true }).reason).toBe('compacted')
     expect(replica.do({ op: 'compact', revision: 3 })).toEqual({ kind: 'compacted', revision: 4 })
     expect(replica.meta.past).toMatchObject({ forgottenBelow: 3, weight: 6 })
     expect(replica.do({ op: 'compact', revision: 4 })).toEqual({ kind: 'compacted', revision: 4 })

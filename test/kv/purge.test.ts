@@ -8,14 +8,14 @@ const SESSION = '00000000000000a1'
 const SECRET = 'the secret'
 
 const purge = (purgedKey) => ({ op: 'purge', purgedKey })
-const inSession = (sequence) => ({ once: { kind: 'session', session: SESSION, sequence, acknowledgedBelow: 0 } })
-const withKey = (key) => ({ once: { kind: 'key', key, fingerprint: '00000000000000f1' } })
-const readAll = (once) => ({
+const inSession = (sequence) => ({ dedup: { kind: 'session', session: SESSION, sequence, acknowledgedBelow: 0 } })
+const withKey = (key) => ({ dedup: { kind: 'key', key, fingerprint: '00000000000000f1' } })
+const readAll = (dedup) => ({
   op: 'txn',
   compares: [],
   success: [{ op: 'get', range: rangeOfPrefix(''), limit: 10, reverse: false, keysOnly: false, countOnly: false }],
   failure: [],
-  ...once,
+  ...dedup,
 })
 
 let replica

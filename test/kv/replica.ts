@@ -5,14 +5,14 @@ import type { Command, DeleteCommand, PutCommand } from '../../src/api/commands.
 import type { CommandResult } from '../../src/api/command-results.ts'
 import type { EntryBatch } from '../../src/api/log-entries.ts'
 import { initialMeta, KvStateMachine } from '../../src/kv/index.ts'
-import type { Applied, Change, CoordinationState, KvMeta, LockChange, ReadSet } from '../../src/kv/index.ts'
+import type { EntryEffects, KeyChange, CoordinationState, KvMeta, LockChange, ReadSet } from '../../src/kv/index.ts'
 import { encodeBatch } from '../api/command-codec-samples.ts'
 import { MapState } from './map-state.ts'
 
 export class Replica {
   readonly state: MapState
   machine: KvStateMachine
-  readonly changes: Change[] = []
+  readonly changes: KeyChange[] = []
   readonly lockChanges: LockChange[] = []
   /** The reads of the last entry, step by step. */
   reads: ReadSet[] = []
@@ -43,11 +43,11 @@ export class Replica {
     return this.apply(encodeBatch({ clusterTimeMs, groups })).results[0] ?? []
   }
 
-  apply(data: Uint8Array): Applied {
+  apply(data: Uint8Array): EntryEffects {
     return this.applyBatch(decodeEntry(data))
   }
 
-  applyBatch(batch: EntryBatch): Applied {
+  applyBatch(batch: EntryBatch): EntryEffects {
     this.reads = []
     const run = this.machine.begin(batch, { term: 1, index: this.meta.index + 1 }, this.state)
     for (let wanted = run.next(); wanted !== undefined; wanted = run.next()) {

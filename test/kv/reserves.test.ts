@@ -17,7 +17,7 @@ const lock = (kind: LockKind, number: number, name = 'l'): LockCommand => {
 const raise = (version: number): Command => ({ op: 'raise-version', version })
 const outcomes = (replica: Replica, commands: Command[]): string[] =>
   replica.entry(commands).map((result) => (result.kind === 'refused' ? result.reason : result.kind))
-const byKey = (key: string) => ({ once: { kind: 'key', key, fingerprint: id(1) } as const })
+const byKey = (key: string) => ({ dedup: { kind: 'key', key, fingerprint: id(1) } as const })
 
 describe('reserves', { timeout: 120_000 }, () => {
   test('keys with a TTL leave room for locks, elections and granted leases, up to their reserves', () => {

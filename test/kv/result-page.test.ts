@@ -7,7 +7,7 @@ const SESSION = '00000000000000a1'
 const open: Command = { op: 'session-open', session: SESSION, ttlMs: 1_000 }
 
 const numbered = (key: string, sequence: number, acknowledgedBelow: number): PutCommand =>
-  put(key, '', { once: { kind: 'session', session: SESSION, sequence, acknowledgedBelow } })
+  put(key, '', { dedup: { kind: 'session', session: SESSION, sequence, acknowledgedBelow } })
 
 const rowCount = (replica: Replica): number => replica.state.rowsReversed().size
 

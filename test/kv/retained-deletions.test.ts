@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest'
 import { ALL_KEYS, rangeOfKey, rangeOfPrefix } from '../../src/api/ranges.ts'
 import { DeletionIndex, deletionsKnownFrom } from '../../src/kv/deletion-index.ts'
 import { KV_LIMITS } from '../../src/kv/limits.ts'
-import { UNIT_BYTES, valuesOf } from '../../src/kv/past.ts'
+import { UNIT_BYTES, decodeVersions } from '../../src/kv/past.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import { deletion, put, Replica } from './replica.ts'
 
@@ -17,10 +17,10 @@ function started(version = 6) {
 
 function compact(replica) {
   replica.do(put('marker', ''))
-  replica.do({ op: 'compact', revision: replica.meta.revision, sparesPasts: true })
+  replica.do({ op: 'compact', revision: replica.meta.revision, keepsVersions: true })
 }
 
-const versionsOf = (replica, key) => valuesOf(replica.state.peek(key)?.past).map(({ at }) => at.revision)
+const versionsOf = (replica, key) => decodeVersions(replica.state.peek(key)?.past).map(({ at }) => at.revision)
 const knownFrom = (replica, prefix) => deletionsKnownFrom(replica.meta, rangeOfPrefix(prefix))
 const weightOf = (replica) => (replica.meta.past.deletions ?? []).reduce((sum, { weight }) => sum + weight, 0)
 
@@ -52,7 +52,7 @@ describe('the state machine', () => {
     replica.entry(jobs.flatMap((key) => [put(key, 'job'), deletion(key)]))
     replica.entry([deletion('shop/a')], 60_000)
     compact(replica)
-    expect(weightOf(replica) * UNIT_BYTES).toBeLessThanOrEqual(KV_LIMITS.pastBriefBytesMax)
+    expect(weightOf(replica) * UNIT_BYTES).toBeLessThanOrEqual(KV_LIMITS.shortLivedBytesMax)
     expect(versionsOf(replica, 'shop/a')).toEqual([2])
     expect(knownFrom(replica, 'shop/')).toBeLessThanOrEqual(1)
     expect(knownFrom(replica, 'queue/')).toBe(8_003)

@@ -2,7 +2,7 @@
 import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { DEFAULT_RETENTION, initialMeta, Retention } from '../../src/kv/index.ts'
-import type { Change, KvMeta, RetentionLimits } from '../../src/kv/index.ts'
+import type { KeyChange, KvMeta, RetentionLimits } from '../../src/kv/index.ts'
 
 const NEVER = 2 ** 50
 const unlimited: RetentionLimits = { ageMs: NEVER, revisions: NEVER, bytes: NEVER }
@@ -37,9 +37,9 @@ class Store {
   }
 }
 
-function changeOf(valueBytes: number): Change {
+function changeOf(valueBytes: number): KeyChange {
   const record = { key: 'k', value: Buffer.alloc(valueBytes), contentType: '' }
-  return { record } as unknown as Change
+  return { record } as unknown as KeyChange
 }
 
 describe('retention', () => {

@@ -114,7 +114,7 @@ describe('a session that ends', () => {
   const SESSION: SessionId = '00000000000000b1'
   const open: Command = { op: 'session-open', session: SESSION, ttlMs: 1_000 }
   const write = (sequence: number): Command =>
-    put('k', String(sequence), { once: { kind: 'session', session: SESSION, sequence, acknowledgedBelow: 1 } })
+    put('k', String(sequence), { dedup: { kind: 'session', session: SESSION, sequence, acknowledgedBelow: 1 } })
 
   test.each<[string, Command]>([
     ['closed', { op: 'session-close', session: SESSION }],

@@ -5,8 +5,8 @@ import { describe, expect, test } from 'vitest'
 import type { Command } from '../../src/api/commands.ts'
 import type { CommandResult, KeyEntry } from '../../src/api/command-results.ts'
 import { decodeResult, encodeResult } from '../../src/api/result-codec.ts'
-import { recordShare, rowShare } from '../../src/kv/digest.ts'
-import { valuesOf } from '../../src/kv/past.ts'
+import { recordHash, rowHash } from '../../src/kv/digest.ts'
+import { decodeVersions } from '../../src/kv/past.ts'
 import { seekFromPointer, seekFromRecord } from '../../src/kv/skip-list.ts'
 import type { SeekStep } from '../../src/kv/skip-list.ts'
 import { addHash, hashToHex, ZERO_HASH } from '../../src/lib/hash.ts'
@@ -56,7 +56,7 @@ function readAt(replica: Replica, key: string, revision: number): KeyEntry | und
 
 /** Each value that the past of a key names is there, and was current for as long as it says. */
 function expectPast(replica: Replica, model: Model, key: string): void {
-  for (const { at, end } of valuesOf(replica.state.peek(key)?.past)) {
+  for (const { at, end } of decodeVersions(replica.state.peek(key)?.past)) {
     // A tombstone that was replaced in its own revision was never current.
     if (end <= model.state.forgottenBelow || end === at.revision) continue
     const record = replica.state.record(at)!
@@ -70,9 +70,9 @@ function liveSum(replica: Replica): Hash64 {
   let sum = ZERO_HASH
   for (const key of replica.state.keys()) {
     const pointer = replica.state.peek(key)!
-    if (!pointer.isTombstone) sum = addHash(sum, recordShare(replica.state.record(pointer.at)!))
+    if (!pointer.isTombstone) sum = addHash(sum, recordHash(replica.state.record(pointer.at)!))
   }
-  for (const [key, value] of replica.state.rows()) sum = addHash(sum, rowShare(key, value))
+  for (const [key, value] of replica.state.rows()) sum = addHash(sum, rowHash(key, value))
   return sum
 }
 
@@ -108,7 +108,7 @@ const counters = (meta: KvMeta): KvMeta => ({ ...meta, index: 0, term: 0 })
 /** Ids of private leases, the results of purges and the order of idempotency keys follow from the index of the entry. */
 function isIndependent(command: Command): boolean {
   const text = JSON.stringify(command, (_key, value: unknown) => (typeof value === 'bigint' ? String(value) : value))
-  return command.op !== 'purge' && !text.includes('"ttlMs"') && !('once' in command && command.once?.kind === 'key')
+  return command.op !== 'purge' && !text.includes('"ttlMs"') && !('dedup' in command && command.dedup?.kind === 'key')
 }
 
 describe('a random log', () => {

@@ -187,8 +187,8 @@ describe('a transaction', () => {
     const replica = new Replica()
     const large = 'x'.repeat(1_048_576)
     replica.entry(Array.from({ length: 40 }, (_, at) => put(`k${String(at).padStart(2, '0')}`, large)))
-    const refusal = replica.do(txn({ success: [put('new', ''), get(ALL_KEYS)] }))
-    expect(refusal).toMatchObject({ kind: 'refused', reason: 'result-too-large' })
+    const rejection = replica.do(txn({ success: [put('new', ''), get(ALL_KEYS)] }))
+    expect(rejection).toMatchObject({ kind: 'refused', reason: 'result-too-large' })
     expect(replica.reads.flatMap(({ records }) => records).length).toBeLessThanOrEqual(16)
     expect(replica.do(txn({ success: [get(ALL_KEYS, { limit: 4 })] }))).toMatchObject({ kind: 'txn' })
     // What is deleted beforehand is not fetched for the read behind it.

@@ -1,6 +1,6 @@
 // Work that is one item ahead of its reader.
 import { describe, expect, it } from 'vitest'
-import { ahead } from '../../src/lib/ahead.ts'
+import { prefetchMap } from '../../src/lib/ahead.ts'
 
 async function* counted(asked, end) {
   for (let item = 1; item <= end; item++) {
@@ -12,7 +12,7 @@ async function* counted(asked, end) {
 describe('work ahead', () => {
   it('gives all results in order, and has begun one more than the reader has', async () => {
     const begun = []
-    const results = ahead(counted([], 4), async (item) => {
+    const results = prefetchMap(counted([], 4), async (item) => {
       begun.push(item)
       return item * 10
     })
@@ -27,7 +27,7 @@ describe('work ahead', () => {
   })
 
   it('reports a failure in its place, after the results before it', async () => {
-    const results = ahead(counted([], 3), async (item) => {
+    const results = prefetchMap(counted([], 3), async (item) => {
       if (item > 1) throw new Error(`item ${item}`)
       return item
     })
@@ -37,7 +37,7 @@ describe('work ahead', () => {
 
   it('asks for nothing more when its reader leaves, and nobody hears of the failure that was under way', async () => {
     const asked = []
-    const results = ahead(counted(asked, 9), async (item) => {
+    const results = prefetchMap(counted(asked, 9), async (item) => {
       if (item === 2) throw new Error('unheard')
       return item
     })

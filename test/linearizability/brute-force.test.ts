@@ -6,7 +6,7 @@ import { checkHistory } from './checker.ts'
 import { generateHistory } from './generate.ts'
 import type { Operation } from './history.ts'
 import { quorateModel } from './models/quorate.ts'
-import { revisionMade } from './models/quorate-types.ts'
+import { revisionCreated } from './models/quorate-types.ts'
 import type { QuorateInput, QuorateOutput } from './models/quorate-types.ts'
 import { registerModel } from './models/register.ts'
 import type { RegisterInput, RegisterOutput } from './models/register.ts'
@@ -168,7 +168,7 @@ function amongOthers(state: StoreState, input: QuorateInput, output: QuorateOutp
   const after = (others: number): StoreState[] =>
     others < 0 ? [] : exactly({ ...state, revision: state.revision + others }, input, output)
   if (output?.revision === undefined) return [0, 1, 2, 3, 4, 5, 6, 7].flatMap(after)
-  return after(output.revision - state.revision - (revisionMade(output) === undefined ? 0 : 1))
+  return after(output.revision - state.revision - (revisionCreated(output) === undefined ? 0 : 1))
 }
 
 const isExplainable = (history: readonly Operation<QuorateInput, QuorateOutput>[]): boolean =>

@@ -4,7 +4,7 @@
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { folderWith } from './folder.ts'
+import { directoryWith } from './folder.ts'
 
 const COMPILED = new URL('../../dist/mapreduce/attempts.js', import.meta.url).href
 const never = new AbortController().signal
@@ -25,7 +25,7 @@ export const reduce = (_, values) => [...values].length
 /** Sets up an attempt runner for the job `j`. */
 async function working() {
   const { Attempts } = await import(COMPILED)
-  const folder = folderWith({ one: 'one', two: 'two' })
+  const folder = directoryWith({ one: 'one', two: 'two' })
   writeFileSync(join(folder, 'job.mjs'), moduleIn(folder))
   mkdirSync(join(folder, 'work'))
   /** Records which kind of key each attempt writes to the store. */

@@ -5,21 +5,21 @@ import { join } from 'node:path'
 import { request } from 'undici'
 import { expect, onTestFinished, test } from 'vitest'
 import { fetchOutputs } from '../../src/mapreduce/fetch-outputs.ts'
-import { LocalOutputs, prepareLocalFolder } from '../../src/mapreduce/local-outputs.ts'
+import { LocalOutputs, prepareLocalDirectory } from '../../src/mapreduce/local-outputs.ts'
 import { mergeRuns } from '../../src/mapreduce/merge.ts'
-import { orderOf } from '../../src/mapreduce/orders.ts'
+import { taskIoOf } from '../../src/mapreduce/orders.ts'
 import { ownAddress, serveOutputs } from '../../src/mapreduce/output-server.ts'
 import { namesOf } from '../../src/mapreduce/pool.ts'
 import { PoolState } from '../../src/mapreduce/pool-state.ts'
 import { RunFileWriter, runsOf } from '../../src/mapreduce/run-file.ts'
-import { folderWith } from './folder.ts'
+import { directoryWith } from './folder.ts'
 
 const TOKEN = 'a'.repeat(32)
 const LOOPBACK = { host: '127.0.0.1', port: 0 }
 
 /** A worker with two runs for each of two reducers. */
 async function offer() {
-  const folder = folderWith()
+  const folder = directoryWith()
   const jobs = new Map([['job', { record: { phase: 'running', reducers: 2, token: TOKEN } }]])
   const server = await serveOutputs({ jobs }, LOOPBACK)
   onTestFinished(() => server.close())
@@ -48,11 +48,11 @@ const outputAt = (url, folder, map = 0) => ({
   name: `map-0000${map}.1-1`,
   path: join(folder, `fetched-${map}`),
 })
-const how = () => ({ reducer: 1, token: TOKEN, isThere: () => true, signal: new AbortController().signal })
+const how = () => ({ reducer: 1, token: TOKEN, isAlive: () => true, signal: new AbortController().signal })
 
 test('a reducer receives only its partition, as a valid run file', async () => {
   const { url } = await offer()
-  const folder = folderWith()
+  const folder = directoryWith()
   const output = outputAt(url, folder)
   expect(await fetchOutputs([output], how())).toEqual([])
   const groups = []
@@ -66,7 +66,7 @@ test('a reducer receives only its partition, as a valid run file', async () => {
 
 test("a worker without a local directory fetches into the job's directory and cleans up afterwards", async () => {
   const { url } = await offer()
-  const folder = folderWith({ 'work/map-00001.1-1': '' })
+  const folder = directoryWith({ 'work/map-00001.1-1': '' })
   const state = new PoolState({ id: 'pool' })
   const names = namesOf({ id: 'pool' })
   const put = (key, value) => state.apply(key, { revision: 1, json: () => value })
@@ -76,7 +76,7 @@ test("a worker without a local directory fetches into the job's directory and cl
   put(names.given('job', 'reduce-00001', 'worker'), { attempt: '1-2' })
   const job = state.jobs.get('job')
   const task = job.tasks.get('reduce-00001')
-  const order = orderOf({ pool: { folder, id: 'pool' }, state }, { job, task, given: task.given.get('worker') })
+  const order = taskIoOf({ pool: { folder, id: 'pool' }, state }, { job, task, given: task.given.get('worker') })
   const { inputs, output } = await order.prepare(new AbortController().signal)
   expect(runsOf(inputs[0], 1)).toHaveLength(2)
   expect(inputs[1]).toBe(join(folder, 'work/map-00001.1-1'))
@@ -109,7 +109,7 @@ test('outputs require the token of a running job, and request paths cannot reach
 
 test('outputs are reported lost if the worker never had them, lost them, or has exited', async () => {
   const { url, path } = await offer()
-  const folder = folderWith()
+  const folder = directoryWith()
   const outputs = [outputAt(url, folder, 0), outputAt(url, folder, 1)]
   expect(await fetchOutputs(outputs, how())).toEqual([1])
   rmSync(path)
@@ -117,7 +117,7 @@ test('outputs are reported lost if the worker never had them, lost them, or has 
   const silent = await serve(({ socket }) => socket.destroy())
   const asked = []
   const isThere = (there) => !asked.push(there)
-  expect(await fetchOutputs([outputAt(silent, folder)], { ...how(), isThere })).toEqual([0])
+  expect(await fetchOutputs([outputAt(silent, folder)], { ...how(), isAlive: isThere })).toEqual([0])
   expect(asked).toHaveLength(1)
 })
 
@@ -131,7 +131,7 @@ test('a truncated response is retried', async () => {
     if (answers === 1) response.write(whole.subarray(0, 9), () => response.destroy())
     else response.end(whole)
   })
-  const output = outputAt(url, folderWith())
+  const output = outputAt(url, directoryWith())
   expect(await fetchOutputs([output], how())).toEqual([])
   expect(readFileSync(output.path).equals(whole)).toBe(true)
   expect(answers).toBe(2)
@@ -139,7 +139,7 @@ test('a truncated response is retried', async () => {
 
 test('a local write failure is not blamed on the remote worker', async () => {
   const { url } = await offer()
-  const path = folderWith()
+  const path = directoryWith()
   await expect(fetchOutputs([{ ...outputAt(url, ''), path }], how())).rejects.toThrow(
     `${path} cannot be written: EISDIR`,
   )
@@ -161,11 +161,11 @@ test('outputs are removed when their job ends, and a new worker removes those of
 
   for (const job of ['running', 'done', 'gone']) mkdirSync(join(folder, `quorate-pool-${job}`))
   mkdirSync(join(folder, 'quorate-other-gone'))
-  const prefix = await prepareLocalFolder({ client: { get }, id: 'pool' }, folder)
+  const prefix = await prepareLocalDirectory({ client: { get }, id: 'pool' }, folder)
   expect(prefix).toBe(join(folder, 'quorate-pool-'))
   expect(readdirSync(folder).sort()).toEqual(['quorate-other-gone', 'quorate-pool-running'])
   await expect(
-    prepareLocalFolder({ client: { get }, id: 'pool' }, join(folderWith({ file: '' }), 'file', 'below')),
+    prepareLocalDirectory({ client: { get }, id: 'pool' }, join(directoryWith({ file: '' }), 'file', 'below')),
   ).rejects.toThrow('the local folder cannot be used: ENOTDIR')
 })
 

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { findInputs } from '../../src/cli/mapreduce/inputs.ts'
 import { runMap } from '../../src/mapreduce/map-task.ts'
-import { folderWith } from './folder.ts'
+import { directoryWith } from './folder.ts'
 
 /** Paths outside the shared directory `files/jobs` are shown relative to `top`. */
 async function found(top, ...inputs) {
@@ -14,7 +14,12 @@ async function found(top, ...inputs) {
 }
 
 const filled = () =>
-  folderWith({ 'data/a.txt': 'a\n', 'files/b.txt': 'b\n', 'files/jobs/c.txt': 'c\n', 'files/jobs/in [1]/d.txt': 'd\n' })
+  directoryWith({
+    'data/a.txt': 'a\n',
+    'files/b.txt': 'b\n',
+    'files/jobs/c.txt': 'c\n',
+    'files/jobs/in [1]/d.txt': 'd\n',
+  })
 
 test.each([
   [['..'], ['/files/b.txt', 'c.txt', 'in [1]/d.txt']],
@@ -46,7 +51,7 @@ test('a file is read once, however many links point to it', async () => {
 })
 
 test('files with non-UTF-8 names are read and get distinct names', async () => {
-  const folder = folderWith({ 'in/a': 'a\n', 'in/b': 'b\n', 'in/Größe 😀': 'c\n', 'linked/d': 'd\n' })
+  const folder = directoryWith({ 'in/a': 'a\n', 'in/b': 'b\n', 'in/Größe 😀': 'c\n', 'linked/d': 'd\n' })
   const named = (name, byte) => Buffer.concat([Buffer.from(`${folder}/in/${name}`), Buffer.of(byte), Buffer.from('n')])
   renameSync(join(folder, 'in/a'), named('gr', 0xfc))
   renameSync(join(folder, 'in/b'), named('gr', 0xf6))
@@ -70,7 +75,7 @@ test('files with non-UTF-8 names are read and get distinct names', async () => {
 })
 
 test('an unreadable directory is an error, not an empty input', async () => {
-  const folder = folderWith({ 'in/a.txt': 'a\n' })
+  const folder = directoryWith({ 'in/a.txt': 'a\n' })
   onTestFinished(() => void execFileSync('rm', ['-rf', join(folder, 'in')]))
   // Its path exceeds the system's length limit.
   const descend = `for (let depth = 0; depth < 25; depth++) {

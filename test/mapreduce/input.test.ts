@@ -7,7 +7,7 @@ import { decoded } from '../../src/mapreduce/encoding.ts'
 import { LIMITS } from '../../src/mapreduce/limits.ts'
 import { lineNumberAt, readPiece } from '../../src/mapreduce/read-piece.ts'
 import { splitInputs } from '../../src/mapreduce/splits.ts'
-import { folderWith } from './folder.ts'
+import { directoryWith } from './folder.ts'
 
 const textsOf = (folder, size, splitBytes) =>
   splitInputs([{ path: 'file', size }], splitBytes).flatMap((pieces) =>
@@ -19,7 +19,7 @@ test('each line is in exactly one piece, wherever a file is split', () => {
   fc.assert(
     fc.property(lines, fc.boolean(), fc.integer({ min: 1, max: 40 }), (rows, isEnded, splitBytes) => {
       const text = rows.join('\n') + (isEnded ? '\n' : '')
-      const folder = folderWith({ file: text })
+      const folder = directoryWith({ file: text })
       const texts = textsOf(folder, Buffer.byteLength(text), splitBytes)
       expect(texts.join('')).toBe(text.replaceAll('\r\n', '\n'))
       const filled = texts.filter((whole) => whole !== '')
@@ -52,7 +52,7 @@ test('large files are split evenly, and small files share tasks', () => {
 })
 
 test('Windows line endings and a byte-order mark are removed', () => {
-  const folder = folderWith({ file: Buffer.from('\uFEFFone\r\ntwo\r\n') })
+  const folder = directoryWith({ file: Buffer.from('\uFEFFone\r\ntwo\r\n') })
   expect(readPiece(join(folder, 'file'), ['file', 0, 13])).toEqual({ text: 'one\ntwo\n', offset: 0 })
   expect(readPiece(join(folder, 'file'), ['file', 4, 13])).toEqual({ text: 'two\n', offset: 8 })
 })
@@ -62,13 +62,13 @@ test.each([
   ['a text in UTF-16 without a mark', Buffer.from('one\n', 'utf16le'), 'notes.txt is in UTF-16, not UTF-8: convert it'],
   ['a compressed file', Buffer.from([0x1f, 0x8b, 8, 0]), 'notes.txt is compressed: unpack it'],
 ])('%s is rejected with the remedy', (_, content, message) => {
-  const folder = folderWith({ file: content })
+  const folder = directoryWith({ file: content })
   expect(() => readPiece(join(folder, 'file'), ['notes.txt', 0, content.length])).toThrow(message)
 })
 
 test('text in another encoding is rejected with its line number, unless the encoding is specified', () => {
   const lines = Buffer.from('one\ntwo\r\nHäser Höser\nend', 'latin1')
-  const path = join(folderWith({ file: lines }), 'file')
+  const path = join(directoryWith({ file: lines }), 'file')
   const read = (from, encoding) => readPiece(path, ['names.txt', from, lines.length], encoding)
   for (const from of [0, 2])
     expect(() => read(from)).toThrow(/^names.txt, line 3: the text is not in UTF-8.* --encoding windows-1252/)
@@ -77,13 +77,13 @@ test('text in another encoding is rejected with its line number, unless the enco
 })
 
 test('a file that has shrunk is rejected', () => {
-  const folder = folderWith({ file: 'a\n' })
+  const folder = directoryWith({ file: 'a\n' })
   expect(() => readPiece(join(folder, 'file'), ['file', 0, 3])).toThrow('file is shorter than when the job began')
 })
 
 test('a 100 MB line is rejected with its line number by the task in which it starts', () => {
   const size = 100_000_000
-  const folder = folderWith({ file: 'a\nb\nc' })
+  const folder = directoryWith({ file: 'a\nb\nc' })
   // A sparse file, which takes no disk space.
   truncateSync(join(folder, 'file'), size)
   const [[first], [second]] = splitInputs([{ path: 'file', size }])
@@ -93,7 +93,7 @@ test('a 100 MB line is rejected with its line number by the task in which it sta
 })
 
 test('lines are numbered from 1', () => {
-  const path = join(folderWith({ file: 'a\n\nb' }), 'file')
+  const path = join(directoryWith({ file: 'a\n\nb' }), 'file')
   expect([0, 2, 3].map((offset) => lineNumberAt(path, offset))).toEqual([1, 2, 3])
 })
 

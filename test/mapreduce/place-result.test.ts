@@ -2,8 +2,8 @@
 import { mkdirSync, readdirSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { placeResult, removeWork } from '../../src/mapreduce/place-result.ts'
-import { folderWith } from './folder.ts'
+import { publishResult, removeWork } from '../../src/mapreduce/place-result.ts'
+import { directoryWith } from './folder.ts'
 
 const JOB = { work: '.result.1', out: 'result' }
 const OUTPUTS = ['reduce-00000.1-1', 'reduce-00001.1-2']
@@ -20,33 +20,33 @@ test.each([
     },
   ],
 ])('a new master completes the result after another died %s', async (_, die) => {
-  const folder = folderWith(workFiles([...OUTPUTS, 'reduce-00000.1-7']))
+  const folder = directoryWith(workFiles([...OUTPUTS, 'reduce-00000.1-7']))
   mkdirSync(join(folder, JOB.work, 'result'))
   die(join(folder, JOB.work))
-  await placeResult(folder, JOB, OUTPUTS)
+  await publishResult(folder, JOB, OUTPUTS)
   expect(readdirSync(join(folder, 'result'))).toEqual(['part-00001', 'part-00002'])
   // The previous master published the result but died before recording it.
-  await placeResult(folder, JOB, OUTPUTS)
+  await publishResult(folder, JOB, OUTPUTS)
   expect(readdirSync(join(folder, 'result'))).toHaveLength(2)
 })
 
 test('a replaced master and its successor running concurrently publish one result', async () => {
   for (let round = 0; round < 50; round++) {
     const names = Array.from({ length: 20 }, (_, at) => `reduce-${at}.1-1`)
-    const folder = folderWith(workFiles(names))
-    await Promise.all([placeResult(folder, JOB, names), placeResult(folder, JOB, names)])
+    const folder = directoryWith(workFiles(names))
+    await Promise.all([publishResult(folder, JOB, names), publishResult(folder, JOB, names)])
     expect(readdirSync(join(folder, 'result'))).toHaveLength(20)
   }
 })
 
 test('a result with deleted files is not reported as complete', async () => {
-  const folder = folderWith(workFiles(OUTPUTS.slice(1)))
-  await expect(placeResult(folder, JOB, OUTPUTS)).rejects.toThrow('somebody has removed files from .result.1')
+  const folder = directoryWith(workFiles(OUTPUTS.slice(1)))
+  await expect(publishResult(folder, JOB, OUTPUTS)).rejects.toThrow('somebody has removed files from .result.1')
   expect(readdirSync(folder)).toEqual([JOB.work])
 })
 
 test('a work directory that cannot be removed is reported', async () => {
-  const folder = folderWith({ file: '' })
+  const folder = directoryWith({ file: '' })
   expect(await removeWork(folder, { work: '.result.1' })).toEqual({})
   expect(await removeWork(folder, { work: 'file/below' }, 0)).toEqual({
     leftover: expect.stringMatching(/^file\/below cannot be removed: ENOTDIR/),
@@ -54,9 +54,9 @@ test('a work directory that cannot be removed is reported', async () => {
 })
 
 test('an output directory created in the meantime is not replaced', async () => {
-  const folder = folderWith({ ...workFiles(OUTPUTS), 'result/mine': 'mine' })
-  await expect(placeResult(folder, JOB, OUTPUTS)).rejects.toThrow('The result is in .result.1/result')
+  const folder = directoryWith({ ...workFiles(OUTPUTS), 'result/mine': 'mine' })
+  await expect(publishResult(folder, JOB, OUTPUTS)).rejects.toThrow('The result is in .result.1/result')
   expect(readdirSync(join(folder, 'result'))).toEqual(['mine'])
   writeFileSync(join(folder, 'file'), '')
-  await expect(placeResult(folder, { ...JOB, out: 'file' }, OUTPUTS)).rejects.toThrow('file exists')
+  await expect(publishResult(folder, { ...JOB, out: 'file' }, OUTPUTS)).rejects.toThrow('file exists')
 })

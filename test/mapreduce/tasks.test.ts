@@ -10,7 +10,7 @@ import { joinRuns, mergeRuns } from '../../src/mapreduce/merge.ts'
 import { runReduce } from '../../src/mapreduce/reduce-task.ts'
 import { RunFileWriter, runsOf } from '../../src/mapreduce/run-file.ts'
 import { splitInputs } from '../../src/mapreduce/splits.ts'
-import { folderWith } from './folder.ts'
+import { directoryWith } from './folder.ts'
 
 const words = {
   *map(_, text) {
@@ -21,7 +21,7 @@ const words = {
 
 /** Returns the output lines of each reducer. */
 async function runJob(module, files, { reducers = 1, splitBytes = 10 } = {}) {
-  const folder = folderWith(files)
+  const folder = directoryWith(files)
   const inputs = Object.keys(files).map((path) => ({ path, size: statSync(join(folder, path)).size }))
   const outputs = []
   for (const [number, pieces] of splitInputs(inputs, splitBytes).entries()) {
@@ -130,7 +130,7 @@ test('JSON values round-trip, and numbers are validated before they are combined
 })
 
 test('an exception is reported with the input line or key, and the line in the module', async () => {
-  const folder = folderWith({
+  const folder = directoryWith({
     'job 1.mjs': `export const map = (_, text) =>
       text.trim().split('\\n').map((line) => [JSON.parse(line), 1])
     export const reduce = (key) =>
@@ -145,7 +145,7 @@ test('an exception is reported with the input line or key, and the line in the m
 })
 
 test('pairs that exceed the memory limit are spilled, and many runs are merged in several passes', () => {
-  const folder = folderWith()
+  const folder = directoryWith()
   const paths = []
   const open = () => new RunFileWriter(join(folder, 'pairs'), 2)
   const collector = new Collector({ module: {}, reducers: 2, open, collectedMax: 2_000 })
@@ -173,7 +173,7 @@ test('pairs that exceed the memory limit are spilled, and many runs are merged i
 })
 
 test('a key whose values span several lines is reduced once', () => {
-  const folder = folderWith()
+  const folder = directoryWith()
   const path = join(folder, 'pairs')
   const collector = new Collector({ module: {}, reducers: 1, open: () => new RunFileWriter(path, 1) })
   const value = 'v'.repeat(100)
@@ -185,7 +185,7 @@ test('a key whose values span several lines is reduced once', () => {
 })
 
 test('missing or truncated intermediate files identify the map tasks to rerun', async () => {
-  const folder = folderWith({ half: '["a",1]\n' })
+  const folder = directoryWith({ half: '["a",1]\n' })
   new RunFileWriter(join(folder, 'whole'), 1).finish()
   const inputs = ['whole', 'half', 'missing', 'whole'].map((name) => join(folder, name))
   const task = { kind: 'reduce', reducer: 0, inputs, output: join(folder, 'out') }
@@ -193,7 +193,7 @@ test('missing or truncated intermediate files identify the map tasks to rerun', 
 })
 
 test('a corrupt or truncated run is a lost output, even if reduce swallows the error', async () => {
-  const folder = folderWith()
+  const folder = directoryWith()
   const path = join(folder, 'pairs')
   const file = new RunFileWriter(path, 1)
   file.add(
@@ -229,7 +229,7 @@ test('a corrupt or truncated run is a lost output, even if reduce swallows the e
 })
 
 test('a failed reduce task removes its temporary files', () => {
-  const folder = folderWith()
+  const folder = directoryWith()
   const file = new RunFileWriter(join(folder, 'pairs'), 1)
   for (let run = 0; run < 5; run++) file.add(0, [`["key",${run}]\n`])
   file.finish()
@@ -240,7 +240,7 @@ test('a failed reduce task removes its temporary files', () => {
 })
 
 test('the module is validated before the job starts', async () => {
-  const folder = folderWith({
+  const folder = directoryWith({
     'no-reduce.mjs': 'export const map = () => []',
     'text.mjs': 'export const map = () => []\nexport const reduce = () => 1\nexport const combine = 1',
     'broken.mjs': '\nexport const = 1',

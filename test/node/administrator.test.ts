@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import { rescue } from '../../src/node/auth/administrator.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
-import { Bench } from './write-bench.ts'
+import { WriteFixture } from './write-bench.ts'
 
 const HASH = 'a'.repeat(64)
 const credentials = { tokenId: HASH.slice(0, 16), hash: HASH }
@@ -12,11 +12,11 @@ const LEASE = '0000000000000001'
 
 /** The outcome of a write through a node, without a token or with that of the administrator. */
 async function ask(cluster, token, command) {
-  const answers = []
+  const responses = []
   const node = cluster.node('n1').nodeFor(token)
-  node.write(command, 5_000, (outcome) => answers.push(outcome.code ?? outcome.reason ?? outcome.kind))
-  await cluster.until(() => answers.length > 0)
-  return answers[0]
+  node.write(command, 5_000, (outcome) => responses.push(outcome.code ?? outcome.reason ?? outcome.kind))
+  await cluster.until(() => responses.length > 0)
+  return responses[0]
 }
 
 const put = {
@@ -79,11 +79,11 @@ describe('a store that is in use when its nodes get the file', () => {
 
 describe('a rescue', () => {
   it('with an invalid hash or time is refused, because no node could read the entry', async () => {
-    const bench = new Bench()
-    const { writes } = bench
+    const fixture = new WriteFixture()
+    const { writes } = fixture
     await expect(rescue(writes, 'nonsense', 0)).rejects.toThrow('not the id of a token')
     await expect(rescue(writes, HASH, NaN)).rejects.toThrow('a time must be')
-    bench.clock.settle()
-    expect(bench.sent).toEqual([])
+    fixture.clock.settle()
+    expect(fixture.sent).toEqual([])
   })
 })

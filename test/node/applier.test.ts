@@ -71,107 +71,108 @@ class Bench {
 
 describe('the applier', () => {
   it('applies entries in order, and synchronously while everything is in memory', () => {
-    const bench = new Bench()
-    bench.applier.enqueue(entries(1, 3))
-    expect(bench.applied).toEqual([1, 2, 3])
-    expect(bench.applier.backlog).toBe(0)
+    const fixture = new Bench()
+    fixture.applier.enqueue(entries(1, 3))
+    expect(fixture.applied).toEqual([1, 2, 3])
+    expect(fixture.applier.backlog).toBe(0)
   })
 
   it('yields when its time slice is used up, and pauses between two entries', async () => {
-    const bench = new Bench()
-    bench.store.clock = bench.clock
-    bench.applier.enqueue(entries(1, 20))
-    expect(bench.applied).toEqual([1, 2, 3, 4, 5, 6, 7, 8])
-    const paused = bench.applier.pause()
-    bench.clock.settle()
+    const fixture = new Bench()
+    fixture.store.clock = fixture.clock
+    fixture.applier.enqueue(entries(1, 20))
+    expect(fixture.applied).toEqual([1, 2, 3, 4, 5, 6, 7, 8])
+    const paused = fixture.applier.pause()
+    fixture.clock.settle()
     await paused
-    expect(bench.applied.length).toBe(8)
+    expect(fixture.applied.length).toBe(8)
   })
 
   it('waits for the records of an entry, and pauses only after that entry', async () => {
-    const bench = new Bench()
+    const fixture = new Bench()
     const fetching = deferred<void>()
-    bench.store.fetching = fetching
-    bench.applier.enqueue(entries(1, 3))
-    const paused = bench.applier.pause()
-    expect(bench.applied).toEqual([])
-    bench.store.fetching = undefined
+    fixture.store.fetching = fetching
+    fixture.applier.enqueue(entries(1, 3))
+    const paused = fixture.applier.pause()
+    expect(fixture.applied).toEqual([])
+    fixture.store.fetching = undefined
     fetching.resolve()
     await paused
-    expect(bench.applied).toEqual([1])
+    expect(fixture.applied).toEqual([1])
   })
 
   it('loads the keys of queued entries together with those of the current one, once each', async () => {
-    const bench = new Bench()
+    const fixture = new Bench()
     const [first, second] = [deferred<void>(), deferred<void>()]
-    bench.store.fetching = first
-    bench.applier.enqueue(entries(1, 3))
-    bench.applier.enqueue(entries(4, 4))
-    bench.store.fetching = second
+    fixture.store.fetching = first
+    fixture.applier.enqueue(entries(1, 3))
+    fixture.applier.enqueue(entries(4, 4))
+    fixture.store.fetching = second
     first.resolve()
     await first.promise
     await Promise.resolve()
-    expect(bench.store.ahead).toEqual([['k2', 'k3'], ['k4']])
-    bench.store.fetching = undefined
+    expect(fixture.store.ahead).toEqual([['k2', 'k3'], ['k4']])
+    fixture.store.fetching = undefined
     second.resolve()
-    await bench.applier.pause()
-    expect(bench.applied.slice(0, 2)).toEqual([1, 2])
+    await fixture.applier.pause()
+    expect(fixture.applied.slice(0, 2)).toEqual([1, 2])
   })
 
   it('waits while the table is full', async () => {
-    const bench = new Bench()
+    const fixture = new Bench()
     const full = deferred<void>()
-    bench.store.full = full
-    bench.applier.enqueue(entries(1, 1))
-    const paused = bench.applier.pause()
-    bench.store.full = undefined
+    fixture.store.full = full
+    fixture.applier.enqueue(entries(1, 1))
+    const paused = fixture.applier.pause()
+    fixture.store.full = undefined
     full.resolve()
     await paused
-    expect(bench.applied).toEqual([])
+    expect(fixture.applied).toEqual([])
   })
 
   it('rejects a pause when the current entry cannot be applied', async () => {
-    const bench = new Bench()
+    const fixture = new Bench()
     const fetching = deferred<void>()
-    bench.store.fetching = fetching
-    bench.applier.enqueue(entries(1, 3))
-    const paused = bench.applier.pause()
+    fixture.store.fetching = fetching
+    fixture.applier.enqueue(entries(1, 3))
+    const paused = fixture.applier.pause()
     fetching.reject(new Error('EIO'))
     await expect(paused).rejects.toThrow('EIO')
-    expect(bench.failures.length).toBe(1)
+    expect(fixture.failures.length).toBe(1)
   })
 
   it('ends a pause when it is stopped, and applies nothing after that', async () => {
-    const bench = new Bench()
+    const fixture = new Bench()
     const fetching = deferred<void>()
-    bench.store.fetching = fetching
-    bench.applier.enqueue(entries(1, 3))
-    const paused = bench.applier.pause()
-    bench.applier.stop()
+    fixture.store.fetching = fetching
+    fixture.applier.enqueue(entries(1, 3))
+    const paused = fixture.applier.pause()
+    fixture.applier.stop()
     fetching.resolve()
     await paused
-    expect(bench.applied).toEqual([])
+    expect(fixture.applied).toEqual([])
   })
 
   it('shows leases, sessions and locks only between two entries, and not after a stop in the middle of one', async () => {
-    const bench = new Bench()
+    const fixture = new Bench()
     const seen: (readonly [appliedIndex: number, isWhole: boolean])[] = []
-    const look = (): void => bench.applier.betweenEntries((isWhole) => seen.push([bench.applier.appliedIndex, isWhole]))
+    const look = (): void =>
+      fixture.applier.betweenEntries((isWhole) => seen.push([fixture.applier.appliedIndex, isWhole]))
     look()
     const fetching = deferred<void>()
-    bench.store.fetching = fetching
-    bench.applier.enqueue(entries(1, 1))
+    fixture.store.fetching = fetching
+    fixture.applier.enqueue(entries(1, 1))
     look()
     expect(seen).toEqual([[0, true]])
-    bench.store.fetching = undefined
+    fixture.store.fetching = undefined
     fetching.resolve()
-    await bench.applier.pause()
+    await fixture.applier.pause()
     expect(seen.slice(1)).toEqual([[1, true]])
-    bench.store.fetching = deferred<void>()
-    bench.applier.resume(bench.store as unknown as StateStore)
-    bench.applier.enqueue(entries(2, 2))
+    fixture.store.fetching = deferred<void>()
+    fixture.applier.resume(fixture.store as unknown as StateStore)
+    fixture.applier.enqueue(entries(2, 2))
     look()
-    bench.applier.stop()
+    fixture.applier.stop()
     look()
     expect(seen.slice(2)).toEqual([
       [1, false],
@@ -180,44 +181,44 @@ describe('the applier', () => {
   })
 
   it('keeps its place over many entries while the queue never runs empty', () => {
-    const bench = new Bench()
-    bench.store.clock = bench.clock
-    bench.applier.enqueue(entries(1, 3_000))
-    bench.applier.enqueue(entries(3_001, 4_000))
-    expect(bench.applier.backlog).toBe(3_992)
-    bench.clock.settle()
-    expect(bench.applied).toEqual(Array.from({ length: 4_000 }, (_, at) => at + 1))
-    expect(bench.applier.backlog).toBe(0)
+    const fixture = new Bench()
+    fixture.store.clock = fixture.clock
+    fixture.applier.enqueue(entries(1, 3_000))
+    fixture.applier.enqueue(entries(3_001, 4_000))
+    expect(fixture.applier.backlog).toBe(3_992)
+    fixture.clock.settle()
+    expect(fixture.applied).toEqual(Array.from({ length: 4_000 }, (_, at) => at + 1))
+    expect(fixture.applier.backlog).toBe(0)
   })
 
   it('names an entry that it cannot apply, with its operations, and says how to go on', () => {
-    const bench = new Bench()
-    Object.assign(bench.store, { put: undefined })
-    bench.applier.enqueue(entries(1, 2))
-    expect(bench.failures).toEqual([expect.objectContaining({ code: 'CANNOT_APPLY' })])
-    expect(String(bench.failures[0])).toMatch(/Entry 1 of the log \(put\) .*install a release without the fault/)
+    const fixture = new Bench()
+    Object.assign(fixture.store, { put: undefined })
+    fixture.applier.enqueue(entries(1, 2))
+    expect(fixture.failures).toEqual([expect.objectContaining({ code: 'CANNOT_APPLY' })])
+    expect(String(fixture.failures[0])).toMatch(/Entry 1 of the log \(put\) .*install a release without the fault/)
   })
 
   it('refuses an entry that does not follow the last one', () => {
-    const bench = new Bench()
-    bench.applier.enqueue([put(2)])
-    expect(String(bench.failures[0])).toContain('skipped or repeated')
+    const fixture = new Bench()
+    fixture.applier.enqueue([put(2)])
+    expect(String(fixture.failures[0])).toContain('skipped or repeated')
   })
 
   it('drops its queue when the state is replaced', async () => {
-    const bench = new Bench()
+    const fixture = new Bench()
     const fetching = deferred<void>()
-    bench.store.fetching = fetching
-    bench.applier.enqueue(entries(1, 3))
-    const paused = bench.applier.pause()
-    bench.store.fetching = undefined
+    fixture.store.fetching = fetching
+    fixture.applier.enqueue(entries(1, 3))
+    const paused = fixture.applier.pause()
+    fixture.store.fetching = undefined
     fetching.resolve()
     await paused
     const next = new WaitingStore()
     next.meta = { ...initialMeta(), index: 10, term: 1 }
-    bench.applier.resume(next as unknown as StateStore)
-    expect(bench.applier.appliedIndex).toBe(10)
-    bench.applier.enqueue(entries(11, 12))
-    expect(bench.applied).toEqual([1, 11, 12])
+    fixture.applier.resume(next as unknown as StateStore)
+    expect(fixture.applier.appliedIndex).toBe(10)
+    fixture.applier.enqueue(entries(11, 12))
+    expect(fixture.applied).toEqual([1, 11, 12])
   })
 })

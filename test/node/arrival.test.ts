@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import pino from 'pino'
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { findDestination } from '../../src/arrival.ts'
+import { findJoinTarget } from '../../src/arrival.ts'
 import { loadConfig, tokenMark } from '../../src/config/index.ts'
 import { refusedEndpoint } from '../support/scripted-node.ts'
 import { CLUSTER, realClock, TestCluster } from '../transport/support/network.ts'
@@ -31,7 +31,7 @@ function arrive(whenLost, place) {
   member.handlers.onControl = async () => ({ ...introduction, place })
   const flags = { name: 'n2', 'data-dir': join(folder, 'n2'), join: members[0].peer, 'when-lost': whenLost }
   const { config } = loadConfig({ flags, env: {} })
-  return findDestination(config, pino({ level: 'silent' }), { clock: realClock, random: randomBytes, version: '0.1.0' })
+  return findJoinTarget(config, pino({ level: 'silent' }), { clock: realClock, random: randomBytes, version: '0.1.0' })
 }
 
 // The member that was to take the place may have done so, and be lost too, before this one asks to join.
@@ -61,7 +61,7 @@ it.each([
   member.handlers.onControl = async () => ({ ...introduction, place: 'free', ...mark })
   const flags = { name: 'n2', 'data-dir': join(folder, 'founder'), 'initial-cluster': founders(), ...settings }
   const network = { clock: realClock, random: randomBytes, version: '0.1.0' }
-  const destination = await findDestination(loadConfig({ flags, env: {} }).config, pino({ level: 'silent' }), network)
+  const destination = await findJoinTarget(loadConfig({ flags, env: {} }).config, pino({ level: 'silent' }), network)
   expect(destination?.clusterId).toBe(joins ? CLUSTER : undefined)
 })
 
@@ -74,7 +74,7 @@ it('says of each address why there is no cluster to join yet', async () => {
   member.handlers.onControl = async () => ({ ...introduction, isFormed: said.length > 0 })
   const flags = { name: 'n2', 'data-dir': join(folder, 'waiting'), join: `${members[0].peer},${nobody}` }
   const { config } = loadConfig({ flags, env: {} })
-  await findDestination(config, logger, { clock: realClock, random: randomBytes, version: '0.1.0' })
+  await findJoinTarget(config, logger, { clock: realClock, random: randomBytes, version: '0.1.0' })
   expect(said).toEqual([expect.stringContaining(`${members[0].peer}: it is not a member yet`)])
   expect(said[0]).toMatch(new RegExp(`${nobody}: .*refused`, 'i'))
 })

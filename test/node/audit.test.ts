@@ -1,11 +1,11 @@
 // The audit trail of a node, before it reaches a file.
 import { expect, it } from 'vitest'
-import { Audit } from '../../src/node/auth/audit.ts'
+import { AuditLog } from '../../src/node/auth/audit.ts'
 
 it('a flood of refused requests does not wash other lines away, and is counted', () => {
   const lines = []
   let nowMs = 0
-  const audit = new Audit({ write: (line) => lines.push(line) }, { now: () => nowMs }, 1)
+  const audit = new AuditLog({ write: (line) => lines.push(line) }, { now: () => nowMs }, 1)
   const refuse = () => audit.onDenied({ account: '' }, ['read the metrics'], 'UNAUTHENTICATED')
   for (let at = 0; at < 5_000; at++) refuse()
   expect(lines).toHaveLength(100)

@@ -1,7 +1,7 @@
 // Which member writes the scheduled backups.
 import { expect, it, vi } from 'vitest'
 import { QuorateError } from '../../src/api/errors.ts'
-import { BackupDuty } from '../../src/node/cluster/backup-duty.ts'
+import { BackupAssignment } from '../../src/node/cluster/backup-duty.ts'
 import { StateCopies } from '../../src/node/reads/state-copies.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
 
@@ -9,7 +9,7 @@ const member = (id) => ({ id, name: id, peer: '' })
 
 function duty(others) {
   const clock = { ms: 0, now: () => clock.ms }
-  return { clock, duty: new BackupDuty(clock, member('leader'), () => others.map(member)) }
+  return { clock, duty: new BackupAssignment(clock, member('leader'), () => others.map(member)) }
 }
 
 it('a follower goes before the leader, and keeps the duty while it asks', () => {
@@ -35,7 +35,7 @@ it('a leader writes them if no other member does, until one asks', () => {
 
 it('members ask the leader, and a new one decides anew', async () => {
   const cluster = await MemoryCluster.started(3)
-  const ask = (name) => cluster.settled(cluster.node(name).takeBackupDuty())
+  const ask = (name) => cluster.settled(cluster.node(name).claimBackupAssignment())
   await cluster.until(() => cluster.members.every(({ name }) => cluster.node(name).readiness().ok))
   const first = cluster.leader
   const [a, b] = cluster.members.map(({ name }) => name).filter((name) => name !== first)
@@ -63,7 +63,7 @@ it('the log keeps what is not in the backups yet, while this node has the duty',
   expect([entries[0].index, entries.at(-1).index]).toEqual([archived + 1, state.index])
 
   vi.spyOn(node, 'readiness').mockReturnValue({ ok: false, checks: {} })
-  expect(await cluster.settled(node.takeBackupDuty())).toBe(false)
+  expect(await cluster.settled(node.claimBackupAssignment())).toBe(false)
   await write()
   expect(await copy(archived)).toBe('compacted')
 })
@@ -71,7 +71,7 @@ it('the log keeps what is not in the backups yet, while this node has the duty',
 it('the log is given back when another member has the duty', async () => {
   const cluster = await MemoryCluster.started(3, { logRetention: { retainBytes: 1_000, retainEntries: 8 } })
   await cluster.until(() => cluster.members.every(({ name }) => cluster.node(name).readiness().ok))
-  const ask = (name) => cluster.settled(cluster.node(name).takeBackupDuty())
+  const ask = (name) => cluster.settled(cluster.node(name).claimBackupAssignment())
   const [a, b] = cluster.members.map(({ name }) => name).filter((name) => name !== cluster.leader)
   const write = async () => {
     for (let count = 0; count < 50; count++) await cluster.mustPut(cluster.leader, 'key', `${count}`)

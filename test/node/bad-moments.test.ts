@@ -37,9 +37,9 @@ const mustWrite = () => cluster.mustPut(leader, 'k', 'v')
 /** Its disk hangs, and it still answers heartbeats: the change is proposed, and waits for it. */
 const beginHopeless = async () => {
   cluster.disk(failing!).appends.shut()
-  const answer = given({ action: 'remove', names: [other] })
+  const response = given({ action: 'remove', names: [other] })
   await cluster.until(() => cluster.node(leader).status().change !== undefined)
-  return { answer }
+  return { answer: response }
 }
 
 describe('a member has died, and the leader does not know yet', () => {
@@ -82,11 +82,11 @@ describe('a member has died, and the leader does not know yet', () => {
 
 describe('a new voter fails after it has answered', () => {
   it('the change is withdrawn, the order says so, and the next one works', async () => {
-    const { answer } = await beginHopeless()
+    const { answer: response } = await beginHopeless()
     expect((await statusOf()).change).toMatch(new RegExp(`${failing} has not\\. .*quorate member cancel`))
     const write = cluster.put(leader, 'k', 'v')
     const startedMs = cluster.clock.now()
-    expect(await cluster.settled(answer)).toMatchObject({
+    expect(await cluster.settled(response)).toMatchObject({
       code: 'WOULD_LOSE_QUORUM',
       outcome: 'not-applied',
       message: expect.stringContaining(`${failing} did not store it in time`),
@@ -103,11 +103,11 @@ describe('a new voter fails after it has answered', () => {
   })
 
   it('an operator can cancel it at once, and again', async () => {
-    const { answer } = await beginHopeless()
+    const { answer: response } = await beginHopeless()
     const startedMs = cluster.clock.now()
     expect(await order({ action: 'cancel', names: [] })).toMatchObject({ voters: 3 })
     expect(cluster.clock.now() - startedMs).toBeLessThan(ELECTION_TIMEOUT_MS)
-    expect(await cluster.settled(answer)).toMatchObject({
+    expect(await cluster.settled(response)).toMatchObject({
       code: 'CONFLICT',
       message: expect.stringContaining('an operator has cancelled it'),
     })
@@ -116,16 +116,16 @@ describe('a new voter fails after it has answered', () => {
   })
 
   it('a change that is decided cannot be cancelled', async () => {
-    const answer = given({ action: 'remove', names: [other] })
+    const response = given({ action: 'remove', names: [other] })
     // Both majorities have stored it, and it is about to take effect.
     await cluster.until(() => / to n\d, n\d$/.test(cluster.node(leader).status().change ?? ''))
     expect(await order({ action: 'cancel', names: [] })).toMatchObject({ code: 'CONFLICT', outcome: 'not-applied' })
-    expect(await cluster.settled(answer)).toEqual({ voters: 2, tolerance: 0 })
+    expect(await cluster.settled(response)).toEqual({ voters: 2, tolerance: 0 })
   })
 
   it('to cancel does nothing to orders that have not begun', async () => {
-    const answers = [given({ action: 'remove', names: [other] }), given({ action: 'cancel', names: [] })]
-    expect(await cluster.settled(Promise.all(answers))).toMatchObject([{ voters: 2 }, { voters: 3 }])
+    const responses = [given({ action: 'remove', names: [other] }), given({ action: 'cancel', names: [] })]
+    expect(await cluster.settled(Promise.all(responses))).toMatchObject([{ voters: 2 }, { voters: 3 }])
   })
 })
 

@@ -2,8 +2,8 @@
 import { afterEach, describe, expect, it } from 'vitest'
 import { QuorateError } from '../../src/api/errors.ts'
 import { ALL_KEYS } from '../../src/api/ranges.ts'
-import type { ListAnswer, ReadAnswer } from '../../src/node/facade.ts'
-import { Heard, MemoryCluster } from '../support/memory-cluster.ts'
+import type { NodeListResult, NodeReadResult } from '../../src/node/facade.ts'
+import { CapturedResult, MemoryCluster } from '../support/memory-cluster.ts'
 
 const OPTIONS = { consistency: 'linearizable', maxStaleMs: undefined, minRevision: undefined, timeoutMs: 800 } as const
 
@@ -13,17 +13,17 @@ afterEach(async () => {
   await cluster?.close()
 })
 
-function list(name: string): Heard<ListAnswer | QuorateError> {
-  const heard = new Heard<ListAnswer | QuorateError>()
+function list(name: string): CapturedResult<NodeListResult | QuorateError> {
+  const heard = new CapturedResult<NodeListResult | QuorateError>()
   const shape = { reverse: false, countOnly: false, separator: undefined, revision: undefined }
   const request = { range: ALL_KEYS, limit: 10, ...shape }
-  cluster.node(name).list(request, OPTIONS, (answer) => heard.answers.push(answer))
+  cluster.node(name).list(request, OPTIONS, (response) => heard.answers.push(response))
   return heard
 }
 
-function readPast(name: string, revision: number): Heard<ReadAnswer | QuorateError> {
-  const heard = new Heard<ReadAnswer | QuorateError>()
-  cluster.node(name).readPast('k0', revision, OPTIONS, (answer) => heard.answers.push(answer))
+function readPast(name: string, revision: number): CapturedResult<NodeReadResult | QuorateError> {
+  const heard = new CapturedResult<NodeReadResult | QuorateError>()
+  cluster.node(name).readAtRevision('k0', revision, OPTIONS, (response) => heard.answers.push(response))
   return heard
 }
 
@@ -75,9 +75,9 @@ describe('a node on its own timers', () => {
     const cutOff = cluster.followers[0]!
     for (let times = 0; times < 2; times++) {
       cluster.isolate(cutOff)
-      await cluster.until(() => cluster.node(cutOff).vitals().leaderName === undefined)
-      const answers = [cluster.read(cutOff, 'k0', { timeoutMs: 800 }), list(cutOff)]
-      for (const heard of answers) expect(await cluster.answer<unknown>(heard)).toMatchObject({ code: 'NO_LEADER' })
+      await cluster.until(() => cluster.node(cutOff).nodeInfo().leaderName === undefined)
+      const responses = [cluster.read(cutOff, 'k0', { timeoutMs: 800 }), list(cutOff)]
+      for (const heard of responses) expect(await cluster.answer<unknown>(heard)).toMatchObject({ code: 'NO_LEADER' })
       cluster.rejoin(cutOff)
       expect(await cluster.mustGet(cutOff, 'k0')).toBe('v')
       expect(await cluster.answer(list(cutOff))).toMatchObject({ count: 1 })
@@ -96,6 +96,8 @@ describe('a node on its own timers', () => {
     }
     expect(await cluster.mustGet(follower, 'k0')).toBe('v')
     await cluster.advance(20)
-    expect(reads.filter(({ answer }) => answer === undefined || answer instanceof QuorateError)).toEqual([])
+    expect(reads.filter(({ answer: response }) => response === undefined || response instanceof QuorateError)).toEqual(
+      [],
+    )
   })
 })

@@ -34,7 +34,7 @@ async function longest(act: () => Promise<void>): Promise<number> {
 /** Two or three messages and one or two disk writes, but no tick. */
 const AT_ONCE_MS = 5
 
-const revisionOf = (name: string): number => cluster.node(name).vitals().revision
+const revisionOf = (name: string): number => cluster.node(name).nodeInfo().revision
 
 describe('a follower applies a commit at once', () => {
   it('when it forwarded the write', async () => {

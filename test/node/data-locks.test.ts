@@ -3,9 +3,9 @@ import { afterEach, describe, expect, it } from 'vitest'
 import { type ClientCommand, type LockCommand, NO_CONDITION } from '../../src/api/commands.ts'
 import { type CommandResult } from '../../src/api/command-results.ts'
 import { QuorateError } from '../../src/api/errors.ts'
-import type { LockPlace } from '../../src/node/facade.ts'
+import type { LockQueueEntry } from '../../src/node/facade.ts'
 import { put } from '../kv/replica.ts'
-import { Heard, MemoryCluster } from '../support/memory-cluster.ts'
+import { CapturedResult, MemoryCluster } from '../support/memory-cluster.ts'
 
 const SHORT_LOG = { retainBytes: 4_000, retainEntries: 20 }
 const OPTIONS = {
@@ -36,8 +36,8 @@ const lock = (owner: string, more: Partial<LockCommand> = {}): LockCommand => ({
 function acquire(
   name: string,
   command: LockCommand,
-): { heard: Heard<CommandResult | QuorateError>; abandon: () => void } {
-  const heard = new Heard<CommandResult | QuorateError>()
+): { heard: CapturedResult<CommandResult | QuorateError>; abandon: () => void } {
+  const heard = new CapturedResult<CommandResult | QuorateError>()
   const acquiring = cluster.node(name).acquire(command, 5_000, (outcome) => heard.answers.push(outcome))
   return { heard, abandon: () => acquiring.abandon() }
 }
@@ -48,10 +48,12 @@ function ownersOf(name: string): string[] {
   cluster.node(name).inspect(
     options,
     (facts) => facts.lock('lock', 'l'),
-    (answer) => {
-      if (answer instanceof QuorateError) throw answer
-      const { holder, queue } = answer.found
-      owners = [holder, ...queue].filter((place): place is LockPlace => place !== undefined).map(({ owner }) => owner)
+    (response) => {
+      if (response instanceof QuorateError) throw response
+      const { holder, queue } = response.found
+      owners = [holder, ...queue]
+        .filter((place): place is LockQueueEntry => place !== undefined)
+        .map(({ owner }) => owner)
     },
   )
   return owners
@@ -102,7 +104,7 @@ describe('a lock on a cluster', () => {
   it('is kept for a repeat on another node when the first caller goes', async () => {
     cluster = await MemoryCluster.started(3)
     const { token } = (await cluster.answer(acquire('n1', lock('a', { ttlMs: 60_000 })).heard)) as { token: number }
-    const again = lock('b', { ttlMs: 60_000, once: { kind: 'key', key: 'k', fingerprint: '0'.repeat(16) } })
+    const again = lock('b', { ttlMs: 60_000, dedup: { kind: 'key', key: 'k', fingerprint: '0'.repeat(16) } })
     const first = acquire('n2', again)
     await cluster.until(() => ownersOf('n2').length === 2)
     const second = acquire('n3', again)
@@ -155,8 +157,8 @@ describe('a lock on a cluster', () => {
         cluster.node(behind).inspect(
           stale,
           (facts) => facts.lock('lock', name).queue.length,
-          (answer) => {
-            if (!(answer instanceof QuorateError)) length = answer.found
+          (response) => {
+            if (!(response instanceof QuorateError)) length = response.found
           },
         )
         return length
@@ -166,7 +168,7 @@ describe('a lock on a cluster', () => {
       const observer = cluster.node(behind).observe('lock', name, (holder) => seen.push(holder?.owner))
       await cluster.advance(10)
       cluster.isolate(behind)
-      await cluster.until(() => others.includes(cluster.node(others[0]!).vitals().leaderName ?? ''))
+      await cluster.until(() => others.includes(cluster.node(others[0]!).nodeInfo().leaderName ?? ''))
       await cluster.must(others[0]!, { op: 'unlock', kind: 'lock', name, token })
       for (let at = 0; at < 60; at++) await cluster.mustPut(others[0]!, `k${at % 7}`, `value ${at}`)
       await cluster.advance(500)
@@ -201,7 +203,7 @@ describe('a write that is repeated', () => {
     key: 'n',
     by: 1n,
     condition: NO_CONDITION,
-    once: { kind: 'session', session: SESSION, sequence, acknowledgedBelow: 1 },
+    dedup: { kind: 'session', session: SESSION, sequence, acknowledgedBelow: 1 },
   })
 
   it('is applied once and gets the first answer when its outcome was lost with the leader', async () => {
@@ -213,7 +215,7 @@ describe('a write that is repeated', () => {
     // The leader commits it and crashes before it tells another node.
     cluster.isHeld = ({ to, from }) => to === cluster.idOf(one) && from === cluster.idOf(leader)
     const first = cluster.write(one, add(2))
-    await cluster.until(() => cluster.node(leader).vitals().revision === 3)
+    await cluster.until(() => cluster.node(leader).nodeInfo().revision === 3)
     cluster.crash(leader)
     cluster.isHeld = () => false
     const again = await cluster.must(two, add(2))
@@ -231,22 +233,24 @@ describe('a write that is repeated', () => {
     cluster.isolate(behind)
     await cluster.must(leader, { op: 'session-open', session: SESSION, ttlMs: 60_000 })
     await cluster.must(leader, add(1))
-    const once = { kind: 'key', key: 'caller/1', fingerprint: '00000000000000bb' } as const
-    expect(await cluster.must(leader, put('k', 'v', { once }))).toMatchObject({ kind: 'put' })
+    const dedup = { kind: 'key', key: 'caller/1', fingerprint: '00000000000000bb' } as const
+    expect(await cluster.must(leader, put('k', 'v', { dedup }))).toMatchObject({ kind: 'put' })
     for (let at = 0; at < 60; at++) await cluster.mustPut(leader, `x${at % 7}`, `${at}`)
     await cluster.advance(500)
     cluster.rejoin(behind)
-    const revision = cluster.node(leader).vitals().revision
-    await cluster.until(() => cluster.node(behind).vitals().revision === revision)
+    const revision = cluster.node(leader).nodeInfo().revision
+    await cluster.until(() => cluster.node(behind).nodeInfo().revision === revision)
     await cluster.advance(200)
     for (const name of ['n1', 'n2', 'n3']) cluster.crash(name)
     for (const name of ['n1', 'n2', 'n3']) await cluster.start(name)
     await cluster.until(() => cluster.leader !== undefined)
     await cluster.settled(cluster.node(cluster.leader!).transferLeadership(behind))
     expect(await cluster.must(behind, add(1))).toMatchObject({ kind: 'replayed', result: { value: 1n } })
-    expect(await cluster.must(behind, put('k', 'v', { once }))).toMatchObject({ kind: 'replayed' })
-    const other = { ...once, fingerprint: '00000000000000cc' }
-    expect(await cluster.must(behind, put('k', 'w', { once: other }))).toMatchObject({ reason: 'idempotency-mismatch' })
+    expect(await cluster.must(behind, put('k', 'v', { dedup }))).toMatchObject({ kind: 'replayed' })
+    const other = { ...dedup, fingerprint: '00000000000000cc' }
+    expect(await cluster.must(behind, put('k', 'w', { dedup: other }))).toMatchObject({
+      reason: 'idempotency-mismatch',
+    })
     expect(new Set([...cluster.nodes.values()].map((node) => node.digest().digest)).size).toBe(1)
   })
 

@@ -3,9 +3,9 @@ import { afterEach, describe, expect, it } from 'vitest'
 import { NO_CONDITION } from '../../src/api/commands.ts'
 import { QuorateError } from '../../src/api/errors.ts'
 import { ALL_KEYS, rangeOfKey, rangeOfPrefix } from '../../src/api/ranges.ts'
-import type { ListAnswer, ListRequest } from '../../src/node/facade.ts'
+import type { NodeListResult, ListRequest } from '../../src/node/facade.ts'
 import { put } from '../kv/replica.ts'
-import { Heard, MemoryCluster } from '../support/memory-cluster.ts'
+import { CapturedResult, MemoryCluster } from '../support/memory-cluster.ts'
 import type { Reader } from '../support/watch-reader.ts'
 
 const SHORT_LOG = { retainBytes: 4_000, retainEntries: 20 }
@@ -29,8 +29,8 @@ const revisionsOf = (reader: Reader): number[] => eventsOf(reader).map((line) =>
 
 const upTo = (first: number, last: number): number[] => Array.from({ length: last - first + 1 }, (_, at) => first + at)
 
-async function list(name: string, request: Partial<ListRequest> = {}): Promise<ListAnswer | QuorateError> {
-  const heard = new Heard<ListAnswer | QuorateError>()
+async function list(name: string, request: Partial<ListRequest> = {}): Promise<NodeListResult | QuorateError> {
+  const heard = new CapturedResult<NodeListResult | QuorateError>()
   const all: ListRequest = {
     range: ALL_KEYS,
     limit: 100,
@@ -40,7 +40,7 @@ async function list(name: string, request: Partial<ListRequest> = {}): Promise<L
     revision: undefined,
     ...request,
   }
-  cluster.node(name).list(all, OPTIONS, (answer) => heard.answers.push(answer))
+  cluster.node(name).list(all, OPTIONS, (response) => heard.answers.push(response))
   return await cluster.answer(heard)
 }
 
@@ -54,7 +54,7 @@ describe('a watch on a cluster', () => {
     const old = cluster.leader!
     cluster.isolate(old)
     const other = names.find((name) => name !== old)!
-    await cluster.until(() => cluster.node(other).vitals().leaderName !== old)
+    await cluster.until(() => cluster.node(other).nodeInfo().leaderName !== old)
     for (let at = 0; at < 20; at++) await cluster.mustPut(other, `k${at}`, 'w')
     cluster.rejoin(old)
     await cluster.until(() => readers.every((reader) => eventsOf(reader).length >= 40))
@@ -123,7 +123,7 @@ describe('a watch on a cluster', () => {
     const reader = cluster.watch(follower, { wantsInitial: true, range: rangeOfPrefix('a/') })
     const writes = upTo(30, 39).map((at) => cluster.put(leader, `a/${at}`, 'v'))
     for (const write of writes) await cluster.answer(write)
-    await cluster.until(() => cluster.node(follower).vitals().revision === 41)
+    await cluster.until(() => cluster.node(follower).nodeInfo().revision === 41)
     await cluster.advance(20)
     const initial = reader.heard.filter((line) => line.startsWith('initial')).flatMap((line) => line.split(','))
     expect(initial.length + eventsOf(reader).length).toBe(40)
@@ -161,12 +161,12 @@ describe('a listing on a cluster', () => {
     let revision: number | undefined
     for (let page = 0; rest !== undefined; page++) {
       const name = `n${(page % 3) + 1}`
-      const answer = (await list(name, { range: rest, limit: 10, revision })) as ListAnswer
-      for (const item of answer.items) {
+      const response = (await list(name, { range: rest, limit: 10, revision })) as NodeListResult
+      for (const item of response.items) {
         if (item.kind === 'entry') seen.push(`${item.entry.key}=${Buffer.from(item.entry.value).toString()}`)
       }
-      revision = answer.listedRevision
-      rest = answer.rest
+      revision = response.listedRevision
+      rest = response.rest
       await cluster.must('n2', put(`k${page}5`, 'new'))
       await cluster.must('n2', { op: 'delete', key: 'k24', condition: NO_CONDITION, wantsPrevious: false })
     }
@@ -195,11 +195,11 @@ describe('the leases in a confirmed read', () => {
     await cluster.must('n1', { op: 'lease-grant', lease, ttlMs: 30_000 })
     await cluster.must('n2', put('k', 'v', { lease }))
     for (const name of ['n1', 'n2', 'n3']) {
-      const heard = new Heard<unknown>()
+      const heard = new CapturedResult<unknown>()
       cluster.node(name).inspect(
         OPTIONS,
         (facts) => [facts.leases('', 100).map((found) => found.lease), facts.lease(lease)?.keys, facts.lease('none')],
-        (answer) => heard.answers.push(answer),
+        (response) => heard.answers.push(response),
       )
       expect(await cluster.answer(heard)).toMatchObject({ revision: 2, found: [[lease], ['k'], undefined] })
     }

@@ -1,6 +1,6 @@
 // A new member asks any member, which passes its request on. The leader calls it before it becomes a learner.
 import { expect, it } from 'vitest'
-import { Membership } from '../../src/node/members/membership.ts'
+import { MembershipManager } from '../../src/node/members/membership.ts'
 import { Roster } from '../../src/node/members/roster.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
 
@@ -11,17 +11,17 @@ const confState = { voters: [self.id], votersOutgoing: [], learners: [], learner
 it('the leader calls a new member that has never called it', async () => {
   const clock = new VirtualClock()
   const roster = new Roster(self, { members: [self], confState }, [self], () => {})
-  const membership = new Membership({
+  const membership = new MembershipManager({
     roster,
     clock,
     raft: { id: self.id },
     transport: { hello: () => undefined },
     limits: {},
   })
-  const refusal = expect(membership.join({ ...newcomer, isRejoining: false }, 1_000)).rejects.toMatchObject({
+  const rejection = expect(membership.join({ ...newcomer, isRejoining: false }, 1_000)).rejects.toMatchObject({
     code: 'UNREACHABLE_ADDRESS',
   })
   expect(roster.contacts).toContainEqual(newcomer)
   clock.advance(5_000)
-  await refusal
+  await rejection
 })

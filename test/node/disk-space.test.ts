@@ -3,7 +3,7 @@ import { afterEach, describe, expect, it } from 'vitest'
 import { QuorateError } from '../../src/api/errors.ts'
 import type { RaftStatus } from '../../src/raft/index.ts'
 import type { SpaceLevel } from '../../src/node/writes/space-guard.ts'
-import { memberWithSpace, SpaceHandover } from '../../src/node/cluster/space-handover.ts'
+import { memberWithSpace, LowSpaceTransfer } from '../../src/node/cluster/space-handover.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
 
@@ -100,9 +100,9 @@ describe('a leadership transfer on request', () => {
     await cluster.advance(600)
     for (const name of allNames()) {
       const asked = cluster.node(name).transferLeadership(low)
-      const refusal: unknown = await cluster.settled(asked.catch((error: unknown) => error))
-      expect(refusal).toBeInstanceOf(QuorateError)
-      expect(refusal).toMatchObject({ code: 'CONFLICT', message: expect.stringContaining(`The disk of ${low} `) })
+      const rejection: unknown = await cluster.settled(asked.catch((error: unknown) => error))
+      expect(rejection).toBeInstanceOf(QuorateError)
+      expect(rejection).toMatchObject({ code: 'CONFLICT', message: expect.stringContaining(`The disk of ${low} `) })
     }
     expect(cluster.leader).toBe(leader)
     await cluster.settled(cluster.node(low).transferLeadership(undefined))
@@ -185,7 +185,7 @@ class Bench {
     learnersNext: [],
     autoLeave: false,
   }
-  readonly handover = new SpaceHandover(this.clock, { raft: this, space: this.space, onOffered: () => {} })
+  readonly handover = new LowSpaceTransfer(this.clock, { raft: this, space: this.space, onOffered: () => {} })
 
   status(): RaftStatus {
     return { peers: this.peers, commitIndex: 9 } as unknown as RaftStatus
@@ -206,10 +206,10 @@ class Bench {
 
 describe('the member that takes over from a low disk', () => {
   it('is a voter with enough space, a state and all committed entries that has reported both in this term', () => {
-    const bench = new Bench()
+    const fixture = new Bench()
     const chosen = (...peers: RaftStatus['peers'][number][]): string | undefined => {
-      bench.peers = peers
-      return memberWithSpace(bench)
+      fixture.peers = peers
+      return memberWithSpace(fixture)
     }
     expect(chosen(peer('2'), peer('3', { matchIndex: 12 }))).toBe('3')
     expect(chosen(peer('2', { isSpaceLow: true }), peer('3'))).toBe('3')
@@ -218,32 +218,32 @@ describe('the member that takes over from a low disk', () => {
   })
 
   it('is asked after members on the same disk have had time to report it as low', () => {
-    const bench = new Bench()
-    bench.advance(950)
-    expect(bench.asked).toEqual([])
-    bench.advance(50)
-    expect(bench.asked).toEqual(['2'])
+    const fixture = new Bench()
+    fixture.advance(950)
+    expect(fixture.asked).toEqual([])
+    fixture.advance(50)
+    expect(fixture.asked).toEqual(['2'])
   })
 
   it('is not asked again for a while, and then after the others; in a new term at once', () => {
-    const bench = new Bench()
-    bench.advance(10_900)
-    expect(bench.asked).toEqual(['2'])
-    bench.advance(200)
-    expect(bench.asked).toEqual(['2', '3'])
-    bench.term = 2
-    bench.advance(50)
-    expect(bench.asked).toEqual(['2', '3', '2'])
+    const fixture = new Bench()
+    fixture.advance(10_900)
+    expect(fixture.asked).toEqual(['2'])
+    fixture.advance(200)
+    expect(fixture.asked).toEqual(['2', '3'])
+    fixture.term = 2
+    fixture.advance(50)
+    expect(fixture.asked).toEqual(['2', '3', '2'])
   })
 
   it('is expected for only a few seconds in each term', () => {
-    const bench = new Bench()
-    expect(bench.handover.isExpected).toBe(true)
-    bench.advance(3_000)
-    expect(bench.handover.isExpected).toBe(true)
-    bench.advance(100)
-    expect(bench.handover.isExpected).toBe(false)
-    bench.term = 2
-    expect(bench.handover.isExpected).toBe(true)
+    const fixture = new Bench()
+    expect(fixture.handover.isExpected).toBe(true)
+    fixture.advance(3_000)
+    expect(fixture.handover.isExpected).toBe(true)
+    fixture.advance(100)
+    expect(fixture.handover.isExpected).toBe(false)
+    fixture.term = 2
+    expect(fixture.handover.isExpected).toBe(true)
   })
 })

@@ -1,7 +1,7 @@
 // Transactions of etcd's clients in a cluster whose upgrade is not finished: the store does not know the newer operations yet.
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { MemoryBudget, Reservation } from '../../src/budget/memory-budget.ts'
-import { Store } from '../../src/etcd/store.ts'
+import { EtcdServer } from '../../src/etcd/store.ts'
 import { TxnRequest } from '../../src/etcd/messages.ts'
 import { decode, encode } from '../../src/etcd/protobuf.ts'
 import { txn } from '../../src/etcd/txn.ts'
@@ -13,7 +13,7 @@ let context
 beforeAll(async () => {
   cluster = await MemoryCluster.started(1)
   const node = cluster.node('n1')
-  const store = new Store({ node, nodeFor: () => node }, systemClock)
+  const store = new EtcdServer({ node, nodeFor: () => node }, systemClock)
   context = {
     node,
     store,

@@ -4,7 +4,7 @@ import { type ClientCommand, NO_CONDITION } from '../../src/api/commands.ts'
 import { QuorateError } from '../../src/api/errors.ts'
 import type { CoordinationState } from '../../src/kv/index.ts'
 import { Expiry, type ExpiryPort } from '../../src/node/time/expiry.ts'
-import type { ForwardAnswer } from '../../src/node/ports.ts'
+import type { ForwardResponse } from '../../src/node/ports.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
 
 const TTL_MS = 2_000
@@ -45,10 +45,10 @@ async function goneAtMs(key = 'k'): Promise<number> {
   const had = new Set<string>()
   await cluster.until(() =>
     [...cluster.nodes.keys()].some((name) => {
-      const { answer } = cluster.read(name, key, { consistency: 'stale' })
-      if (answer === undefined || answer instanceof QuorateError) return false
-      if (answer.entry !== undefined) had.add(name)
-      return answer.entry === undefined && had.has(name)
+      const { answer: response } = cluster.read(name, key, { consistency: 'stale' })
+      if (response === undefined || response instanceof QuorateError) return false
+      if (response.entry !== undefined) had.add(name)
+      return response.entry === undefined && had.has(name)
     }),
   )
   return cluster.clock.now()
@@ -156,7 +156,7 @@ describe('a lease', () => {
     await leased(old, 60_000)
     const other = cluster.followers[0]!
     cluster.isolate(old)
-    await cluster.until(() => ![old, undefined].includes(cluster.node(other).vitals().leaderName))
+    await cluster.until(() => ![old, undefined].includes(cluster.node(other).nodeInfo().leaderName))
     const sentAtMs = cluster.clock.now()
     await cluster.must(other, put('short', { ttlMs: TTL_MS }))
     cluster.rejoin(old)
@@ -286,10 +286,10 @@ class Bench implements ExpiryPort {
   appliedTimeMs = 0
   clusterTimeMs = 0
   nextExpiryMs: number | undefined = 1_000
-  readonly proposals: { readonly ops: string[]; readonly answer: (answer: ForwardAnswer) => void }[] = []
+  readonly proposals: { readonly ops: string[]; readonly answer: (response: ForwardResponse) => void }[] = []
   readonly expiry = new Expiry(this, {
-    addOwn: (command, answer) => void this.proposals.push({ ops: [command.op], answer }),
-    stamp: (answer) => void this.proposals.push({ ops: [], answer }),
+    addOwn: (command, response) => void this.proposals.push({ ops: [command.op], answer: response }),
+    stamp: (response) => void this.proposals.push({ ops: [], answer: response }),
   })
 
   get coordination(): CoordinationState {
@@ -306,49 +306,49 @@ class Bench implements ExpiryPort {
 
 describe('the proposals of expiry', () => {
   it('expire due leases once, and again only after the first proposal was applied', () => {
-    const bench = new Bench()
-    expect([bench.at(999), bench.at(1_000), bench.at(1_010)]).toEqual([0, 1, 1])
-    bench.proposals[0]!.answer({ kind: 'proposed', id: { term: 1, index: 6 } })
-    expect(bench.at(1_020)).toBe(1)
-    bench.appliedIndex = 6
-    expect(bench.at(1_030)).toBe(2)
-    expect(bench.proposals[1]!.ops).toEqual(['expire'])
+    const fixture = new Bench()
+    expect([fixture.at(999), fixture.at(1_000), fixture.at(1_010)]).toEqual([0, 1, 1])
+    fixture.proposals[0]!.answer({ kind: 'proposed', id: { term: 1, index: 6 } })
+    expect(fixture.at(1_020)).toBe(1)
+    fixture.appliedIndex = 6
+    expect(fixture.at(1_030)).toBe(2)
+    expect(fixture.proposals[1]!.ops).toEqual(['expire'])
   })
 
   it('are repeated when refused, or lost with the term', () => {
-    const bench = new Bench()
-    bench.at(1_000)
-    bench.proposals[0]!.answer({ kind: 'not-proposed', code: 'OVERLOADED', detail: '' })
-    expect(bench.at(1_010)).toBe(2)
-    bench.proposals[1]!.answer({ kind: 'proposed', id: { term: 1, index: 6 } })
-    bench.isLeader = false
-    bench.expiry.onRoleChange()
-    expect(bench.at(1_020)).toBe(2)
-    bench.isLeader = true
-    expect(bench.at(1_030)).toBe(3)
+    const fixture = new Bench()
+    fixture.at(1_000)
+    fixture.proposals[0]!.answer({ kind: 'not-proposed', code: 'OVERLOADED', detail: '' })
+    expect(fixture.at(1_010)).toBe(2)
+    fixture.proposals[1]!.answer({ kind: 'proposed', id: { term: 1, index: 6 } })
+    fixture.isLeader = false
+    fixture.expiry.onRoleChange()
+    expect(fixture.at(1_020)).toBe(2)
+    fixture.isLeader = true
+    expect(fixture.at(1_030)).toBe(3)
   })
 
   it('stamp the time at once that a new leader has counted before', () => {
-    const bench = new Bench()
-    bench.nextExpiryMs = 60_000
-    bench.expiry.onRoleChange()
-    expect([bench.at(3_000), bench.at(3_010)]).toEqual([1, 1])
-    expect(bench.proposals[0]!.ops).toEqual([])
-    bench.proposals[0]!.answer({ kind: 'proposed', id: { term: 1, index: 6 } })
-    bench.appliedIndex = 6
-    bench.appliedTimeMs = 3_000
-    expect([bench.at(4_000), bench.at(7_999), bench.at(8_000)]).toEqual([1, 1, 2])
+    const fixture = new Bench()
+    fixture.nextExpiryMs = 60_000
+    fixture.expiry.onRoleChange()
+    expect([fixture.at(3_000), fixture.at(3_010)]).toEqual([1, 1])
+    expect(fixture.proposals[0]!.ops).toEqual([])
+    fixture.proposals[0]!.answer({ kind: 'proposed', id: { term: 1, index: 6 } })
+    fixture.appliedIndex = 6
+    fixture.appliedTimeMs = 3_000
+    expect([fixture.at(4_000), fixture.at(7_999), fixture.at(8_000)]).toEqual([1, 1, 2])
   })
 
   it('stamp the time regularly while anything can expire', () => {
-    const bench = new Bench()
-    bench.nextExpiryMs = 60_000
-    expect([bench.at(4_999), bench.at(5_000)]).toEqual([0, 1])
-    expect(bench.proposals[0]!.ops).toEqual([])
-    bench.proposals[0]!.answer({ kind: 'proposed', id: { term: 1, index: 6 } })
-    bench.appliedIndex = 6
-    bench.appliedTimeMs = 5_000
-    bench.nextExpiryMs = undefined
-    expect(bench.at(20_000)).toBe(1)
+    const fixture = new Bench()
+    fixture.nextExpiryMs = 60_000
+    expect([fixture.at(4_999), fixture.at(5_000)]).toEqual([0, 1])
+    expect(fixture.proposals[0]!.ops).toEqual([])
+    fixture.proposals[0]!.answer({ kind: 'proposed', id: { term: 1, index: 6 } })
+    fixture.appliedIndex = 6
+    fixture.appliedTimeMs = 5_000
+    fixture.nextExpiryMs = undefined
+    expect(fixture.at(20_000)).toBe(1)
   })
 })

@@ -65,7 +65,7 @@ it('writes through the others outlive a crashed leader: each is applied exactly 
     cluster = await MemoryCluster.started(3, { seed, isNew: true })
     const [follower] = cluster.followers
     await cluster.mustPut(follower!, 'k', 'v')
-    const before = cluster.node(follower!).vitals().revision
+    const before = cluster.node(follower!).nodeInfo().revision
     const heard = []
     for (let at = 0; at < 20; at++) {
       heard.push(cluster.put(follower!, 'k', 'v'))
@@ -74,7 +74,7 @@ it('writes through the others outlive a crashed leader: each is applied exactly 
     cluster.crash(cluster.leader!)
     const outcomes = await Promise.all(heard.map((one) => cluster.answer(one)))
     expect(outcomes.filter(({ kind }) => kind !== 'put')).toEqual([])
-    expect(cluster.node(follower!).vitals().revision).toBe(before + heard.length)
+    expect(cluster.node(follower!).nodeInfo().revision).toBe(before + heard.length)
     await cluster.close()
   }
 })

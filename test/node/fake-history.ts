@@ -3,8 +3,8 @@ import { PurgeIndex } from '../../src/kv/purges.ts'
 import { isInRange } from '../../src/api/ranges.ts'
 import { initialMeta } from '../../src/kv/index.ts'
 import { ZERO_HASH } from '../../src/lib/hash.ts'
-import type { Change, KeyPointer, KeyRecord, KvMeta } from '../../src/kv/types.ts'
-import type { Applied } from '../../src/node/driver/applier.ts'
+import type { KeyChange, KeyPointer, KeyRecord, KvMeta } from '../../src/kv/types.ts'
+import type { AppliedEntry } from '../../src/node/driver/applier.ts'
 import type { StateStore, StateView } from '../../src/node/ports.ts'
 
 /** A key and its new value; without a value, the key is deleted. */
@@ -15,21 +15,21 @@ export class FakeHistory {
   records: KeyRecord[] = []
   readonly purges = new PurgeIndex()
   openViews = 0
-  missesBuriedKeys = false
+  missesRecreatedKeys = false
   /** Number of reads of history. */
   historyReads = 0
   /** While set, all reads reject with it. */
   failure: Error | undefined
 
   /** Applies all writes in one revision. */
-  change(...writes: FakeWrite[]): Applied {
+  change(...writes: FakeWrite[]): AppliedEntry {
     const revision = this.meta.revision + 1
     const changes = writes.map(([key, value], sub) => this.#change(key, value, revision, sub))
     this.meta = { ...this.meta, revision, index: this.meta.index + 1 }
     return this.#applied(changes)
   }
 
-  compact(revision: number): Applied {
+  compact(revision: number): AppliedEntry {
     this.meta = { ...this.meta, compactRevision: revision, index: this.meta.index + 1 }
     // The record of a key at that revision is kept; a missing key leaves no trace.
     this.records = this.records.filter(
@@ -49,7 +49,7 @@ export class FakeHistory {
     return {
       revision,
       compactRevision,
-      missesBuriedKeys: this.missesBuriedKeys,
+      missesRecreatedKeys: this.missesRecreatedKeys,
       get: async (key, at) => {
         this.#check()
         const found = this.#at(key, at)
@@ -93,7 +93,7 @@ export class FakeHistory {
     if (this.failure !== undefined) throw this.failure
   }
 
-  #change(key: string, value: string | Uint8Array | undefined, revision: number, sub: number): Change {
+  #change(key: string, value: string | Uint8Array | undefined, revision: number, sub: number): KeyChange {
     const last = this.#latest(key)
     const at = { revision, sub }
     const record: KeyRecord = {
@@ -128,7 +128,7 @@ export class FakeHistory {
     return keys.filter((key) => this.#at(key, revision)?.value !== undefined)
   }
 
-  #applied(changes: Change[]): Applied {
+  #applied(changes: KeyChange[]): AppliedEntry {
     const { term, index } = this.meta
     return {
       id: { term, index },

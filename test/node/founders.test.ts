@@ -1,7 +1,7 @@
 // What founding members know of each other: an empty directory is told from one that has only been restarted.
 import { afterEach, describe, expect, it } from 'vitest'
 import { MemberRequests } from '../../src/node/cluster/member-requests.ts'
-import { introductionIn } from '../../src/node/members/introduction.ts'
+import { parseDiscoveryResponse } from '../../src/node/members/introduction.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
 
 const [n1, n3] = ['n1', 'n3'].map((name, at) => ({ id: `${at}`.padEnd(16, 'a'), name, peer: `${name}:7701` }))
@@ -15,7 +15,7 @@ function placeOf(known: string | undefined, incarnation: string | undefined): st
     transport: { hello: () => undefined },
     isFormed: () => true,
   })
-  return introductionIn(requests.introduction('n3', { id: n3!.id, incarnation }))?.place
+  return parseDiscoveryResponse(requests.introduction('n3', { id: n3!.id, incarnation }))?.place
 }
 
 describe('a member of a running cluster', () => {

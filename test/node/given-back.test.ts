@@ -16,15 +16,15 @@ const as = (account: string, name = cluster.leader!) => cluster.node(name).nodeF
 
 /** Writes as the administrator. */
 function ask(command) {
-  const answers: { readonly kind?: string }[] = []
-  as('admin').write(command, 5_000, (outcome) => answers.push(outcome))
-  return answers
+  const responses: { readonly kind?: string }[] = []
+  as('admin').write(command, 5_000, (outcome) => responses.push(outcome))
+  return responses
 }
 
 async function must(command) {
-  const answers = ask(command)
-  await cluster.until(() => answers.length > 0)
-  expect(answers).toEqual([expect.objectContaining({ revision: expect.any(Number) })])
+  const responses = ask(command)
+  await cluster.until(() => responses.length > 0)
+  expect(responses).toEqual([expect.objectContaining({ revision: expect.any(Number) })])
 }
 
 const change = (...changes: object[]) => ({ op: 'auth', isFirst: false, changes })

@@ -11,7 +11,7 @@ it('a guest that has gone is forgotten after a minute', async () => {
     admit: () => undefined,
     onConnection() {},
     onMessage() {},
-    onRefused() {},
+    onRejected() {},
     onControl: async () => ({}),
   })
   // vitest.config.ts opens private fields of nodes.

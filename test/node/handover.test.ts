@@ -58,9 +58,9 @@ it('the leader is demoted though its first successor does not take over', async 
   // Their disks are late: they lack the last entry, so the transfer runs out of time.
   for (const name of cluster.followers) cluster.disk(name).appends.shut()
   cluster.put(leader, 'k', 'v')
-  const answer = cluster.node(leader).changeMembers({ action: 'demote', names: [leader] }, 10_000)
+  const response = cluster.node(leader).changeMembers({ action: 'demote', names: [leader] }, 10_000)
   await cluster.advance(2 * ELECTION_TIMEOUT_MS)
   expect(cluster.leader).toBe(leader)
   for (const name of cluster.followers) cluster.disk(name).appends.open()
-  expect(await cluster.settled(answer)).toMatchObject({ voters: 2 })
+  expect(await cluster.settled(response)).toMatchObject({ voters: 2 })
 })

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import { NO_CONDITION } from '../../src/api/commands.ts'
 import { rangeOfKey, rangeOfPrefix } from '../../src/api/ranges.ts'
-import { Heard, MemoryCluster } from '../support/memory-cluster.ts'
+import { CapturedResult, MemoryCluster } from '../support/memory-cluster.ts'
 import { FakeHistory } from './fake-history.ts'
 import { historyPage } from '../../src/node/reads/history.ts'
 import { Prng } from '../../src/lib/prng.ts'
@@ -12,11 +12,11 @@ const OPTIONS = { consistency: 'linearizable', maxStaleMs: undefined, minRevisio
 const ALL = { range: rangeOfPrefix(''), below: undefined, since: 0, limit: 1_000, wantsValues: true }
 
 async function ask(cluster, name, method, request) {
-  const heard = new Heard()
+  const heard = new CapturedResult()
   cluster.node(name)[method](request, OPTIONS, (outcome) => heard.answers.push(outcome))
-  const answer = await cluster.answer(heard)
-  if (answer instanceof Error) throw answer
-  return answer
+  const response = await cluster.answer(heard)
+  if (response instanceof Error) throw response
+  return response
 }
 
 const put = (key, value, remark) => ({
@@ -26,7 +26,7 @@ const put = (key, value, remark) => ({
   contentType: '',
   condition: NO_CONDITION,
   wantsPrevious: false,
-  ...(remark === undefined ? {} : { remark }),
+  ...(remark === undefined ? {} : { annotation: remark }),
 })
 
 const told = ({ key, isDeletion, value, origin }) =>
@@ -51,7 +51,7 @@ describe('the history', () => {
     await cluster.must('n2', put('config/color', 'blue', { client: 'ben', note: 'ticket 4711' }))
     await cluster.must('n3', put('other', 'x'))
     await cluster.must('n1', { op: 'delete', key: 'config/color', condition: NO_CONDITION, wantsPrevious: false })
-    const answers = []
+    const responses = []
     for (const name of ['n1', 'n2', 'n3']) {
       const { changes } = await ask(cluster, name, 'history', { ...ALL, range: rangeOfPrefix('config/') })
       expect(changes.map(told)).toEqual([
@@ -61,12 +61,12 @@ describe('the history', () => {
       ])
       expect(changes[1].origin.atMs - changes[2].origin.atMs).toBeGreaterThanOrEqual(60_000)
       expect(changes[2].origin.atMs).toBeGreaterThan(WALL_MS)
-      answers.push(changes)
+      responses.push(changes)
       const whole = await ask(cluster, name, 'history', ALL)
       expect(whole.changes.map(({ key }) => key)).toEqual(['config/color', 'other', 'config/color', 'config/color'])
     }
-    expect(answers[1]).toEqual(answers[0])
-    expect(answers[2]).toEqual(answers[0])
+    expect(responses[1]).toEqual(responses[0])
+    expect(responses[2]).toEqual(responses[0])
     await cluster.close()
   })
 

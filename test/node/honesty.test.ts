@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest'
 import { QuorateError } from '../../src/api/errors.ts'
 import { present } from '../../src/lib/assert.ts'
 import { Prng } from '../../src/lib/prng.ts'
-import { type Heard, MemoryCluster, type ReadOutcome, type WriteOutcome } from '../support/memory-cluster.ts'
+import { type CapturedResult, MemoryCluster, type ReadOutcome, type WriteOutcome } from '../support/memory-cluster.ts'
 
 const SEEDS = Number(process.env['HONESTY_SEEDS'] ?? 6)
 const FIRST_SEED = Number(process.env['HONESTY_FIRST_SEED'] ?? 1)
@@ -12,12 +12,12 @@ const STEPS = 120
 
 interface Written {
   readonly key: string
-  readonly heard: Heard<WriteOutcome>
+  readonly heard: CapturedResult<WriteOutcome>
 }
 
 interface Checked {
   readonly key: string
-  readonly heard: Heard<ReadOutcome>
+  readonly heard: CapturedResult<ReadOutcome>
 }
 
 class Run {
@@ -63,11 +63,12 @@ class Run {
     await cluster.until(() => cluster.leader !== undefined)
     await cluster.advance(6_000)
     for (const { key, heard } of this.#written) {
-      const answer = heard.answer
+      const response = heard.answer
       const found = await cluster.answer(cluster.read(this.#prng.pick(this.#names), key))
       if (found instanceof QuorateError) throw new Error(`${key}: ${found.code} ${found.message}`)
       const version = found.entry?.version ?? 0
-      const outcome = answer instanceof QuorateError ? answer.outcome : answer === undefined ? 'crashed' : 'applied'
+      const outcome =
+        response instanceof QuorateError ? response.outcome : response === undefined ? 'crashed' : 'applied'
       const isTrue =
         version <= 1 && (outcome !== 'applied' || version === 1) && (outcome !== 'not-applied' || version === 0)
       expect(isTrue, `${key} heard ${outcome}, and has version ${version}`).toBe(true)

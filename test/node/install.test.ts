@@ -22,7 +22,7 @@ async function withOneBehind(): Promise<{ behind: string; leader: string }> {
   const id = cluster.idOf(behind)
   cluster.isHeld = ({ from, kind }) => (from === id && kind === 'message') || kind === 'forward-answer'
   cluster.rejoin(behind)
-  await cluster.until(() => cluster.node(behind).vitals().leaderName === leader)
+  await cluster.until(() => cluster.node(behind).nodeInfo().leaderName === leader)
   return { behind, leader }
 }
 
@@ -42,8 +42,8 @@ describe('an installed snapshot', () => {
     cluster.release() // The leader's answer comes between the swap and the log's marker.
     await cluster.advance(20)
     appends.open()
-    const answer = await cluster.answer(heard)
-    expect(answer).toMatchObject({ code: 'LEADERSHIP_LOST', outcome: 'unknown' })
+    const response = await cluster.answer(heard)
+    expect(response).toMatchObject({ code: 'LEADERSHIP_LOST', outcome: 'unknown' })
     await cluster.advance(3_000)
     const read = await cluster.answer(cluster.read(leader, 'once'))
     expect(read).not.toBeInstanceOf(QuorateError)

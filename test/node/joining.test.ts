@@ -1,7 +1,7 @@
 // A new member asks until it is one, with a log and members that are only facts.
 import { expect, it } from 'vitest'
-import { Finder } from '../../src/node/members/finder.ts'
-import { Joining } from '../../src/node/members/joining.ts'
+import { MemberFinder } from '../../src/node/members/finder.ts'
+import { Joiner } from '../../src/node/members/joining.ts'
 import { Roster } from '../../src/node/members/roster.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
 
@@ -28,7 +28,7 @@ it('asks again while only an entry that may be lost has it as a member', async (
     },
   }
   const logger = { info() {}, warn() {} }
-  const joining = new Joining({ raft, roster, transport, clock, logger, isRejoining: false })
+  const joining = new Joiner({ raft, roster, transport, clock, logger, isRejoining: false })
   const pass = async () => {
     clock.advance(500)
     await new Promise(setImmediate)
@@ -54,7 +54,7 @@ it('finds members that were not there when it first asked', async () => {
     return { clusterId: 'c', id, name, isFormed: true, members: [later], place: 'free', isPresent: false }
   }
   const transport = { hello: () => undefined, control: () => Promise.reject(new Error('gone')), introduce }
-  const finder = new Finder({ clusterId: 'c', roster, transport, clock, places: [member.peer, later.peer] })
+  const finder = new MemberFinder({ clusterId: 'c', roster, transport, clock, places: [member.peer, later.peer] })
   clock.advance(2_000)
   finder.sweep()
   await new Promise(setImmediate)

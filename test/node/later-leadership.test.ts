@@ -1,10 +1,10 @@
 // A member leads, follows, and leads again: nothing that it saw or gave out the first time counts later.
 import { afterEach, expect, it } from 'vitest'
-import { BackupDuty } from '../../src/node/cluster/backup-duty.ts'
-import { Comparison } from '../../src/node/integrity/comparison.ts'
-import { stateSums } from '../../src/node/integrity/state-sums.ts'
+import { BackupAssignment } from '../../src/node/cluster/backup-duty.ts'
+import { ConsistencyCheck } from '../../src/node/integrity/comparison.ts'
+import { stateDigests } from '../../src/node/integrity/state-sums.ts'
 import { initialMeta } from '../../src/kv/index.ts'
-import { Health } from '../../src/node/members/health.ts'
+import { PeerHealth } from '../../src/node/members/health.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
 
@@ -17,7 +17,7 @@ afterEach(async () => {
 it('other members go first with the backups, each time that it begins to lead', () => {
   const clock = new VirtualClock()
   const [self, other] = ['a', 'b'].map((id) => ({ id, name: id, peer: '' }))
-  const duty = new BackupDuty(clock, self, () => [other])
+  const duty = new BackupAssignment(clock, self, () => [other])
   for (let time = 0; time < 3; time++) {
     expect([duty.grant(self.id), duty.grant(other.id)]).toEqual([false, true])
     duty.onRoleChange()
@@ -29,7 +29,7 @@ it('a member that was silent then has not been silent since', () => {
   const clock = new VirtualClock()
   const peers = [{ id: 'b', silentTicks: 1_000, matchIndex: 1 }]
   const raft = { id: 'a', term: 1, lastIndex: 1, status: () => ({ peers }) }
-  const health = new Health(raft, clock, { tickMs: 10, electionTimeoutMs: 300 })
+  const health = new PeerHealth(raft, clock, { tickMs: 10, electionTimeoutMs: 300 })
   health.observe()
   clock.advance(20_000)
   expect(health.silentMs('b')).toBe(20_000)
@@ -46,12 +46,15 @@ it('a difference between states is counted and told anew', async () => {
   const current = { meta: { ...initialMeta(), index: 5 }, checkpoints: [], configuration: { confState, members: [] } }
   const states = { current, receivedIndex: 0 }
   const told = []
-  const comparison = new Comparison({
+  const comparison = new ConsistencyCheck({
     raft,
     states,
     clock,
     roster: { self: { id: 'a' }, others: [{ id: 'b' }], nameOf: String },
-    transport: { hello: () => ({}), control: async () => ({ ...stateSums(states, raft), states: [[5, 'another']] }) },
+    transport: {
+      hello: () => ({}),
+      control: async () => ({ ...stateDigests(states, raft), states: [[5, 'another']] }),
+    },
     logger: { error: (_, text) => told.push(text) },
   })
   const undecidedAfterComparing = async () => {

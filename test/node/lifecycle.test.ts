@@ -2,7 +2,7 @@
 // remains.
 import { afterEach, describe, expect, it } from 'vitest'
 import { QuorateError } from '../../src/api/errors.ts'
-import type { ReadAnswer } from '../../src/node/facade.ts'
+import type { NodeReadResult } from '../../src/node/facade.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
 
 let cluster: MemoryCluster
@@ -59,7 +59,7 @@ describe('closing a node', () => {
     const heard = Array.from({ length: 20 }, (_, at) => cluster.put(leader, `k${at}`, 'v'))
     const term = cluster.node(leader).status().term
     await cluster.stop(leader)
-    for (const { answer } of heard) expect(answer).toMatchObject({ kind: 'put' })
+    for (const { answer: response } of heard) expect(response).toMatchObject({ kind: 'put' })
     await cluster.until(() => cluster.leader !== undefined)
     // One election, by invitation of the old leader, without a timeout.
     expect(cluster.node(cluster.leader!).status().term).toBe(term + 1)
@@ -179,9 +179,9 @@ describe('nodes that were suspended', () => {
     await cluster.advance(1_000)
     cluster.isolate(follower)
     cluster.clock.stall(10_000)
-    const answer = await cluster.answer(cluster.read(follower, 'k', { consistency: 'stale' }))
-    expect(answer).toMatchObject({ stalenessMs: expect.any(Number) as number })
-    expect((answer as ReadAnswer).stalenessMs).toBeGreaterThanOrEqual(10_000)
+    const response = await cluster.answer(cluster.read(follower, 'k', { consistency: 'stale' }))
+    expect(response).toMatchObject({ stalenessMs: expect.any(Number) as number })
+    expect((response as NodeReadResult).stalenessMs).toBeGreaterThanOrEqual(10_000)
   })
 
   it('report age 0 as a confirmed leader, and after a lost connection only when confirmed again', async () => {
@@ -189,7 +189,7 @@ describe('nodes that were suspended', () => {
     await cluster.advance(1_000)
     const leader = cluster.leader!
     const staleness = async (): Promise<number | undefined> =>
-      ((await cluster.answer(cluster.read(leader, 'k', { consistency: 'stale' }))) as ReadAnswer).stalenessMs
+      ((await cluster.answer(cluster.read(leader, 'k', { consistency: 'stale' }))) as NodeReadResult).stalenessMs
     expect(await staleness()).toBe(0)
     cluster.isolate(cluster.followers[0]!)
     expect(await staleness()).toBeGreaterThan(0)

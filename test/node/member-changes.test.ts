@@ -54,8 +54,8 @@ it('an order ends in time while the disks of the other members hang', async () =
   const [first, second] = cluster.followers
   for (const name of cluster.followers) cluster.disk(name).appends.shut()
   const startedMs = cluster.clock.now()
-  const answers = [first, second].map((name) => order(leader, { action: 'demote', names: [name] }, 1_000))
-  expect(await answers[0]).toMatchObject({ code: 'TIMEOUT', outcome: 'unknown' })
-  expect(await answers[1]).toMatchObject({ code: 'CHANGE_IN_PROGRESS', outcome: 'not-applied' })
+  const responses = [first, second].map((name) => order(leader, { action: 'demote', names: [name] }, 1_000))
+  expect(await responses[0]).toMatchObject({ code: 'TIMEOUT', outcome: 'unknown' })
+  expect(await responses[1]).toMatchObject({ code: 'CHANGE_IN_PROGRESS', outcome: 'not-applied' })
   expect(cluster.clock.now() - startedMs).toBeLessThan(1_200)
 })

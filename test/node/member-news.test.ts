@@ -4,12 +4,12 @@ import {
   changeVoters,
   leaveJoint,
   managed,
-  moved,
+  withAddresses,
   withLearner,
-  withoutSuccessions,
-  withSuccession,
+  withoutReplacements,
+  withReplacement,
 } from '../../src/node/members/changes.ts'
-import { newsOf } from '../../src/node/members/news.ts'
+import { describeChange } from '../../src/node/members/news.ts'
 
 const member = (name, peer = `${name}:7701`) => ({ id: name.padEnd(16, '0'), name, peer })
 
@@ -24,18 +24,20 @@ it('names each change once, however many entries it takes', () => {
   const two = leaveJoint(leaving)
   const standby = leaveJoint(changeVoters(three, { demote: [n3.id] }))
 
-  expect(newsOf(alone, joined)).toBe('new learners: n2, n3')
-  expect(newsOf(joined, joint)).toBe('new voters: n2, n3')
-  expect(newsOf(joint, three)).toBeUndefined()
-  expect(newsOf(three, leaving)).toBe('former voters: n2')
-  expect(newsOf(leaving, two)).toBeUndefined()
-  expect(newsOf(standby, changeVoters(standby, { remove: [n3.id] }))).toBe('removed: n3')
+  expect(describeChange(alone, joined)).toBe('new learners: n2, n3')
+  expect(describeChange(joined, joint)).toBe('new voters: n2, n3')
+  expect(describeChange(joint, three)).toBeUndefined()
+  expect(describeChange(three, leaving)).toBe('former voters: n2')
+  expect(describeChange(leaving, two)).toBeUndefined()
+  expect(describeChange(standby, changeVoters(standby, { remove: [n3.id] }))).toBe('removed: n3')
   expect(
-    newsOf(
+    describeChange(
       two,
-      moved(two, (id) => (id === n3.id ? 'elsewhere:1' : 'n1:7701')),
+      withAddresses(two, (id) => (id === n3.id ? 'elsewhere:1' : 'n1:7701')),
     ),
   ).toBe('new addresses: n3')
-  const awaiting = withSuccession(three, n3.id, 'n4')
-  expect(newsOf(awaiting, withoutSuccessions(awaiting, [n3.id]))).toBe('back, so nobody takes the place of: n3')
+  const awaiting = withReplacement(three, n3.id, 'n4')
+  expect(describeChange(awaiting, withoutReplacements(awaiting, [n3.id]))).toBe(
+    'back, so nobody takes the place of: n3',
+  )
 })

@@ -40,7 +40,7 @@ describe('three nodes', () => {
     const behind = cluster.followers[0]!
     cluster.isolate(behind)
     const others = NAMES.filter((name) => name !== behind)
-    await cluster.until(() => others.includes(cluster.node(others[0]!).vitals().leaderName ?? ''))
+    await cluster.until(() => others.includes(cluster.node(others[0]!).nodeInfo().leaderName ?? ''))
     for (let at = 0; at < 60; at++) await cluster.mustPut(others[0]!, `k${at % 7}`, `value ${at}`)
     await cluster.advance(500)
     cluster.rejoin(behind)
@@ -56,10 +56,10 @@ describe('three nodes', () => {
     const [one, two, alone] = NAMES as [string, string, string]
     await cluster.stop(one)
     await cluster.stop(two)
-    await cluster.until(() => cluster.node(alone).vitals().leaderName === undefined)
+    await cluster.until(() => cluster.node(alone).nodeInfo().leaderName === undefined)
     const heard = cluster.put(alone, 'k', 'v')
-    const answer = await cluster.answer(heard)
-    expect(answer).toBeInstanceOf(QuorateError)
-    expect(answer).toMatchObject({ code: 'NO_LEADER', outcome: 'not-applied' })
+    const response = await cluster.answer(heard)
+    expect(response).toBeInstanceOf(QuorateError)
+    expect(response).toMatchObject({ code: 'NO_LEADER', outcome: 'not-applied' })
   })
 })

@@ -13,7 +13,7 @@ it('a write is answered when its time is over: nobody leads, or the others do no
   await cluster.advance(150)
   expect(stuck.answer).toMatchObject({ code: 'TIMEOUT', outcome: 'unknown' })
   for (const name of cluster.followers) cluster.crash(name)
-  await cluster.until(() => cluster.node(leader).vitals().leaderName === undefined)
+  await cluster.until(() => cluster.node(leader).nodeInfo().leaderName === undefined)
   const alone = cluster.put(leader, 'a', 'v', 800)
   await cluster.advance(900)
   expect(alone.answer).toMatchObject({ code: 'NO_LEADER', outcome: 'not-applied' })

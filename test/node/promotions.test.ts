@@ -1,7 +1,7 @@
 // Why a learner does not count yet, and which one is a standby, on configurations alone.
 import { expect, it } from 'vitest'
-import { managed, returned, withSuccession } from '../../src/node/members/changes.ts'
-import { duePromotion, waitingOf } from '../../src/node/members/promotions.ts'
+import { managed, recoveredMembers, withReplacement } from '../../src/node/members/changes.ts'
+import { duePromotion, promotionStatusOf } from '../../src/node/members/promotions.ts'
 
 const member = (name) => ({ id: name.padEnd(16, '0'), name, peer: `${name}:7701` })
 
@@ -28,7 +28,7 @@ const waitingOfB = (configuration, facts = {}) => {
       () => true,
       () => false,
     )?.add?.includes(id) === true
-  return waitingOf(configuration, id, { isAlive: true, lagEntries: 0, isStable: true, isDue, ...facts })
+  return promotionStatusOf(configuration, id, { isAlive: true, lagEntries: 0, isStable: true, isDue, ...facts })
 }
 
 const three = clusterOf(['n1', 'n2', 'n3'], ['b'])
@@ -43,14 +43,14 @@ it.each([
   ['second beside an even number', clusterOf(['n1', 'n2'], ['a', 'b']), {}, /about to become/, false],
   ['demoted', clusterOf(['n1', 'n2'], ['b'], ['b']), {}, /by order/, true],
   ['beside five voters', clusterOf(['n1', 'n2', 'n3', 'n4', 'n5'], ['a', 'b']), {}, /5 voters are enough/, true],
-  ['to replace a voter', withSuccession(three, member('n3').id, 'b'), {}, /about to become/, false],
+  ['to replace a voter', withReplacement(three, member('n3').id, 'b'), {}, /about to become/, false],
 ])('a learner that is %s', (_, configuration, facts, reason, isStandby) => {
   expect(waitingOfB(configuration, facts)).toEqual({ reason: expect.stringMatching(reason), isStandby })
 })
 
 it('a lost voter that answers again keeps its place', () => {
   const [lost, next] = [member('n3').id, member('b').id]
-  const configuration = withSuccession(three, lost, 'b')
+  const configuration = withReplacement(three, lost, 'b')
   const due = (isAlive) => duePromotion(configuration, () => true, isAlive)
   expect(due((id) => id !== lost)).toEqual({ add: [next], remove: [lost] })
   expect(due(() => true)).toBeUndefined()
@@ -58,9 +58,9 @@ it('a lost voter that answers again keeps its place', () => {
 
 it('a member that is back needs no successor any more, unless that has its name and has come', () => {
   const [n2, n3] = [member('n2').id, member('n3').id]
-  const awaiting = withSuccession(withSuccession(three, n2, 'b'), n3, 'n3')
-  expect(returned(awaiting, () => true)).toEqual([n2, n3])
-  expect(returned(awaiting, (id) => id === n3)).toEqual([n3])
+  const awaiting = withReplacement(withReplacement(three, n2, 'b'), n3, 'n3')
+  expect(recoveredMembers(awaiting, () => true)).toEqual([n2, n3])
+  expect(recoveredMembers(awaiting, (id) => id === n3)).toEqual([n3])
   const namesake = { ...member('n3'), id: 'c'.padEnd(16, '0') }
-  expect(returned({ ...awaiting, members: [...awaiting.members, namesake] }, () => true)).toEqual([n2])
+  expect(recoveredMembers({ ...awaiting, members: [...awaiting.members, namesake] }, () => true)).toEqual([n2])
 })

@@ -3,7 +3,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { NO_CONDITION } from '../../src/api/commands.ts'
 import { rangeOfKey, rangeOfPrefix } from '../../src/api/ranges.ts'
 import { Prng } from '../../src/lib/prng.ts'
-import { Heard, MemoryCluster } from '../support/memory-cluster.ts'
+import { CapturedResult, MemoryCluster } from '../support/memory-cluster.ts'
 import { SEED } from '../support/seed.ts'
 
 const OPTIONS = { consistency: 'linearizable', maxStaleMs: undefined, minRevision: undefined, timeoutMs: 5_000 }
@@ -27,7 +27,7 @@ const status = (name = cluster.leader) =>
 const statesOf = ({ members }) => Object.fromEntries(members.map(({ name, state }) => [name, state]))
 
 function ask(method, ...request) {
-  const heard = new Heard()
+  const heard = new CapturedResult()
   cluster.node('n2')[method](...request, OPTIONS, (outcome) => heard.answers.push(outcome))
   return cluster.answer(heard)
 }
@@ -69,9 +69,9 @@ describe.each([
 
   it('only reads of the purged value get COMPACTED', async () => {
     const compacted = { code: 'COMPACTED', details: { compactRevision: 5, purgedBelow: 5 } }
-    const text = async (key, revision) => (await ask('readPast', key, revision)).entry?.value.toString()
-    expect(await ask('readPast', KEY, 3)).toMatchObject(compacted)
-    expect(await ask('readPast', KEY, 4)).toMatchObject(compacted)
+    const text = async (key, revision) => (await ask('readAtRevision', key, revision)).entry?.value.toString()
+    expect(await ask('readAtRevision', KEY, 3)).toMatchObject(compacted)
+    expect(await ask('readAtRevision', KEY, 4)).toMatchObject(compacted)
     expect([await text(KEY, 2), await text(KEY, 5), await text('app/color', 3)]).toEqual([undefined, 'safe', 'red'])
     const list = (prefix, revision, more) =>
       ask('list', { range: rangeOfPrefix(prefix), revision, limit: 10, reverse: false, ...more })
@@ -83,9 +83,9 @@ describe.each([
   })
 
   it('a retained version gets COMPACTED', async () => {
-    await cluster.must('n1', { op: 'compact', revision: 6, sparesPasts: true })
-    expect(await ask('readPast', KEY, 3)).toMatchObject({ code: 'COMPACTED', details: { purgedBelow: 5 } })
-    expect((await ask('readPast', 'app/color', 3)).entry.value.toString()).toBe('red')
+    await cluster.must('n1', { op: 'compact', revision: 6, keepsVersions: true })
+    expect(await ask('readAtRevision', KEY, 3)).toMatchObject({ code: 'COMPACTED', details: { purgedBelow: 5 } })
+    expect((await ask('readAtRevision', 'app/color', 3)).entry.value.toString()).toBe('red')
   })
 
   it.each(['', 'app/'])('the history of "%s" keeps the change without its value', async (prefix) => {
@@ -171,7 +171,7 @@ it('erases on every member, whenever members crash, and keeps the replicas equal
       key: KEY,
       condition: NO_CONDITION,
       wantsPrevious: true,
-      once: { kind: 'key', key: `k${round}`, fingerprint: '00000000000000f1' },
+      dedup: { kind: 'key', key: `k${round}`, fingerprint: '00000000000000f1' },
     })
     await cluster.advance(prng.below(500))
     const isEarly = prng.chance(1, 3)

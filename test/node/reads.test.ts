@@ -3,16 +3,16 @@ import { beforeEach, describe, expect, it } from 'vitest'
 import { QuorateError } from '../../src/api/errors.ts'
 import type { KeyRecord } from '../../src/kv/types.ts'
 import type { KeyString } from '../../src/lib/bytes.ts'
-import type { ReadAnswer, ReadOptions } from '../../src/node/facade.ts'
+import type { NodeReadResult, NodeReadOptions } from '../../src/node/facade.ts'
 import { LIMITS } from '../../src/node/limits.ts'
-import type { Found } from '../../src/node/ports.ts'
+import type { LatestRecord } from '../../src/node/ports.ts'
 import { type ReadPort, Reads } from '../../src/node/reads/reads.ts'
-import { Turn } from '../../src/node/driver/turn.ts'
+import { TurnScheduler } from '../../src/node/driver/turn.ts'
 import type { ReadId } from '../../src/raft/index.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
 
 interface Outcome {
-  readonly heard: (ReadAnswer | QuorateError)[]
+  readonly heard: (NodeReadResult | QuorateError)[]
 }
 
 class Bench implements ReadPort {
@@ -23,11 +23,11 @@ class Bench implements ReadPort {
   revision = 1
   canServe = true
   staleness: number | undefined
-  found: Found | Error
+  found: LatestRecord | Error
   /** Reads of keys that wait for the disk. */
-  onDisk: ((outcome: Found | Error) => void)[] | undefined
+  onDisk: ((outcome: LatestRecord | Error) => void)[] | undefined
   readonly failures: unknown[] = []
-  readonly #turn = new Turn(
+  readonly #turn = new TurnScheduler(
     this.clock,
     () => this.reads.flush(),
     () => {},
@@ -47,7 +47,7 @@ class Bench implements ReadPort {
     return this.staleness
   }
 
-  find(_key: KeyString, done: (outcome: Found | Error) => void): void {
+  find(_key: KeyString, done: (outcome: LatestRecord | Error) => void): void {
     if (this.onDisk === undefined) done(this.found)
     else this.onDisk.push(done)
   }
@@ -56,7 +56,7 @@ class Bench implements ReadPort {
     this.failures.push(error)
   }
 
-  read(options: Partial<ReadOptions> = {}): Outcome {
+  read(options: Partial<NodeReadOptions> = {}): Outcome {
     const outcome: Outcome = { heard: [] }
     const all = {
       consistency: 'linearizable',
@@ -65,7 +65,7 @@ class Bench implements ReadPort {
       timeoutMs: 5_000,
       ...options,
     } as const
-    this.reads.read('k', all, (answer) => outcome.heard.push(answer))
+    this.reads.read('k', all, (response) => outcome.heard.push(response))
     return outcome
   }
 
@@ -107,205 +107,205 @@ const codeOf = (outcome: Outcome): string | undefined => {
 }
 
 describe('the read path', () => {
-  let bench: Bench
+  let fixture: Bench
   beforeEach(() => {
-    bench = new Bench()
+    fixture = new Bench()
   })
 
   it('answers NOT_READY at once without a usable state, for every consistency', () => {
-    bench.canServe = false
-    expect(codeOf(bench.read())).toBe('NOT_READY not-applied')
-    expect(codeOf(bench.read({ consistency: 'stale' }))).toBe('NOT_READY not-applied')
-    expect(bench.asked).toEqual([])
+    fixture.canServe = false
+    expect(codeOf(fixture.read())).toBe('NOT_READY not-applied')
+    expect(codeOf(fixture.read({ consistency: 'stale' }))).toBe('NOT_READY not-applied')
+    expect(fixture.asked).toEqual([])
   })
 
   it('learns the age of the state from rounds that were confirmed while apply was blocked', () => {
     for (let probe = 0; probe < 500; probe++) {
-      bench.probe()
-      bench.reads.onConfirmed([{ id: bench.asked.at(-1)!, index: 5 + probe }])
-      bench.advance(50)
+      fixture.probe()
+      fixture.reads.onConfirmed([{ id: fixture.asked.at(-1)!, index: 5 + probe }])
+      fixture.advance(50)
     }
-    expect(bench.reads.freshAtMs).toBe(undefined)
-    bench.apply(5)
-    expect(bench.reads.freshAtMs).toBe(0)
-    bench.apply(1_000)
+    expect(fixture.reads.freshAtMs).toBe(undefined)
+    fixture.apply(5)
+    expect(fixture.reads.freshAtMs).toBe(0)
+    fixture.apply(1_000)
     // The oldest rounds are kept, the others were dropped: the next probe has the same result.
-    expect(bench.reads.freshAtMs).toBeLessThan(4_000)
-    bench.probe()
-    bench.reads.onConfirmed([{ id: bench.asked.at(-1)!, index: 600 }])
-    expect(bench.reads.freshAtMs).toBe(25_000)
+    expect(fixture.reads.freshAtMs).toBeLessThan(4_000)
+    fixture.probe()
+    fixture.reads.onConfirmed([{ id: fixture.asked.at(-1)!, index: 600 }])
+    expect(fixture.reads.freshAtMs).toBe(25_000)
   })
 
   it('counts a read until it is answered', () => {
-    const read = bench.read()
-    expect(bench.reads.waitingCount).toBe(1)
-    bench.advance(5_000)
+    const read = fixture.read()
+    expect(fixture.reads.waitingCount).toBe(1)
+    fixture.advance(5_000)
     expect(codeOf(read)).toBe('TIMEOUT not-applied')
-    expect(bench.reads.waitingCount).toBe(0)
+    expect(fixture.reads.waitingCount).toBe(0)
   })
 
   it('all reads of a turn share one read index', () => {
-    const outcomes = [bench.read(), bench.read(), bench.read()]
-    bench.clock.settle()
-    expect(bench.asked).toEqual([1])
-    bench.reads.onConfirmed([{ id: 1, index: 0 }])
+    const outcomes = [fixture.read(), fixture.read(), fixture.read()]
+    fixture.clock.settle()
+    expect(fixture.asked).toEqual([1])
+    fixture.reads.onConfirmed([{ id: 1, index: 0 }])
     expect(outcomes.map(({ heard }) => heard.length)).toEqual([1, 1, 1])
   })
 
   it('a read of the next turn gets a new round', () => {
-    bench.read()
-    bench.clock.settle()
-    const late = bench.read()
-    bench.reads.onConfirmed([{ id: 1, index: 0 }])
+    fixture.read()
+    fixture.clock.settle()
+    const late = fixture.read()
+    fixture.reads.onConfirmed([{ id: 1, index: 0 }])
     expect(late.heard).toEqual([])
-    bench.clock.settle()
-    expect(bench.asked).toEqual([1, 2])
+    fixture.clock.settle()
+    expect(fixture.asked).toEqual([1, 2])
   })
 
   it('a confirmed read waits until its index is applied', () => {
-    const outcome = bench.read()
-    bench.clock.settle()
-    bench.reads.onConfirmed([{ id: 1, index: 7 }])
-    bench.apply(6)
+    const outcome = fixture.read()
+    fixture.clock.settle()
+    fixture.reads.onConfirmed([{ id: 1, index: 7 }])
+    fixture.apply(6)
     expect(outcome.heard).toEqual([])
-    bench.found = record(7)
-    bench.apply(7)
+    fixture.found = record(7)
+    fixture.apply(7)
     expect(outcome.heard).toMatchObject([{ entry: { modRevision: 7 }, revision: 7 }])
   })
 
   it('the reads of an aborted round, and no others, join the next one', () => {
-    const first = bench.read()
-    bench.clock.settle()
-    const other = bench.read()
-    bench.clock.settle()
-    bench.reads.onAborted([1])
-    bench.reads.onConfirmed([{ id: 2, index: 0 }])
+    const first = fixture.read()
+    fixture.clock.settle()
+    const other = fixture.read()
+    fixture.clock.settle()
+    fixture.reads.onAborted([1])
+    fixture.reads.onConfirmed([{ id: 2, index: 0 }])
     expect([first.heard.length, other.heard.length]).toEqual([0, 1])
-    bench.clock.settle()
-    bench.reads.onConfirmed([{ id: 3, index: 0 }])
+    fixture.clock.settle()
+    fixture.reads.onConfirmed([{ id: 3, index: 0 }])
     expect(first.heard.length).toBe(1)
   })
 
   it('an answer to an abandoned request is ignored', () => {
-    const outcome = bench.read()
-    bench.clock.settle()
-    bench.reads.onAborted([1])
-    bench.reads.onConfirmed([{ id: 1, index: 0 }])
+    const outcome = fixture.read()
+    fixture.clock.settle()
+    fixture.reads.onAborted([1])
+    fixture.reads.onConfirmed([{ id: 1, index: 0 }])
     expect(outcome.heard).toEqual([])
   })
 
   it('repeats an overdue request', () => {
-    bench.read()
-    bench.clock.settle()
-    bench.advance(600)
-    expect(bench.asked).toEqual([1, 2])
+    fixture.read()
+    fixture.clock.settle()
+    fixture.advance(600)
+    expect(fixture.asked).toEqual([1, 2])
   })
 
   it('without a leader a read waits, then fails', () => {
-    bench.hasLeader = false
-    const outcome = bench.read()
-    bench.advance(1_900)
+    fixture.hasLeader = false
+    const outcome = fixture.read()
+    fixture.advance(1_900)
     expect(outcome.heard).toEqual([])
-    bench.advance(200)
+    fixture.advance(200)
     expect(codeOf(outcome)).toBe('NO_LEADER not-applied')
   })
 
   it('an overdue read fails, and never falls back to a weaker consistency', () => {
-    const outcome = bench.read({ timeoutMs: 1_000 })
-    bench.clock.settle()
-    bench.advance(1_050)
+    const outcome = fixture.read({ timeoutMs: 1_000 })
+    fixture.clock.settle()
+    fixture.advance(1_050)
     expect(codeOf(outcome)).toBe('TIMEOUT not-applied')
-    bench.reads.onConfirmed([{ id: 1, index: 0 }])
+    fixture.reads.onConfirmed([{ id: 1, index: 0 }])
     expect(outcome.heard.length).toBe(1)
   })
 
   it('a stale read is answered at once, with the maximum age of the state', () => {
-    bench.staleness = 12
-    expect(bench.read({ consistency: 'stale' }).heard).toEqual([{ entry: undefined, revision: 1, stalenessMs: 12 }])
-    expect(bench.asked).toEqual([])
+    fixture.staleness = 12
+    expect(fixture.read({ consistency: 'stale' }).heard).toEqual([{ entry: undefined, revision: 1, stalenessMs: 12 }])
+    expect(fixture.asked).toEqual([])
   })
 
   it('a limit on staleness is enforced, and an unknown staleness exceeds it', () => {
-    expect(codeOf(bench.read({ consistency: 'stale', maxStaleMs: 10 }))).toBe('TOO_STALE not-applied')
-    bench.staleness = 11
-    expect(codeOf(bench.read({ consistency: 'stale', maxStaleMs: 10 }))).toBe('TOO_STALE not-applied')
-    bench.staleness = 10
-    expect(bench.read({ consistency: 'stale', maxStaleMs: 10 }).heard).toMatchObject([{ stalenessMs: 10 }])
+    expect(codeOf(fixture.read({ consistency: 'stale', maxStaleMs: 10 }))).toBe('TOO_STALE not-applied')
+    fixture.staleness = 11
+    expect(codeOf(fixture.read({ consistency: 'stale', maxStaleMs: 10 }))).toBe('TOO_STALE not-applied')
+    fixture.staleness = 10
+    expect(fixture.read({ consistency: 'stale', maxStaleMs: 10 }).heard).toMatchObject([{ stalenessMs: 10 }])
   })
 
   it('a read with a minimum revision waits for it', () => {
-    const outcome = bench.read({ consistency: 'stale', minRevision: 5 })
+    const outcome = fixture.read({ consistency: 'stale', minRevision: 5 })
     expect(outcome.heard).toEqual([])
-    bench.apply(4, 5)
+    fixture.apply(4, 5)
     expect(outcome.heard).toMatchObject([{ revision: 5 }])
   })
 
   it('a linearizable read with a later minimum revision waits for it as well', () => {
-    const outcome = bench.read({ minRevision: 5 })
-    bench.clock.settle()
-    bench.reads.onConfirmed([{ id: 1, index: 0 }])
+    const outcome = fixture.read({ minRevision: 5 })
+    fixture.clock.settle()
+    fixture.reads.onConfirmed([{ id: 1, index: 0 }])
     expect(outcome.heard).toEqual([])
-    bench.apply(3, 5)
+    fixture.apply(3, 5)
     expect(outcome.heard.length).toBe(1)
   })
 
   it('the revision of an answer is never below that of the entry in it', () => {
-    bench.onDisk = []
-    const outcome = bench.read({ consistency: 'stale' })
+    fixture.onDisk = []
+    const outcome = fixture.read({ consistency: 'stale' })
     expect(outcome.heard).toEqual([])
-    bench.onDisk[0]!(record(9))
+    fixture.onDisk[0]!(record(9))
     expect(outcome.heard).toMatchObject([{ revision: 9, entry: { modRevision: 9 } }])
   })
 
   it('a tombstone reads as no entry', () => {
-    bench.found = { ...record(3), value: undefined }
-    expect(bench.read({ consistency: 'stale' }).heard).toMatchObject([{ entry: undefined }])
+    fixture.found = { ...record(3), value: undefined }
+    expect(fixture.read({ consistency: 'stale' }).heard).toMatchObject([{ entry: undefined }])
   })
 
   it('a node without a usable state answers no read', () => {
-    bench.canServe = false
-    expect(codeOf(bench.read({ consistency: 'stale' }))).toBe('NOT_READY not-applied')
+    fixture.canServe = false
+    expect(codeOf(fixture.read({ consistency: 'stale' }))).toBe('NOT_READY not-applied')
   })
 
   it('a read that waits for the disk when the node stops gets one answer', () => {
-    bench.onDisk = []
-    const outcome = bench.read({ consistency: 'stale' })
-    expect(bench.reads.waitingCount).toBe(1)
-    bench.reads.abort()
-    bench.onDisk[0]!(record(3))
+    fixture.onDisk = []
+    const outcome = fixture.read({ consistency: 'stale' })
+    expect(fixture.reads.waitingCount).toBe(1)
+    fixture.reads.abort()
+    fixture.onDisk[0]!(record(3))
     expect(outcome.heard.length).toBe(1)
     expect(codeOf(outcome)).toBe('SHUTTING_DOWN not-applied')
-    expect(bench.reads.waitingCount).toBe(0)
+    expect(fixture.reads.waitingCount).toBe(0)
   })
 
   it('a failed read of the state stops the node', () => {
-    bench.found = new Error('checksum')
-    const outcome = bench.read({ consistency: 'stale' })
+    fixture.found = new Error('checksum')
+    const outcome = fixture.read({ consistency: 'stale' })
     expect(codeOf(outcome)).toBe('INTERNAL not-applied')
-    expect(bench.failures.length).toBe(1)
+    expect(fixture.failures.length).toBe(1)
   })
 
   it('a probe determines when the state was last current', () => {
-    bench.advance(100)
-    bench.probe()
-    bench.advance(50)
-    bench.reads.onConfirmed([{ id: 1, index: 4 }])
-    expect(bench.reads.freshAtMs).toBe(undefined)
-    bench.apply(4)
-    expect(bench.reads.freshAtMs).toBe(100)
+    fixture.advance(100)
+    fixture.probe()
+    fixture.advance(50)
+    fixture.reads.onConfirmed([{ id: 1, index: 4 }])
+    expect(fixture.reads.freshAtMs).toBe(undefined)
+    fixture.apply(4)
+    expect(fixture.reads.freshAtMs).toBe(100)
   })
 
   it('waiting reads are limited, and each answer makes room', () => {
     const ways: (() => void)[] = [
-      () => bench.reads.onConfirmed(bench.asked.map((id) => ({ id, index: 0 }))),
-      () => bench.advance(10_000),
+      () => fixture.reads.onConfirmed(fixture.asked.map((id) => ({ id, index: 0 }))),
+      () => fixture.advance(10_000),
     ]
     for (const answerAll of ways) {
-      for (let count = 0; count < LIMITS.waitingReadsMax; count++) bench.read()
-      expect(codeOf(bench.read())).toBe('OVERLOADED not-applied')
-      bench.clock.settle()
+      for (let count = 0; count < LIMITS.waitingReadsMax; count++) fixture.read()
+      expect(codeOf(fixture.read())).toBe('OVERLOADED not-applied')
+      fixture.clock.settle()
       answerAll()
-      expect(bench.reads.waitingCount).toBe(0)
+      expect(fixture.reads.waitingCount).toBe(0)
     }
   })
 })

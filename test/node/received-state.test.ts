@@ -19,11 +19,11 @@ async function started(more = {}) {
 
 /** As the administrator, if there is one. */
 async function must(name: string, command) {
-  const answers: { readonly kind: string }[] = []
+  const responses: { readonly kind: string }[] = []
   const node = cluster.node(name).nodeFor(credentialsOf('admin'))
-  node.write(command, 5_000, (outcome) => answers.push(outcome))
-  await cluster.until(() => answers.length > 0)
-  expect(answers).toEqual([expect.objectContaining({ kind: command.op === 'put' ? 'put' : 'auth-changed' })])
+  node.write(command, 5_000, (outcome) => responses.push(outcome))
+  await cluster.until(() => responses.length > 0)
+  expect(responses).toEqual([expect.objectContaining({ kind: command.op === 'put' ? 'put' : 'auth-changed' })])
 }
 
 const put = (name: string, key: string) =>

@@ -37,7 +37,7 @@ describe('a node whose log has lost acknowledged entries', () => {
     await cluster.start(other)
     await cluster.advance(3_000)
     // Two of three are up, but one of them may not vote.
-    expect(cluster.node(other).vitals().leaderName).toBe(undefined)
+    expect(cluster.node(other).nodeInfo().leaderName).toBe(undefined)
     await cluster.start(leader)
     await cluster.until(() => cluster.leader !== undefined && !disk.amnesia.isSet)
     expect(cluster.leader).not.toBe(victim)

@@ -11,45 +11,45 @@ let cluster: MemoryCluster
 
 /** Writes through a node with a token, and waits for the outcome. */
 async function ask(name, account, command) {
-  const answers = []
-  const done = (outcome) => answers.push(outcome.code ?? outcome.reason ?? outcome.kind)
+  const responses = []
+  const done = (outcome) => responses.push(outcome.code ?? outcome.reason ?? outcome.kind)
   cluster.node(name).nodeFor(credentials(account)).write(command, 5_000, done)
-  await cluster.until(() => answers.length > 0)
-  return answers[0]
+  await cluster.until(() => responses.length > 0)
+  return responses[0]
 }
 
 const change = (...changes) => ask(cluster.leader, 'admin', { op: 'auth', isFirst: false, changes })
 
 /** Writes through a node with a token. The answer appears in the returned list. */
 function put(name, account, value) {
-  const answers = []
+  const responses = []
   const command = { op: 'put', key: 'a', value: Buffer.from(value), contentType: '', wantsPrevious: false }
-  const done = (outcome) => answers.push(outcome.code ?? outcome.reason ?? outcome.kind)
+  const done = (outcome) => responses.push(outcome.code ?? outcome.reason ?? outcome.kind)
   cluster
     .node(name)
     .nodeFor(credentials(account))
     .write({ ...command, condition: { kind: 'none' } }, 5_000, done)
-  return answers
+  return responses
 }
 
 /** The outcome of a stale read through a node with a token. */
 async function readStale(name, account) {
-  const answers = []
+  const responses = []
   const options = { consistency: 'stale', maxStaleMs: undefined, minRevision: undefined, timeoutMs: 5_000 }
-  const done = (outcome) => answers.push(outcome.code ?? 'read')
+  const done = (outcome) => responses.push(outcome.code ?? 'read')
   cluster.node(name).nodeFor(credentials(account)).read('a', options, done)
-  await cluster.until(() => answers.length > 0)
-  return answers[0]
+  await cluster.until(() => responses.length > 0)
+  return responses[0]
 }
 
 const admin = { op: 'auth', isFirst: false }
 const order = (name, ...changes) => {
-  const answers = []
+  const responses = []
   cluster
     .node(name)
     .nodeFor(credentials('admin'))
-    .write({ ...admin, changes }, 5_000, (outcome) => answers.push(outcome.kind ?? outcome.code))
-  return answers
+    .write({ ...admin, changes }, 5_000, (outcome) => responses.push(outcome.kind ?? outcome.code))
+  return responses
 }
 
 beforeEach(async () => {
@@ -125,8 +125,8 @@ describe('a revoked token', () => {
       node.changeMembers({ action: 'demote', names: [behind] }, 5_000),
       node.raiseClusterVersion(undefined, []),
       node.copyState(5_000),
-    ].map((answer) =>
-      answer.then(
+    ].map((response) =>
+      response.then(
         () => 'done',
         ({ code }) => code,
       ),

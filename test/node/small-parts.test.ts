@@ -9,10 +9,14 @@ import { ClusterClock } from '../../src/node/time/cluster-clock.ts'
 import { LogCompaction } from '../../src/node/driver/log-compaction.ts'
 import type { IncarnationRegistry, Logger, RaftStorage, StateStorage } from '../../src/node/ports.ts'
 import { recover } from '../../src/node/driver/recovery.ts'
-import { Registration, registrationsNeeded, registerIncarnation } from '../../src/node/cluster/registration.ts'
-import { remainingOf, coordinationFacts } from '../../src/node/time/coordination-facts.ts'
+import {
+  IncarnationRegistration,
+  registrationsNeeded,
+  registerIncarnation,
+} from '../../src/node/cluster/registration.ts'
+import { remainingOf, coordinationView } from '../../src/node/time/coordination-facts.ts'
 import { growthOf } from '../../src/api/operations.ts'
-import { type SpaceLevel, spaceRefusal } from '../../src/node/writes/space-guard.ts'
+import { type SpaceLevel, spaceRejection } from '../../src/node/writes/space-guard.ts'
 import type { Entry, EntryId, SnapshotMeta } from '../../src/raft/index.ts'
 import { countHeld } from '../support/memory.ts'
 
@@ -72,14 +76,14 @@ describe('the summary of a lease', () => {
     ])
     const { coordination } = new KvStateMachine(initialMeta(), rows)
     expect(remainingOf(coordination, lease, 100)).toBe(400)
-    expect(coordinationFacts(coordination, 100).leases('', 100)).toEqual([
+    expect(coordinationView(coordination, 100).leases('', 100)).toEqual([
       { lease, account: '', ttlMs: 100, remainingMs: 400, keyCount: 50_000 },
     ])
     const startMs = performance.now()
     for (let asked = 0; asked < 1_000; asked++) remainingOf(coordination, lease, 100)
-    for (let asked = 0; asked < 1_000; asked++) coordinationFacts(coordination, 100).leases('', 100)
+    for (let asked = 0; asked < 1_000; asked++) coordinationView(coordination, 100).leases('', 100)
     expect(performance.now() - startMs).toBeLessThan(4_000)
-    expect(coordinationFacts(coordination, 100).lease(lease)!.keys).toHaveLength(50_000)
+    expect(coordinationView(coordination, 100).lease(lease)!.keys).toHaveLength(50_000)
   })
 })
 
@@ -106,8 +110,8 @@ describe('a page of the leases', () => {
 const txn = (success: readonly TxnOperation[], failure: readonly TxnOperation[] = []) =>
   ({ op: 'txn', compares: [], success, failure }) as const
 
-const refusal = (command: ClientCommand, level: SpaceLevel, isQuorumLow: boolean, isHandoverExpected = false) =>
-  spaceRefusal(command, { level, isQuorumLow, isHandoverExpected, lowMembers: () => ['n1'] })
+const rejection = (command: ClientCommand, level: SpaceLevel, isQuorumLow: boolean, isHandoverExpected = false) =>
+  spaceRejection(command, { level, isQuorumLow, isTransferExpected: isHandoverExpected, lowMembers: () => ['n1'] })
 
 describe('the effect of a command on disk space', () => {
   const put = { op: 'put', key: 'k', value: new Uint8Array(1), contentType: '', condition: NO_CONDITION } as const
@@ -130,16 +134,16 @@ describe('the effect of a command on disk space', () => {
       { op: 'unlock', kind: 'lock', name: 'l', token: 1 },
       { op: 'compact', revision: 1 },
     ]
-    expect(commands.map((command) => refusal(command, 'critical', true))).toEqual(commands.map(() => undefined))
-    expect(refusal(remove, 'low', true)).toBe(undefined)
-    expect(refusal(remove, 'critical', false)).toMatchObject({ code: 'NO_SPACE' })
+    expect(commands.map((command) => rejection(command, 'critical', true))).toEqual(commands.map(() => undefined))
+    expect(rejection(remove, 'low', true)).toBe(undefined)
+    expect(rejection(remove, 'critical', false)).toMatchObject({ code: 'NO_SPACE' })
     const grant: ClientCommand = { op: 'lease-grant', lease, ttlMs: 1_000 }
-    expect(refusal(grant, 'low', false)).toMatchObject({ code: 'NO_SPACE' })
-    expect(refusal(grant, 'low', false, true)).toBe(undefined)
-    expect(refusal(grant, 'low', true, true)).toMatchObject({ code: 'NO_SPACE' })
-    expect(refusal(grant, 'critical', false, true)).toMatchObject({ code: 'NO_SPACE' })
-    expect(refusal(grant, 'enough', true)).toMatchObject({ code: 'NO_SPACE' })
-    expect(refusal(grant, 'enough', false)).toBe(undefined)
+    expect(rejection(grant, 'low', false)).toMatchObject({ code: 'NO_SPACE' })
+    expect(rejection(grant, 'low', false, true)).toBe(undefined)
+    expect(rejection(grant, 'low', true, true)).toMatchObject({ code: 'NO_SPACE' })
+    expect(rejection(grant, 'critical', false, true)).toMatchObject({ code: 'NO_SPACE' })
+    expect(rejection(grant, 'enough', true)).toMatchObject({ code: 'NO_SPACE' })
+    expect(rejection(grant, 'enough', false)).toBe(undefined)
   })
 })
 
@@ -222,7 +226,7 @@ describe('the incarnation rule', () => {
     const up = new Set(['n2'])
     const control = (to: string): Promise<unknown> =>
       up.has(to) ? Promise.resolve({ isRegistered: true }) : Promise.reject(new Error('down'))
-    const registration = new Registration(registry, ['n2', 'n3'], { control }, silent)
+    const registration = new IncarnationRegistration(registry, ['n2', 'n3'], { control }, silent)
     expect(await registration.ask()).toBe('waiting')
     expect(registry.isRegistered).toBe(false)
     up.delete('n2')
@@ -233,14 +237,16 @@ describe('the incarnation rule', () => {
 
   it('one refusal is enough', async () => {
     const transport = { control: (to: string) => Promise.resolve({ isRegistered: to !== 'n3' }) }
-    expect(await new Registration(new MemoryRegistry(), ['n2', 'n3', 'n4'], transport, silent).ask()).toBe('refused')
+    expect(await new IncarnationRegistration(new MemoryRegistry(), ['n2', 'n3', 'n4'], transport, silent).ask()).toBe(
+      'refused',
+    )
   })
 
   it('of a single founder holds when others have joined', async () => {
     const registry = new MemoryRegistry()
     const transport = { control: () => Promise.reject(new Error('nobody answers')) }
-    expect(await new Registration(registry, [], transport, silent).ask()).toBe('registered')
-    expect(new Registration(registry, ['n2', 'n3'], transport, silent).isDone).toBe(true)
+    expect(await new IncarnationRegistration(registry, [], transport, silent).ask()).toBe('registered')
+    expect(new IncarnationRegistration(registry, ['n2', 'n3'], transport, silent).isDone).toBe(true)
   })
 
   it('registers the first incarnation of a member, accepts it again, and refuses any other', async () => {

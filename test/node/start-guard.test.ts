@@ -70,7 +70,7 @@ describe('a healthy member', () => {
     const guard = new StartGuard({
       starts,
       incarnation: '1'.repeat(32),
-      isRegisteredFounder: () => false,
+      isRegisteredInitialMember: () => false,
       others: () => ['n2', 'n3'],
       transport: { control: (to, _kind, body) => (told.push([to, body]), Promise.reject(new Error('away'))) },
       clock,
@@ -98,7 +98,7 @@ describe('a healthy member', () => {
     const guard = new StartGuard({
       starts: undefined,
       incarnation: '1'.repeat(32),
-      isRegisteredFounder: () => true,
+      isRegisteredInitialMember: () => true,
       others: () => [],
       transport: {
         hello: () => ({}),

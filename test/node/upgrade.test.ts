@@ -5,7 +5,7 @@ import { NO_CONDITION } from '../../src/api/commands.ts'
 import type { ClientCommand, Command } from '../../src/api/commands.ts'
 import { Upgrade } from '../../src/node/cluster/upgrade.ts'
 import type { UpgradeParts } from '../../src/node/cluster/upgrade.ts'
-import type { ForwardAnswer, PeerHello } from '../../src/node/ports.ts'
+import type { ForwardResponse, PeerHello } from '../../src/node/ports.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
 
 const OLD = { version: '0.1.0' }
@@ -18,7 +18,7 @@ class Bench {
   readonly hellos = new Map<string, PeerHello>()
   readonly proposed: Command[] = []
   /** What the log says of each proposal. */
-  readonly answers: ((answer: ForwardAnswer) => void)[] = []
+  readonly answers: ((response: ForwardResponse) => void)[] = []
   options: UpgradeParts['options'] = { mode: 'manual', foundedVersion: 1 }
 
   upgrade(): Upgrade {
@@ -31,9 +31,9 @@ class Bench {
       transport: { hello: (id) => this.hellos.get(id) },
       clock: this.clock,
       logger: { debug() {}, info() {}, warn() {}, error() {} },
-      propose: (command, answer) => {
+      propose: (command, response) => {
         this.proposed.push(command)
-        this.answers.push(answer)
+        this.answers.push(response)
       },
     })
   }
@@ -45,10 +45,10 @@ class Bench {
   }
 }
 
-let bench: Bench
+let fixture: Bench
 beforeEach(() => {
-  bench = new Bench()
-  for (const name of ['n2', 'n3']) bench.runs(name, NEW)
+  fixture = new Bench()
+  for (const name of ['n2', 'n3']) fixture.runs(name, NEW)
 })
 
 const RAISE = { op: 'raise-version', version: CLUSTER_VERSION_MAX }
@@ -57,35 +57,35 @@ const sweep = (upgrade: Upgrade, times = 20): void => {
 }
 
 it('the older release is refused as soon as a change of members is in the log', () => {
-  const upgrade = bench.upgrade()
-  const old = bench.runs('n3', OLD)
+  const upgrade = fixture.upgrade()
+  const old = fixture.runs('n3', OLD)
   expect(upgrade.admits(old)).toBe(true)
-  Object.assign(bench.raft, { hasConfigurationEntry: true })
+  Object.assign(fixture.raft, { hasConfigurationEntry: true })
   expect(upgrade.admits(old)).toBe(false)
 })
 
 describe('a raise by order', () => {
   it('is answered when the entry is applied, and then there is nothing left to raise', async () => {
-    const upgrade = bench.upgrade()
-    const answer = upgrade.raise()
-    expect(bench.proposed).toEqual([RAISE])
-    bench.meta.clusterVersion = CLUSTER_VERSION_MAX
+    const upgrade = fixture.upgrade()
+    const response = upgrade.raise()
+    expect(fixture.proposed).toEqual([RAISE])
+    fixture.meta.clusterVersion = CLUSTER_VERSION_MAX
     upgrade.sweep()
-    expect(await answer).toBe(CLUSTER_VERSION_MAX)
+    expect(await response).toBe(CLUSTER_VERSION_MAX)
     expect(await upgrade.raise(1)).toBe(CLUSTER_VERSION_MAX)
-    expect(bench.proposed).toHaveLength(1)
+    expect(fixture.proposed).toHaveLength(1)
   })
 
   it('leaves out a member that is gone for good', async () => {
-    bench.hellos.delete('n3')
-    const upgrade = bench.upgrade()
+    fixture.hellos.delete('n3')
+    const upgrade = fixture.upgrade()
     void upgrade.raise(undefined, ['n3'])
-    expect(bench.proposed).toEqual([RAISE])
-    bench.meta.clusterVersion = CLUSTER_VERSION_MAX
+    expect(fixture.proposed).toEqual([RAISE])
+    fixture.meta.clusterVersion = CLUSTER_VERSION_MAX
     upgrade.sweep()
   })
 
-  it.each<[string, (bench: Bench) => void, [to?: number, without?: string[]], string, RegExp]>([
+  it.each<[string, (fixture: Bench) => void, [to?: number, without?: string[]], string, RegExp]>([
     ['on a follower', ({ raft }) => (raft.isLeader = false), [], 'NO_LEADER', /./],
     ['to an unknown version', () => {}, [99], 'BAD_PARAMETER', /supports cluster versions up to \d+, not 99\.$/],
     [
@@ -113,29 +113,29 @@ describe('a raise by order', () => {
       /no majority of the members supports/,
     ],
   ])('%s is refused', async (_what, arrange, request, code, message) => {
-    arrange(bench)
-    const upgrade = bench.upgrade()
-    const refusal = expect(upgrade.raise(...request)).rejects.toMatchObject({
+    arrange(fixture)
+    const upgrade = fixture.upgrade()
+    const rejection = expect(upgrade.raise(...request)).rejects.toMatchObject({
       code,
       outcome: 'not-applied',
       message: expect.stringMatching(message) as string,
     })
     upgrade.sweep()
-    expect(bench.proposed).toEqual([])
-    await refusal
+    expect(fixture.proposed).toEqual([])
+    await rejection
   })
 
   it.each<[string, (upgrade: Upgrade) => void]>([
-    ['leadership is lost', () => (bench.raft.isLeader = false)],
-    ['it is not applied within 5 s', () => bench.clock.advance(5_000)],
+    ['leadership is lost', () => (fixture.raft.isLeader = false)],
+    ['it is not applied within 5 s', () => fixture.clock.advance(5_000)],
     ['the node stops', (upgrade) => upgrade.stop()],
   ])('has an unknown outcome when %s', async (_when, happen) => {
-    const upgrade = bench.upgrade()
-    const answer = upgrade.raise()
+    const upgrade = fixture.upgrade()
+    const response = upgrade.raise()
     upgrade.sweep()
     happen(upgrade)
     upgrade.sweep()
-    await expect(answer).rejects.toMatchObject({ code: 'LEADERSHIP_LOST', outcome: 'unknown' })
+    await expect(response).rejects.toMatchObject({ code: 'LEADERSHIP_LOST', outcome: 'unknown' })
   })
 })
 
@@ -154,69 +154,69 @@ describe('the leader raises the version by itself', () => {
     ['with --upgrade auto, whatever made them', true, { mode: 'auto', foundedVersion: 1 }, NEW],
     ['not while a member runs the old release', false, { mode: 'auto', foundedVersion: CLUSTER_VERSION_MAX }, OLD],
   ])('%s', (_when, isRaised, options, n3) => {
-    bench.options = options
-    bench.runs('n2', FOUNDED_NEW)
-    bench.runs('n3', n3)
-    sweep(bench.upgrade())
-    expect(bench.proposed).toEqual(isRaised ? [RAISE] : [])
+    fixture.options = options
+    fixture.runs('n2', FOUNDED_NEW)
+    fixture.runs('n3', n3)
+    sweep(fixture.upgrade())
+    expect(fixture.proposed).toEqual(isRaised ? [RAISE] : [])
   })
 
   it('once more if the log did not take the proposal', () => {
-    bench.options = { mode: 'auto', foundedVersion: 1 }
-    const upgrade = bench.upgrade()
+    fixture.options = { mode: 'auto', foundedVersion: 1 }
+    const upgrade = fixture.upgrade()
     sweep(upgrade)
-    bench.answers[0]!({ kind: 'not-proposed', code: 'OVERLOADED', detail: '' })
+    fixture.answers[0]!({ kind: 'not-proposed', code: 'OVERLOADED', detail: '' })
     sweep(upgrade)
-    expect(bench.proposed).toEqual([RAISE, RAISE])
+    expect(fixture.proposed).toEqual([RAISE, RAISE])
   })
 
   it('once more if it leads again in a later term', () => {
-    bench.options = { mode: 'auto', foundedVersion: 1 }
-    const upgrade = bench.upgrade()
+    fixture.options = { mode: 'auto', foundedVersion: 1 }
+    const upgrade = fixture.upgrade()
     sweep(upgrade)
-    bench.answers[0]!({ kind: 'proposed', id: { index: 9, term: 3 } })
+    fixture.answers[0]!({ kind: 'proposed', id: { index: 9, term: 3 } })
     sweep(upgrade)
-    expect(bench.proposed).toEqual([RAISE])
-    bench.raft.term = 5
+    expect(fixture.proposed).toEqual([RAISE])
+    fixture.raft.term = 5
     sweep(upgrade)
-    expect(bench.proposed).toEqual([RAISE, RAISE])
+    expect(fixture.proposed).toEqual([RAISE, RAISE])
   })
 
   it('without a member that was there with a new directory, and is lost', () => {
-    bench.options = { mode: 'manual', foundedVersion: CLUSTER_VERSION_MAX }
-    const upgrade = bench.upgrade()
-    for (const name of ['n2', 'n3']) upgrade.admits(bench.runs(name, FOUNDED_NEW))
-    bench.hellos.delete('n3')
+    fixture.options = { mode: 'manual', foundedVersion: CLUSTER_VERSION_MAX }
+    const upgrade = fixture.upgrade()
+    for (const name of ['n2', 'n3']) upgrade.admits(fixture.runs(name, FOUNDED_NEW))
+    fixture.hellos.delete('n3')
     sweep(upgrade)
-    expect(bench.proposed).toEqual([RAISE])
+    expect(fixture.proposed).toEqual([RAISE])
   })
 
   it('not while a member is away, nor on a follower', () => {
-    bench.options = { mode: 'auto', foundedVersion: CLUSTER_VERSION_MAX }
-    const upgrade = bench.upgrade()
-    bench.hellos.delete('n3')
+    fixture.options = { mode: 'auto', foundedVersion: CLUSTER_VERSION_MAX }
+    const upgrade = fixture.upgrade()
+    fixture.hellos.delete('n3')
     sweep(upgrade)
-    bench.runs('n3', NEW)
-    bench.raft.isLeader = false
+    fixture.runs('n3', NEW)
+    fixture.raft.isLeader = false
     sweep(upgrade)
-    expect(bench.proposed).toEqual([])
-    bench.raft.isLeader = true
+    expect(fixture.proposed).toEqual([])
+    fixture.raft.isLeader = true
     sweep(upgrade)
-    expect(bench.proposed).toEqual([RAISE])
+    expect(fixture.proposed).toEqual([RAISE])
   })
 })
 
 it('members of the old release are admitted until the raise is proposed, and again if the leader is deposed before it holds', () => {
-  const old = bench.runs('n3', OLD)
-  const upgrade = bench.upgrade()
+  const old = fixture.runs('n3', OLD)
+  const upgrade = fixture.upgrade()
   expect(upgrade.admits(old)).toBe(true)
-  bench.hellos.delete('n3')
+  fixture.hellos.delete('n3')
   upgrade.raise(undefined, ['n3']).catch(() => {})
-  expect([upgrade.admits(old), upgrade.admits(bench.runs('n3', NEW))]).toEqual([false, true])
-  bench.raft.isLeader = false
+  expect([upgrade.admits(old), upgrade.admits(fixture.runs('n3', NEW))]).toEqual([false, true])
+  fixture.raft.isLeader = false
   upgrade.sweep()
   expect(upgrade.admits(old)).toBe(true)
-  bench.meta.clusterVersion = CLUSTER_VERSION_MAX
+  fixture.meta.clusterVersion = CLUSTER_VERSION_MAX
   expect(upgrade.admits(old)).toBe(false)
 })
 
@@ -226,73 +226,73 @@ describe('an operation that needs the next version', () => {
   const put: ClientCommand = { ...append, op: 'put', contentType: '', wantsPrevious: false }
 
   it('is refused by the leader, also inside a transaction, until the version is raised', () => {
-    const upgrade = bench.upgrade()
-    const codes = (): unknown[] => [append, inside, put].map((command) => upgrade.refusal(command)?.code)
+    const upgrade = fixture.upgrade()
+    const codes = (): unknown[] => [append, inside, put].map((command) => upgrade.rejection(command)?.code)
     expect(codes()).toEqual(['UPGRADE_PENDING', 'UPGRADE_PENDING', undefined])
-    bench.meta.clusterVersion = CLUSTER_VERSION_MAX
+    fixture.meta.clusterVersion = CLUSTER_VERSION_MAX
     expect(codes()).toEqual([undefined, undefined, undefined])
   })
 
   it('waits for a new leader that may have the raise in its log, and not yet applied it', () => {
-    bench.meta.term = 2
-    expect(bench.upgrade().refusal(append)).toMatchObject({ code: 'NO_LEADER', isRetryable: true })
+    fixture.meta.term = 2
+    expect(fixture.upgrade().rejection(append)).toMatchObject({ code: 'NO_LEADER', isRetryable: true })
   })
 
   it('waits for a leader that is about to raise the version', () => {
-    bench.options = { mode: 'auto', foundedVersion: 1 }
-    const upgrade = bench.upgrade()
-    expect(upgrade.refusal(append)).toMatchObject({ code: 'NO_LEADER', isRetryable: true })
-    bench.runs('n3', OLD)
-    expect(upgrade.refusal(append)).toMatchObject({ code: 'UPGRADE_PENDING' })
+    fixture.options = { mode: 'auto', foundedVersion: 1 }
+    const upgrade = fixture.upgrade()
+    expect(upgrade.rejection(append)).toMatchObject({ code: 'NO_LEADER', isRetryable: true })
+    fixture.runs('n3', OLD)
+    expect(upgrade.rejection(append)).toMatchObject({ code: 'UPGRADE_PENDING' })
   })
 
   it('is refused by a follower only if the leader cannot read it', () => {
-    Object.assign(bench.raft, { isLeader: false, leaderId: 'n2' })
-    const upgrade = bench.upgrade()
-    expect(upgrade.refusal(append)).toBeUndefined()
-    bench.runs('n2', OLD)
-    expect(upgrade.refusal(append)).toMatchObject({ code: 'UPGRADE_PENDING' })
-    bench.raft.leaderId = undefined
-    expect(upgrade.refusal(append)).toBeUndefined()
+    Object.assign(fixture.raft, { isLeader: false, leaderId: 'n2' })
+    const upgrade = fixture.upgrade()
+    expect(upgrade.rejection(append)).toBeUndefined()
+    fixture.runs('n2', OLD)
+    expect(upgrade.rejection(append)).toMatchObject({ code: 'UPGRADE_PENDING' })
+    fixture.raft.leaderId = undefined
+    expect(upgrade.rejection(append)).toBeUndefined()
   })
 })
 
 describe('bootstrap', () => {
   const FRESH = { ...NEW, foundedVersion: CLUSTER_VERSION_MAX }
   beforeEach(() => {
-    bench.options = { mode: 'manual', foundedVersion: CLUSTER_VERSION_MAX }
-    for (const name of ['n2', 'n3']) bench.runs(name, FRESH)
+    fixture.options = { mode: 'manual', foundedVersion: CLUSTER_VERSION_MAX }
+    for (const name of ['n2', 'n3']) fixture.runs(name, FRESH)
   })
 
   it('lasts until the version is raised', () => {
-    const upgrade = bench.upgrade()
+    const upgrade = fixture.upgrade()
     expect(upgrade.isBootstrapping).toBe(true)
-    bench.meta.clusterVersion = CLUSTER_VERSION_MAX
+    fixture.meta.clusterVersion = CLUSTER_VERSION_MAX
     expect(upgrade.isBootstrapping).toBe(false)
   })
 
   it('does not apply to a cluster with an unfinished upgrade', () => {
-    bench.runs('n3', NEW)
-    expect(bench.upgrade().isBootstrapping).toBe(false)
+    fixture.runs('n3', NEW)
+    expect(fixture.upgrade().isBootstrapping).toBe(false)
   })
 
   it('does not wait indefinitely for a missing member', () => {
-    bench.hellos.delete('n3')
-    Object.assign(bench.raft, { leaderId: 'n1' })
-    const upgrade = bench.upgrade()
+    fixture.hellos.delete('n3')
+    Object.assign(fixture.raft, { leaderId: 'n1' })
+    const upgrade = fixture.upgrade()
     upgrade.sweep()
     expect(upgrade.isBootstrapping).toBe(true)
-    bench.clock.advance(60_000)
+    fixture.clock.advance(60_000)
     expect(upgrade.isBootstrapping).toBe(false)
   })
 })
 
 it('a value above 1 MiB needs cluster version 6', () => {
   const append = { op: 'append', key: 'a', value: Buffer.alloc(1_048_577), condition: { kind: 'none' } } as const
-  const upgrade = bench.upgrade()
-  bench.meta.clusterVersion = 5
+  const upgrade = fixture.upgrade()
+  fixture.meta.clusterVersion = 5
   for (const command of [append, { op: 'txn', compares: [], success: [], failure: [append] } as const])
-    expect(upgrade.refusal(command)?.code).toBe('VALUE_TOO_LARGE')
-  bench.meta.clusterVersion = 6
-  expect(upgrade.refusal(append)).toBeUndefined()
+    expect(upgrade.rejection(command)?.code).toBe('VALUE_TOO_LARGE')
+  fixture.meta.clusterVersion = 6
+  expect(upgrade.rejection(append)).toBeUndefined()
 })

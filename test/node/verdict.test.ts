@@ -1,6 +1,6 @@
 // Which members hold a wrong state, decided from the sums of all.
 import { describe, expect, it } from 'vitest'
-import { judge } from '../../src/node/integrity/verdict.ts'
+import { compareDigests } from '../../src/node/integrity/verdict.ts'
 
 /** `says('a', { 10: 'x' })`: member a has the sum x after entry 10. */
 const says = (member, sums, isIndependent = true) => ({
@@ -16,7 +16,7 @@ const five = among(['a', 'b', 'c', 'd', 'e'])
 
 describe('the comparison of states', () => {
   it('finds equal states, and names the latest entry that a majority has', () => {
-    const verdict = judge(
+    const verdict = compareDigests(
       [says('a', { 10: 'x', 20: 'y' }), says('b', { 10: 'x', 20: 'y' }), says('c', { 10: 'x' })],
       three,
     )
@@ -24,15 +24,15 @@ describe('the comparison of states', () => {
   })
 
   it('knows nothing while no majority has a sum of the same entry', () => {
-    expect(judge([], three)).toEqual({ kind: 'unknown' })
-    expect(judge([says('a', { 10: 'x' }), says('b', { 11: 'z' }), says('c', { 12: 'x' })], three)).toEqual({
+    expect(compareDigests([], three)).toEqual({ kind: 'unknown' })
+    expect(compareDigests([says('a', { 10: 'x' }), says('b', { 11: 'z' }), says('c', { 12: 'x' })], three)).toEqual({
       kind: 'unknown',
     })
   })
 
   it.each(['a', 'b', 'c'])('believes the majority, not %s', (wrong) => {
     const all = ['a', 'b', 'c']
-    const verdict = judge(
+    const verdict = compareDigests(
       all.map((id) => says(id, { 10: id === wrong ? 'z' : 'x' })),
       three,
     )
@@ -42,35 +42,38 @@ describe('the comparison of states', () => {
   it('finds two wrong ones of five, equal or not, and a learner, which has no vote', () => {
     const right = ['a', 'b', 'c'].map((id) => says(id, { 10: 'x' }))
     for (const other of ['y', 'z'])
-      expect(judge([...right, says('d', { 10: 'y' }), says('e', { 10: other })], five)).toMatchObject({
+      expect(compareDigests([...right, says('d', { 10: 'y' }), says('e', { 10: other })], five)).toMatchObject({
         kind: 'wrong',
         wrong: ['d', 'e'],
       })
-    expect(judge([...right, says('learner', { 10: 'y' })], three)).toMatchObject({ kind: 'wrong', wrong: ['learner'] })
+    expect(compareDigests([...right, says('learner', { 10: 'y' })], three)).toMatchObject({
+      kind: 'wrong',
+      wrong: ['learner'],
+    })
     const voters = [says('a', { 10: 'x' }), says('b', { 10: 'y' })]
-    expect(judge([...voters, says('l1', { 10: 'y' }), says('l2', { 10: 'y' })], three).kind).toBe('undecided')
+    expect(compareDigests([...voters, says('l1', { 10: 'y' }), says('l2', { 10: 'y' })], three).kind).toBe('undecided')
   })
 
   it('decides nothing without a majority', () => {
     const differing = { kind: 'undecided', index: 10 }
-    expect(judge([says('a', { 10: 'x' }), says('b', { 10: 'y' })], three)).toMatchObject(differing)
+    expect(compareDigests([says('a', { 10: 'x' }), says('b', { 10: 'y' })], three)).toMatchObject(differing)
     const all = [says('a', { 10: 'x' }), says('b', { 10: 'y' }), says('c', { 10: 'z' })]
-    expect(judge(all, three)).toMatchObject(differing)
+    expect(compareDigests(all, three)).toMatchObject(differing)
   })
 
   it('gives no vote to a state that repeats its sender', () => {
     // b has received its state from a, which is wrong.
     const repeating = [says('a', { 10: 'y' }), says('b', { 10: 'y' }, false), says('c', { 10: 'x' })]
-    expect(judge(repeating, three).kind).toBe('undecided')
+    expect(compareDigests(repeating, three).kind).toBe('undecided')
     const corrupted = [says('a', { 10: 'x' }), says('b', { 10: 'y' }, false), says('c', { 10: 'x' })]
-    expect(judge(corrupted, three)).toMatchObject({ kind: 'wrong', wrong: ['b'] })
+    expect(compareDigests(corrupted, three)).toMatchObject({ kind: 'wrong', wrong: ['b'] })
   })
 
   it('decides by the first entry with a clear majority, because a difference stays', () => {
     // a went wrong after entry 10, b after entry 20.
     const sums = [says('a', { 10: 'z', 20: 'zz' }), says('b', { 10: 'x', 20: 'yy' }), says('c', { 10: 'x', 20: 'xx' })]
-    expect(judge(sums, three)).toMatchObject({ kind: 'wrong', index: 10, wrong: ['a'] })
+    expect(compareDigests(sums, three)).toMatchObject({ kind: 'wrong', index: 10, wrong: ['a'] })
     const late = [says('a', { 10: 'z', 20: 'z' }), says('b', { 10: 'x', 20: 'x' }), says('c', { 20: 'x' })]
-    expect(judge(late, three)).toMatchObject({ kind: 'wrong', index: 20, wrong: ['a'] })
+    expect(compareDigests(late, three)).toMatchObject({ kind: 'wrong', index: 20, wrong: ['a'] })
   })
 })

@@ -2,21 +2,21 @@
 // current.
 import type { QuorateError } from '../../src/api/errors.ts'
 import { ALL_KEYS } from '../../src/api/ranges.ts'
-import type { WatchRequest } from '../../src/node/facade.ts'
+import type { NodeWatchRequest } from '../../src/node/facade.ts'
 import type { StateStore } from '../../src/node/ports.ts'
 import { WatchHub, type WatchPort } from '../../src/node/watches/watch-hub.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
 import { Reader } from '../support/watch-reader.ts'
 import { FakeHistory, type FakeWrite } from './fake-history.ts'
 
-export class WatchBench implements WatchPort {
+export class WatchFixture implements WatchPort {
   readonly clock = new VirtualClock()
   state: FakeHistory
   confirmed = 0
   canServe = true
   readonly leasedKeys = new Set<string>()
   readonly coordination = { hasGrantedLease: (key: string) => this.leasedKeys.has(key) }
-  refusal: QuorateError | undefined
+  rejection: QuorateError | undefined
   readonly failures: unknown[] = []
   readonly hub: WatchHub
 
@@ -25,7 +25,7 @@ export class WatchBench implements WatchPort {
     this.hub = new WatchHub(this.clock, this, {
       confirm: (_options, done) => {
         this.confirmed++
-        done(this.refusal ?? { revision: this.state.meta.revision, stalenessMs: undefined })
+        done(this.rejection ?? { revision: this.state.meta.revision, stalenessMs: undefined })
       },
     })
   }
@@ -38,9 +38,9 @@ export class WatchBench implements WatchPort {
     this.failures.push(error)
   }
 
-  watch(request: Partial<WatchRequest> = {}): Reader {
+  watch(request: Partial<NodeWatchRequest> = {}): Reader {
     const reader = new Reader()
-    const all: WatchRequest = {
+    const all: NodeWatchRequest = {
       range: ALL_KEYS,
       fromRevision: undefined,
       wantsInitial: false,
@@ -53,7 +53,7 @@ export class WatchBench implements WatchPort {
     return reader
   }
 
-  async started(request: Partial<WatchRequest> = {}): Promise<Reader> {
+  async started(request: Partial<NodeWatchRequest> = {}): Promise<Reader> {
     const reader = this.watch(request)
     await this.clock.drain()
     return reader

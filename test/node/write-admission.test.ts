@@ -2,7 +2,7 @@
 import { beforeEach, expect, test } from 'vitest'
 import { NO_CONDITION } from '../../src/api/commands.ts'
 import { WIRE_LIMITS } from '../../src/api/limits.ts'
-import { Bench } from './write-bench.ts'
+import { WriteFixture } from './write-bench.ts'
 
 const put = (fields) => ({
   op: 'put',
@@ -15,14 +15,14 @@ const put = (fields) => ({
 })
 const txn = (success) => ({ op: 'txn', compares: [], success, failure: [] })
 
-let bench
+let fixture
 beforeEach(() => {
-  bench = new Bench()
+  fixture = new WriteFixture()
 })
 
 function submit(command) {
   const outcomes = []
-  bench.writes.submit(command, 5_000, (outcome) => outcomes.push(outcome))
+  fixture.writes.submit(command, 5_000, (outcome) => outcomes.push(outcome))
   return outcomes
 }
 
@@ -37,32 +37,32 @@ test.each([
 ])('%s is rejected, and the other writes continue', (_what, command) => {
   expect(submit(command)).toMatchObject([{ code: 'BAD_REQUEST', outcome: 'not-applied' }])
   submit(put({}))
-  bench.clock.settle()
-  expect(bench.sent.map(({ commands }) => commands.length)).toEqual([1])
+  fixture.clock.settle()
+  expect(fixture.sent.map(({ commands }) => commands.length)).toEqual([1])
 })
 
 test('the leader accepts a forwarded transaction of the largest size', () => {
   submit(txn(Array.from({ length: WIRE_LIMITS.anyTxnOperationsMax }, (_, key) => put({ key: `${key}` }))))
-  bench.clock.settle()
-  expect(bench.sent[0].commands[0].success).toHaveLength(WIRE_LIMITS.anyTxnOperationsMax)
+  fixture.clock.settle()
+  expect(fixture.sent[0].commands[0].success).toHaveLength(WIRE_LIMITS.anyTxnOperationsMax)
 })
 
 test('a value that needs the upgrade fails alone, not with its forwarded group', () => {
   const large = submit(put({ value: Buffer.alloc(WIRE_LIMITS.valueBytesMaxV5 + 1) }))
   const small = submit(put({ key: 'b' }))
-  bench.clock.settle()
-  bench.sent[0].answer({ kind: 'not-proposed', code: 'VALUE_TOO_LARGE', detail: 'too large' })
+  fixture.clock.settle()
+  fixture.sent[0].answer({ kind: 'not-proposed', code: 'VALUE_TOO_LARGE', detail: 'too large' })
   expect(large).toMatchObject([{ code: 'VALUE_TOO_LARGE' }])
   expect(small).toEqual([])
 })
 
 test('a write waits during bootstrap, and keeps its author', () => {
-  Object.assign(bench, { isLeader: true, isBootstrapping: true, clusterVersion: 1 })
-  const outcomes = submit(put({ remark: { client: 'deploy', note: '' } }))
-  bench.clock.settle()
-  expect([outcomes, bench.sent]).toEqual([[], []])
-  Object.assign(bench, { isBootstrapping: false, clusterVersion: 6 })
-  bench.writes.sweep()
-  bench.clock.settle()
-  expect(bench.sent[0].commands).toMatchObject([{ remark: { client: 'deploy' } }])
+  Object.assign(fixture, { isLeader: true, isBootstrapping: true, clusterVersion: 1 })
+  const outcomes = submit(put({ annotation: { client: 'deploy', note: '' } }))
+  fixture.clock.settle()
+  expect([outcomes, fixture.sent]).toEqual([[], []])
+  Object.assign(fixture, { isBootstrapping: false, clusterVersion: 6 })
+  fixture.writes.sweep()
+  fixture.clock.settle()
+  expect(fixture.sent[0].commands).toMatchObject([{ annotation: { client: 'deploy' } }])
 })

@@ -5,9 +5,9 @@ import { type ClientCommand, NO_CONDITION } from '../../src/api/commands.ts'
 import { type CommandResult } from '../../src/api/command-results.ts'
 import { QuorateError } from '../../src/api/errors.ts'
 import type { EntryId, NodeId, Term } from '../../src/raft/index.ts'
-import type { ForwardAnswer } from '../../src/node/ports.ts'
+import type { ForwardResponse } from '../../src/node/ports.ts'
 import { type WritePort, Writes } from '../../src/node/writes/writes.ts'
-import { Turn } from '../../src/node/driver/turn.ts'
+import { TurnScheduler } from '../../src/node/driver/turn.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
 
 export const SELF = { id: '0000000000000001', boot: 7 }
@@ -17,11 +17,11 @@ export interface Sent {
   readonly number: number
   readonly commands: readonly ClientCommand[]
   readonly to: NodeId
-  readonly answer: (answer: ForwardAnswer) => void
+  readonly answer: (response: ForwardResponse) => void
   readonly term: Term | undefined
 }
 
-export class Bench implements WritePort {
+export class WriteFixture implements WritePort {
   readonly clock = new VirtualClock()
   isLeader = false
   leaderId: NodeId | undefined = LEADER
@@ -33,15 +33,15 @@ export class Bench implements WritePort {
   refused: QuorateError | undefined
   readonly sent: Sent[] = []
   readonly valueReads: number[] = []
-  readonly #turn = new Turn(
+  readonly #turn = new TurnScheduler(
     this.clock,
     () => this.writes.flush(),
     () => {},
   )
   readonly writes: Writes = new Writes(this.clock, SELF, this, {
-    add: ({ number }, { body, valueReads }, answer) => {
+    add: ({ number }, { body, valueReads }, response) => {
       this.valueReads.push(valueReads)
-      this.forward('self', number, body, answer)
+      this.forward('self', number, body, response)
     },
   })
 
@@ -49,11 +49,11 @@ export class Bench implements WritePort {
     this.#turn.request()
   }
 
-  forward(to: NodeId, number: number, body: Uint8Array, answer: Sent['answer'], term?: Term): void {
-    this.sent.push({ to, number, answer, commands: decodeClientCommands(body), term })
+  forward(to: NodeId, number: number, body: Uint8Array, response: Sent['answer'], term?: Term): void {
+    this.sent.push({ to, number, answer: response, commands: decodeClientCommands(body), term })
   }
 
-  refusal(): QuorateError | undefined {
+  rejection(): QuorateError | undefined {
     return this.refused
   }
 

@@ -4,211 +4,211 @@ import { CLUSTER_VERSION_MAX } from '../../src/api/cluster-version.ts'
 import { type ClientCommand, NO_CONDITION } from '../../src/api/commands.ts'
 import { QuorateError } from '../../src/api/errors.ts'
 import { LIMITS } from '../../src/node/limits.ts'
-import { Bench, errorOf, LEADER, putResult, SELF } from './write-bench.ts'
+import { WriteFixture, errorOf, LEADER, putResult, SELF } from './write-bench.ts'
 import type { Outcome, Sent } from './write-bench.ts'
 
 const keyOf = (command: ClientCommand): string => ('key' in command ? command.key : command.op)
 
 describe('the write path', () => {
-  let bench: Bench
+  let fixture: WriteFixture
   beforeEach(() => {
-    bench = new Bench()
+    fixture = new WriteFixture()
   })
 
   it('limits the values that an entry reads, however small its commands are', () => {
-    bench.isLeader = true
+    fixture.isLeader = true
     for (let at = 0; at < 200; at++) {
       const command = { op: 'delete', key: `k${at}`, condition: NO_CONDITION, wantsPrevious: at < 150 } as const
-      bench.writes.submit(command, 5_000, () => {})
+      fixture.writes.submit(command, 5_000, () => {})
     }
-    bench.clock.settle()
+    fixture.clock.settle()
     const max = LIMITS.batchValueReadsMax
-    expect(bench.sent.map(({ commands }) => commands.length)).toEqual([max, max, 200 - 2 * max])
-    expect(bench.valueReads).toEqual([max, max, 150 - 2 * max])
+    expect(fixture.sent.map(({ commands }) => commands.length)).toEqual([max, max, 200 - 2 * max])
+    expect(fixture.valueReads).toEqual([max, max, 150 - 2 * max])
   })
 
   it('accepts keep-alives when other writes have reached the limit, up to the reserve', () => {
-    for (let at = 0; at < LIMITS.inflightCommandsMax; at++) bench.put('a')
+    for (let at = 0; at < LIMITS.inflightCommandsMax; at++) fixture.put('a')
     const rejections: unknown[] = []
     for (let at = 0; at <= LIMITS.reservedCommands; at++)
-      bench.writes.submit({ op: 'lease-keep-alive', lease: '0000000000000001' }, 5_000, (one) => rejections.push(one))
+      fixture.writes.submit({ op: 'lease-keep-alive', lease: '0000000000000001' }, 5_000, (one) => rejections.push(one))
     expect(rejections).toMatchObject([{ code: 'OVERLOADED' }])
   })
 
   it('limits the scans in an entry', () => {
-    bench.isLeader = true
+    fixture.isLeader = true
     const count = { op: 'get', range: { from: '', to: undefined }, limit: 0, reverse: false, keysOnly: false } as const
     const txn = { op: 'txn', compares: [], success: [{ ...count, countOnly: true }], failure: [] } as const
-    for (let at = 0; at < 10; at++) bench.writes.submit(txn, 5_000, () => {})
-    bench.clock.settle()
-    const sizes = bench.sent.map(({ commands }) => commands.length)
+    for (let at = 0; at < 10; at++) fixture.writes.submit(txn, 5_000, () => {})
+    fixture.clock.settle()
+    const sizes = fixture.sent.map(({ commands }) => commands.length)
     expect(Math.max(...sizes)).toBeLessThanOrEqual(4)
     expect(sizes.reduce((sum, size) => sum + size, 0)).toBe(10)
   })
 
   it('sends the commands of one turn as one group, in their order', () => {
-    bench.isLeader = true
-    const outcomes = ['a', 'b', 'c'].map((key) => bench.put(key))
-    bench.clock.settle()
-    expect(bench.sent.map(({ to, commands }) => [to, commands.map(keyOf)])).toEqual([['self', ['a', 'b', 'c']]])
-    bench.sent[0]!.answer({ kind: 'proposed', id: { term: 1, index: 2 } })
+    fixture.isLeader = true
+    const outcomes = ['a', 'b', 'c'].map((key) => fixture.put(key))
+    fixture.clock.settle()
+    expect(fixture.sent.map(({ to, commands }) => [to, commands.map(keyOf)])).toEqual([['self', ['a', 'b', 'c']]])
+    fixture.sent[0]!.answer({ kind: 'proposed', id: { term: 1, index: 2 } })
     expect(outcomes.flatMap(({ heard }) => heard)).toEqual([])
-    bench.apply({ term: 1, index: 2 }, bench.sent[0])
+    fixture.apply({ term: 1, index: 2 }, fixture.sent[0])
     expect(outcomes.map(({ heard }) => heard)).toEqual([[putResult(2)], [putResult(3)], [putResult(4)]])
   })
 
   it('closes a group at its limit, and sends a larger command alone', () => {
-    bench.put('a', { valueBytes: LIMITS.batchBytesMax - 100 })
-    bench.put('b', { valueBytes: 200 })
-    bench.put('c', { valueBytes: LIMITS.batchBytesMax })
-    bench.put('d')
-    bench.clock.settle()
-    expect(bench.sent.map(({ commands }) => commands.map(keyOf))).toEqual([['a'], ['b'], ['c'], ['d']])
+    fixture.put('a', { valueBytes: LIMITS.batchBytesMax - 100 })
+    fixture.put('b', { valueBytes: 200 })
+    fixture.put('c', { valueBytes: LIMITS.batchBytesMax })
+    fixture.put('d')
+    fixture.clock.settle()
+    expect(fixture.sent.map(({ commands }) => commands.map(keyOf))).toEqual([['a'], ['b'], ['c'], ['d']])
   })
 
   it('a follower answers when it has applied the group, with or without an answer from the leader', () => {
-    const outcome = bench.put('a')
-    bench.clock.settle()
-    expect(bench.sent[0]?.to).toBe(LEADER)
-    bench.apply({ term: 1, index: 5 }, bench.sent[0])
+    const outcome = fixture.put('a')
+    fixture.clock.settle()
+    expect(fixture.sent[0]?.to).toBe(LEADER)
+    fixture.apply({ term: 1, index: 5 }, fixture.sent[0])
     expect(outcome.heard).toEqual([putResult(2)])
-    bench.sent[0]!.answer({ kind: 'proposed', id: { term: 1, index: 5 } })
-    bench.sent[0]!.answer({ kind: 'lost' })
-    bench.advance(10_000)
+    fixture.sent[0]!.answer({ kind: 'proposed', id: { term: 1, index: 5 } })
+    fixture.sent[0]!.answer({ kind: 'lost' })
+    fixture.advance(10_000)
     expect(outcome.heard).toEqual([putResult(2)])
   })
 
   it('a write that lost its place to an entry of another term is sent again, and answered once', () => {
-    const outcome = bench.put('a')
-    bench.clock.settle()
-    bench.sent[0]!.answer({ kind: 'proposed', id: { term: 1, index: 5 } })
-    bench.apply({ term: 2, index: 5 }, undefined)
+    const outcome = fixture.put('a')
+    fixture.clock.settle()
+    fixture.sent[0]!.answer({ kind: 'proposed', id: { term: 1, index: 5 } })
+    fixture.apply({ term: 2, index: 5 }, undefined)
     expect(outcome.heard).toEqual([])
-    bench.writes.retry()
-    bench.clock.settle()
-    expect(bench.sent.length).toBe(2)
-    expect(bench.sent[1]!.number).not.toBe(bench.sent[0]!.number)
-    bench.apply({ term: 2, index: 6 }, bench.sent[1])
+    fixture.writes.retry()
+    fixture.clock.settle()
+    expect(fixture.sent.length).toBe(2)
+    expect(fixture.sent[1]!.number).not.toBe(fixture.sent[0]!.number)
+    fixture.apply({ term: 2, index: 6 }, fixture.sent[1])
     expect(outcome.heard).toEqual([putResult(2)])
   })
 
   it('an index that was applied without the group means not applied, even if the answer comes later', () => {
-    const outcome = bench.put('a')
-    bench.clock.settle()
-    bench.apply({ term: 2, index: 5 }, undefined)
-    bench.sent[0]!.answer({ kind: 'proposed', id: { term: 1, index: 5 } })
-    bench.advance(50)
+    const outcome = fixture.put('a')
+    fixture.clock.settle()
+    fixture.apply({ term: 2, index: 5 }, undefined)
+    fixture.sent[0]!.answer({ kind: 'proposed', id: { term: 1, index: 5 } })
+    fixture.advance(50)
     expect(outcome.heard).toEqual([])
-    expect(bench.sent.length).toBe(2)
+    expect(fixture.sent.length).toBe(2)
   })
 
   it('the outcome is unknown when a snapshot replaced the entry', () => {
-    const [early, late] = [bench.put('a'), bench.put('b', { valueBytes: LIMITS.batchBytesMax })]
-    bench.clock.settle()
-    bench.sent[0]!.answer({ kind: 'proposed', id: { term: 1, index: 5 } })
-    bench.appliedIndex = 9
-    bench.writes.onInstalled(9)
+    const [early, late] = [fixture.put('a'), fixture.put('b', { valueBytes: LIMITS.batchBytesMax })]
+    fixture.clock.settle()
+    fixture.sent[0]!.answer({ kind: 'proposed', id: { term: 1, index: 5 } })
+    fixture.appliedIndex = 9
+    fixture.writes.onInstalled(9)
     expect(errorOf(early)).toEqual({ code: 'LEADERSHIP_LOST', outcome: 'unknown' })
-    bench.sent[1]!.answer({ kind: 'proposed', id: { term: 1, index: 6 } })
+    fixture.sent[1]!.answer({ kind: 'proposed', id: { term: 1, index: 6 } })
     expect(errorOf(late)).toEqual({ code: 'LEADERSHIP_LOST', outcome: 'unknown' })
   })
 
   it('the outcome is unknown when the connection breaks, and the write is never sent again', () => {
-    const outcome = bench.put('a')
-    bench.clock.settle()
-    bench.sent[0]!.answer({ kind: 'lost' })
-    bench.advance(1_500)
+    const outcome = fixture.put('a')
+    fixture.clock.settle()
+    fixture.sent[0]!.answer({ kind: 'lost' })
+    fixture.advance(1_500)
     expect(errorOf(outcome)).toEqual({ code: 'LEADERSHIP_LOST', outcome: 'unknown' })
-    expect(bench.sent.length).toBe(1)
+    expect(fixture.sent.length).toBe(1)
   })
 
   it('after a lost connection, an entry of the next leader proves that the write was lost, and it is sent again', () => {
-    bench.clusterVersion = CLUSTER_VERSION_MAX
-    bench.term = 3
-    const outcome = bench.put('a')
-    bench.clock.settle()
-    expect(bench.sent[0].term).toBe(3)
-    bench.sent[0].answer({ kind: 'lost' })
-    bench.advance(1_500)
-    bench.apply({ term: 3, index: 5 }, undefined)
+    fixture.clusterVersion = CLUSTER_VERSION_MAX
+    fixture.term = 3
+    const outcome = fixture.put('a')
+    fixture.clock.settle()
+    expect(fixture.sent[0].term).toBe(3)
+    fixture.sent[0].answer({ kind: 'lost' })
+    fixture.advance(1_500)
+    fixture.apply({ term: 3, index: 5 }, undefined)
     expect(outcome.heard).toEqual([])
-    expect(bench.sent.length).toBe(1)
-    bench.term = 4
-    bench.apply({ term: 4, index: 6 }, undefined)
-    bench.clock.settle()
-    expect(bench.sent[1]).toMatchObject({ term: 4 })
-    bench.apply({ term: 4, index: 7 }, bench.sent[1])
+    expect(fixture.sent.length).toBe(1)
+    fixture.term = 4
+    fixture.apply({ term: 4, index: 6 }, undefined)
+    fixture.clock.settle()
+    expect(fixture.sent[1]).toMatchObject({ term: 4 })
+    fixture.apply({ term: 4, index: 7 }, fixture.sent[1])
     expect(outcome.heard).toEqual([putResult(2)])
   })
 
   it('a snapshot may hide a write whose entry is not known: its outcome stays unknown', () => {
-    bench.clusterVersion = CLUSTER_VERSION_MAX
-    bench.term = 3
-    const outcome = bench.put('a')
-    bench.clock.settle()
-    bench.writes.onInstalled(9)
-    bench.apply({ term: 4, index: 10 }, undefined)
-    bench.sent[0].answer({ kind: 'lost' })
-    bench.advance(1_500)
+    fixture.clusterVersion = CLUSTER_VERSION_MAX
+    fixture.term = 3
+    const outcome = fixture.put('a')
+    fixture.clock.settle()
+    fixture.writes.onInstalled(9)
+    fixture.apply({ term: 4, index: 10 }, undefined)
+    fixture.sent[0].answer({ kind: 'lost' })
+    fixture.advance(1_500)
     expect(errorOf(outcome)).toEqual({ code: 'LEADERSHIP_LOST', outcome: 'unknown' })
-    expect(bench.sent.length).toBe(1)
+    expect(fixture.sent.length).toBe(1)
   })
 
   it('proposals of a deposed leader are soon answered as unknown, unless its own log shows their outcome', () => {
-    bench.isLeader = true
-    const [lost, kept] = [bench.put('a'), bench.put('b', { valueBytes: LIMITS.batchBytesMax })]
-    bench.clock.settle()
-    for (const [at, sent] of bench.sent.entries()) sent.answer({ kind: 'proposed', id: { term: 1, index: 5 + at } })
-    bench.isLeader = false
-    bench.leaderId = undefined
-    bench.writes.onFollowing()
-    bench.advance(500)
-    bench.writes.onFollowing()
-    bench.apply({ term: 1, index: 6 }, bench.sent[1])
+    fixture.isLeader = true
+    const [lost, kept] = [fixture.put('a'), fixture.put('b', { valueBytes: LIMITS.batchBytesMax })]
+    fixture.clock.settle()
+    for (const [at, sent] of fixture.sent.entries()) sent.answer({ kind: 'proposed', id: { term: 1, index: 5 + at } })
+    fixture.isLeader = false
+    fixture.leaderId = undefined
+    fixture.writes.onFollowing()
+    fixture.advance(500)
+    fixture.writes.onFollowing()
+    fixture.apply({ term: 1, index: 6 }, fixture.sent[1])
     expect(kept.heard.length).toBe(1)
     expect(lost.heard).toEqual([])
-    bench.advance(600)
+    fixture.advance(600)
     expect(errorOf(lost)).toEqual({ code: 'LEADERSHIP_LOST', outcome: 'unknown' })
-    expect(bench.sent.length).toBe(2)
+    expect(fixture.sent.length).toBe(2)
   })
 
   it('a group that never reached a socket is sent again', () => {
-    const outcome = bench.put('a')
-    bench.clock.settle()
-    bench.sent[0]!.answer({ kind: 'unsent' })
-    bench.advance(50)
-    expect(bench.sent.length).toBe(2)
-    bench.apply({ term: 1, index: 5 }, bench.sent[1])
+    const outcome = fixture.put('a')
+    fixture.clock.settle()
+    fixture.sent[0]!.answer({ kind: 'unsent' })
+    fixture.advance(50)
+    expect(fixture.sent.length).toBe(2)
+    fixture.apply({ term: 1, index: 5 }, fixture.sent[1])
     expect(outcome.heard).toEqual([putResult(2)])
   })
 
   it('without a leader a write waits, then fails as not applied', () => {
-    bench.leaderId = undefined
-    const [held, short] = [bench.put('a'), bench.put('b', { timeoutMs: 600 })]
-    bench.advance(350)
+    fixture.leaderId = undefined
+    const [held, short] = [fixture.put('a'), fixture.put('b', { timeoutMs: 600 })]
+    fixture.advance(350)
     expect(errorOf(short)).toEqual({ code: 'NO_LEADER', outcome: 'not-applied' })
     expect(held.heard).toEqual([])
-    bench.advance(1_700)
+    fixture.advance(1_700)
     expect(errorOf(held)).toEqual({ code: 'NO_LEADER', outcome: 'not-applied' })
-    expect(bench.sent).toEqual([])
+    expect(fixture.sent).toEqual([])
   })
 
   it('a write that waits for a leader is sent as soon as there is one', () => {
-    bench.leaderId = undefined
-    bench.put('a')
-    bench.advance(300)
-    bench.leaderId = LEADER
-    bench.writes.retry()
-    bench.clock.settle()
-    expect(bench.sent.length).toBe(1)
+    fixture.leaderId = undefined
+    fixture.put('a')
+    fixture.advance(300)
+    fixture.leaderId = LEADER
+    fixture.writes.retry()
+    fixture.clock.settle()
+    expect(fixture.sent.length).toBe(1)
   })
 
   it('the outcome of an overdue proposed write is unknown', () => {
-    const outcome = bench.put('a', { timeoutMs: 1_000 })
-    bench.clock.settle()
-    bench.advance(1_050)
+    const outcome = fixture.put('a', { timeoutMs: 1_000 })
+    fixture.clock.settle()
+    fixture.advance(1_050)
     expect(errorOf(outcome)).toEqual({ code: 'TIMEOUT', outcome: 'unknown' })
-    bench.apply({ term: 1, index: 5 }, bench.sent[0])
+    fixture.apply({ term: 1, index: 5 }, fixture.sent[0])
     expect(outcome.heard.length).toBe(1)
   })
 
@@ -216,115 +216,117 @@ describe('the write path', () => {
     ['commands', LIMITS.inflightCommandsMax, 1],
     ['bytes', Math.ceil(LIMITS.inflightBytesMax / LIMITS.batchBytesMax), LIMITS.batchBytesMax],
   ])('pending %s are limited, and every kind of answer makes room', (_what, count, valueBytes) => {
-    const refusal = { kind: 'not-proposed', code: 'OVERLOADED', detail: 'full' } as const
+    const rejection = { kind: 'not-proposed', code: 'OVERLOADED', detail: 'full' } as const
     const ways: ((sent: readonly Sent[]) => void)[] = [
-      (sent) => sent.forEach((one, at) => bench.apply({ term: 1, index: at + 1 }, one)),
-      (sent) => sent.forEach((one) => one.answer(refusal)),
-      () => bench.advance(5_050),
+      (sent) => sent.forEach((one, at) => fixture.apply({ term: 1, index: at + 1 }, one)),
+      (sent) => sent.forEach((one) => one.answer(rejection)),
+      () => fixture.advance(5_050),
     ]
     for (const answerAll of ways) {
-      for (let at = 0; at < count; at++) bench.put('a', { valueBytes })
-      expect(errorOf(bench.put('b'))).toEqual({ code: 'OVERLOADED', outcome: 'not-applied' })
-      bench.clock.settle()
-      answerAll(bench.sent.splice(0))
-      expect(bench.writes.outstandingCount).toBe(0)
+      for (let at = 0; at < count; at++) fixture.put('a', { valueBytes })
+      expect(errorOf(fixture.put('b'))).toEqual({ code: 'OVERLOADED', outcome: 'not-applied' })
+      fixture.clock.settle()
+      answerAll(fixture.sent.splice(0))
+      expect(fixture.writes.outstandingCount).toBe(0)
     }
-    expect(bench.put('c').heard).toEqual([])
+    expect(fixture.put('c').heard).toEqual([])
   })
 
   it('writes waiting for a leader are limited, and make room when there is one', () => {
     for (let times = 0; times < 2; times++) {
-      bench.leaderId = undefined
-      for (let at = 0; at < LIMITS.heldRequestsMax; at++) bench.put('a')
-      expect(errorOf(bench.put('b'))).toEqual({ code: 'NO_LEADER', outcome: 'not-applied' })
-      bench.leaderId = LEADER
-      bench.writes.retry()
-      bench.clock.settle()
-      bench.sent.splice(0).forEach((sent, at) => bench.apply({ term: 1, index: at + 1 }, sent))
+      fixture.leaderId = undefined
+      for (let at = 0; at < LIMITS.heldRequestsMax; at++) fixture.put('a')
+      expect(errorOf(fixture.put('b'))).toEqual({ code: 'NO_LEADER', outcome: 'not-applied' })
+      fixture.leaderId = LEADER
+      fixture.writes.retry()
+      fixture.clock.settle()
+      fixture.sent.splice(0).forEach((sent, at) => fixture.apply({ term: 1, index: at + 1 }, sent))
     }
-    expect(bench.writes.outstandingCount).toBe(0)
+    expect(fixture.writes.outstandingCount).toBe(0)
   })
 
   it('when the leader lacks space, only writes that add data are refused', () => {
-    const put = bench.put('a')
+    const put = fixture.put('a')
     const deleted: Outcome = { heard: [] }
-    bench.writes.submit({ op: 'delete', key: 'b', condition: NO_CONDITION, wantsPrevious: false }, 5_000, (result) =>
+    fixture.writes.submit({ op: 'delete', key: 'b', condition: NO_CONDITION, wantsPrevious: false }, 5_000, (result) =>
       deleted.heard.push(result),
     )
-    bench.clock.settle()
-    bench.sent[0]!.answer({ kind: 'not-proposed', code: 'NO_SPACE', detail: 'full' })
-    bench.advance(50)
+    fixture.clock.settle()
+    fixture.sent[0]!.answer({ kind: 'not-proposed', code: 'NO_SPACE', detail: 'full' })
+    fixture.advance(50)
     expect(errorOf(put)).toEqual({ code: 'NO_SPACE', outcome: 'not-applied' })
-    expect(bench.sent[1]!.commands.map((command) => command.op)).toEqual(['delete'])
+    expect(fixture.sent[1]!.commands.map((command) => command.op)).toEqual(['delete'])
   })
 
   it('when deletes are refused as well, leases can still be renewed', () => {
     const heard: Record<string, unknown> = {}
     const submit = (command: ClientCommand): void =>
-      bench.writes.submit(command, 5_000, (outcome) => (heard[command.op] = outcome))
+      fixture.writes.submit(command, 5_000, (outcome) => (heard[command.op] = outcome))
     submit({ op: 'delete', key: 'b', condition: NO_CONDITION, wantsPrevious: false })
     submit({ op: 'lease-keep-alive', lease: '0000000000000001' })
-    bench.clock.settle()
-    bench.sent[0]!.answer({ kind: 'not-proposed', code: 'NO_SPACE', detail: 'full' })
-    bench.advance(50)
+    fixture.clock.settle()
+    fixture.sent[0]!.answer({ kind: 'not-proposed', code: 'NO_SPACE', detail: 'full' })
+    fixture.advance(50)
     expect(heard).toMatchObject({ delete: { code: 'NO_SPACE' } })
-    expect(bench.sent[1]!.commands.map((command) => command.op)).toEqual(['lease-keep-alive'])
+    expect(fixture.sent[1]!.commands.map((command) => command.op)).toEqual(['lease-keep-alive'])
   })
 
   it('before an upgrade is finished, only the newer operation of a group is refused', () => {
-    const put = bench.put('a')
+    const put = fixture.put('a')
     const appended: Outcome = { heard: [] }
-    bench.writes.submit({ op: 'append', key: 'b', value: Buffer.of(1), condition: NO_CONDITION }, 5_000, (result) =>
+    fixture.writes.submit({ op: 'append', key: 'b', value: Buffer.of(1), condition: NO_CONDITION }, 5_000, (result) =>
       appended.heard.push(result),
     )
-    bench.clock.settle()
-    bench.sent[0]!.answer({ kind: 'not-proposed', code: 'UPGRADE_PENDING', detail: 'finish it' })
-    bench.advance(50)
+    fixture.clock.settle()
+    fixture.sent[0]!.answer({ kind: 'not-proposed', code: 'UPGRADE_PENDING', detail: 'finish it' })
+    fixture.advance(50)
     expect(errorOf(appended)).toEqual({ code: 'UPGRADE_PENDING', outcome: 'not-applied' })
     expect(put.heard).toEqual([])
-    expect(bench.sent[1]!.commands.map((command) => command.op)).toEqual(['put'])
+    expect(fixture.sent[1]!.commands.map((command) => command.op)).toEqual(['put'])
   })
 
   it('writes that waited for a leader are checked against the disk space of this node when it leads', () => {
     const noSpace = new QuorateError('NO_SPACE', 'full')
     const leads = (isLeader: boolean): void => {
-      bench.isLeader = isLeader
-      bench.leaderId = isLeader ? SELF.id : undefined
-      bench.refused = isLeader ? noSpace : undefined
-      bench.advance(50)
+      fixture.isLeader = isLeader
+      fixture.leaderId = isLeader ? SELF.id : undefined
+      fixture.refused = isLeader ? noSpace : undefined
+      fixture.advance(50)
     }
     for (let times = 0; times < 2; times++) {
       leads(false)
-      const waited = bench.put('a')
+      const waited = fixture.put('a')
       leads(true)
       expect(errorOf(waited)).toEqual({ code: 'NO_SPACE', outcome: 'not-applied' })
     }
-    bench.refused = undefined
-    const returned = bench.put('b')
-    bench.clock.settle()
-    bench.refused = noSpace
-    bench.sent[0]!.answer({ kind: 'not-proposed', code: 'NO_LEADER', detail: 'handing over' })
-    bench.advance(50)
+    fixture.refused = undefined
+    const returned = fixture.put('b')
+    fixture.clock.settle()
+    fixture.refused = noSpace
+    fixture.sent[0]!.answer({ kind: 'not-proposed', code: 'NO_LEADER', detail: 'handing over' })
+    fixture.advance(50)
     expect(errorOf(returned)).toEqual({ code: 'NO_SPACE', outcome: 'not-applied' })
-    expect(bench.sent.length).toBe(1)
+    expect(fixture.sent.length).toBe(1)
   })
 
   it('a command that is too large for a frame between nodes is refused at once', () => {
     const value = Buffer.alloc(LIMITS.commandBytesMax / 3)
     const success = ['a', 'b', 'c'].map((key) => ({ op: 'append', key, value, condition: NO_CONDITION }) as const)
     const outcome: Outcome = { heard: [] }
-    bench.writes.submit({ op: 'txn', compares: [], success, failure: [] }, 5_000, (heard) => outcome.heard.push(heard))
+    fixture.writes.submit({ op: 'txn', compares: [], success, failure: [] }, 5_000, (heard) =>
+      outcome.heard.push(heard),
+    )
     expect(errorOf(outcome)).toEqual({ code: 'VALUE_TOO_LARGE', outcome: 'not-applied' })
   })
 
   it('after `close` new writes are refused, and `abort` distinguishes unknown from not applied', () => {
-    const proposed = bench.put('a')
-    bench.clock.settle()
-    bench.leaderId = undefined
-    const held = bench.put('b')
-    bench.writes.close()
-    expect(errorOf(bench.put('c'))).toEqual({ code: 'SHUTTING_DOWN', outcome: 'not-applied' })
-    bench.writes.abort()
+    const proposed = fixture.put('a')
+    fixture.clock.settle()
+    fixture.leaderId = undefined
+    const held = fixture.put('b')
+    fixture.writes.close()
+    expect(errorOf(fixture.put('c'))).toEqual({ code: 'SHUTTING_DOWN', outcome: 'not-applied' })
+    fixture.writes.abort()
     expect(errorOf(proposed)).toEqual({ code: 'SHUTTING_DOWN', outcome: 'unknown' })
     expect(errorOf(held)).toEqual({ code: 'SHUTTING_DOWN', outcome: 'not-applied' })
   })

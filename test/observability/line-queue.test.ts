@@ -20,14 +20,14 @@ class Disk {
   write(bytes, done) {
     setImmediate(() => {
       try {
-        done(null, this.writeNow(bytes))
+        done(null, this.writeSync(bytes))
       } catch (error) {
         done(error, 0)
       }
     })
   }
 
-  writeNow(bytes) {
+  writeSync(bytes) {
     const taken = Buffer.from(bytes).subarray(0, this.room)
     if (taken.length === 0) throw failure(this.error)
     this.room -= taken.length
@@ -56,7 +56,7 @@ describe('the line queue', () => {
 
   it('closes a replaced sink, which frees the space of a deleted file', async () => {
     const disks = [disk, new Disk(), new Disk()]
-    for (const next of disks.slice(1)) queue.replaceOutlet(next)
+    for (const next of disks.slice(1)) queue.replaceSink(next)
     expect(disks.map(({ isClosed }) => isClosed)).toEqual([true, true, false])
     await queue.close()
     expect(disks[2].isClosed).toBe(true)
@@ -108,12 +108,12 @@ describe('the line queue', () => {
 
   it('does not wait for a hung disk', async () => {
     disk.write = vi.fn()
-    disk.writeNow = vi.fn()
+    disk.writeSync = vi.fn()
     queue.write('x\n')
     await queue.close()
     queue.flushSync()
     expect(disk.write).toHaveBeenCalledOnce()
-    expect(disk.writeNow).not.toHaveBeenCalled()
+    expect(disk.writeSync).not.toHaveBeenCalled()
   })
 })
 

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import pino from 'pino'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { AuditFile } from '../../src/observability/audit-file.ts'
-import { RequestReports } from '../../src/observability/slow-requests.ts'
+import { RequestReporter } from '../../src/observability/slow-requests.ts'
 
 const indexesIn = (name: string) => [...readFileSync(name, 'utf8').matchAll(/"index":(\d)/g)].map(([, index]) => index)
 
@@ -27,7 +27,7 @@ it('each second with too many slow requests gets its own summary', () => {
   onTestFinished(() => void vi.useRealTimers())
   const counts: unknown[] = []
   const note = (line: string) => void counts.push(...[JSON.parse(line).count].filter(Boolean))
-  const reports = new RequestReports(200, pino({}, { write: note }))
+  const reports = new RequestReporter(200, pino({}, { write: note }))
   const stages = [{ name: 'log', untilMs: 800 }] as const
   for (const others of [3, 5, 2]) {
     for (let entry = 0; entry < 10 + others; entry++)

@@ -2,7 +2,7 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import pino from 'pino'
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
-import { RequestReports } from '../../src/observability/slow-requests.ts'
+import { RequestReporter } from '../../src/observability/slow-requests.ts'
 
 beforeEach(() => void vi.useFakeTimers())
 afterEach(() => void vi.useRealTimers())
@@ -10,7 +10,7 @@ afterEach(() => void vi.useRealTimers())
 function openReports(slowMs = 200) {
   const lines = []
   const logger = pino({ base: undefined, timestamp: false }, { write: (line) => void lines.push(JSON.parse(line)) })
-  return { lines, reports: new RequestReports(slowMs, logger) }
+  return { lines, reports: new RequestReporter(slowMs, logger) }
 }
 
 /** Builds a request that started at time 0. */

@@ -1,12 +1,12 @@
 // Unit tests for the leader's view of a peer and its window of in-flight appends.
 import { describe, expect, test } from 'vitest'
 import { Inflights } from '../../src/raft/inflights.ts'
-import { Progress } from '../../src/raft/progress.ts'
+import { PeerProgress } from '../../src/raft/progress.ts'
 
 const LIMITS = { inflightMessagesMax: 3, inflightBytesMax: 100 }
 
-function replicating(matchIndex: number): Progress {
-  const progress = new Progress(LIMITS, matchIndex + 1)
+function replicating(matchIndex: number): PeerProgress {
+  const progress = new PeerProgress(LIMITS, matchIndex + 1)
   progress.sent(matchIndex, 0, 0)
   progress.accepted(matchIndex)
   expect(progress.state.kind).toBe('replicate')
@@ -46,7 +46,7 @@ describe('inflights', () => {
 
 describe('progress', () => {
   test('a probe sends one append and waits for a heartbeat response before retrying', () => {
-    const progress = new Progress(LIMITS, 5)
+    const progress = new PeerProgress(LIMITS, 5)
     expect(progress.wantsAppend(9)).toBe(true)
     progress.sent(9, 5, 10)
     expect(progress.wantsAppend(9)).toBe(false)
@@ -80,7 +80,7 @@ describe('progress', () => {
   })
 
   test('a rejection and its hint never raise the match index', () => {
-    const progress = new Progress(LIMITS, 9)
+    const progress = new PeerProgress(LIMITS, 9)
     progress.rejected(8, 6)
     expect([progress.matchIndex, progress.nextIndex]).toEqual([0, 7])
   })
@@ -102,7 +102,7 @@ describe('progress', () => {
   })
 
   test('appends pause for a while after a failed snapshot', () => {
-    const progress = new Progress(LIMITS, 1)
+    const progress = new PeerProgress(LIMITS, 1)
     progress.becomeSnapshot()
     expect(progress.wantsAppend(9)).toBe(false)
     progress.becomeProbe(undefined, 2)

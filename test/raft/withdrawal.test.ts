@@ -200,7 +200,7 @@ test('a liveness probe counts only responses to messages sent after it started',
   const bench = leading()
   const answered = (id) => bench.raft.status().peers.find((peer) => peer.id === id).ackedRound
   bench.take('heartbeat')
-  const round = bench.raft.callRoll()
+  const round = bench.raft.probeLiveness()
   bench.pump()
   const asked = bench.take('heartbeat')
   expect(asked.map(({ to, readRound }) => [to, readRound])).toEqual([
@@ -211,5 +211,5 @@ test('a liveness probe counts only responses to messages sent after it started',
   expect(answered('n2')).toBeLessThan(round)
   bench.ackHeartbeat(round)
   expect([answered('n2'), answered('n3')]).toEqual([round, 0])
-  expect(new Bench().raft.callRoll()).toBeUndefined()
+  expect(new Bench().raft.probeLiveness()).toBeUndefined()
 })

@@ -2,10 +2,10 @@
 // and when.
 import { expect, it } from 'vitest'
 import { Prng } from '../../src/lib/prng.ts'
-import { firstNumber, newAdministrator, newLife } from '../../src/restore/new-life.ts'
+import { firstNumber, newAdministrator, bootstrapEntries } from '../../src/restore/new-life.ts'
 import { Replay } from '../../src/restore/replay.ts'
 import { systemClock } from '../../src/start-node.ts'
-import { openStates, temporaryFolder } from '../archive/written-state.ts'
+import { openStates, temporaryDirectory } from '../archive/written-state.ts'
 
 const NOW_MS = Date.UTC(2027)
 const DAY_MS = 86_400_000
@@ -53,19 +53,21 @@ it('a backup can be restored repeatedly, even one from a restored cluster or fro
 })
 
 it('an admin token given to the restore replaces all other tokens', async () => {
-  const { current } = await openStates(temporaryFolder())
+  const { current } = await openStates(temporaryDirectory())
   const replay = new Replay(current, systemClock)
   const member = { id: '0000000000000001', name: 'n1', peer: '127.0.0.1:1' }
   const restore = async (hash) => {
     const changes = newAdministrator(replay.auth, hash, NOW_MS)
-    await replay.apply(newLife(current.meta, member, NOW_MS, changes))
+    await replay.apply(bootstrapEntries(current.meta, member, NOW_MS, changes))
     return [...replay.auth.tokens.values()].map((token) => token.hash)
   }
   const [first, second] = ['1', '2'].map((digit) => digit.repeat(64))
   expect(await restore(first)).toEqual([first])
   expect(replay.auth.mode).toBe('permissive')
   const shop = { account: 'admin', hash: '3'.repeat(64), note: '', createdAtMs: 0, ttlMs: 0 }
-  await replay.apply(newLife(current.meta, member, NOW_MS, [{ kind: 'token', id: '3'.repeat(16), token: shop }]))
+  await replay.apply(
+    bootstrapEntries(current.meta, member, NOW_MS, [{ kind: 'token', id: '3'.repeat(16), token: shop }]),
+  )
   expect(replay.auth.tokens.size).toBe(2)
   expect(await restore(second)).toEqual([second])
   await replay.finish()

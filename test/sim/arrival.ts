@@ -1,7 +1,7 @@
 // What a process with an empty directory does before it is a node: it asks the addresses that it was given until a running cluster answers.
 // Like with `--when-lost rejoin`, it may take the place of a lost member without an order.
 import type { Clock, MemberInfo } from '../../src/node/ports.ts'
-import { introductionIn } from '../../src/node/members/introduction.ts'
+import { parseDiscoveryResponse } from '../../src/node/members/introduction.ts'
 import type { SimulatedTransport } from './simulated-transport.ts'
 
 const ASK_TIMEOUT_MS = 1_000
@@ -21,8 +21,10 @@ export async function findCluster(
 ): Promise<Destination> {
   for (;;) {
     for (const address of places()) {
-      const answer = await transport.introduce(address, { name: transport.name }, ASK_TIMEOUT_MS).catch(() => undefined)
-      const found = introductionIn(answer)
+      const response = await transport
+        .introduce(address, { name: transport.name }, ASK_TIMEOUT_MS)
+        .catch(() => undefined)
+      const found = parseDiscoveryResponse(response)
       if (found?.isFormed !== true || (found.place === 'taken' && found.isPresent)) continue
       return { members: found.members, isRejoining: true }
     }

@@ -8,7 +8,7 @@ import { NEVER } from './swarm.ts'
 import type { Swarm } from './swarm.ts'
 
 /** Makes a seed about this alone: orders come fast, machines join, and there is little else to do. */
-export function aboutChanges(swarm: Swarm, prng: Prng): Swarm {
+export function membershipScenario(swarm: Swarm, prng: Prng): Swarm {
   const { network, process, disk, load, members, upgrade } = swarm
   const isOld = upgrade.isOldAtFirst.map(() => false)
   // Half of the seeds have no other faults, so that there is mostly a leader.
@@ -34,7 +34,7 @@ export function aboutChanges(swarm: Swarm, prng: Prng): Swarm {
   }
 }
 
-export class BadMoments {
+export class MembershipFaults {
   readonly #cluster: SimulatedCluster
   readonly #prng: Prng
 

@@ -10,7 +10,7 @@ import type { SwarmChoice } from './swarm.ts'
 const WORKER = fileURLToPath(new URL('seed-worker.ts', import.meta.url))
 
 /** The message to a worker. */
-export interface SeedOrder {
+export interface SeedTask {
   readonly seed: number
   readonly choice: SwarmChoice
   /** Runs it twice and compares. */
@@ -93,7 +93,7 @@ async function work(options: CampaignOptions, totals: Totals, take: () => number
   }
 }
 
-function order(child: ChildProcess, what: SeedOrder): Promise<SeedReport> {
+function order(child: ChildProcess, what: SeedTask): Promise<SeedReport> {
   return new Promise((resolve, reject) => {
     const lost = (code: number | null): void =>
       reject(new Error(`the process that ran seed ${what.seed} ended with ${code}`))

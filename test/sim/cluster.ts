@@ -3,7 +3,7 @@ import type { MemberInfo } from '../../src/node/ports.ts'
 import type { NodeId } from '../../src/raft/index.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import { readSmallFile } from '../../src/storage/small-file.ts'
-import { Conduct } from './conduct.ts'
+import { RaftRules } from './conduct.ts'
 import { votersWithout } from './configurations.ts'
 import type { Configuration } from './configurations.ts'
 import { Links } from './links.ts'
@@ -50,7 +50,7 @@ export class SimulatedCluster {
     this.observer = new Observer(world, situations, founders)
     const { links, observer } = this
     const configurationOf = (node: number): Configuration => observer.configurationOf(node)
-    const conduct = new Conduct(world, founders, swarm.node.electionTimeoutMs, configurationOf)
+    const conduct = new RaftRules(world, founders, swarm.node.electionTimeoutMs, configurationOf)
     this.network = new Network({ world, links, situations, observer, conduct })
     const { network } = this
     const strikeLeader = (): void => this.leader?.crash('kill', 500)
@@ -108,7 +108,7 @@ export class SimulatedCluster {
   /** Of the latest term that anybody led in. */
   get leader(): Member | undefined {
     return this.members.find(({ node }) => {
-      const vitals = node?.vitals()
+      const vitals = node?.nodeInfo()
       return vitals?.term === this.observer.ledTerm && vitals.leaderName === vitals.name
     })
   }

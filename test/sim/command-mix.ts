@@ -73,7 +73,7 @@ export class CommandMix {
     if (at < 92) return this.#unlock()
     if (at < 98) return this.#fenced()
     const sparesPasts = this.#version() >= HISTORY_VERSION && this.#prng.chance(3, 4) ? true : undefined
-    const command = { op: 'compact', revision: this.#someRevision(), sparesPasts } as const
+    const command = { op: 'compact', revision: this.#someRevision(), keepsVersions: sparesPasts } as const
     return { command, isUnique: false, isAcquired: false }
   }
 

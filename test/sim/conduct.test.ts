@@ -1,7 +1,7 @@
 // The check of each member against its own messages: it reports a member that claims more than it received, and no other.
 import { describe, expect, it } from 'vitest'
 import type { Message } from '../../src/raft/index.ts'
-import { Conduct } from './conduct.ts'
+import { RaftRules } from './conduct.ts'
 import { Configurations } from './configurations.ts'
 import { Situations } from './situations.ts'
 import { World } from './world.ts'
@@ -9,20 +9,20 @@ import { World } from './world.ts'
 const IDS = ['0000000000000001', '0000000000000002', '0000000000000003'] as const
 const ELECTION_TIMEOUT_MS = 100
 
-function watched(): { world: World; conduct: Conduct } {
+function watched(): { world: World; conduct: RaftRules } {
   const world = new World()
   return { world, conduct: conductOf(world, IDS) }
 }
 
-function conductOf(world: World, ids: readonly string[]): Conduct {
+function conductOf(world: World, ids: readonly string[]): RaftRules {
   const members = ids.map((id, at) => ({ id, name: `n${at + 1}` }))
   const { current } = new Configurations(world, new Situations(), members)
-  return new Conduct(world, members, ELECTION_TIMEOUT_MS, () => current)
+  return new RaftRules(world, members, ELECTION_TIMEOUT_MS, () => current)
 }
 
 const [A, B] = IDS
 const heartbeat: Message = { type: 'heartbeat', from: A, to: B, term: 4, commitIndex: 0, readRound: 0, lastIndex: 0 }
-const answer: Message = { type: 'heartbeat-response', from: B, to: A, term: 4, readRound: 0, isSpaceLow: false }
+const response: Message = { type: 'heartbeat-response', from: B, to: A, term: 4, readRound: 0, isSpaceLow: false }
 const vote = (from: string): Message => ({ type: 'request-vote-response', from, to: A, term: 4, isGranted: true })
 const append = (prev: number, count: number, commitIndex: number): Message => ({
   type: 'append-entries',
@@ -68,7 +68,7 @@ describe('a member', () => {
     const { world, conduct } = watched()
     conduct.onDelivered(0, vote(B), 1)
     conduct.onSend(0, heartbeat, 2, 0)
-    conduct.onDelivered(0, answer, 290)
+    conduct.onDelivered(0, response, 290)
     conduct.onSend(0, heartbeat, 580, 0)
     expect(world.violation).toBe(undefined)
     conduct.onSend(0, heartbeat, 600, 0)

@@ -27,7 +27,7 @@ interface Life {
   ledSinceMs: number
 }
 
-export class Conduct {
+export class RaftRules {
   readonly #world: World
   readonly #electionTimeoutMs: number
   readonly #configurationOf: (node: number) => Configuration

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { encodeConfiguration } from '../../src/node/configuration-codec.ts'
 import { Configurations, votersWithout } from './configurations.ts'
 import { LogMirror } from './log-mirror.ts'
-import { OrderLedger } from './order-ledger.ts'
+import { MembershipLedger } from './order-ledger.ts'
 import { Situations } from './situations.ts'
 import { World } from './world.ts'
 
@@ -78,23 +78,23 @@ describe('the ledger of orders notices', () => {
 
   it('a voter that is dropped without an order', () => {
     const { world, configurations } = founded()
-    new OrderLedger(world, configurations).onSeen(smaller, configurations.current)
+    new MembershipLedger(world, configurations).onSeen(smaller, configurations.current)
     expect(world.violation?.message).toContain('drops the voter n3, which nobody has ordered')
   })
 
   it('an order that is refused and carried out', () => {
     const { world, configurations } = founded()
-    const ledger = new OrderLedger(world, configurations)
+    const ledger = new MembershipLedger(world, configurations)
     const given = ledger.onGiven(order, 0)
     ledger.onSeen(smaller, configurations.current)
     expect(world.violation).toBe(undefined)
-    ledger.onRefused(given, 'CONFLICT')
+    ledger.onRejected(given, 'CONFLICT')
     expect(world.violation?.message).toContain('the order to remove n3 is refused (CONFLICT)')
   })
 
   it('an answer that is not true', () => {
     const { world, configurations, add } = founded()
-    const ledger = new OrderLedger(world, configurations)
+    const ledger = new MembershipLedger(world, configurations)
     const given = ledger.onGiven(order, 0)
     add(5, 1, smaller)
     configurations.onFirstApplied(5, 1)

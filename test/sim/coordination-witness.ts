@@ -12,7 +12,7 @@ import type { World } from './world.ts'
 const FAST_MAX = 1.06
 const ROUNDING_MS = 5
 
-export class CoordinationWitness {
+export class CoordinationChecker {
   readonly #world: World
   readonly #situations: Situations
   readonly #model: Model

@@ -6,7 +6,7 @@ import type { Member } from './member.ts'
 import type { Workload } from './workload.ts'
 
 /** What these faults need of the cluster. */
-export interface Means {
+export interface FaultTools {
   readonly workload: Workload
   readonly prng: Prng
 }
@@ -23,7 +23,7 @@ const BURST_MAX = 24
  */
 export function depose(
   cluster: SimulatedCluster,
-  { workload, prng }: Means,
+  { workload, prng }: FaultTools,
   old: Member,
   done: (successor: Member | undefined) => void,
 ): void {
@@ -53,7 +53,7 @@ export function depose(
  */
 export function deafen(
   { world, members, situations, links, swarm }: SimulatedCluster,
-  { workload, prng }: Means,
+  { workload, prng }: FaultTools,
   leader: Member,
   done: () => void,
 ): void {

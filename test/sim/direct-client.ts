@@ -44,8 +44,8 @@ export class DirectClient implements Caller {
       done(reply)
     }
     const late = world.after(request.timeoutMs + PATIENCE_MS, () => end({ kind: 'unknown' }))
-    const answer = (reply: Reply): void => void world.after(drawMs(this.#prng, 0.05, 0.5), () => end(reply))
-    world.after(drawMs(this.#prng, 0.05, 0.5), () => host.input(() => submit(this.#cluster, member, request, answer)))
+    const response = (reply: Reply): void => void world.after(drawMs(this.#prng, 0.05, 0.5), () => end(reply))
+    world.after(drawMs(this.#prng, 0.05, 0.5), () => host.input(() => submit(this.#cluster, member, request, response)))
   }
 
   #any(): Member {
@@ -59,22 +59,22 @@ export function submit(
   cluster: SimulatedCluster,
   member: Member,
   request: Request,
-  answer: (reply: Reply) => void,
+  response: (reply: Reply) => void,
 ): void {
   const { node, host } = member
   if (node === undefined || host === undefined) return
   noteDeposed(cluster, member, request)
-  let answers = 0
+  let responses = 0
   const once = (reply: () => Reply): void => {
     if (!host.isAlive) return
-    if (++answers > 1) cluster.world.violate(`${member.name} answered a ${request.kind} ${answers} times`)
-    else answer(reply())
+    if (++responses > 1) cluster.world.violate(`${member.name} answered a ${request.kind} ${responses} times`)
+    else response(reply())
   }
   if (request.kind === 'command') {
     const { command, timeoutMs } = request
     const done = (outcome: CommandResult | QuorateError): void =>
       once(() =>
-        outcome instanceof QuorateError ? refusal(outcome, outcome.outcome) : { kind: 'result', result: outcome },
+        outcome instanceof QuorateError ? rejection(outcome, outcome.outcome) : { kind: 'result', result: outcome },
       )
     if (request.isAcquired && command.op === 'lock') node.acquire(command, timeoutMs, done)
     else node.write(command, timeoutMs, done)
@@ -85,7 +85,7 @@ export function submit(
     node.write(command, timeoutMs, (outcome) =>
       once(() =>
         outcome instanceof QuorateError
-          ? refusal(outcome, outcome.outcome)
+          ? rejection(outcome, outcome.outcome)
           : { kind: 'answered', output: outputOfResult(outcome, command.wantsPrevious) },
       ),
     )
@@ -101,13 +101,13 @@ export function submit(
     }
     once(() =>
       outcome instanceof QuorateError
-        ? refusal(outcome, 'not-applied')
+        ? rejection(outcome, 'not-applied')
         : { kind: 'answered', output: outputOfRead(outcome) },
     )
   })
 }
 
-const refusal = ({ code }: QuorateError, outcome: 'not-applied' | 'unknown'): Reply =>
+const rejection = ({ code }: QuorateError, outcome: 'not-applied' | 'unknown'): Reply =>
   outcome === 'unknown' ? { kind: 'unknown' } : { kind: 'not-applied', code }
 
 export function noteDeposed(

@@ -3,7 +3,12 @@
 import { createIncarnations } from '../../src/storage/incarnation-registry.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import { SimulatedFileSystem } from '../../src/testing/simulated-file-system.ts'
-import type { Fault, FileOperation, SimulatedDiskOptions, Survival } from '../../src/testing/simulated-file-system.ts'
+import type {
+  DiskFault,
+  FileOperation,
+  SimulatedDiskOptions,
+  Survival,
+} from '../../src/testing/simulated-file-system.ts'
 import { MemoryStore } from '../../src/testing/memory-engine.ts'
 import { readFrameHeader } from '../../src/storage/wal/frame.ts'
 import type { Host } from './host.ts'
@@ -143,7 +148,7 @@ export class Disk {
     }
   }
 
-  #fault({ kind }: FileOperation): Fault | undefined {
+  #fault({ kind }: FileOperation): DiskFault | undefined {
     const { settings, situations } = this.#parts
     if (this.isQuiet) return undefined
     if (this.isFull && kind === 'write') {

@@ -1,7 +1,7 @@
 // Observers of an election: each must see only leaders that there were, in their order, and in the end the current one.
 import { present } from '../../src/lib/assert.ts'
 import type { Prng } from '../../src/lib/prng.ts'
-import type { LockPlace } from '../../src/node/facade.ts'
+import type { LockQueueEntry } from '../../src/node/facade.ts'
 import { LOCKS } from './command-mix.ts'
 import type { SimulatedCluster } from './cluster.ts'
 import type { Host } from './host.ts'
@@ -70,7 +70,7 @@ export class ElectionObserver {
     })
   }
 
-  #onLeader(member: Member, leader: LockPlace | undefined): void {
+  #onLeader(member: Member, leader: LockQueueEntry | undefined): void {
     const { world, situations } = this.#cluster
     if (leader !== undefined) situations.met('leader-observed')
     const told = leaderText(leader)
@@ -85,5 +85,5 @@ export class ElectionObserver {
 }
 
 /** Two leaders are the same if they look the same to an observer. */
-export const leaderText = (leader: Pick<LockPlace, 'token' | 'value'> | undefined): string =>
+export const leaderText = (leader: Pick<LockQueueEntry, 'token' | 'value'> | undefined): string =>
   leader === undefined ? 'nobody' : `${leader.token} ${Buffer.from(leader.value).toString('latin1')}`

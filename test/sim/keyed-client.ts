@@ -107,7 +107,7 @@ function keyedRequest(command: ClientCommand, key: string, timeoutMs: number): C
   const once = { kind: 'key' as const, key, fingerprint }
   return {
     kind: 'command',
-    command: { ...command, once } as ClientCommand,
+    command: { ...command, dedup: once } as ClientCommand,
     isUnique: true,
     isAcquired: false,
     timeoutMs,

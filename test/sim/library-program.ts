@@ -18,7 +18,7 @@ const COUNTER = 'p-counter'
 /** How often a holder looks whether it still holds. */
 const LOOK_MS = 20
 
-export class LibraryProgram {
+export class LibraryApplication {
   readonly #cluster: SimulatedCluster
   readonly #prng: Prng
   readonly #name: string

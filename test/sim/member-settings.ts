@@ -1,5 +1,5 @@
 // How a simulated node is set up: its state, and the options that a seed draws.
-import { recordShare, rowShare } from '../../src/kv/digest.ts'
+import { recordHash, rowHash } from '../../src/kv/digest.ts'
 import { initialMeta } from '../../src/kv/index.ts'
 import type { ClusterConfiguration, Logger, MemberInfo, StateStorage } from '../../src/node/ports.ts'
 import type { NodeOptions } from '../../src/node/quorate-node.ts'
@@ -25,8 +25,8 @@ export function openStates(
   return openStateStorage({
     directory: '/0',
     initial: { configuration, meta: initialMeta() },
-    recordDigest: recordShare,
-    rowDigest: rowShare,
+    recordDigest: recordHash,
+    rowDigest: rowHash,
     clock,
     logger,
     fileSystem: disk.files,

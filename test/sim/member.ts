@@ -4,7 +4,7 @@ import { CLUSTER_VERSION_MAX } from '../../src/api/cluster-version.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import type { MemberInfo, PeerHello } from '../../src/node/ports.ts'
 import { QuorateNode } from '../../src/node/quorate-node.ts'
-import { openAmnesiaNote } from '../../src/storage/amnesia-note.ts'
+import { openAmnesiaFlag } from '../../src/storage/amnesia-note.ts'
 import { openIncarnations } from '../../src/storage/incarnation-registry.ts'
 import { openStarts } from '../../src/storage/start-registry.ts'
 import { OneAtATime } from '../../src/storage/one-at-a-time.ts'
@@ -12,7 +12,7 @@ import { readSmallFile, replaceSmallFile } from '../../src/storage/small-file.ts
 import { openRaftLog } from '../../src/storage/wal/index.ts'
 import { findCluster } from './arrival.ts'
 import type { Destination } from './arrival.ts'
-import type { Conduct } from './conduct.ts'
+import type { RaftRules } from './conduct.ts'
 import { Disk, randomBytes } from './disk.ts'
 import type { CrashKind } from './disk.ts'
 import { Host } from './host.ts'
@@ -39,7 +39,7 @@ export interface MemberParts {
   readonly swarm: Swarm
   readonly network: Network
   readonly observer: Observer
-  readonly conduct: Conduct
+  readonly conduct: RaftRules
   readonly situations: Situations
   readonly founders: readonly MemberInfo[]
   /** Kills the leader. */
@@ -157,7 +157,7 @@ export class Member {
     })
     this.#parts.observer.onRecovered(this.index, log.recovered)
     this.#isTruncating = false
-    const amnesia = await openAmnesiaNote(files, '/0/amnesia')
+    const amnesia = await openAmnesiaFlag(files, '/0/amnesia')
     const starts = isOldRelease ? undefined : await openStarts(files, '/starts', (bytes) => randomBytes(prng, bytes))
     const remembered = (await readSmallFile(files, '/members')) as readonly MemberInfo[] | undefined
     const transport = this.#connect(host, { boot, incarnation: registry.own, start: starts?.own })

@@ -6,7 +6,7 @@ import type { SimulatedCluster } from './cluster.ts'
 import { deafen, depose, joinAgain } from './depose.ts'
 import type { Member } from './member.ts'
 import { NEVER } from './swarm.ts'
-import { askToRaise } from './raise.ts'
+import { requestVersionRaise } from './raise.ts'
 import { Timers } from './timers.ts'
 import type { Workload } from './workload.ts'
 
@@ -168,7 +168,8 @@ export class Nemesis {
       if (member !== left && member.hasOldRelease && member.state !== 'dead') member.changeRelease(20)
     const awayMs = this.#prng.between(3_000, 6_000)
     left.crash('kill', awayMs)
-    for (let ms = 500; ms < awayMs; ms += 500) world.after(ms, () => askToRaise(this.#cluster, this.#any(), true))
+    for (let ms = 500; ms < awayMs; ms += 500)
+      world.after(ms, () => requestVersionRaise(this.#cluster, this.#any(), true))
   }
 
   /** Sometimes twice, and sometimes the leader does not live to see the end of it, or a member goes back to the older release. */
@@ -176,7 +177,7 @@ export class Nemesis {
     const { world } = this.#cluster
     const asks = this.#prng.chance(1, 4) ? 2 : 1
     const isLeavingOut = this.#prng.chance(1, 3)
-    for (let ask = 0; ask < asks; ask++) askToRaise(this.#cluster, this.#any(), isLeavingOut)
+    for (let ask = 0; ask < asks; ask++) requestVersionRaise(this.#cluster, this.#any(), isLeavingOut)
     const isBack = this.#prng.chance(1, 4) && this.#cluster.swarm.upgrade.changeEveryMs < NEVER
     if (isBack) world.after(this.#prng.between(0, 40), () => this.#changeRelease(true))
     else if (this.#prng.chance(1, 4))

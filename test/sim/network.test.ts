@@ -1,9 +1,9 @@
 // The simulated wires: what they may do to messages, and what they may not do to requests.
 import { describe, expect, it } from 'vitest'
 import { Prng } from '../../src/lib/prng.ts'
-import type { ForwardAnswer, PeerHandlers } from '../../src/node/ports.ts'
+import type { ForwardResponse, PeerHandlers } from '../../src/node/ports.ts'
 import type { Message } from '../../src/raft/index.ts'
-import { Conduct } from './conduct.ts'
+import { RaftRules } from './conduct.ts'
 import { Host } from './host.ts'
 import { Links } from './links.ts'
 import { Network } from './network.ts'
@@ -41,7 +41,7 @@ async function connected(onForward: PeerHandlers['onForward']): Promise<{
   links.isQuiet = true
   const observer = new Observer(world, situations, members)
   // Nobody is elected here, so that nobody may send these messages: a world of its own hears of that.
-  const conduct = new Conduct(new World(), members, 100, (node) => observer.configurationOf(node))
+  const conduct = new RaftRules(new World(), members, 100, (node) => observer.configurationOf(node))
   const network = new Network({ world, links, situations, observer, conduct })
   const ends = await Promise.all(
     members.map(async ({ id, name, peer }, index): Promise<End> => {
@@ -53,7 +53,7 @@ async function connected(onForward: PeerHandlers['onForward']): Promise<{
       const connections: boolean[] = []
       await transport.start({
         admit: () => undefined,
-        onRefused: () => {},
+        onRejected: () => {},
         onMessage: (message) => heard.push(message),
         onForward,
         onControl: (_from, _kind, body) => Promise.resolve(body),
@@ -70,40 +70,40 @@ async function connected(onForward: PeerHandlers['onForward']): Promise<{
 }
 
 const COMMANDS = Buffer.from('commands')
-const refuse: PeerHandlers['onForward'] = (_from, _number, _commands, answer) =>
-  answer({ kind: 'not-proposed', code: 'NO_LEADER', detail: '' })
-const ask = (end: End): ForwardAnswer[] => {
-  const answers: ForwardAnswer[] = []
-  end.transport.forward(B, 1, COMMANDS, (answer) => answers.push(answer))
-  return answers
+const refuse: PeerHandlers['onForward'] = (_from, _number, _commands, response) =>
+  response({ kind: 'not-proposed', code: 'NO_LEADER', detail: '' })
+const ask = (end: End): ForwardResponse[] => {
+  const responses: ForwardResponse[] = []
+  end.transport.forward(B, 1, COMMANDS, (response) => responses.push(response))
+  return responses
 }
 const heartbeat: Message = { type: 'heartbeat', from: A, to: B, term: 1, commitIndex: 0, readRound: 0, lastIndex: 0 }
 
 describe('a forward', () => {
   it('is answered once', async () => {
     const { world, a } = await connected(refuse)
-    const answers = ask(a)
+    const responses = ask(a)
     await world.run(1_000)
-    expect(answers).toMatchObject([{ kind: 'not-proposed' }])
+    expect(responses).toMatchObject([{ kind: 'not-proposed' }])
   })
 
   it('is unsent only without a connection', async () => {
     const { world, network, a } = await connected(refuse)
     network.breakBetween(A, B)
     await world.run(50, () => a.connections.at(-1) === false)
-    const answers = ask(a)
+    const responses = ask(a)
     await world.run(0)
-    expect(answers).toEqual([{ kind: 'unsent' }])
+    expect(responses).toEqual([{ kind: 'unsent' }])
   })
 
   it('is lost, and may have arrived all the same, when the connection breaks', async () => {
     let arrivals = 0
     const { world, network, a } = await connected(() => void arrivals++)
-    const answers = ask(a)
+    const responses = ask(a)
     await world.run(1_000, () => arrivals > 0)
     network.breakBetween(A, B)
     await world.run(1_000)
-    expect(answers).toEqual([{ kind: 'lost' }])
+    expect(responses).toEqual([{ kind: 'lost' }])
     expect(arrivals).toBe(1)
   })
 
@@ -112,11 +112,11 @@ describe('a forward', () => {
     const { world, links, network, a } = await connected(() => void arrivals++)
     links.cut(A, B)
     network.suspect(A, B)
-    const answers = ask(a)
+    const responses = ask(a)
     await world.run(1_000)
-    expect(answers).toEqual([])
+    expect(responses).toEqual([])
     await world.run(3_000)
-    expect(answers).toEqual([{ kind: 'lost' }])
+    expect(responses).toEqual([{ kind: 'lost' }])
     expect(arrivals).toBe(0)
   })
 })
@@ -169,10 +169,10 @@ describe('a process', () => {
 
   it('asks whoever listens at an address, and nobody elsewhere', async () => {
     const { world, a } = await connected(refuse)
-    const answer = a.transport.introduce('b:1', { name: 'a' }, 1_000)
-    const refusal = a.transport.introduce('c:1', { name: 'a' }, 1_000)
-    await expect(refusal).rejects.toThrow('c:1: connection refused')
+    const response = a.transport.introduce('b:1', { name: 'a' }, 1_000)
+    const rejection = a.transport.introduce('c:1', { name: 'a' }, 1_000)
+    await expect(rejection).rejects.toThrow('c:1: connection refused')
     await world.run(500)
-    await expect(answer).resolves.toEqual({ name: 'a' })
+    await expect(response).resolves.toEqual({ name: 'a' })
   })
 })

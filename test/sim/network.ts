@@ -3,7 +3,7 @@
 // sender has given it up.
 import type { PeerHello } from '../../src/node/ports.ts'
 import type { NodeId } from '../../src/raft/index.ts'
-import type { Conduct } from './conduct.ts'
+import type { RaftRules } from './conduct.ts'
 import { Connection } from './connection.ts'
 import type { Host } from './host.ts'
 import type { Links } from './links.ts'
@@ -22,7 +22,7 @@ export interface NetworkParts {
   readonly links: Links
   readonly situations: Situations
   readonly observer: Observer
-  readonly conduct: Conduct
+  readonly conduct: RaftRules
 }
 
 export class Network {
@@ -182,7 +182,7 @@ export class Network {
       if (this.#callee(caller, to) !== callee) return again()
       if (!this.#isOpen(caller.id, callee.id) || caller.host.isPaused || callee.host.isPaused) return again()
       if (callee.id !== to) {
-        caller.handlers.onRefused(to, 'wrong-node', `this address leads to ${callee.name}`)
+        caller.handlers.onRejected(to, 'wrong-node', `this address leads to ${callee.name}`)
         return again()
       }
       void this.#introduce(caller, callee, again)

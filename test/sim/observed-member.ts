@@ -1,5 +1,5 @@
 // What the observer knows of one member.
-import type { Change } from '../../src/kv/types.ts'
+import type { KeyChange } from '../../src/kv/types.ts'
 import type { LogWrite } from '../../src/node/ports.ts'
 import type { LogIndex, NodeId } from '../../src/raft/index.ts'
 import { LogMirror } from './log-mirror.ts'
@@ -18,7 +18,7 @@ export class ObservedMember {
   /** A state is swapped, and its log does not know yet. */
   isSwapping = false
   /** Of the entry that is being applied. */
-  changes: Change[] = []
+  changes: KeyChange[] = []
   installs = 0
 
   constructor({ name, id }: { readonly name: string; readonly id: NodeId }) {

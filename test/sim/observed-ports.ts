@@ -2,7 +2,7 @@
 import type { Logger, RaftStorage, StateStorage, StateStore } from '../../src/node/ports.ts'
 import type { EntryId } from '../../src/raft/index.ts'
 import type { Host } from './host.ts'
-import type { Conduct } from './conduct.ts'
+import type { RaftRules } from './conduct.ts'
 import type { Observer } from './observer.ts'
 import { checkKnown } from './older-release.ts'
 import type { Situations } from './situations.ts'
@@ -16,7 +16,7 @@ export interface Watch {
   readonly name: string
   readonly world: World
   readonly observer: Observer
-  readonly conduct: Conduct
+  readonly conduct: RaftRules
   readonly situations: Situations
   /** The process is of the older release. */
   readonly isOldRelease: boolean

@@ -62,7 +62,7 @@ const append = (term: number, commitIndex: number): Message => ({
   readRound: 0,
   lastIndex: 2,
 })
-const refusal = (index: number): Message => ({
+const rejection = (index: number): Message => ({
   type: 'append-entries-response',
   from: IDS[0],
   to: IDS[1],
@@ -117,9 +117,9 @@ describe('the observer notices', () => {
     const { world, observer, write } = observed()
     for (const node of [0, 1]) write(node, { entries: [entry(1, 1)] })
     observer.onApplied(0, meta(1, 1))
-    observer.onSend(0, refusal(2))
+    observer.onSend(0, rejection(2))
     expect(world.violation).toBe(undefined)
-    observer.onSend(0, refusal(1))
+    observer.onSend(0, rejection(1))
     expect(world.violation?.message).toContain('which it has applied')
   })
 
@@ -192,7 +192,7 @@ describe('the observer notices', () => {
 
   it('a write that is applied although its caller was told that it is not', () => {
     const { world, observer } = observed()
-    observer.onRefused('v1', 'NO_LEADER')
+    observer.onRejected('v1', 'NO_LEADER')
     const at = { revision: 2, sub: 0 }
     const record = {
       at,

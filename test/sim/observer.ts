@@ -1,7 +1,7 @@
 // Watches all nodes together through their ports and says when a promise is broken: the five of thesis figure 3.2, votes and terms
 // across restarts, what may be said only when it is durable, equal states at equal indexes, and that what was refused is never
 // seen. It runs at each append, message and applied entry, not now and then.
-import type { Change, KvMeta } from '../../src/kv/types.ts'
+import type { KeyChange, KvMeta } from '../../src/kv/types.ts'
 import { hashToHex } from '../../src/lib/hash.ts'
 import type { LogWrite, RecoveredLog } from '../../src/node/ports.ts'
 import type { Entry, EntryId, LogIndex, Message, NodeId, Term } from '../../src/raft/index.ts'
@@ -321,7 +321,7 @@ export class Observer {
     this.#members[node]!.isSwapping = false
   }
 
-  onChange(node: number, change: Change): void {
+  onChange(node: number, change: KeyChange): void {
     const { record } = change
     this.#members[node]!.changes.push(change)
     if (record.value === undefined) return
@@ -391,7 +391,7 @@ export class Observer {
       this.#violate(`${name} answers a read from revision ${revision}, which began when ${floor} had been reached`)
   }
 
-  onRefused(value: string, how: string): void {
+  onRejected(value: string, how: string): void {
     if (this.#values.has(value)) this.#violate(`a caller is told that its write is not applied (${how}), and it is`)
     this.#refused.set(value, how)
   }

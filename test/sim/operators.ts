@@ -4,11 +4,11 @@ import type { MemberChange, MembersAnswer } from '../../src/api/documents/member
 import { QuorateError } from '../../src/api/errors.ts'
 import { present } from '../../src/lib/assert.ts'
 import type { Prng } from '../../src/lib/prng.ts'
-import { BadMoments } from './bad-moments.ts'
+import { MembershipFaults } from './bad-moments.ts'
 import type { SimulatedCluster } from './cluster.ts'
 import type { Member } from './member.ts'
-import { OrderLedger, textOf } from './order-ledger.ts'
-import type { GivenOrder } from './order-ledger.ts'
+import { MembershipLedger, textOf } from './order-ledger.ts'
+import type { MembershipRequest } from './order-ledger.ts'
 import { NEVER } from './swarm.ts'
 import { Timers } from './timers.ts'
 
@@ -16,16 +16,16 @@ export class Operators {
   readonly #cluster: SimulatedCluster
   readonly #prng: Prng
   readonly #timers: Timers
-  readonly #ledger: OrderLedger
-  readonly #badMoments: BadMoments
+  readonly #ledger: MembershipLedger
+  readonly #badMoments: MembershipFaults
 
   constructor(cluster: SimulatedCluster, prng: Prng) {
     this.#cluster = cluster
     this.#prng = prng
     this.#timers = new Timers(cluster.world, prng)
-    this.#badMoments = new BadMoments(cluster, prng)
+    this.#badMoments = new MembershipFaults(cluster, prng)
     const { world, observer } = cluster
-    this.#ledger = new OrderLedger(world, observer.configurations)
+    this.#ledger = new MembershipLedger(world, observer.configurations)
     observer.configurations.onSeen = (configuration, before) => {
       this.#ledger.onSeen(configuration, before)
       if (!this.#timers.isStopped) this.#badMoments.onSeen(configuration)
@@ -110,26 +110,26 @@ export class Operators {
       world.note('order', member.name, textOf(order))
       const given = this.#ledger.onGiven(order, observer.appliedMax)
       void node.changeMembers(order, timeoutMs).then(
-        (answer) => host.isAlive && isAwaited && this.#onAnswered(given, answer),
+        (response) => host.isAlive && isAwaited && this.#onAnswered(given, response),
         (error: unknown) => host.isAlive && isAwaited && this.#onRefused(given, error),
       )
     })
   }
 
-  #onAnswered(given: GivenOrder, answer: MembersAnswer): void {
+  #onAnswered(given: MembershipRequest, response: MembersAnswer): void {
     const { world, situations } = this.#cluster
-    world.note('order-done', textOf(given.order), answer.voters)
+    world.note('order-done', textOf(given.order), response.voters)
     situations.met('order-done')
-    this.#ledger.onAnswered(given, answer)
+    this.#ledger.onAnswered(given, response)
   }
 
-  #onRefused(given: GivenOrder, error: unknown): void {
+  #onRefused(given: MembershipRequest, error: unknown): void {
     const { world, situations } = this.#cluster
     world.note('order-refused', textOf(given.order), { message: String(error) })
     if (!(error instanceof QuorateError)) return world.violate(`an order fails with ${String(error)}`)
     if (error.outcome === 'unknown') return situations.met('order-unknown')
     situations.met(error.code === 'WOULD_LOSE_QUORUM' ? 'quorum-kept' : 'order-refused')
-    this.#ledger.onRefused(given, error.code)
+    this.#ledger.onRejected(given, error.code)
   }
 
   /** A machine gets the first name that no living member has. One with damage on its disk may still run, and keeps its name. */

@@ -86,10 +86,10 @@ describe('the oracle', () => {
   it('notices a write that its caller was told is not applied, before and after', () => {
     const early = observed()
     early.apply([put('a', 'v1')])
-    early.oracle.onRefused(put('a', 'v1'), 'NO_LEADER')
+    early.oracle.onRejected(put('a', 'v1'), 'NO_LEADER')
     expect(early.world.violation?.message).toContain('told that it is not applied')
     const late = observed()
-    late.oracle.onRefused(put('a', 'v1'), 'NO_LEADER')
+    late.oracle.onRejected(put('a', 'v1'), 'NO_LEADER')
     late.apply([put('a', 'v1')])
     expect(late.world.violation?.message).toContain('told that it is not')
   })
@@ -100,8 +100,8 @@ describe('the oracle', () => {
     const good = observed()
     good.apply([{ op: 'session-open', session, ttlMs: 1_000 }])
     good.apply([
-      { ...put('a', 'v1'), once },
-      { ...put('a', 'v1'), once },
+      { ...put('a', 'v1'), dedup: once },
+      { ...put('a', 'v1'), dedup: once },
     ])
     expect(good.world.violation).toBe(undefined)
     expect(good.situations.counts.replay).toBe(1)

@@ -5,7 +5,7 @@ import { encodeCommand, decodeEntry } from '../../src/api/command-codec.ts'
 import type { Command } from '../../src/api/commands.ts'
 import type { CommandResult, KeyEntry } from '../../src/api/command-results.ts'
 import { encodeResult } from '../../src/api/result-codec.ts'
-import type { Change, KvMeta } from '../../src/kv/types.ts'
+import type { KeyChange, KvMeta } from '../../src/kv/types.ts'
 import { ByteWriter } from '../../src/lib/bytes.ts'
 import type { Entry, LogIndex, Term } from '../../src/raft/index.ts'
 import { Model } from '../kv/model.ts'
@@ -14,9 +14,9 @@ import type { ModelChange } from '../kv/model-state.ts'
 import type { LoggedChange } from '../linearizability/models/quorate-order.ts'
 import { entryOf, outputOfResult, valueText } from '../linearizability/models/quorate-types.ts'
 import type { QuorateOutput } from '../linearizability/models/quorate-types.ts'
-import { CoordinationWitness } from './coordination-witness.ts'
+import { CoordinationChecker } from './coordination-witness.ts'
 import type { Situations } from './situations.ts'
-import { VersionWitness } from './version-witness.ts'
+import { VersionChecker } from './version-witness.ts'
 import type { World } from './world.ts'
 
 /** One appearance of a command in the log. */
@@ -46,15 +46,15 @@ const UNIQUE: ReadonlySet<Command['op']> = new Set([
 
 /** Except a lease outside of a session: its id makes a second grant harmless, and after its end it is granted again. */
 const isUnique = (command: Command): boolean =>
-  UNIQUE.has(command.op) && !(command.op === 'lease-grant' && command.once === undefined)
+  UNIQUE.has(command.op) && !(command.op === 'lease-grant' && command.dedup === undefined)
 
 export class Oracle {
   readonly model = new Model()
-  readonly versions: VersionWitness
+  readonly versions: VersionChecker
   onOtherChange: OnOtherChange = () => {}
   readonly #world: World
   readonly #situations: Situations
-  readonly #coordination: CoordinationWitness
+  readonly #coordination: CoordinationChecker
   /** By `index/term`: entries that nobody has applied yet. */
   readonly #entries = new Map<string, Entry>()
   readonly #applications = new Map<string, Application[]>()
@@ -64,8 +64,8 @@ export class Oracle {
   constructor(world: World, situations: Situations) {
     this.#world = world
     this.#situations = situations
-    this.#coordination = new CoordinationWitness(world, situations, this.model)
-    this.versions = new VersionWitness(world, situations)
+    this.#coordination = new CoordinationChecker(world, situations, this.model)
+    this.versions = new VersionChecker(world, situations)
   }
 
   onEntry(entry: Entry): void {
@@ -74,7 +74,7 @@ export class Oracle {
   }
 
   /** The first node has applied it, and says that it changed so much. */
-  onFirstApplied(name: string, meta: KvMeta, changed: readonly Change[] | undefined): void {
+  onFirstApplied(name: string, meta: KvMeta, changed: readonly KeyChange[] | undefined): void {
     this.versions.onFirstApplied(name, meta)
     const { index, term } = meta
     const entry = this.#entries.get(`${index}/${term}`)
@@ -122,7 +122,7 @@ export class Oracle {
       )
   }
 
-  #compare(name: string, meta: KvMeta, changed: readonly Change[] | undefined): void {
+  #compare(name: string, meta: KvMeta, changed: readonly KeyChange[] | undefined): void {
     const { model } = this
     const { state } = model
     const said = [meta.revision, meta.compactRevision, meta.lastToken, meta.liveKeys, meta.clusterVersion].join(' ')
@@ -201,7 +201,7 @@ export class Oracle {
   }
 
   /** Only for commands that are not asked for twice in the same words, but as repeats in a session. */
-  onRefused(command: Command, how: string): void {
+  onRejected(command: Command, how: string): void {
     const key = identityOf(command)
     const found = this.#applications.get(key) ?? []
     const effective = found.find(({ result }) => hasEffect(result))
@@ -241,7 +241,7 @@ export class Oracle {
 /** A repeat in a session has other numbers, but asks for the same. */
 export function identityOf(command: Command): string {
   const bare = { ...command }
-  if ('once' in bare) delete (bare as { once?: unknown }).once
+  if ('dedup' in bare) delete (bare as { dedup?: unknown }).dedup
   const writer = new ByteWriter(64)
   encodeCommand(writer, bare)
   return writer.finish().toString('latin1')

@@ -6,7 +6,7 @@ import type { LogIndex } from '../../src/raft/index.ts'
 import type { Configuration, Configurations } from './configurations.ts'
 import type { World } from './world.ts'
 
-export interface GivenOrder {
+export interface MembershipRequest {
   readonly order: MemberChange
   /** The first node had applied so much. */
   readonly after: LogIndex
@@ -17,13 +17,13 @@ interface Departure {
   readonly name: string
   readonly configuration: Configuration
   /** The orders that may have led to it: all that were given by then and not refused. */
-  readonly reasons: readonly GivenOrder[]
+  readonly reasons: readonly MembershipRequest[]
 }
 
-export class OrderLedger {
+export class MembershipLedger {
   readonly #world: World
   readonly #configurations: Configurations
-  #given: GivenOrder[] = []
+  #given: MembershipRequest[] = []
   /** Names under which a machine without its disk came back. */
   readonly #rejoined = new Set<string>()
   readonly #departures: Departure[] = []
@@ -37,7 +37,7 @@ export class OrderLedger {
     this.#rejoined.add(name)
   }
 
-  onGiven(order: MemberChange, after: LogIndex): GivenOrder {
+  onGiven(order: MemberChange, after: LogIndex): MembershipRequest {
     const given = { order, after, isRefused: false }
     this.#given.push(given)
     return given
@@ -57,7 +57,7 @@ export class OrderLedger {
     }
   }
 
-  onRefused(given: GivenOrder, code: string): void {
+  onRejected(given: MembershipRequest, code: string): void {
     given.isRefused = true
     const wrong = this.#departures.find(
       ({ configuration, reasons }) => !configuration.isWithdrawn && reasons.every(({ isRefused }) => isRefused),
@@ -69,12 +69,12 @@ export class OrderLedger {
   }
 
   /** Some configuration since the order was given is as the answer says. */
-  onAnswered({ order, after }: GivenOrder, answer: MembersAnswer): void {
+  onAnswered({ order, after }: MembershipRequest, response: MembersAnswer): void {
     const { committed } = this.#configurations
     const first = committed.findLastIndex(({ index }) => index <= after)
-    if (committed.slice(first).some((configuration) => isDone(order, answer, configuration))) return
+    if (committed.slice(first).some((configuration) => isDone(order, response, configuration))) return
     this.#world.violate(
-      `the order to ${textOf(order)} is answered ${JSON.stringify(answer)}, and it is not carried out`,
+      `the order to ${textOf(order)} is answered ${JSON.stringify(response)}, and it is not carried out`,
     )
   }
 }
@@ -83,10 +83,10 @@ const mayDrop = (order: MemberChange, name: string): boolean => order.action !==
 
 function isDone(
   order: MemberChange,
-  answer: MembersAnswer,
+  response: MembersAnswer,
   { members, confState, membership }: Configuration,
 ): boolean {
-  if (confState.votersOutgoing.length > 0 || confState.voters.length !== answer.voters) return false
+  if (confState.votersOutgoing.length > 0 || confState.voters.length !== response.voters) return false
   const named = members.filter(({ name }) => order.names.includes(name))
   switch (order.action) {
     case 'remove':

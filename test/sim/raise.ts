@@ -11,7 +11,7 @@ const RAISE_WITHIN_MS = 60_000
 const ASK_EVERY_MS = 1_000
 
 /** The older release knows no such request. */
-export function askToRaise(cluster: SimulatedCluster, member: Member, isLeavingOut: boolean): void {
+export function requestVersionRaise(cluster: SimulatedCluster, member: Member, isLeavingOut: boolean): void {
   const { node, host } = member
   if (!member.isUp || member.hasOldRelease || node === undefined) return
   host?.input(() => {
@@ -52,7 +52,7 @@ export async function finishUpgrade(cluster: SimulatedCluster, core: readonly Me
   // After a violation, time stands still.
   const isOver = (atMs: number): boolean => world.nowMs >= atMs || world.violation !== undefined
   for (let turn = 0; !isRaised() && !isOver(endMs); turn++) {
-    if (!isAutomatic) askToRaise(cluster, core[turn % core.length]!, true)
+    if (!isAutomatic) requestVersionRaise(cluster, core[turn % core.length]!, true)
     await world.run(ASK_EVERY_MS, isRaised)
   }
   if (!isRaised()) world.violate(`a healed majority did not raise the version within ${RAISE_WITHIN_MS} simulated ms`)

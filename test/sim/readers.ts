@@ -6,7 +6,7 @@ import { QuorateError } from '../../src/api/errors.ts'
 import { isInRange } from '../../src/api/ranges.ts'
 import { present } from '../../src/lib/assert.ts'
 import type { Prng } from '../../src/lib/prng.ts'
-import type { ListAnswer, ListRequest, ReadAnswer, ReadOptions } from '../../src/node/facade.ts'
+import type { NodeListResult, ListRequest, NodeReadResult, NodeReadOptions } from '../../src/node/facade.ts'
 import type { QuorateNode } from '../../src/node/quorate-node.ts'
 import type { SimulatedCluster } from './cluster.ts'
 import type { Host } from './host.ts'
@@ -23,7 +23,7 @@ interface Asked {
   readonly member: Member
   readonly floor: number
   readonly atMs: number
-  readonly options: ReadOptions
+  readonly options: NodeReadOptions
   /** Of the past or the future, where that was asked for. */
   readonly revision: number | undefined
 }
@@ -59,7 +59,7 @@ export class RangeReader {
     const key = this.#prng.chance(1, 2) ? 'k0' : this.#prng.pick(['x0', 'x1', 'n0', 'k1'])
     const revision = this.#prng.chance(1, 2) ? this.#someRevision() : undefined
     this.#ask(this.#options(revision), revision, (node, asked, host) => {
-      const done = (outcome: ReadAnswer | QuorateError): void => {
+      const done = (outcome: NodeReadResult | QuorateError): void => {
         if (!host.isAlive || this.#isRefused(outcome, asked)) return
         this.#checkFreshness(outcome, asked)
         const { situations, observer } = this.#cluster
@@ -68,7 +68,7 @@ export class RangeReader {
         observer.oracle.onRead(asked.member.name, key, outcome.entry, revision ?? outcome.revision)
       }
       if (revision === undefined) node.read(key, asked.options, done)
-      else node.readPast(key, revision, asked.options, done)
+      else node.readAtRevision(key, revision, asked.options, done)
     })
   }
 
@@ -81,7 +81,7 @@ export class RangeReader {
     this.#page({ ...request, revision }, this.#options(revision), 1)
   }
 
-  #page(request: ListRequest, options: ReadOptions, number: number): void {
+  #page(request: ListRequest, options: NodeReadOptions, number: number): void {
     this.#ask(options, request.revision, (node, asked, host) => {
       node.list(request, options, (outcome) => {
         if (!host.isAlive || this.#isRefused(outcome, asked)) return
@@ -106,7 +106,7 @@ export class RangeReader {
   }
 
   #ask(
-    options: ReadOptions,
+    options: NodeReadOptions,
     revision: number | undefined,
     ask: (node: QuorateNode, asked: Asked, host: Host) => void,
   ): void {
@@ -122,7 +122,7 @@ export class RangeReader {
     })
   }
 
-  #options(revision: number | undefined): ReadOptions {
+  #options(revision: number | undefined): NodeReadOptions {
     const prng = this.#prng
     const isStale = prng.chance(1, 2)
     const maxStaleMs = isStale && prng.chance(1, 3) ? prng.pick([0, 50, 1_000]) : undefined
@@ -156,7 +156,7 @@ export class RangeReader {
   // -------------------------------------------------------------------------------------------------- what must be true
 
   /** Says whether it was refused; a refusal that names a reason must be right in that. */
-  #isRefused(outcome: ReadAnswer | ListAnswer | QuorateError, asked: Asked): outcome is QuorateError {
+  #isRefused(outcome: NodeReadResult | NodeListResult | QuorateError, asked: Asked): outcome is QuorateError {
     if (!(outcome instanceof QuorateError)) return false
     const { situations, observer } = this.#cluster
     const { revision = Infinity, floor, options } = asked
@@ -174,7 +174,7 @@ export class RangeReader {
     return true
   }
 
-  #checkFreshness({ revision, stalenessMs }: ReadAnswer | ListAnswer, asked: Asked): void {
+  #checkFreshness({ revision, stalenessMs }: NodeReadResult | NodeListResult, asked: Asked): void {
     const { observer } = this.#cluster
     const { options, floor, atMs } = asked
     const { consistency, minRevision = 0, maxStaleMs } = options
@@ -192,8 +192,8 @@ export class RangeReader {
       this.#violate(asked, `is answered from ${revision}, ${stalenessMs} ms old, when ${known} had long been reached`)
   }
 
-  #checkPage(request: ListRequest, answer: ListAnswer, asked: Asked): void {
-    const { listedRevision, items, count, rest, revision } = answer
+  #checkPage(request: ListRequest, response: NodeListResult, asked: Asked): void {
+    const { listedRevision, items, count, rest, revision } = response
     const { revision: wanted = revision, range, limit, countOnly, reverse } = request
     if (listedRevision !== wanted) return this.#violate(asked, `is shown ${listedRevision} instead of ${wanted}`)
     const all = this.#entriesIn(range, listedRevision)

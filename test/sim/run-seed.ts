@@ -5,11 +5,11 @@ import { Prng } from '../../src/lib/prng.ts'
 import { checkHistory } from '../linearizability/checker.ts'
 import { quorateModel } from '../linearizability/models/quorate.ts'
 import { proposeOrder } from '../linearizability/models/quorate-order.ts'
-import { aboutChanges } from './bad-moments.ts'
+import { membershipScenario } from './bad-moments.ts'
 import { SimulatedCluster } from './cluster.ts'
 import type { Member } from './member.ts'
 import { depose } from './depose.ts'
-import { aboutEtcd, runEtcdClients } from './etcd/scenario.ts'
+import { etcdScenario, runEtcdClients } from './etcd/scenario.ts'
 import { chooseCore, dueChange, heal, healOnly, reinforce } from './healing.ts'
 import { Nemesis } from './nemesis.ts'
 import { Operators } from './operators.ts'
@@ -19,7 +19,7 @@ import { drawSwarm, NEVER } from './swarm.ts'
 import { TTL_MS_MAX, WAIT_MS_MAX } from './command-mix.ts'
 import type { Swarm, SwarmChoice } from './swarm.ts'
 import { ElectionObserver } from './election-observers.ts'
-import { LibraryProgram } from './library-program.ts'
+import { LibraryApplication } from './library-program.ts'
 import { RangeReader } from './readers.ts'
 import { Watcher } from './watchers.ts'
 import { Workload } from './workload.ts'
@@ -106,8 +106,8 @@ export async function runSeed(seed: number, options: SeedOptions = {}): Promise<
 
 function swarmOf(prng: Prng, choice: SwarmChoice): Swarm {
   const drawn = drawSwarm(prng.fork('swarm'), choice)
-  if (choice.isAboutEtcd === true) return aboutEtcd(drawn, prng.fork('etcd'), choice.nodes)
-  return choice.isAboutChanges === true ? aboutChanges(drawn, prng.fork('changes')) : drawn
+  if (choice.isAboutEtcd === true) return etcdScenario(drawn, prng.fork('etcd'), choice.nodes)
+  return choice.isAboutChanges === true ? membershipScenario(drawn, prng.fork('changes')) : drawn
 }
 
 async function runNativeClients(
@@ -127,7 +127,7 @@ async function runNativeClients(
   const observers = readers.map((_, at) => new ElectionObserver(cluster, prng.fork('observer'), `o${at + 1}`))
   const programs = Array.from(
     { length: swarm.load.programs },
-    (_, at) => new LibraryProgram(cluster, prng.fork('program'), `p${at + 1}`),
+    (_, at) => new LibraryApplication(cluster, prng.fork('program'), `p${at + 1}`),
   )
   await form(cluster, workload, nemesis)
   for (const each of [...watchers, ...readers, ...observers, ...programs]) each.start()

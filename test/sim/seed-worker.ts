@@ -1,13 +1,13 @@
 // The child process of a campaign: runs the seeds that it is told, one after another, and reports each.
-import type { SeedOrder, SeedReport } from './campaign.ts'
+import type { SeedTask, SeedReport } from './campaign.ts'
 import { runSeedTwice } from './determinism.ts'
 import { runSeed } from './run-seed.ts'
 
 // Ctrl-C reaches all processes of a terminal: the campaign decides what it means.
 process.on('SIGINT', () => {})
-process.on('message', (order: SeedOrder) => void report(order))
+process.on('message', (order: SeedTask) => void report(order))
 
-async function report({ seed, choice, isChecked }: SeedOrder): Promise<void> {
+async function report({ seed, choice, isChecked }: SeedTask): Promise<void> {
   const before = process.cpuUsage()
   const result = isChecked ? await runSeedTwice(seed, choice) : await runSeed(seed, choice)
   const { user, system } = process.cpuUsage(before)

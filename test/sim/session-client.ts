@@ -59,7 +59,7 @@ export class SessionClient implements Caller {
     const once = { kind: 'session' as const, session: session.id, sequence, acknowledgedBelow }
     const request = {
       kind: 'command',
-      command: { ...command, once },
+      command: { ...command, dedup: once },
       isUnique: true,
       isAcquired: false,
       timeoutMs,

@@ -7,22 +7,22 @@ import type { Prng } from '../../src/lib/prng.ts'
 import type { QuorateNode } from '../../src/node/quorate-node.ts'
 import type { HttpContext } from '../../src/http/context.ts'
 import { BodyReader, Continuations } from '../../src/http/parsing/body.ts'
-import { Edge } from '../../src/http/answers/edge.ts'
+import { Responder } from '../../src/http/answers/edge.ts'
 import { lockRoutes } from '../../src/http/coordination/locks.ts'
 import { rangeRoutes } from '../../src/http/keys/ranges.ts'
-import type { Handler } from '../../src/http/context.ts'
-import { Streams } from '../../src/http/connections/streams.ts'
+import type { RouteHandler } from '../../src/http/context.ts'
+import { StreamRegistry } from '../../src/http/connections/streams.ts'
 import { routeOf } from '../../src/http/parsing/target.ts'
 import { watchRoute } from '../../src/http/keys/watch.ts'
 import type { TransportRequest } from '../../src/client/network/transport.ts'
 import type { World } from './world.ts'
 
-type Request = Parameters<Handler>[0]
-type Reply = Parameters<Handler>[1]
-type Log = ConstructorParameters<typeof Edge>[0]['log']
+type Request = Parameters<RouteHandler>[0]
+type Reply = Parameters<RouteHandler>[1]
+type Log = ConstructorParameters<typeof Responder>[0]['log']
 
 /** Where an answer goes. `onChunk` says whether there is room for more; then `resume` is called once there is. */
-export interface AnswerSink {
+export interface ResponseSink {
   onHead(status: number, headers: Readonly<Record<string, string>>): void
   onChunk(bytes: Uint8Array): boolean
   onEnd(): void
@@ -35,9 +35,9 @@ export interface Exchange {
 }
 
 /** One for each life of a node. */
-export class SimulatedEdge {
-  readonly #edge: Edge
-  readonly #watch: Handler
+export class SimulatedRoutes {
+  readonly #edge: Responder
+  readonly #watch: RouteHandler
   readonly #locks: ReturnType<typeof lockRoutes>
   readonly #ranges: ReturnType<typeof rangeRoutes>
 
@@ -45,11 +45,11 @@ export class SimulatedEdge {
     const failed = (fields: { err?: unknown }): void => world.violate(`a request failed: ${String(fields.err)}`)
     // The two of its methods that the edge calls.
     const log = { debug: () => {}, error: failed } as unknown as Log
-    this.#edge = new Edge({
+    this.#edge = new Responder({
       node,
       nodeFor: (credentials) => node.nodeFor(credentials),
       log,
-      onBrokenClaim: (error) => world.violate(`a claim broke in a request: ${error.message}`),
+      onAssertionFailure: (error) => world.violate(`a claim broke in a request: ${error.message}`),
     })
     const newLeaseId = (): string =>
       [prng.uint32() >>> 1, prng.uint32()].map((part) => part.toString(16).padStart(8, '0')).join('')
@@ -57,14 +57,14 @@ export class SimulatedEdge {
       const planned = world.after(delayMs, callback)
       return { cancel: () => void (planned.callback = undefined) }
     }
-    const parts = { edge: this.#edge, bodies: new BodyReader(), continuations: new Continuations() }
-    const context: HttpContext = { ...parts, streams: new Streams(), newLeaseId, wallMs: Date.now, after }
+    const parts = { responder: this.#edge, bodies: new BodyReader(), continuations: new Continuations() }
+    const context: HttpContext = { ...parts, streams: new StreamRegistry(), newLeaseId, wallMs: Date.now, after }
     this.#watch = watchRoute(context)
     this.#locks = lockRoutes(context)
     this.#ranges = rangeRoutes(context)
   }
 
-  serve({ method, path, headers, body }: TransportRequest, sink: AnswerSink): Exchange {
+  serve({ method, path, headers, body }: TransportRequest, sink: ResponseSink): Exchange {
     const socket = Object.assign(new EventEmitter(), { destroyed: false })
     const length = body === undefined ? {} : { 'content-length': String(body.length) }
     const raw = Object.assign(new EventEmitter(), { headers: { ...headers, ...length }, socket, resume: () => {} })
@@ -90,7 +90,7 @@ export class SimulatedEdge {
     }
   }
 
-  #handler(method: string, path: string): Handler {
+  #handler(method: string, path: string): RouteHandler {
     const route = routeOf(path)
     if (route === '/v1/watch') return this.#watch
     if (route === '/v1/kv' && method === 'GET') return this.#ranges.get
@@ -104,9 +104,9 @@ export class SimulatedEdge {
 class MemoryResponse extends EventEmitter {
   headersSent = false
   destroyed = false
-  readonly #sink: AnswerSink
+  readonly #sink: ResponseSink
 
-  constructor(sink: AnswerSink) {
+  constructor(sink: ResponseSink) {
     super()
     this.#sink = sink
   }

@@ -12,21 +12,21 @@ import type {
   TransportResponse,
   TransportStream,
 } from '../../src/client/network/transport.ts'
-import { answerBatch } from '../../src/http/keys/batch-answers.ts'
+import { executeBatch } from '../../src/http/keys/batch-answers.ts'
 import { entityTag, writeCondition } from '../../src/http/parsing/conditions.ts'
 import { entryDocument } from '../../src/http/answers/entry-json.ts'
 import { problem, problemOf } from '../../src/http/answers/problems.ts'
 import { flag, integer, parseQuery, timeoutMs } from '../../src/http/parsing/query.ts'
 import { assert } from '../../src/lib/assert.ts'
 import type { Prng } from '../../src/lib/prng.ts'
-import type { ReadAnswer } from '../../src/node/facade.ts'
+import type { NodeReadResult } from '../../src/node/facade.ts'
 import type { QuorateNode } from '../../src/node/quorate-node.ts'
 import type { SimulatedCluster } from './cluster.ts'
 import { noteDeposed } from './direct-client.ts'
 import { drawMs } from './links.ts'
 import type { Host } from './host.ts'
 import type { Member } from './member.ts'
-import { SimulatedEdge } from './simulated-edge.ts'
+import { SimulatedRoutes } from './simulated-edge.ts'
 import { SimulatedStream } from './simulated-stream.ts'
 
 /** Of 1,000 answers, those that a breaking connection swallows. */
@@ -35,7 +35,7 @@ const BROKEN_PER_MILLE = 5
 export class SimulatedHttp implements Transport {
   readonly #cluster: SimulatedCluster
   readonly #prng: Prng
-  readonly #edges = new WeakMap<QuorateNode, SimulatedEdge>()
+  readonly #edges = new WeakMap<QuorateNode, SimulatedRoutes>()
   /** Only these are within reach. Undefined: all members. */
   #among: readonly Member[] | undefined
 
@@ -55,10 +55,10 @@ export class SimulatedHttp implements Transport {
     return among.findLast(({ name }) => `http://${name}` === endpoint)
   }
 
-  #edge(node: QuorateNode): SimulatedEdge {
+  #edge(node: QuorateNode): SimulatedRoutes {
     let edge = this.#edges.get(node)
     if (edge === undefined) {
-      edge = new SimulatedEdge(node, this.#cluster.world, this.#prng.fork('edge'))
+      edge = new SimulatedRoutes(node, this.#cluster.world, this.#prng.fork('edge'))
       this.#edges.set(node, edge)
     }
     return edge
@@ -100,12 +100,12 @@ export class SimulatedHttp implements Transport {
         return
       }
       const isBroken = !links.isQuiet && this.#prng.chance(BROKEN_PER_MILLE, 1_000)
-      const answer = (response: TransportResponse): void =>
+      const response = (response: TransportResponse): void =>
         void world.after(drawMs(this.#prng, 0.05, 0.5), () =>
           isBroken ? fail('broken', 'the connection broke') : end(() => resolve(response)),
         )
       world.after(drawMs(this.#prng, 0.05, 0.5), () => {
-        if (host.isAlive) host.input(() => this.#serve(member, host, request, answer))
+        if (host.isAlive) host.input(() => this.#serve(member, host, request, response))
         else fail('broken', 'the connection was reset')
       })
     })
@@ -164,7 +164,7 @@ export class SimulatedHttp implements Transport {
 
 /** A caller that gives up hangs up, and so gives up its place in a queue. */
 function serveAtEdge(
-  edge: SimulatedEdge,
+  edge: SimulatedRoutes,
   host: Host,
   request: TransportRequest,
   reply: (response: TransportResponse) => void,
@@ -197,10 +197,10 @@ function serveBatch(
     read,
     write: node.write.bind(node),
     leaseTtlMs: node.leaseTtlMs.bind(node),
-    vitals: node.vitals.bind(node),
+    nodeInfo: node.nodeInfo.bind(node),
   }
-  answerBatch(observed, items, timeout, (answers, revision) => {
-    reply(respond(node, 200, encodeBatchResponse(answers), revision, { 'content-type': BATCH_MEDIA_TYPE }))
+  executeBatch(observed, items, timeout, (responses, revision) => {
+    reply(respond(node, 200, encodeBatchResponse(responses), revision, { 'content-type': BATCH_MEDIA_TYPE }))
   })
 }
 
@@ -213,7 +213,7 @@ function respond(
   revision?: number,
   more: Headers = {},
 ): TransportResponse {
-  const vitals = node.vitals()
+  const vitals = node.nodeInfo()
   const headers: Record<string, string> = {
     'quorate-revision': String(revision ?? vitals.revision),
     'quorate-term': String(vitals.term),
@@ -236,12 +236,12 @@ const json = (
     ...more,
   })
 
-function refuse(node: QuorateNode, refusal: { status: number; body: string }, revision?: number): TransportResponse {
+function refuse(node: QuorateNode, rejection: { status: number; body: string }, revision?: number): TransportResponse {
   const type = { 'content-type': 'application/problem+json' }
-  return respond(node, refusal.status, Buffer.from(refusal.body), revision, type)
+  return respond(node, rejection.status, Buffer.from(rejection.body), revision, type)
 }
 
-function readResponse(node: QuorateNode, outcome: ReadAnswer | QuorateError): TransportResponse {
+function readResponse(node: QuorateNode, outcome: NodeReadResult | QuorateError): TransportResponse {
   if (outcome instanceof QuorateError) return refuse(node, problemOf(outcome, true))
   const { entry, revision } = outcome
   if (entry === undefined) return refuse(node, problem('KEY_NOT_FOUND', 'The key does not exist.'), revision)

@@ -6,7 +6,7 @@ import type { Prng } from '../../src/lib/prng.ts'
 import type { SimulatedCluster } from './cluster.ts'
 import type { Host } from './host.ts'
 import { drawMs } from './links.ts'
-import type { AnswerSink, Exchange } from './simulated-edge.ts'
+import type { ResponseSink, Exchange } from './simulated-edge.ts'
 
 /** What may be under way before the node is told to wait. Bytes. */
 const ROOM_BYTES = 400
@@ -15,7 +15,7 @@ const LOOK_MS = 100
 type Piece = IteratorResult<Uint8Array, undefined>
 type State = 'open' | 'ended' | 'broken'
 
-export class SimulatedStream implements AnswerSink, AsyncIterator<Uint8Array, undefined> {
+export class SimulatedStream implements ResponseSink, AsyncIterator<Uint8Array, undefined> {
   readonly #cluster: SimulatedCluster
   readonly #prng: Prng
   readonly #host: Host
@@ -43,7 +43,7 @@ export class SimulatedStream implements AnswerSink, AsyncIterator<Uint8Array, un
   }
 
   /** `serve` is called on the node, when the request has got there. */
-  open(request: TransportRequest, serve: (sink: AnswerSink) => Exchange | undefined): void {
+  open(request: TransportRequest, serve: (sink: ResponseSink) => Exchange | undefined): void {
     const { world } = this.#cluster
     request.cancellation.onCancel = () => this.#break('the stream was given up')
     world.after(drawMs(this.#prng, 0.05, 0.5), () => {

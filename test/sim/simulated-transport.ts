@@ -2,7 +2,7 @@
 // arrive once and in full, or their connection breaks.
 import type {
   ControlKind,
-  ForwardAnswer,
+  ForwardResponse,
   MemberInfo,
   PeerHandlers,
   PeerHello,
@@ -70,9 +70,9 @@ export class SimulatedTransport implements PeerTransport {
     const isUnknown = this.addressOf(peer.id) === undefined && (peer.self.peer === undefined || isOlder(this.self))
     const { situations, observer, world } = this.#network.parts
     const hasChange = observer.configurationOf(this.host.index).index > 0
-    const refusal = isUnknown ? 'not-a-member' : await this.handlers.admit(peer.self)
-    if (refusal === 'cluster-version') situations.met('old-release-refused')
-    if (refusal === undefined) {
+    const rejection = isUnknown ? 'not-a-member' : await this.handlers.admit(peer.self)
+    if (rejection === 'cluster-version') situations.met('old-release-refused')
+    if (rejection === undefined) {
       const version = observer.oracle.versions.at(observer.appliedIndex(this.host.index))
       if (isOlder(peer.self) && version > 1)
         world.violate(`${this.name} works as cluster version ${version}, and admits the older release of ${peer.name}`)
@@ -80,8 +80,8 @@ export class SimulatedTransport implements PeerTransport {
         world.violate(`${this.name} has a change of members in its log, and admits the older release of ${peer.name}`)
       return true
     }
-    const detail = `${this.name} does not admit ${peer.name}: ${refusal}`
-    peer.host.input(() => peer.handlers.onRefused(this.id, refusal, detail))
+    const detail = `${this.name} does not admit ${peer.name}: ${rejection}`
+    peer.host.input(() => peer.handlers.onRejected(this.id, rejection, detail))
     return false
   }
 
@@ -153,7 +153,13 @@ export class SimulatedTransport implements PeerTransport {
     world.after(links.orderedDelayMs(this.id, peer.id), attempt)
   }
 
-  forward(to: NodeId, number: number, commands: Uint8Array, done: (answer: ForwardAnswer) => void, term?: Term): void {
+  forward(
+    to: NodeId,
+    number: number,
+    commands: Uint8Array,
+    done: (response: ForwardResponse) => void,
+    term?: Term,
+  ): void {
     const { situations, links, world, observer } = this.#network.parts
     const connection = this.#network.connection(this, to)
     if (connection === undefined) return queueMicrotask(() => done({ kind: 'unsent' }))
@@ -167,17 +173,19 @@ export class SimulatedTransport implements PeerTransport {
     this.reliably(connection, 'forward', (peer) => {
       if (!knowsCommands(peer.self, commands))
         world.violate(`${this.name} forwards a command to ${peer.name} that its older release cannot read`)
-      const reply = (answer: ForwardAnswer): void => {
+      const reply = (response: ForwardResponse): void => {
         const arrive = (): void => {
           if (!questions.delete(lost)) return
-          const isCovered = answer.kind === 'proposed' && answer.id.index <= observer.installedIndex(this.host.index)
+          const isCovered =
+            response.kind === 'proposed' && response.id.index <= observer.installedIndex(this.host.index)
           if (isCovered) situations.met('answer-across-install')
-          done(answer)
+          done(response)
         }
         // A node that is far behind is about to be sent a state, which its answers may cross.
-        const isBehind = answer.kind === 'proposed' && answer.id.index > observer.appliedIndex(this.host.index) + FAR
+        const isBehind =
+          response.kind === 'proposed' && response.id.index > observer.appliedIndex(this.host.index) + FAR
         const lateMs = links.lateAnswerMs(isBehind)
-        const leave = (): void => peer.reliably(connection, `forward-${answer.kind}`, arrive)
+        const leave = (): void => peer.reliably(connection, `forward-${response.kind}`, arrive)
         if (lateMs === 0) return leave()
         situations.met('late-answer')
         world.after(lateMs, leave)
@@ -194,7 +202,7 @@ export class SimulatedTransport implements PeerTransport {
 
   /** On a connection of its own. */
   /** No simulated cluster is declared lost. */
-  summon(): void {}
+  fence(): void {}
 
   introduce(address: string, body: unknown, timeoutMs: number): Promise<unknown> {
     const callee = this.#network.at(address)
@@ -217,13 +225,13 @@ export class SimulatedTransport implements PeerTransport {
       questions.add(lost)
       const question = travelled(body)
       this.reliably(connection, kind, (peer) => {
-        const answer = (settle: () => void): void => peer.reliably(connection, `${kind}-answer`, () => end(settle))
+        const response = (settle: () => void): void => peer.reliably(connection, `${kind}-answer`, () => end(settle))
         const answered = knowsRequest(peer.self, kind)
           ? peer.handlers.onControl(this.self, kind, question)
           : Promise.reject(new Error(`there is no request ${kind}`))
         answered.then(
-          (result) => answer(() => resolve(travelled(result))),
-          (error: Error) => answer(() => reject(new Error(error.message))),
+          (result) => response(() => resolve(travelled(result))),
+          (error: Error) => response(() => reject(new Error(error.message))),
         )
       })
     })

@@ -30,15 +30,15 @@ export class SnapshotStream {
     const questions = this.#connection.questions(this.#sender)
     const lost = (): void => this.#finished.reject(new Error(`the connection to ${this.#receiver.name} broke`))
     questions.add(lost)
-    const answer = (settle: () => void): void => {
+    const response = (settle: () => void): void => {
       this.#receiver.reliably(this.#connection, 'snapshot-answer', () => {
         if (questions.delete(lost)) settle()
       })
     }
     this.#sender.reliably(this.#connection, 'snapshot', (peer) => {
       peer.handlers.onSnapshot(this.#sender.self, term, this.#arriving()).then(
-        () => answer(() => this.#finished.resolve()),
-        (error: Error) => answer(() => this.#finished.reject(new Error(error.message))),
+        () => response(() => this.#finished.resolve()),
+        (error: Error) => response(() => this.#finished.reject(new Error(error.message))),
       )
     })
     try {

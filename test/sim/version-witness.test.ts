@@ -7,12 +7,12 @@ import type { KvMeta } from '../../src/kv/types.ts'
 import { ByteWriter } from '../../src/lib/bytes.ts'
 import type { Entry } from '../../src/raft/index.ts'
 import { Situations } from './situations.ts'
-import { VersionWitness } from './version-witness.ts'
+import { VersionChecker } from './version-witness.ts'
 import { World } from './world.ts'
 
-function witnessed(): { world: World; witness: VersionWitness } {
+function witnessed(): { world: World; witness: VersionChecker } {
   const world = new World()
-  return { world, witness: new VersionWitness(world, new Situations()) }
+  return { world, witness: new VersionChecker(world, new Situations()) }
 }
 
 function appendAt(index: number): Entry {

@@ -13,7 +13,7 @@ const OLD_VERSION = 1
 /** From this version on, values can be appended to. */
 const APPEND_VERSION = 2
 
-export class VersionWitness {
+export class VersionChecker {
   /** States on their way from one node to another. */
   transfers = 0
   /** Another one has begun. */

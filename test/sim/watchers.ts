@@ -5,7 +5,7 @@ import type { KeyRange } from '../../src/api/commands.ts'
 import type { KeyEntry } from '../../src/api/command-results.ts'
 import { isInRange } from '../../src/api/ranges.ts'
 import type { QuorateError } from '../../src/api/errors.ts'
-import type { WatchEvent, WatchHandle, WatchSink } from '../../src/node/facade.ts'
+import type { NodeWatchEvent, WatchHandle, WatchSink } from '../../src/node/facade.ts'
 import { present } from '../../src/lib/assert.ts'
 import type { Prng } from '../../src/lib/prng.ts'
 import type { ModelChange } from '../kv/model-state.ts'
@@ -194,7 +194,7 @@ export class Watcher {
     return this.#cluster.observer.oracle.changesOf(revision).filter(({ key }) => isInRange(this.#range, key))
   }
 
-  #onEvents(member: Member, revision: number, events: readonly WatchEvent[]): void {
+  #onEvents(member: Member, revision: number, events: readonly NodeWatchEvent[]): void {
     this.#checkNothingBetween(member, revision - 1)
     if (this.position !== undefined && revision <= this.position)
       this.#violate(member, `hears of revision ${revision} after ${this.position}`)
@@ -211,7 +211,7 @@ export class Watcher {
       this.#cluster.situations.met('watch-across-install')
   }
 
-  #checkPrevious(member: Member, revision: number, events: readonly WatchEvent[]): void {
+  #checkPrevious(member: Member, revision: number, events: readonly NodeWatchEvent[]): void {
     const { model } = this.#cluster.observer.oracle
     for (const { entry, previous } of events) {
       const before = model.at(revision - 1).get(entry.key)

@@ -219,7 +219,7 @@ export class Workload {
       } else if (reply.kind === 'not-applied') {
         situations.met('outcome-not-applied')
         if (reply.code === 'UPGRADE_PENDING') situations.met('upgrade-pending')
-        if (isUnique && !isAcquired) observer.oracle.onRefused(command, reply.code)
+        if (isUnique && !isAcquired) observer.oracle.onRejected(command, reply.code)
       }
       then()
     })
@@ -253,7 +253,7 @@ export class Workload {
           this.history.refuse(id)
           if (request.kind === 'read') break
           situations.met('outcome-not-applied')
-          if (request.command.op === 'put') observer.onRefused(valueText(request.command.value), reply.code)
+          if (request.command.op === 'put') observer.onRejected(valueText(request.command.value), reply.code)
           break
         case 'result':
           world.violate(`${client} asked for one key and was answered ${reply.result.kind}`)

@@ -1,6 +1,6 @@
 // Tests the pause lengths of BackgroundThrottle, and stopping it.
 import { expect, it } from 'vitest'
-import { BackgroundWork } from '../../src/storage/background-work.ts'
+import { BackgroundThrottle } from '../../src/storage/background-work.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
 
 /** Returns the length of the pause in virtual milliseconds. */
@@ -22,19 +22,19 @@ it.each([
   ['for the shortest time where the longest is shorter still', 20, 2, -5, 2],
 ])('pauses %s', async (_name, sliceMs, msMin, msMax, expected) => {
   const clock = new VirtualClock()
-  const work = new BackgroundWork(clock, 4)
-  expect(await measure(clock, work.restAfter(sliceMs, msMin, msMax))).toBe(expected)
+  const work = new BackgroundThrottle(clock, 4)
+  expect(await measure(clock, work.pauseAfter(sliceMs, msMin, msMax))).toBe(expected)
   expect(work.isStopped).toBe(false)
 })
 
 it('ends the current pause when stopped, and skips later ones', async () => {
   const clock = new VirtualClock()
-  const work = new BackgroundWork(clock, 4)
-  const rest = work.restAfter(1_000)
+  const work = new BackgroundThrottle(clock, 4)
+  const rest = work.pauseAfter(1_000)
   expect(clock.timerCount).toBe(1)
   work.stop()
   expect(await measure(clock, rest)).toBe(0)
   expect(clock.timerCount).toBe(0)
   expect(work.isStopped).toBe(true)
-  expect(await measure(clock, work.restAfter(1_000))).toBe(0)
+  expect(await measure(clock, work.pauseAfter(1_000))).toBe(0)
 })

@@ -220,7 +220,7 @@ describe('the ballast', () => {
     free = 1e9
     expect(await full.diskSpace.freeBytes()).toBe(1e9)
     await full.ballast.ensure()
-    expect(await full.ballast.isThere()).toBe(true)
+    expect(await full.ballast.exists()).toBe(true)
     await close(full)
   })
 
@@ -229,7 +229,7 @@ describe('the ballast', () => {
     for (let round = 0; round < 3; round++) {
       const directory = await open({ ballastBytes, fileSystem: withFree(() => free) })
       const made = (async () => {
-        while (!(await directory.ballast.isThere())) await new Promise((resolve) => setImmediate(resolve))
+        while (!(await directory.ballast.exists())) await new Promise((resolve) => setImmediate(resolve))
       })()
       await directory.diskSpace.freeBytes()
       await made
@@ -244,7 +244,7 @@ describe('the ballast', () => {
   test('is not created when its size is zero', async () => {
     const directory = await open({ ballastBytes: 0 })
     await directory.ballast.ensure()
-    expect(await directory.ballast.isThere()).toBe(false)
+    expect(await directory.ballast.exists()).toBe(false)
     expect(await directory.ballast.release()).toBe(false)
   })
 })

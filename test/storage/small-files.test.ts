@@ -3,7 +3,7 @@
 import { describe, expect, test } from 'vitest'
 
 import { Prng } from '../../src/lib/prng.ts'
-import { openAmnesiaNote } from '../../src/storage/amnesia-note.ts'
+import { openAmnesiaFlag } from '../../src/storage/amnesia-note.ts'
 import { createIncarnations, openIncarnations } from '../../src/storage/incarnation-registry.ts'
 import { SimulatedFileSystem } from '../../src/testing/simulated-file-system.ts'
 import { readSmallFile, replaceSmallFile } from '../../src/storage/small-file.ts'
@@ -57,12 +57,12 @@ describe('the amnesia flag', () => {
   test('survives power failures from when it is set until it is cleared', async () => {
     let disk = new SimulatedFileSystem()
     for (let round = 0; round < 3; round++) {
-      const note = await openAmnesiaNote(disk, '/amnesia')
+      const note = await openAmnesiaFlag(disk, '/amnesia')
       expect(note.isSet).toBe(false)
       await note.set()
       await note.set()
       disk = disk.crash({ keep: 'none' })
-      const again = await openAmnesiaNote(disk, '/amnesia')
+      const again = await openAmnesiaFlag(disk, '/amnesia')
       expect(again.isSet).toBe(true)
       await again.clear()
       disk = disk.crash({ keep: 'none' })
@@ -71,7 +71,7 @@ describe('the amnesia flag', () => {
 
   test('changes in memory only once the change is durable', async () => {
     const disk = new SimulatedFileSystem()
-    const note = await openAmnesiaNote(disk, '/amnesia')
+    const note = await openAmnesiaFlag(disk, '/amnesia')
     const fail = (): void =>
       disk.configure({ fault: ({ kind }) => (kind === 'sync-directory' ? { kind: 'error', code: 'EIO' } : undefined) })
     fail()

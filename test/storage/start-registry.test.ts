@@ -32,7 +32,7 @@ describe('the local start', () => {
   test('fails permanently once a peer has rejected it as outdated', async () => {
     const starts = await open()
     await starts.markAdmitted()
-    await starts.markSetBack('n2 has seen a later one')
+    await starts.markOutdated('n2 has seen a later one')
     const later = disk.crash({ keep: 'none' })
     for (let restart = 0; restart < 3; restart++) await expect(open(later)).rejects.toThrow(/n2 has seen a later one/)
   })

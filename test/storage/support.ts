@@ -7,7 +7,7 @@ import { Prng } from '../../src/lib/prng.ts'
 import type { Logger, LogWrite, RaftStorage } from '../../src/node/ports.ts'
 import type { ConfState, Entry, HardState, LogIndex, SnapshotMeta, Term } from '../../src/raft/index.ts'
 import type { FileSystem } from '../../src/storage/file-system.ts'
-import type { Identity } from '../../src/storage/identity-file.ts'
+import type { DirectoryIdentity } from '../../src/storage/identity-file.ts'
 import type { SimulatedFileSystem } from '../../src/testing/simulated-file-system.ts'
 import { openRaftLog } from '../../src/storage/wal/index.ts'
 
@@ -130,7 +130,7 @@ const members = [
 ]
 
 /** The identity of the tests' data directory. */
-export const identity: Identity = {
+export const identity: DirectoryIdentity = {
   clusterId: '1111111111111111',
   nodeId: NODE_A,
   name: 'n1',

@@ -1,7 +1,7 @@
 // The answer of a node to a batch of reads, for fake servers and transports.
 import { BATCH_MEDIA_TYPE, decodeBatchRequest, encodeBatchResponse } from '../../src/api/batch-codec.ts'
 import type { BatchItem } from '../../src/api/batch-codec.ts'
-import type { BatchReadAnswer } from '../../src/api/batch-reads.ts'
+import type { BatchReadResponse } from '../../src/api/batch-reads.ts'
 
 export const BATCH_TYPE = { 'content-type': BATCH_MEDIA_TYPE }
 
@@ -15,6 +15,6 @@ export function foundEverywhere(
   contentType = 'text/plain',
 ): Buffer {
   const entry = { value, contentType, createRevision: 7, modRevision: 17, version: 3, lease: '' }
-  const found: BatchReadAnswer = { kind: 'read', revision: 42, stalenessMs: undefined, entry, ttlMs: undefined }
+  const found: BatchReadResponse = { kind: 'read', revision: 42, stalenessMs: undefined, entry, ttlMs: undefined }
   return encodeBatchResponse(readsOf(body).map(() => found))
 }

@@ -1,7 +1,7 @@
 // Runs the real curl and parses its output.
 import { execFile, execFileSync } from 'node:child_process'
 
-export interface CurlAnswer {
+export interface CurlResponse {
   readonly status: number
   /** Names in lower case. */
   readonly headers: Readonly<Record<string, string>>
@@ -20,7 +20,7 @@ export function hasCurl(): boolean {
 }
 
 /** Runs `curl` with these arguments; a body is given on its standard input, sent with `--data-binary @-`. */
-export function curl(args: readonly string[], body?: Uint8Array | string): Promise<CurlAnswer> {
+export function curl(args: readonly string[], body?: Uint8Array | string): Promise<CurlResponse> {
   const input = body === undefined ? [] : ['--data-binary', '@-']
   const all = ['--silent', '--show-error', '--include', '--path-as-is', '--max-time', '30', ...input, ...args]
   return new Promise((resolve, reject) => {
@@ -35,7 +35,7 @@ export function curl(args: readonly string[], body?: Uint8Array | string): Promi
 }
 
 /** The last answer: curl shows interim ones (100 Continue) too. */
-function takeApart(output: Buffer): CurlAnswer {
+function takeApart(output: Buffer): CurlResponse {
   let rest = output
   for (;;) {
     const end = rest.indexOf('\r\n\r\n')

@@ -46,10 +46,10 @@ export class EventConsumer {
     this.#text = ''
     const resume = this.#lastId === undefined ? {} : { 'last-event-id': this.#lastId }
     const url = `${this.#urls[this.#at % this.#urls.length]!}/v1/watch?${this.#query}`
-    const request = get(url, { agent: false, headers: { accept: 'text/event-stream', ...resume } }, (answer) => {
-      if (answer.statusCode === 200) this.#isOpen = true
-      else this.endings.push(`status ${answer.statusCode}`)
-      this.#read(answer)
+    const request = get(url, { agent: false, headers: { accept: 'text/event-stream', ...resume } }, (response) => {
+      if (response.statusCode === 200) this.#isOpen = true
+      else this.endings.push(`status ${response.statusCode}`)
+      this.#read(response)
     })
     request.on('error', () => {})
     request.on('close', () => void this.#again())
@@ -64,11 +64,11 @@ export class EventConsumer {
     if (!this.#isStopped) this.#connect()
   }
 
-  #read(answer: IncomingMessage): void {
-    answer.setEncoding('utf8')
-    answer.on('error', () => {})
-    answer.on('data', (chunk: string) => {
-      if (answer.statusCode !== 200) return
+  #read(response: IncomingMessage): void {
+    response.setEncoding('utf8')
+    response.on('error', () => {})
+    response.on('data', (chunk: string) => {
+      if (response.statusCode !== 200) return
       const pieces = (this.#text + chunk).split('\n\n')
       this.#text = pieces.pop()!
       for (const piece of pieces) this.#take(piece)
@@ -100,9 +100,9 @@ export function historyOf(url: string, query: string, through: number): Promise<
     let text = ''
     const request = get(`${url}/v1/watch?${query}`, { agent: false, headers: { accept: 'application/x-ndjson' } })
     request.on('error', reject)
-    request.on('response', (answer) => {
-      answer.setEncoding('utf8')
-      answer.on('data', (chunk: string) => {
+    request.on('response', (response) => {
+      response.setEncoding('utf8')
+      response.on('data', (chunk: string) => {
         const lines = (text + chunk).split('\n')
         text = lines.pop()!
         for (const line of lines) {

@@ -28,7 +28,7 @@ export class FakeTransport implements Transport {
 }
 
 /** Answers nothing until it is given up. */
-export const neverAnswers: FakeEndpoint = ({ cancellation }) =>
+export const neverResponds: FakeEndpoint = ({ cancellation }) =>
   new Promise((_resolve, reject) => {
     cancellation.onCancel = () => reject(new TransportError('broken', 'given up'))
   })
@@ -53,7 +53,7 @@ export function healthyNode(name: string, cluster: { leader: string | undefined;
   }
 }
 
-export function problemAnswer(code: string, status: number, extra: Readonly<Record<string, unknown>>): FakeEndpoint {
+export function problemResponse(code: string, status: number, extra: Readonly<Record<string, unknown>>): FakeEndpoint {
   const body = { code, detail: `about ${code}`, outcome: 'not-applied', retryable: true, ...extra }
   const headers = { 'content-type': 'application/problem+json' }
   return () => ({ status, headers, body: Buffer.from(JSON.stringify(body)) })

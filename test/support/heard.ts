@@ -1,7 +1,7 @@
 // The answer to a call with a callback; there is at most one.
 import { assert } from '../../src/lib/assert.ts'
 
-export class Heard<T> {
+export class CapturedResult<T> {
   readonly answers: T[] = []
 
   get answer(): T | undefined {

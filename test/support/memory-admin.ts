@@ -1,15 +1,15 @@
 // What the node in memory tells operators, and what they order: status, health, members, versions, leadership.
 import { QuorateError } from '../../src/api/errors.ts'
-import type { MemberOrder, MembersAnswer } from '../../src/api/documents/members.ts'
+import type { MemberRequest, MembersAnswer } from '../../src/api/documents/members.ts'
 import type { PurgeStatus } from '../../src/api/documents/purge.ts'
 import type { ClusterStatus, HealthReport, NodeStatus } from '../../src/api/documents/status.ts'
-import type { Identity } from '../../src/node/facade.ts'
+import type { ServingIdentity } from '../../src/node/facade.ts'
 
 export class MemoryAdmin {
   /** The requests, in order. */
   readonly transfers: (string | undefined)[] = []
   readonly raises: { readonly to: number | undefined; readonly without: readonly string[] }[] = []
-  readonly orders: { readonly order: MemberOrder; readonly timeoutMs: number }[] = []
+  readonly orders: { readonly order: MemberRequest; readonly timeoutMs: number }[] = []
   revision = 1
   term = 3
   leaderName: string | undefined = 'n1'
@@ -17,7 +17,7 @@ export class MemoryAdmin {
   /** The error that all requests are answered with, if set. */
   failure: QuorateError | undefined
 
-  identity(): Identity {
+  identity(): ServingIdentity {
     return { name: 'n1', clusterId: '00000000000000aa', life: null }
   }
 
@@ -68,7 +68,7 @@ export class MemoryAdmin {
     return this.failure === undefined ? Promise.resolve(to ?? 2) : Promise.reject(this.failure)
   }
 
-  changeMembers(order: MemberOrder, timeoutMs: number): Promise<MembersAnswer> {
+  changeMembers(order: MemberRequest, timeoutMs: number): Promise<MembersAnswer> {
     this.orders.push({ order, timeoutMs })
     return this.failure === undefined ? Promise.resolve({ voters: 3, tolerance: 1 }) : Promise.reject(this.failure)
   }

@@ -3,11 +3,11 @@ import type { LockCommand, LockKind } from '../../src/api/commands.ts'
 import type { CommandResult } from '../../src/api/command-results.ts'
 import type { QuorateError } from '../../src/api/errors.ts'
 import type { KeyString } from '../../src/lib/bytes.ts'
-import type { LockPlace, WatchRequest, WatchSink } from '../../src/node/facade.ts'
+import type { LockQueueEntry, NodeWatchRequest, WatchSink } from '../../src/node/facade.ts'
 
 /** A watch whose sink the test may call. */
 export interface MemoryWatch {
-  readonly request: WatchRequest
+  readonly request: NodeWatchRequest
   readonly sink: WatchSink
   resumed: number
   isCancelled: boolean
@@ -23,6 +23,6 @@ export interface MemoryAcquisition {
 export interface MemoryObservation {
   readonly kind: LockKind
   readonly name: KeyString
-  readonly onHolder: (holder: LockPlace | undefined, revision: number) => void
+  readonly onHolder: (holder: LockQueueEntry | undefined, revision: number) => void
   isCancelled: boolean
 }

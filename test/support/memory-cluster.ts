@@ -8,9 +8,9 @@ import { QuorateError } from '../../src/api/errors.ts'
 import { ALL_KEYS } from '../../src/api/ranges.ts'
 import { assert, present } from '../../src/lib/assert.ts'
 import { Prng } from '../../src/lib/prng.ts'
-import { recordShare, rowShare } from '../../src/kv/digest.ts'
+import { recordHash, rowHash } from '../../src/kv/digest.ts'
 import { initialMeta } from '../../src/kv/index.ts'
-import type { ReadAnswer, ReadOptions, WatchRequest } from '../../src/node/facade.ts'
+import type { NodeReadResult, NodeReadOptions, NodeWatchRequest } from '../../src/node/facade.ts'
 import type { ClusterConfiguration, Logger, MemberInfo, PeerTransport, StateStorage } from '../../src/node/ports.ts'
 import { type NodeOptions, type NodePorts, QuorateNode } from '../../src/node/quorate-node.ts'
 import { openStarts } from '../../src/storage/start-registry.ts'
@@ -19,11 +19,11 @@ import { openMemoryRaftLog } from '../../src/testing/memory-raft-log.ts'
 import { type Delivery, MemoryNetwork } from '../../src/testing/memory-network.ts'
 import { MemberDisk, ProcessClock, WALL_MS } from '../../src/testing/memory-member.ts'
 import { ClosedNodes } from './given-back.ts'
-import { Heard } from './heard.ts'
+import { CapturedResult } from './heard.ts'
 import { VirtualClock } from './virtual-clock.ts'
 import { Reader } from './watch-reader.ts'
 
-export { Heard } from './heard.ts'
+export { CapturedResult } from './heard.ts'
 
 /** Each start allocates a part of this. */
 const CACHE_BYTES = 4 * 1024 * 1024
@@ -34,7 +34,7 @@ interface Process {
 }
 
 export type WriteOutcome = CommandResult | QuorateError
-export type ReadOutcome = ReadAnswer | QuorateError
+export type ReadOutcome = NodeReadResult | QuorateError
 
 export interface ClusterOptions {
   readonly seed?: number | string
@@ -127,10 +127,10 @@ export class MemoryCluster {
       fileSystem: disk.fileSystem,
       store: disk.store,
       initial: { configuration, meta: initialMeta() },
-      recordDigest: recordShare,
-      rowDigest: rowShare,
+      recordDigest: recordHash,
+      rowDigest: rowHash,
       cacheBytesMax: CACHE_BYTES,
-      mayWait: this.members.length > 1,
+      mayRepair: this.members.length > 1,
       clock,
       logger,
     })
@@ -251,7 +251,7 @@ export class MemoryCluster {
 
   /** The leader that all running nodes follow. */
   get leader(): string | undefined {
-    const names = new Set([...this.nodes.values()].map((node) => node.vitals().leaderName))
+    const names = new Set([...this.nodes.values()].map((node) => node.nodeInfo().leaderName))
     const [name] = names
     return names.size === 1 && name !== undefined && this.nodes.get(name)?.status().role === 'leader' ? name : undefined
   }
@@ -291,20 +291,20 @@ export class MemoryCluster {
     for (const other of this.members) if (other.name !== name) this.mend(name, other.name)
   }
 
-  put(name: string, key: string, value: string | Uint8Array, timeoutMs = 5_000): Heard<WriteOutcome> {
+  put(name: string, key: string, value: string | Uint8Array, timeoutMs = 5_000): CapturedResult<WriteOutcome> {
     const bytes = typeof value === 'string' ? Buffer.from(value) : value
     const command = { key, condition: NO_CONDITION, wantsPrevious: false }
     return this.write(name, { op: 'put', value: bytes, contentType: '', ...command }, timeoutMs)
   }
 
-  write(name: string, command: ClientCommand, timeoutMs = 5_000): Heard<WriteOutcome> {
-    const heard = new Heard<WriteOutcome>()
+  write(name: string, command: ClientCommand, timeoutMs = 5_000): CapturedResult<WriteOutcome> {
+    const heard = new CapturedResult<WriteOutcome>()
     this.node(name).write(command, timeoutMs, (outcome) => heard.answers.push(outcome))
     return heard
   }
 
-  read(name: string, key: string, options: Partial<ReadOptions> = {}): Heard<ReadOutcome> {
-    const heard = new Heard<ReadOutcome>()
+  read(name: string, key: string, options: Partial<NodeReadOptions> = {}): CapturedResult<ReadOutcome> {
+    const heard = new CapturedResult<ReadOutcome>()
     const defaults = { consistency: 'linearizable', maxStaleMs: undefined, minRevision: undefined } as const
     this.node(name).read(key, { ...defaults, timeoutMs: 5_000, ...options }, (outcome) => heard.answers.push(outcome))
     return heard
@@ -312,13 +312,13 @@ export class MemoryCluster {
 
   /** Writes and waits for the result. Throws errors, returns refusals. */
   async must(name: string, command: ClientCommand): Promise<CommandResult> {
-    const answer = await this.answer(this.write(name, command))
-    if (answer instanceof QuorateError) throw answer
-    return answer
+    const response = await this.answer(this.write(name, command))
+    if (response instanceof QuorateError) throw response
+    return response
   }
 
   /** Watches all keys from now on, unless the request says otherwise. */
-  watch(name: string, request: Partial<WatchRequest> = {}): Reader {
+  watch(name: string, request: Partial<NodeWatchRequest> = {}): Reader {
     const reader = new Reader()
     const defaults = { range: ALL_KEYS, fromRevision: undefined, wantsInitial: false, wantsPrevious: false }
     const rest = { only: undefined, timeoutMs: 5_000 }
@@ -329,28 +329,28 @@ export class MemoryCluster {
   /** Writes and expects success. */
   async mustPut(name: string, key: string, value: string | Uint8Array): Promise<CommandResult> {
     const heard = this.put(name, key, value)
-    const answer = await this.answer(heard)
-    if (answer instanceof QuorateError) throw answer
-    return answer
+    const response = await this.answer(heard)
+    if (response instanceof QuorateError) throw response
+    return response
   }
 
   /** Reads and expects success. Returns the value as text, or undefined. */
-  async mustGet(name: string, key: string, options: Partial<ReadOptions> = {}): Promise<string | undefined> {
-    const answer = await this.answer(this.read(name, key, options))
-    if (answer instanceof QuorateError) throw answer
-    return text(answer.entry?.value)
+  async mustGet(name: string, key: string, options: Partial<NodeReadOptions> = {}): Promise<string | undefined> {
+    const response = await this.answer(this.read(name, key, options))
+    if (response instanceof QuorateError) throw response
+    return text(response.entry?.value)
   }
 
-  async answer<T>(heard: Heard<T>): Promise<T> {
+  async answer<T>(heard: CapturedResult<T>): Promise<T> {
     await this.until(() => heard.answers.length > 0)
     return present(heard.answer, 'an answer')
   }
 
   /** Advances the clock by milliseconds until the claim holds. Fails after a virtual minute. */
-  async until(claim: () => boolean, withinMs = 60_000): Promise<void> {
+  async until(condition: () => boolean, withinMs = 60_000): Promise<void> {
     const endMs = this.clock.now() + withinMs
-    while (!claim()) {
-      assert(this.clock.now() < endMs, `after ${withinMs} virtual ms still not: ${String(claim)}`)
+    while (!condition()) {
+      assert(this.clock.now() < endMs, `after ${withinMs} virtual ms still not: ${String(condition)}`)
       await this.step()
     }
   }

@@ -11,19 +11,19 @@ import type { KeyString } from '../../src/lib/bytes.ts'
 import type {
   EntryStream,
   HeldLock,
-  LeaseInfo,
-  ListAnswer,
+  NodeLeaseInfo,
+  NodeListResult,
   ListedItem,
   ListRequest,
-  LockInfo,
+  LockQueue,
   NodeFacade,
-  ReadAnswer,
-  ReadOptions,
-  CoordinationFacts,
-  Vitals,
-  WatchEvent,
+  NodeReadResult,
+  NodeReadOptions,
+  CoordinationView,
+  NodeInfo,
+  NodeWatchEvent,
   WatchHandle,
-  WatchRequest,
+  NodeWatchRequest,
   WatchSink,
 } from '../../src/node/facade.ts'
 import { MemoryAdmin } from './memory-admin.ts'
@@ -36,21 +36,21 @@ export class MemoryNode extends MemoryAdmin implements NodeFacade {
   readonly entries = new Map<KeyString, KeyEntry>()
   /** The requests, in order. */
   readonly writes: { readonly command: ClientCommand; readonly timeoutMs: number }[] = []
-  readonly reads: { readonly key: KeyString; readonly options: ReadOptions }[] = []
+  readonly reads: { readonly key: KeyString; readonly options: NodeReadOptions }[] = []
   stalenessMs: number | undefined = 0
   /** While true, answers wait for `release`. */
   isHolding = false
   /** Does not record requests, for measurements. */
   isSilent = false
   /** All changes, for past revisions and watches. */
-  readonly history: WatchEvent[] = []
+  readonly history: NodeWatchEvent[] = []
   compactRevision = 0
-  readonly leaseInfos: LeaseInfo[] = []
-  readonly locks = new Map<string, LockInfo>()
+  readonly leaseInfos: NodeLeaseInfo[] = []
+  readonly locks = new Map<string, LockQueue>()
   /** In the order of their tokens. */
   readonly heldLocks: HeldLock[] = []
-  readonly inspections: ReadOptions[] = []
-  readonly lists: { readonly request: ListRequest; readonly options: ReadOptions }[] = []
+  readonly inspections: NodeReadOptions[] = []
+  readonly lists: { readonly request: ListRequest; readonly options: NodeReadOptions }[] = []
   readonly watches: MemoryWatch[] = []
   readonly acquisitions: MemoryAcquisition[] = []
   readonly observations: MemoryObservation[] = []
@@ -67,7 +67,7 @@ export class MemoryNode extends MemoryAdmin implements NodeFacade {
   isWatchScripted = false
   readonly #held: (() => void)[] = []
 
-  vitals(): Vitals {
+  nodeInfo(): NodeInfo {
     const { revision, term, leaderName } = this
     return { name: 'n1', revision, clusterVersion: CLUSTER_VERSION_MAX, term, leaderName }
   }
@@ -78,7 +78,7 @@ export class MemoryNode extends MemoryAdmin implements NodeFacade {
 
   release(): void {
     this.isHolding = false
-    for (const answer of this.#held.splice(0)) answer()
+    for (const response of this.#held.splice(0)) response()
   }
 
   write(command: ClientCommand, timeoutMs: number, done: (outcome: CommandResult | QuorateError) => void): void {
@@ -86,20 +86,20 @@ export class MemoryNode extends MemoryAdmin implements NodeFacade {
     this.#soon(() => done(this.failure ?? this.#apply(command)))
   }
 
-  read(key: KeyString, options: ReadOptions, done: (outcome: ReadAnswer | QuorateError) => void): void {
+  read(key: KeyString, options: NodeReadOptions, done: (outcome: NodeReadResult | QuorateError) => void): void {
     if (!this.isSilent) this.reads.push({ key, options })
-    const answer = (): void => done(this.failure ?? this.#answer(key, options))
-    if (this.isHolding) this.#held.push(answer)
-    else answer()
+    const response = (): void => done(this.failure ?? this.#response(key, options))
+    if (this.isHolding) this.#held.push(response)
+    else response()
   }
 
-  readPast(key: KeyString, revision: number, options: ReadOptions, done: Done<ReadAnswer>): void {
+  readAtRevision(key: KeyString, revision: number, options: NodeReadOptions, done: Done<NodeReadResult>): void {
     this.reads.push({ key, options })
     const refusal = this.failure ?? this.#refusePast(revision)
     done(refusal ?? { ...this.#fresh(options), entry: this.#at(revision).get(key) })
   }
 
-  list(request: ListRequest, options: ReadOptions, done: Done<ListAnswer>): void {
+  list(request: ListRequest, options: NodeReadOptions, done: Done<NodeListResult>): void {
     this.lists.push({ request, options })
     const listedRevision = request.revision ?? this.revision
     const refusal = this.failure ?? this.#refusePast(listedRevision)
@@ -115,7 +115,7 @@ export class MemoryNode extends MemoryAdmin implements NodeFacade {
     done({ ...this.#fresh(options), listedRevision, items, count, rest })
   }
 
-  stream(request: ListRequest, options: ReadOptions, done: Done<EntryStream>): void {
+  stream(request: ListRequest, options: NodeReadOptions, done: Done<EntryStream>): void {
     this.lists.push({ request, options })
     const listedRevision = request.revision ?? this.revision
     const refusal = this.failure ?? this.#refusePast(listedRevision)
@@ -152,12 +152,12 @@ export class MemoryNode extends MemoryAdmin implements NodeFacade {
   }
 
   inspect<T>(
-    options: ReadOptions,
-    look: (facts: CoordinationFacts) => T,
+    options: NodeReadOptions,
+    look: (facts: CoordinationView) => T,
     done: Done<{ revision: number; stalenessMs: number | undefined; found: T }>,
   ): void {
     this.inspections.push(options)
-    const facts: CoordinationFacts = {
+    const facts: CoordinationView = {
       leases: (after, max) =>
         this.leaseInfos
           .filter(({ lease }) => lease > after)
@@ -174,7 +174,7 @@ export class MemoryNode extends MemoryAdmin implements NodeFacade {
     return this.leaseInfos.find((info) => info.lease === lease)?.remainingMs
   }
 
-  watch(request: WatchRequest, sink: WatchSink): WatchHandle {
+  watch(request: NodeWatchRequest, sink: WatchSink): WatchHandle {
     const watch: MemoryWatch = { request, sink, resumed: 0, isCancelled: false }
     this.watches.push(watch)
     if (this.failure !== undefined) sink.onFailure(this.failure)
@@ -205,12 +205,12 @@ export class MemoryNode extends MemoryAdmin implements NodeFacade {
     return { digest: '00000000000000cd', appliedIndex: 7, revision: this.revision, version: 1 }
   }
 
-  #soon(answer: () => void): void {
-    if (this.isHolding) this.#held.push(answer)
-    else setImmediate(answer)
+  #soon(response: () => void): void {
+    if (this.isHolding) this.#held.push(response)
+    else setImmediate(response)
   }
 
-  #answer(key: KeyString, options: ReadOptions): ReadAnswer | QuorateError {
+  #response(key: KeyString, options: NodeReadOptions): NodeReadResult | QuorateError {
     if (options.minRevision !== undefined && options.minRevision > this.revision)
       return new QuorateError('TIMEOUT', 'This node has not applied that revision in time.')
     const isStale = options.consistency === 'stale'
@@ -232,7 +232,7 @@ export class MemoryNode extends MemoryAdmin implements NodeFacade {
       const keys = [...this.entries.keys()].filter((key) => isInRange(command.range, key))
       if (keys.length > 0) this.revision++
       for (const key of keys.sort()) this.#remove(key)
-      this.#tell()
+      this.#printResult()
       return { kind: 'deleted', revision: this.revision, count: keys.length, previous: undefined }
     }
     if (op !== 'compact') return new QuorateError('INTERNAL', `The node in memory has no script for ${op}.`)
@@ -252,7 +252,7 @@ export class MemoryNode extends MemoryAdmin implements NodeFacade {
       const count = previous === undefined ? 0 : 1
       this.revision += count
       if (count === 1) this.#remove(command.key)
-      this.#tell()
+      this.#printResult()
       return { kind: 'deleted', revision: this.revision, count, previous: command.wantsPrevious ? previous : undefined }
     }
     const sum = command.op === 'add' ? BigInt(Buffer.from(previous?.value ?? []).toString() || '0') + command.by : 0n
@@ -268,7 +268,7 @@ export class MemoryNode extends MemoryAdmin implements NodeFacade {
     }
     this.entries.set(command.key, entry)
     if (!this.isSilent) this.history.push({ kind: 'put', entry, previous })
-    this.#tell()
+    this.#printResult()
     if (command.op === 'add') return { kind: 'added', revision: this.revision, value: sum }
     const shown = command.wantsPrevious ? previous : undefined
     return { kind: 'put', revision: this.revision, isCreated: previous === undefined, previous: shown }
@@ -281,7 +281,7 @@ export class MemoryNode extends MemoryAdmin implements NodeFacade {
     this.history.push({ kind: 'delete', entry: { ...gone, key, modRevision: this.revision }, previous })
   }
 
-  #fresh(options: ReadOptions): { revision: number; stalenessMs: number | undefined } {
+  #fresh(options: NodeReadOptions): { revision: number; stalenessMs: number | undefined } {
     return { revision: this.revision, stalenessMs: options.consistency === 'stale' ? this.stalenessMs : undefined }
   }
 
@@ -331,7 +331,7 @@ export class MemoryNode extends MemoryAdmin implements NodeFacade {
     sink.onProgress(this.revision)
   }
 
-  #tell(): void {
+  #printResult(): void {
     if (this.isWatchScripted) return
     for (const watch of this.watches) if (!watch.isCancelled) this.#deliver(this.revision, watch)
   }
@@ -346,4 +346,4 @@ export class MemoryNode extends MemoryAdmin implements NodeFacade {
   }
 }
 
-const withoutPrevious = ({ kind, entry }: WatchEvent): WatchEvent => ({ kind, entry, previous: undefined })
+const withoutPrevious = ({ kind, entry }: NodeWatchEvent): NodeWatchEvent => ({ kind, entry, previous: undefined })

@@ -2,7 +2,7 @@
 import { connect } from 'node:net'
 import type { Socket } from 'node:net'
 
-export interface RawAnswer {
+export interface RawResponse {
   readonly status: number
   /** Names in lower case; repeated headers joined by ', '. */
   readonly headers: ReadonlyMap<string, string>
@@ -58,7 +58,7 @@ export class RawConnection {
   }
 
   /** The next answer, interim ones included. Rejects when the connection ends first. */
-  async answer(options: { isHead?: boolean } = {}): Promise<RawAnswer> {
+  async answer(options: { isHead?: boolean } = {}): Promise<RawResponse> {
     const end = await this.#until(() => {
       const at = this.#received.indexOf('\r\n\r\n')
       return at === -1 ? undefined : at
@@ -75,7 +75,7 @@ export class RawConnection {
   }
 
   /** The head of an answer whose body is a stream. */
-  async head(): Promise<Omit<RawAnswer, 'body'>> {
+  async head(): Promise<Omit<RawResponse, 'body'>> {
     const end = await this.#until(() => {
       const at = this.#received.indexOf('\r\n\r\n')
       return at === -1 ? undefined : at
@@ -132,7 +132,7 @@ export class RawConnection {
   }
 }
 
-function headOf(text: string): Omit<RawAnswer, 'body'> {
+function headOf(text: string): Omit<RawResponse, 'body'> {
   const lines = text.split('\r\n')
   const status = Number(lines[0]?.split(' ')[1])
   const headers = new Map<string, string>()

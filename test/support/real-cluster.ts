@@ -20,7 +20,7 @@ export const LOCAL = 'local'
 /** Generous: machines are shared. A wait that takes this long has failed. */
 const WAIT_MS = 60_000
 
-export interface Answer {
+export interface HttpResponse {
   readonly status: number
   readonly body: Buffer
   readonly text: string
@@ -39,11 +39,11 @@ export interface ClusterOptions {
 /** Polls until the claim gives something; the error tells what was awaited, in words that may depend on what there is by then. */
 export async function until<T>(
   what: string | (() => string),
-  claim: () => T | undefined | false | Promise<T | undefined | false>,
+  condition: () => T | undefined | false | Promise<T | undefined | false>,
 ): Promise<T> {
   const endMs = Date.now() + WAIT_MS
   for (;;) {
-    const value = await claim()
+    const value = await condition()
     if (value !== undefined && value !== false) return value
     if (Date.now() > endMs) throw new Error(`waited ${WAIT_MS} ms in vain: ${typeof what === 'string' ? what : what()}`)
     await new Promise((resolve) => setTimeout(resolve, 20))
@@ -72,9 +72,9 @@ const listen = (port: number): Promise<Server | undefined> =>
 /** Resolves with the first port of a block. Who listens on it has the others, and does for as long as the process lives. */
 export async function claimBlock(): Promise<number> {
   for (let first = PORTS_FROM; first < PORTS_TO; first += PORTS_A_BLOCK) {
-    const claim = await listen(first)
-    if (claim === undefined) continue
-    claim.unref()
+    const condition = await listen(first)
+    if (condition === undefined) continue
+    condition.unref()
     return first
   }
   throw new Error(`somebody listens on each ${PORTS_A_BLOCK}th port from ${PORTS_FROM} to ${PORTS_TO}`)
@@ -176,16 +176,20 @@ export class RealNode {
     return this.exit()
   }
 
-  async http(method: 'GET' | 'PUT' | 'DELETE' | 'POST', path: string, body?: string | Uint8Array): Promise<Answer> {
-    const answer = await request(`${this.url}${path}`, { method, body: body ?? null, headersTimeout: 70_000 })
-    const bytes = Buffer.from(await answer.body.arrayBuffer())
-    return { status: answer.statusCode, body: bytes, text: bytes.toString(), headers: answer.headers }
+  async http(
+    method: 'GET' | 'PUT' | 'DELETE' | 'POST',
+    path: string,
+    body?: string | Uint8Array,
+  ): Promise<HttpResponse> {
+    const response = await request(`${this.url}${path}`, { method, body: body ?? null, headersTimeout: 70_000 })
+    const bytes = Buffer.from(await response.body.arrayBuffer())
+    return { status: response.statusCode, body: bytes, text: bytes.toString(), headers: response.headers }
   }
 
   async status(): Promise<NodeStatus | undefined> {
     try {
-      const answer = await this.http('GET', '/v1/status')
-      return answer.status === 200 ? (JSON.parse(answer.text) as NodeStatus) : undefined
+      const response = await this.http('GET', '/v1/status')
+      return response.status === 200 ? (JSON.parse(response.text) as NodeStatus) : undefined
     } catch {
       return undefined
     }
@@ -195,21 +199,21 @@ export class RealNode {
     return until(
       () => `${this.name} is ready; its log ends with: ${this.#output.slice(-1_000)}`,
       async () => {
-        const answer = await this.http('GET', '/readyz').catch(() => undefined)
-        return answer?.status === 200
+        const response = await this.http('GET', '/readyz').catch(() => undefined)
+        return response?.status === 200
       },
     )
   }
 }
 
-interface Place {
+interface NodeLocation {
   readonly name: string
   readonly dataDir: string
   readonly http: string
   readonly peer: string
 }
 
-const argsOf = ({ name, dataDir, http, peer }: Place, flags: readonly string[]): readonly string[] =>
+const argsOf = ({ name, dataDir, http, peer }: NodeLocation, flags: readonly string[]): readonly string[] =>
   ['--name', name, '--data-dir', dataDir, '--listen', http, '--peer-listen', peer, '--ballast-size', '0'].concat(flags)
 
 export class RealCluster {

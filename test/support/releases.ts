@@ -40,9 +40,9 @@ const withoutTimes = (name: string, value: unknown): unknown => (name === 'ttlMs
 /** The whole state, as far as it does not change with time. */
 export async function contentOf(node: RealNode): Promise<unknown> {
   const read = async (path: string): Promise<Record<string, unknown>> => {
-    const answer = await node.http('GET', path)
-    if (answer.status !== 200) throw new Error(`GET ${path}: ${answer.status} ${answer.text}`)
-    return JSON.parse(answer.text, withoutTimes) as Record<string, unknown>
+    const response = await node.http('GET', path)
+    if (response.status !== 200) throw new Error(`GET ${path}: ${response.status} ${response.text}`)
+    return JSON.parse(response.text, withoutTimes) as Record<string, unknown>
   }
   const now = await read('/v1/kv')
   const past = []

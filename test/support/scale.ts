@@ -11,7 +11,7 @@ export const scaled = (everyRun: number, full: number): number => (IS_FULL ? ful
 export const LONG_MS = IS_FULL ? 900_000 : 240_000
 
 /** Prints the figures of a test in one line. */
-export function tell(line: string): void {
+export function printResult(line: string): void {
   process.stderr.write(`    ${line}\n`)
 }
 

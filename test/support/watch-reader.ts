@@ -1,11 +1,11 @@
 // A watcher for tests: writes down what it hears, and can be too busy to take more.
 import type { QuorateError } from '../../src/api/errors.ts'
-import type { WatchEvent, WatchHandle, WatchSink } from '../../src/node/facade.ts'
+import type { NodeWatchEvent, WatchHandle, WatchSink } from '../../src/node/facade.ts'
 
 /** A reader that notes what it hears, and can be busy. */
 export class Reader implements WatchSink {
   readonly heard: string[] = []
-  readonly arrays: (readonly WatchEvent[])[] = []
+  readonly arrays: (readonly NodeWatchEvent[])[] = []
   isBusy = false
   handle!: WatchHandle
 
@@ -17,7 +17,7 @@ export class Reader implements WatchSink {
     return this.#note(`sync ${revision}`)
   }
 
-  onEvents(revision: number, events: readonly WatchEvent[]): boolean {
+  onEvents(revision: number, events: readonly NodeWatchEvent[]): boolean {
     this.arrays.push(events)
     return this.#note(`${revision}: ${events.map(described).join(' ')}`)
   }
@@ -49,7 +49,7 @@ export class Reader implements WatchSink {
   }
 }
 
-function described({ kind, entry, previous }: WatchEvent): string {
+function described({ kind, entry, previous }: NodeWatchEvent): string {
   const value = kind === 'put' ? `=${Buffer.from(entry.value).toString()}` : ' gone'
   return `${entry.key}${value}${previous === undefined ? '' : ` (was ${Buffer.from(previous.value).toString()})`}`
 }

@@ -5,7 +5,7 @@ import { NO_CONDITION } from '../../src/api/commands.ts'
 import { QuorateError } from '../../src/api/errors.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import { hashToHex } from '../../src/lib/hash.ts'
-import { recordShare, rowShare } from '../../src/kv/digest.ts'
+import { recordHash, rowHash } from '../../src/kv/digest.ts'
 import { initialMeta } from '../../src/kv/index.ts'
 import type {
   Clock,
@@ -17,10 +17,10 @@ import type {
   StateStorage,
 } from '../../src/node/ports.ts'
 import { QuorateNode } from '../../src/node/quorate-node.ts'
-import { openAmnesiaNote } from '../../src/storage/amnesia-note.ts'
+import { openAmnesiaFlag } from '../../src/storage/amnesia-note.ts'
 import { createIncarnations, openIncarnations } from '../../src/storage/incarnation-registry.ts'
 import { SimulatedFileSystem } from '../../src/testing/simulated-file-system.ts'
-import type { Fault, Survival } from '../../src/testing/simulated-file-system.ts'
+import type { DiskFault, Survival } from '../../src/testing/simulated-file-system.ts'
 import { openStateStorage } from '../../src/storage/state-db/index.ts'
 import { MemoryStore } from '../../src/testing/memory-engine.ts'
 import { OneAtATime } from '../../src/storage/one-at-a-time.ts'
@@ -136,7 +136,7 @@ export class Machine {
     const registry = await this.#registry()
     const prng = new Prng(`${self.name}/${boot}`)
     const { states, log } = await this.#openStorage(clock, prng)
-    const amnesia = await openAmnesiaNote(this.#disk, '/group/amnesia')
+    const amnesia = await openAmnesiaFlag(this.#disk, '/group/amnesia')
     const starts = await openStarts(this.#disk, '/group/starts', (bytes) => randomBytes(prng, bytes))
     const { id, name } = self
     const hello = { id, name, boot, incarnation: registry.own, url: '', version: '0.0.0', start: starts.own }
@@ -197,8 +197,8 @@ export class Machine {
       fileSystem: this.#disk,
       store: this.#store,
       initial: { configuration, meta: initialMeta() },
-      recordDigest: recordShare,
-      rowDigest: rowShare,
+      recordDigest: recordHash,
+      rowDigest: rowHash,
       clock,
       logger: quiet,
       cacheBytesMax: CACHE_BYTES,
@@ -262,7 +262,7 @@ export class Machine {
     return await openIncarnations(disk, path)
   }
 
-  #fault(): Fault | undefined {
+  #fault(): DiskFault | undefined {
     return this.#isLastOperation() ? { kind: 'power-off' } : undefined
   }
 

@@ -43,7 +43,9 @@ export class Scenario {
   }
 
   get leader(): Machine | undefined {
-    return this.machines.find(({ node }) => node?.status().role === 'leader' && node.vitals().leaderName !== undefined)
+    return this.machines.find(
+      ({ node }) => node?.status().role === 'leader' && node.nodeInfo().leaderName !== undefined,
+    )
   }
 
   /** The rest of the scenario is skipped once the machine under test has lost power. */
@@ -139,7 +141,7 @@ export class Scenario {
       if (other.node === undefined) await this.start(other)
       this.isolate(other, true)
     }
-    await this.until(() => this.machines.every(({ node }) => node?.vitals().leaderName !== undefined))
+    await this.until(() => this.machines.every(({ node }) => node?.nodeInfo().leaderName !== undefined))
     assert(await this.#writesAgain(), 'no write succeeds after the crash')
     for (const { node, name } of this.machines) {
       for (const key of this.#outcomes.keys()) await this.#checkKey(node!, name, key)

@@ -5,10 +5,10 @@ import { checkDeadFiles } from './rules/dead-files.ts'
 import { checkImports, importsOf } from './rules/imports.ts'
 import { checkLinks } from './rules/links.ts'
 import { checkFolders, checkManual } from './rules/maps.ts'
-import { checkRooms } from './rules/rooms.ts'
+import { checkLayers } from './rules/rooms.ts'
 import { blankComments, describeViolation, sourceFile } from './rules/source.ts'
 import type { SourceFile, Violation } from './rules/source.ts'
-import { checkBannedWords, checkLeftOutTests, checkLooseEnds } from './rules/words.ts'
+import { checkBannedWords, checkSkippedTests, checkUnfinishedMarkers } from './rules/words.ts'
 
 type Rule = (files: readonly SourceFile[]) => Violation[]
 const found = (rule: Rule, path: string, text: string): string[] =>
@@ -119,16 +119,16 @@ describe('rooms', () => {
   test('import only from rooms before them', () => {
     const path = 'src/storage/state-db/disk/x.ts'
     expect(
-      found(checkRooms, path, `// x\nimport '../format/keys.ts'\nimport './rows.ts'\nimport '../../files.ts'`),
+      found(checkLayers, path, `// x\nimport '../format/keys.ts'\nimport './rows.ts'\nimport '../../files.ts'`),
     ).toEqual([])
-    expect(found(checkRooms, path, `// x\nimport type { Table } from '../table/table.ts'`)).toEqual([
+    expect(found(checkLayers, path, `// x\nimport type { Table } from '../table/table.ts'`)).toEqual([
       `${path}:2: rooms: disk may not import from table`,
     ])
-    expect(found(checkRooms, 'src/storage/state-db/cache/x.ts', `import '../snapshots/x.ts'`)).toHaveLength(1)
+    expect(found(checkLayers, 'src/storage/state-db/cache/x.ts', `import '../snapshots/x.ts'`)).toHaveLength(1)
   })
 
   test('that nobody decided about are refused', () => {
-    expect(found(checkRooms, 'src/node/misc/x.ts', '')).toEqual([
+    expect(found(checkLayers, 'src/node/misc/x.ts', '')).toEqual([
       'src/node/misc/x.ts:1: rooms: misc is not in the list of rooms of node',
     ])
   })
@@ -170,19 +170,19 @@ describe('banned words', () => {
 describe('loose ends', () => {
   test('are found in comments and pages', () => {
     const word = ['TO', 'DO'].join('')
-    expect(found(checkLooseEnds, 'src/lib/x.ts', `// fine\n// ${word}: later`)).toEqual([
+    expect(found(checkUnfinishedMarkers, 'src/lib/x.ts', `// fine\n// ${word}: later`)).toEqual([
       `src/lib/x.ts:2: loose end: ${word}`,
     ])
-    expect(found(checkLooseEnds, 'README.md', 'mastodon, toDo')).toEqual([])
+    expect(found(checkUnfinishedMarkers, 'README.md', 'mastodon, toDo')).toEqual([])
   })
 
   test('of tests: only and skip', () => {
-    expect(found(checkLeftOutTests, 'test/x.test.ts', 'test.only(f)')).toHaveLength(1)
-    expect(found(checkLeftOutTests, 'test/x.test.ts', '// Why.\ntest.only(f)')).toHaveLength(1)
-    expect(found(checkLeftOutTests, 'test/x.test.ts', 'describe.skip(f)')).toHaveLength(1)
-    expect(found(checkLeftOutTests, 'test/x.test.ts', 'test.concurrent.skip(f)')).toHaveLength(1)
-    expect(found(checkLeftOutTests, 'test/x.test.ts', '// No IPv6 there.\ntest.skip(f)')).toEqual([])
-    expect(found(checkLeftOutTests, 'test/x.test.ts', 'list.skip(3); test.skipIf(isRoot)(f)')).toEqual([])
+    expect(found(checkSkippedTests, 'test/x.test.ts', 'test.only(f)')).toHaveLength(1)
+    expect(found(checkSkippedTests, 'test/x.test.ts', '// Why.\ntest.only(f)')).toHaveLength(1)
+    expect(found(checkSkippedTests, 'test/x.test.ts', 'describe.skip(f)')).toHaveLength(1)
+    expect(found(checkSkippedTests, 'test/x.test.ts', 'test.concurrent.skip(f)')).toHaveLength(1)
+    expect(found(checkSkippedTests, 'test/x.test.ts', '// No IPv6 there.\ntest.skip(f)')).toEqual([])
+    expect(found(checkSkippedTests, 'test/x.test.ts', 'list.skip(3); test.skipIf(isRoot)(f)')).toEqual([])
   })
 })
 

@@ -8,10 +8,10 @@ import { checkDeadFiles } from './rules/dead-files.ts'
 import { checkImports } from './rules/imports.ts'
 import { checkLinks } from './rules/links.ts'
 import { checkFolders, checkManual } from './rules/maps.ts'
-import { checkRooms } from './rules/rooms.ts'
+import { checkLayers } from './rules/rooms.ts'
 import { describeViolation, findFiles, readSources } from './rules/source.ts'
 import type { Violation } from './rules/source.ts'
-import { checkBannedWords, checkLeftOutTests, checkLooseEnds } from './rules/words.ts'
+import { checkBannedWords, checkSkippedTests, checkUnfinishedMarkers } from './rules/words.ts'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const sources = readSources(root)
@@ -33,13 +33,16 @@ describe('the project', () => {
       'Import from a layer below, or take it through a port: test/tidy/rules/imports.ts',
     ))
   test('imports rooms in their order', () =>
-    expectNone(checkRooms(sources), 'Import from a room before this one, or move the code: test/tidy/rules/rooms.ts'))
+    expectNone(checkLayers(sources), 'Import from a room before this one, or move the code: test/tidy/rules/rooms.ts'))
   test('uses no banned word', () =>
     expectNone(checkBannedWords(sources), 'Use a port, or what the reason in brackets says: test/tidy/rules/words.ts'))
   test('has no loose ends', () =>
-    expectNone(checkLooseEnds([...sources, ...pages]), 'Finish it, or assert with a reason that it cannot happen'))
+    expectNone(
+      checkUnfinishedMarkers([...sources, ...pages]),
+      'Finish it, or assert with a reason that it cannot happen',
+    ))
   test('leaves out no test without a reason', () =>
-    expectNone(checkLeftOutTests(sources), 'Remove .only; say in a comment on the line before why a test is left out'))
+    expectNone(checkSkippedTests(sources), 'Remove .only; say in a comment on the line before why a test is left out'))
   test('keeps functions short', () =>
     expectNone(
       checkFunctionLength(sources),

@@ -8,18 +8,18 @@ import { connect, createServer } from 'node:tls'
 import type { TLSSocket } from 'node:tls'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { CertificateError, Certificates } from '../../src/tls/certificates.ts'
-import type { Credentials } from '../../src/tls/certificates.ts'
-import { Authority, DAY_MS } from '../../src/tls/issue.ts'
+import type { TlsCredentials } from '../../src/tls/certificates.ts'
+import { CertificateAuthority, DAY_MS } from '../../src/tls/issue.ts'
 
-const authority = new Authority('Test')
-const clients = new Authority('Clients')
+const authority = new CertificateAuthority('Test')
+const clients = new CertificateAuthority('Clients')
 const issue = (name: string, dates = {}) => authority.issue({ name, hosts: ['localhost'], ...dates })
 
 function folder() {
   const path = mkdtempSync(join(tmpdir(), 'quorate-tls-'))
   onTestFinished(() => rmSync(path, { recursive: true, force: true }))
   const files = { certFile: join(path, 'cert.pem'), keyFile: join(path, 'key.pem'), clientCaFile: join(path, 'ca.pem') }
-  const write = ({ cert, key, ca }: Partial<Credentials>) => {
+  const write = ({ cert, key, ca }: Partial<TlsCredentials>) => {
     if (cert !== undefined) writeFileSync(files.certFile, cert)
     if (key !== undefined) writeFileSync(files.keyFile, key)
     if (ca !== undefined) writeFileSync(files.clientCaFile, ca)
@@ -55,7 +55,7 @@ describe('changed files', () => {
     write({ key: third.key })
     write({ cert: third.cert })
     await eventually(() => used).toEqual([second.cert, third.cert])
-    const ca = new Authority('Other').cert
+    const ca = new CertificateAuthority('Other').cert
     write({ ca })
     await eventually(() => certificates.credentials.ca).toBe(ca)
   })
@@ -66,7 +66,7 @@ describe('changed files', () => {
     write({ ...first, ca: authority.cert })
     const { certificates, lines, used } = await watched(files)
     const { cert, key } = issue('second')
-    const halves: [Partial<Credentials>, RegExp][] = [
+    const halves: [Partial<TlsCredentials>, RegExp][] = [
       [{ cert: cert.slice(0, 300) }, /cert\.pem is not complete/],
       [{ cert: cert + authority.cert.slice(0, 300), key }, /cert\.pem is not complete/],
       [{ cert: '' }, /cert\.pem is not complete/],

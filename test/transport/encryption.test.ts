@@ -11,7 +11,14 @@ import { callerOptions } from '../../src/transport/encryption.ts'
 import { unpackRelease } from '../support/releases.ts'
 import { MAGIC } from '../../src/transport/frame.ts'
 import { CERTIFICATE, CERTIFICATE_KEY } from './support/certificate.ts'
-import { askUntilAnswered, ENCRYPTED, heartbeat, RecordingHandlers, TestCluster, until } from './support/network.ts'
+import {
+  waitForControlChannel,
+  ENCRYPTED,
+  heartbeat,
+  RecordingHandlers,
+  TestCluster,
+  until,
+} from './support/network.ts'
 import type { NodeOptions, TestNode } from './support/network.ts'
 
 /** Resolves with the error, or with undefined if the caller accepts the connection. */
@@ -70,7 +77,7 @@ async function connected(nodes: readonly TestNode[]): Promise<void> {
     for (const peer of nodes) {
       if (peer === node) continue
       await until(`${node.id} reaches ${peer.id}`, () => node.handlers.up.has(peer.id))
-      await askUntilAnswered(node.transport, peer.id)
+      await waitForControlChannel(node.transport, peer.id)
     }
 }
 

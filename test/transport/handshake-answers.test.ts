@@ -3,11 +3,11 @@ import { randomBytes } from 'node:crypto'
 import { createServer } from 'node:net'
 import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
 import { deferred } from '../../src/lib/deferred.ts'
-import type { PeerRefusal } from '../../src/node/ports.ts'
+import type { PeerRejection } from '../../src/node/ports.ts'
 import { encodeFrame, FRAME, FrameReader, MAGIC } from '../../src/transport/frame.ts'
 import type { Frame, OutgoingFrame } from '../../src/transport/frame.ts'
-import { encodeAnswer, encodeChallenge, encodeRefusal, proofOf } from '../../src/transport/handshake-codec.ts'
-import type { Refusal } from '../../src/transport/handshake-codec.ts'
+import { encodeDecision, encodeChallenge, encodeRejection, proofOf } from '../../src/transport/handshake-codec.ts'
+import type { HandshakeRejection } from '../../src/transport/handshake-codec.ts'
 import { CLUSTER, heartbeat, helloOf, RecordingHandlers, TestCluster, until } from './support/network.ts'
 import type { TestNode } from './support/network.ts'
 
@@ -19,10 +19,10 @@ beforeEach(async () => {
 
 afterEach(() => cluster.close())
 
-const refusal = (code: PeerRefusal): Refusal => ({ code, detail: 'you must stop' })
+const refusal = (code: PeerRejection): HandshakeRejection => ({ code, detail: 'you must stop' })
 
 /** Responds to the hellos of n1 with each rejection in turn, either on its own or in a verdict with an invalid MAC. */
-async function refusedBy(answer: (code: PeerRefusal, frame: Frame) => OutgoingFrame): Promise<TestNode> {
+async function refusedBy(answer: (code: PeerRejection, frame: Frame) => OutgoingFrame): Promise<TestNode> {
   const node = await cluster.start(1, { secrets: ['known to members'] })
   let calls = 0
   const server = createServer((socket) => {
@@ -47,7 +47,7 @@ async function refusedBy(answer: (code: PeerRefusal, frame: Frame) => OutgoingFr
 
 describe("an impostor at a member's address", () => {
   test('cannot stop a node with a rejection before authentication', async () => {
-    const node = await refusedBy((code) => encodeFrame(FRAME.refusal, encodeRefusal(refusal(code))))
+    const node = await refusedBy((code) => encodeFrame(FRAME.refusal, encodeRejection(refusal(code))))
     await until('it was refused', () => node.transport.stats()['handshakes_refused_by_peer']! > 2)
     expect(node.handlers.refusals).toEqual([])
   })
@@ -66,7 +66,7 @@ describe("an impostor at a member's address", () => {
         transcript.splice(0, Infinity, Buffer.from(header), challenge)
         return encodeFrame(FRAME.challenge, challenge)
       }
-      const verdict = encodeAnswer(refusal(code))
+      const verdict = encodeDecision(refusal(code))
       const proof = proofOf('a guess', 'callee', [...transcript, header, verdict])
       return encodeFrame(FRAME.verdict, Buffer.concat([proof, verdict]))
     })

@@ -84,7 +84,7 @@ describe('without sockets', () => {
 
   test('a rejection in a verdict is authenticated only if the verdict is unmodified', () => {
     const refused: Partial<HandshakeContext> = { admit: () => 'incarnation' }
-    expect(talk((frame) => frame, refused)[0]).toMatchObject({ by: 'peer', code: 'incarnation', isProven: true })
+    expect(talk((frame) => frame, refused)[0]).toMatchObject({ by: 'peer', code: 'incarnation', isAuthenticated: true })
     const MAC_BYTES = 32
     for (let at = PREFIX_BYTES; at < PREFIX_BYTES + MAC_BYTES + 60; at++) {
       const change = (frame: OutgoingFrame, number: number): OutgoingFrame => {
@@ -93,7 +93,11 @@ describe('without sockets', () => {
         return { ...frame, chunks: [bytes] }
       }
       try {
-        expect(talk(change, refused)[0], `byte ${at}`).toMatchObject({ by: 'us', code: 'secret', isProven: false })
+        expect(talk(change, refused)[0], `byte ${at}`).toMatchObject({
+          by: 'us',
+          code: 'secret',
+          isAuthenticated: false,
+        })
       } catch (error) {
         if ((error as Error).name !== 'DecodeError') throw error
       }

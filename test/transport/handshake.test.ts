@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto'
 import { connect } from 'node:net'
 import type { Socket } from 'node:net'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
-import type { MemberInfo, PeerHello, PeerRefusal } from '../../src/node/ports.ts'
+import type { MemberInfo, PeerHello, PeerRejection } from '../../src/node/ports.ts'
 import { encodeFrame, FRAME, FrameReader, MAGIC } from '../../src/transport/frame.ts'
 import { decodeHello, encodeHello, proofOf } from '../../src/transport/handshake-codec.ts'
 import { CLUSTER, heartbeat, helloOf, idOf, RecordingHandlers, TestCluster, until } from './support/network.ts'
@@ -28,7 +28,7 @@ const encrypting = (secret: string): NodeOptions => ({ secrets: [secret], self: 
 async function expectRefusal(
   node: TestNode,
   peer: string,
-  refusal: PeerRefusal,
+  refusal: PeerRejection,
   detail: string | RegExp,
 ): Promise<void> {
   await until(`${refusal} is told`, () => node.handlers.refusals.some((told) => told.peer === peer))
@@ -38,7 +38,7 @@ async function expectRefusal(
 }
 
 describe('rejections between two nodes', () => {
-  test.each<[string, NodeOptions, NodeOptions, PeerRefusal, RegExp]>([
+  test.each<[string, NodeOptions, NodeOptions, PeerRejection, RegExp]>([
     ['another cluster', { clusterId: '00000000000000c2' }, {}, 'cluster-id', /need the same --initial-cluster/],
     ['another secret', { secrets: ['one'] }, { secrets: ['two'] }, 'secret', /does not know the peer secret/],
     ['another secret, encrypted', encrypting('one'), encrypting('two'), 'secret', /does not know the peer secret/],
@@ -91,7 +91,7 @@ describe('rejections between two nodes', () => {
     one.handlers.admit = () => {
       throw new Error('a stranger became a member')
     }
-    one.transport.summon(CLUSTER, cluster.members[1]!, 1_000)
+    one.transport.fence(CLUSTER, cluster.members[1]!, 1_000)
     await until('it is called', () => seen.length > 0)
     expect(seen[0]).toMatchObject({ id: one.id, name: 'n1' })
   })

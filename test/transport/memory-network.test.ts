@@ -1,6 +1,6 @@
 // Tests that the in-memory network gives the same guarantees as the TCP transport, one delivery at a time.
 import { beforeEach, describe, expect, test } from 'vitest'
-import type { ForwardAnswer, PeerTransport } from '../../src/node/ports.ts'
+import type { ForwardResponse, PeerTransport } from '../../src/node/ports.ts'
 import { MemoryNetwork } from '../../src/testing/memory-network.ts'
 import type { Delivery } from '../../src/testing/memory-network.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
@@ -49,7 +49,7 @@ describe('the memory network', () => {
   test('drops messages in flight on a cut link, and reports pending forwards as lost', async () => {
     const [one, two] = [await start(1), await start(2)]
     await deliverAll()
-    const answers: ForwardAnswer[] = []
+    const answers: ForwardResponse[] = []
     one.transport.send([heartbeat(idOf(1), idOf(2), 4)])
     one.transport.forward(idOf(2), 1, Buffer.from('x'), (answer) => answers.push(answer))
     const question = expect(one.transport.control(idOf(2), 'cluster', null, 1_000)).rejects.toThrow('was lost')
@@ -65,7 +65,7 @@ describe('the memory network', () => {
   test('delivers responses to forwards and control requests, and times out late ones', async () => {
     const [one, two] = [await start(1), await start(2)]
     await deliverAll()
-    const answers: ForwardAnswer[] = []
+    const answers: ForwardResponse[] = []
     one.transport.forward(idOf(2), 8, Buffer.from('x'), (answer) => answers.push(answer))
     const question = one.transport.control(idOf(2), 'cluster', { a: 1 }, 1_000)
     await deliverAll()
@@ -86,7 +86,7 @@ describe('the memory network', () => {
     await deliverAll()
     expect(reborn.handlers.messages).toEqual([])
     expect(one.transport.hello(idOf(2))?.boot).toBe(9)
-    const answers: ForwardAnswer[] = []
+    const answers: ForwardResponse[] = []
     two.transport.forward(idOf(1), 1, Buffer.from('x'), (answer) => answers.push(answer))
     await Promise.resolve()
     expect(answers).toEqual([{ kind: 'unsent' }])

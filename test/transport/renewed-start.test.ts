@@ -1,7 +1,7 @@
 // A running node can increment its start number. Peers that were unavailable learn the new number from its hello, and
 // can then reject an older copy.
 import { afterEach, expect, it } from 'vitest'
-import { introduce } from '../../src/start-node.ts'
+import { peerHelloOf } from '../../src/start-node.ts'
 import { openStarts } from '../../src/storage/start-registry.ts'
 import { SimulatedFileSystem } from '../../src/testing/simulated-file-system.ts'
 import { TcpTransport } from '../../src/transport/tcp-transport.ts'
@@ -14,7 +14,7 @@ it('a peer that was unavailable receives the renewed start number in the hello',
   cluster = await TestCluster.open(2)
   const starts = await openStarts(new SimulatedFileSystem(), '/starts', (bytes) => new Uint8Array(bytes))
   const directory = { starts, incarnations: { own: '1'.repeat(32) }, identity: { foundedVersion: 1 } }
-  const self = introduce(cluster.members[0]!, 7, '', directory)
+  const self = peerHelloOf(cluster.members[0]!, 7, '', directory)
   await cluster.start(1, { make: (options) => new TcpTransport({ ...options, self }) })
 
   const heard: number[] = []

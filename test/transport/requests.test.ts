@@ -1,8 +1,8 @@
 // Tests that forwards are sent at most once and get exactly one accurate result, and that control requests complete or
 // time out.
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
-import type { ForwardAnswer } from '../../src/node/ports.ts'
-import { ENCRYPTED, askUntilAnswered, forward, TestCluster, until } from './support/network.ts'
+import type { ForwardResponse } from '../../src/node/ports.ts'
+import { ENCRYPTED, waitForControlChannel, forward, TestCluster, until } from './support/network.ts'
 import type { NodeOptions, TestNode } from './support/network.ts'
 
 let cluster: TestCluster
@@ -56,7 +56,7 @@ describe('forward', () => {
 
   test('matches out-of-order responses to their requests', async () => {
     const [one, two] = await startBoth()
-    const held: { number: number; answer: (answer: ForwardAnswer) => void }[] = []
+    const held: { number: number; answer: (answer: ForwardResponse) => void }[] = []
     two.handlers.onForward = (_from, number, _commands, answer) => void held.push({ number, answer })
     const asked = [1, 2, 3].map((number) => forward(one.transport, two.id, number, Buffer.from('x')))
     await until('all three arrive', () => held.length === 3)
@@ -69,7 +69,7 @@ describe('forward', () => {
   test('reports unsent asynchronously if there is no connection', async () => {
     const one = await cluster.start(1)
     let isReturned = false
-    const answer = new Promise<ForwardAnswer>((resolve) => {
+    const answer = new Promise<ForwardResponse>((resolve) => {
       one.transport.forward(cluster.members[1]!.id, 1, Buffer.from('x'), (told) => {
         expect(isReturned).toBe(true)
         resolve(told)
@@ -154,7 +154,7 @@ describe('forward', () => {
     ['bytes', { forwardBytesMax: 2_500 }, 1_000],
   ])('regains its full limit of %s after responses and after a broken link', async (_what, limits, size) => {
     const [one, two] = await startBoth({ limits })
-    const answers: ((answer: ForwardAnswer) => void)[] = []
+    const answers: ((answer: ForwardResponse) => void)[] = []
     two.handlers.onForward = (_from, _number, _commands, answer) => answers.push(answer)
     for (let round = 0; round < 4; round++) {
       const asked = [1, 2].map((number) => forward(one.transport, two.id, number, Buffer.alloc(size)))
@@ -165,19 +165,19 @@ describe('forward', () => {
       for (const { kind } of await Promise.all(asked)) expect(kind).toBe(round % 2 === 0 ? 'proposed' : 'lost')
       answers.length = 0
       await until('they are connected', () => one.handlers.up.has(two.id))
-      await askUntilAnswered(one.transport, two.id)
+      await waitForControlChannel(one.transport, two.id)
     }
   })
 
   test('counts and drops a response that arrives after the link broke', async () => {
     const [one, two] = await startBoth()
-    let late: ((answer: ForwardAnswer) => void) | undefined
+    let late: ((answer: ForwardResponse) => void) | undefined
     two.handlers.onForward = (_from, _number, _commands, answer) => (late = answer)
     const asked = forward(one.transport, two.id, 1, Buffer.from('x'))
     await until('it arrives', () => late !== undefined)
     two.proxy.cutAll()
     expect(await asked).toEqual({ kind: 'lost' })
-    await askUntilAnswered(one.transport, two.id)
+    await waitForControlChannel(one.transport, two.id)
     late!({ kind: 'proposed', id: { term: 1, index: 1 } })
     expect(two.transport.stats()['late_answers']).toBe(1)
   })

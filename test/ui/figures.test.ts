@@ -1,6 +1,6 @@
 // Charts in the web UI: rates and quantiles from two readings, and missing data.
 import { describe, expect, it } from 'vitest'
-import { FIGURES, seriesOf } from '../../src/ui/pure/figures.ts'
+import { CHARTS, seriesOf } from '../../src/ui/pure/figures.ts'
 import { parseMetrics, quantile, rate, total } from '../../src/ui/pure/metrics.ts'
 
 const text = (reads, slow) => `# HELP requests_total Requests
@@ -52,7 +52,7 @@ const reading = (at, revision, metrics) => ({
 describe('a chart', () => {
   it('has one line per name, with gaps for missing data', () => {
     const shown = Object.fromEntries(
-      FIGURES.map((figure) => [figure.title, seriesOf(figure, [reading(10, 5), reading(12, 25), reading(14, 25)])]),
+      CHARTS.map((figure) => [figure.title, seriesOf(figure, [reading(10, 5), reading(12, 25), reading(14, 25)])]),
     )
     expect(shown['Changes of the store']).toEqual({
       names: ['all nodes'],
@@ -77,7 +77,7 @@ describe('a chart', () => {
     const more = parseMetrics(
       'quorate_http_requests_total{method="GET",route="/v1/kv"} 8\nquorate_http_requests_total{method="PUT"} 1',
     )
-    const series = seriesOf(FIGURES[1], [reading(10, 5), reading(12, 5, requests), reading(14, 5, more)])
+    const series = seriesOf(CHARTS[1], [reading(10, 5), reading(12, 5, requests), reading(14, 5, more)])
     expect(series).toEqual({
       names: ['reads', 'writes', 'batches'],
       data: [

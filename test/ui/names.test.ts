@@ -1,7 +1,7 @@
 // Key names in the web UI: unambiguous display of arbitrary bytes, and URLs.
 import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { addressOf, parseAddress } from '../../src/ui/pure/address.ts'
+import { hashOf, parseRoute } from '../../src/ui/pure/address.ts'
 import { ageOf } from '../../src/ui/pure/moments.ts'
 import {
   folderOf,
@@ -11,7 +11,7 @@ import {
   labelOf,
   parentOf,
   spellingsOf,
-  stepTo,
+  childFolderOf,
   textOfKey,
   toBase64url,
 } from '../../src/ui/pure/names.ts'
@@ -25,9 +25,9 @@ describe('a key', () => {
         expect(toBase64url(key)).toBe(Buffer.from(key, 'latin1').toString('base64url'))
         expect(fromBase64url(toBase64url(key))).toBe(key)
         const place = { view: 'keys', prefix, key } as const
-        expect(parseAddress(addressOf(place))).toEqual(place)
+        expect(parseRoute(hashOf(place))).toEqual(place)
         const past = { ...place, isPast: true }
-        expect(parseAddress(addressOf(past))).toEqual(past)
+        expect(parseRoute(hashOf(past))).toEqual(past)
       }),
     )
   })
@@ -71,7 +71,7 @@ describe('a list of names', () => {
     ['a/', 'a/', undefined],
     ['b/c/', 'a/', undefined],
   ])('after leaving %j for %j, the selection is %j', (left, folder, step) => {
-    expect(stepTo(left, folder)).toBe(step)
+    expect(childFolderOf(left, folder)).toBe(step)
   })
 })
 
@@ -92,9 +92,9 @@ it('computes an age even if one clock pauses or is set back', () => {
 
 describe('a URL fragment', () => {
   it('opens a view, folder and key, and defaults to all keys', () => {
-    expect(parseAddress('#/live/web/')).toEqual({ view: 'live', prefix: 'web/', key: undefined })
-    expect(parseAddress('#/keys/web/?key=web/a%3Fb')).toEqual({ view: 'keys', prefix: 'web/', key: 'web/a?b' })
+    expect(parseRoute('#/live/web/')).toEqual({ view: 'live', prefix: 'web/', key: undefined })
+    expect(parseRoute('#/keys/web/?key=web/a%3Fb')).toEqual({ view: 'keys', prefix: 'web/', key: 'web/a?b' })
     for (const hash of ['', '#', '#/nonsense/'])
-      expect(parseAddress(hash)).toEqual({ view: 'keys', prefix: '', key: undefined })
+      expect(parseRoute(hash)).toEqual({ view: 'keys', prefix: '', key: undefined })
   })
 })

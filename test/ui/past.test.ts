@@ -1,7 +1,7 @@
 // History in the web UI: grouping changes into timeline rows, and formatting their times and values.
 import { describe, expect, it } from 'vitest'
 import { comparable } from '../../src/ui/pure/json-text.ts'
-import { changeOf, dateOf, lineOf, stepsOf } from '../../src/ui/pure/past.ts'
+import { changeOf, dateOf, previewOf, stepsOf } from '../../src/ui/pure/past.ts'
 
 /** `minute` is an offset from an arbitrary hour. */
 const change = (revision, key, minute, more = {}) =>
@@ -63,7 +63,7 @@ it.each([
   [{ value64: '_w' }, 'binary'],
   [{ value: '' }, 'empty'],
 ])('the value %j has the preview %j', (document, line) => {
-  expect(lineOf(document)).toBe(line)
+  expect(previewOf(document)).toBe(line)
 })
 
 it.each([

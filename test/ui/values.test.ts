@@ -2,7 +2,7 @@
 import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { decodeText, head, hexDump, lineSeparatorOf } from '../../src/ui/pure/bytes.ts'
-import { compact, findFault, format, layOut } from '../../src/ui/pure/json-text.ts'
+import { compact, findSyntaxError, format, prettyPrint } from '../../src/ui/pure/json-text.ts'
 
 const isJson = (text) => {
   try {
@@ -41,13 +41,13 @@ describe('JSON', () => {
     fc.assert(
       fc.property(fc.array(fc.constantFrom(...pieces), { maxLength: 9 }), (parts) => {
         const text = parts.join('')
-        expect([text, findFault(text) === undefined]).toEqual([text, isJson(text)])
+        expect([text, findSyntaxError(text) === undefined]).toEqual([text, isJson(text)])
       }),
       { numRuns: 5_000 },
     )
     fc.assert(
       fc.property(fc.json(), (text) => {
-        expect(findFault(text)).toBeUndefined()
+        expect(findSyntaxError(text)).toBeUndefined()
       }),
     )
   })
@@ -61,11 +61,11 @@ describe('JSON', () => {
     ['[1', 2, 'the text ends too early'],
     ['', 0, 'the text ends too early'],
   ])('%j has a syntax error at %i', (text, at, reason) => {
-    expect(findFault(text)).toEqual({ at, line: 1, reason })
+    expect(findSyntaxError(text)).toEqual({ at, line: 1, reason })
   })
 
   it('reports the line of a syntax error', () => {
-    expect(findFault('{\n\n  x')).toMatchObject({ at: 5, line: 3 })
+    expect(findSyntaxError('{\n\n  x')).toMatchObject({ at: 5, line: 3 })
   })
 
   it('preserves every number, name and escape when formatted', () => {
@@ -129,12 +129,12 @@ describe('bytes', () => {
 
 describe('JSON formatting', () => {
   it('preserves every token and line ending, including the final one', () => {
-    expect(layOut('{"n":1.0}\r\n')).toBe('{\r\n  "n": 1.0\r\n}\r\n')
+    expect(prettyPrint('{"n":1.0}\r\n')).toBe('{\r\n  "n": 1.0\r\n}\r\n')
     expect(compact('{\n  "n": 1.0,\n  "a b": [ ]\n}\n')).toBe('{"n":1.0,"a b":[]}\n')
-    expect(layOut('{"n":')).toBe('{"n":')
+    expect(prettyPrint('{"n":')).toBe('{"n":')
     fc.assert(
       fc.property(fc.json(), (text) => {
-        expect(layOut(compact(text))).toBe(layOut(text))
+        expect(prettyPrint(compact(text))).toBe(prettyPrint(text))
       }),
     )
   })

@@ -1,6 +1,6 @@
 // How the web UI describes the cluster, and which operator actions it offers.
 import { describe, expect, it } from 'vitest'
-import { finishUpgrade, ordersFor, takeChangeBack } from '../../src/ui/pure/orders.ts'
+import { finishUpgradeAction, actionsFor, cancelChangeAction } from '../../src/ui/pure/orders.ts'
 import { changeText, duration, holderOf, size, stateOf, summarize } from '../../src/ui/pure/words.ts'
 
 const member = (name, more = {}) => ({
@@ -104,7 +104,7 @@ it.each([
   expect(holderOf(owner)).toBe(text)
 })
 
-const names = (facts, status = cluster(1)) => ordersFor(member('n2', facts), status).map(({ name }) => name)
+const names = (facts, status = cluster(1)) => actionsFor(member('n2', facts), status).map(({ name }) => name)
 
 describe('operator actions', () => {
   it('are those that apply to the member', () => {
@@ -116,19 +116,19 @@ describe('operator actions', () => {
   })
 
   it('can cancel a membership change while there is a leader', () => {
-    expect(takeChangeBack(cluster(1))).toBeUndefined()
-    expect(takeChangeBack(cluster(null, undefined, { change: 'x' }))).toBeUndefined()
-    expect(takeChangeBack(cluster(1, undefined, { change: 'x' }))).toMatchObject({
+    expect(cancelChangeAction(cluster(1))).toBeUndefined()
+    expect(cancelChangeAction(cluster(null, undefined, { change: 'x' }))).toBeUndefined()
+    expect(cancelChangeAction(cluster(1, undefined, { change: 'x' }))).toMatchObject({
       method: 'DELETE',
       path: '/v1/cluster/change',
     })
   })
 
   it('can finish an upgrade once all members support it', () => {
-    expect(finishUpgrade(cluster(1))).toBeUndefined()
-    expect(finishUpgrade(cluster(1, undefined, { clusterVersion: 3 }))?.path).toBe('/v1/cluster/version')
+    expect(finishUpgradeAction(cluster(1))).toBeUndefined()
+    expect(finishUpgradeAction(cluster(1, undefined, { clusterVersion: 3 }))?.path).toBe('/v1/cluster/version')
     expect(
-      finishUpgrade(cluster(1, [member('n1'), member('n2', { supports: null })], { clusterVersion: 3 })),
+      finishUpgradeAction(cluster(1, [member('n1'), member('n2', { supports: null })], { clusterVersion: 3 })),
     ).toBeUndefined()
   })
 })

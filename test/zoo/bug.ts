@@ -23,7 +23,7 @@ export interface Bug {
 }
 
 /** A trap that nothing can fall into yet. */
-export interface Waiting {
+export interface PendingBug {
   readonly id: string
   readonly what: string
   readonly waitsFor: string

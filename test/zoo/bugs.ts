@@ -1,5 +1,5 @@
 // The whole zoo: bugs that can be planted, and traps that wait for the feature that could fall into them.
-import type { Bug, Waiting } from './bug.ts'
+import type { Bug, PendingBug } from './bug.ts'
 import { DATA_MODEL_BUGS } from './bugs/data-model.ts'
 import { DIVERGENCE_BUGS } from './bugs/divergence.ts'
 import { ENCRYPTION_BUGS } from './bugs/encryption.ts'
@@ -10,7 +10,7 @@ import { MEMBERSHIP_BUGS } from './bugs/membership.ts'
 import { MEMBER_BUGS } from './bugs/members.ts'
 import { NODE_BUGS } from './bugs/node.ts'
 import { RAFT_BUGS } from './bugs/raft.ts'
-import { SECOND_TIME_BUGS } from './bugs/second-time.ts'
+import { STALE_STATE_BUGS } from './bugs/second-time.ts'
 import { STORAGE_BUGS } from './bugs/storage.ts'
 import { VERSION_BUGS } from './bugs/versions.ts'
 
@@ -27,9 +27,9 @@ export const BUGS: readonly Bug[] = [
   ...HTTPS_BUGS,
   ...ETCD_BUGS,
   ...MEMBER_BUGS,
-  ...SECOND_TIME_BUGS,
+  ...STALE_STATE_BUGS,
 ]
 
-export const WAITING: readonly Waiting[] = [
+export const PENDING_BUGS: readonly PendingBug[] = [
   { id: 'R6', what: 'a lease is trusted after a pause', waitsFor: 'lease reads, which are decided against' },
 ]

@@ -14,7 +14,7 @@ const HUNTS_MAX = 12
 /** Of what a process prints, the end may tell why it ended. */
 const OUTPUT_MAX = 2_000
 
-export interface Catch {
+export interface Detection {
   readonly suite: string
   /** `broken`: the suite could not run at all. */
   readonly result: 'caught' | 'survived' | 'hung' | 'broken'
@@ -31,11 +31,11 @@ interface Found {
 }
 
 /** As many processes as there are hunts at a time. */
-export class Hunters {
+export class MutationRunners {
   readonly #idle: Hunter[] = []
 
   /** Without a bug the suite runs on the sources as they are. */
-  async hunt(bug: Bug | undefined, suite: string): Promise<Catch> {
+  async hunt(bug: Bug | undefined, suite: string): Promise<Detection> {
     const hunter = this.#idle.pop() ?? new Hunter()
     const startMs = performance.now()
     const narrowedTo = suite === bug?.suites[0] ? bug?.narrowedTo : undefined
@@ -50,7 +50,7 @@ export class Hunters {
   }
 }
 
-function judge(found: Found | 'hung'): Pick<Catch, 'result' | 'evidence'> {
+function judge(found: Found | 'hung'): Pick<Detection, 'result' | 'evidence'> {
   if (found === 'hung') return { result: 'hung', evidence: `no end after ${PATIENCE_MS / 1_000} s` }
   if (found.failed !== undefined) return { result: 'caught', evidence: evidenceOf(found.failed) }
   return { result: found.passed > 0 ? 'survived' : 'broken', evidence: found.errors.join('\n') }

@@ -3,19 +3,19 @@
 import { env } from 'node:process'
 import { afterAll, describe, expect, test } from 'vitest'
 import { BUGS } from './bugs.ts'
-import { Hunters } from './hunt.ts'
-import { Control, huntBySimulation } from './simulation.ts'
+import { MutationRunners } from './hunt.ts'
+import { Control, detectBySimulation } from './simulation.ts'
 
 const [part = 1, parts = 1] = (env['QUORATE_HUNTS'] ?? '').split('/').filter(Boolean).map(Number)
 const STARRED = BUGS.filter(({ isStarred }) => isStarred === true).filter((_, at) => at % parts === part - 1)
 
-const hunters = new Hunters()
-afterAll(() => hunters.close())
+const runners = new MutationRunners()
+afterAll(() => runners.close())
 
 describe('the zoo', () => {
   test.concurrent('a bug that was planted is gone in the next hunt, although the same process does both', async () => {
     const bug = BUGS.find(({ id }) => id === 'R1')!
-    const own = new Hunters()
+    const own = new MutationRunners()
     try {
       expect(await own.hunt(bug, bug.suites[0]!)).toMatchObject({ result: 'caught' })
       expect(await own.hunt(undefined, bug.suites[0]!)).toMatchObject({ result: 'survived', evidence: '' })
@@ -28,7 +28,7 @@ describe('the zoo', () => {
     const bug = BUGS.find(({ id }) => id === 'E1a')!
     const control = new Control()
     try {
-      const verdict = await huntBySimulation(bug, { runs: 1, seedsMax: 5, secondsMax: 60 }, control)
+      const verdict = await detectBySimulation(bug, { runs: 1, seedsMax: 5, secondsMax: 60 }, control)
       expect(verdict.runs[0]?.evidence).toMatch(/vote .* is not durable/)
       expect(verdict.medianSeeds).toBeLessThanOrEqual(5)
     } finally {
@@ -39,7 +39,7 @@ describe('the zoo', () => {
   test.concurrent.each(STARRED.map((bug) => [bug.id, bug.what, bug] as const))(
     '%s (%s) is caught',
     async (_id, _what, bug) => {
-      const { result, evidence } = await hunters.hunt(bug, bug.suites[0]!)
+      const { result, evidence } = await runners.hunt(bug, bug.suites[0]!)
       if (result !== 'caught') throw new Error(`${result}: ${evidence}`)
     },
     150_000,

@@ -11,13 +11,13 @@ const ROOT = fileURLToPath(new URL('../..', import.meta.url))
 /** All that the simulation imports. */
 const PARTS = ['package.json', 'tsconfig.json', 'src', 'test/sim', 'test/kv', 'test/linearizability', 'test/support']
 
-export interface PlantedTree {
+export interface MutatedTree {
   readonly root: string
   remove(): void
 }
 
 /** Without a bug: a plain copy. It goes with the process at the latest. */
-export function plantTree(bug: Bug | undefined): PlantedTree {
+export function createMutatedTree(bug: Bug | undefined): MutatedTree {
   const root = mkdtempSync(join(tmpdir(), 'quorate-zoo-'))
   for (const part of PARTS) cpSync(join(ROOT, part), join(root, part), { recursive: true })
   symlinkSync(join(ROOT, 'node_modules'), join(root, 'node_modules'))

@@ -3,7 +3,7 @@
 import { fork } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
 import { join } from 'node:path'
-import type { SeedOrder, SeedReport } from '../sim/campaign.ts'
+import type { SeedTask, SeedReport } from '../sim/campaign.ts'
 
 /** A seed takes about a second of CPU time. One that takes so long hangs, which is no proof on a busy machine. */
 const PATIENCE_MS = 120_000
@@ -41,7 +41,7 @@ export class SeedProcess {
       child.once('error', (error) => lost(error.message))
       child.once('exit', (code) => lost(`the process ended with ${code}`))
       child.once('message', ({ failure, cpuSeconds }: SeedReport) => end({ failure, isLate: false, cpuSeconds }))
-      child.send({ seed, choice: {}, isChecked: false } satisfies SeedOrder)
+      child.send({ seed, choice: {}, isChecked: false } satisfies SeedTask)
     })
   }
 

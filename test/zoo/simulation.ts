@@ -1,8 +1,8 @@
 // Hunts one bug by simulation: seeds run on sources in which it is planted until one fails that passes without it. Several runs, of
 // seeds that no other run has, show whether that was luck. A bug that survives the first run counts as a survivor.
 import type { Bug } from './bug.ts'
-import { plantTree } from './planted-tree.ts'
-import type { PlantedTree } from './planted-tree.ts'
+import { createMutatedTree } from './planted-tree.ts'
+import type { MutatedTree } from './planted-tree.ts'
 import { SeedProcess } from './seed-process.ts'
 
 export interface Effort {
@@ -33,7 +33,7 @@ const firstSeed = (run: number): number => 10_000_000 * (run + 1)
 
 /** The same sources without a bug, to see that a seed fails because of it. */
 export class Control {
-  readonly #tree: PlantedTree = plantTree(undefined)
+  readonly #tree: MutatedTree = createMutatedTree(undefined)
   readonly #process = new SeedProcess(this.#tree.root)
   #last: Promise<unknown> = Promise.resolve()
 
@@ -50,8 +50,8 @@ export class Control {
   }
 }
 
-export async function huntBySimulation(bug: Bug, effort: Effort, control: Control): Promise<Verdict> {
-  const tree = plantTree(bug)
+export async function detectBySimulation(bug: Bug, effort: Effort, control: Control): Promise<Verdict> {
+  const tree = createMutatedTree(bug)
   const process = new SeedProcess(tree.root)
   const runs: Run[] = []
   try {

@@ -2,14 +2,14 @@
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, test } from 'vitest'
-import { BUGS, WAITING } from './bugs.ts'
+import { BUGS, PENDING_BUGS } from './bugs.ts'
 import { applyPatch } from './plant.ts'
 
 const read = (file: string): string => readFileSync(fileURLToPath(new URL(`../../${file}`, import.meta.url)), 'utf8')
 
 describe('the zoo', () => {
   test('holds at least 45 bugs, each with a name of its own', () => {
-    const ids = [...BUGS, ...WAITING].map(({ id }) => id)
+    const ids = [...BUGS, ...PENDING_BUGS].map(({ id }) => id)
     expect(ids.length).toBeGreaterThanOrEqual(45)
     expect(new Set(ids).size).toBe(ids.length)
   })

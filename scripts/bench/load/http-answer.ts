@@ -4,7 +4,7 @@
 /** Number of characters kept from an error response. */
 const SAMPLE_CHARS = 300
 
-export class AnswerReader {
+export class ResponseParser {
   /** Status of the last complete response. */
   status = 0
   /** Start of the body if the status is an error. */

@@ -4,7 +4,7 @@ import { connect } from 'node:net'
 import type { Socket } from 'node:net'
 import { connect as connectTls, createSecureContext } from 'node:tls'
 import type { SecureContext } from 'node:tls'
-import { AnswerReader } from './http-answer.ts'
+import { ResponseParser } from './http-answer.ts'
 
 /** Shared by all sockets. Each read is processed before the next begins, so connections need no separate buffers. */
 const readBuffer = Buffer.allocUnsafe(256 * 1024)
@@ -30,7 +30,7 @@ export interface ConnectionEvents {
 export class HttpConnection {
   readonly target: Target
   readonly #events: ConnectionEvents
-  #reader = new AnswerReader()
+  #reader = new ResponseParser()
   #socket: Socket | undefined
   #isOpen = false
   isBusy = false
@@ -46,7 +46,7 @@ export class HttpConnection {
 
   open(): void {
     if (this.#socket !== undefined) return
-    this.#reader = new AnswerReader()
+    this.#reader = new ResponseParser()
     const socket = this.target.caFile === undefined ? this.#connect() : this.#connectTls(this.target.caFile)
     this.#socket = socket
     socket.once(this.target.caFile === undefined ? 'connect' : 'secureConnect', () => {

@@ -13,7 +13,7 @@ import { NATS_INSTALL } from '../systems/nats.ts'
 import type { RunningSystem, System } from '../systems/system.ts'
 import { ZOOKEEPER_INSTALL } from '../systems/zookeeper.ts'
 import { DEFAULTS, LEAD_IN_SECONDS, fillKeys } from './drivers.ts'
-import type { BenchContext, FurtherStore } from './part.ts'
+import type { BenchContext, AdditionalStore } from './part.ts'
 
 export type Kind = 'put' | 'get'
 
@@ -27,10 +27,10 @@ export interface Drive {
 }
 
 /** The protocol or client used to reach a store. */
-export type Way = 'http' | 'client' | 'client-txn' | 'grpc' | 'txn' | 'json' | 'nats' | 'zookeeper' | 'ceiling'
+export type DriveMode = 'http' | 'client' | 'client-txn' | 'grpc' | 'txn' | 'json' | 'nats' | 'zookeeper' | 'ceiling'
 
 export interface Contender {
-  readonly way: Way
+  readonly way: DriveMode
   readonly name: string
   readonly system: RunningSystem
   readonly kinds: readonly Kind[]
@@ -38,7 +38,7 @@ export interface Contender {
   drive(this: void, drive: Drive): Promise<LoadResult>
 }
 
-export interface Field {
+export interface Contenders {
   readonly contenders: readonly Contender[]
   readonly systems: readonly RunningSystem[]
   /** Missing packages and how to install them. */
@@ -62,7 +62,7 @@ const FILLERS = 64
 const txnClients = ({ isShort }: BenchContext): readonly number[] => (isShort ? TXN_CLIENTS.slice(0, 1) : TXN_CLIENTS)
 
 /** Starts all stores with fresh data in separate directories, and fills them. */
-export async function startField(context: BenchContext): Promise<Field> {
+export async function startContenders(context: BenchContext): Promise<Contenders> {
   const systems: RunningSystem[] = []
   const requests = temporaryFolder('requests')
   const stop = async (): Promise<void> => {
@@ -159,7 +159,7 @@ function theirs(context: BenchContext, system: RunningSystem, folder: string): C
 /** Fills the store here, because the first write creates what the generator needs: a bucket or parent nodes. */
 async function further(
   way: 'nats' | 'zookeeper',
-  { system: store, load }: FurtherStore,
+  { system: store, load }: AdditionalStore,
   system: RunningSystem,
 ): Promise<Contender> {
   const common = { endpoints: system.urls, keys: BENCH_KEYS, valueBytes: BENCH_VALUE_BYTES }

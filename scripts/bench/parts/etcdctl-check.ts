@@ -11,7 +11,7 @@ import { runClientLoad } from '../load/client-run.ts'
 import type { LoadResult } from '../load/load-result.ts'
 import { runLoad, targetOf } from '../load/run-load.ts'
 import { compactHistory } from '../systems/quorate.ts'
-import { atRest } from '../systems/system.ts'
+import { waitUntilIdle } from '../systems/system.ts'
 import type { RunningSystem } from '../systems/system.ts'
 import { Attempts } from './attempt.ts'
 import type { BenchContext, Part, PartResult } from './part.ts'
@@ -104,7 +104,7 @@ async function ours(context: BenchContext, running: RunningSystem, way: 'client'
   context.progress(`${name}: warming up`)
   await drive({ seconds: context.isShort ? SHORT_WARM_UP_SECONDS : WARM_UP_SECONDS, keys: WARM_UP_KEYS, rate: 0 })
   await compactHistory(running, 0)
-  await atRest(running)
+  await waitUntilIdle(running)
   context.progress(`${name}: ${RATE} puts a second for ${seconds} s`)
   const sample = judged(name, await drive({ seconds, rate: RATE }))
   context.progress(`${name}: ${describe(sample)}`)

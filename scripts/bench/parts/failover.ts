@@ -8,7 +8,7 @@ import type { Row } from './failover/report.ts'
 import { KILL, PARTITION, STOP, TRANSFER } from './failover/faults.ts'
 import type { Fault } from './failover/faults.ts'
 import { PeerNetwork } from './failover/peer-network.ts'
-import { calmRate, runSeries } from './failover/series.ts'
+import { steadyRate, runSeries } from './failover/series.ts'
 import { Attempts } from './attempt.ts'
 import type { BenchContext, Part, PartResult } from './part.ts'
 
@@ -136,7 +136,7 @@ class Stage {
   async add(row: Row, fault: Fault, count: number, seed: number): Promise<void> {
     const { dialect } = this.candidate
     const cluster = { system: this.#system ?? (await this.#start()), dialect, network: this.#network }
-    if (this.#rate === 0) this.#rate = await calmRate(cluster)
+    if (this.#rate === 0) this.#rate = await steadyRate(cluster)
     const { gaps, successes, errors, history } = await runSeries({ cluster, fault, count, seed, rate: this.#rate })
     row.gaps.push(...gaps)
     row.rate = this.#rate

@@ -12,7 +12,7 @@ import { BENCH_VALUE_BYTES } from '../load/requests.ts'
 import { CpuMeter } from '../measure.ts'
 import { summarize } from '../statistics.ts'
 import { BIN } from '../systems/quorate.ts'
-import { atRest } from '../systems/system.ts'
+import { waitUntilIdle } from '../systems/system.ts'
 import type { RunningSystem } from '../systems/system.ts'
 import { Attempts } from './attempt.ts'
 import { assertClean, fillKeys } from './drivers.ts'
@@ -82,7 +82,7 @@ async function run(context: BenchContext): Promise<PartResult> {
       context.progress(`listings: filling ${store.name}`)
       await fillKeys(context, system, isOurs ? 'quorate' : 'etcd', { keys: KEYS, valueBytes: BENCH_VALUE_BYTES })
     }
-    for (const { system } of stores) await atRest(system)
+    for (const { system } of stores) await waitUntilIdle(system)
     // The first round is a JIT warm-up and is not counted.
     for (let round = 0; round <= context.rounds; round++)
       for (const what of WHAT)

@@ -21,7 +21,7 @@ export interface Point {
   readonly half: LoadResult
 }
 
-export interface Place {
+export interface PointOptions {
   readonly driver: Driver
   readonly system: RunningSystem
   readonly variable: string
@@ -31,7 +31,7 @@ export interface Place {
 
 export async function measurePoint(
   context: BenchContext,
-  { driver, system, variable, x, rounds }: Place,
+  { driver, system, variable, x, rounds }: PointOptions,
   request: Omit<DriveRequest, 'kind'>,
 ): Promise<Point[]> {
   const points: Point[] = []

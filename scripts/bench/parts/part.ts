@@ -10,8 +10,8 @@ export interface BenchContext {
   /** Path of the load generator with etcd's Go client; undefined if it cannot be built. */
   readonly etcdLoad: string | undefined
   /** Measured for throughput only. Undefined if the store or its load generator is missing. */
-  readonly nats: FurtherStore | undefined
-  readonly zookeeper: FurtherStore | undefined
+  readonly nats: AdditionalStore | undefined
+  readonly zookeeper: AdditionalStore | undefined
   readonly hasWrk: boolean
   /** Repetitions of each measurement. */
   readonly rounds: number
@@ -32,7 +32,7 @@ export interface BenchContext {
 }
 
 /** A store that is measured for throughput only, with the path of its load generator. */
-export interface FurtherStore {
+export interface AdditionalStore {
   readonly system: System
   readonly load: string
 }

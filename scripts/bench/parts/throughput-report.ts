@@ -3,7 +3,7 @@ import { spread } from '../goals.ts'
 import type { GoalId, Reached } from '../goals.ts'
 import { pairwiseRatio, summarize } from '../statistics.ts'
 import type { Summary } from '../statistics.ts'
-import type { Kind, Way } from './contenders.ts'
+import type { Kind, DriveMode } from './contenders.ts'
 import type { Table } from './part.ts'
 import type { Measurement } from './throughput.ts'
 
@@ -11,7 +11,7 @@ const whole = (value: number): string => Math.round(value).toLocaleString('en-US
 const times = (value: number): string => `${value.toFixed(2)}x`
 
 interface Workload {
-  readonly way: Way
+  readonly way: DriveMode
   readonly kind: Kind
   readonly clients: number
 }
@@ -93,7 +93,7 @@ function ratio(
 
 const perSecond = ({ result }: Measurement): number => result.perSecond
 const medianLatency = ({ result }: Measurement): number => result.latency.p50
-const at = (way: Way, kind: Kind, clients: number): Workload => ({ way, kind, clients })
+const at = (way: DriveMode, kind: Kind, clients: number): Workload => ({ way, kind, clients })
 
 export function throughputGoals(measurements: readonly Measurement[]): Reached[] {
   const rows: Reached[] = []

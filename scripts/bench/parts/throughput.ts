@@ -6,13 +6,13 @@ import type { LoadResult } from '../load/load-result.ts'
 import { median } from '../statistics.ts'
 import type { RunningSystem } from '../systems/system.ts'
 import { Attempts } from './attempt.ts'
-import { startField } from './contenders.ts'
-import type { Contender, Kind, Way } from './contenders.ts'
+import { startContenders } from './contenders.ts'
+import type { Contender, Kind, DriveMode } from './contenders.ts'
 import type { BenchContext, Part, PartResult } from './part.ts'
 import { throughputGoals, throughputTables } from './throughput-report.ts'
 
 export interface Measurement {
-  readonly way: Way
+  readonly way: DriveMode
   readonly name: string
   readonly kind: Kind
   readonly clients: number
@@ -44,7 +44,7 @@ export const throughput: Part = {
 
 async function run(context: BenchContext): Promise<PartResult> {
   const attempts = new Attempts(context, 'throughput')
-  const field = await startField(context)
+  const field = await startContenders(context)
   try {
     await attempts.make('warming up', () => warmUp(context, field.contenders))
     const measurements: Measurement[] = []

@@ -2,7 +2,7 @@
 // so ratios within a round remain valid even if the machine's speed drifts.
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { Authority } from '../../../src/tls/issue.ts'
+import { CertificateAuthority } from '../../../src/tls/issue.ts'
 import { removeFolder, temporaryFolder } from '../cleanup.ts'
 import { spread } from '../goals.ts'
 import { runClientLoad } from '../load/client-run.ts'
@@ -32,7 +32,7 @@ interface Request {
   readonly seed: number
 }
 
-interface Way {
+interface DriveMode {
   readonly name: string
   readonly system: RunningSystem
   /** Calls `onStart` when all connections are open: handshakes are not measured. */
@@ -99,7 +99,7 @@ async function run(context: BenchContext): Promise<PartResult> {
 }
 
 function writeCertificates(folder: string): TlsFiles {
-  const authority = new Authority('Quorate benchmark')
+  const authority = new CertificateAuthority('Quorate benchmark')
   const { cert, key } = authority.issue({ name: 'benchmark', hosts: ['127.0.0.1'] })
   const files = { caFile: join(folder, 'ca.pem'), certFile: join(folder, 'cert.pem'), keyFile: join(folder, 'key.pem') }
   writeFileSync(files.caFile, authority.cert)
@@ -120,9 +120,9 @@ async function waysOf(
   context: BenchContext,
   { caFile }: TlsFiles,
   start: (system: System) => Promise<RunningSystem>,
-): Promise<readonly Way[]> {
+): Promise<readonly DriveMode[]> {
   const common = { keys: BENCH_KEYS, valueBytes: BENCH_VALUE_BYTES }
-  const overHttp = (name: string, system: RunningSystem, dialect: 'quorate' | 'etcd'): Way => ({
+  const overHttp = (name: string, system: RunningSystem, dialect: 'quorate' | 'etcd'): DriveMode => ({
     name,
     system,
     drive: (scheme, request, onStart) => {
@@ -132,7 +132,7 @@ async function waysOf(
   })
   const ours = await start(context.quorate)
   await fillKeys(context, ours, 'quorate', DEFAULTS)
-  const client: Way = {
+  const client: DriveMode = {
     name: 'Quorate, TypeScript client',
     system: ours,
     drive: (scheme, request, onStart) => {
@@ -148,7 +148,7 @@ async function waysOf(
   if (etcdLoad === undefined) return [...ways, overHttp('etcd, JSON over HTTP', theirs, 'etcd')]
   // Go programs trust the CAs in the file that this variable names.
   process.env['SSL_CERT_FILE'] = caFile
-  const go: Way = {
+  const go: DriveMode = {
     name: 'etcd, Go client',
     system: theirs,
     drive: (scheme, { kind, ...request }) =>
@@ -164,7 +164,7 @@ async function waysOf(
 }
 
 async function measure(
-  { name, system, drive }: Way,
+  { name, system, drive }: DriveMode,
   scheme: Scheme,
   { round, ...request }: Omit<Request, 'seed'> & { readonly round: number },
 ): Promise<Measurement> {

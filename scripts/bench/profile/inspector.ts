@@ -87,8 +87,8 @@ class Session {
   }
 
   static async open(port: number): Promise<Session> {
-    const answer = await request(`http://127.0.0.1:${port}/json/list`)
-    const [target] = (await answer.body.json()) as readonly { readonly webSocketDebuggerUrl: string }[]
+    const response = await request(`http://127.0.0.1:${port}/json/list`)
+    const [target] = (await response.body.json()) as readonly { readonly webSocketDebuggerUrl: string }[]
     if (target === undefined) throw new Error(`no process to inspect at port ${port}`)
     const socket = new WebSocket(target.webSocketDebuggerUrl)
     await new Promise<void>((resolve, reject) => {

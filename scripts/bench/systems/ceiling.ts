@@ -33,8 +33,8 @@ export const ceiling: System = {
 
 async function isAnswering(url: string): Promise<boolean> {
   try {
-    const answer = await request(url, { headersTimeout: 1_000 })
-    await answer.body.dump()
+    const response = await request(url, { headersTimeout: 1_000 })
+    await response.body.dump()
     return true
   } catch {
     // Not listening yet. The caller polls.

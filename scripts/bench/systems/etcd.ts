@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { request } from 'undici'
 import { freePorts, ServerProcess } from './server-process.ts'
-import { peerDoors, startedSystem, until } from './system.ts'
+import { peerAddresses, startedSystem, until } from './system.ts'
 import type { RunningNode, RunningSystem, StartOptions, System } from './system.ts'
 
 export const ETCD_INSTALL = 'apt-get install etcd-server etcd-client'
@@ -32,7 +32,7 @@ export async function findEtcd(): Promise<System | undefined> {
 
 async function start(dir: string, options: StartOptions): Promise<RunningSystem> {
   const ports = await freePorts(3 * options.nodes)
-  const doors = await peerDoors(ports, options)
+  const doors = await peerAddresses(ports, options)
   const members = doors.map((door, at) => `m${at + 1}=http://127.0.0.1:${door}`).join(',')
   const nodes = doors.map((door, at) => {
     const name = `m${at + 1}`
@@ -86,9 +86,9 @@ async function isLeader({ url }: RunningNode): Promise<boolean> {
 async function ask(url: string, method: 'GET' | 'POST'): Promise<Record<string, unknown> | undefined> {
   try {
     const body = method === 'POST' ? '{}' : null
-    const answer = await request(url, { method, body, headersTimeout: 1_000, bodyTimeout: 1_000 })
-    const json = (await answer.body.json()) as Record<string, unknown>
-    return answer.statusCode === 200 ? json : undefined
+    const response = await request(url, { method, body, headersTimeout: 1_000, bodyTimeout: 1_000 })
+    const json = (await response.body.json()) as Record<string, unknown>
+    return response.statusCode === 200 ? json : undefined
   } catch {
     // Down, stopped or starting. The caller polls.
     return undefined

@@ -65,9 +65,9 @@ const node = (given: Omit<RunningNode, 'ready'>, monitor: string): NatsNode => (
 
 async function ask(url: string): Promise<Record<string, unknown> | undefined> {
   try {
-    const answer = await request(url, { headersTimeout: 1_000, bodyTimeout: 1_000 })
-    const json = (await answer.body.json()) as Record<string, unknown>
-    return answer.statusCode === 200 ? json : undefined
+    const response = await request(url, { headersTimeout: 1_000, bodyTimeout: 1_000 })
+    const json = (await response.body.json()) as Record<string, unknown>
+    return response.statusCode === 200 ? json : undefined
   } catch {
     // Down or starting. The caller polls.
     return undefined

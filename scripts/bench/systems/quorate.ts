@@ -8,7 +8,7 @@ import { childEnvironment } from '../../../src/cli/dev/dev-plan.ts'
 import { Client } from '../../../src/client/index.ts'
 import { VERSION } from '../../../src/version.ts'
 import { freePorts, ServerProcess } from './server-process.ts'
-import { peerDoors, startedSystem, until } from './system.ts'
+import { peerAddresses, startedSystem, until } from './system.ts'
 import type { RunningNode, RunningSystem, StartOptions, System } from './system.ts'
 
 /** As set by `quorate dev` and the container image. */
@@ -33,7 +33,7 @@ export const quorate: System = {
 
 async function start(dir: string, options: StartOptions): Promise<RunningSystem> {
   const ports = await freePorts(2 * options.nodes)
-  const doors = await peerDoors(ports, options)
+  const doors = await peerAddresses(ports, options)
   const members = doors.map((door, at) => `n${at + 1}=127.0.0.1:${door}`).join(',')
   const nodes = doors.map((door, at) => {
     const name = `n${at + 1}`
@@ -69,9 +69,9 @@ const node = (name: string, url: string, dataDir: string, process: ServerProcess
 /** Returns a node's status, or undefined if it does not respond. */
 async function statusOf(url: string): Promise<NodeStatus | undefined> {
   try {
-    const answer = await request(`${url}/v1/status`, { headersTimeout: 1_000, bodyTimeout: 1_000 })
-    const status = (await answer.body.json()) as NodeStatus
-    return answer.statusCode === 200 ? status : undefined
+    const response = await request(`${url}/v1/status`, { headersTimeout: 1_000, bodyTimeout: 1_000 })
+    const status = (await response.body.json()) as NodeStatus
+    return response.statusCode === 200 ? status : undefined
   } catch {
     // Down, stopped or starting. The caller polls.
     return undefined
@@ -80,9 +80,9 @@ async function statusOf(url: string): Promise<NodeStatus | undefined> {
 
 async function answers(url: string): Promise<boolean> {
   try {
-    const answer = await request(url, { headersTimeout: 1_000, bodyTimeout: 1_000 })
-    await answer.body.dump()
-    return answer.statusCode === 200
+    const response = await request(url, { headersTimeout: 1_000, bodyTimeout: 1_000 })
+    await response.body.dump()
+    return response.statusCode === 200
   } catch {
     // Down, stopped or starting. The caller polls.
     return false

@@ -87,7 +87,7 @@ export async function until<T>(what: string, claim: () => Promise<T | undefined>
 const REST_MICROS_MAX = 100_000
 
 /** Waits until all nodes have finished their background work. */
-export async function atRest({ processes }: RunningSystem): Promise<void> {
+export async function waitUntilIdle({ processes }: RunningSystem): Promise<void> {
   const used = (): number => processes.reduce((micros, { pid }) => micros + cpuMicros(pid), 0)
   await until('the nodes to be idle', async () => {
     const before = used()
@@ -97,7 +97,7 @@ export async function atRest({ processes }: RunningSystem): Promise<void> {
 }
 
 /** The ports that nodes use to reach each other. `ports` has two for each node: for clients and for peers. */
-export async function peerDoors(ports: readonly number[], options: StartOptions): Promise<number[]> {
+export async function peerAddresses(ports: readonly number[], options: StartOptions): Promise<number[]> {
   const doors: number[] = []
   for (let at = 0; at < options.nodes; at++) {
     const listens = ports[2 * at + 1]!

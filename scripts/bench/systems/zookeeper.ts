@@ -126,14 +126,14 @@ async function mode(port: number): Promise<string | undefined> {
 /** Sends a four-letter command. The node responds and closes the connection. */
 function ask(port: number, word: string): Promise<string> {
   return new Promise((resolve) => {
-    let answer = ''
+    let response = ''
     const socket = connect(port, '127.0.0.1', () => void socket.write(word))
     socket.setTimeout(STATUS_TIMEOUT_MS, () => socket.destroy())
     socket.on('data', (chunk: Buffer) => {
-      answer += chunk.toString()
+      response += chunk.toString()
     })
     // Down or starting. The caller polls.
     socket.on('error', () => undefined)
-    socket.on('close', () => resolve(answer))
+    socket.on('close', () => resolve(response))
   })
 }

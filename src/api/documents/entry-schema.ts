@@ -8,7 +8,7 @@ export const LeaseId = Type.String({
 })
 
 /** Time, author and note of a change. Absent for changes made before cluster version 5. */
-export const origin = {
+export const changeMetadata = {
   modifiedAt: Type.Optional(Type.String({ format: 'date-time', description: 'By the clock of the leader' })),
   account: Type.Optional(Type.String({ description: 'The account that made the change' })),
   client: Type.Optional(Type.String({ description: 'What a client without an account calls itself' })),
@@ -28,7 +28,7 @@ export const Entry = Type.Object(
     version: count('Number of changes since the creation, which counts as 1'),
     lease: Type.Optional(LeaseId),
     ttlMs: Type.Optional(count('Remaining time of the lease in milliseconds; absent in reads of the past')),
-    ...origin,
+    ...changeMetadata,
   },
   closed,
 )

@@ -1,6 +1,6 @@
 // JSON schemas for history, diff and revert.
 import { Type } from 'typebox'
-import { Entry, origin } from './entry-schema.ts'
+import { Entry, changeMetadata } from './entry-schema.ts'
 import { closed, count, orNull } from './schema-parts.ts'
 
 const key = {
@@ -20,7 +20,7 @@ const Change = Type.Object(
     value64: Type.Optional(Type.String({ description: 'Otherwise in base64url without padding' })),
     contentType: Type.Optional(Type.String()),
     lease: Type.Optional(Type.String()),
-    ...origin,
+    ...changeMetadata,
   },
   closed,
 )
@@ -36,7 +36,7 @@ export const HistoryAnswer = Type.Object(
   closed,
 )
 
-const Moment = Type.Object(
+const PointInTime = Type.Object(
   {
     revision: count('The revision that was current'),
     at: Type.Optional(Type.String({ format: 'date-time', description: 'When it was written, if that is known' })),
@@ -46,8 +46,8 @@ const Moment = Type.Object(
 
 export const DiffAnswer = Type.Object(
   {
-    from: Moment,
-    to: Moment,
+    from: PointInTime,
+    to: PointInTime,
     keys: Type.Array(Type.Object({ ...key, before: orNull(Entry), after: orNull(Entry) }, closed), {
       description: 'Keys that differ. Null: the key did not exist',
     }),
@@ -62,14 +62,15 @@ export const DiffAnswer = Type.Object(
   closed,
 )
 
-const MOMENT = 'A time with its zone such as 2026-12-18T10:30:00Z, a time ago such as 2h, or a revision such as r812'
+const POINT_IN_TIME =
+  'A time with its zone such as 2026-12-18T10:30:00Z, a time ago such as 2h, or a revision such as r812'
 
 export const RevertRequest = Type.Object(
   {
     ...key,
     prefix: Type.Optional(Type.String({ description: 'All keys that begin with it' })),
     prefix64: Type.Optional(Type.String()),
-    to: Type.String({ description: MOMENT }),
+    to: Type.String({ description: POINT_IN_TIME }),
     ifRevision: Type.Optional(
       Type.Integer({ minimum: 0, description: 'Reject if an affected key was changed after it' }),
     ),
@@ -86,7 +87,7 @@ export const RevertRequest = Type.Object(
 export const RevertAnswer = Type.Object(
   {
     revision: count('The revision of the store after it'),
-    to: Moment,
+    to: PointInTime,
     keys: Type.Array(
       Type.Object(
         {

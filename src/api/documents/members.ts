@@ -12,7 +12,7 @@ export type MemberChange =
  * `distrust` makes the member discard its state and fetch a snapshot from the leader. `cancel` withdraws the voter
  * change that is in progress.
  */
-export type MemberOrder =
+export type MemberRequest =
   | MemberChange
   | { readonly action: 'distrust'; readonly names: readonly [string] }
   | { readonly action: 'cancel'; readonly names: readonly [] }

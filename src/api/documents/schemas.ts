@@ -246,10 +246,10 @@ export const LockRequest = Type.Object({ ttl: Ttl, wait: Type.Optional(Wait), ow
 
 export const LockAnswer = Type.Object({ token: Token, lease: LeaseId }, closed)
 
-const Place = Type.Object({ token: Token, lease: LeaseId, owner: Owner }, closed)
+const QueueEntry = Type.Object({ token: Token, lease: LeaseId, owner: Owner }, closed)
 
 export const LockInfoAnswer = Type.Object(
-  { ...namedBytes('name'), holder: orNull(Place), queue: Type.Array(Place) },
+  { ...namedBytes('name'), holder: orNull(QueueEntry), queue: Type.Array(QueueEntry) },
   closed,
 )
 
@@ -260,7 +260,7 @@ export const LocksAnswer = Type.Object(
         {
           kind: literals('lock', 'election'),
           ...namedBytes('name'),
-          holder: Place,
+          holder: QueueEntry,
           waiting: count('Number of clients in its queue'),
           remainingMs: count('Remaining time of the lease of the holder in milliseconds, as this node knows it'),
         },

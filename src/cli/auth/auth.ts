@@ -16,8 +16,8 @@ import type { CommonOptions } from '../shared/data-options.ts'
 import { CommandFailure, EXIT, writeJson } from '../shared/output.ts'
 import { runCommand } from '../shared/run-command.ts'
 import { tableText } from '../shared/table.ts'
-import { hideFromOthers, isEmptied, SecretFile } from './secret-file.ts'
-import { keepCopy, putBack } from './token-copy.ts'
+import { restrictToOwner, isEmptyFile, SecretFile } from './secret-file.ts'
+import { backUpToken, restoreToken } from './token-copy.ts'
 
 export interface TokenOptions extends CommonOptions {
   readonly output?: string
@@ -41,16 +41,16 @@ export interface AccountOptions extends CommonOptions {
 export const init = (io: DataIo, options: TokenOptions): Promise<void> =>
   runCommand(io, { ...options, tokenFile: undefined }, async ({ client, signal }) => {
     const { file } = io.stdout
-    const isAtRisk = options.output === undefined && file !== undefined && isEmptied(file)
+    const isAtRisk = options.output === undefined && file !== undefined && isEmptyFile(file)
     const advice = 'requests without a token still pass: quorate auth mode enforce ends that'
     try {
-      const made = await handOut(io, options, advice, () => client.auth.init({ ...tokenOptions(options), signal }))
-      const copy = isAtRisk ? keepCopy(file, made) : undefined
+      const issued = await issueToken(io, options, advice, () => client.auth.init({ ...tokenOptions(options), signal }))
+      const copy = isAtRisk ? backUpToken(file, issued) : undefined
       if (copy !== undefined) await write(io.stderr, `a copy is in ${copy}, in case the shell empties the file again\n`)
       return EXIT.ok
     } catch (error) {
-      const isDone = error instanceof ClientError && error.code === 'CONFLICT'
-      const copy = isAtRisk && isDone ? await putBack(io, file, options) : undefined
+      const isInitialized = error instanceof ClientError && error.code === 'CONFLICT'
+      const copy = isAtRisk && isInitialized ? await restoreToken(io, file, options) : undefined
       if (copy !== undefined) await write(io.stderr, `the token of the first run is back, from ${copy}\n`)
       throw error
     }
@@ -59,7 +59,7 @@ export const init = (io: DataIo, options: TokenOptions): Promise<void> =>
 export const createToken = (io: DataIo, account: string, options: TokenOptions): Promise<void> =>
   runCommand(io, options, async ({ client, signal }) => {
     const advice = 'keep it: nobody can read it from the store'
-    await handOut(io, options, advice, () => client.auth.createToken(account, { ...tokenOptions(options), signal }))
+    await issueToken(io, options, advice, () => client.auth.createToken(account, { ...tokenOptions(options), signal }))
     return EXIT.ok
   })
 
@@ -69,28 +69,28 @@ const tokenOptions = ({ ttl, note }: TokenOptions): { ttlMs?: number; note?: str
 })
 
 /** Creates a token and writes it to a new file or to stdout. */
-export async function handOut(
+export async function issueToken(
   io: DataIo,
   { output, json }: Pick<TokenOptions, 'output' | 'json'>,
   advice: string,
-  make: () => Promise<NewToken>,
+  create: () => Promise<NewToken>,
 ): Promise<NewToken> {
   const secret = output === undefined ? undefined : SecretFile.claim(output)
-  const made = await make().catch((error: unknown) => {
+  const issued = await create().catch((error: unknown) => {
     secret?.drop()
     throw error
   })
-  const { token, ...facts } = made
+  const { token, ...metadata } = issued
   secret?.keep(`${token}\n`)
   const { file } = io.stdout
-  if (secret === undefined && file !== undefined && isEmptied(file)) hideFromOthers(file)
-  if (json === true) await writeJson(io, secret === undefined ? made : facts)
+  if (secret === undefined && file !== undefined && isEmptyFile(file)) restrictToOwner(file)
+  if (json === true) await writeJson(io, secret === undefined ? issued : metadata)
   else {
     if (secret === undefined) await write(io.stdout, `${token}\n`)
-    const place = secret === undefined ? '' : `, in ${secret.path}`
-    await write(io.stderr, `a token for ${made.account}, with the id ${made.id}${place}\nhint: ${advice}\n`)
+    const location = secret === undefined ? '' : `, in ${secret.path}`
+    await write(io.stderr, `a token for ${issued.account}, with the id ${issued.id}${location}\nhint: ${advice}\n`)
   }
-  return made
+  return issued
 }
 
 export const change = (io: DataIo, what: PermissionChange, done: string, options: CommonOptions): Promise<void> =>
@@ -103,16 +103,18 @@ export const change = (io: DataIo, what: PermissionChange, done: string, options
 
 export async function setRole(io: DataIo, name: string, options: RoleOptions): Promise<void> {
   const { remove, cluster = [] } = options
-  const grants = (['read', 'write', 'lock'] as const).flatMap((right) =>
-    (options[right] ?? []).map((text) => grantOf(text, right)),
+  const grants = (['read', 'write', 'lock'] as const).flatMap((permission) =>
+    (options[permission] ?? []).map((text) => grantOf(text, permission)),
   )
   const role: Role | null = remove === true ? null : { grants, cluster }
   await change(io, { roles: { [name]: role } }, remove === true ? `${name} removed` : `${name} set`, options)
 }
 
 /** A trailing `=` selects exactly one key or lock instead of a prefix. */
-const grantOf = (text: string, right: Grant['allow'][number]): Grant =>
-  text.length > 1 && text.endsWith('=') ? { key: text.slice(0, -1), allow: [right] } : { prefix: text, allow: [right] }
+const grantOf = (text: string, permission: Grant['allow'][number]): Grant =>
+  text.length > 1 && text.endsWith('=')
+    ? { key: text.slice(0, -1), allow: [permission] }
+    : { prefix: text, allow: [permission] }
 
 export async function setAccount(
   io: DataIo,
@@ -142,16 +144,16 @@ export const list = (io: DataIo, options: CommonOptions): Promise<void> =>
     const all = await Promise.all(
       options.endpoints.map((endpoint) => client.auth.list(endpoint, { signal }).catch((error: unknown) => error)),
     )
-    const answers = all.filter((answer): answer is Permissions => !(answer instanceof Error))
-    if (answers.length === 0) throw all[0]
-    const found = { ...answers[0]!, missing: sumOf(answers.flatMap(({ missing }) => missing)) }
+    const responses = all.filter((response): response is Permissions => !(response instanceof Error))
+    if (responses.length === 0) throw all[0]
+    const found = { ...responses[0]!, missing: mergeMissingPermissions(responses.flatMap(({ missing }) => missing)) }
     if (options.json === true) await writeJson(io, found)
     else await write(io.stdout, describe(found))
     return EXIT.ok
   })
 
 /** Adds up the counts of all nodes. Each node counts only the requests that it receives. */
-function sumOf(counted: Permissions['missing']): Permissions['missing'] {
+function mergeMissingPermissions(counted: Permissions['missing']): Permissions['missing'] {
   const sums = new Map<string, Permissions['missing'][number]>()
   for (const one of counted) {
     const id = JSON.stringify([one.needs, one.on, one.account])
@@ -169,7 +171,7 @@ function describe({ mode, accounts, roles, tokens, missing }: Permissions): stri
     parts.push(
       tableText(
         ['ACCOUNT', 'ROLES'],
-        accounts.map(({ name, roles: its }) => [name, its.join(', ')]),
+        accounts.map(({ name, roles: roleNames }) => [name, roleNames.join(', ')]),
       ),
       tableText(
         ['ROLE', 'ALLOWS'],
@@ -178,8 +180,8 @@ function describe({ mode, accounts, roles, tokens, missing }: Permissions): stri
       tableText(
         ['TOKEN', 'ACCOUNT', 'MADE', 'EXPIRES', 'NOTE'],
         tokens.map(({ id, account, createdAtMs, expiresInMs, note }) => {
-          const made = new Date(createdAtMs).toISOString().slice(0, 16).replace('T', ' ')
-          return [id, account, made, expiryText(expiresInMs), note]
+          const issued = new Date(createdAtMs).toISOString().slice(0, 16).replace('T', ' ')
+          return [id, account, issued, expiryText(expiresInMs), note]
         }),
       ),
     )
@@ -187,19 +189,24 @@ function describe({ mode, accounts, roles, tokens, missing }: Permissions): stri
     parts.push(
       `Requests that passed, and would be refused with the mode enforce:\n${tableText(
         ['ACCOUNT', 'MISSING', 'REQUESTS', 'LAST'],
-        missing.map((one) => [one.account === '' ? null : one.account, rightText(one), one.count, agoText(one.agoMs)]),
+        missing.map((one) => [
+          one.account === '' ? null : one.account,
+          permissionText(one),
+          one.count,
+          agoText(one.agoMs),
+        ]),
       )}`,
     )
   return `${parts.map((part) => part.trimEnd()).join('\n\n')}\n`
 }
 
 /** Formats a permission as the role table does, for example `write services/web/*`. */
-function rightText({ needs, on }: MissingRight): string {
+function permissionText({ needs, on }: MissingRight): string {
   if (on === undefined || on === null) return needs
-  return needs === 'cluster' ? on : `${needs} ${namesText(on)}`
+  return needs === 'cluster' ? on : `${needs} ${prefixText(on)}`
 }
 
-const namesText = (prefix: string): string => (prefix === '' ? 'everything' : `${prefix}*`)
+const prefixText = (prefix: string): string => (prefix === '' ? 'everything' : `${prefix}*`)
 
 function agoText(ms: number | undefined): string | null {
   if (ms === undefined) return null
@@ -208,7 +215,7 @@ function agoText(ms: number | undefined): string | null {
 
 function describeRole({ grants, cluster }: Role): string {
   const onNames = grants.map(({ key, prefix, allow }) => {
-    return `${allow.join(', ')} ${key ?? namesText(prefix ?? '')}`
+    return `${allow.join(', ')} ${key ?? prefixText(prefix ?? '')}`
   })
   return [...onNames, ...cluster].join('; ') || 'nothing'
 }

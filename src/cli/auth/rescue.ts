@@ -4,13 +4,13 @@ import { randomBytes } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import type { NewToken } from '../../client/index.ts'
 import { credentialsOf, newToken } from '../../http/parsing/credentials.ts'
-import { introduceStranger, Unanswered } from '../../transport/introduction.ts'
+import { discoverAsUnregistered, NoResponseError } from '../../transport/introduction.ts'
 import { systemClock } from '../../start-node.ts'
 import { VERSION } from '../../version.ts'
 import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import { EXIT } from '../shared/output.ts'
-import { handOut } from './auth.ts'
+import { issueToken } from './auth.ts'
 
 const TIMEOUT_MS = 10_000
 
@@ -22,39 +22,41 @@ export interface RescueOptions {
 
 export async function rescue(io: DataIo, { peer, peerSecretFile, ...options }: RescueOptions): Promise<void> {
   try {
-    const secret = secretIn(peerSecretFile)
-    await handOut(io, options, 'revoke tokens that others may have: quorate auth list', () => order(peer, secret))
+    const secret = readSecret(peerSecretFile)
+    await issueToken(io, options, 'revoke tokens that others may have: quorate auth list', () =>
+      requestAdminToken(peer, secret),
+    )
     io.exitWith(EXIT.ok)
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error)
     await write(io.stderr, `error: there is no new administrator: ${reason}\n`)
-    io.exitWith(error instanceof Unanswered ? EXIT.unavailable : EXIT.notApplied)
+    io.exitWith(error instanceof NoResponseError ? EXIT.unavailable : EXIT.notApplied)
   }
 }
 
-function secretIn(file: string): string {
+function readSecret(file: string): string {
   const secret = readFileSync(file, 'utf8').trim()
   if (secret === '') throw new Error(`${file} is empty; it must have the secret that the nodes share`)
   return secret
 }
 
-async function order(peer: string, secret: string): Promise<NewToken> {
+async function requestAdminToken(peer: string, secret: string): Promise<NewToken> {
   const token = newToken()
   const { tokenId: id, hash } = credentialsOf(token)
-  const question = { name: 'rescue', rescue: hash, createdAtMs: String(Date.now()) }
-  const answer = await introduceStranger(strangerWith(secret), peer, question, TIMEOUT_MS)
-  const refusal = (answer as { readonly detail?: unknown }).detail
-  if (typeof refusal === 'string') throw new Error(refusal)
+  const request = { name: 'rescue', rescue: hash, createdAtMs: String(Date.now()) }
+  const response = await discoverAsUnregistered(handshakeOptions(secret), peer, request, TIMEOUT_MS)
+  const rejection = (response as { readonly detail?: unknown }).detail
+  if (typeof rejection === 'string') throw new Error(rejection)
   return { token, id, account: 'admin', expiresInMs: null }
 }
 
-const strangerWith = (secret: string) => ({
+const handshakeOptions = (secret: string) => ({
   name: 'rescue',
   version: VERSION,
   secrets: [secret],
   clock: systemClock,
-  logger: { debug: nothing, info: nothing, warn: nothing, error: nothing },
+  logger: { debug: noop, info: noop, warn: noop, error: noop },
   random: randomBytes,
 })
 
-const nothing = (): void => {}
+const noop = (): void => {}

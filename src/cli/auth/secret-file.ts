@@ -4,7 +4,7 @@ import { closeSync, fchmodSync, fstatSync, fsyncSync, ftruncateSync, openSync, u
 import { CommandFailure, EXIT } from '../shared/output.ts'
 
 /** Disk space that is reserved in advance; enough for any token. */
-const ROOM_BYTES = 256
+const RESERVED_BYTES = 256
 
 export class SecretFile {
   readonly path: string
@@ -20,7 +20,7 @@ export class SecretFile {
     let file: number | undefined
     try {
       file = openSync(path, 'ax+', 0o600)
-      writeSync(file, ' '.repeat(ROOM_BYTES))
+      writeSync(file, ' '.repeat(RESERVED_BYTES))
       return new SecretFile(path, file)
     } catch (error) {
       const { code, message } = error as NodeJS.ErrnoException
@@ -48,7 +48,7 @@ export class SecretFile {
 }
 
 /** Whether the file is empty, as it is after the shell has created or truncated it for a redirection. */
-export const isEmptied = (file: number): boolean => fstatSync(file).size === 0
+export const isEmptyFile = (file: number): boolean => fstatSync(file).size === 0
 
 /** Sets mode 0600. A file that the shell creates is usually readable by other users. */
-export const hideFromOthers = (file: number): void => fchmodSync(file, 0o600)
+export const restrictToOwner = (file: number): void => fchmodSync(file, 0o600)

@@ -11,7 +11,7 @@ import { writeJson } from '../shared/output.ts'
 import { openClient } from '../shared/run-command.ts'
 
 /** Returns the path of the backup, or undefined if the platform does not expose the path of a file descriptor. */
-export function keepCopy(file: number, { id, token }: NewToken): string | undefined {
+export function backUpToken(file: number, { id, token }: NewToken): string | undefined {
   const path = pathOf(file)
   if (path === undefined) return undefined
   const copy = `${path}.${id}~`
@@ -20,13 +20,13 @@ export function keepCopy(file: number, { id, token }: NewToken): string | undefi
 }
 
 /** Writes a backed-up token to stdout if the cluster still accepts it, and returns the path of that backup. */
-export async function putBack(io: DataIo, file: number, options: CommonOptions): Promise<string | undefined> {
+export async function restoreToken(io: DataIo, file: number, options: CommonOptions): Promise<string | undefined> {
   const path = pathOf(file)
   if (path === undefined) return undefined
-  const folder = dirname(path)
+  const directory = dirname(path)
   const isCopy = (name: string): boolean => name.startsWith(`${basename(path)}.`) && name.endsWith('~')
-  for (const name of readdirSync(folder).filter(isCopy)) {
-    const tokenFile = join(folder, name)
+  for (const name of readdirSync(directory).filter(isCopy)) {
+    const tokenFile = join(directory, name)
     const client = openClient({ ...options, tokenFile }, { sessions: false })
     const { account, tokenId: id } = await client.auth.self()
     await client.close()

@@ -2,22 +2,22 @@
 // bucket.
 import { promises as fs } from 'node:fs'
 import { chainFrom } from '../../archive/archive.ts'
-import type { Archive, Base } from '../../archive/archive.ts'
+import type { Archive, BaseBackup } from '../../archive/archive.ts'
 import { isBucket, openArchive } from '../../archive/open-archive.ts'
-import { ArchiveError, isDamage } from '../../archive/place.ts'
+import { ArchiveError, isBackupDamage } from '../../archive/place.ts'
 import { planRestore, restoreArchive } from '../../restore/from-archive.ts'
-import type { Goal, Plan, Reached } from '../../restore/from-archive.ts'
-import { rehearse } from '../../restore/rehearsal.ts'
-import type { Outcome, Place } from '../../restore/workshop.ts'
+import type { RecoveryTarget, RestorePlan, RecoveryPoint } from '../../restore/from-archive.ts'
+import { dryRunRestore } from '../../restore/rehearsal.ts'
+import type { RestoreResult, RestoreDestination } from '../../restore/workshop.ts'
 import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import { CommandFailure, EXIT, printable, writeJson } from '../shared/output.ts'
 import { sizeText } from '../cluster/status.ts'
 import { tableText } from '../shared/table.ts'
-import { momentIn } from './moment.ts'
-import { gapAfter, remarksOn, timeText } from './remarks.ts'
+import { parseTimestamp } from './moment.ts'
+import { gapWarning, restoreWarnings, timeText } from './remarks.ts'
 
-export interface ArchiveOptions {
+export interface ArchiveCommandOptions {
   readonly keyFile?: string
   readonly cluster?: string
   readonly backupRegion?: string
@@ -25,7 +25,7 @@ export interface ArchiveOptions {
   readonly json?: true
 }
 
-export interface VerifyOptions extends ArchiveOptions {
+export interface VerifyOptions extends ArchiveCommandOptions {
   readonly quick?: true
 }
 
@@ -36,8 +36,10 @@ export async function isArchive(source: string): Promise<boolean> {
   return isDirectory && (await fs.stat(`${source}/identity`).catch(() => undefined)) === undefined
 }
 
-export const archiveAt = (to: string, { keyFile, backupRegion, backupEndpoint }: ArchiveOptions): Promise<Archive> =>
-  openArchive({ to, keyFile, region: backupRegion, endpoint: backupEndpoint })
+export const openArchiveAt = (
+  to: string,
+  { keyFile, backupRegion, backupEndpoint }: ArchiveCommandOptions,
+): Promise<Archive> => openArchive({ to, keyFile, region: backupRegion, endpoint: backupEndpoint })
 
 export async function list(io: DataIo, archive: Archive, isJson: boolean): Promise<void> {
   const clusters = await Promise.all((await archive.clusters()).map((cluster) => contentsOf(archive, cluster)))
@@ -48,18 +50,18 @@ export async function list(io: DataIo, archive: Archive, isJson: boolean): Promi
   if (clusters.length === 0) await write(io.stdout, `${printable(archive.place.name)} has no backups\n`)
   for (const { cluster, bases, end, gap } of clusters) {
     const rows = bases.map(({ takenAt, revision, keys, bytes }) => [takenAt, revision, keys, sizeText(bytes)])
-    const reach =
+    const coverage =
       end === undefined ? 'no whole backup yet' : `can be restored up to ${end.at}, revision ${end.revision}`
-    await write(io.stdout, `cluster ${cluster}: ${reach}\n${tableText(['TAKEN', 'REVISION', 'KEYS', 'SIZE'], rows)}`)
-    await remark(io, gap === undefined ? [] : [gap])
+    await write(io.stdout, `cluster ${cluster}: ${coverage}\n${tableText(['TAKEN', 'REVISION', 'KEYS', 'SIZE'], rows)}`)
+    await printWarnings(io, gap === undefined ? [] : [gap])
   }
 }
 
 async function contentsOf(archive: Archive, cluster: string) {
   const bases = await archive.bases(cluster)
   const newest = bases.at(-1)
-  const last = newest && (await lastOf(archive, cluster, newest))
-  const gap = last && (await gapAfter(archive, cluster, last.index))
+  const last = newest && (await lastRestorablePoint(archive, cluster, newest))
+  const gap = last && (await gapWarning(archive, cluster, last.index))
   return {
     cluster,
     bases: bases.map(({ name, bytes, preamble }) => {
@@ -71,7 +73,11 @@ async function contentsOf(archive: Archive, cluster: string) {
   }
 }
 
-async function lastOf(archive: Archive, cluster: string, { preamble }: Base): Promise<Base['preamble']> {
+async function lastRestorablePoint(
+  archive: Archive,
+  cluster: string,
+  { preamble }: BaseBackup,
+): Promise<BaseBackup['preamble']> {
   const last = chainFrom(preamble.index, await archive.logs(cluster, preamble.index)).at(-1)
   return last === undefined ? preamble : await archive.logPreamble(last)
 }
@@ -83,7 +89,7 @@ export async function verifyArchive(io: DataIo, archive: Archive, options: Verif
     try {
       await read
     } catch (error) {
-      if (!isDamage(error)) throw error
+      if (!isBackupDamage(error)) throw error
       damaged.push(`${name}: ${error.message}`)
     }
   }
@@ -94,7 +100,7 @@ export async function verifyArchive(io: DataIo, archive: Archive, options: Verif
     for (const { name } of bases) await check(name, archive.readBase(name))
     for (const log of logs) await check(log.name, archive.readLog(log))
     checked += bases.length + logs.length
-    if (options.quick !== true && damaged.length === 0) await rehearseAll(io, archive, cluster, damaged)
+    if (options.quick !== true && damaged.length === 0) await testRestore(io, archive, cluster, damaged)
   }
   if (options.json === true) await writeJson(io, { ok: damaged.length === 0, checked, damaged })
   else if (damaged.length === 0) await write(io.stdout, `all ${checked} backups and pieces of the log are whole\n`)
@@ -107,42 +113,46 @@ export async function verifyArchive(io: DataIo, archive: Archive, options: Verif
 }
 
 /** Restores the latest restorable state into a temporary directory. */
-async function rehearseAll(io: DataIo, archive: Archive, cluster: string, damaged: string[]): Promise<void> {
+async function testRestore(io: DataIo, archive: Archive, cluster: string, damaged: string[]): Promise<void> {
   const onDamage = ({ message }: Error): void => void damaged.push(message)
   const plan = await planRestore(archive, cluster, {}, onDamage)
-  await remark(io, await remarksOn(archive, plan, {}))
-  await rehearse((place) => restoreArchive(place, archive, plan, {}, onDamage))
+  await printWarnings(io, await restoreWarnings(archive, plan, {}))
+  await dryRunRestore((destination) => restoreArchive(destination, archive, plan, {}, onDamage))
 }
 
 /** Returns the clusters whose id starts with the given text. Throws if there are none. */
-async function clustersOf(archive: Archive, wanted = ''): Promise<string[]> {
-  const found = (await archive.clusters()).filter((cluster) => cluster.startsWith(wanted))
+async function clustersOf(archive: Archive, idPrefix = ''): Promise<string[]> {
+  const found = (await archive.clusters()).filter((cluster) => cluster.startsWith(idPrefix))
   if (found.length > 0) return found
   throw new ArchiveError(
     'NO_BACKUP',
-    `${archive.place.name} has no backups${wanted === '' ? '' : ` of a cluster ${wanted}`}`,
+    `${archive.place.name} has no backups${idPrefix === '' ? '' : ` of a cluster ${idPrefix}`}`,
   )
 }
 
-export interface Wanted extends ArchiveOptions {
+export interface RestoreTargetOptions extends ArchiveCommandOptions {
   readonly at?: string
   readonly revision?: string
 }
 
 export interface ArchivePlan {
   /** The source cluster, as recorded in the backups. */
-  readonly origin: Pick<Plan['base']['preamble'], 'clusterId' | 'members' | 'lostClusters'>
-  restore(place: Place): Promise<Outcome & { readonly reached: Reached }>
+  readonly origin: Pick<RestorePlan['base']['preamble'], 'clusterId' | 'members' | 'lostClusters'>
+  restore(destination: RestoreDestination): Promise<RestoreResult & { readonly reached: RecoveryPoint }>
 }
 
-async function remark(io: DataIo, lines: readonly string[]): Promise<void> {
+async function printWarnings(io: DataIo, lines: readonly string[]): Promise<void> {
   for (const line of lines) await write(io.stderr, `warning: ${printable(line)}\n`)
 }
 
 /** Plans a restore and validates the options. Writes nothing. */
-export async function planFrom(io: DataIo, source: string, options: Wanted): Promise<ArchivePlan> {
-  const goal = goalOf(options)
-  const archive = await archiveAt(source, options)
+export async function planArchiveRestore(
+  io: DataIo,
+  source: string,
+  options: RestoreTargetOptions,
+): Promise<ArchivePlan> {
+  const goal = parseRestoreTarget(options)
+  const archive = await openArchiveAt(source, options)
   const clusters = await clustersOf(archive, options.cluster)
   if (clusters.length > 1)
     throw new CommandFailure(
@@ -153,24 +163,24 @@ export async function planFrom(io: DataIo, source: string, options: Wanted): Pro
   const warn = ({ message }: Error): void =>
     void write(io.stderr, `warning: ${printable(message)}. An earlier backup is used, with the log after it\n`)
   const plan = await planRestore(archive, clusters[0]!, goal, warn)
-  await remark(io, await remarksOn(archive, plan, goal))
+  await printWarnings(io, await restoreWarnings(archive, plan, goal))
   return {
     origin: { ...plan.base.preamble, members: plan.members },
-    restore: (place) => restoreArchive(place, archive, plan, goal, warn),
+    restore: (destination) => restoreArchive(destination, archive, plan, goal, warn),
   }
 }
 
-const CLOCKS_APART_MS = 60_000
+const CLOCK_SKEW_MS_MAX = 60_000
 
-function goalOf({ at, revision }: Wanted): Goal {
+function parseRestoreTarget({ at, revision }: RestoreTargetOptions): RecoveryTarget {
   const goal = {
-    atMs: at === undefined ? undefined : momentIn(at),
+    atMs: at === undefined ? undefined : parseTimestamp(at),
     revision: revision === undefined ? undefined : Number(revision),
   }
   if (at !== undefined && goal.atMs === undefined)
     throw new CommandFailure('BAD_TIME', EXIT.usage, `--at must be a time such as ${timeText(Date.now())}, not ${at}`)
   // A time in the future indicates a wrong clock, and the restore could then include writes that it should omit.
-  if (goal.atMs !== undefined && goal.atMs > Date.now() + CLOCKS_APART_MS)
+  if (goal.atMs !== undefined && goal.atMs > Date.now() + CLOCK_SKEW_MS_MAX)
     throw new CommandFailure(
       'BAD_TIME',
       EXIT.usage,

@@ -3,7 +3,7 @@ import type { Command } from 'commander'
 import { processIo } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import { withCommonOptions } from '../shared/data-options.ts'
-import type { ArchiveOptions, VerifyOptions } from './archive.ts'
+import type { ArchiveCommandOptions, VerifyOptions } from './archive.ts'
 import type { BackupOptions } from './backup.ts'
 import type { RestoreOptions } from './restore.ts'
 
@@ -55,9 +55,9 @@ export function registerBackupCommands(program: Command, io: DataIo = processIo(
     .description('Lists the scheduled backups in a folder or bucket, and how far a restore from them can go.')
     .argument('<PLACE>', 'as given to --backup-to of quorate serve')
     .option('--json', 'print one JSON object')
-    .action(async (place: string, options: ArchiveOptions) => {
+    .action(async (location: string, options: ArchiveCommandOptions) => {
       const { listBackups } = await import('./backup.ts')
-      await listBackups(io, place, options)
+      await listBackups(io, location, options)
     })
   withBucketOptions(command.command('verify'))
     .summary('check backups')

@@ -5,22 +5,22 @@ import { dirname, join } from 'node:path'
 import { ClientError } from '../../client/index.ts'
 import { readBackup, writeBackup } from '../../backup/frames.ts'
 import type { OpenedBackup } from '../../backup/frames.ts'
-import { unpacked } from '../../backup/packed.ts'
+import { withoutExternalCompression } from '../../backup/packed.ts'
 import type { Preamble } from '../../backup/preamble.ts'
 import { restoreBackup } from '../../restore/from-backup.ts'
-import { rehearse } from '../../restore/rehearsal.ts'
+import { dryRunRestore } from '../../restore/rehearsal.ts'
 import { isBucket, readKeyFile } from '../../archive/open-archive.ts'
 import { nodeFileSystem } from '../../storage/node-file-system.ts'
-import { archiveAt, isArchive, list, verifyArchive } from './archive.ts'
-import type { ArchiveOptions, VerifyOptions } from './archive.ts'
+import { openArchiveAt, isArchive, list, verifyArchive } from './archive.ts'
+import type { ArchiveCommandOptions, VerifyOptions } from './archive.ts'
 import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
 import { CommandFailure, EXIT, printable, reportError, writeJson } from '../shared/output.ts'
-import { counted, Progress } from '../shared/progress.ts'
+import { withProgress, ProgressLine } from '../shared/progress.ts'
 import { runCommand } from '../shared/run-command.ts'
 
-export type BackupOptions = CommonOptions & ArchiveOptions
+export type BackupOptions = CommonOptions & ArchiveCommandOptions
 
 /** `target` is a file, a directory, a bucket, or `-` for standard output. */
 export const backup = (io: DataIo, target: string, options: BackupOptions): Promise<void> =>
@@ -33,7 +33,7 @@ export const backup = (io: DataIo, target: string, options: BackupOptions): Prom
         client.backup({ ...(options.timeout && { timeoutMs: options.timeout }), signal }),
       )
     } catch (error) {
-      throw failureOf(error)
+      throw toCommandFailure(error)
     }
   })
 
@@ -44,10 +44,10 @@ async function saveTo(
   chunks: AsyncIterable<Uint8Array>,
 ): Promise<number> {
   const key = await readKey(options.keyFile)
-  const progress = new Progress(io.stderr, { verb: 'saved', unit: 'bytes' })
-  const { preamble, parts } = await readBackup(counted(chunks, progress), undefined)
+  const progress = new ProgressLine(io.stderr, { verb: 'saved', unit: 'bytes' })
+  const { preamble, parts } = await readBackup(withProgress(chunks, progress), undefined)
   if (isBucket(target)) {
-    const { name, bytes } = await (await archiveAt(target, options)).writeBase(preamble, parts)
+    const { name, bytes } = await (await openArchiveAt(target, options)).writeBase(preamble, parts)
     return await reportSaved(io, options, { file: `${target.replace(/\/$/, '')}/${name}`, bytes, preamble })
   }
   const bytes = writeBackup(preamble, parts, key)
@@ -57,7 +57,7 @@ async function saveTo(
   }
   const file = await fileFor(target, preamble)
   // Verify the file on disk, because that is what a restore will read.
-  await save(file, bytes, (partial) => checked(io, partial, key))
+  await saveAtomically(file, bytes, (partial) => verifyChecksums(io, partial, key))
   const { size } = await fs.stat(file)
   return await reportSaved(io, options, { file, bytes: size, preamble })
 }
@@ -73,10 +73,10 @@ async function reportSaved(
   return EXIT.ok
 }
 
-export async function listBackups(io: DataIo, source: string, options: ArchiveOptions): Promise<void> {
+export async function listBackups(io: DataIo, source: string, options: ArchiveCommandOptions): Promise<void> {
   const isJson = options.json === true
   try {
-    await list(io, await archiveAt(source, options), isJson)
+    await list(io, await openArchiveAt(source, options), isJson)
   } catch (error) {
     await reportFileError(io, error, isJson)
   }
@@ -85,13 +85,13 @@ export async function listBackups(io: DataIo, source: string, options: ArchiveOp
 export async function verify(io: DataIo, file: string, options: VerifyOptions): Promise<void> {
   try {
     if (await isArchive(file)) {
-      if (!(await verifyArchive(io, await archiveAt(file, options), options))) io.exitWith(EXIT.notApplied)
+      if (!(await verifyArchive(io, await openArchiveAt(file, options), options))) io.exitWith(EXIT.notApplied)
       return
     }
     const key = await readKey(options.keyFile)
-    const preamble = await checked(io, file, key)
+    const preamble = await verifyChecksums(io, file, key)
     if (options.quick !== true)
-      await rehearse(async (place) => restoreBackup(place, await openBackup(io, 'tried', file, key)))
+      await dryRunRestore(async (destination) => restoreBackup(destination, await openBackup(io, 'tried', file, key)))
     const { keys, revision, clusterId, takenAtMs, release, digest, members } = preamble
     const takenAt = new Date(takenAtMs).toISOString()
     if (options.json === true)
@@ -107,7 +107,7 @@ export async function verify(io: DataIo, file: string, options: VerifyOptions): 
 }
 
 /** Reads the entire file to detect corruption before anything is written. Resolves with the backup's preamble. */
-export async function checked(io: DataIo, file: string, key: Uint8Array | undefined): Promise<Preamble> {
+export async function verifyChecksums(io: DataIo, file: string, key: Uint8Array | undefined): Promise<Preamble> {
   const { preamble, parts } = await openBackup(io, 'checked', file, key)
   while ((await parts.next()).done !== true);
   return preamble
@@ -121,9 +121,9 @@ export async function openBackup(
   key: Uint8Array | undefined,
 ): Promise<OpenedBackup> {
   const { size: total } = await fs.stat(file)
-  const progress = new Progress(io.stderr, { verb, unit: 'bytes', total })
-  const chunks = counted(createReadStream(file, { highWaterMark: 1 << 20 }), progress)
-  return await readBackup(unpacked(chunks, printable(file)), key)
+  const progress = new ProgressLine(io.stderr, { verb, unit: 'bytes', total })
+  const chunks = withProgress(createReadStream(file, { highWaterMark: 1 << 20 }), progress)
+  return await readBackup(withoutExternalCompression(chunks, printable(file)), key)
 }
 
 export const readKey = (file: string | undefined): Promise<Buffer | undefined> =>
@@ -131,7 +131,7 @@ export const readKey = (file: string | undefined): Promise<Buffer | undefined> =
 
 /** Reports an error and exits. For commands that work on files and have no client. */
 export async function reportFileError(io: DataIo, error: unknown, isJson: boolean): Promise<void> {
-  const failure = failureOf(error)
+  const failure = toCommandFailure(error)
   if (!(failure instanceof CommandFailure)) throw failure
   await reportError(io, failure, isJson)
   io.exitWith(failure.exitCode)
@@ -141,7 +141,7 @@ export async function reportFileError(io: DataIo, error: unknown, isJson: boolea
  * Converts file and backup errors, which have a code and a readable message, to a CommandFailure. Client errors and
  * unexpected errors are returned unchanged.
  */
-function failureOf(error: unknown): unknown {
+function toCommandFailure(error: unknown): unknown {
   if (error instanceof CommandFailure || error instanceof ClientError || !(error instanceof Error)) return error
   const { code, message } = error as NodeJS.ErrnoException
   const exitCode = code === 'BAD_KEY' ? EXIT.usage : EXIT.notApplied
@@ -161,7 +161,7 @@ async function fileFor(target: string, { member, takenAtMs, revision }: Preamble
  * Writes to a temporary file and renames it once it is durable and verified. An existing file is kept until then, and a
  * failure leaves nothing behind.
  */
-async function save(
+async function saveAtomically(
   file: string,
   chunks: AsyncIterable<Uint8Array>,
   check: (partial: string) => Promise<unknown>,

@@ -1,9 +1,9 @@
 // `quorate recover`: after a permanent loss of quorum, compares the surviving data directories and prints the command
 // that restores the most recent one.
 import { createLogger } from '../../observability/logger.ts'
-import { confirmSilent } from '../../restore/lost-members.ts'
-import { bestOf, readRemains } from '../../restore/survivors.ts'
-import type { Remains } from '../../restore/survivors.ts'
+import { checkMembersUnreachable } from '../../restore/lost-members.ts'
+import { mostUpToDate, readSurvivorState } from '../../restore/survivors.ts'
+import type { SurvivorState } from '../../restore/survivors.ts'
 import { DAMAGE_ADVICE } from '../../storage/errors.ts'
 import { reportFileError } from './backup.ts'
 import { write } from '../shared/data-io.ts'
@@ -16,30 +16,30 @@ const HEAD = ['DIRECTORY', 'NODE', 'LAST ENTRY', 'APPLIED', 'REVISION', 'KEYS', 
 export async function recover(io: DataIo, paths: readonly string[], options: { readonly json?: true }): Promise<void> {
   try {
     const { log: logger } = createLogger({ level: 'error', pretty: true, color: false, node: 'recover' })
-    const all: Remains[] = []
+    const all: SurvivorState[] = []
     const damaged: Damaged[] = []
     for (const path of paths) {
-      await readRemains(path, logger).then(
+      await readSurvivorState(path, logger).then(
         (remains) => all.push(remains),
-        (error: unknown) => damaged.push({ path, reason: damageIn(error) }),
+        (error: unknown) => damaged.push({ path, reason: damageReason(error) }),
       )
     }
-    const best = bestOf(all)
+    const best = mostUpToDate(all)
     if (best === undefined) throw new CommandFailure('DAMAGED', EXIT.notApplied, damaged.map(describe).join('; '))
-    const stranger = all.find(({ clusterId }) => clusterId !== best.clusterId)
-    if (stranger !== undefined)
+    const foreign = all.find(({ clusterId }) => clusterId !== best.clusterId)
+    if (foreign !== undefined)
       throw new CommandFailure(
         'OTHER_CLUSTER',
         EXIT.usage,
-        `${best.path} and ${stranger.path} are from different clusters: give the directories of one`,
+        `${best.path} and ${foreign.path} are from different clusters: give the directories of one`,
       )
-    await confirmSilent(best.members)
+    await checkMembersUnreachable(best.members)
     const command = restoreCommand(best)
     if (options.json === true) await writeJson(io, { best: best.path, command, directories: all, damaged })
     else
       await write(
         io.stdout,
-        `${tableText(HEAD, all.map(rowOf))}\n${damaged.map((one) => `${describe(one)}\n`).join('')}${adviceOn(best, command)}`,
+        `${tableText(HEAD, all.map(rowOf))}\n${damaged.map((one) => `${describe(one)}\n`).join('')}${recoveryAdvice(best, command)}`,
       )
   } catch (error) {
     await reportFileError(io, error, options.json === true)
@@ -58,13 +58,22 @@ const describe = ({ path, reason }: Damaged): string => printable(`${path} canno
  * Describes the damage, omitting advice that only applies to starting a node. Rethrows errors that do not indicate
  * damage.
  */
-function damageIn(error: unknown): string {
+function damageReason(error: unknown): string {
   const { code, message, reason } = error as { readonly code?: unknown; readonly message: string; reason?: string }
   if (typeof code !== 'string' || code === 'LOCKED') throw error
   return reason ?? message.replace(DAMAGE_ADVICE, '').trim()
 }
 
-const rowOf = ({ path, name, last, applied, revision, keys, digest, isLogDamaged }: Remains): (string | number)[] => [
+const rowOf = ({
+  path,
+  name,
+  last,
+  applied,
+  revision,
+  keys,
+  digest,
+  isLogDamaged,
+}: SurvivorState): (string | number)[] => [
   printable(path),
   name,
   `${last.index} (term ${last.term})${isLogDamaged ? ', log damaged' : ''}`,
@@ -74,12 +83,12 @@ const rowOf = ({ path, name, last, applied, revision, keys, digest, isLogDamaged
   digest,
 ]
 
-function restoreCommand({ path, name, members }: Remains): string {
+function restoreCommand({ path, name, members }: SurvivorState): string {
   const peer = members.find((member) => member.name === name)?.peer ?? 'HOST:PORT'
   const dead = members.map((member) => member.name).join(',')
   return `quorate restore ${path} --data-dir NEW --name ${name} --peer-advertise ${peer} --dead ${dead} --accept-loss`
 }
 
-const adviceOn = ({ name, path }: Remains, command: string): string =>
+const recoveryAdvice = ({ name, path }: SurvivorState, command: string): string =>
   `${name} has the latest entry. While a majority of the nodes can be started, start them: nothing is lost then.\n` +
   `Otherwise go on with ${printable(path)}. Writes that were acknowledged by the other nodes alone are lost:\n\n  ${printable(command)}\n`

@@ -2,38 +2,43 @@
 // written with a wrong clock.
 import type { Archive } from '../../archive/archive.ts'
 import type { Preamble } from '../../backup/preamble.ts'
-import type { Goal, Plan } from '../../restore/from-archive.ts'
+import type { RecoveryTarget, RestorePlan } from '../../restore/from-archive.ts'
 
 export const timeText = (ms: number): string => new Date(ms).toISOString()
 
-export async function remarksOn(archive: Archive, { cluster, base, logs }: Plan, goal: Goal): Promise<string[]> {
+export async function restoreWarnings(
+  archive: Archive,
+  { cluster, base, logs }: RestorePlan,
+  goal: RecoveryTarget,
+): Promise<string[]> {
   const { atMs = Infinity, revision = Infinity } = goal
   const log = logs.at(-1)
   const last = log === undefined ? base.preamble : await archive.logPreamble(log)
-  const remarks = atMs === Infinity ? [] : clockRemarks((await archive.bases(cluster)).map(({ preamble }) => preamble))
-  if (last.takenAtMs >= atMs || (last.digest !== '' && last.revision >= revision)) return remarks
+  const warnings =
+    atMs === Infinity ? [] : clockWarnings((await archive.bases(cluster)).map(({ preamble }) => preamble))
+  if (last.takenAtMs >= atMs || (last.digest !== '' && last.revision >= revision)) return warnings
   const end = `the backups end ${timeText(last.takenAtMs)}, at revision ${last.revision}`
   if (atMs !== Infinity)
-    remarks.push(
+    warnings.push(
       `${end}: before the time of --at. If more was written until then, it is missing. If that seems wrong, compare the clocks with "quorate doctor"`,
     )
-  if (revision !== Infinity) remarks.push(`${end}: before the revision of --revision`)
-  const gap = await gapAfter(archive, cluster, last.index)
-  return gap === undefined ? remarks : [...remarks, gap]
+  if (revision !== Infinity) warnings.push(`${end}: before the revision of --revision`)
+  const gap = await gapWarning(archive, cluster, last.index)
+  return gap === undefined ? warnings : [...warnings, gap]
 }
 
-const CLOCKS_APART_MS = 60_000
+const CLOCK_SKEW_MS_MAX = 60_000
 
 /**
  * Detects a wrong clock. Cluster time never runs faster than real time, so wall-clock time must advance at least as
  * much between two backups.
  */
-function clockRemarks(copies: readonly Preamble[]): string[] {
+function clockWarnings(preambles: readonly Preamble[]): string[] {
   let before: { readonly takenAtMs: number; readonly clusterTimeMs: number } | undefined
-  for (const { takenAtMs, clusterTimeMs } of copies) {
+  for (const { takenAtMs, clusterTimeMs } of preambles) {
     if (clusterTimeMs === undefined) continue
     const lostMs = before === undefined ? 0 : clusterTimeMs - before.clusterTimeMs - (takenAtMs - before.takenAtMs)
-    if (before !== undefined && lostMs > CLOCKS_APART_MS)
+    if (before !== undefined && lostMs > CLOCK_SKEW_MS_MAX)
       return [
         `a clock was wrong while the backups were written: between those of ${timeText(before.takenAtMs)} and ${timeText(takenAtMs)} it went back by ` +
           `${Math.round(lostMs / 60_000)} min or more, so --at may lead to another moment. Look at what was restored, or use --revision`,
@@ -44,7 +49,7 @@ function clockRemarks(copies: readonly Preamble[]): string[] {
 }
 
 /** Warns about log segments that are unreachable because of a gap after `index`, the end of the contiguous chain. */
-export async function gapAfter(archive: Archive, cluster: string, index: number): Promise<string | undefined> {
+export async function gapWarning(archive: Archive, cluster: string, index: number): Promise<string | undefined> {
   const later = await archive.logs(cluster, index)
   const end = later.at(-1)
   if (end === undefined) return undefined

@@ -2,25 +2,25 @@
 // lost cluster.
 import { promises as fs } from 'node:fs'
 import { readAdminToken } from '../../config/admin-token.ts'
-import { confirmLost, lostClustersOf } from '../../restore/lost-members.ts'
+import { checkMembersDead, lostClustersOf } from '../../restore/lost-members.ts'
 import { restoreBackup } from '../../restore/from-backup.ts'
-import { restoreDirectory, survivorIn } from '../../restore/from-directory.ts'
-import type { Reached } from '../../restore/from-archive.ts'
-import type { Outcome, Place } from '../../restore/workshop.ts'
+import { restoreDirectory, readSurvivorIdentity } from '../../restore/from-directory.ts'
+import type { RecoveryPoint } from '../../restore/from-archive.ts'
+import type { RestoreResult, RestoreDestination } from '../../restore/workshop.ts'
 import { createLogger } from '../../observability/logger.ts'
 import { systemClock } from '../../start-node.ts'
-import { isArchive, planFrom } from './archive.ts'
-import type { ArchivePlan, Wanted } from './archive.ts'
-import { checked, openBackup, readKey, reportFileError } from './backup.ts'
+import { isArchive, planArchiveRestore } from './archive.ts'
+import type { ArchivePlan, RestoreTargetOptions } from './archive.ts'
+import { verifyChecksums, openBackup, readKey, reportFileError } from './backup.ts'
 import { timeText } from './remarks.ts'
 import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import { CommandFailure, EXIT, printable, writeJson } from '../shared/output.ts'
 
 /** `reached` is the point that a restore from scheduled backups arrived at. */
-type Restored = Outcome & { readonly reached?: Reached }
+type RestoreSummary = RestoreResult & { readonly reached?: RecoveryPoint }
 
-export interface RestoreOptions extends Wanted {
+export interface RestoreOptions extends RestoreTargetOptions {
   readonly dataDir: string
   readonly name: string
   readonly peerAdvertise: string
@@ -35,15 +35,27 @@ export async function restore(io: DataIo, source: string, options: RestoreOption
   try {
     const { log: logger } = createLogger({ level: 'warn', pretty: !isJson, color: false, node: options.name })
     const { dataDir, name, peerAdvertise: peer } = options
-    const place: Place = { dataDir, name, peer, adminTokenHash: hashIn(options), clock: systemClock, logger }
-    await report(io, options, await restored(io, place, source, options))
+    const destination: RestoreDestination = {
+      dataDir,
+      name,
+      peer,
+      adminTokenHash: adminTokenHashOf(options),
+      clock: systemClock,
+      logger,
+    }
+    await report(io, options, await restoreFrom(io, destination, source, options))
   } catch (error) {
     await reportFileError(io, error, isJson)
   }
 }
 
-async function restored(io: DataIo, place: Place, source: string, options: RestoreOptions): Promise<Restored> {
-  if (await isArchive(source)) return await fromArchive(io, place, source, options)
+async function restoreFrom(
+  io: DataIo,
+  destination: RestoreDestination,
+  source: string,
+  options: RestoreOptions,
+): Promise<RestoreSummary> {
+  if (await isArchive(source)) return await fromArchive(io, destination, source, options)
   if (options.at !== undefined || options.revision !== undefined)
     throw new CommandFailure(
       'ONE_MOMENT',
@@ -51,31 +63,51 @@ async function restored(io: DataIo, place: Place, source: string, options: Resto
       '--at and --revision need scheduled backups, which have the log: give the folder or bucket of --backup-to',
     )
   const isDirectory = (await fs.stat(source)).isDirectory()
-  return isDirectory ? await fromDirectory(place, source, options) : await fromFile(io, place, source, options)
+  return isDirectory
+    ? await fromDirectory(destination, source, options)
+    : await fromFile(io, destination, source, options)
 }
 
-async function fromArchive(io: DataIo, place: Place, source: string, options: RestoreOptions): Promise<Restored> {
-  const plan = await planFrom(io, source, options)
-  return await plan.restore(await succeeding(place, plan.origin, options))
+async function fromArchive(
+  io: DataIo,
+  destination: RestoreDestination,
+  source: string,
+  options: RestoreOptions,
+): Promise<RestoreSummary> {
+  const plan = await planArchiveRestore(io, source, options)
+  return await plan.restore(await asSuccessorOf(destination, plan.origin, options))
 }
 
-async function fromFile(io: DataIo, place: Place, file: string, options: RestoreOptions): Promise<Outcome> {
+async function fromFile(
+  io: DataIo,
+  destination: RestoreDestination,
+  file: string,
+  options: RestoreOptions,
+): Promise<RestoreResult> {
   const key = await readKey(options.keyFile)
-  const next = await succeeding(place, await checked(io, file, key), options)
+  const next = await asSuccessorOf(destination, await verifyChecksums(io, file, key), options)
   return await restoreBackup(next, await openBackup(io, 'restored', file, key))
 }
 
 /**
  * Adds the ids of the lost clusters that the new cluster replaces. Rejects if the source cluster may still be running.
  */
-async function succeeding(place: Place, origin: ArchivePlan['origin'], options: RestoreOptions): Promise<Place> {
-  if (options.copy === true) return place
-  await confirmLost(origin.members, namesIn(options.dead))
-  return { ...place, lostClusters: lostClustersOf(origin) }
+async function asSuccessorOf(
+  destination: RestoreDestination,
+  origin: ArchivePlan['origin'],
+  options: RestoreOptions,
+): Promise<RestoreDestination> {
+  if (options.copy === true) return destination
+  await checkMembersDead(origin.members, parseNames(options.dead))
+  return { ...destination, lostClusters: lostClustersOf(origin) }
 }
 
-async function fromDirectory(place: Place, path: string, options: RestoreOptions): Promise<Outcome> {
-  const next = await succeeding(place, await survivorIn(path), options)
+async function fromDirectory(
+  destination: RestoreDestination,
+  path: string,
+  options: RestoreOptions,
+): Promise<RestoreResult> {
+  const next = await asSuccessorOf(destination, await readSurvivorIdentity(path), options)
   if (options.acceptLoss !== true)
     throw new CommandFailure(
       'LOSS_NOT_ACCEPTED',
@@ -86,16 +118,16 @@ async function fromDirectory(place: Place, path: string, options: RestoreOptions
   return await restoreDirectory(next, path)
 }
 
-function hashIn({ adminTokenFile }: RestoreOptions): string | undefined {
+function adminTokenHashOf({ adminTokenFile }: RestoreOptions): string | undefined {
   if (adminTokenFile === undefined) return undefined
   const found = readAdminToken(adminTokenFile)
   if ('hash' in found) return found.hash
   throw new CommandFailure('BAD_TOKEN', EXIT.usage, found.problem)
 }
 
-const namesIn = (list: string | undefined): string[] => (list ?? '').split(',').filter((name) => name !== '')
+const parseNames = (list: string | undefined): string[] => (list ?? '').split(',').filter((name) => name !== '')
 
-async function report(io: DataIo, options: RestoreOptions, outcome: Restored): Promise<void> {
+async function report(io: DataIo, options: RestoreOptions, outcome: RestoreSummary): Promise<void> {
   const { dataDir, name } = options
   if (options.json === true) {
     await writeJson(io, { dataDir, name, ...outcome })

@@ -7,22 +7,22 @@ import { runCommand } from '../shared/run-command.ts'
 import { tableText } from '../shared/table.ts'
 
 /** Tables say "standby" where the API says "learner". */
-const word = <T extends string | null>(state: T): T | string => (state === 'learner' ? 'standby' : state)
+const displayName = <T extends string | null>(state: T): T | string => (state === 'learner' ? 'standby' : state)
 
 const HEAD = ['NAME', 'ID', 'KIND', 'ROLE', 'REACHABLE', 'MATCH', 'LAG', 'VERSION', 'URL', 'PEER']
 
 export const cluster = (io: DataIo, options: CommonOptions): Promise<void> =>
   runCommand(io, options, async ({ client, signal }) => {
-    const answer = await client.cluster({ signal })
+    const response = await client.cluster({ signal })
     if (options.json === true) {
-      await writeJson(io, answer)
+      await writeJson(io, response)
       return EXIT.ok
     }
-    const rows = answer.members.map((member) => [
+    const rows = response.members.map((member) => [
       member.name,
       member.id,
-      word(member.kind),
-      word(member.role),
+      displayName(member.kind),
+      displayName(member.role),
       member.reachable,
       member.matchIndex,
       member.lagEntries,
@@ -30,7 +30,7 @@ export const cluster = (io: DataIo, options: CommonOptions): Promise<void> =>
       member.url,
       member.peer,
     ])
-    await write(io.stdout, `cluster ${printable(answer.clusterId)}, term ${answer.term}\n${tableText(HEAD, rows)}`)
+    await write(io.stdout, `cluster ${printable(response.clusterId)}, term ${response.term}\n${tableText(HEAD, rows)}`)
     return EXIT.ok
   })
 

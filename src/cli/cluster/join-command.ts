@@ -47,15 +47,15 @@ export function joinCommand(cluster: ClusterStatus, { name, host, lost }: NewMem
     listen.peer,
     '--join',
     others.map(({ peer }) => peer).join(','),
-    ...secureFlags(others, listen.http, isLocal ? './data/tls' : '/etc/quorate/tls'),
+    ...tlsFlags(others, listen.http, isLocal ? './data/tls' : '/etc/quorate/tls'),
   ]
   return { isLocal, words: isLocal ? words : [...words, '--peer-secret-file', '/etc/quorate/peer-secret'] }
 }
 
 /** If the existing members serve HTTPS, the new member needs a certificate too. */
-const secureFlags = (others: readonly MemberStatus[], listen: string, folder: string): readonly string[] =>
+const tlsFlags = (others: readonly MemberStatus[], listen: string, directory: string): readonly string[] =>
   others.some(({ url }) => url?.startsWith('https:') === true)
-    ? ['--tls-cert', `${folder}/cert.pem`, '--tls-key', `${folder}/key.pem`, '--advertise', `https://${listen}`]
+    ? ['--tls-cert', `${directory}/cert.pem`, '--tls-key', `${directory}/key.pem`, '--advertise', `https://${listen}`]
     : []
 
 interface Addresses {
@@ -65,10 +65,10 @@ interface Addresses {
 
 /** Uses the same ports as the existing members. */
 function addressesOn(host: string, others: readonly MemberStatus[]): Addresses {
-  const place = host.includes(':') ? `[${host}]` : host
+  const address = host.includes(':') ? `[${host}]` : host
   const [http = 7700] = others.flatMap(httpPorts)
   const [peer = 7701] = others.map(peerPort)
-  return { http: `${place}:${http}`, peer: `${place}:${peer}` }
+  return { http: `${address}:${http}`, peer: `${address}:${peer}` }
 }
 
 /**

@@ -107,19 +107,19 @@ export function registerMember(program: Command, io: DataIo): void {
   registerReplace(member, io)
   registerDistrust(member, io)
   registerCancel(member, io)
-  const orders = [
+  const actions = [
     ['remove', 'remove members', 'Removes members from the cluster.', REMOVE_HELP],
     ['promote', 'make members voters', 'Makes members voters.', PROMOTE_HELP],
     ['demote', 'make members standbys', 'Makes members standbys.', DEMOTE_HELP],
   ] as const
-  for (const [action, summary, description, help] of orders)
+  for (const [action, summary, description, help] of actions)
     withCommonOptions(
       member.command(action).summary(summary).description(description).argument('<NAME...>', 'the members'),
     )
       .addHelpText('after', help)
       .action(async (names: string[], options: CommonOptions) => {
-        const { order } = await import('./members.ts')
-        await order(io, action, names, options)
+        const { changeMembership } = await import('./members.ts')
+        await changeMembership(io, action, names, options)
       })
 }
 

@@ -23,7 +23,7 @@ export const list = (io: DataIo, options: CommonOptions): Promise<void> =>
       member.peer,
       member.lagEntries,
       member.reachable,
-      noteOn(member, cluster),
+      memberNote(member, cluster),
     ])
     await write(io.stdout, `${summary(cluster)}\n\n${tableText(HEAD, rows)}`)
     if (cluster.change !== undefined) await write(io.stderr, `note: ${cluster.change}\n`)
@@ -33,7 +33,7 @@ export const list = (io: DataIo, options: CommonOptions): Promise<void> =>
 
 const DONE = { remove: 'removed', promote: 'promoted', demote: 'demoted' } as const
 
-export const order = (
+export const changeMembership = (
   io: DataIo,
   action: keyof typeof DONE,
   words: readonly string[],
@@ -42,24 +42,24 @@ export const order = (
   runCommand(io, options, async ({ client, signal }) => {
     const names = splitNames(words)
     const { members } = await client.cluster({ signal })
-    const answer = await client[`${action}Members`](names, { signal })
+    const response = await client[`${action}Members`](names, { signal })
     if (options.json === true) {
-      await writeJson(io, answer)
+      await writeJson(io, response)
       return EXIT.ok
     }
     const known = names.filter((name) => members.some((member) => member.name === name))
     const unknown = names.filter((name) => !known.includes(name))
     if (unknown.length > 0) await write(io.stderr, `note: there is no member named ${unknown.join(' or ')}\n`)
     const done = known.length === 0 ? 'nothing to do' : `${known.join(' and ')} ${DONE[action]}`
-    await write(io.stdout, `${done}: ${survival(answer)}\n`)
-    await warn(io, answer)
+    await write(io.stdout, `${done}: ${toleranceText(response)}\n`)
+    await warnIfNoTolerance(io, response)
     return EXIT.ok
   })
 
 export const distrust = (io: DataIo, name: string, options: CommonOptions): Promise<void> =>
   runCommand(io, options, async ({ client, signal }) => {
-    const answer = await client.distrustMember(name, { signal })
-    if (options.json === true) await writeJson(io, answer)
+    const response = await client.distrustMember(name, { signal })
+    if (options.json === true) await writeJson(io, response)
     else await write(io.stdout, `${name} gives up its state, and receives another one from the leader\n`)
     return EXIT.ok
   })
@@ -67,16 +67,16 @@ export const distrust = (io: DataIo, name: string, options: CommonOptions): Prom
 export const cancel = (io: DataIo, options: CommonOptions): Promise<void> =>
   runCommand(io, options, async ({ client, signal }) => {
     const { change } = await client.cluster({ signal })
-    const answer = await client.cancelMemberChange({ signal })
-    if (options.json === true) await writeJson(io, answer)
+    const response = await client.cancelMemberChange({ signal })
+    if (options.json === true) await writeJson(io, response)
     else {
       const done = change === undefined ? 'no change was under way' : 'the change is taken back'
-      await write(io.stdout, `${done}: ${survival(answer)}\n`)
+      await write(io.stdout, `${done}: ${toleranceText(response)}\n`)
     }
     return EXIT.ok
   })
 
-async function warn(io: DataIo, { voters, tolerance }: MembersAnswer): Promise<void> {
+async function warnIfNoTolerance(io: DataIo, { voters, tolerance }: MembersAnswer): Promise<void> {
   if (tolerance > 0) return
   const what = voters === 1 ? 'the only voter' : 'one more voter'
   await write(
@@ -87,14 +87,14 @@ async function warn(io: DataIo, { voters, tolerance }: MembersAnswer): Promise<v
 
 const votersText = (count: number): string => `${count} ${count === 1 ? 'voter' : 'voters'}`
 
-export const survival = ({ voters, tolerance }: MembersAnswer): string =>
+export const toleranceText = ({ voters, tolerance }: MembersAnswer): string =>
   `${votersText(voters)}, ${tolerance === 0 ? 'no' : tolerance} more may fail`
 
 function summary({ members, tolerance }: ClusterStatus): string {
   const voters = members.filter(({ kind }) => kind === 'voter').length
   return tolerance === null
     ? `${votersText(voters)}, and no leader: a majority of them must be up. What this node cannot know has a dash`
-    : survival({ voters, tolerance })
+    : toleranceText({ voters, tolerance })
 }
 
 function roleOf({ role, kind, standby }: MemberStatus): string {
@@ -103,8 +103,8 @@ function roleOf({ role, kind, standby }: MemberStatus): string {
 }
 
 /** For an unreachable voter, suggests a standby as the replacement, because it already has the data. */
-function noteOn({ name, kind, reachable, waitsFor }: MemberStatus, { members }: ClusterStatus): string | null {
+function memberNote({ name, kind, reachable, waitsFor }: MemberStatus, { members }: ClusterStatus): string | null {
   if (kind === 'learner' || reachable !== false) return waitsFor
-  const heir = members.find((member) => member.standby === true && member.reachable === true)
-  return waitsFor ?? `start it; if it is lost: quorate member replace ${name}${heir ? ` --by ${heir.name}` : ''}`
+  const standby = members.find((member) => member.standby === true && member.reachable === true)
+  return waitsFor ?? `start it; if it is lost: quorate member replace ${name}${standby ? ` --by ${standby.name}` : ''}`
 }

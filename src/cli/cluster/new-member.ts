@@ -9,7 +9,7 @@ import type { DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
 import { commandText, joinCommand, UNKNOWN_HOST } from './join-command.ts'
 import type { JoinCommand, NewMember } from './join-command.ts'
-import { survival } from './members.ts'
+import { toleranceText } from './members.ts'
 import { CommandFailure, EXIT, writeJson } from '../shared/output.ts'
 import { runCommand } from '../shared/run-command.ts'
 import type { CommandContext } from '../shared/run-command.ts'
@@ -29,10 +29,10 @@ export const add = (io: DataIo, name: string, options: NewMemberOptions): Promis
   runCommand(io, options, async (context) => {
     const cluster = await context.client.cluster({ signal: context.signal })
     if (cluster.clusterVersion < MEMBERSHIP_VERSION)
-      throw refusal('UPGRADE_PENDING', 'members can join when the upgrade is finished: quorate upgrade finish')
+      throw notApplied('UPGRADE_PENDING', 'members can join when the upgrade is finished: quorate upgrade finish')
     const isMember = cluster.members.some((member) => member.name === name)
     if (isMember && options.wait !== true)
-      throw refusal('CONFLICT', `${name} is a member already. If it is lost: quorate member replace ${name}`)
+      throw notApplied('CONFLICT', `${name} is a member already. If it is lost: quorate member replace ${name}`)
     const { host } = options
     if (!isMember) await print(context, joinCommand(cluster, { name, host, lost: undefined }), { name, host }, options)
     return options.wait === true ? waitFor(context, { name, lostId: undefined }, options) : EXIT.ok
@@ -57,7 +57,7 @@ export const replace = (io: DataIo, lostName: string, options: ReplaceOptions): 
     return options.wait === true ? waitFor(context, { name, lostId: lost?.id }, options) : EXIT.ok
   })
 
-const refusal = (code: string, message: string): CommandFailure => new CommandFailure(code, EXIT.notApplied, message)
+const notApplied = (code: string, message: string): CommandFailure => new CommandFailure(code, EXIT.notApplied, message)
 
 /** Writes the command to stdout and the instructions to stderr. */
 async function print(
@@ -70,16 +70,16 @@ async function print(
     await writeJson(io, { name, command: words })
     return
   }
-  const places = isLocal
+  const instruction = isLocal
     ? `Start ${name} with an empty data directory:`
     : `Start ${name} on its machine, with an empty data directory and the secret of the other members` +
       `${host === undefined ? `. ${UNKNOWN_HOST} is the address of that machine` : ''}:`
-  await write(io.stderr, `${places}\n`)
+  await write(io.stderr, `${instruction}\n`)
   await write(io.stdout, `${commandText(words)}\n`)
 }
 
 /** `lostId` identifies the replaced member, which must have left before the wait ends. */
-interface Expected {
+interface ExpectedMember {
   readonly name: string
   readonly lostId: string | undefined
 }
@@ -87,13 +87,13 @@ interface Expected {
 /** Waits until the member is a voter or a standby. */
 async function waitFor(
   { client, io, signal }: CommandContext,
-  expected: Expected,
+  expected: ExpectedMember,
   { json }: CommonOptions,
 ): Promise<number> {
   const isShown = io.stderr.isTTY === true && json !== true
   try {
     for (;;) {
-      const cluster = await lookAt(client, signal)
+      const cluster = await pollCluster(client, signal)
       const member = cluster && find(cluster, expected)
       if (cluster !== undefined && member !== undefined && isSettled(cluster, expected, member)) {
         if (isShown) await write(io.stderr, ERASE)
@@ -101,8 +101,8 @@ async function waitFor(
         else await write(io.stdout, `${outcome(cluster, member)}\n`)
         return EXIT.ok
       }
-      const back = cluster?.members.find(({ id, reachable }) => id === expected.lostId && reachable === true)
-      if (back !== undefined) throw refusal('CONFLICT', `${back.name} answers again, and keeps its place`)
+      const returned = cluster?.members.find(({ id, reachable }) => id === expected.lostId && reachable === true)
+      if (returned !== undefined) throw notApplied('CONFLICT', `${returned.name} answers again, and keeps its place`)
       if (isShown) await write(io.stderr, `${ERASE}${progress(expected.name, cluster, member)}`)
       // After an abort, the next poll rejects.
       await pause(POLL_MS, undefined, { signal }).catch(() => {})
@@ -116,7 +116,7 @@ async function waitFor(
 const ERASE = '\r\u001B[K'
 
 /** Resolves with undefined while no node responds. */
-async function lookAt(client: Client, signal: AbortSignal): Promise<ClusterStatus | undefined> {
+async function pollCluster(client: Client, signal: AbortSignal): Promise<ClusterStatus | undefined> {
   try {
     return await client.cluster({ signal })
   } catch (error) {
@@ -125,20 +125,20 @@ async function lookAt(client: Client, signal: AbortSignal): Promise<ClusterStatu
   }
 }
 
-const find = ({ members }: ClusterStatus, { name, lostId }: Expected): MemberStatus | undefined =>
+const find = ({ members }: ClusterStatus, { name, lostId }: ExpectedMember): MemberStatus | undefined =>
   members.find((member) => member.name === name && member.id !== lostId)
 
 /** Requires the leader's view, which is indicated by a non-null tolerance. */
 const isSettled = (
   { members, tolerance }: ClusterStatus,
-  { lostId }: Expected,
+  { lostId }: ExpectedMember,
   { kind, standby }: MemberStatus,
 ): boolean => tolerance !== null && (kind === 'voter' || standby === true) && members.every(({ id }) => id !== lostId)
 
 function outcome({ members, tolerance }: ClusterStatus, { name, kind, waitsFor }: MemberStatus): string {
   if (kind !== 'voter') return `${name} is a standby: ${waitsFor}`
   const voters = members.filter((member) => member.kind === 'voter').length
-  return `${name} is a voter: ${survival({ voters, tolerance: tolerance ?? 0 })}`
+  return `${name} is a voter: ${toleranceText({ voters, tolerance: tolerance ?? 0 })}`
 }
 
 function progress(name: string, cluster: ClusterStatus | undefined, member: MemberStatus | undefined): string {

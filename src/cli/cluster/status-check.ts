@@ -25,14 +25,14 @@ interface Readiness {
 
 export async function checkStatus(io: DataIo, options: CommonOptions): Promise<void> {
   const [endpoint] = options.endpoints
-  const { isReady, text, report } = await askReadiness(endpoint!, options.timeout ?? WIRE_LIMITS.timeoutMsDefault)
+  const { isReady, text, report } = await probeReadiness(endpoint!, options.timeout ?? WIRE_LIMITS.timeoutMsDefault)
   if (options.json === true) await write(io.stdout, `${JSON.stringify(report ?? { ok: false, error: text })}\n`)
   else if (isReady) await write(io.stdout, 'ready\n')
   else await write(io.stderr, `error: ${endpoint} is not ready: ${printable(text)}\n`)
   io.exitWith(isReady ? EXIT.ok : EXIT.unavailable)
 }
 
-export function askReadiness(endpoint: string, timeoutMs: number): Promise<Readiness> {
+export function probeReadiness(endpoint: string, timeoutMs: number): Promise<Readiness> {
   return new Promise((resolve) => {
     const fail = (error: Error): void =>
       resolve({ isReady: false, text: error.message || String(error), report: undefined })
@@ -42,7 +42,7 @@ export function askReadiness(endpoint: string, timeoutMs: number): Promise<Readi
     // Like kubelet probes, skip certificate verification: the request contains no secret, and the certificate may not
     // cover the node's loopback address.
     const options = { signal, agent: false as const, rejectUnauthorized: false }
-    const asked = request(`${endpoint}/readyz?verbose`, options, (response) => {
+    const probe = request(`${endpoint}/readyz?verbose`, options, (response) => {
       let body = ''
       response.setEncoding('utf8')
       response.on('data', (chunk: string) => {
@@ -55,8 +55,8 @@ export function askReadiness(endpoint: string, timeoutMs: number): Promise<Readi
         resolve({ ...readinessOf(response.statusCode ?? 0, body), ...(!Number.isNaN(aheadMs) && { aheadMs }) }),
       )
     })
-    asked.on('error', fail)
-    asked.end()
+    probe.on('error', fail)
+    probe.end()
   })
 }
 
@@ -64,8 +64,8 @@ function readinessOf(statusCode: number, body: string): Readiness {
   const report = parse(body)
   const isReady = statusCode === 200 && report?.['ok'] === true
   const checks = Object.entries((report?.['checks'] ?? {}) as Readonly<Record<string, unknown>>)
-  const wrong = checks.filter(([, line]) => line !== 'ok').map(([name, line]) => `${name}: ${String(line)}`)
-  const text = wrong.length > 0 ? wrong.join('; ') : `it answers with status ${statusCode}`
+  const failed = checks.filter(([, line]) => line !== 'ok').map(([name, line]) => `${name}: ${String(line)}`)
+  const text = failed.length > 0 ? failed.join('; ') : `it answers with status ${statusCode}`
   return { isReady, text: isReady ? 'ready' : text, report }
 }
 

@@ -9,7 +9,7 @@ import { runCommand } from '../shared/run-command.ts'
 import { tableText } from '../shared/table.ts'
 import type { Cell } from '../shared/table.ts'
 
-interface Answer {
+interface EndpointStatus {
   readonly endpoint: string
   readonly result: NodeStatus | ClientError
 }
@@ -31,32 +31,32 @@ const HEAD = [
 
 export const status = (io: DataIo, options: CommonOptions): Promise<void> =>
   runCommand(io, options, async ({ client, signal }) => {
-    const answers = await Promise.all(client.endpoints.map((endpoint) => ask(client, endpoint, signal)))
-    const failures = answers.flatMap(({ endpoint, result }) =>
+    const statuses = await Promise.all(client.endpoints.map((endpoint) => fetchStatus(client, endpoint, signal)))
+    const failures = statuses.flatMap(({ endpoint, result }) =>
       result instanceof ClientError ? [`${endpoint}: ${printable(result.message)}\n`] : [],
     )
-    const notes = answers.flatMap(({ endpoint, result }) =>
+    const notes = statuses.flatMap(({ endpoint, result }) =>
       result instanceof ClientError || result.change === undefined
         ? []
         : [`${endpoint}: ${printable(result.change)}\n`],
     )
-    if (options.json === true) await writeJson(io, answers.map(answerJson))
+    if (options.json === true) await writeJson(io, statuses.map(statusJson))
     else {
-      await write(io.stdout, tableText(HEAD, answers.map(row)))
+      await write(io.stdout, tableText(HEAD, statuses.map(row)))
       if (failures.length + notes.length > 0) await write(io.stderr, [...failures, ...notes].join(''))
     }
-    return exitCodeOfAll(answers)
+    return exitCodeOfAll(statuses)
   })
 
 /**
  * Succeeds if any node returned its status. A rejection, such as a missing token, takes precedence over "unavailable".
  */
-function exitCodeOfAll(answers: readonly Answer[]): number {
-  const codes = answers.map(({ result }) => (result instanceof ClientError ? exitCodeOf(result) : EXIT.ok))
+function exitCodeOfAll(statuses: readonly EndpointStatus[]): number {
+  const codes = statuses.map(({ result }) => (result instanceof ClientError ? exitCodeOf(result) : EXIT.ok))
   return codes.includes(EXIT.ok) ? EXIT.ok : (codes.find((code) => code !== EXIT.unavailable) ?? EXIT.unavailable)
 }
 
-async function ask(client: Client, endpoint: string, signal: AbortSignal): Promise<Answer> {
+async function fetchStatus(client: Client, endpoint: string, signal: AbortSignal): Promise<EndpointStatus> {
   try {
     return { endpoint, result: await client.status(endpoint, { signal }) }
   } catch (error) {
@@ -65,10 +65,10 @@ async function ask(client: Client, endpoint: string, signal: AbortSignal): Promi
   }
 }
 
-const answerJson = ({ endpoint, result }: Answer): unknown =>
+const statusJson = ({ endpoint, result }: EndpointStatus): unknown =>
   result instanceof ClientError ? { endpoint, error: errorJson(result) } : { endpoint, ...result }
 
-function row({ endpoint, result }: Answer): Cell[] {
+function row({ endpoint, result }: EndpointStatus): Cell[] {
   if (result instanceof ClientError)
     return [
       endpoint,

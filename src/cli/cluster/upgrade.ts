@@ -1,5 +1,5 @@
 // `quorate upgrade status` and `quorate upgrade finish`.
-import { CLUSTER_VERSION_BRINGS } from '../../api/cluster-version.ts'
+import { CLUSTER_VERSION_FEATURES } from '../../api/cluster-version.ts'
 import type { ClusterStatus, MemberStatus } from '../../api/documents/status.ts'
 import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
@@ -20,7 +20,7 @@ export const status = (io: DataIo, options: CommonOptions): Promise<void> =>
   runCommand(io, options, async ({ client, signal }) => {
     const cluster = await client.cluster({ signal })
     const next = nextVersion(cluster)
-    const isReady = next === undefined || cluster.members.every((member) => supportsIt(member, next))
+    const isReady = next === undefined || cluster.members.every((member) => supportsVersion(member, next))
     if (options.json === true) {
       const members = cluster.members.map(({ name, role, version, supports }) => ({ name, role, version, supports }))
       await writeJson(io, { clusterVersion: cluster.clusterVersion, next: next ?? null, isReady, members })
@@ -30,7 +30,7 @@ export const status = (io: DataIo, options: CommonOptions): Promise<void> =>
         member.role,
         member.version,
         member.supports,
-        next === undefined ? null : adviceOn(member, next, cluster.members),
+        next === undefined ? null : nextStepFor(member, next, cluster.members),
       ])
       await write(io.stdout, `${summary(cluster.clusterVersion, next, isReady)}\n\n${tableText(HEAD, rows)}`)
     }
@@ -52,12 +52,14 @@ function nextVersion({ clusterVersion, members }: ClusterStatus): number | undef
   return next > clusterVersion ? next : undefined
 }
 
-const supportsIt = ({ supports }: MemberStatus, version: number): boolean => (supports ?? 0) >= version
+const supportsVersion = ({ supports }: MemberStatus, version: number): boolean => (supports ?? 0) >= version
 
 function summary(version: number, next: number | undefined, isReady: boolean): string {
   if (next === undefined) return `cluster version ${version}: no upgrade is under way`
-  const news = Object.entries(CLUSTER_VERSION_BRINGS).flatMap(([at, brings]) => (Number(at) > version ? [brings] : []))
-  const versions = `cluster version ${version}; version ${next}${news.length === 0 ? ' is available' : ` brings ${news.join(', and ')}`}`
+  const features = Object.entries(CLUSTER_VERSION_FEATURES).flatMap(([at, brings]) =>
+    Number(at) > version ? [brings] : [],
+  )
+  const versions = `cluster version ${version}; version ${next}${features.length === 0 ? ' is available' : ` brings ${features.join(', and ')}`}`
   if (!isReady)
     return `${versions}\nSome members do not support version ${next} yet. Every member can go back to the older release.`
   return (
@@ -66,10 +68,10 @@ function summary(version: number, next: number | undefined, isReady: boolean): s
   )
 }
 
-function adviceOn(member: MemberStatus, next: number, members: readonly MemberStatus[]): string {
-  if (supportsIt(member, next)) return 'ready'
+function nextStepFor(member: MemberStatus, next: number, members: readonly MemberStatus[]): string {
+  if (supportsVersion(member, next)) return 'ready'
   const name = printable(member.name)
   if (member.supports === null) return `start it; if it is gone for good: quorate upgrade finish --without ${name}`
-  const isLast = members.every((other) => other === member || supportsIt(other, next))
+  const isLast = members.every((other) => other === member || supportsVersion(other, next))
   return member.role === 'leader' && !isLast ? 'upgrade it last, because it leads' : 'upgrade it'
 }

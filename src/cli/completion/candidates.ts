@@ -12,26 +12,26 @@ export interface Candidate {
  * be empty.
  */
 export function candidates(program: Command, words: readonly string[]): readonly Candidate[] {
-  const line = joined(words)
+  const line = rejoinWords(words)
   const word = (line.pop() ?? '').trim()
-  const { command, operands, option } = placeOf(program, line)
-  const all = option === undefined ? following(command, word, operands) : valuesOf(option)
+  const { command, operands, option } = contextOf(program, line)
+  const all = option === undefined ? candidatesAfter(command, word, operands) : valuesOf(option)
   return all.filter((candidate) => candidate.word.startsWith(word))
 }
 
 /** Undoes bash's word splitting at `=` and `:`, which also turns the separator into a word of its own. */
-function joined(words: readonly string[]): string[] {
-  const whole: string[] = []
+function rejoinWords(words: readonly string[]): string[] {
+  const merged: string[] = []
   for (const word of words) {
-    const last = whole.at(-1)
-    const isBroken = last !== undefined && (/^[=:]+$/.test(word) || (/[=:]$/.test(last) && !word.startsWith('-')))
-    if (isBroken) whole[whole.length - 1] = last + word
-    else whole.push(word)
+    const last = merged.at(-1)
+    const isSplit = last !== undefined && (/^[=:]+$/.test(word) || (/[=:]$/.test(last) && !word.startsWith('-')))
+    if (isSplit) merged[merged.length - 1] = last + word
+    else merged.push(word)
   }
-  return whole
+  return merged
 }
 
-interface Place {
+interface CursorContext {
   /** Undefined after `--`, where the arguments belong to another program. */
   readonly command: Command | undefined
   /** The number of positional arguments so far. */
@@ -40,7 +40,7 @@ interface Place {
   readonly option: Option | undefined
 }
 
-function placeOf(program: Command, words: readonly string[]): Place {
+function contextOf(program: Command, words: readonly string[]): CursorContext {
   let command = program
   let operands = 0
   let option: Option | undefined
@@ -61,7 +61,7 @@ function placeOf(program: Command, words: readonly string[]): Place {
   return { command, operands, option }
 }
 
-function following(command: Command | undefined, word: string, operands: number): readonly Candidate[] {
+function candidatesAfter(command: Command | undefined, word: string, operands: number): readonly Candidate[] {
   if (command === undefined) return []
   const help = command.createHelp()
   if (word.startsWith('-')) {

@@ -16,7 +16,7 @@ import type { CommandContext } from '../shared/run-command.ts'
  * One fifth of the limit per command, which shortens the delay for other writes and leaves room for concurrently added
  * keys.
  */
-const PART_KEYS = 10_000
+const BATCH_KEYS = 10_000
 const PAGE_KEYS = 1_000
 
 export async function delRange(context: CommandContext, options: DelCommandOptions): Promise<number> {
@@ -25,20 +25,20 @@ export async function delRange(context: CommandContext, options: DelCommandOptio
     if (options[name] !== undefined)
       throw new CommandFailure('BAD_PARAMETER', EXIT.usage, `${flagOf(name)} needs one KEY, not a range`)
   }
-  let whole: DeleteRangeResult
+  let result: DeleteRangeResult
   try {
-    whole = await client.deleteRange({ ...boundsOf(options), fence: options.fence, note: options.note, signal })
+    result = await client.deleteRange({ ...boundsOf(options), fence: options.fence, note: options.note, signal })
   } catch (error) {
     if (!(error instanceof ClientError) || error.code !== 'RANGE_TOO_LARGE') throw error
-    return delInParts(context, options)
+    return deleteInBatches(context, options)
   }
-  const { deleted, revision } = whole
+  const { deleted, revision } = result
   if (options.json === true) await writeJson(io, { deleted, revision })
   else await write(io.stdout, `${deleted} ${deleted === 1 ? 'key' : 'keys'} deleted at revision ${revision}\n`)
   return EXIT.ok
 }
 
-async function delInParts({ io, signal }: CommandContext, options: DelCommandOptions): Promise<number> {
+async function deleteInBatches({ io, signal }: CommandContext, options: DelCommandOptions): Promise<number> {
   const { fence, note } = options
   if (options.json !== true)
     await write(io.stderr, 'too many keys for one revision: they are deleted in parts, one after another\n')
@@ -51,7 +51,7 @@ async function delInParts({ io, signal }: CommandContext, options: DelCommandOpt
   try {
     const total = io.stderr.isTTY === true ? await client.count({ from: start, to: end, signal }) : undefined
     while (start !== undefined) {
-      const next = await afterPart(client, { from: start, to: end, signal })
+      const next = await nextBatchStart(client, { from: start, to: end, signal })
       const part = await client.deleteRange({ from: start, to: next ?? end, fence, note, signal })
       deleted += part.deleted
       parts++
@@ -60,7 +60,7 @@ async function delInParts({ io, signal }: CommandContext, options: DelCommandOpt
       if (total !== undefined) await showProgress(io, `${deleted} of ${total} keys deleted`)
     }
   } catch (error) {
-    throw error instanceof ClientError ? halfDone(error, deleted) : error
+    throw error instanceof ClientError ? partialFailure(error, deleted) : error
   } finally {
     if (io.stderr.isTTY === true) await showProgress(io, '')
     await client.close()
@@ -70,17 +70,17 @@ async function delInParts({ io, signal }: CommandContext, options: DelCommandOpt
   return EXIT.ok
 }
 
-interface Part {
+interface BatchRange {
   readonly from: Uint8Array
   readonly to: Uint8Array | undefined
   readonly signal: AbortSignal
 }
 
 /** Returns the first key of the next batch, or undefined if this batch is the last. */
-async function afterPart(client: Client, part: Part): Promise<Uint8Array | undefined> {
+async function nextBatchStart(client: Client, part: BatchRange): Promise<Uint8Array | undefined> {
   let keys = 0
-  for await (const { key } of client.list({ ...part, keysOnly: true, limit: PART_KEYS + 1, pageSize: PAGE_KEYS }))
-    if (++keys > PART_KEYS) return Buffer.from(key)
+  for await (const { key } of client.list({ ...part, keysOnly: true, limit: BATCH_KEYS + 1, pageSize: PAGE_KEYS }))
+    if (++keys > BATCH_KEYS) return Buffer.from(key)
   return undefined
 }
 
@@ -88,7 +88,7 @@ async function afterPart(client: Client, part: Part): Promise<Uint8Array | undef
 const showProgress = (io: DataIo, text: string): Promise<boolean> => write(io.stderr, `\r\u001B[K${text}`)
 
 /** Marks the outcome as unknown if earlier batches were deleted. */
-function halfDone(error: ClientError, deleted: number): ClientError {
+function partialFailure(error: ClientError, deleted: number): ClientError {
   if (deleted === 0) return error
   const { code, retryable, status, attempts, details } = error
   return new ClientError(code, `${error.message}; ${deleted} keys were deleted before`, {

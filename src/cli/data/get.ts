@@ -1,7 +1,7 @@
 // `quorate get`: reads a key or lists a range. A single value is written to stdout unmodified, and its metadata to
 // stderr.
 import type { Entry, GetResult, Key, ReadOptions } from '../../client/index.ts'
-import { localTime, understood } from '../history/moments.ts'
+import { localTime, resolvedText } from '../history/moments.ts'
 import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import { flagOf, keysOf } from '../shared/data-options.ts'
@@ -10,9 +10,9 @@ import {
   CommandFailure,
   entryJson,
   EXIT,
-  originJson,
+  changeMetadataJson,
   printable,
-  shownBytes,
+  displayBytes,
   writeJson,
   writeValue,
 } from '../shared/output.ts'
@@ -20,9 +20,9 @@ import { argumentBytes, boundsOf, runCommand } from '../shared/run-command.ts'
 import type { CommandContext } from '../shared/run-command.ts'
 
 /** Output is buffered and written in chunks of about this many characters. */
-const PIECE_LENGTH = 65_536
+const CHUNK_LENGTH = 65_536
 /** Range options that `list` supports but `scan` does not. */
-const SELECTIONS = ['limit', 'keysOnly', 'reverse', 'maxStale', 'minRevision'] as const
+const LIST_ONLY_OPTIONS = ['limit', 'keysOnly', 'reverse', 'maxStale', 'minRevision'] as const
 /** Entries per request when listing page by page. */
 const PAGE_SIZE = 1_000
 
@@ -50,7 +50,7 @@ async function getOne(context: CommandContext, key: string, options: GetCommandO
     const { storeRevision, stalenessMs } = entry
     await writeJson(io, {
       ...entryJson(entry),
-      ...originJson(entry),
+      ...changeMetadataJson(entry),
       storeRevision,
       ...(stalenessMs === undefined ? {} : { stalenessMs }),
     })
@@ -73,7 +73,7 @@ async function revisionOf(
 ): Promise<number | undefined> {
   if (at === undefined) return revision
   const { from } = await client.diff(key, { since: at.moment, until: at.moment, signal })
-  if (json !== true) await write(io.stderr, `as of ${understood(at, from)}\n`)
+  if (json !== true) await write(io.stderr, `as of ${resolvedText(at, from)}\n`)
   return from.revision
 }
 
@@ -84,29 +84,29 @@ async function getRange(context: CommandContext, options: GetCommandOptions): Pr
   const bounds = boundsOf(options)
   const first = bounds.prefix ?? bounds.from ?? ''
   const revision = await revisionOf(context, first.length === 0 ? FIRST_KEY : first, options)
-  const whole = { ...bounds, signal, revision }
-  const range = { ...whole, ...freshness(options) }
+  const scanOptions = { ...bounds, signal, revision }
+  const range = { ...scanOptions, ...freshness(options) }
   if (options.count === true) {
     const count = await client.count(range)
     if (options.json === true) await writeJson(io, { count })
     else await write(io.stdout, `${count}\n`)
     return EXIT.ok
   }
-  const isWhole = options.consistency !== 'stale' && SELECTIONS.every((name) => options[name] === undefined)
+  const canScan = options.consistency !== 'stale' && LIST_ONLY_OPTIONS.every((name) => options[name] === undefined)
   // A scan is cheaper for client and server, but omits `ttlMs` after a reconnect, so --json cannot use it.
   const entries =
-    isWhole && options.json !== true
-      ? client.scan(whole)
+    canScan && options.json !== true
+      ? client.scan(scanOptions)
       : client.list({ ...range, limit, keysOnly, reverse, pageSize: PAGE_SIZE })
   const line = options.json === true ? jsonLine : prettyLine
   let text = ''
   try {
     for await (const entry of entries) {
       text += line(entry, keysOnly === true)
-      if (text.length < PIECE_LENGTH) continue
-      const piece = text
+      if (text.length < CHUNK_LENGTH) continue
+      const chunk = text
       text = ''
-      if (!(await write(io.stdout, piece))) break
+      if (!(await write(io.stdout, chunk))) break
     }
   } finally {
     // Flush the entries that were read, even after a failure.
@@ -122,7 +122,7 @@ function jsonLine(entry: Entry, isKeyOnly: boolean): string {
 }
 
 const prettyLine = (entry: Entry, isKeyOnly: boolean): string =>
-  isKeyOnly ? `${shownBytes(entry.key)}\n` : `${shownBytes(entry.key)}\t${shownBytes(entry.value)}\n`
+  isKeyOnly ? `${displayBytes(entry.key)}\n` : `${displayBytes(entry.key)}\t${displayBytes(entry.value)}\n`
 
 const freshness = ({ consistency, maxStale, minRevision }: GetCommandOptions): ReadOptions => ({
   consistency,

@@ -2,7 +2,7 @@
 // loaded on demand.
 import { InvalidArgumentError, Option } from 'commander'
 import type { Command } from 'commander'
-import { typedMoment } from '../history/moments.ts'
+import { pointInTimeArgument } from '../history/moments.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import {
   fenceOption,
@@ -112,7 +112,7 @@ Exit codes: 0 ended by Ctrl-C or because the output has lost its reader, 1 the h
 answer.`
 
 /** Help text of --timeout for commands that keep running after the first response. */
-const FIRST_ANSWER = 'for the first answer with all attempts, such as 10s; there is no limit after it'
+const FIRST_RESPONSE_TIMEOUT = 'for the first answer with all attempts, such as 10s; there is no limit after it'
 
 function integer(text: string): bigint {
   if (/^-?\d{1,19}$/.test(text)) return BigInt(text)
@@ -170,7 +170,7 @@ export function registerGet(program: Command, io: DataIo): void {
     .addOption(new Option('--revision <N>', 'read the state at this revision of the store').argParser(wholeNumber))
     .addOption(
       new Option('--at <MOMENT>', "read the state at this moment, such as 10:30, yesterday or '2 hours ago'")
-        .argParser(typedMoment)
+        .argParser(pointInTimeArgument)
         .conflicts('revision'),
     )
     .addOption(new Option('--limit <N>', 'of a range: maximum number of entries').argParser(wholeNumber))
@@ -267,7 +267,7 @@ export function registerWatch(program: Command, io: DataIo): void {
     .addOption(new Option('--revision <N>', 'begin with the changes of this revision').argParser(wholeNumber))
     .option('--initial', 'begin with the existing entries')
     .option('--prev', 'print the previous values, too')
-  withKeyOptions(withRangeOptions(command), FIRST_ANSWER)
+  withKeyOptions(withRangeOptions(command), FIRST_RESPONSE_TIMEOUT)
     .addHelpText('after', WATCH_HELP)
     .action(async (key: string | undefined, options: WatchCommandOptions) => {
       const { watch } = await import('./watch.ts')

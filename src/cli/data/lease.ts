@@ -2,7 +2,7 @@
 import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import type { CommonOptions, LeaseGrantOptions, NoteCommandOptions } from '../shared/data-options.ts'
-import { CommandFailure, EXIT, exitCodeOfStop, shownBytes, writeJson } from '../shared/output.ts'
+import { CommandFailure, EXIT, exitCodeOfStop, displayBytes, writeJson } from '../shared/output.ts'
 import { runCommand } from '../shared/run-command.ts'
 import { STOP_SIGNALS } from '../shared/signals.ts'
 import { tableText } from '../shared/table.ts'
@@ -16,12 +16,12 @@ export const leaseGrant = (io: DataIo, ttlMs: number, options: LeaseGrantOptions
       if (options.json === true) await writeJson(io, { id: lease.id, ttlMs })
       else await write(io.stdout, `${lease.id}\n`)
       if (options.keep !== true) return EXIT.ok
-      await firstOf(signal, lease.signal)
+      await anyAborted(signal, lease.signal)
       if (!signal.aborted) throw new CommandFailure('LEASE_NOT_FOUND', EXIT.notFound, `the lease ${lease.id} was lost`)
       await lease.revoke()
       return exitCodeOfStop(signal)
     },
-    options.keep === true ? { endsAt: STOP_SIGNALS } : {},
+    options.keep === true ? { stopSignals: STOP_SIGNALS } : {},
   )
 
 export const leaseKeepAlive = (io: DataIo, id: string, options: CommonOptions): Promise<void> =>
@@ -55,7 +55,7 @@ export const leaseList = (io: DataIo, options: CommonOptions): Promise<void> =>
 export const leaseShow = (io: DataIo, id: string, options: CommonOptions): Promise<void> =>
   runCommand(io, options, async ({ client, signal }) => {
     const lease = await client.leaseInfo(id, { signal })
-    const keys = lease.keys.map((key) => shownBytes(key))
+    const keys = lease.keys.map((key) => displayBytes(key))
     if (options.json === true) await writeJson(io, { ...lease, keys })
     else
       await write(
@@ -66,7 +66,7 @@ export const leaseShow = (io: DataIo, id: string, options: CommonOptions): Promi
   })
 
 /** Resolves when any of the signals is aborted. */
-export function firstOf(...signals: readonly AbortSignal[]): Promise<void> {
+export function anyAborted(...signals: readonly AbortSignal[]): Promise<void> {
   return new Promise((resolve) => {
     for (const signal of signals) {
       if (signal.aborted) resolve()

@@ -30,13 +30,13 @@ export const append = (io: DataIo, key: string, value: string, options: AddComma
   runCommand(io, options, async ({ client, signal }) => {
     const { ifRevision, fence, note } = options
     const bytes = value === '-' ? await readStdin(io, signal, WIRE_LIMITS.valueBytesMax) : Buffer.from(value)
-    const answer = await client.append(argumentBytes(key, options.key64, 'KEY'), bytes, {
+    const response = await client.append(argumentBytes(key, options.key64, 'KEY'), bytes, {
       ifRevision,
       fence,
       note,
       signal,
     })
-    const { revision, created } = answer
+    const { revision, created } = response
     if (options.json === true) await writeJson(io, { revision, created })
     else await write(io.stdout, `${created ? 'created' : 'appended'} at revision ${revision}\n`)
     return EXIT.ok
@@ -46,9 +46,12 @@ export const append = (io: DataIo, key: string, value: string, options: AddComma
 export const txn = (io: DataIo, file: string, options: CommonOptions & NoteCommandOptions): Promise<void> =>
   runCommand(io, options, async ({ client, signal }) => {
     const document = documentOf(await contentOf(io, file, signal), file)
-    const answer = await client.txnDocument(document, { signal, note: options.note })
-    await write(io.stdout, `${options.json === true ? JSON.stringify(answer) : JSON.stringify(answer, undefined, 2)}\n`)
-    return answer['succeeded'] === true ? EXIT.ok : EXIT.precondition
+    const response = await client.txnDocument(document, { signal, note: options.note })
+    await write(
+      io.stdout,
+      `${options.json === true ? JSON.stringify(response) : JSON.stringify(response, undefined, 2)}\n`,
+    )
+    return response['succeeded'] === true ? EXIT.ok : EXIT.precondition
   })
 
 async function contentOf(io: DataIo, file: string, signal: AbortSignal): Promise<Uint8Array> {

@@ -4,12 +4,12 @@ import type { WatchEvent } from '../../client/index.ts'
 import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import type { WatchCommandOptions } from '../shared/data-options.ts'
-import { CommandFailure, entryJson, EXIT, keyJson, shownBytes } from '../shared/output.ts'
+import { CommandFailure, entryJson, EXIT, keyJson, displayBytes } from '../shared/output.ts'
 import { argumentBytes, boundsOf, runCommand } from '../shared/run-command.ts'
 import type { CommandContext } from '../shared/run-command.ts'
 
 export const watch = (io: DataIo, key: string | undefined, options: WatchCommandOptions): Promise<void> =>
-  runCommand(io, options, (context) => printChanges(context, key, options), { isEndless: true })
+  runCommand(io, options, (context) => printChanges(context, key, options), { isStreaming: true })
 
 async function printChanges(
   { client, io, signal }: CommandContext,
@@ -44,7 +44,7 @@ function jsonLine(event: WatchEvent): string {
 
 function prettyLine(event: WatchEvent): string {
   if (event.kind === 'sync') return `${event.revision}\tsync\n`
-  const before = event.previous === undefined ? '' : `\t(was ${shownBytes(event.previous.value)})`
-  const value = event.kind === 'put' ? `\t${shownBytes(event.entry.value)}` : ''
-  return `${event.revision}\t${event.kind}\t${shownBytes(event.key)}${value}${before}\n`
+  const before = event.previous === undefined ? '' : `\t(was ${displayBytes(event.previous.value)})`
+  const value = event.kind === 'put' ? `\t${displayBytes(event.entry.value)}` : ''
+  return `${event.revision}\t${event.kind}\t${displayBytes(event.key)}${value}${before}\n`
 }

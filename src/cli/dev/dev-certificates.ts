@@ -4,7 +4,7 @@ import { X509Certificate } from 'node:crypto'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { makeDirectories } from '../../storage/make-directories.ts'
-import { Authority, DAY_MS } from '../../tls/issue.ts'
+import { CertificateAuthority, DAY_MS } from '../../tls/issue.ts'
 import { DevError } from './dev-plan.ts'
 
 export interface DevCertificates {
@@ -16,22 +16,22 @@ export interface DevCertificates {
 
 /** Reuses an existing certificate that is valid for at least another day, so that clients can keep trusting its CA. */
 export function prepareCertificates(dataDir: string): DevCertificates {
-  const folder = join(dataDir, 'tls')
+  const directory = join(dataDir, 'tls')
   const files = {
-    caFile: join(folder, 'ca.pem'),
-    certFile: join(folder, 'cert.pem'),
-    keyFile: join(folder, 'key.pem'),
+    caFile: join(directory, 'ca.pem'),
+    certFile: join(directory, 'cert.pem'),
+    keyFile: join(directory, 'key.pem'),
   }
   if (areUsable(files)) return files
-  const authority = new Authority('quorate dev')
+  const authority = new CertificateAuthority('quorate dev')
   const { cert, key } = authority.issue({ name: 'quorate dev', hosts: ['localhost', '127.0.0.1', '::1'] })
   try {
-    makeDirectories(folder, 0o700)
+    makeDirectories(directory, 0o700)
     writeFileSync(files.keyFile, key, { mode: 0o600 })
     writeFileSync(files.certFile, cert)
     writeFileSync(files.caFile, authority.cert)
   } catch (error) {
-    throw new DevError(`${folder} cannot be written: ${error instanceof Error ? error.message : String(error)}`)
+    throw new DevError(`${directory} cannot be written: ${error instanceof Error ? error.message : String(error)}`)
   }
   return files
 }

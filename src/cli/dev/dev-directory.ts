@@ -9,30 +9,30 @@ import { makeDirectories } from '../../storage/make-directories.ts'
 import { nodeFileSystem } from '../../storage/node-file-system.ts'
 import { CLOSE_DEADLINE_MS } from '../serve/serve-lifecycle.ts'
 import { DevError, nodeNames } from './dev-plan.ts'
-import type { DevOptions, Holdings } from './dev-plan.ts'
+import type { DevOptions, ExistingNodes } from './dev-plan.ts'
 
 const POLL_MS = 100
 
 /** Finds the nodes that already have data, and creates directories for the others. */
-export const prepareDirectory = ({ dataDir, nodes }: DevOptions): Promise<Holdings> =>
-  usable(dataDir, async () => {
+export const prepareDirectory = ({ dataDir, nodes }: DevOptions): Promise<ExistingNodes> =>
+  withDataDirErrors(dataDir, async () => {
     makeDirectories(dataDir, 0o777)
-    const holdings = await holdingsIn(dataDir, nodeNames(nodes))
+    const existing = await findExistingNodes(dataDir, nodeNames(nodes))
     for (const name of nodeNames(nodes)) makeDirectories(join(dataDir, name), 0o777)
-    return holdings
+    return existing
   })
 
 /**
  * Rejects if another cluster is using the directory, because the nodes would otherwise crash and restart in a loop.
  * Waits up to `timeoutMs` for the nodes of a killed `quorate dev` to shut down.
  */
-export const checkUnused = (dataDir: string, patienceMs = CLOSE_DEADLINE_MS): Promise<void> =>
-  usable(dataDir, async () => {
-    const deadlineMs = performance.now() + patienceMs
-    for (const name of foldersIn(dataDir)) await waitUntilFree(join(dataDir, name), deadlineMs)
+export const checkUnused = (dataDir: string, timeoutMs = CLOSE_DEADLINE_MS): Promise<void> =>
+  withDataDirErrors(dataDir, async () => {
+    const deadlineMs = performance.now() + timeoutMs
+    for (const name of nodeDirectories(dataDir)) await waitUntilFree(join(dataDir, name), deadlineMs)
   })
 
-async function usable<T>(dataDir: string, use: () => Promise<T>): Promise<T> {
+async function withDataDirErrors<T>(dataDir: string, use: () => Promise<T>): Promise<T> {
   try {
     return await use()
   } catch (error) {
@@ -42,17 +42,18 @@ async function usable<T>(dataDir: string, use: () => Promise<T>): Promise<T> {
   }
 }
 
-const foldersIn = (dataDir: string): readonly string[] => readdirSync(dataDir).filter((name) => /^n[1-9]$/.test(name))
+const nodeDirectories = (dataDir: string): readonly string[] =>
+  readdirSync(dataDir).filter((name) => /^n[1-9]$/.test(name))
 
 async function waitUntilFree(path: string, deadlineMs: number): Promise<void> {
-  for (let isTold = false; ; isTold = true) {
+  for (let isReported = false; ; isReported = true) {
     try {
       const lock = await lockDirectory(nodeFileSystem, path, () => Promise.resolve(false))
       return await lock.release()
     } catch (error) {
       const isInUse = error instanceof DataDirectoryError && error.code === 'LOCKED'
       if (!isInUse || performance.now() > deadlineMs) throw error
-      if (!isTold) process.stderr.write(`waiting for the process that uses ${path} to end\n`)
+      if (!isReported) process.stderr.write(`waiting for the process that uses ${path} to end\n`)
       await sleep(POLL_MS)
     }
   }
@@ -61,18 +62,19 @@ async function waitUntilFree(path: string, deadlineMs: number): Promise<void> {
 /**
  * Finds the nodes with data. Directories of removed nodes, and of a cluster that never bootstrapped, are moved aside.
  */
-async function holdingsIn(dataDir: string, wanted: readonly string[]): Promise<Holdings> {
+async function findExistingNodes(dataDir: string, wanted: readonly string[]): Promise<ExistingNodes> {
   const found = await Promise.all(
-    foldersIn(dataDir).map(async (name) => ({ name, state: await inspectDirectory(join(dataDir, name)) })),
+    nodeDirectories(dataDir).map(async (name) => ({ name, state: await inspectDirectory(join(dataDir, name)) })),
   )
   const used = found.flatMap(({ name, state }) => (state.kind === 'used' ? [[name, state.founders] as const] : []))
-  const founders = used.map(([, list]) => list).find((list) => list.length > 0) ?? (used.length === 0 ? wanted : [])
-  const holdings = new Map(used)
+  const initialMembers =
+    used.map(([, list]) => list).find((list) => list.length > 0) ?? (used.length === 0 ? wanted : [])
+  const existing = new Map(used)
   for (const { name, state } of found) {
-    const isFounder = state.kind === 'unused' && state.founders.join() === founders.join()
-    if (isFounder && used.length > 0) holdings.set(name, founders)
-    else if (!isFounder && (state.kind === 'unused' || state.kind === 'removed'))
+    const isInitialMember = state.kind === 'unused' && state.founders.join() === initialMembers.join()
+    if (isInitialMember && used.length > 0) existing.set(name, initialMembers)
+    else if (!isInitialMember && (state.kind === 'unused' || state.kind === 'removed'))
       await retireDirectory(join(dataDir, name))
   }
-  return holdings
+  return existing
 }

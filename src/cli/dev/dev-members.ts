@@ -26,22 +26,22 @@ export interface DevCluster {
 /** Resolves with a description of each change. */
 export async function changeMembers(cluster: DevCluster): Promise<readonly string[]> {
   const { nodes } = cluster
-  const joining = nodes.filter(({ part }) => part === 'joins')
-  const leaving = nodes.filter(({ part }) => part === 'leaves')
+  const joining = nodes.filter(({ membership: part }) => part === 'joins')
+  const leaving = nodes.filter(({ membership: part }) => part === 'leaves')
   return [
-    ...(joining.length === 0 ? [] : [await add(cluster, membersAt(cluster, 'joins'), joining)]),
-    ...(leaving.length === 0 ? [] : [await remove(cluster, membersAt(cluster, 'leaves'), leaving)]),
+    ...(joining.length === 0 ? [] : [await add(cluster, clientExcluding(cluster, 'joins'), joining)]),
+    ...(leaving.length === 0 ? [] : [await remove(cluster, clientExcluding(cluster, 'leaves'), leaving)]),
   ]
 }
 
 /** Creates a client that contacts only the nodes that run both before and after the change. */
-const membersAt = (cluster: DevCluster, part: DevNode['part']): Members =>
-  new Members(
+const clientExcluding = (cluster: DevCluster, part: DevNode['membership']): MembershipClient =>
+  new MembershipClient(
     cluster,
-    cluster.nodes.filter((node) => node.part !== part).map(({ url }) => url),
+    cluster.nodes.filter((node) => node.membership !== part).map(({ url }) => url),
   )
 
-async function add({ supervisor }: DevCluster, members: Members, nodes: readonly DevNode[]): Promise<string> {
+async function add({ supervisor }: DevCluster, members: MembershipClient, nodes: readonly DevNode[]): Promise<string> {
   const names = nodes.map(({ name }) => name)
   const { members: known } = await members.status()
   for (const name of names)
@@ -58,7 +58,7 @@ async function add({ supervisor }: DevCluster, members: Members, nodes: readonly
 
 async function remove(
   { supervisor, dataDir, signal }: DevCluster,
-  members: Members,
+  members: MembershipClient,
   nodes: readonly DevNode[],
 ): Promise<string> {
   const names = nodes.map(({ name }) => name)
@@ -67,8 +67,8 @@ async function remove(
     await members.order('DELETE', `/v1/members?names=${names.join(',')}`)
     await sleep(RETRY_MS, undefined, { signal })
   }
-  const folders = await Promise.all(names.map((name) => retireDirectory(join(dataDir, name))))
-  return `${list(names)} left the cluster. What they had is kept in ${list(folders)}.`
+  const directories = await Promise.all(names.map((name) => retireDirectory(join(dataDir, name))))
+  return `${list(names)} left the cluster. What they had is kept in ${list(directories)}.`
 }
 
 const list = (items: readonly string[]): string =>
@@ -84,10 +84,10 @@ function authorization(): Readonly<Record<string, string>> {
 }
 
 /** Calls the membership API. Requests are retried until they succeed, because the cluster may still be starting. */
-class Members {
+class MembershipClient {
   readonly #cluster: DevCluster
   readonly #urls: readonly string[]
-  #turn = 0
+  #requestCount = 0
 
   constructor(cluster: DevCluster, urls: readonly string[]) {
     this.#cluster = cluster
@@ -95,12 +95,12 @@ class Members {
   }
 
   order(method: 'POST' | 'DELETE', path: string): Promise<unknown> {
-    return this.#repeat(() => this.#request(method, path))
+    return this.#retry(() => this.#request(method, path))
   }
 
   /** Resolves with the leader's view of the cluster. */
   status(): Promise<ClusterStatus> {
-    return this.#repeat(async () => {
+    return this.#retry(async () => {
       const status = (await this.#request('GET', '/v1/cluster')) as ClusterStatus
       if (status.tolerance === null) throw new Error('the cluster has no leader: more than half of its voters must run')
       return status
@@ -114,13 +114,13 @@ class Members {
   caughtUp(
     names: readonly string[],
   ): Promise<{ readonly voters: readonly string[]; readonly standbys: readonly string[] }> {
-    return this.#repeat(async () => {
+    return this.#retry(async () => {
       const { members } = await this.status()
-      const away = names.find((name) => !members.some((member) => member.name === name && member.reachable === true))
-      if (away !== undefined) throw new Error(`${away} has not joined yet`)
+      const missing = names.find((name) => !members.some((member) => member.name === name && member.reachable === true))
+      if (missing !== undefined) throw new Error(`${missing} has not joined yet`)
       const learners = members.filter(({ kind }) => kind === 'learner')
-      const late = learners.find(({ lagEntries }) => lagEntries !== 0)
-      if (late !== undefined) throw new Error(`${late.name} lacks ${late.lagEntries} entries`)
+      const lagging = learners.find(({ lagEntries }) => lagEntries !== 0)
+      if (lagging !== undefined) throw new Error(`${lagging.name} lacks ${lagging.lagEntries} entries`)
       // Exclude lost members, which have the same name as their replacement.
       const staying = members.filter(({ kind, name }) => kind === 'voter' && !names.includes(name))
       const count = learners.length - ((staying.length + learners.length + 1) % 2)
@@ -129,18 +129,18 @@ class Members {
     })
   }
 
-  async #repeat<T>(attempt: () => Promise<T>): Promise<T> {
+  async #retry<T>(attempt: () => Promise<T>): Promise<T> {
     const { signal, onWait } = this.#cluster
     const quietUntilMs = performance.now() + QUIET_MS
-    const told = new Set<string>()
+    const reported = new Set<string>()
     for (;;) {
       try {
         return await attempt()
       } catch (error) {
         signal.throwIfAborted()
         const reason = error instanceof Error ? error.message : String(error)
-        if (!told.has(reason) && performance.now() > quietUntilMs) {
-          told.add(reason)
+        if (!reported.has(reason) && performance.now() > quietUntilMs) {
+          reported.add(reason)
           onWait(reason)
         }
       }
@@ -150,7 +150,7 @@ class Members {
 
   async #request(method: string, path: string): Promise<unknown> {
     const { signal } = this.#cluster
-    const url = `${this.#urls[this.#turn++ % this.#urls.length]}${path}`
+    const url = `${this.#urls[this.#requestCount++ % this.#urls.length]}${path}`
     const response = await fetch(url, {
       method,
       headers: authorization(),

@@ -45,12 +45,12 @@ export interface Banner {
   readonly dataDir: string
   readonly command: string
   /** Descriptions of the membership changes. */
-  readonly news: readonly string[]
+  readonly changes: readonly string[]
   /** The CA certificate, if HTTPS is enabled. */
   readonly caFile?: string | undefined
 }
 
-export function bannerText({ nodes, upCount, leader, dataDir, command, news, caFile }: Banner): string {
+export function bannerText({ nodes, upCount, leader, dataDir, command, changes: news, caFile }: Banner): string {
   const isDefault = nodes.length === 3 && nodes[0]!.httpPort === 7700 && caFile === undefined
   const urls = nodes.map(({ url }) => (caFile === undefined ? url : url.replace('http:', 'https:')))
   const [curl, ca] =
@@ -78,7 +78,7 @@ export function bannerText({ nodes, upCount, leader, dataDir, command, news, caF
  * Resolves with the leader's name as reported by this node, or undefined if it knows none or does not respond. Needs no
  * token.
  */
-export function askLeader(url: string): Promise<string | undefined> {
+export function fetchLeader(url: string): Promise<string | undefined> {
   return new Promise((resolve) => {
     const request = get(`${url}/livez`, { agent: false, timeout: 1_000 }, ({ headers }) => {
       request.destroy()

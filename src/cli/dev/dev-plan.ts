@@ -17,7 +17,7 @@ export interface DevNode {
   readonly peerPort: number
   readonly url: string
   /** Nodes join or leave after the existing nodes have elected a leader. */
-  readonly part: 'stays' | 'joins' | 'leaves'
+  readonly membership: 'stays' | 'joins' | 'leaves'
   /** Arguments of `quorate serve`. */
   readonly args: readonly string[]
 }
@@ -26,7 +26,7 @@ export interface DevNode {
  * Maps each node that has data to the initial members that it has recorded. The list is empty for a node that joined
  * later.
  */
-export type Holdings = ReadonlyMap<string, readonly string[]>
+export type ExistingNodes = ReadonlyMap<string, readonly string[]>
 
 /** Invalid usage, a port in use or an unusable directory. The message includes the remedy. */
 export class DevError extends Error {
@@ -52,7 +52,7 @@ const GLIBC_MEMORY = {
 const V8_OPTIONS = ['--v8-pool-size=1', '--max-semi-space-size=16']
 
 /** Settings that differ per node and therefore must not be inherited. */
-const OWN_VARIABLES = [
+const PER_NODE_VARIABLES = [
   'QUORATE_CONFIG',
   'QUORATE_NAME',
   'QUORATE_DATA_DIR',
@@ -72,12 +72,12 @@ export const nodeNames = (count: number): readonly string[] => Array.from({ leng
 /** If no node has data, the nodes bootstrap a new cluster. */
 export function planNodes(
   options: DevOptions,
-  holdings: Holdings = new Map(),
+  existing: ExistingNodes = new Map(),
   certificates?: DevCertificates,
 ): readonly DevNode[] {
   const { nodes, basePort, dataDir, logLevel } = options
   const wanted = nodeNames(nodes)
-  const names = [...new Set([...wanted, ...holdings.keys()])].sort()
+  const names = [...new Set([...wanted, ...existing.keys()])].sort()
   const httpPort = (name: string): number => basePort + (Number(name.slice(1)) - 1) * PORT_STEP
   const peerAddress = (name: string): string => `${HOST}:${httpPort(name) + 1}`
   const lastPort = httpPort(names.at(-1)!) + 1
@@ -85,11 +85,11 @@ export function planNodes(
     throw new DevError(`--base-port ${basePort} is too high: ${names.length} nodes need ports up to ${lastPort}`)
   }
   return names.map((name) => {
-    const founders = holdings.size === 0 ? wanted : (holdings.get(name) ?? [])
+    const initialMembers = existing.size === 0 ? wanted : (existing.get(name) ?? [])
     const others = names.filter((other) => other !== name)
     const cluster =
-      founders.length > 0
-        ? `--initial-cluster=${founders.map((founder) => `${founder}=${peerAddress(founder)}`).join(',')}`
+      initialMembers.length > 0
+        ? `--initial-cluster=${initialMembers.map((initialMember) => `${initialMember}=${peerAddress(initialMember)}`).join(',')}`
         : `--join=${others.map(peerAddress).join(',')}`
     const own = [`--name=${name}`, `--data-dir=${join(dataDir, name)}`]
     const listen = [`--listen=${HOST}:${httpPort(name)}`, `--peer-listen=${peerAddress(name)}`]
@@ -99,7 +99,7 @@ export function planNodes(
       httpPort: httpPort(name),
       peerPort: httpPort(name) + 1,
       url: `http://${HOST}:${httpPort(name)}`,
-      part: wanted.includes(name) ? (holdings.size === 0 || holdings.has(name) ? 'stays' : 'joins') : 'leaves',
+      membership: wanted.includes(name) ? (existing.size === 0 || existing.has(name) ? 'stays' : 'joins') : 'leaves',
       args: [...own, ...listen, cluster, ...shared, ...tlsFlags(httpPort(name), certificates)],
     }
   })
@@ -126,7 +126,7 @@ export function childEnvironment(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   // The user's options come last, so that they take precedence.
   const nodeOptions = [...V8_OPTIONS, env['NODE_OPTIONS'] ?? ''].join(' ').trim()
   const copy: NodeJS.ProcessEnv = { ...GLIBC_MEMORY, ...env, NODE_OPTIONS: nodeOptions }
-  for (const variable of OWN_VARIABLES) delete copy[variable]
+  for (const variable of PER_NODE_VARIABLES) delete copy[variable]
   return copy
 }
 

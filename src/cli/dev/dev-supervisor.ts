@@ -6,7 +6,7 @@ import type { ChildProcess } from 'node:child_process'
 import type { Writable } from 'node:stream'
 import { prefixLines } from './dev-output.ts'
 import type { DevNode } from './dev-plan.ts'
-import { EXIT_HOPELESS } from '../serve/serve-lifecycle.ts'
+import { EXIT_PERMANENT_FAILURE } from '../serve/serve-lifecycle.ts'
 
 export interface SupervisorOptions {
   /** The executable and its leading arguments. The node's arguments are appended. */
@@ -80,7 +80,7 @@ export class DevSupervisor {
     const end = (how: string, code?: number | null): void => {
       if (hasEnded) return
       hasEnded = true
-      this.#ended(node, how, code !== EXIT_HOPELESS)
+      this.#ended(node, how, code !== EXIT_PERMANENT_FAILURE)
     }
     child.once('error', (error) => end(`could not be started: ${error.message}`))
     child.once('exit', (code, signal) =>
@@ -89,12 +89,12 @@ export class DevSupervisor {
     if (child.pid !== undefined) this.#log(prefix, `pid ${child.pid}`)
   }
 
-  #ended(node: DevNode, how: string, isWorthARestart: boolean): void {
+  #ended(node: DevNode, how: string, isRestartable: boolean): void {
     const pid = this.#running.get(node.name)?.pid
     this.#running.delete(node.name)
     const prefix = this.#options.prefix(node.name)
     const which = pid === undefined ? 'the node' : `pid ${pid}`
-    if (this.#isStopping || !this.#options.restart || !isWorthARestart) {
+    if (this.#isStopping || !this.#options.restart || !isRestartable) {
       this.#log(prefix, `${which} ${how}`)
       this.#endIfDone()
       return

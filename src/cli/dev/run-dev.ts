@@ -8,7 +8,7 @@ import type { DevCertificates } from './dev-certificates.ts'
 import { checkUnused, prepareDirectory } from './dev-directory.ts'
 import { changeMembers } from './dev-members.ts'
 import type { DevCluster } from './dev-members.ts'
-import { askLeader, bannerText, commandName } from './dev-output.ts'
+import { fetchLeader, bannerText, commandName } from './dev-output.ts'
 import { DevError, checkPorts, childEnvironment, planNodes } from './dev-plan.ts'
 import type { DevNode, DevOptions } from './dev-plan.ts'
 import { DevSupervisor } from './dev-supervisor.ts'
@@ -29,9 +29,9 @@ export async function runDev(options: DevCommandOptions): Promise<number> {
   let nodes: readonly DevNode[]
   let certificates: DevCertificates | undefined
   try {
-    const holdings = await prepareDirectory(options)
+    const existing = await prepareDirectory(options)
     if (options.tls === true) certificates = prepareCertificates(options.dataDir)
-    nodes = planNodes(options, holdings, certificates)
+    nodes = planNodes(options, existing, certificates)
     await checkPorts(nodes)
     await checkUnused(options.dataDir)
   } catch (error) {
@@ -49,8 +49,8 @@ export async function runDev(options: DevCommandOptions): Promise<number> {
     prefix: (name) => colors.get(name)!(`${name.padEnd(width)}|`),
   })
   forwardSignals(supervisor)
-  endWithReader(supervisor)
-  supervisor.start(nodes.filter(({ part }) => part !== 'joins'))
+  stopOnClosedOutput(supervisor)
+  supervisor.start(nodes.filter(({ membership: part }) => part !== 'joins'))
   const announcement = new AbortController()
   const cluster = {
     nodes,
@@ -86,7 +86,7 @@ function forwardSignals(supervisor: DevSupervisor): void {
  * Stops the nodes when stderr, which carries their logs, is closed. stdout carries only the banner and may be closed
  * after it.
  */
-function endWithReader(supervisor: DevSupervisor): void {
+function stopOnClosedOutput(supervisor: DevSupervisor): void {
   process.stderr.on('error', () => supervisor.stop())
   watchReader(process.stderr.fd, () => supervisor.stop())
 }
@@ -98,16 +98,18 @@ async function announce(cluster: DevCluster, caFile: string | undefined): Promis
     if (signal.aborted) return []
     throw error
   })
-  const nodes = cluster.nodes.filter(({ part }) => part !== 'leaves')
-  for (let turn = 0; !signal.aborted;) {
-    const leaders = await Promise.all(nodes.map(({ url }) => askLeader(url)))
+  const nodes = cluster.nodes.filter(({ membership: part }) => part !== 'leaves')
+  for (let polls = 0; !signal.aborted;) {
+    const leaders = await Promise.all(nodes.map(({ url }) => fetchLeader(url)))
     const known = leaders.filter((leader) => leader !== undefined)
     const leader = known[0]
-    if (leader !== undefined) turn++
-    const isTime = known.length === nodes.length || turn > LEADER_POLLS
+    if (leader !== undefined) polls++
+    const isTime = known.length === nodes.length || polls > LEADER_POLLS
     if (leader !== undefined && isTime && !signal.aborted) {
       const command = commandName(process.argv[1], process.cwd())
-      process.stdout.write(bannerText({ nodes, upCount: known.length, leader, dataDir, command, news, caFile }))
+      process.stdout.write(
+        bannerText({ nodes, upCount: known.length, leader, dataDir, command, changes: news, caFile }),
+      )
       return
     }
     await new Promise<void>((resolve) => {

@@ -1,10 +1,10 @@
 // The input and output types of the `doctor` checks. Each file in checks/ detects one kind of problem, and findings.ts
 // lists them. Checks are pure functions; doctor.ts queries the nodes.
 import type { ClusterStatus, NodeStatus } from '../../client/index.ts'
-import type { Samples } from './samples.ts'
+import type { MetricSamples } from './samples.ts'
 
 /** Everything that was collected from one endpoint. `quorate support bundle` serializes it. */
-export interface NodeFacts {
+export interface NodeReport {
   readonly endpoint: string
   /** The endpoint was discovered from a member's advertised URL, not given by the user. */
   readonly isAdvertised?: true
@@ -16,16 +16,16 @@ export interface NodeFacts {
   readonly cluster?: ClusterStatus
   /** The metrics in Prometheus text format. */
   readonly metrics?: string
-  readonly samples?: Samples
+  readonly samples?: MetricSamples
   /** The failing readiness checks and their reasons. */
   readonly unready?: Readonly<Record<string, string>>
   /** How far the node's clock is ahead of the local clock. */
   readonly aheadMs?: number | undefined
   /** The sections that could not be retrieved, with the reasons. */
-  readonly unseen?: readonly Unseen[]
+  readonly unseen?: readonly MissingSection[]
 }
 
-export interface Unseen {
+export interface MissingSection {
   readonly what: 'members' | 'metrics'
   readonly code: string
   readonly reason: string
@@ -44,19 +44,20 @@ export const problem = (what: string, why: string, remedy: string): Finding => (
 export const note = (what: string, why: string, remedy: string): Finding => ({ level: 'note', what, why, remedy })
 
 /** The reports of all endpoints. At least one of them has responded, possibly with a rejection. */
-export interface View {
-  readonly nodes: readonly NodeFacts[]
+export interface DiagnosisInput {
+  readonly nodes: readonly NodeReport[]
   /** The subset of `nodes` that returned a status. */
-  readonly answering: readonly NodeFacts[]
+  readonly answering: readonly NodeReport[]
   /** The leader's view of the cluster if available, otherwise that of any node. */
   readonly cluster: ClusterStatus | undefined
   readonly nowMs: number
 }
 
-export type Check = (view: View) => readonly Finding[]
+export type DoctorCheck = (view: DiagnosisInput) => readonly Finding[]
 
-export const nameOf = ({ status, endpoint }: NodeFacts): string => status?.name ?? endpoint
+export const nameOf = ({ status, endpoint }: NodeReport): string => status?.name ?? endpoint
 
 /** Compares two URLs, treating `localhost` as `127.0.0.1`. */
-export const isSamePlace = (one: string | null, other: string): boolean => one !== null && plain(one) === plain(other)
-const plain = (url: string): string => url.replace('//localhost:', '//127.0.0.1:')
+export const isSameEndpoint = (one: string | null, other: string): boolean =>
+  one !== null && normalizeUrl(one) === normalizeUrl(other)
+const normalizeUrl = (url: string): string => url.replace('//localhost:', '//127.0.0.1:')

@@ -1,32 +1,32 @@
 // Runs all `doctor` checks on the node reports. To add a check, create a file in checks/ and add it to CHECKS.
 import type { ClusterStatus } from '../../client/index.ts'
 import { problem } from './check.ts'
-import type { Check, Finding, NodeFacts } from './check.ts'
+import type { DoctorCheck, Finding, NodeReport } from './check.ts'
 import { access } from './checks/access.ts'
 import { backups } from './checks/backups.ts'
 import { certificates } from './checks/certificates.ts'
 import { clocks } from './checks/clocks.ts'
-import { change } from './checks/change.ts'
+import { voterChange } from './checks/change.ts'
 import { clusters } from './checks/clusters.ts'
 import { disks } from './checks/disks.ts'
 import { leadership } from './checks/leadership.ts'
 import { load } from './checks/load.ts'
 import { members } from './checks/members.ts'
 import { readiness } from './checks/readiness.ts'
-import { silence } from './checks/silence.ts'
-import { states } from './checks/states.ts'
+import { reachability } from './checks/silence.ts'
+import { divergence } from './checks/states.ts'
 import { versions } from './checks/versions.ts'
 
 /** Findings are printed in this order. */
-const CHECKS: readonly Check[] = [
+const CHECKS: readonly DoctorCheck[] = [
   access,
   clusters,
-  silence,
+  reachability,
   leadership,
-  change,
+  voterChange,
   members,
   versions,
-  states,
+  divergence,
   readiness,
   disks,
   certificates,
@@ -35,9 +35,9 @@ const CHECKS: readonly Check[] = [
   backups,
 ]
 
-export function diagnose(nodes: readonly NodeFacts[], nowMs: number): readonly Finding[] {
+export function diagnose(nodes: readonly NodeReport[], nowMs: number): readonly Finding[] {
   const answering = nodes.filter(({ status }) => status !== undefined)
-  if (!isAnyThere(nodes))
+  if (!isAnyReachable(nodes))
     return [
       problem(
         'no node answers',
@@ -50,11 +50,11 @@ export function diagnose(nodes: readonly NodeFacts[], nowMs: number): readonly F
 }
 
 /** Whether any node responded, even with a rejection. */
-export const isAnyThere = (nodes: readonly NodeFacts[]): boolean =>
+export const isAnyReachable = (nodes: readonly NodeReport[]): boolean =>
   nodes.some(({ status, refusal }) => status !== undefined || refusal !== undefined)
 
 /** Prefers the leader's view, because only the leader knows the state of all members. */
-function viewOfLeader(nodes: readonly NodeFacts[]): ClusterStatus | undefined {
+function viewOfLeader(nodes: readonly NodeReport[]): ClusterStatus | undefined {
   const views = nodes.flatMap(({ cluster }) => cluster ?? [])
   return views.find(({ tolerance }) => tolerance !== null) ?? views[0]
 }

@@ -1,6 +1,6 @@
 // Parses the subset of the Prometheus text format that the nodes produce.
 
-export interface Sample {
+export interface MetricSample {
   readonly labels: Readonly<Record<string, string>>
   readonly value: number
 }
@@ -9,19 +9,19 @@ const STARTED = 'process_start_time_seconds'
 /** A mean of fewer observations is not meaningful. */
 const OBSERVATIONS_MIN = 10
 
-export class Samples {
-  readonly #byName = new Map<string, Sample[]>()
-  readonly #before: Samples | undefined
+export class MetricSamples {
+  readonly #byName = new Map<string, MetricSample[]>()
+  readonly #before: MetricSamples | undefined
 
   /**
    * `before` holds earlier samples. They are used only if they come from the same process, because a proxy may route
    * each request to a different node.
    */
-  constructor(text: string, before?: Samples) {
+  constructor(text: string, before?: MetricSamples) {
     for (const line of text.split('\n')) {
       const [, name, labels = '', value = ''] = /^([a-z_:][\w:]*)(?:\{(.*)\})? (\S+)$/i.exec(line) ?? []
       if (name === undefined) continue
-      const sample = { labels: labelsIn(labels), value: Number(value) }
+      const sample = { labels: parseLabels(labels), value: Number(value) }
       const known = this.#byName.get(name)
       if (known === undefined) this.#byName.set(name, [sample])
       else known.push(sample)
@@ -29,7 +29,7 @@ export class Samples {
     this.#before = before?.one(STARTED) === this.one(STARTED) ? before : undefined
   }
 
-  all(name: string): readonly Sample[] {
+  all(name: string): readonly MetricSample[] {
     return this.#byName.get(name) ?? []
   }
 
@@ -54,5 +54,5 @@ export class Samples {
   }
 }
 
-const labelsIn = (text: string): Record<string, string> =>
+const parseLabels = (text: string): Record<string, string> =>
   Object.fromEntries([...text.matchAll(/(\w+)="((?:[^"\\]|\\.)*)"/g)].map(([, name, value]) => [name, value]))

@@ -13,15 +13,15 @@ import { CommandFailure, EXIT, writeJson } from '../shared/output.ts'
 import { runCommand } from '../shared/run-command.ts'
 import { access } from './checks/access.ts'
 import { gatherTwice } from './doctor.ts'
-import { diagnose, isAnyThere } from './findings.ts'
+import { diagnose, isAnyReachable } from './findings.ts'
 
 /** Metrics are sampled twice so that rates can be derived. */
-const BETWEEN_MS = 5_000
+const SAMPLE_INTERVAL_MS = 5_000
 
 export const bundle = (io: DataIo, file: string, options: CommonOptions): Promise<void> =>
   runCommand(io, options, async ({ client, signal }) => {
     if (options.json !== true)
-      await write(io.stderr, `asking the nodes twice, within ${BETWEEN_MS / 1_000} seconds ...\n`)
+      await write(io.stderr, `asking the nodes twice, within ${SAMPLE_INTERVAL_MS / 1_000} seconds ...\n`)
     const lines: object[] = [
       {
         kind: 'machine',
@@ -33,23 +33,23 @@ export const bundle = (io: DataIo, file: string, options: CommonOptions): Promis
       },
       { kind: 'size', processors: cpus().length, memoryBytes: totalmem() },
     ]
-    const rounds = await gatherTwice(client, options.endpoints, signal, BETWEEN_MS)
-    for (const [at, facts] of rounds.entries())
-      for (const { samples: _, ...node } of facts) lines.push({ kind: 'node', round: at + 1, ...node })
-    const [, facts] = rounds
-    lines.push({ kind: 'findings', findings: diagnose(facts, Date.now()) })
+    const rounds = await gatherTwice(client, options.endpoints, signal, SAMPLE_INTERVAL_MS)
+    for (const [at, reports] of rounds.entries())
+      for (const { samples: _, ...node } of reports) lines.push({ kind: 'node', round: at + 1, ...node })
+    const [, reports] = rounds
+    lines.push({ kind: 'findings', findings: diagnose(reports, Date.now()) })
     const text = lines.map((line) => `${JSON.stringify(line)}\n`)
     await pipeline(Readable.from(text), createGzip(), createWriteStream(file, { mode: 0o600 })).catch(
       (error: unknown) => {
         throw new CommandFailure('OUTPUT', EXIT.notApplied, `${file} cannot be written: ${(error as Error).message}`)
       },
     )
-    const missing = access({ nodes: facts }).map(({ what, why }) => `${what}: ${why}`)
-    const answering = facts.filter(({ status }) => status !== undefined).length
-    if (options.json === true) await writeJson(io, { file, nodes: facts.length, answering, missing })
-    else await write(io.stdout, describe(file, answering, facts.length, missing))
+    const missing = access({ nodes: reports }).map(({ what, why }) => `${what}: ${why}`)
+    const answering = reports.filter(({ status }) => status !== undefined).length
+    if (options.json === true) await writeJson(io, { file, nodes: reports.length, answering, missing })
+    else await write(io.stdout, describe(file, answering, reports.length, missing))
     if (answering > 0) return EXIT.ok
-    return isAnyThere(facts) ? EXIT.notApplied : EXIT.unavailable
+    return isAnyReachable(reports) ? EXIT.notApplied : EXIT.unavailable
   })
 
 const describe = (file: string, answering: number, nodes: number, missing: readonly string[]): string =>

@@ -7,10 +7,10 @@ import { CommandFailure, EXIT, exitCodeOfStop } from '../shared/output.ts'
 import { runCommand } from '../shared/run-command.ts'
 import { tableText } from '../shared/table.ts'
 import type { Cell } from '../shared/table.ts'
-import { gather, isAnswered } from './doctor.ts'
-import type { NodeFacts } from './check.ts'
+import { gather, hasAnyStatus } from './doctor.ts'
+import type { NodeReport } from './check.ts'
 
-const EVERY_MS = 2_000
+const REFRESH_MS = 2_000
 const CLEAR = '\u001b[H\u001b[J'
 
 const HEAD = ['NODE', 'ROLE', 'WRITES/s', 'READS/s', 'ERRORS/s', 'SYNC', 'CPU', 'KEYS', 'WATCHES', 'LAG']
@@ -23,28 +23,28 @@ export const top = (io: DataIo, options: CommonOptions): Promise<void> =>
       let before = new Map<string, Counts>()
       while (!signal.aborted) {
         const nowMs = performance.now()
-        const facts = await gather(client, options.endpoints, signal).catch(() => [])
+        const reports = await gather(client, options.endpoints, signal).catch(() => [])
         // Check only the first round; later failures may be node restarts.
-        if (before.size === 0 && facts.length > 0) await explain(io, facts)
-        const now = new Map(facts.map((node) => [node.endpoint, countsOf(node, nowMs)]))
-        const rows = facts.map((node) => rowOf(node, before.get(node.endpoint), now.get(node.endpoint)!))
+        if (before.size === 0 && reports.length > 0) await explain(io, reports)
+        const now = new Map(reports.map((node) => [node.endpoint, countsOf(node, nowMs)]))
+        const rows = reports.map((node) => rowOf(node, before.get(node.endpoint), now.get(node.endpoint)!))
         if (before.size > 0) await write(io.stdout, `${io.stdout.isTTY === true ? CLEAR : ''}${tableText(HEAD, rows)}`)
         before = now
-        await pause(EVERY_MS, undefined, { signal }).catch(() => {})
+        await pause(REFRESH_MS, undefined, { signal }).catch(() => {})
       }
       return exitCodeOfStop(signal)
     },
-    { endsAt: ['SIGINT', 'SIGTERM'], isEndless: true },
+    { stopSignals: ['SIGINT', 'SIGTERM'], isStreaming: true },
   )
 
 /** Throws if no node returned a status, and warns if metrics are unavailable. */
-async function explain(io: DataIo, facts: readonly NodeFacts[]): Promise<void> {
-  const { failure, refusal } = facts.find((node) => node.refusal !== undefined) ?? facts[0]!
-  if (!isAnswered(facts))
+async function explain(io: DataIo, reports: readonly NodeReport[]): Promise<void> {
+  const { failure, refusal } = reports.find((node) => node.refusal !== undefined) ?? reports[0]!
+  if (!hasAnyStatus(reports))
     throw refusal === undefined
       ? new CommandFailure('UNAVAILABLE', EXIT.unavailable, `no node answers: ${failure}`)
       : new CommandFailure(refusal, EXIT.notApplied, failure ?? refusal)
-  const unseen = facts.flatMap((node) => node.unseen ?? []).find(({ what }) => what === 'metrics')
+  const unseen = reports.flatMap((node) => node.unseen ?? []).find(({ what }) => what === 'metrics')
   if (unseen !== undefined) await write(io.stderr, `there are no rates without metrics: ${unseen.reason}\n`)
 }
 
@@ -58,7 +58,7 @@ interface Counts {
   readonly syncs: number
 }
 
-export function countsOf({ samples }: NodeFacts, atMs: number): Counts {
+export function countsOf({ samples }: NodeReport, atMs: number): Counts {
   const counts = { writes: 0, reads: 0, errors: 0 }
   for (const { labels, value } of samples?.all('quorate_http_requests_total') ?? []) {
     if (!labels['route']?.startsWith('/v1/')) continue
@@ -77,7 +77,7 @@ export function countsOf({ samples }: NodeFacts, atMs: number): Counts {
 
 /** Exported for testing. */
 export function rowOf(
-  { endpoint, status, cluster, samples }: NodeFacts,
+  { endpoint, status, cluster, samples }: NodeReport,
   before: Counts | undefined,
   now: Counts,
 ): Cell[] {

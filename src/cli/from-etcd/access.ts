@@ -4,15 +4,15 @@ import { adviceByCode } from '../../client/network/tls-advice.ts'
 import { CommandFailure, EXIT } from '../shared/output.ts'
 import type { EtcdOptions } from './etcd-options.ts'
 
-export interface EtcdAccess {
+export interface EtcdConnectionConfig {
   /** For example `http://127.0.0.1:2379`. */
   readonly endpoints: readonly string[]
   readonly tls: EtcdTls
   readonly user: EtcdUser | undefined
   /** How long to retry while no member responds. */
-  readonly patienceMs: number
+  readonly timeoutMs: number
   /** Whether to retry even if no member has responded yet. */
-  readonly isPatient: boolean
+  readonly waitsForFirstContact: boolean
 }
 
 /** PEM-encoded contents, not paths. */
@@ -23,16 +23,20 @@ export interface EtcdUser {
   readonly password: string
 }
 
-export const accessOf = (options: EtcdOptions, patienceMs: number, isPatient: boolean): EtcdAccess => ({
+export const connectionConfigOf = (
+  options: EtcdOptions,
+  patienceMs: number,
+  isPatient: boolean,
+): EtcdConnectionConfig => ({
   endpoints: options.fromEtcd,
   tls: tlsOf(options),
   user: userOf(options),
-  patienceMs,
-  isPatient,
+  timeoutMs: patienceMs,
+  waitsForFirstContact: isPatient,
 })
 
 function tlsOf({ etcdCa, etcdCert, etcdKey }: EtcdOptions): EtcdTls {
-  if ((etcdCert === undefined) !== (etcdKey === undefined)) throw usage('give --etcd-cert and --etcd-key together')
+  if ((etcdCert === undefined) !== (etcdKey === undefined)) throw usageError('give --etcd-cert and --etcd-key together')
   return {
     ...(etcdCa === undefined ? {} : { ca: contentOf(etcdCa, '--etcd-ca') }),
     ...(etcdCert === undefined ? {} : { cert: contentOf(etcdCert, '--etcd-cert') }),
@@ -43,7 +47,7 @@ function tlsOf({ etcdCa, etcdCert, etcdKey }: EtcdOptions): EtcdTls {
 /** As in `etcdctl`, the password follows the first colon unless it is given separately. */
 function userOf({ etcdUser, etcdPasswordFile }: EtcdOptions): EtcdUser | undefined {
   if (etcdUser === undefined || etcdUser === '') {
-    if (etcdPasswordFile !== undefined) throw usage('--etcd-password-file needs --etcd-user')
+    if (etcdPasswordFile !== undefined) throw usageError('--etcd-password-file needs --etcd-user')
     return undefined
   }
   const variable = process.env['ETCDCTL_PASSWORD']
@@ -54,7 +58,7 @@ function userOf({ etcdUser, etcdPasswordFile }: EtcdOptions): EtcdUser | undefin
   if (variable !== undefined && variable !== '') return { name: etcdUser, password: variable }
   const colon = etcdUser.indexOf(':')
   if (colon < 0)
-    throw usage(`the password of ${etcdUser} is missing: --etcd-password-file, or the variable ETCDCTL_PASSWORD`)
+    throw usageError(`the password of ${etcdUser} is missing: --etcd-password-file, or the variable ETCDCTL_PASSWORD`)
   return { name: etcdUser.slice(0, colon), password: etcdUser.slice(colon + 1) }
 }
 
@@ -63,11 +67,11 @@ function contentOf(path: string, flag: string): string {
   try {
     return readFileSync(path, 'utf8').replaceAll('\ufeff', '')
   } catch (error) {
-    throw usage(`${flag} cannot be read: ${(error as Error).message}`)
+    throw usageError(`${flag} cannot be read: ${(error as Error).message}`)
   }
 }
 
-const usage = (message: string): CommandFailure => new CommandFailure('BAD_PARAMETER', EXIT.usage, message)
+const usageError = (message: string): CommandFailure => new CommandFailure('BAD_PARAMETER', EXIT.usage, message)
 
 const UNKNOWN_CA = 'has a certificate from a CA that is not known here: give that of the CA with --etcd-ca'
 const NO_TLS = 'speaks no TLS: use http://'
@@ -82,13 +86,13 @@ const ADVICE: Readonly<Record<string, string>> = {
  * Returns the rest of a sentence that starts with the endpoint. If etcd has responded before, the address is known to
  * be correct.
  */
-export function adviceOf(error: unknown, url: string, wasThere: boolean): string {
+export function describeConnectionError(error: unknown, url: string, hasResponded: boolean): string {
   const [first] = error instanceof AggregateError ? (error.errors as readonly unknown[]) : [error]
   const { code, message } = (first ?? {}) as { readonly code?: unknown; readonly message?: unknown }
   if (typeof code === 'string' && Object.hasOwn(ADVICE, code)) return ADVICE[code]!
   const isReachable = code === undefined || code === 'ECONNRESET' || code === 'ERR_HTTP2_ERROR'
   if (code === 'ERR_STREAM_PREMATURE_CLOSE') return 'has closed the connection'
-  if (!isReachable || wasThere) return `does not answer: ${String(message)}`
+  if (!isReachable || hasResponded) return `does not answer: ${String(message)}`
   const other = url.startsWith('https:') ? 'http://' : 'https://'
   return `does not answer as etcd (${String(message)}): is this the port for clients, and should it be ${other}?`
 }

@@ -2,13 +2,13 @@
 import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import { printable, writeJson } from '../shared/output.ts'
-import type { Course } from './follow.ts'
+import type { ReplicationStatus } from './follow.ts'
 
 /** Minimum interval between status lines. It is shorter for JSON, which programs consume. */
 const PAUSE_MS = { text: 10_000, json: 1_000 } as const
 const ERASE = '\r\u001B[K'
 
-export class Board {
+export class StatusDisplay {
   readonly #io: DataIo
   readonly #isJson: boolean
   readonly #isLive: boolean
@@ -24,38 +24,39 @@ export class Board {
   }
 
   /** Prints a result to stdout. */
-  async tell(lines: readonly string[], json: object): Promise<void> {
+  async printResult(lines: readonly string[], json: object): Promise<void> {
     await this.clear()
     if (this.#isJson) await writeJson(this.#io, json)
     else await write(this.#io.stdout, lines.map((line) => `${line}\n`).join(''))
   }
 
   /** Prints a message to stderr. */
-  async remark(text: string): Promise<void> {
+  async printNotice(text: string): Promise<void> {
     await this.clear()
     await write(this.#io.stderr, `${printable(text)}\n`)
   }
 
   /** Forces the next status to be shown even if it is unchanged, as is needed after an outage. */
-  forget(): void {
+  reset(): void {
     this.#last = ''
     this.#lastBehind = undefined
   }
 
-  async show(course: Course): Promise<void> {
-    const text = textOf(course)
+  async show(course: ReplicationStatus): Promise<void> {
+    const text = lagText(course)
     if (this.#isLive) {
       this.#isDrawn = true
       await write(this.#io.stderr, `${ERASE}${text}`)
       return
     }
     const now = performance.now()
-    const isNews = course.behind === 0 && this.#lastBehind !== 0
-    if (text === this.#last || (!isNews && now - this.#lastAtMs < PAUSE_MS[this.#isJson ? 'json' : 'text'])) return
+    const hasJustCaughtUp = course.behind === 0 && this.#lastBehind !== 0
+    if (text === this.#last || (!hasJustCaughtUp && now - this.#lastAtMs < PAUSE_MS[this.#isJson ? 'json' : 'text']))
+      return
     this.#last = text
     this.#lastBehind = course.behind
     this.#lastAtMs = now
-    await this.tell([text], course)
+    await this.printResult([text], course)
   }
 
   /** Erases the updating line. */
@@ -65,7 +66,7 @@ export class Board {
   }
 }
 
-export function textOf({ revision, latest, behind }: Course): string {
+export function lagText({ revision, latest, behind }: ReplicationStatus): string {
   if (behind === undefined) return `copied up to revision ${revision} of etcd; looks for more`
   return behind === 0 ? `0 behind, at revision ${latest} of etcd` : `${behind} behind, at revision ${revision} of etcd`
 }

@@ -1,7 +1,7 @@
 // Collects the keys that the import writes in one transaction.
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import type { KeyString } from '../../lib/bytes.ts'
-import type { Wanted } from './wanted.ts'
+import type { DesiredKey } from './wanted.ts'
 
 /** Reserves two operations: one to write the checkpoint, and one to read it if a comparison fails. */
 const KEYS_MAX = WIRE_LIMITS.txnOperationsMax - 2
@@ -9,34 +9,34 @@ const KEYS_MAX = WIRE_LIMITS.txnOperationsMax - 2
 const BYTES_MAX = { many: 1_048_576, one: 1.9 * 1_048_576 } as const
 
 /** Estimates the encoded size. The key appears in both a comparison and an operation. */
-const bytesOf = ({ name, value }: Wanted): number => 3 * name.length + (value?.length ?? 0) + 64
+const bytesOf = ({ name, value }: DesiredKey): number => 3 * name.length + (value?.length ?? 0) + 64
 
-export class Bundle {
-  readonly #wanted = new Map<KeyString, Wanted>()
+export class ImportBatch {
+  readonly #keys = new Map<KeyString, DesiredKey>()
   #bytes = 0
 
   /** `isSingleRevision` applies the higher limit. It requires an empty batch and the keys of one revision. */
-  hasRoomFor(wanted: readonly Wanted[], isOne = false): boolean {
-    const bytes = wanted.reduce((sum, one) => sum + bytesOf(one), this.#bytes)
-    return this.#wanted.size + wanted.length <= KEYS_MAX && bytes <= (isOne ? BYTES_MAX.one : BYTES_MAX.many)
+  hasRoomFor(keys: readonly DesiredKey[], isSingleRevision = false): boolean {
+    const bytes = keys.reduce((sum, one) => sum + bytesOf(one), this.#bytes)
+    return this.#keys.size + keys.length <= KEYS_MAX && bytes <= (isSingleRevision ? BYTES_MAX.one : BYTES_MAX.many)
   }
 
   /** A later state of the same key replaces the earlier one. */
-  add(wanted: Wanted): void {
-    const earlier = this.#wanted.get(wanted.name)
-    this.#wanted.set(wanted.name, earlier === undefined ? wanted : { ...wanted, isNew: earlier.isNew })
-    this.#bytes += bytesOf(wanted)
+  add(keys: DesiredKey): void {
+    const earlier = this.#keys.get(keys.name)
+    this.#keys.set(keys.name, earlier === undefined ? keys : { ...keys, isNew: earlier.isNew })
+    this.#bytes += bytesOf(keys)
   }
 
   get isEmpty(): boolean {
-    return this.#wanted.size === 0
+    return this.#keys.size === 0
   }
 
   /** Returns the keys and empties the batch. */
-  take(): readonly Wanted[] {
-    const wanted = [...this.#wanted.values()]
-    this.#wanted.clear()
+  take(): readonly DesiredKey[] {
+    const keys = [...this.#keys.values()]
+    this.#keys.clear()
     this.#bytes = 0
-    return wanted
+    return keys
   }
 }

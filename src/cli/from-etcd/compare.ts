@@ -1,11 +1,11 @@
 // Compares all etcd keys at one revision with the keys in this store, and writes the differences. The initial copy is a
 // comparison against an empty destination.
 import type { KeyString } from '../../lib/bytes.ts'
-import { Bundle } from './bundle.ts'
-import type { Here, Place } from './place.ts'
-import type { EtcdSource, Moment } from './source.ts'
-import { wantedOf } from './wanted.ts'
-import type { Naming, Wanted } from './wanted.ts'
+import { ImportBatch } from './bundle.ts'
+import type { LocalKey, ImportDestination } from './place.ts'
+import type { EtcdSource, EtcdPosition } from './source.ts'
+import { desiredKeyOf } from './wanted.ts'
+import type { KeyMapping, DesiredKey } from './wanted.ts'
 
 /** Maximum number of concurrent transactions. */
 const INFLIGHT = 8
@@ -16,47 +16,47 @@ type OnProgress = (done: number, total: number) => void
 /** Resolves with the etcd position that the destination now matches. Other clients see a partial copy until then. */
 export async function compare(
   source: EtcdSource,
-  place: Place,
-  naming: Naming,
+  destination: ImportDestination,
+  naming: KeyMapping,
   onProgress: OnProgress,
-): Promise<Moment> {
-  const moment = await source.now()
-  place.begin()
-  const writer = new Writer(place)
-  const ours = new Ours(place, (name, here) =>
-    writer.add({ name, value: undefined, hasLease: false, revision: moment.revision }, here),
+): Promise<EtcdPosition> {
+  const position = await source.now()
+  destination.begin()
+  const writer = new BatchWriter(destination)
+  const localKeys = new LocalKeyCursor(destination, (name, local) =>
+    writer.add({ name, value: undefined, hasLease: false, revision: position.revision }, local),
   )
   try {
     let done = 0
     let total: number | undefined
-    for await (const { kvs, count } of source.pages(moment.revision)) {
+    for await (const { kvs, count } of source.pages(position.revision)) {
       total ??= count
       for (const kv of kvs) {
-        const wanted = wantedOf(kv, false, naming)
-        if (wanted !== undefined) await writer.add(wanted, await ours.take(wanted.name))
+        const keys = desiredKeyOf(kv, false, naming)
+        if (keys !== undefined) await writer.add(keys, await localKeys.take(keys.name))
       }
       onProgress((done += kvs.length), total)
     }
-    await ours.take(undefined)
-    await writer.end(moment)
-    return moment
+    await localKeys.take(undefined)
+    await writer.end(position)
+    return position
   } finally {
-    await ours.close()
+    await localKeys.close()
     await writer.settled()
   }
 }
 
-type OnExtra = (name: KeyString, here: Here) => Promise<void>
+type OnExtra = (name: KeyString, local: LocalKey) => Promise<void>
 
 /** Iterates over the keys of this store in step with those of etcd. */
-class Ours {
-  readonly #entries: AsyncGenerator<readonly [KeyString, Here]>
+class LocalKeyCursor {
+  readonly #entries: AsyncGenerator<readonly [KeyString, LocalKey]>
   readonly #onExtra: OnExtra
-  #next: IteratorResult<readonly [KeyString, Here]> | undefined
+  #next: IteratorResult<readonly [KeyString, LocalKey]> | undefined
 
   /** `onExtra` receives imported keys that no longer exist in etcd. */
-  constructor(place: Place, onExtra: OnExtra) {
-    this.#entries = place.entries()
+  constructor(destination: ImportDestination, onExtra: OnExtra) {
+    this.#entries = destination.entries()
     this.#onExtra = onExtra
   }
 
@@ -64,15 +64,15 @@ class Ours {
    * Advances to `name`, which must be greater than the previous one, and returns its local state. Undefined consumes
    * all remaining keys.
    */
-  async take(name: KeyString | undefined): Promise<Here | undefined> {
+  async take(name: KeyString | undefined): Promise<LocalKey | undefined> {
     for (;;) {
       this.#next ??= await this.#entries.next()
       if (this.#next.done === true) return undefined
-      const [found, here] = this.#next.value
+      const [found, local] = this.#next.value
       if (name !== undefined && found > name) return undefined
       this.#next = undefined
-      if (found === name) return here
-      if (here.isOurs) await this.#onExtra(found, here)
+      if (found === name) return local
+      if (local.isImported) await this.#onExtra(found, local)
     }
   }
 
@@ -82,31 +82,31 @@ class Ours {
 }
 
 /** Writes keys in concurrent transactions. */
-class Writer {
-  readonly #place: Place
-  readonly #bundle = new Bundle()
+class BatchWriter {
+  readonly #destination: ImportDestination
+  readonly #batch = new ImportBatch()
   readonly #running = new Set<Promise<void>>()
   #failure: { readonly error: unknown } | undefined
 
-  constructor(place: Place) {
-    this.#place = place
+  constructor(destination: ImportDestination) {
+    this.#destination = destination
   }
 
   /** Resolves when the writer can accept more keys. Throws the first failure. */
-  async add(wanted: Wanted, here: Here | undefined): Promise<void> {
-    if (this.#place.isDone(wanted, here)) return
-    if (!this.#bundle.hasRoomFor([wanted])) await this.#send()
-    this.#bundle.add(wanted)
+  async add(keys: DesiredKey, local: LocalKey | undefined): Promise<void> {
+    if (this.#destination.isDone(keys, local)) return
+    if (!this.#batch.hasRoomFor([keys])) await this.#send()
+    this.#batch.add(keys)
   }
 
   /**
    * Waits for all writes, then writes the last batch with the checkpoint, so that a small difference is applied
    * atomically. Throws the first failure.
    */
-  async end(moment: Moment): Promise<void> {
+  async end(position: EtcdPosition): Promise<void> {
     await this.settled()
     this.#check()
-    await this.#place.apply(this.#bundle.take(), moment)
+    await this.#destination.apply(this.#batch.take(), position)
   }
 
   async settled(): Promise<void> {
@@ -114,8 +114,8 @@ class Writer {
   }
 
   async #send(): Promise<void> {
-    const run = this.#place
-      .apply(this.#bundle.take())
+    const run = this.#destination
+      .apply(this.#batch.take())
       .catch((error: unknown) => {
         this.#failure ??= { error }
       })

@@ -2,12 +2,12 @@
 import { connect } from 'node:http2'
 import type { ClientHttp2Session } from 'node:http2'
 import { setTimeout as pause } from 'node:timers/promises'
-import type { Given } from '../../etcd/schema.ts'
-import { CODE, ETCD, Status } from '../../etcd/status.ts'
-import { adviceOf } from './access.ts'
-import type { EtcdAccess, EtcdUser } from './access.ts'
-import { answerOf, answersOf, AUTHENTICATE } from './call.ts'
-import type { Metadata, Method } from './call.ts'
+import type { Encodable } from '../../etcd/schema.ts'
+import { CODE, ETCD, GrpcError } from '../../etcd/status.ts'
+import { describeConnectionError } from './access.ts'
+import type { EtcdConnectionConfig, EtcdUser } from './access.ts'
+import { unaryCall, streamingCall, AUTHENTICATE } from './call.ts'
+import type { GrpcMetadata, GrpcMethod } from './call.ts'
 
 /** Connect timeout and retry delay, in milliseconds. */
 const TIMES = { connect: 5_000, between: 250 } as const
@@ -17,23 +17,23 @@ const WINDOW_BYTES = 4 * 1_048_576
 const SESSION_MEMORY = 256
 
 /** No etcd member is available. The condition may be temporary. */
-export class EtcdAway extends Error {
+export class EtcdUnavailableError extends Error {
   override readonly name = 'EtcdAway'
 }
 
 export class EtcdConnection {
-  readonly #access: EtcdAccess
+  readonly #config: EtcdConnectionConfig
   readonly #signal: AbortSignal
   /** The member in use. */
-  #at = 0
+  #endpointIndex = 0
   #session: Promise<ClientHttp2Session> | undefined
-  #token: Metadata = {}
+  #token: GrpcMetadata = {}
   /** Whether etcd has ever responded. If so, failures are assumed to be temporary. */
-  #wasThere = false
+  #hasResponded = false
 
   /** `signal` cancels connecting and retrying; `close` cancels calls in progress. */
-  constructor(access: EtcdAccess, signal: AbortSignal) {
-    this.#access = access
+  constructor(config: EtcdConnectionConfig, signal: AbortSignal) {
+    this.#config = config
     this.#signal = signal
   }
 
@@ -41,10 +41,10 @@ export class EtcdConnection {
    * Sends an idempotent request, with retries. Throws a Status if etcd rejects it. Throws EtcdUnavailableError if no
    * member responds within `timeoutMs`, or after one round of attempts if none has ever responded.
    */
-  async ask<Q extends object, A extends object>(
-    method: Method<Q, A>,
-    given: Given<Q>,
-    patienceMs = this.#access.patienceMs,
+  async request<Q extends object, A extends object>(
+    method: GrpcMethod<Q, A>,
+    given: Encodable<Q>,
+    patienceMs = this.#config.timeoutMs,
   ): Promise<A> {
     const startMs = performance.now()
     for (let nth = 1; ; nth++) {
@@ -53,9 +53,9 @@ export class EtcdConnection {
         return await this.#attempt(method, given)
       } catch (error) {
         this.#signal.throwIfAborted()
-        if (!(error instanceof EtcdAway)) throw error
-        if (nth < this.#access.endpoints.length) continue
-        const limitMs = this.#wasThere || this.#access.isPatient ? patienceMs : 0
+        if (!(error instanceof EtcdUnavailableError)) throw error
+        if (nth < this.#config.endpoints.length) continue
+        const limitMs = this.#hasResponded || this.#config.waitsForFirstContact ? patienceMs : 0
         if (performance.now() - startMs >= limitMs) throw error
         await pause(TIMES.between, undefined, { signal: this.#signal })
       }
@@ -64,15 +64,15 @@ export class EtcdConnection {
 
   /** Yields the responses of a stream in batches. Throws a Status or an EtcdUnavailableError. */
   async *receive<Q extends object, A extends object>(
-    method: Method<Q, A>,
-    given: Given<Q>,
-    metadata: Metadata,
+    method: GrpcMethod<Q, A>,
+    given: Encodable<Q>,
+    metadata: GrpcMetadata,
   ): AsyncGenerator<readonly A[], void> {
-    const at = this.#at
+    const endpointIndex = this.#endpointIndex
     try {
-      yield* answersOf(await this.#connected(), method, given, { ...metadata, ...this.#token })
+      yield* streamingCall(await this.#connected(), method, given, { ...metadata, ...this.#token })
     } catch (error) {
-      throw this.#failure(error, at)
+      throw this.#failure(error, endpointIndex)
     }
   }
 
@@ -82,18 +82,18 @@ export class EtcdConnection {
   }
 
   async #attempt<Q extends object, A extends object>(
-    method: Method<Q, A>,
-    given: Given<Q>,
-    isRepeated = false,
+    method: GrpcMethod<Q, A>,
+    given: Encodable<Q>,
+    isRetry = false,
   ): Promise<A> {
-    const at = this.#at
+    const endpointIndex = this.#endpointIndex
     try {
-      const answer = await answerOf(await this.#connected(), method, given, this.#token)
-      this.#wasThere = true
-      return answer
+      const response = await unaryCall(await this.#connected(), method, given, this.#token)
+      this.#hasResponded = true
+      return response
     } catch (error) {
-      const failure = this.#failure(error, at)
-      if (isRepeated || !(failure instanceof Status && isStaleToken(failure))) throw failure
+      const failure = this.#failure(error, endpointIndex)
+      if (isRetry || !(failure instanceof GrpcError && isStaleToken(failure))) throw failure
       return this.#attempt(method, given, true)
     }
   }
@@ -102,20 +102,22 @@ export class EtcdConnection {
    * Classifies a failure and returns the error to throw. Unless etcd rejected the request, it fails over from member
    * `at` to the next.
    */
-  #failure(error: unknown, at: number): Status | EtcdAway {
-    if (error instanceof Status) {
-      this.#wasThere = true
+  #failure(error: unknown, endpointIndex: number): GrpcError | EtcdUnavailableError {
+    if (error instanceof GrpcError) {
+      this.#hasResponded = true
       // Reconnecting obtains a new token.
       if (isStaleToken(error)) this.close()
-      if (!PASSING.has(error.code)) return error
+      if (!TRANSIENT_CODES.has(error.code)) return error
     }
-    const { endpoints } = this.#access
-    const url = endpoints[at]!
-    if (at === this.#at) {
+    const { endpoints } = this.#config
+    const url = endpoints[endpointIndex]!
+    if (endpointIndex === this.#endpointIndex) {
       this.close()
-      this.#at = (at + 1) % endpoints.length
+      this.#endpointIndex = (endpointIndex + 1) % endpoints.length
     }
-    return new EtcdAway(`etcd at ${url} ${adviceOf(error, url, this.#wasThere)}`, { cause: error })
+    return new EtcdUnavailableError(`etcd at ${url} ${describeConnectionError(error, url, this.#hasResponded)}`, {
+      cause: error,
+    })
   }
 
   async #connected(): Promise<ClientHttp2Session> {
@@ -128,8 +130,8 @@ export class EtcdConnection {
   }
 
   async #connect(): Promise<ClientHttp2Session> {
-    const { endpoints, tls, user } = this.#access
-    const session = connect(endpoints[this.#at]!, {
+    const { endpoints, tls, user } = this.#config
+    const session = connect(endpoints[this.#endpointIndex]!, {
       ...tls,
       maxSessionMemory: SESSION_MEMORY,
       settings: { initialWindowSize: WINDOW_BYTES, enablePush: false },
@@ -141,10 +143,10 @@ export class EtcdConnection {
   }
 }
 
-const PASSING: ReadonlySet<number> = new Set([CODE.unavailable, CODE.deadlineExceeded])
+const TRANSIENT_CODES: ReadonlySet<number> = new Set([CODE.unavailable, CODE.deadlineExceeded])
 
 /** Tokens expire after a few minutes, and whenever etcd's users change. */
-const isStaleToken = ({ code, message }: Status): boolean =>
+const isStaleToken = ({ code, message }: GrpcError): boolean =>
   code === CODE.unauthenticated || message === 'etcdserver: revision of auth store is old'
 
 function established(session: ClientHttp2Session, signal: AbortSignal): Promise<void> {
@@ -169,12 +171,12 @@ function established(session: ClientHttp2Session, signal: AbortSignal): Promise<
 }
 
 /** Resolves with empty metadata if authentication is disabled in etcd. */
-async function tokenFor(session: ClientHttp2Session, user: EtcdUser): Promise<Metadata> {
+async function tokenFor(session: ClientHttp2Session, user: EtcdUser): Promise<GrpcMetadata> {
   try {
-    const { token } = await answerOf(session, AUTHENTICATE, user, {})
+    const { token } = await unaryCall(session, AUTHENTICATE, user, {})
     return { token }
   } catch (error) {
-    if (error instanceof Status && error.message === ETCD.authOff().message) return {}
+    if (error instanceof GrpcError && error.message === ETCD.authOff().message) return {}
     throw error
   }
 }

@@ -1,7 +1,7 @@
 // The options of `quorate import --from-etcd`. Every CLI invocation loads this file, so keep its imports small.
 import { InvalidArgumentError, Option } from 'commander'
 import type { Command } from 'commander'
-import { bareText } from '../../config/typed-values.ts'
+import { unquoted } from '../../config/typed-values.ts'
 import { withVariable } from '../shared/data-options.ts'
 
 export interface EtcdOptions {
@@ -23,7 +23,7 @@ const EXPECTED = 'It must be the addresses of etcd, such as http://10.0.0.1:2379
 
 /** Parses a comma-separated list of endpoints into origins. The scheme and port are optional. */
 export function etcdEndpoints(text: string): string[] {
-  const endpoints = bareText(text)
+  const endpoints = unquoted(text)
     .split(',')
     .map((each) => each.trim())
     .filter((each) => each !== '')

@@ -1,13 +1,13 @@
 // Replicates etcd's changes as they happen, and monitors the lag. Each etcd transaction is applied atomically if it
 // fits, possibly together with later ones.
 import { setTimeout as pause } from 'node:timers/promises'
-import { Bundle } from './bundle.ts'
-import type { Place } from './place.ts'
-import type { Delivery } from './revisions.ts'
-import { Outdated } from './source.ts'
-import type { EtcdSource, Moment } from './source.ts'
-import { wantedOfChange } from './wanted.ts'
-import type { Naming, Wanted } from './wanted.ts'
+import { ImportBatch } from './bundle.ts'
+import type { ImportDestination } from './place.ts'
+import type { RevisionBatch } from './revisions.ts'
+import { ResyncRequiredError } from './source.ts'
+import type { EtcdSource, EtcdPosition } from './source.ts'
+import { desiredKeyOfChange } from './wanted.ts'
+import type { KeyMapping, DesiredKey } from './wanted.ts'
 
 /** Intervals in milliseconds. */
 const TIMES = {
@@ -19,7 +19,7 @@ const TIMES = {
   quiet: 5_000,
 } as const
 
-export interface Course {
+export interface ReplicationStatus {
   /** All changes up to this etcd revision have been copied. */
   readonly revision: number
   /** The latest etcd revision at the last poll. */
@@ -31,32 +31,32 @@ export interface Course {
   readonly behind: number | undefined
 }
 
-export interface FollowerPorts {
+export interface EtcdFollowerPorts {
   readonly signal: AbortSignal
   readonly source: EtcdSource
-  readonly place: Place
-  readonly naming: Naming
-  readonly onCourse: (course: Course) => Promise<void>
+  readonly destination: ImportDestination
+  readonly mapping: KeyMapping
+  readonly onStatus: (course: ReplicationStatus) => Promise<void>
   /** Called when an etcd transaction is too large and has been split. */
-  readonly onDivided: (revision: number, keys: number) => Promise<void>
+  readonly onSplit: (revision: number, keys: number) => Promise<void>
 }
 
-export class Follower {
-  readonly #ports: FollowerPorts
-  #moment: Moment
+export class EtcdFollower {
+  readonly #ports: EtcdFollowerPorts
+  #position: EtcdPosition
   /** The latest etcd revision at the last poll. */
   #latest: number
   #changedAtMs = performance.now()
 
   /** `position` is the etcd state that has already been copied. */
-  constructor(ports: FollowerPorts, moment: Moment) {
+  constructor(ports: EtcdFollowerPorts, position: EtcdPosition) {
     this.#ports = ports
-    this.#moment = moment
-    this.#latest = moment.revision
+    this.#position = position
+    this.#latest = position.revision
   }
 
-  get course(): Course {
-    const { revision } = this.#moment
+  get status(): ReplicationStatus {
+    const { revision } = this.#position
     const latest = Math.max(this.#latest, revision)
     const isKnown = latest === revision || this.#ports.source.seesAll
     return { revision, latest, behind: isKnown ? latest - revision : undefined }
@@ -68,77 +68,80 @@ export class Follower {
    */
   async run(pauseMs: number): Promise<void> {
     const ended = new AbortController()
-    const looks = this.#look(AbortSignal.any([this.#ports.signal, ended.signal]), Math.max(pauseMs, TIMES.quiet))
-    const copies = this.#copy()
+    const monitoring = this.#monitorLag(
+      AbortSignal.any([this.#ports.signal, ended.signal]),
+      Math.max(pauseMs, TIMES.quiet),
+    )
+    const copying = this.#copy()
     try {
-      await Promise.race([looks, copies])
+      await Promise.race([monitoring, copying])
     } finally {
       ended.abort()
       this.#ports.source.close()
-      await Promise.allSettled([looks, copies])
+      await Promise.allSettled([monitoring, copying])
     }
   }
 
   /** Copies the remaining changes up to `revision` over a new connection. Call it after `run` has ended. */
   async catchUp(source: EtcdSource, signal: AbortSignal, revision: number): Promise<void> {
-    const rest = new Follower({ ...this.#ports, source, signal }, this.#moment)
-    for await (const delivery of source.changes(this.#moment.revision)) {
-      await rest.#take(delivery)
-      this.#moment = rest.#moment
-      if (this.#moment.revision >= revision) return
+    const rest = new EtcdFollower({ ...this.#ports, source, signal }, this.#position)
+    for await (const update of source.changes(this.#position.revision)) {
+      await rest.#applyUpdate(update)
+      this.#position = rest.#position
+      if (this.#position.revision >= revision) return
     }
   }
 
   async #copy(): Promise<never> {
-    for await (const delivery of this.#ports.source.changes(this.#moment.revision)) await this.#take(delivery)
+    for await (const update of this.#ports.source.changes(this.#position.revision)) await this.#applyUpdate(update)
     throw new Error('the changes of etcd have no end')
   }
 
-  async #look(signal: AbortSignal, quietMs: number): Promise<void> {
-    const { source, place, onCourse } = this.#ports
+  async #monitorLag(signal: AbortSignal, quietMs: number): Promise<void> {
+    const { source, destination, onStatus: onCourse } = this.#ports
     while (!signal.aborted) {
       this.#latest = (await source.now(0)).revision
-      await onCourse(this.course)
+      await onCourse(this.status)
       const isQuiet = performance.now() - this.#changedAtMs > quietMs
-      if (place.hasLostKeys || (this.course.behind === undefined && isQuiet)) throw new Outdated()
+      if (destination.hasLostKeys || (this.status.behind === undefined && isQuiet)) throw new ResyncRequiredError()
       await pause(TIMES.look, undefined, { signal }).catch(() => {})
     }
   }
 
-  async #take({ revisions, through }: Delivery): Promise<void> {
-    const { naming, onDivided } = this.#ports
-    const bundle = new Bundle()
-    let last = this.#moment.revision
+  async #applyUpdate({ revisions, through }: RevisionBatch): Promise<void> {
+    const { mapping: naming, onSplit: onDivided } = this.#ports
+    const batch = new ImportBatch()
+    let last = this.#position.revision
     for (const { revision, changes } of revisions) {
-      const wanted = changes.flatMap((change) => wantedOfChange(change, naming) ?? [])
-      if (!bundle.isEmpty && !bundle.hasRoomFor(wanted)) await this.#apply(bundle.take(), last)
+      const keys = changes.flatMap((change) => desiredKeyOfChange(change, naming) ?? [])
+      if (!batch.isEmpty && !batch.hasRoomFor(keys)) await this.#apply(batch.take(), last)
       last = revision
-      if (bundle.isEmpty && !bundle.hasRoomFor(wanted, true)) {
-        await this.#divide(wanted)
-        await onDivided(revision, wanted.length)
-      } else for (const one of wanted) bundle.add(one)
+      if (batch.isEmpty && !batch.hasRoomFor(keys, true)) {
+        await this.#applyInParts(keys)
+        await onDivided(revision, keys.length)
+      } else for (const one of keys) batch.add(one)
     }
-    await this.#apply(bundle.take(), through)
+    await this.#apply(batch.take(), through)
   }
 
   /**
    * The checkpoint stays before the revision until all parts are written, so an interrupted revision is replayed in
    * full.
    */
-  async #divide(wanted: readonly Wanted[]): Promise<void> {
-    const bundle = new Bundle()
-    for (const one of wanted) {
-      if (!bundle.isEmpty && !bundle.hasRoomFor([one])) await this.#ports.place.apply(bundle.take())
-      bundle.add(one)
+  async #applyInParts(keys: readonly DesiredKey[]): Promise<void> {
+    const batch = new ImportBatch()
+    for (const one of keys) {
+      if (!batch.isEmpty && !batch.hasRoomFor([one])) await this.#ports.destination.apply(batch.take())
+      batch.add(one)
     }
-    await this.#ports.place.apply(bundle.take())
+    await this.#ports.destination.apply(batch.take())
   }
 
-  async #apply(wanted: readonly Wanted[], revision: number): Promise<void> {
+  async #apply(keys: readonly DesiredKey[], revision: number): Promise<void> {
     this.#ports.signal.throwIfAborted()
-    const moment = { ...this.#moment, revision }
-    await this.#ports.place.apply(wanted, moment)
-    this.#moment = moment
-    if (wanted.length > 0) this.#changedAtMs = performance.now()
+    const position = { ...this.#position, revision }
+    await this.#ports.destination.apply(keys, position)
+    this.#position = position
+    if (keys.length > 0) this.#changedAtMs = performance.now()
   }
 }

@@ -2,26 +2,26 @@
 // interruption, the same command resumes the import.
 import { setTimeout as pause } from 'node:timers/promises'
 import { ClientError } from '../../client/index.ts'
-import { ETCD, Status } from '../../etcd/status.ts'
+import { ETCD, GrpcError } from '../../etcd/status.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import { CommandFailure, EXIT, exitCodeOf, exitCodeOfStop } from '../shared/output.ts'
-import { Progress } from '../shared/progress.ts'
+import { ProgressLine } from '../shared/progress.ts'
 import { openClient, runCommand } from '../shared/run-command.ts'
-import { PATIENCE_MS } from '../transfer/export-commands.ts'
-import { failureOf, prefixOf } from '../transfer/import.ts'
+import { TRANSFER_TIMEOUT_MS } from '../transfer/export-commands.ts'
+import { importFailure, prefixOf } from '../transfer/import.ts'
 import type { ImportOptions } from '../transfer/import.ts'
-import { accessOf } from './access.ts'
+import { connectionConfigOf } from './access.ts'
 import type { EtcdOptions } from './etcd-options.ts'
-import { Board, textOf } from './board.ts'
+import { StatusDisplay, lagText } from './board.ts'
 import { compare } from './compare.ts'
-import { EtcdAway, EtcdConnection } from './connection.ts'
-import { Follower } from './follow.ts'
-import type { Course } from './follow.ts'
-import { Place } from './place.ts'
+import { EtcdUnavailableError, EtcdConnection } from './connection.ts'
+import { EtcdFollower } from './follow.ts'
+import type { ReplicationStatus } from './follow.ts'
+import { ImportDestination } from './place.ts'
 import { RevisionFloor } from './revision-floor.ts'
-import { EtcdSource, Outdated } from './source.ts'
-import type { Moment } from './source.ts'
-import type { Naming } from './wanted.ts'
+import { EtcdSource, ResyncRequiredError } from './source.ts'
+import type { EtcdPosition } from './source.ts'
+import type { KeyMapping } from './wanted.ts'
 
 export type EtcdImportOptions = ImportOptions & EtcdOptions
 
@@ -30,11 +30,11 @@ const ALL = { from: '', to: '' }
 /** Durations in milliseconds. */
 const TIMES = {
   /** Delay between attempts while etcd or this store is unavailable. */
-  again: 1_000,
+  retry: 1_000,
   /** Time for in-flight writes to finish after Ctrl-C. */
   grace: 10_000,
   /** Time limit for confirming, after Ctrl-C, that etcd has no further changes. */
-  lastCheck: 8_000,
+  finalCheck: 8_000,
 } as const
 
 export const importFromEtcd = (io: DataIo, options: EtcdImportOptions): Promise<void> =>
@@ -43,42 +43,49 @@ export const importFromEtcd = (io: DataIo, options: EtcdImportOptions): Promise<
     options,
     async ({ signal }) => {
       const client = openClient(options, { sessions: true })
-      const timeoutMs = options.timeout ?? PATIENCE_MS
-      const access = accessOf(options, timeoutMs, options.timeout !== undefined)
+      const timeoutMs = options.timeout ?? TRANSFER_TIMEOUT_MS
+      const config = connectionConfigOf(options, timeoutMs, options.timeout !== undefined)
       const naming = { ...(prefixOf(options) ?? ALL), copiesLeased: options.leaseTtl !== undefined }
       const { replace, dryRun, leaseTtl: leaseTtlMs, note } = options
-      const rules = { naming, replaces: replace === true, isDryRun: dryRun === true, leaseTtlMs, note, timeoutMs }
-      const place = new Place(client, rules, laterThan(signal, TIMES.grace))
+      const rules = {
+        mapping: naming,
+        replaces: replace === true,
+        isDryRun: dryRun === true,
+        leaseTtlMs,
+        note,
+        timeoutMs,
+      }
+      const destination = new ImportDestination(client, rules, delayedSignal(signal, TIMES.grace))
       const connect = (until: AbortSignal): EtcdSource => {
-        const connection = new EtcdConnection(access, until)
+        const connection = new EtcdConnection(config, until)
         until.addEventListener('abort', () => connection.close(), { once: true })
         return new EtcdSource(connection, naming.from)
       }
       const source = connect(signal)
       const floor = new RevisionFloor(client, naming, { timeoutMs, signal })
       try {
-        return await new EtcdImport({ io, options, naming, place, floor, source, connect, signal }).run()
+        return await new EtcdImport({ io, options, mapping: naming, destination, floor, source, connect, signal }).run()
       } catch (error) {
-        throw failureOf(ofEtcd(error), place.written, signal)
+        throw importFailure(translateEtcdError(error), destination.written, signal)
       } finally {
         source.close()
         await client.close()
       }
     },
-    { endsAt: ['SIGINT', 'SIGTERM'] },
+    { stopSignals: ['SIGINT', 'SIGTERM'] },
   )
 
-function laterThan(signal: AbortSignal, ms: number): AbortSignal {
+function delayedSignal(signal: AbortSignal, ms: number): AbortSignal {
   const later = new AbortController()
   signal.addEventListener('abort', () => setTimeout(() => later.abort(), ms).unref(), { once: true })
   return later.signal
 }
 
-interface Parts {
+interface EtcdImportContext {
   readonly io: DataIo
   readonly options: EtcdImportOptions
-  readonly naming: Naming
-  readonly place: Place
+  readonly mapping: KeyMapping
+  readonly destination: ImportDestination
   readonly floor: RevisionFloor
   readonly source: EtcdSource
   /** Opens another connection to etcd, which closes when the signal is aborted. */
@@ -87,24 +94,24 @@ interface Parts {
 }
 
 class EtcdImport {
-  readonly #parts: Parts
-  readonly #board: Board
+  readonly #context: EtcdImportContext
+  readonly #display: StatusDisplay
   /** Undefined until the import starts following etcd. */
-  #follower: Follower | undefined
+  #follower: EtcdFollower | undefined
   #isReported = false
   /** The last reported failure, used to suppress duplicates. */
-  #trouble = ''
+  #lastFailure = ''
   /** Duration of the last full comparison. */
   #comparedMs = 0
 
-  constructor(parts: Parts) {
-    this.#parts = parts
-    this.#board = new Board(parts.io, parts.options.json === true)
+  constructor(context: EtcdImportContext) {
+    this.#context = context
+    this.#display = new StatusDisplay(context.io, context.options.json === true)
   }
 
   /** Resolves with the exit code. */
   async run(): Promise<number> {
-    const { options, signal } = this.#parts
+    const { options, signal } = this.#context
     const { follow = true, dryRun = false, replace = false, leaseTtl } = options
     const isOnce = !follow || dryRun
     // Leased keys from an earlier import expire with its lease, and only a comparison restores them.
@@ -112,129 +119,145 @@ class EtcdImport {
     for (;;) {
       try {
         const known = await this.#open()
-        const moment = mustCompare || known.revision === 0 ? await this.#compare() : known
+        const position = mustCompare || known.revision === 0 ? await this.#compare() : known
         mustCompare = false
-        if (isOnce) return this.#parts.place.losses.areUsual ? EXIT.ok : EXIT.notApplied
-        await this.#follow(moment)
+        if (isOnce) return this.#context.destination.skipped.areAllExpected ? EXIT.ok : EXIT.notApplied
+        await this.#follow(position)
       } catch (error) {
         const isFollowing = this.#follower !== undefined
-        const mayGoOn = signal.aborted ? isFollowing : isOutdated(error) || (isFollowing && mayPass(error))
-        if (!mayGoOn) throw error
+        const isRecoverable = signal.aborted ? isFollowing : isOutdated(error) || (isFollowing && isTransient(error))
+        if (!isRecoverable) throw error
         mustCompare ||= isOutdated(error)
-        await this.#wait(error)
+        await this.#backOff(error)
       }
       if (signal.aborted) return this.#stop()
     }
   }
 
   /** Resolves with the last etcd position that was copied. Its revision is 0 if nothing has been copied. */
-  async #open(): Promise<Moment> {
-    const { source, place } = this.#parts
+  async #open(): Promise<EtcdPosition> {
+    const { source, destination } = this.#context
     const now = await source.now()
-    const revision = await place.open(now)
+    const revision = await destination.open(now)
     await this.#keepAbove(now.revision)
     return { ...now, revision }
   }
 
   async #keepAbove(revision: number): Promise<void> {
-    if (this.#parts.options.dryRun === true) return
-    const warning = await this.#parts.floor.keepAbove(revision)
-    if (warning !== undefined) await this.#board.remark(warning)
+    if (this.#context.options.dryRun === true) return
+    const warning = await this.#context.floor.keepAbove(revision)
+    if (warning !== undefined) await this.#display.printNotice(warning)
   }
 
-  async #compare(): Promise<Moment> {
-    const { io, source, place, naming } = this.#parts
-    const progress = new Progress(io.stderr, { verb: 'compared', unit: 'keys' })
+  async #compare(): Promise<EtcdPosition> {
+    const { io, source, destination, mapping: naming } = this.#context
+    const progress = new ProgressLine(io.stderr, { verb: 'compared', unit: 'keys' })
     const startMs = performance.now()
-    await this.#board.clear()
+    await this.#display.clear()
     try {
-      const moment = await compare(source, place, naming, (done, total) => {
+      const position = await compare(source, destination, naming, (done, total) => {
         progress.total = total
         progress.update(done)
       })
       this.#comparedMs = performance.now() - startMs
       await progress.end()
-      if (!this.#isReported) await this.#report(moment)
-      return moment
+      if (!this.#isReported) await this.#report(position)
+      return position
     } finally {
       await progress.end()
     }
   }
 
-  async #report({ revision }: Moment): Promise<void> {
-    const { place, options } = this.#parts
-    const { written, equal, deleted, losses } = place
+  async #report({ revision }: EtcdPosition): Promise<void> {
+    const { destination, options } = this.#context
+    const { written, equal, deleted, skipped: losses } = destination
     this.#isReported = true
     const verb = options.dryRun === true ? 'would be written' : 'written'
-    const less = deleted === 0 ? '' : `, ${deleted} ${options.dryRun === true ? 'would be deleted' : 'deleted'}`
-    const first = `${written} ${written === 1 ? 'key' : 'keys'} ${verb}, ${equal} equal already${less}, at revision ${revision} of etcd`
-    await this.#board.tell([first, ...losses.lines()], { written, equal, deleted, leftOut: losses.counts(), revision })
-    for (const line of losses.names()) await this.#board.remark(line)
+    const deletions = deleted === 0 ? '' : `, ${deleted} ${options.dryRun === true ? 'would be deleted' : 'deleted'}`
+    const first = `${written} ${written === 1 ? 'key' : 'keys'} ${verb}, ${equal} equal already${deletions}, at revision ${revision} of etcd`
+    await this.#display.printResult([first, ...losses.lines()], {
+      written,
+      equal,
+      deleted,
+      leftOut: losses.counts(),
+      revision,
+    })
+    for (const line of losses.names()) await this.#display.printNotice(line)
   }
 
-  async #follow(moment: Moment): Promise<void> {
-    const { source, place, naming, signal } = this.#parts
+  async #follow(position: EtcdPosition): Promise<void> {
+    const { source, destination, mapping: naming, signal } = this.#context
     if (this.#follower === undefined)
-      await this.#board.remark(`follows etcd from revision ${moment.revision} on; ${HOW_TO_SWITCH}`)
-    const onCourse = async (course: Course): Promise<void> => {
-      this.#trouble = ''
+      await this.#display.printNotice(`follows etcd from revision ${position.revision} on; ${HOW_TO_SWITCH}`)
+    const onCourse = async (course: ReplicationStatus): Promise<void> => {
+      this.#lastFailure = ''
       await this.#keepAbove(course.latest)
-      await this.#board.show(course)
+      await this.#display.show(course)
     }
     const onDivided = (revision: number, keys: number): Promise<void> =>
-      this.#board.remark(
+      this.#display.printNotice(
         `revision ${revision} of etcd has ${keys} keys, too many for one transaction: they came in parts`,
       )
-    this.#follower = new Follower({ source, place, naming, signal, onCourse, onDivided }, moment)
+    this.#follower = new EtcdFollower(
+      { source, destination, mapping: naming, signal, onStatus: onCourse, onSplit: onDivided },
+      position,
+    )
     await this.#follower.run(this.#comparedMs * QUIET_FACTOR)
   }
 
   /** Reports a failure and waits before the next attempt. */
-  async #wait(failure: unknown): Promise<void> {
-    const { signal } = this.#parts
+  async #backOff(failure: unknown): Promise<void> {
+    const { signal } = this.#context
     if (signal.aborted) return
     const text = failure instanceof Error ? failure.message : String(failure)
-    if (text !== '' && text !== this.#trouble) await this.#board.remark(`${text}; tries again`)
-    this.#trouble = text
-    if (text !== '') this.#board.forget()
-    await pause(TIMES.again, undefined, { signal }).catch(() => {})
+    if (text !== '' && text !== this.#lastFailure) await this.#display.printNotice(`${text}; tries again`)
+    this.#lastFailure = text
+    if (text !== '') this.#display.reset()
+    await pause(TIMES.retry, undefined, { signal }).catch(() => {})
   }
 
   /** Finishes the import after a signal, and resolves with the exit code. */
   async #stop(): Promise<number> {
-    const { signal, place } = this.#parts
-    const { course, failure } = await this.#lastCheck(this.#follower!)
-    const { written, deleted, losses, hasEarlierLosses } = place
-    const isWhole = losses.areUsual && !hasEarlierLosses
+    const { signal, destination } = this.#context
+    const { status: course, failure } = await this.#finalCheck(this.#follower!)
+    const { written, deleted, skipped: losses, hasEarlierSkips: hasEarlierLosses } = destination
+    const isWhole = losses.areAllExpected && !hasEarlierLosses
     const earlier = hasEarlierLosses ? ['left out: keys of an earlier run (--no-follow names them)'] : []
     const state =
       failure === undefined
-        ? textOf(course)
+        ? lagText(course)
         : `copied up to revision ${course.revision} of etcd; later changes may be missing: ${failure}`
     const lines = [`ended: ${state}`, ...losses.lines(), ...earlier]
-    await this.#board.tell(lines, { ended: true, ...course, written, deleted, leftOut: losses.counts(), isWhole })
+    await this.#display.printResult(lines, {
+      ended: true,
+      ...course,
+      written,
+      deleted,
+      leftOut: losses.counts(),
+      isWhole,
+    })
     return course.behind === 0 && isWhole ? exitCodeOfStop(signal) : EXIT.notApplied
   }
 
   /** The last known revision of etcd may be stale, so success requires a fresh response and all changes up to it. */
-  async #lastCheck(follower: Follower): Promise<{ course: Course; failure?: string }> {
-    const { place, naming, connect } = this.#parts
-    const deadline = AbortSignal.timeout(TIMES.lastCheck)
+  async #finalCheck(follower: EtcdFollower): Promise<{ status: ReplicationStatus; failure?: string }> {
+    const { destination, mapping: naming, connect } = this.#context
+    const deadline = AbortSignal.timeout(TIMES.finalCheck)
     const source = connect(deadline)
     try {
       let { revision } = await source.now(0)
-      if (revision < follower.course.revision) throw new Error(`etcd went back to revision ${revision}`)
-      if (revision > follower.course.revision) {
-        if (this.#parts.source.seesAll) await follower.catchUp(source, deadline, revision)
-        else ({ revision } = await compare(source, place, naming, () => {}))
+      if (revision < follower.status.revision) throw new Error(`etcd went back to revision ${revision}`)
+      if (revision > follower.status.revision) {
+        if (this.#context.source.seesAll) await follower.catchUp(source, deadline, revision)
+        else ({ revision } = await compare(source, destination, naming, () => {}))
       }
-      revision = Math.max(revision, follower.course.revision)
-      return { course: { revision, latest: revision, behind: 0 } }
+      revision = Math.max(revision, follower.status.revision)
+      return { status: { revision, latest: revision, behind: 0 } }
     } catch (error) {
       const failure = deadline.aborted
-        ? `the last check did not finish within ${TIMES.lastCheck / 1_000} s`
+        ? `the last check did not finish within ${TIMES.finalCheck / 1_000} s`
         : (error as Error).message
-      return { course: { ...follower.course, behind: undefined }, failure }
+      return { status: { ...follower.status, behind: undefined }, failure }
     } finally {
       source.close()
     }
@@ -249,16 +272,16 @@ const QUIET_FACTOR = 20
 
 /** Whether a full comparison is needed. This includes a comparison that outlasted this store's history retention. */
 const isOutdated = (error: unknown): boolean =>
-  error instanceof Outdated || (error instanceof ClientError && error.code === 'COMPACTED')
+  error instanceof ResyncRequiredError || (error instanceof ClientError && error.code === 'COMPACTED')
 
 /**
  * Whether etcd or this store is unavailable, is changing leaders, or is out of space. The import then retries from its
  * checkpoint.
  */
-const mayPass = (error: unknown): boolean =>
-  error instanceof EtcdAway ||
-  (error instanceof ClientError && (error.code === 'NO_SPACE' || PASSING.has(exitCodeOf(error))))
-const PASSING: ReadonlySet<number> = new Set([EXIT.unavailable, EXIT.outcomeUnknown])
+const isTransient = (error: unknown): boolean =>
+  error instanceof EtcdUnavailableError ||
+  (error instanceof ClientError && (error.code === 'NO_SPACE' || TRANSIENT_EXIT_CODES.has(exitCodeOf(error))))
+const TRANSIENT_EXIT_CODES: ReadonlySet<number> = new Set([EXIT.unavailable, EXIT.outcomeUnknown])
 
 const ADVICE: Readonly<Record<string, string>> = {
   [ETCD.userMissing().message]: 'etcd has users: name one with --etcd-user',
@@ -266,9 +289,9 @@ const ADVICE: Readonly<Record<string, string>> = {
   [ETCD.denied().message]: 'the user of etcd may not read these keys: choose others with --prefix',
 }
 
-function ofEtcd(error: unknown): unknown {
-  if (error instanceof EtcdAway) return new CommandFailure('UNAVAILABLE', EXIT.unavailable, error.message)
-  if (!(error instanceof Status)) return error
+function translateEtcdError(error: unknown): unknown {
+  if (error instanceof EtcdUnavailableError) return new CommandFailure('UNAVAILABLE', EXIT.unavailable, error.message)
+  if (!(error instanceof GrpcError)) return error
   const message = ADVICE[error.message] ?? `etcd has refused the request: ${error.message}`
   return new CommandFailure('ETCD', EXIT.notApplied, message)
 }

@@ -9,15 +9,22 @@ import type { Client, Entry, Lease, TxnStep } from '../../client/index.ts'
 import { keyOfString, keyString } from '../../client/values/key-path.ts'
 import { equalBytes } from '../../lib/bytes.ts'
 import type { KeyString } from '../../lib/bytes.ts'
-import { Losses } from './losses.ts'
-import { itself, recordKey, recordOf, recordText, rival, wentBack } from './record.ts'
-import { Outdated } from './source.ts'
-import type { Moment } from './source.ts'
-import { RECORDS } from './wanted.ts'
-import type { Naming, Wanted } from './wanted.ts'
+import { SkippedKeys } from './losses.ts'
+import {
+  selfImportError,
+  checkpointKey,
+  decodeCheckpoint,
+  encodeCheckpoint,
+  concurrentImportError,
+  regressionError,
+} from './record.ts'
+import { ResyncRequiredError } from './source.ts'
+import type { EtcdPosition } from './source.ts'
+import { CHECKPOINT_PREFIX } from './wanted.ts'
+import type { KeyMapping, DesiredKey } from './wanted.ts'
 
-export interface PlaceOptions {
-  readonly naming: Naming
+export interface ImportDestinationOptions {
+  readonly mapping: KeyMapping
   /** Whether to overwrite keys that other clients have changed in this store. */
   readonly replaces: boolean
   readonly isDryRun: boolean
@@ -28,9 +35,9 @@ export interface PlaceOptions {
 }
 
 /** The state of a key in this store. */
-export interface Here {
+export interface LocalKey {
   readonly revision: number
-  readonly isOurs: boolean
+  readonly isImported: boolean
   readonly lease: string | undefined
   /** Undefined for a key that the import has just written. */
   readonly value: Uint8Array | undefined
@@ -40,43 +47,43 @@ export interface Here {
  * How often the checkpoint is saved when no key changes. etcd could otherwise compact the history after an old
  * checkpoint.
  */
-const SAVE_MS = 60_000
+const CHECKPOINT_INTERVAL_MS = 60_000
 
 /** Maximum number of keys whose revision is cached to avoid a read before the next write. */
 const SEEN_MAX = 100_000
 
 /** `kept` leaves another client's change in place. */
-type Verdict = 'put' | 'delete' | 'equal' | 'kept' | 'absent'
-interface Judged {
-  readonly wanted: Wanted
-  readonly verdict: Verdict
+type Action = 'put' | 'delete' | 'equal' | 'kept' | 'absent'
+interface PlannedKey {
+  readonly desired: DesiredKey
+  readonly action: Action
 }
 
-export class Place {
+export class ImportDestination {
   written = 0
   deleted = 0
   equal = 0
-  readonly losses = new Losses()
+  readonly skipped = new SkippedKeys()
   readonly #client: Client
-  readonly #options: PlaceOptions
+  readonly #options: ImportDestinationOptions
   readonly #signal: AbortSignal
-  #mark = ''
-  #recordKey = ''
+  #notePrefix = ''
+  #checkpointKey = ''
   /** The revision of the checkpoint key in this store. */
-  #recordRevision = 0
+  #checkpointRevision = 0
   /** All keys up to this etcd revision have been copied; 0 before the initial copy completes. */
   #copied = 0
   #savedAtMs = 0
   /** Whether an earlier run skipped keys. A full comparison identifies them. */
-  hasEarlierLosses = false
+  hasEarlierSkips = false
   #lease: Lease | undefined
   /**
    * Cached state of keys that were recently written or are about to be. An undefined value means that the key does not
    * exist.
    */
-  readonly #seen = new Map<KeyString, Here | undefined>()
+  readonly #seen = new Map<KeyString, LocalKey | undefined>()
 
-  constructor(client: Client, options: PlaceOptions, signal: AbortSignal) {
+  constructor(client: Client, options: ImportDestinationOptions, signal: AbortSignal) {
     this.#client = client
     this.#options = options
     this.#signal = signal
@@ -86,22 +93,23 @@ export class Place {
    * Reads the checkpoint and resolves with the last copied etcd revision, or 0. Throws if the source is this cluster
    * itself, or is behind the checkpoint.
    */
-  async open(now: Moment): Promise<number> {
-    const { naming } = this.#options
-    this.#mark = `from etcd ${now.cluster}`
-    this.#recordKey = recordKey(now, naming)
+  async open(now: EtcdPosition): Promise<number> {
+    const { mapping: naming } = this.#options
+    this.#notePrefix = `from etcd ${now.cluster}`
+    this.#checkpointKey = checkpointKey(now, naming)
     if (this.#lease?.signal.aborted === true) this.#lease = undefined
-    if ((await this.#client.status(undefined, this.#limits())).clusterId === now.cluster) throw itself()
-    const found = await this.#client.get(keyOfString(this.#recordKey), this.#limits())
-    this.#recordRevision = found?.revision ?? 0
-    const record = found && recordOf(found, naming)
+    if ((await this.#client.status(undefined, this.#callOptions())).clusterId === now.cluster) throw selfImportError()
+    const found = await this.#client.get(keyOfString(this.#checkpointKey), this.#callOptions())
+    this.#checkpointRevision = found?.revision ?? 0
+    const checkpoint = found && decodeCheckpoint(found, naming)
     this.#copied = 0
-    this.hasEarlierLosses = false
-    if (record === undefined) return 0
-    if (record.revision > now.revision || record.term > now.term) throw wentBack(now, record, this.#recordKey)
+    this.hasEarlierSkips = false
+    if (checkpoint === undefined) return 0
+    if (checkpoint.revision > now.revision || checkpoint.term > now.term)
+      throw regressionError(now, checkpoint, this.#checkpointKey)
     if (await this.#isEmpty()) return 0
-    this.hasEarlierLosses = !record.isWhole
-    return (this.#copied = record.revision)
+    this.hasEarlierSkips = !checkpoint.isWhole
+    return (this.#copied = checkpoint.revision)
   }
 
   /** Whether the shared lease expired during an outage of this store, which deleted the leased keys. */
@@ -110,33 +118,33 @@ export class Place {
   }
 
   /** Yields all keys under the destination prefix, except for checkpoints. */
-  async *entries(): AsyncGenerator<readonly [KeyString, Here]> {
-    const prefix = keyOfString(this.#options.naming.to)
-    for await (const entry of this.#client.scan({ prefix, ...this.#limits() })) {
+  async *entries(): AsyncGenerator<readonly [KeyString, LocalKey]> {
+    const prefix = keyOfString(this.#options.mapping.to)
+    for await (const entry of this.#client.scan({ prefix, ...this.#callOptions() })) {
       const name = keyString(entry.key)
-      if (!name.startsWith(RECORDS)) yield [name, this.#hereOf(entry)]
+      if (!name.startsWith(CHECKPOINT_PREFIX)) yield [name, this.#toLocalKey(entry)]
     }
   }
 
   /** Starts a full comparison. The checkpoint is saved at its end even if nothing has changed. */
   begin(): void {
-    this.losses.clear()
-    this.hasEarlierLosses = false
+    this.skipped.clear()
+    this.hasEarlierSkips = false
     this.#savedAtMs = -Infinity
   }
 
   /** Records the local state of a key, and returns true if the key needs no write. */
-  isDone(wanted: Wanted, here: Here | undefined): boolean {
-    const verdict = this.#judge(wanted, here, this.#lease?.id)
+  isDone(keys: DesiredKey, local: LocalKey | undefined): boolean {
+    const verdict = this.#decide(keys, local, this.#lease?.id)
     if (verdict === 'put' || verdict === 'delete') {
-      this.#see(wanted.name, here)
+      this.#remember(keys.name, local)
       return false
     }
-    if (here !== undefined && verdict === 'equal') {
+    if (local !== undefined && verdict === 'equal') {
       this.equal++
-      this.#see(wanted.name, { ...here, value: undefined })
+      this.#remember(keys.name, { ...local, value: undefined })
     }
-    this.#noteLoss({ wanted, verdict })
+    this.#recordSkipped({ desired: keys, action: verdict })
     return true
   }
 
@@ -144,112 +152,121 @@ export class Place {
    * Brings the keys to their desired state in one transaction. `position`, if given, is the checkpoint that this
    * transaction completes.
    */
-  async apply(wanted: readonly Wanted[], moment?: Moment): Promise<void> {
-    const isLeased = wanted.some(({ hasLease }) => hasLease)
-    const lease = isLeased ? await this.#leaseOfKeys() : undefined
-    for (const { name, isNew } of wanted) if (isNew === true && !this.#seen.has(name)) this.#see(name, undefined)
+  async apply(keys: readonly DesiredKey[], position?: EtcdPosition): Promise<void> {
+    const isLeased = keys.some(({ hasLease }) => hasLease)
+    const lease = isLeased ? await this.#sharedLease() : undefined
+    for (const { name, isNew } of keys) if (isNew === true && !this.#seen.has(name)) this.#remember(name, undefined)
     for (;;) {
-      const seen = await this.#look(wanted)
-      const judged = wanted.map((one) => ({ wanted: one, verdict: this.#judge(one, seen.get(one.name), lease) }))
-      const changes = judged.filter(({ verdict }) => verdict === 'put' || verdict === 'delete')
-      for (const one of judged) this.#noteLoss(one)
-      const isDue = moment !== undefined && performance.now() - this.#savedAtMs > SAVE_MS
+      const seen = await this.#lookUp(keys)
+      const planned = keys.map((one) => ({ desired: one, action: this.#decide(one, seen.get(one.name), lease) }))
+      const changes = planned.filter(({ action: verdict }) => verdict === 'put' || verdict === 'delete')
+      for (const one of planned) this.#recordSkipped(one)
+      const isDue = position !== undefined && performance.now() - this.#savedAtMs > CHECKPOINT_INTERVAL_MS
       const isNeeded = (changes.length > 0 || isDue) && !this.#options.isDryRun
-      const revision = isNeeded ? await this.#commit(changes, seen, lease, moment) : 0
-      if (revision !== undefined) return this.#note(judged, lease, revision)
-      for (const { wanted: one } of changes) this.#seen.delete(one.name)
+      const revision = isNeeded ? await this.#commit(changes, seen, lease, position) : 0
+      if (revision !== undefined) return this.#recordResults(planned, lease, revision)
+      for (const { desired: one } of changes) this.#seen.delete(one.name)
     }
   }
 
-  #judge({ value, revision, hasLease, loss }: Wanted, here: Here | undefined, lease: string | undefined): Verdict {
+  #decide(
+    { value, revision, hasLease, skip: loss }: DesiredKey,
+    local: LocalKey | undefined,
+    lease: string | undefined,
+  ): Action {
     if (value === undefined) {
-      if (here === undefined) return 'absent'
-      if (here.isOurs) return 'delete'
+      if (local === undefined) return 'absent'
+      if (local.isImported) return 'delete'
       return loss === undefined ? 'kept' : 'absent'
     }
     const { replaces } = this.#options
     // A missing key that was copied earlier has been deleted by another client.
-    if (here === undefined) return revision <= this.#copied && !replaces && !hasLease ? 'kept' : 'put'
-    const isEqual = here.value !== undefined && equalBytes(here.value, value)
-    if (here.isOurs) return isEqual && here.lease === (hasLease ? (lease ?? NOT_YET) : undefined) ? 'equal' : 'put'
+    if (local === undefined) return revision <= this.#copied && !replaces && !hasLease ? 'kept' : 'put'
+    const isEqual = local.value !== undefined && equalBytes(local.value, value)
+    if (local.isImported)
+      return isEqual && local.lease === (hasLease ? (lease ?? NO_LEASE_YET) : undefined) ? 'equal' : 'put'
     // Rewriting an identical key marks it as imported, so that it follows etcd from now on.
     return isEqual || replaces ? 'put' : 'kept'
   }
 
   /** Resolves with the transaction's revision, or undefined if another client has changed one of the keys. */
   async #commit(
-    changes: readonly Judged[],
-    seen: ReadonlyMap<KeyString, Here | undefined>,
+    changes: readonly PlannedKey[],
+    seen: ReadonlyMap<KeyString, LocalKey | undefined>,
     lease: string | undefined,
-    moment: Moment | undefined,
+    position: EtcdPosition | undefined,
   ): Promise<number | undefined> {
-    const record = keyOfString(this.#recordKey)
-    const compares: Compare[] = changes.map(({ wanted: { name } }) =>
+    const checkpoint = keyOfString(this.#checkpointKey)
+    const compares: Compare[] = changes.map(({ desired: { name } }) =>
       when(keyOfString(name)).revision('=', seen.get(name)?.revision ?? 0),
     )
-    const steps: TxnStep<unknown>[] = changes.map(({ wanted: { name, value, hasLease } }) =>
+    const steps: TxnStep<unknown>[] = changes.map(({ desired: { name, value, hasLease } }) =>
       value === undefined ? op.delete(keyOfString(name)) : op.put(keyOfString(name), value, hasLease ? { lease } : {}),
     )
-    if (moment !== undefined) {
-      const isWhole = this.losses.areUsual && !this.hasEarlierLosses
-      compares.push(when(record).revision('=', this.#recordRevision))
-      steps.push(op.put(record, recordText(moment, this.#options.naming, isWhole), { contentType: 'application/json' }))
+    if (position !== undefined) {
+      const isWhole = this.skipped.areAllExpected && !this.hasEarlierSkips
+      compares.push(when(checkpoint).revision('=', this.#checkpointRevision))
+      steps.push(
+        op.put(checkpoint, encodeCheckpoint(position, this.#options.mapping, isWhole), {
+          contentType: 'application/json',
+        }),
+      )
     }
-    const { note } = this.#options
+    const { note: recordResults } = this.#options
     const txn = this.#client
       .txn()
       .if(...compares)
       .then(...steps)
-      .else(op.get(record))
-    const why = note === undefined ? this.#mark : `${this.#mark}: ${note}`
-    const outcome = await txn.commit({ ...this.#limits(), note: why }).catch((error: unknown) => {
+      .else(op.get(checkpoint))
+    const why = recordResults === undefined ? this.#notePrefix : `${this.#notePrefix}: ${recordResults}`
+    const outcome = await txn.commit({ ...this.#callOptions(), note: why }).catch((error: unknown) => {
       if (!(error instanceof ClientError) || error.code !== 'LEASE_NOT_FOUND') throw error
-      this.#lease?.abandon(LEASE_ENDED)
-      throw new Outdated(LEASE_ENDED)
+      this.#lease?.abandon(LEASE_EXPIRED)
+      throw new ResyncRequiredError(LEASE_EXPIRED)
     })
     if (outcome.succeeded) {
-      if (moment !== undefined) {
-        this.#recordRevision = outcome.revision
+      if (position !== undefined) {
+        this.#checkpointRevision = outcome.revision
         this.#savedAtMs = performance.now()
       }
       return outcome.revision
     }
-    if (moment !== undefined && (outcome.results[0]?.revision ?? 0) !== this.#recordRevision)
-      throw rival(this.#recordKey)
+    if (position !== undefined && (outcome.results[0]?.revision ?? 0) !== this.#checkpointRevision)
+      throw concurrentImportError(this.#checkpointKey)
     return undefined
   }
 
-  #noteLoss({ wanted: { name, loss }, verdict }: Judged): void {
-    this.losses.set(name, verdict === 'kept' ? { why: 'changed' } : loss)
+  #recordSkipped({ desired: { name, skip: loss }, action: verdict }: PlannedKey): void {
+    this.skipped.set(name, verdict === 'kept' ? { why: 'changed' } : loss)
   }
 
-  #note(judged: readonly Judged[], lease: string | undefined, revision: number): void {
-    for (const { wanted, verdict } of judged) {
-      const { name, hasLease } = wanted
+  #recordResults(planned: readonly PlannedKey[], lease: string | undefined, revision: number): void {
+    for (const { desired: keys, action: verdict } of planned) {
+      const { name, hasLease } = keys
       // Cache only keys that the import has written. A concurrent change to those is detected by the next transaction.
       this.#seen.delete(name)
       if (verdict === 'equal') this.equal++
       if (verdict === 'put') {
         this.written++
-        this.#see(name, { revision, isOurs: true, lease: hasLease ? lease : undefined, value: undefined })
+        this.#remember(name, { revision, isImported: true, lease: hasLease ? lease : undefined, value: undefined })
       }
       if (verdict === 'delete') {
         this.deleted++
-        this.#see(name, undefined)
+        this.#remember(name, undefined)
       }
     }
   }
 
-  #see(name: KeyString, here: Here | undefined): void {
+  #remember(name: KeyString, local: LocalKey | undefined): void {
     if (this.#seen.size >= SEEN_MAX) this.#seen.clear()
-    this.#seen.set(name, here)
+    this.#seen.set(name, local)
   }
 
   /** Returns the local state of the keys, reading those that are not cached. */
-  async #look(wanted: readonly Wanted[]): Promise<ReadonlyMap<KeyString, Here | undefined>> {
-    const seen = new Map<KeyString, Here | undefined>()
+  async #lookUp(keys: readonly DesiredKey[]): Promise<ReadonlyMap<KeyString, LocalKey | undefined>> {
+    const seen = new Map<KeyString, LocalKey | undefined>()
     const unseen: KeyString[] = []
-    for (const { name } of wanted) {
+    for (const { name } of keys) {
       if (this.#seen.has(name)) seen.set(name, this.#seen.get(name))
       // An empty or oversized key cannot exist.
       else if (name === '' || name.length > WIRE_LIMITS.keyBytesMax) seen.set(name, undefined)
@@ -266,46 +283,46 @@ export class Place {
   async #read(
     names: readonly KeyString[],
     limit: number,
-    seen: Map<KeyString, Here | undefined>,
+    seen: Map<KeyString, LocalKey | undefined>,
   ): Promise<readonly KeyString[]> {
     // Stay within the prefix, because the token may have no permissions beyond it.
-    const end = afterPrefix(this.#options.naming.to)
+    const end = afterPrefix(this.#options.mapping.to)
     const range = { from: keyOfString(names[0]!), to: end === undefined ? undefined : keyOfString(end) }
-    const page = await this.#client.page({ ...range, limit, ...this.#limits() })
+    const page = await this.#client.page({ ...range, limit, ...this.#callOptions() })
     const found = new Map(page.entries.map((entry) => [keyString(entry.key), entry]))
     const last = page.cursor === undefined ? undefined : keyString(page.entries.at(-1)!.key)
     const near = names.filter((name) => last === undefined || name <= last)
     for (const name of near) {
       const entry = found.get(name)
-      seen.set(name, entry && this.#hereOf(entry))
+      seen.set(name, entry && this.#toLocalKey(entry))
     }
     return names.slice(near.length)
   }
 
   async #isEmpty(): Promise<boolean> {
-    const prefix = keyOfString(this.#options.naming.to)
-    for await (const { key } of this.#client.list({ prefix, keysOnly: true, pageSize: 10, ...this.#limits() }))
-      if (!keyString(key).startsWith(RECORDS)) return false
+    const prefix = keyOfString(this.#options.mapping.to)
+    for await (const { key } of this.#client.list({ prefix, keysOnly: true, pageSize: 10, ...this.#callOptions() }))
+      if (!keyString(key).startsWith(CHECKPOINT_PREFIX)) return false
     return true
   }
 
   /** Returns the lease that all leased keys share. It is renewed while the import runs, and expires one TTL later. */
-  async #leaseOfKeys(): Promise<string> {
-    this.#lease ??= await this.#client.lease({ ttlMs: this.#options.leaseTtlMs!, ...this.#limits() })
-    if (this.hasLostKeys) throw new Outdated(LEASE_ENDED)
+  async #sharedLease(): Promise<string> {
+    this.#lease ??= await this.#client.lease({ ttlMs: this.#options.leaseTtlMs!, ...this.#callOptions() })
+    if (this.hasLostKeys) throw new ResyncRequiredError(LEASE_EXPIRED)
     return this.#lease.id
   }
 
-  #hereOf({ revision, note = '', lease, value }: Entry): Here {
-    const isOurs = note === this.#mark || note.startsWith(`${this.#mark}: `)
-    return { revision, isOurs, lease, value }
+  #toLocalKey({ revision, note: recordResults = '', lease, value }: Entry): LocalKey {
+    const isOurs = recordResults === this.#notePrefix || recordResults.startsWith(`${this.#notePrefix}: `)
+    return { revision, isImported: isOurs, lease, value }
   }
 
-  #limits(): { readonly timeoutMs: number; readonly signal: AbortSignal } {
+  #callOptions(): { readonly timeoutMs: number; readonly signal: AbortSignal } {
     return { timeoutMs: this.#options.timeoutMs, signal: this.#signal }
   }
 }
 
-const LEASE_ENDED = 'the lease of the copied keys has ended'
+const LEASE_EXPIRED = 'the lease of the copied keys has ended'
 /** Stands in for the shared lease before it is granted. It matches no key. */
-const NOT_YET = ''
+const NO_LEASE_YET = ''

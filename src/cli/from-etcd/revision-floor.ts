@@ -3,7 +3,7 @@
 // would miss the keys that etcd deleted after its revision.
 import { ClientError } from '../../client/index.ts'
 import type { CallOptions, Client } from '../../client/index.ts'
-import type { Naming } from './wanted.ts'
+import type { KeyMapping } from './wanted.ts'
 
 const STEP = 1e9
 
@@ -19,12 +19,12 @@ const OBSTACLES: Readonly<Record<string, string>> = {
 
 export class RevisionFloor {
   readonly #client: Client
-  readonly #naming: Naming
+  readonly #naming: KeyMapping
   readonly #options: CallOptions
   /** The last floor that was requested. Infinity after a warning. */
   #floor = 0
 
-  constructor(client: Client, naming: Naming, options: CallOptions) {
+  constructor(client: Client, naming: KeyMapping, options: CallOptions) {
     this.#client = client
     this.#naming = naming
     this.#options = options

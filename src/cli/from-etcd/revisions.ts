@@ -1,23 +1,23 @@
 // Reassembles etcd watch responses into complete revisions. A response can contain many revisions, and a large revision
 // can span many responses.
 import { EVENT_TYPE } from '../../etcd/messages.ts'
-import type { Event, KeyValue, WatchResponse } from '../../etcd/messages.ts'
+import type { EtcdEvent, KeyValue, WatchResponse } from '../../etcd/messages.ts'
 
 /** A put or delete of an etcd key. */
-export interface Change {
+export interface EtcdKeyChange {
   readonly kv: KeyValue
   readonly isDeleted: boolean
 }
 
 /** The changes of one transaction. */
-export interface Revision {
+export interface EtcdRevision {
   readonly revision: number
-  readonly changes: readonly Change[]
+  readonly changes: readonly EtcdKeyChange[]
 }
 
-export interface Delivery {
+export interface RevisionBatch {
   /** The revisions that changed keys under the prefix. */
-  readonly revisions: readonly Revision[]
+  readonly revisions: readonly EtcdRevision[]
   /** All changes up to this revision have arrived. */
   readonly through: number
 }
@@ -26,9 +26,9 @@ export class RevisionReader {
   readonly #prefix: Buffer
   #through: number
   #delivered: number
-  #whole: Revision[] = []
+  #complete: EtcdRevision[] = []
   /** The current revision, which may continue in the next response. */
-  #open: { readonly revision: number; readonly changes: Change[] } | undefined
+  #open: { readonly revision: number; readonly changes: EtcdKeyChange[] } | undefined
 
   /** `after` is the last known revision. Events up to and including it are ignored. */
   constructor(after: number, prefix: Buffer) {
@@ -48,15 +48,15 @@ export class RevisionReader {
   }
 
   /** Returns the revisions completed since the last call, or undefined if there was no progress. */
-  delivery(): Delivery | undefined {
+  delivery(): RevisionBatch | undefined {
     if (this.#through === this.#delivered) return undefined
-    const revisions = this.#whole
-    this.#whole = []
+    const revisions = this.#complete
+    this.#complete = []
     this.#delivered = this.#through
     return { revisions, through: this.#through }
   }
 
-  #add({ type, kv }: Event): void {
+  #add({ type, kv }: EtcdEvent): void {
     if (kv === undefined || kv.mod_revision <= this.#through) return
     if (kv.mod_revision !== this.#open?.revision) {
       this.#close()
@@ -69,7 +69,7 @@ export class RevisionReader {
   #close(): void {
     if (this.#open === undefined) return
     this.#through = this.#open.revision
-    if (this.#open.changes.length > 0) this.#whole.push(this.#open)
+    if (this.#open.changes.length > 0) this.#complete.push(this.#open)
     this.#open = undefined
   }
 }

@@ -3,22 +3,22 @@ import { rangeOfPrefix } from '../../api/ranges.ts'
 import { keyToBytes } from '../../lib/bytes.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import type { KeyValue, RangeResponse, WatchResponse } from '../../etcd/messages.ts'
-import { CODE, ETCD, Status } from '../../etcd/status.ts'
+import { CODE, ETCD, GrpcError } from '../../etcd/status.ts'
 import { RANGE, WATCH } from './call.ts'
-import { EtcdAway } from './connection.ts'
+import { EtcdUnavailableError } from './connection.ts'
 import type { EtcdConnection } from './connection.ts'
 import { RevisionReader } from './revisions.ts'
-import type { Delivery } from './revisions.ts'
+import type { RevisionBatch } from './revisions.ts'
 
 /** A position in the history of an etcd cluster. Revision and term never decrease. */
-export interface Moment {
+export interface EtcdPosition {
   readonly cluster: string
   readonly revision: number
   readonly term: number
 }
 
 /** Only a full comparison can determine what has changed. The message is empty for a routine comparison. */
-export class Outdated extends Error {
+export class ResyncRequiredError extends Error {
   override readonly name = 'Outdated'
 }
 
@@ -50,26 +50,26 @@ export class EtcdSource {
   }
 
   /** Resolves with etcd's current position. */
-  async now(patienceMs?: number): Promise<Moment> {
+  async now(patienceMs?: number): Promise<EtcdPosition> {
     // Any key that the user may read will do.
-    const { header } = await this.#connection.ask(RANGE, { key: this.#range.key, keys_only: true }, patienceMs)
+    const { header } = await this.#connection.request(RANGE, { key: this.#range.key, keys_only: true }, patienceMs)
     if (header === undefined) throw new Error('the answer of etcd has no header')
     return { cluster: header.cluster_id, revision: header.revision, term: header.raft_term }
   }
 
   /** Yields all keys at a revision, in order. The next page is prefetched. */
   async *pages(revision: number): AsyncGenerator<RangeResponse, void> {
-    let coming = this.#page(revision, this.#range.key, PAGE.first)
+    let prefetch = this.#page(revision, this.#range.key, PAGE.first)
     for (;;) {
-      const { page, limit } = await coming
+      const { page, limit } = await prefetch
       const last = page.kvs.at(-1)
       if (!page.more || last === undefined) {
         yield page
         return
       }
-      coming = this.#page(revision, Buffer.concat([last.key, ZERO]), nextLimit(limit, page.kvs))
+      prefetch = this.#page(revision, Buffer.concat([last.key, ZERO]), nextLimit(limit, page.kvs))
       // Prevent an unhandled rejection if the consumer stops before awaiting it.
-      coming.catch(() => {})
+      prefetch.catch(() => {})
       yield page
     }
   }
@@ -77,10 +77,10 @@ export class EtcdSource {
   /** Retries with a smaller limit if the response is too large. */
   async #page(revision: number, key: Buffer, limit: number): Promise<{ page: RangeResponse; limit: number }> {
     try {
-      return { page: await this.#connection.ask(RANGE, { ...this.#range, key, revision, limit }), limit }
+      return { page: await this.#connection.request(RANGE, { ...this.#range, key, revision, limit }), limit }
     } catch (error) {
-      if (!(error instanceof Status)) throw error
-      if (error.message === ETCD.compacted().message) throw new Outdated(COMPACTED)
+      if (!(error instanceof GrpcError)) throw error
+      if (error.message === ETCD.compacted().message) throw new ResyncRequiredError(COMPACTED)
       if (error.code !== CODE.resourceExhausted || limit === 1) throw error
       return this.#page(revision, key, Math.ceil(limit / (2 * PAGE.growth)))
     }
@@ -90,45 +90,45 @@ export class EtcdSource {
    * Yields the changes after a revision until the stream fails. Throws ResyncRequiredError if etcd has compacted any of
    * them.
    */
-  async *changes(after: number): AsyncGenerator<Delivery, void> {
+  async *changes(after: number): AsyncGenerator<RevisionBatch, void> {
     try {
       yield* this.#watch(after)
       return
     } catch (error) {
-      if (!this.seesAll || !(error instanceof Status && error.code === CODE.permissionDenied)) throw error
+      if (!this.seesAll || !(error instanceof GrpcError && error.code === CODE.permissionDenied)) throw error
     }
     this.seesAll = false
     yield* this.#watch(after)
   }
 
-  async *#watch(after: number): AsyncGenerator<Delivery, void> {
+  async *#watch(after: number): AsyncGenerator<RevisionBatch, void> {
     const range = this.seesAll ? { key: ZERO, range_end: ZERO } : this.#range
     // Start at the last known revision, not after it: etcd up to 3.5.15 loses deletions at the compaction revision.
     const create = { ...range, start_revision: after, progress_notify: true, fragment: true }
     const reader = new RevisionReader(after, this.#prefix)
-    for await (const answers of this.#connection.receive(WATCH, { create_request: create }, { hasleader: 'true' })) {
-      for (const answer of answers) {
-        if (answer.canceled) throw this.#reasonOf(answer)
-        reader.take(answer)
+    for await (const responses of this.#connection.receive(WATCH, { create_request: create }, { hasleader: 'true' })) {
+      for (const response of responses) {
+        if (response.canceled) throw this.#reasonOf(response)
+        reader.take(response)
       }
-      const delivery = reader.delivery()
-      if (delivery !== undefined) yield delivery
+      const update = reader.delivery()
+      if (update !== undefined) yield update
     }
-    throw new EtcdAway('etcd has ended the watch')
+    throw new EtcdUnavailableError('etcd has ended the watch')
   }
 
   #reasonOf({ compact_revision, cancel_reason }: WatchResponse): Error {
-    if (compact_revision > 0) return new Outdated(COMPACTED)
+    if (compact_revision > 0) return new ResyncRequiredError(COMPACTED)
     if (cancel_reason.includes(ETCD.denied().message)) return ETCD.denied()
     // The token may have expired, and reconnecting obtains a new one.
     this.close()
-    return new EtcdAway(`etcd has ended the watch: ${cancel_reason}`)
+    return new EtcdUnavailableError(`etcd has ended the watch: ${cancel_reason}`)
   }
 }
 
 /** Estimates from the previous page how many keys fill the target size. */
 function nextLimit(limit: number, kvs: readonly KeyValue[]): number {
   const bytes = kvs.reduce((sum, { key, value }) => sum + key.length + value.length, 1)
-  const wanted = Math.floor((PAGE.bytes / bytes) * kvs.length)
-  return Math.max(1, Math.min(wanted, limit * PAGE.growth, PAGE.max))
+  const keys = Math.floor((PAGE.bytes / bytes) * kvs.length)
+  return Math.max(1, Math.min(keys, limit * PAGE.growth, PAGE.max))
 }

@@ -7,15 +7,15 @@ import type { KeyValue } from '../../etcd/messages.ts'
 import { ZERO_ID } from '../../etcd/schema.ts'
 import { keyFromBytes } from '../../lib/bytes.ts'
 import type { KeyString } from '../../lib/bytes.ts'
-import type { Change } from './revisions.ts'
+import type { EtcdKeyChange } from './revisions.ts'
 
 /** Prefix of the import checkpoints. Keys under it are never copied. */
-export const RECORDS = 'quorate/from-etcd/'
+export const CHECKPOINT_PREFIX = 'quorate/from-etcd/'
 
 /** Why an etcd key is missing from this store or differs from etcd. */
-export type Loss = 'lease' | 'refused' | 'changed'
+export type SkipReason = 'lease' | 'refused' | 'changed'
 
-export interface Wanted {
+export interface DesiredKey {
   /** The key in this store. */
   readonly name: KeyString
   /** Undefined if the key must not exist. */
@@ -24,12 +24,12 @@ export interface Wanted {
   /** The etcd revision that produced this state. */
   readonly revision: number
   /** Set if the key exists in etcd but cannot be copied. */
-  readonly loss?: { readonly why: Loss; readonly detail?: string }
+  readonly skip?: { readonly why: SkipReason; readonly detail?: string }
   /** The key was just created in etcd, so it probably does not exist in this store. */
   readonly isNew?: boolean | undefined
 }
 
-export interface Naming {
+export interface KeyMapping {
   /** `from` is the prefix in etcd, and `to` replaces it in this store. */
   readonly from: KeyString
   readonly to: KeyString
@@ -37,25 +37,29 @@ export interface Naming {
 }
 
 /** Returns undefined for checkpoint keys, which are never copied. */
-export function wantedOf(kv: KeyValue, isDeleted: boolean, { from, to, copiesLeased }: Naming): Wanted | undefined {
+export function desiredKeyOf(
+  kv: KeyValue,
+  isDeleted: boolean,
+  { from, to, copiesLeased }: KeyMapping,
+): DesiredKey | undefined {
   const name = to + keyFromBytes(kv.key).slice(from.length)
-  if (name.startsWith(RECORDS)) return undefined
+  if (name.startsWith(CHECKPOINT_PREFIX)) return undefined
   const hasLease = kv.lease !== ZERO_ID
   const absent = { name, value: undefined, hasLease: false, revision: kv.mod_revision }
   if (isDeleted) return absent
-  const detail = refusalOf(name, kv.value)
-  if (detail !== undefined) return { ...absent, loss: { why: 'refused', detail } }
-  if (hasLease && !copiesLeased) return { ...absent, loss: { why: 'lease' } }
+  const detail = rejectionReason(name, kv.value)
+  if (detail !== undefined) return { ...absent, skip: { why: 'refused', detail } }
+  if (hasLease && !copiesLeased) return { ...absent, skip: { why: 'lease' } }
   return { name, value: kv.value, hasLease, revision: kv.mod_revision }
 }
 
-export function wantedOfChange({ kv, isDeleted }: Change, naming: Naming): Wanted | undefined {
-  const wanted = wantedOf(kv, isDeleted, naming)
-  return wanted && { ...wanted, isNew: !isDeleted && kv.version === 1 }
+export function desiredKeyOfChange({ kv, isDeleted }: EtcdKeyChange, naming: KeyMapping): DesiredKey | undefined {
+  const keys = desiredKeyOf(kv, isDeleted, naming)
+  return keys && { ...keys, isNew: !isDeleted && kv.version === 1 }
 }
 
 /** Returns the reason why this store would reject the key or value, if any. */
-function refusalOf(name: KeyString, value: Uint8Array): string | undefined {
+function rejectionReason(name: KeyString, value: Uint8Array): string | undefined {
   try {
     checkCommand(putCommand(keyOfString(name), value, {}))
     return undefined

@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 
 /** The environment variable that passes {@link Watchdog.marker} to the command. */
-export const MARK_VARIABLE = 'QUORATE_HOLDER'
+export const MARKER_VARIABLE = 'QUORATE_HOLDER'
 
 /**
  * The watchdog is a shell that reads two lines from a pipe: the process or group to signal, and a notice that the
@@ -35,14 +35,14 @@ sleep "$grace"
 end KILL
 `
 
-export class CommandGuard {
+export class Watchdog {
   /** A random string that must be in the command's environment. */
-  readonly mark = randomUUID()
+  readonly marker = randomUUID()
   readonly #input
 
   /** `graceSeconds` is the time between SIGTERM and SIGKILL. Start the watchdog before the command. */
   constructor(graceSeconds: number) {
-    const shell = spawn('sh', ['-c', SCRIPT, String(graceSeconds), this.mark], {
+    const shell = spawn('sh', ['-c', SCRIPT, String(graceSeconds), this.marker], {
       stdio: ['pipe', 'ignore', 'ignore'],
       detached: true,
     })

@@ -12,7 +12,7 @@ export interface CommandProcesses {
   /** Like `isAnyAlive`, but also counts zombies. */
   isAnyLeft(): boolean
   /** Records the current processes, so that they can still be found after their parent exits. */
-  look(): void
+  refresh(): void
 }
 
 /** Whether this process has a controlling terminal, even if its standard streams are redirected. */
@@ -27,37 +27,37 @@ export function hasTerminal(): boolean {
 
 /** The processes in the command's own process group. They may outlive the group leader. */
 export const processGroup = (leader: number): CommandProcesses => ({
-  send: (signal) => void tell(-leader, signal),
-  isAnyAlive: () => tell(-leader, 0) && listProcesses().some(({ group }) => group === leader),
-  isAnyLeft: () => tell(-leader, 0),
-  look: () => {},
+  send: (signal) => void trySignal(-leader, signal),
+  isAnyAlive: () => trySignal(-leader, 0) && listProcesses().some(({ group }) => group === leader),
+  isAnyLeft: () => trySignal(-leader, 0),
+  refresh: () => {},
 })
 
 /**
  * The command and its descendants within the process group of `quorate`. Orphaned descendants are reparented, so they
  * are identified by `marker` in their environment.
  */
-export function processTree(root: number, mark: string): CommandProcesses {
+export function processTree(root: number, marker: string): CommandProcesses {
   const known = new Set([root])
   const look = (): readonly number[] => {
     const table = listProcesses()
     const ownGroup = table.find(({ pid }) => pid === process.pid)?.group
     for (const pid of known) if (!table.some((process) => process.pid === pid)) known.delete(pid)
-    for (const { pid, group } of table) if (group === ownGroup && hasInEnvironment(pid, mark)) known.add(pid)
+    for (const { pid, group } of table) if (group === ownGroup && hasInEnvironment(pid, marker)) known.add(pid)
     for (const pid of treeOf(known, table)) known.add(pid)
     return [...known]
   }
   return {
     send: (signal) => {
-      for (const pid of look()) tell(pid, signal)
+      for (const pid of look()) trySignal(pid, signal)
     },
     isAnyAlive: () => look().length > 0,
-    isAnyLeft: () => [...known].some((pid) => tell(pid, 0)),
-    look,
+    isAnyLeft: () => [...known].some((pid) => trySignal(pid, 0)),
+    refresh: look,
   }
 }
 
-function tell(target: number, signal: NodeJS.Signals | 0): boolean {
+function trySignal(target: number, signal: NodeJS.Signals | 0): boolean {
   try {
     return process.kill(target, signal)
   } catch {

@@ -3,24 +3,24 @@
 import { spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 
-export interface ProcessFacts {
+export interface ProcessInfo {
   readonly pid: number
   readonly parent: number
   readonly group: number
 }
 
 /** Lists the running processes, excluding zombies. */
-export const listProcesses = (): readonly ProcessFacts[] =>
+export const listProcesses = (): readonly ProcessInfo[] =>
   existsSync('/proc/self/stat') ? processesOfProc() : processesOfPs()
 
-function processesOfProc(): ProcessFacts[] {
+function processesOfProc(): ProcessInfo[] {
   return readdirSync('/proc')
     .filter((name) => /^\d+$/.test(name))
     .flatMap((pid) => {
       const stat = readStat(pid)
       // The process name is in parentheses and may itself contain parentheses.
       const [state, parent, group] = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
-      return factsOf(pid, parent, group, state)
+      return toProcessInfo(pid, parent, group, state)
     })
 }
 
@@ -33,20 +33,20 @@ function readStat(pid: string): string {
   }
 }
 
-export function processesOfPs(): ProcessFacts[] {
+export function processesOfPs(): ProcessInfo[] {
   const { stdout } = spawnSync('ps', ['-A', '-o', 'pid=,ppid=,pgid=,state='], { encoding: 'latin1' })
   return (stdout ?? '').split('\n').flatMap((line) => {
     const [pid, parent, group, state] = line.trim().split(/\s+/)
-    return factsOf(pid, parent, group, state)
+    return toProcessInfo(pid, parent, group, state)
   })
 }
 
-function factsOf(
+function toProcessInfo(
   pid: string | undefined,
   parent: string | undefined,
   group: string | undefined,
   state: string | undefined,
-): ProcessFacts[] {
+): ProcessInfo[] {
   if (state === undefined || state === '' || state.startsWith('Z')) return []
   return [{ pid: Number(pid), parent: Number(parent), group: Number(group) }]
 }
@@ -64,7 +64,7 @@ export function hasInEnvironment(pid: number, text: string): boolean {
 }
 
 /** The given processes and all their descendants. */
-export function treeOf(roots: Iterable<number>, table: readonly ProcessFacts[]): ReadonlySet<number> {
+export function treeOf(roots: Iterable<number>, table: readonly ProcessInfo[]): ReadonlySet<number> {
   const tree = new Set(roots)
   // Iterate to a fixed point, because a child may be listed before its parent.
   for (let size = -1; size !== tree.size;) {

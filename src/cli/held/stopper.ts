@@ -4,15 +4,15 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { CommandProcesses } from './command-processes.ts'
 
 /** How long to wait after SIGKILL before giving up on processes, which may belong to another user. */
-const KILLED_MS = 1_000
+const KILL_TIMEOUT_MS = 1_000
 const POLL_MS = 50
 /** How long to wait for exited processes to be reaped. In a container, their new parent may never reap them. */
-const NOTED_MS = 3_000
+const REAP_TIMEOUT_MS = 3_000
 
-export class Stopper {
+export class Terminator {
   readonly #processes: CommandProcesses
   #killAtMs = Infinity
-  #killing: NodeJS.Timeout | undefined
+  #killTimer: NodeJS.Timeout | undefined
   #onGivenUp!: (value: 'given up') => void
   /** Resolves if a process survives SIGKILL because it belongs to another user. */
   readonly givenUp: Promise<'given up'>
@@ -37,8 +37,8 @@ export class Stopper {
     const killAtMs = performance.now() + graceMs
     if (killAtMs >= this.#killAtMs) return
     this.#killAtMs = killAtMs
-    clearTimeout(this.#killing)
-    this.#killing = setTimeout(() => this.#kill(), graceMs)
+    clearTimeout(this.#killTimer)
+    this.#killTimer = setTimeout(() => this.#kill(), graceMs)
   }
 
   /**
@@ -50,13 +50,13 @@ export class Stopper {
     const end = new AbortController()
     void this.givenUp.then(() => end.abort())
     while (!end.signal.aborted && this.#processes.isAnyAlive()) await sleep(POLL_MS)
-    clearTimeout(this.#killing)
-    const untilMs = performance.now() + NOTED_MS
+    clearTimeout(this.#killTimer)
+    const untilMs = performance.now() + REAP_TIMEOUT_MS
     while (!end.signal.aborted && this.#processes.isAnyLeft() && performance.now() < untilMs) await sleep(POLL_MS)
   }
 
   #kill(): void {
     this.#processes.send('SIGKILL')
-    this.#killing = setTimeout(() => this.#onGivenUp('given up'), KILLED_MS)
+    this.#killTimer = setTimeout(() => this.#onGivenUp('given up'), KILL_TIMEOUT_MS)
   }
 }

@@ -2,38 +2,38 @@
 import type { Difference, FoundMoment } from '../../client/index.ts'
 import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
-import { entryJson, EXIT, keyJson, originJson, shownBytes, writeJson } from '../shared/output.ts'
+import { entryJson, EXIT, keyJson, changeMetadataJson, displayBytes, writeJson } from '../shared/output.ts'
 import { runCommand } from '../shared/run-command.ts'
 import { differenceText, paintFor } from './difference-text.ts'
-import { understood } from './moments.ts'
-import type { TypedMoment } from './moments.ts'
-import { pastKeys } from './past-keys.ts'
-import type { PastKeysOptions } from './past-keys.ts'
+import { resolvedText } from './moments.ts'
+import type { PointInTimeArgument } from './moments.ts'
+import { historyTarget } from './past-keys.ts'
+import type { HistoryTargetOptions } from './past-keys.ts'
 
-export interface DiffCommandOptions extends PastKeysOptions {
-  readonly since: TypedMoment
-  readonly until?: TypedMoment
+export interface DiffCommandOptions extends HistoryTargetOptions {
+  readonly since: PointInTimeArgument
+  readonly until?: PointInTimeArgument
 }
 
 export const diff = (io: DataIo, name: string | undefined, options: DiffCommandOptions): Promise<void> =>
   runCommand(io, options, async ({ client, signal }) => {
     const { since, until } = options
     const moments = { since: since.moment, until: until?.moment }
-    const { from, to, keys, unknown } = await client.diff(pastKeys(name, options), { ...moments, signal })
+    const { from, to, keys, unknown } = await client.diff(historyTarget(name, options), { ...moments, signal })
     if (options.json === true) {
       const rest = unknown.length === 0 ? {} : { unknown: unknown.map(keyJson) }
       await writeJson(io, { from: momentJson(from), to: momentJson(to), keys: keys.map(differenceJson), ...rest })
       return exitCodeOf(unknown)
     }
-    const end = until === undefined ? '' : ` until ${understood(until, to)}`
+    const end = until === undefined ? '' : ` until ${resolvedText(until, to)}`
     await write(
       io.stderr,
-      `since ${understood(since, from)}${end}${keys.length + unknown.length === 0 ? ': no differences' : ''}\n`,
+      `since ${resolvedText(since, from)}${end}${keys.length + unknown.length === 0 ? ': no differences' : ''}\n`,
     )
     const paint = paintFor(io)
     for (const difference of keys) if (!(await write(io.stdout, differenceText(difference, paint)))) break
     for (const key of unknown)
-      await write(io.stderr, `changed, but what it was is no longer known: ${shownBytes(key)}\n`)
+      await write(io.stderr, `changed, but what it was is no longer known: ${displayBytes(key)}\n`)
     return exitCodeOf(unknown)
   })
 
@@ -44,6 +44,6 @@ export const momentJson = ({ revision, at }: FoundMoment): object => ({ revision
 
 const differenceJson = ({ key, before, after }: Difference): object => ({
   ...keyJson(key),
-  before: before === undefined ? null : { ...entryJson(before), ...originJson(before) },
-  after: after === undefined ? null : { ...entryJson(after), ...originJson(after) },
+  before: before === undefined ? null : { ...entryJson(before), ...changeMetadataJson(before) },
+  after: after === undefined ? null : { ...entryJson(after), ...changeMetadataJson(after) },
 })

@@ -4,7 +4,7 @@ import { styleText } from 'node:util'
 import type { Difference, Entry } from '../../client/index.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import { comparable } from '../../ui/pure/json-text.ts'
-import { printable, shownBytes } from '../shared/output.ts'
+import { printable, displayBytes } from '../shared/output.ts'
 import { diffParts } from './line-diff.ts'
 import { localTime } from './moments.ts'
 
@@ -15,10 +15,10 @@ export const paintFor = ({ stdout }: DataIo): Paint =>
   stdout.isTTY === true && (process.env['NO_COLOR'] ?? '') === '' ? styleText : (_style, text) => text
 
 export function differenceText({ key, before, after }: Difference, paint: Paint): string {
-  const name = shownBytes(key)
+  const name = displayBytes(key)
   const lines = [
-    paint('bold', `--- ${name}  ${before === undefined ? 'absent' : origin(before)}`),
-    paint('bold', `+++ ${name}  ${after === undefined ? 'absent' : origin(after)}`),
+    paint('bold', `--- ${name}  ${before === undefined ? 'absent' : metadataText(before)}`),
+    paint('bold', `+++ ${name}  ${after === undefined ? 'absent' : metadataText(after)}`),
   ]
   if (before !== undefined && after !== undefined && before.contentType !== after.contentType)
     lines.push(`content type: ${printable(before.contentType)} -> ${printable(after.contentType)}`)
@@ -26,7 +26,7 @@ export function differenceText({ key, before, after }: Difference, paint: Paint)
   return `${lines.join('\n')}\n`
 }
 
-const origin = ({ revision, modifiedAt, modifiedBy, note }: Entry): string =>
+const metadataText = ({ revision, modifiedAt, modifiedBy, note }: Entry): string =>
   [`r${revision}`, modifiedAt && localTime(modifiedAt), modifiedBy, note]
     .flatMap((part) => (part === undefined ? [] : [printable(part)]))
     .join('  ')

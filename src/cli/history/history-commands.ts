@@ -5,16 +5,16 @@ import type { DataIo } from '../shared/data-io.ts'
 import { noteOption, wholeNumber, withKeyOptions } from '../shared/data-options.ts'
 import type { DiffCommandOptions } from './diff.ts'
 import type { LogOptions } from './log.ts'
-import { typedMoment } from './moments.ts'
+import { pointInTimeArgument } from './moments.ts'
 import type { RevertCommandOptions } from './revert.ts'
 
-const MOMENTS = `
+const POINT_IN_TIME_HELP = `
 Moments are in local time: 10:30, yesterday, 'friday 17:00', '2 hours ago', 2026-12-18, or a revision such as r812.`
 
 const LOG_HELP = `
 A KEY that ends with a slash means all keys below it; repeated changes of a key by one author within an hour are then one
 line. Without KEY, the changes of all keys are listed.
-${MOMENTS}
+${POINT_IN_TIME_HELP}
 
 Examples:
   quorate log config/color --values
@@ -24,7 +24,7 @@ Exit codes: 0 done, 2 wrong usage, 5 no node could answer.`
 
 const DIFF_HELP = `
 A KEY that ends with a slash means all keys below it.
-${MOMENTS}
+${POINT_IN_TIME_HELP}
 
 Examples:
   quorate diff config/ --since yesterday
@@ -36,7 +36,7 @@ const REVERT_HELP = `
 Shows the difference and asks. Up to 128 keys are restored atomically. More keys are restored in batches; if that is
 interrupted, run the same revert again to resume. Keys with a lease stay as they are.
 A KEY that ends with a slash means all keys below it.
-${MOMENTS}
+${POINT_IN_TIME_HELP}
 
 Examples:
   quorate revert config/ --to 10:30 -m 'the port was wrong'
@@ -53,8 +53,8 @@ export function registerHistory(program: Command, io: DataIo): void {
 
 const prefixOption = (): Option => new Option('--prefix <TEXT>', "all keys that begin with this; '' means all keys")
 
-const momentOption = (flags: string, description: string): Option =>
-  new Option(flags, description).argParser(typedMoment)
+const pointInTimeOption = (flags: string, description: string): Option =>
+  new Option(flags, description).argParser(pointInTimeArgument)
 
 function registerLog(program: Command, io: DataIo): void {
   const command = program
@@ -63,7 +63,7 @@ function registerLog(program: Command, io: DataIo): void {
     .description('Lists the changes of a key or folder, newest first: time, author, revision, size, note.')
     .argument('[KEY]', 'the key, or a folder such as config/')
     .addOption(prefixOption())
-    .addOption(momentOption('--since <MOMENT>', 'only changes after it'))
+    .addOption(pointInTimeOption('--since <MOMENT>', 'only changes after it'))
     .addOption(
       new Option('--limit <N>', 'maximum number of lines (default: 30; with --json all)').argParser(wholeNumber),
     )
@@ -83,8 +83,8 @@ function registerDiff(program: Command, io: DataIo): void {
     .description('Shows how a key or folder differs from what it was.')
     .argument('[KEY]', 'the key, or a folder such as config/')
     .addOption(prefixOption())
-    .addOption(momentOption('--since <MOMENT>', 'what to compare with').makeOptionMandatory())
-    .addOption(momentOption('--until <MOMENT>', 'the later moment (default: now)'))
+    .addOption(pointInTimeOption('--since <MOMENT>', 'what to compare with').makeOptionMandatory())
+    .addOption(pointInTimeOption('--until <MOMENT>', 'the later moment (default: now)'))
   withKeyOptions(command)
     .addHelpText('after', DIFF_HELP)
     .action(async (key: string | undefined, options: DiffCommandOptions) => {
@@ -100,7 +100,7 @@ function registerRevert(program: Command, io: DataIo): void {
     .description('Puts a key or folder back to what it was.')
     .argument('[KEY]', 'the key, or a folder such as config/')
     .addOption(prefixOption())
-    .addOption(momentOption('--to <MOMENT>', 'what to go back to').makeOptionMandatory())
+    .addOption(pointInTimeOption('--to <MOMENT>', 'what to go back to').makeOptionMandatory())
     .option('--except <KEY...>', 'keys, and folders such as config/cache/, that stay as they are')
     .option('--dry-run', 'show what would be written, and write nothing')
     .option('-y, --yes', 'do not ask')

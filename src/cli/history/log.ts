@@ -2,18 +2,18 @@
 import type { Change } from '../../client/index.ts'
 import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
-import { bytesJson, EXIT, keyJson, printable, shownBytes } from '../shared/output.ts'
+import { bytesJson, EXIT, keyJson, printable, displayBytes } from '../shared/output.ts'
 import { runCommand } from '../shared/run-command.ts'
 import type { CommandContext } from '../shared/run-command.ts'
 import { localTime } from './moments.ts'
-import type { TypedMoment } from './moments.ts'
-import { pastKeys } from './past-keys.ts'
-import type { PastKeysOptions, PastRange } from './past-keys.ts'
+import type { PointInTimeArgument } from './moments.ts'
+import { historyTarget } from './past-keys.ts'
+import type { HistoryTargetOptions, HistoryCommandTarget } from './past-keys.ts'
 
-export interface LogOptions extends PastKeysOptions {
+export interface LogOptions extends HistoryTargetOptions {
   readonly values?: true
   readonly limit?: number
-  readonly since?: TypedMoment
+  readonly since?: PointInTimeArgument
 }
 
 /** Default for --limit. */
@@ -22,7 +22,7 @@ const LINES = 30
 const CHANGES_MAX = 10_000
 const PAGE = 1_000
 /** Changes to a key by the same author are grouped into one line if they are less than this far apart. */
-const TOGETHER_MS = 3_600_000
+const GROUP_WINDOW_MS = 3_600_000
 /** Values are truncated to this many characters, except with --json. */
 const VALUE_MAX = 100
 
@@ -35,7 +35,7 @@ interface Line {
 
 export const log = (io: DataIo, name: string | undefined, options: LogOptions): Promise<void> =>
   runCommand(io, options, async (context) => {
-    const keys = name === undefined && options.prefix === undefined ? { prefix: '' } : pastKeys(name, options)
+    const keys = name === undefined && options.prefix === undefined ? { prefix: '' } : historyTarget(name, options)
     if (options.json === true) return printJson(context, keys, options)
     if (options.since !== undefined) await write(io.stderr, `since ${options.since.text}\n`)
     // Changes are grouped only when listing a prefix.
@@ -52,7 +52,7 @@ const hint = (name: string | undefined): string =>
 
 async function linesOf(
   { client, signal }: CommandContext,
-  keys: PastRange,
+  keys: HistoryCommandTarget,
   { values, limit = LINES, since }: LogOptions,
   isFolded: boolean,
 ): Promise<{ readonly lines: readonly Line[]; readonly older?: string }> {
@@ -63,9 +63,9 @@ async function linesOf(
   for await (const change of client.history(keys, { values, since: since?.moment, pageSize, signal })) {
     if (isFolded && ++read > CHANGES_MAX)
       return { lines, older: `there are older changes than the last ${CHANGES_MAX}: give a longer name, or one key` }
-    const key = shownBytes(change.key)
+    const key = displayBytes(change.key)
     const line = isFolded ? latest.get(key) : undefined
-    if (line !== undefined && isTogether(line.oldest, change)) {
+    if (line !== undefined && isSameGroup(line.oldest, change)) {
       line.oldest = change
       line.count++
       continue
@@ -78,11 +78,11 @@ async function linesOf(
   return { lines }
 }
 
-function isTogether(later: Change, earlier: Change): boolean {
+function isSameGroup(later: Change, earlier: Change): boolean {
   const betweenMs = (later.modifiedAt?.getTime() ?? 0) - (earlier.modifiedAt?.getTime() ?? 0)
   return (
     (['type', 'account', 'client', 'note', 'lease'] as const).every((name) => later[name] === earlier[name]) &&
-    betweenMs < TOGETHER_MS
+    betweenMs < GROUP_WINDOW_MS
   )
 }
 
@@ -98,7 +98,7 @@ function cellsOf({ newest, oldest, count }: Line, hasKey: boolean): readonly str
       : lease === undefined
         ? 'deleted'
         : 'deleted with its lease'
-  const others = count === 1 ? '' : `${count} changes since ${momentOf(oldest)}`
+  const others = count === 1 ? '' : `${count} changes since ${timeOf(oldest)}`
   const end = [others, printable(note ?? ''), value === undefined ? '' : shortValue(value)].filter(
     (text) => text !== '',
   )
@@ -106,17 +106,17 @@ function cellsOf({ newest, oldest, count }: Line, hasKey: boolean): readonly str
     modifiedAt === undefined ? '-' : localTime(modifiedAt),
     printable(account ?? client ?? '-'),
     `r${revision}`,
-    ...(hasKey ? [shownBytes(key)] : []),
+    ...(hasKey ? [displayBytes(key)] : []),
     size,
     end.join('  '),
   ]
 }
 
-const momentOf = ({ modifiedAt, revision }: Change): string =>
+const timeOf = ({ modifiedAt, revision }: Change): string =>
   modifiedAt === undefined ? `r${revision}` : localTime(modifiedAt)
 
 function shortValue(value: Uint8Array): string {
-  const text = shownBytes(value)
+  const text = displayBytes(value)
   return text.length > VALUE_MAX ? `${text.slice(0, VALUE_MAX)}…` : text
 }
 
@@ -137,18 +137,18 @@ function tableOf(rows: readonly (readonly string[])[]): string {
 /** Prints each change in the JSON format of the HTTP API. */
 async function printJson(
   { client, io, signal }: CommandContext,
-  keys: PastRange,
+  keys: HistoryCommandTarget,
   { values, limit, since }: LogOptions,
 ): Promise<number> {
   for await (const change of client.history(keys, { values, limit, since: since?.moment, signal })) {
-    const { key, type, revision, value, modifiedAt, ...facts } = change
+    const { key, type, revision, value, modifiedAt, ...metadata } = change
     const document = {
       ...keyJson(key),
       type,
       revision,
       ...(value === undefined ? {} : bytesJson('value', value)),
       modifiedAt: modifiedAt?.toISOString(),
-      ...facts,
+      ...metadata,
     }
     if (!(await write(io.stdout, `${JSON.stringify(document)}\n`))) break
   }

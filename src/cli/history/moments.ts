@@ -2,9 +2,9 @@
 // `r812`. Times are local, and a time without a date means its most recent occurrence.
 import { InvalidArgumentError } from 'commander'
 import type { FoundMoment, Moment } from '../../client/index.ts'
-import { momentIn } from '../backup/moment.ts'
+import { parseTimestamp } from '../backup/moment.ts'
 
-export interface TypedMoment {
+export interface PointInTimeArgument {
   /** The value to send in requests. A relative time is resolved with the node's clock. */
   readonly moment: Moment
   /** The parsed value, formatted for display. */
@@ -33,21 +33,21 @@ const PROBLEM =
   "It must be a time such as 10:30, yesterday, '2 hours ago', 'friday 17:00' or 2026-12-18, or a revision such as r812."
 
 /** The argument parser for commander. */
-export function typedMoment(text: string): TypedMoment {
-  const found = readMoment(text, new Date())
+export function pointInTimeArgument(text: string): PointInTimeArgument {
+  const found = parsePointInTime(text, new Date())
   if (found === undefined) throw new InvalidArgumentError(PROBLEM)
   return found
 }
 
 /** Returns undefined if the text is invalid, ambiguous or in the future. */
-export function readMoment(typed: string, now: Date): TypedMoment | undefined {
-  const text = typed.trim().toLowerCase().replaceAll(/\s+/g, ' ')
+export function parsePointInTime(input: string, now: Date): PointInTimeArgument | undefined {
+  const text = input.trim().toLowerCase().replaceAll(/\s+/g, ' ')
   // Also accept what the commands print: `revision 812`, alone or after a time.
   const revision = /^(?:r|(?:.+, )?revision )(\d{1,15})$/.exec(text)?.[1]
   if (revision !== undefined) return { moment: Number(revision), text: `revision ${revision}` }
   const agoMs = text === 'now' ? 0 : durationIn(text.replace(/ ago$/, ''))
   if (agoMs !== undefined) return { moment: `${agoMs}ms`, text: localTime(new Date(now.getTime() - agoMs)) }
-  const time = localMoment(typed.trim()) ?? dayAndClock(text, now)
+  const time = parseLocalTimestamp(input.trim()) ?? parseDayAndTime(text, now)
   // A time with milliseconds was copied from output and comes from the leader's clock, which may be ahead of the local
   // one.
   const isPrinted = /:\d\d\.\d{3}/.test(text)
@@ -67,10 +67,10 @@ function durationIn(text: string): number | undefined {
 }
 
 /** Parses the same timestamps as `restore --at`, but defaults to the local time zone. */
-function localMoment(text: string): Date | undefined {
-  const atMs = momentIn(text)
+function parseLocalTimestamp(text: string): Date | undefined {
+  const atMs = parseTimestamp(text)
   if (atMs === undefined) return undefined
-  const hasZone = momentIn(`${text} Z`) === undefined
+  const hasZone = parseTimestamp(`${text} Z`) === undefined
   const utc = new Date(atMs)
   if (hasZone) return utc
   const [year, month, day] = [utc.getUTCFullYear(), utc.getUTCMonth(), utc.getUTCDate()]
@@ -86,23 +86,23 @@ function localMoment(text: string): Date | undefined {
 }
 
 /** Parses a day, a time of day, or both. */
-function dayAndClock(text: string, now: Date): Date | undefined {
-  const clockOnly = clockIn(text)
+function parseDayAndTime(text: string, now: Date): Date | undefined {
+  const clockOnly = parseTimeOfDay(text)
   if (clockOnly !== undefined && /[:m]/.test(text)) {
     const today = at(now, clockOnly)
     return today <= now ? today : at(daysBefore(now, 1), clockOnly)
   }
-  const whole = dayIn(text, now, [0, 0, 0])
+  const whole = parseDay(text, now, [0, 0, 0])
   if (whole !== undefined) return whole
   // The time of day is the last word, optionally followed by `am` or `pm`.
   const [, day, clock] = /^(.+?),? (?:at )?(\d\d?(?::\d\d){0,2} ?(?:[ap]m)?)$/.exec(text) ?? []
-  const time = clock === undefined ? undefined : clockIn(clock)
-  return day === undefined || time === undefined ? undefined : dayIn(day, now, time)
+  const time = clock === undefined ? undefined : parseTimeOfDay(clock)
+  return day === undefined || time === undefined ? undefined : parseDay(day, now, time)
 }
 
-type Clock = readonly [hour: number, minute: number, second: number]
+type TimeOfDay = readonly [hour: number, minute: number, second: number]
 
-function clockIn(text: string): Clock | undefined {
+function parseTimeOfDay(text: string): TimeOfDay | undefined {
   const { hour, minute = '0', second = '0', half } = CLOCK.exec(text)?.groups ?? {}
   if (hour === undefined) return undefined
   const [hours, minutes, seconds] = [Number(hour), Number(minute), Number(second)]
@@ -111,7 +111,7 @@ function clockIn(text: string): Clock | undefined {
   return hours < 1 || hours > 12 ? undefined : [(hours % 12) + (half === 'pm' ? 12 : 0), minutes, seconds]
 }
 
-function dayIn(text: string, now: Date, clock: Clock): Date | undefined {
+function parseDay(text: string, now: Date, clock: TimeOfDay): Date | undefined {
   if (text === 'today') return at(now, clock)
   if (text === 'yesterday') return at(daysBefore(now, 1), clock)
   const name = text.replace(/^(?:last|on) /, '')
@@ -121,10 +121,10 @@ function dayIn(text: string, now: Date, clock: Clock): Date | undefined {
     const isLast = text.startsWith('last ') && now.getDay() === weekday
     return today <= now && !isLast ? today : at(daysBefore(today, 7), clock)
   }
-  return dateIn(name, now, clock)
+  return parseDate(name, now, clock)
 }
 
-function dateIn(text: string, now: Date, [hour, minute, second]: Clock): Date | undefined {
+function parseDate(text: string, now: Date, [hour, minute, second]: TimeOfDay): Date | undefined {
   const { first, name, other, last, year } = DATE.exec(text)?.groups ?? {}
   const month = MONTHS.indexOf((name ?? other ?? '').slice(0, 3))
   const day = Number(first ?? last)
@@ -135,28 +135,28 @@ function dateIn(text: string, now: Date, [hour, minute, second]: Clock): Date | 
   return found > now && year === undefined ? inYear(now.getFullYear() - 1) : found
 }
 
-const at = (day: Date, [hour, minute, second]: Clock): Date =>
+const at = (day: Date, [hour, minute, second]: TimeOfDay): Date =>
   new Date(day.getFullYear(), day.getMonth(), day.getDate(), hour, minute, second)
 
 const daysBefore = (day: Date, days: number): Date =>
   new Date(day.getFullYear(), day.getMonth(), day.getDate() - days, day.getHours(), day.getMinutes(), day.getSeconds())
 
-const two = (number: number): string => String(number).padStart(2, '0')
+const twoDigits = (number: number): string => String(number).padStart(2, '0')
 
 /**
  * Formats a local time such as `2026-12-18 10:30:00.123`. The text parses back to exactly the same time, so it selects
  * a change made at that time.
  */
 export function localTime(date: Date): string {
-  const day = `${date.getFullYear()}-${two(date.getMonth() + 1)}-${two(date.getDate())}`
+  const day = `${date.getFullYear()}-${twoDigits(date.getMonth() + 1)}-${twoDigits(date.getDate())}`
   const fraction = date.getMilliseconds() === 0 ? '' : `.${String(date.getMilliseconds()).padStart(3, '0')}`
-  const text = `${day} ${two(date.getHours())}:${two(date.getMinutes())}:${two(date.getSeconds())}${fraction}`
-  if (localMoment(text)?.getTime() === date.getTime()) return text
+  const text = `${day} ${twoDigits(date.getHours())}:${twoDigits(date.getMinutes())}:${twoDigits(date.getSeconds())}${fraction}`
+  if (parseLocalTimestamp(text)?.getTime() === date.getTime()) return text
   // Add the UTC offset, because this hour occurs twice when daylight saving time ends.
   const offset = Math.abs(date.getTimezoneOffset())
-  return `${text}${date.getTimezoneOffset() > 0 ? '-' : '+'}${two(Math.floor(offset / 60))}:${two(offset % 60)}`
+  return `${text}${date.getTimezoneOffset() > 0 ? '-' : '+'}${twoDigits(Math.floor(offset / 60))}:${twoDigits(offset % 60)}`
 }
 
 /** Describes how a point in time was resolved: its time and the revision that was current then. */
-export const understood = ({ text }: TypedMoment, { revision }: FoundMoment): string =>
+export const resolvedText = ({ text }: PointInTimeArgument, { revision }: FoundMoment): string =>
   text === `revision ${revision}` ? text : `${text}, revision ${revision}`

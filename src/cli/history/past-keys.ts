@@ -4,17 +4,17 @@ import type { KeyOptions } from '../shared/data-options.ts'
 import { CommandFailure, EXIT } from '../shared/output.ts'
 import { argumentBytes } from '../shared/run-command.ts'
 
-export interface PastKeysOptions extends KeyOptions {
+export interface HistoryTargetOptions extends KeyOptions {
   readonly prefix?: string
 }
 
-export type PastRange = { readonly key: Key } | { readonly prefix: Key }
+export type HistoryCommandTarget = { readonly key: Key } | { readonly prefix: Key }
 
-export function pastKeys(name: string | undefined, { prefix, key64 }: PastKeysOptions): PastRange {
+export function historyTarget(name: string | undefined, { prefix, key64 }: HistoryTargetOptions): HistoryCommandTarget {
   if (name !== undefined && prefix === undefined) {
     const key = argumentBytes(name, key64, 'KEY')
-    const isFolder = typeof key === 'string' ? key.endsWith('/') : key.at(-1) === SLASH
-    return isFolder ? { prefix: key } : { key }
+    const isPrefix = typeof key === 'string' ? key.endsWith('/') : key.at(-1) === SLASH
+    return isPrefix ? { prefix: key } : { key }
   }
   if (name === undefined && prefix !== undefined) return { prefix: argumentBytes(prefix, key64, '--prefix') }
   throw new CommandFailure(

@@ -5,19 +5,19 @@ import type { RevertResult } from '../../client/index.ts'
 import { write } from '../shared/data-io.ts'
 import { readUntil } from '../data/read-stdin.ts'
 import type { DataIo } from '../shared/data-io.ts'
-import { CommandFailure, EXIT, keyJson, printable, shownBytes, writeJson } from '../shared/output.ts'
-import { Progress } from '../shared/progress.ts'
+import { CommandFailure, EXIT, keyJson, printable, displayBytes, writeJson } from '../shared/output.ts'
+import { ProgressLine } from '../shared/progress.ts'
 import { runCommand } from '../shared/run-command.ts'
 import type { CommandContext } from '../shared/run-command.ts'
 import { differenceText, paintFor } from './difference-text.ts'
 import { momentJson } from './diff.ts'
-import { understood } from './moments.ts'
-import type { TypedMoment } from './moments.ts'
-import { pastKeys } from './past-keys.ts'
-import type { PastKeysOptions, PastRange } from './past-keys.ts'
+import { resolvedText } from './moments.ts'
+import type { PointInTimeArgument } from './moments.ts'
+import { historyTarget } from './past-keys.ts'
+import type { HistoryTargetOptions, HistoryCommandTarget } from './past-keys.ts'
 
-export interface RevertCommandOptions extends PastKeysOptions {
-  readonly to: TypedMoment
+export interface RevertCommandOptions extends HistoryTargetOptions {
+  readonly to: PointInTimeArgument
   readonly except?: readonly string[]
   readonly yes?: true
   readonly dryRun?: true
@@ -39,12 +39,12 @@ async function run(context: CommandContext, name: string | undefined, options: R
   const { except, note, json, yes, dryRun } = options
   if (json === true && yes !== true && dryRun !== true)
     throw new CommandFailure('BAD_PARAMETER', EXIT.usage, 'with --json nobody is asked: give --yes, too')
-  const keys = pastKeys(name, options)
+  const keys = historyTarget(name, options)
   const outside = except?.filter((entry) => !canMatch(entry, keys)) ?? []
   const { preview, batches } = await plan(context, keys, options)
   if (json !== true) {
     const warnings = outside.map(outsideText).join('')
-    await write(io.stderr, `back to ${understood(options.to, preview.to)}\n${unchangedText(preview)}${warnings}`)
+    await write(io.stderr, `back to ${resolvedText(options.to, preview.to)}\n${unchangedText(preview)}${warnings}`)
     if (preview.keys.length === 0) {
       await write(io.stdout, 'nothing to revert: no key differs\n')
       return EXIT.ok
@@ -61,7 +61,7 @@ async function run(context: CommandContext, name: string | undefined, options: R
     throw new CommandFailure('ABORTED', EXIT.notApplied, 'nothing was written; --yes reverts without a question')
   // Only what was shown is written: the target is fixed, and a later change of an affected key rejects the revert.
   const request = { to: preview.to.revision, ifRevision: preview.revision, except, note, batches, signal }
-  const progress = new Progress(io.stderr, { verb: 'reverted', unit: 'keys', total: preview.keys.length })
+  const progress = new ProgressLine(io.stderr, { verb: 'reverted', unit: 'keys', total: preview.keys.length })
   let result: RevertResult
   try {
     result = await client.revert(keys, { ...request, onProgress: (done) => progress.update(done) })
@@ -74,7 +74,7 @@ async function run(context: CommandContext, name: string | undefined, options: R
 }
 
 /** Whether an entry of --except, which is a key or a prefix that ends with a slash, covers any of the keys. */
-function canMatch(entry: string, keys: PastRange): boolean {
+function canMatch(entry: string, keys: HistoryCommandTarget): boolean {
   const excluded = Buffer.from(entry).toString('latin1')
   const reverted = Buffer.from('key' in keys ? keys.key : keys.prefix).toString('latin1')
   if (excluded.endsWith('/') && reverted.startsWith(excluded)) return true
@@ -87,7 +87,7 @@ const outsideText = (entry: string): string =>
 /** Performs a dry run. Batches are requested only if one transaction is not enough. */
 async function plan(
   { client, signal }: CommandContext,
-  keys: PastRange,
+  keys: HistoryCommandTarget,
   { to, except, note }: RevertCommandOptions,
 ): Promise<{ preview: RevertResult; batches?: true }> {
   const request = { to: to.moment, except, note, dryRun: true, signal }
@@ -119,8 +119,8 @@ const batchesText = ({ keys, transactions, to }: RevertResult): string =>
 
 function unchangedText({ skipped, skippedCount, excluded, excludedCount }: RevertResult): string {
   const lines = [
-    ...skipped.map((key) => `stays as it is, because it has a lease: ${shownBytes(key)}\n`),
-    ...excluded.map((key) => `excluded: ${shownBytes(key)}\n`),
+    ...skipped.map((key) => `stays as it is, because it has a lease: ${displayBytes(key)}\n`),
+    ...excluded.map((key) => `excluded: ${displayBytes(key)}\n`),
   ]
   const others = skippedCount + excludedCount - lines.length
   return lines.join('') + (others === 0 ? '' : `and ${others} more leased or excluded keys\n`)
@@ -130,8 +130,9 @@ function unchangedText({ skipped, skippedCount, excluded, excludedCount }: Rever
 async function show({ client, io, signal }: CommandContext, { keys, to, revision }: RevertResult): Promise<void> {
   const paint = paintFor(io)
   for (const [nth, { key, type, precedenceOnly }] of keys.entries()) {
-    if (precedenceOnly === true) await write(io.stdout, `rewrite to restore its precedence: ${shownBytes(key)}\n`)
-    else if (nth >= DIFFS_MAX) await write(io.stdout, `${type === 'put' ? 'restore' : 'delete'}: ${shownBytes(key)}\n`)
+    if (precedenceOnly === true) await write(io.stdout, `rewrite to restore its precedence: ${displayBytes(key)}\n`)
+    else if (nth >= DIFFS_MAX)
+      await write(io.stdout, `${type === 'put' ? 'restore' : 'delete'}: ${displayBytes(key)}\n`)
     else {
       const found = await client.diff({ key }, { since: to.revision, until: revision, signal })
       for (const { before, after } of found.keys)
@@ -142,8 +143,8 @@ async function show({ client, io, signal }: CommandContext, { keys, to, revision
 
 async function isConfirmed({ io, signal }: CommandContext, { keys }: RevertResult): Promise<boolean> {
   await write(io.stderr, `revert ${countOf(keys)}? [y/N] `)
-  const answer = await lineOf(io, signal)
-  return /^(?:y|yes)$/i.test(answer.trim())
+  const response = await lineOf(io, signal)
+  return /^(?:y|yes)$/i.test(response.trim())
 }
 
 /** Reads the first line of standard input. */

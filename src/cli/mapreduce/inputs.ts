@@ -12,28 +12,28 @@ import { CommandFailure, EXIT } from '../shared/output.ts'
  * Returns the files sorted by name, each only once even if several links point to it. Dotfiles are skipped unless they
  * are named explicitly. Paths are encoded as `fileOf` expects.
  */
-export async function findInputs(folder: string, inputs: readonly string[]): Promise<readonly InputFile[]> {
+export async function findInputs(directory: string, inputs: readonly string[]): Promise<readonly InputFile[]> {
   const paths = new Set<string>()
   for (const input of inputs) {
-    const found = await pathsOf(folder, input)
-    if (found.length === 0) throw wrong(`no file matches ${input}${input.includes('\uFFFD') ? UNQUOTED : ''}`)
+    const found = await pathsOf(directory, input)
+    if (found.length === 0) throw usageError(`no file matches ${input}${input.includes('\uFFFD') ? UNQUOTED : ''}`)
     for (const path of found) paths.add(path)
   }
-  const real = await realpath(folder)
-  const files = await Promise.all([...paths].map((path) => look({ folder, real }, path)))
-  const once = new Map<string, Found>()
+  const real = await realpath(directory)
+  const files = await Promise.all([...paths].map((path) => inspectFile({ folder: directory, real }, path)))
+  const unique = new Map<string, Found>()
   // Prefer the file's real name over links to it, and then the shortest link.
   const rank = ({ path, isReal }: Found): number => (isReal ? 0 : path.length)
   for (const file of files.toSorted((a, b) => rank(a) - rank(b) || byName(a, b)))
-    if (!once.has(file.identity)) once.set(file.identity, file)
-  return [...once.values()].map(({ path, size }) => ({ path, size })).toSorted(byName)
+    if (!unique.has(file.identity)) unique.set(file.identity, file)
+  return [...unique.values()].map(({ path, size }) => ({ path, size })).toSorted(byName)
 }
 
 const byName = (a: InputFile, b: InputFile): number => (a.path < b.path ? -1 : 1)
 
 const UNQUOTED = '. Its name is not in UTF-8: put a pattern in quotes, such as "input/*"'
 
-const wrong = (message: string): CommandFailure => new CommandFailure('BAD_PARAMETER', EXIT.usage, message)
+const usageError = (message: string): CommandFailure => new CommandFailure('BAD_PARAMETER', EXIT.usage, message)
 
 interface Found extends InputFile {
   readonly identity: string
@@ -41,38 +41,38 @@ interface Found extends InputFile {
 }
 
 /** `real` is the shared directory with symbolic links resolved. */
-async function look(
-  { folder, real }: { readonly folder: string; readonly real: string },
+async function inspectFile(
+  { folder: directory, real }: { readonly folder: string; readonly real: string },
   path: string,
 ): Promise<Found> {
   const [{ size, nlink, dev, ino }, target] = await Promise.all([
     stat(fileOf(path)),
     realpath(fileOf(path), 'buffer').then(nameOf),
   ])
-  const shared = within(folder, path) ?? within(real, target) ?? path
+  const shared = within(directory, path) ?? within(real, target) ?? path
   // Trust inode numbers only if the file system reports several hard links.
   const identity = nlink > 1 ? `${dev}:${ino}` : target
   return { path: shared, size, identity, isReal: resolve(real, shared) === target }
 }
 
 /** Returns the absolute paths that one input argument matches. */
-async function pathsOf(folder: string, input: string): Promise<readonly string[]> {
-  const full = resolve(folder, input)
+async function pathsOf(directory: string, input: string): Promise<readonly string[]> {
+  const full = resolve(directory, input)
   // Try the literal name first, because it may contain glob characters.
   const found = await stat(full).catch(() => undefined)
   if (found?.isFile() === true) return [full]
-  return found === undefined ? matching(folder, input) : matching(full, '**')
+  return found === undefined ? matching(directory, input) : matching(full, '**')
 }
 
 /** Searches from the literal prefix of the pattern, which may be outside the directory. */
-async function matching(folder: string, pattern: string): Promise<readonly string[]> {
+async function matching(directory: string, pattern: string): Promise<readonly string[]> {
   const first = pattern.search(/(?<!\\)[*?[{(]|^!/)
   const cut = pattern.lastIndexOf('/', first === -1 ? undefined : first) + 1
-  const start = resolve(folder, pattern.slice(0, cut).replaceAll(/\\(.)/g, '$1'))
+  const start = resolve(directory, pattern.slice(0, cut).replaceAll(/\\(.)/g, '$1'))
   const failures: Error[] = []
   const files = await glob(pattern.slice(cut), { cwd: start, fs: reader(failures), ignore: ['**/lost+found'] })
   const [failure] = failures
-  if (failure !== undefined) throw wrong(`the input cannot be read: ${failure.message}`)
+  if (failure !== undefined) throw usageError(`the input cannot be read: ${failure.message}`)
   return files.map((path) => join(start, path))
 }
 
@@ -85,7 +85,7 @@ const named = (entry: fs.Dirent<Buffer>): fs.Dirent => Object.assign(entry, { na
  * not UTF-8.
  */
 function reader(failures: Error[]): FileSystemAdapter {
-  const noted =
+  const recordingFailures =
     <T, U>(done: Done<U>, convert: (found: T) => U) =>
     (error: NodeJS.ErrnoException | null, found: T): void => {
       // Dangling links and files that were just removed are not failures.
@@ -98,24 +98,25 @@ function reader(failures: Error[]): FileSystemAdapter {
       fs.readdir(
         fileOf(path),
         { withFileTypes: true, encoding: 'buffer' },
-        noted(done, (entries) => entries.map(named)),
+        recordingFailures(done, (entries) => entries.map(named)),
       ),
-    realpath: (path: string, done: Done<string>) => fs.realpath.native(fileOf(path), 'buffer', noted(done, nameOf)),
+    realpath: (path: string, done: Done<string>) =>
+      fs.realpath.native(fileOf(path), 'buffer', recordingFailures(done, nameOf)),
     stat: (path: string, done: Done<fs.Stats>) =>
       fs.stat(
         fileOf(path),
-        noted(done, (found: fs.Stats) => found),
+        recordingFailures(done, (found: fs.Stats) => found),
       ),
   } as unknown as FileSystemAdapter
 }
 
 /** Returns a path relative to the shared directory if possible, because machines may use different mount points. */
-export async function sharedPath(folder: string, path: string): Promise<string> {
-  const full = resolve(folder, path)
-  return within(folder, full) ?? within(await realpath(folder), await realpath(full).catch(() => full)) ?? full
+export async function sharedPath(directory: string, path: string): Promise<string> {
+  const full = resolve(directory, path)
+  return within(directory, full) ?? within(await realpath(directory), await realpath(full).catch(() => full)) ?? full
 }
 
-function within(folder: string, path: string): string | undefined {
-  const inside = relative(folder, path)
+function within(directory: string, path: string): string | undefined {
+  const inside = relative(directory, path)
   return inside === '..' || inside.startsWith('../') || isAbsolute(inside) ? undefined : inside
 }

@@ -3,7 +3,7 @@ import { InvalidArgumentError, Option } from 'commander'
 import type { Command } from 'commander'
 import { AddressError, isWildcard, parseAddress, parseBaseUrl } from '../../config/addresses.ts'
 import type { Address } from '../../config/addresses.ts'
-import type { LocalOptions } from '../../mapreduce/member.ts'
+import type { LocalOutputOptions } from '../../mapreduce/member.ts'
 import { CommandFailure, EXIT } from '../shared/output.ts'
 
 export interface LocalCommandOptions {
@@ -31,15 +31,15 @@ export const withLocalOptions = (command: Command): Command =>
       ).argParser(valid(parseBaseUrl)),
     )
 
-const wrong = (message: string): CommandFailure => new CommandFailure('BAD_PARAMETER', EXIT.usage, message)
+const usageError = (message: string): CommandFailure => new CommandFailure('BAD_PARAMETER', EXIT.usage, message)
 
-export function localOptionsOf({ localDir, listen, advertise }: LocalCommandOptions): LocalOptions | undefined {
+export function localOptionsOf({ localDir, listen, advertise }: LocalCommandOptions): LocalOutputOptions | undefined {
   if (localDir === undefined) {
     if (listen === undefined && advertise === undefined) return undefined
-    throw wrong(`${listen === undefined ? '--advertise' : '--listen'} needs --local-dir`)
+    throw usageError(`${listen === undefined ? '--advertise' : '--listen'} needs --local-dir`)
   }
   if (listen !== undefined && isWildcard(listen.host) && advertise === undefined)
-    throw wrong('--listen on every interface needs --advertise: the URL under which other machines reach this one')
+    throw usageError('--listen on every interface needs --advertise: the URL under which other machines reach this one')
   return { folder: localDir, listen, url: advertise }
 }
 

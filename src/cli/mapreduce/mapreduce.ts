@@ -3,15 +3,15 @@ import { availableParallelism } from 'node:os'
 import { resolve } from 'node:path'
 import { JobError } from '../../mapreduce/job-error.ts'
 import { joinPool } from '../../mapreduce/member.ts'
-import type { Member } from '../../mapreduce/member.ts'
+import type { PoolMember } from '../../mapreduce/member.ts'
 import { openPool } from '../../mapreduce/pool.ts'
-import type { JobRecord, Pool } from '../../mapreduce/pool.ts'
+import type { JobRecord, WorkerPool } from '../../mapreduce/pool.ts'
 import { cancelJob, submitJob } from '../../mapreduce/submit.ts'
 import { progressOf } from '../../mapreduce/job-progress.ts'
 import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import { CommandFailure, EXIT, exitCodeOfSignal, writeJson } from '../shared/output.ts'
-import { Progress } from '../shared/progress.ts'
+import { ProgressLine } from '../shared/progress.ts'
 import { openClient, runCommand } from '../shared/run-command.ts'
 import type { StopSignal } from '../shared/signals.ts'
 import { findInputs, sharedPath } from './inputs.ts'
@@ -19,7 +19,7 @@ import { localOptionsOf } from './local-options.ts'
 import type { MapReduceOptions } from './mapreduce-commands.ts'
 
 /** How often the progress is refreshed when nothing changes. */
-const LOOK_MS = 500
+const POLL_MS = 500
 
 export const mapReduce = (
   io: DataIo,
@@ -31,16 +31,16 @@ export const mapReduce = (
     io,
     options,
     async ({ signal }) => {
-      const folder = process.cwd()
+      const directory = process.cwd()
       const { reducers, attempts, splitSize: splitBytes, tasks, workers, encoding } = options
       const slots = tasks ?? workers ?? availableParallelism()
       const local = localOptionsOf(options)
-      const files = await findInputs(folder, inputs)
-      const [modulePath, out] = await Promise.all([sharedPath(folder, module), sharedPath(folder, options.out)])
+      const files = await findInputs(directory, inputs)
+      const [modulePath, out] = await Promise.all([sharedPath(directory, module), sharedPath(directory, options.out)])
       const client = openClient(options, { sessions: true })
       const stop = new AbortController()
       try {
-        const pool = await openPool(client, folder)
+        const pool = await openPool(client, directory)
         const startMs = performance.now()
         const member = await joinPool(pool, { slots, local }, stop.signal)
         let record: JobRecord
@@ -68,18 +68,18 @@ export const mapReduce = (
         await client.close()
       }
     },
-    { endsAt: ['SIGINT', 'SIGTERM'] },
+    { stopSignals: ['SIGINT', 'SIGTERM'] },
   )
 
-interface Followed {
-  readonly member: Member
+interface RunningJob {
+  readonly member: PoolMember
   readonly job: string
   readonly signal: AbortSignal
 }
 
 /** Resolves when the job has finished or failed. */
-async function follow(io: DataIo, pool: Pool, { member, job, signal }: Followed): Promise<JobRecord> {
-  const progress = new Progress(io.stderr, { verb: 'done', unit: 'tasks' })
+async function follow(io: DataIo, pool: WorkerPool, { member, job, signal }: RunningJob): Promise<JobRecord> {
+  const progress = new ProgressLine(io.stderr, { verb: 'done', unit: 'tasks' })
   const failure = member.ended.then(() => undefined)
   failure.catch(() => {})
   const never = new AbortController().signal
@@ -99,20 +99,20 @@ async function follow(io: DataIo, pool: Pool, { member, job, signal }: Followed)
         progress.total = total
         progress.update(done, `, ${running} running${again === 0 ? '' : `, ${again} again`}`)
       }
-      await Promise.race([member.changes.after(count, LOOK_MS, isCancelled ? never : signal), failure])
+      await Promise.race([member.changes.after(count, POLL_MS, isCancelled ? never : signal), failure])
     }
   } finally {
     await progress.end()
   }
 }
 
-interface Ending {
+interface ReportContext {
   readonly options: MapReduceOptions
   readonly seconds: number
   readonly signal: AbortSignal
 }
 
-async function report(io: DataIo, record: JobRecord, { options, seconds, signal }: Ending): Promise<number> {
+async function report(io: DataIo, record: JobRecord, { options, seconds, signal }: ReportContext): Promise<number> {
   const { phase, error, maps, reducers, lines, leftover } = record
   if (leftover !== undefined) await write(io.stderr, `warning: ${leftover}\n`)
   if (phase === 'failed') {

@@ -34,5 +34,5 @@ export const worker = (io: DataIo, options: WorkerOptions): Promise<void> =>
         await client.close()
       }
     },
-    { endsAt: STOP_SIGNALS },
+    { stopSignals: STOP_SIGNALS },
   )

@@ -15,11 +15,11 @@ export interface StoppableNode {
 }
 
 /** The subset of `process` that this module uses. `send` exists if the parent has opened an IPC channel. */
-export type Host = Pick<NodeJS.Process, 'pid' | 'send' | 'connected' | 'on'> & { exit(code: number): void }
+export type HostProcess = Pick<NodeJS.Process, 'pid' | 'send' | 'connected' | 'on'> & { exit(code: number): void }
 
 export interface Supervision {
   readonly nodeLog: NodeLog
-  readonly host: Host
+  readonly host: HostProcess
   readonly version: string
   readonly config: Pick<
     NodeConfig,
@@ -35,9 +35,9 @@ const PARENT_GONE = 'the parent process has ended'
 const SIGNALS = ['SIGTERM', 'SIGINT', 'SIGHUP'] as const
 
 /** Restarting with the same command and directory would fail again, so service managers should not retry. */
-export const EXIT_HOPELESS = 7
+export const EXIT_PERMANENT_FAILURE = 7
 /** Failures that already existed in release 0.1.0 are not listed, so that they keep exit code 1. */
-const HOPELESS: ReadonlySet<string> = new Set([
+const PERMANENT_FAILURES: ReadonlySet<string> = new Set([
   'REMOVED',
   'LOST_DATA',
   'SET_BACK',
@@ -50,7 +50,7 @@ const HOPELESS: ReadonlySet<string> = new Set([
  * Whether the node must be restarted in this process to bootstrap differently. A node that bootstrapped a single-node
  * cluster is not restarted, because it would bootstrap again and serve an empty store.
  */
-const startsAgain = (error: Error, { whenLost, initialCluster }: Supervision['config']): boolean =>
+const shouldRestart = (error: Error, { whenLost, initialCluster }: Supervision['config']): boolean =>
   codeOf(error) === 'START_AGAIN' ||
   (codeOf(error) === 'LOST_DATA' && whenLost === 'rejoin' && initialCluster.length !== 1)
 
@@ -104,7 +104,7 @@ class Lifecycle {
       `quorate ${version}: ${config.name} (pid ${host.pid}) serves ${http}, peers on ${peer}`,
     )
     const error = await node.failed
-    if (!startsAgain(error, config)) return this.#exitWithError(error, `${config.name} had to stop: ${error.message}`)
+    if (!shouldRestart(error, config)) return this.#exitWithError(error, `${config.name} had to stop: ${error.message}`)
     nodeLog.log.warn(error.message)
     this.#node = undefined
     await node.close()
@@ -131,7 +131,7 @@ class Lifecycle {
   }
 
   async #close(node: StoppableNode): Promise<void> {
-    const late = setTimeout(
+    const deadline = setTimeout(
       () => this.#exitWithError(undefined, `not closed after ${CLOSE_DEADLINE_MS} ms: exiting`),
       CLOSE_DEADLINE_MS,
     )
@@ -141,7 +141,7 @@ class Lifecycle {
       this.#exitWithError(error, 'closing failed')
       return
     } finally {
-      clearTimeout(late)
+      clearTimeout(deadline)
     }
     this.#supervision.nodeLog.log.info('stopped')
     this.#exit(0)
@@ -151,7 +151,7 @@ class Lifecycle {
     const code = codeOf(error)
     // System, disk and data directory errors have a code. Their stack trace is not useful, so it is omitted.
     this.#supervision.nodeLog.log.fatal(code === undefined ? { err: error } : { code }, message)
-    this.#exit(HOPELESS.has(code ?? '') ? EXIT_HOPELESS : 1)
+    this.#exit(PERMANENT_FAILURES.has(code ?? '') ? EXIT_PERMANENT_FAILURE : 1)
   }
 
   #exit(code: number): void {

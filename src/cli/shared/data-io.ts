@@ -5,8 +5,8 @@ import type { StopSignal } from './signals.ts'
 
 export interface DataIo {
   readonly stdin: AsyncIterable<Uint8Array> & { destroy(): unknown }
-  readonly stdout: Output
-  readonly stderr: Output
+  readonly stdout: OutputStream
+  readonly stderr: OutputStream
   /** Handles these signals, suppressing their default action until the returned function is called. */
   onSignals(signals: readonly StopSignal[], callback: (signal: StopSignal) => void): () => void
   /** Calls back when the reader of stdout closes it, even if nothing is being written. */
@@ -15,7 +15,7 @@ export interface DataIo {
   exitWith(code: number): void
 }
 
-export interface Output {
+export interface OutputStream {
   readonly isTTY?: boolean
   /** The file descriptor, if the stream is redirected to a regular file. */
   readonly file?: number
@@ -28,7 +28,7 @@ export const processIo = (): DataIo => ({
   get stdin() {
     return process.stdin
   },
-  stdout: wholeWrites(process.stdout),
+  stdout: withCompleteWrites(process.stdout),
   stderr: process.stderr,
   onSignals(signals, callback) {
     for (const signal of signals) process.on(signal, callback)
@@ -45,7 +45,7 @@ export const processIo = (): DataIo => ({
  * Node.js ignores short writes to a redirected stream, which occur when the disk fills up. This wrapper writes the
  * remainder or reports an error.
  */
-function wholeWrites(stream: Output & { readonly fd: number }): Output {
+function withCompleteWrites(stream: OutputStream & { readonly fd: number }): OutputStream {
   if (!fstatSync(stream.fd).isFile()) return stream
   return {
     file: stream.fd,
@@ -68,7 +68,7 @@ function wholeWrites(stream: Output & { readonly fd: number }): Output {
  * Resolves when the stream has accepted the chunk. Resolves with false if the reader has closed the pipe, as `head`
  * does; that is not an error, but the caller should stop writing.
  */
-export function write(output: Output, chunk: string | Uint8Array): Promise<boolean> {
+export function write(output: OutputStream, chunk: string | Uint8Array): Promise<boolean> {
   return new Promise((resolve, reject) => {
     const settle = (error?: Error | null): void => {
       output.off('error', settle)

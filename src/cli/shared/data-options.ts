@@ -6,9 +6,9 @@ import { ClientError } from '../../client/values/client-error.ts'
 import type { FenceOption } from '../../client/index.ts'
 import { parseEndpoints } from '../../client/network/endpoint-address.ts'
 import { parseDuration, parseNumber, parseSize } from '../../config/units.ts'
-import type { Parsed } from '../../config/units.ts'
-import type { TypedMoment } from '../history/moments.ts'
-import { bareText, pathOf } from '../../config/typed-values.ts'
+import type { ParsedQuantity } from '../../config/units.ts'
+import type { PointInTimeArgument } from '../history/moments.ts'
+import { unquoted, pathOf } from '../../config/typed-values.ts'
 
 const DEFAULT_ENDPOINTS = 'http://127.0.0.1:7700,http://127.0.0.1:7710,http://127.0.0.1:7720'
 
@@ -52,7 +52,7 @@ export interface PutCommandOptions extends KeyOptions, NoteCommandOptions {
 
 export interface GetCommandOptions extends KeyOptions, RangeCommandOptions {
   readonly revision?: number
-  readonly at?: TypedMoment
+  readonly at?: PointInTimeArgument
   readonly limit?: number
   readonly keysOnly?: true
   readonly count?: true
@@ -202,10 +202,10 @@ function fence(text: string): FenceOption {
 }
 
 /** Installs the path parser on every option that takes a file or directory. */
-export function withTypedPaths(command: Command): void {
+export function withPathParsers(command: Command): void {
   for (const option of command.options)
     if (/ <(?:FILE|FOLDER|DIR|PATH|PLACE)>$/.test(option.flags)) option.argParser(pathOf)
-  command.commands.forEach(withTypedPaths)
+  command.commands.forEach(withPathParsers)
 }
 
 /**
@@ -213,17 +213,17 @@ export function withTypedPaths(command: Command): void {
  * value.
  */
 export function wholeNumber(text: string): number {
-  return valueOf(parseNumber(bareText(text)))
+  return valueOf(parseNumber(unquoted(text)))
 }
 
 export function bytes(text: string): number {
-  const size = valueOf(parseSize(bareText(text)))
+  const size = valueOf(parseSize(unquoted(text)))
   if (size === 0) throw new InvalidArgumentError('It must be more than 0.')
   return size
 }
 
 export function milliseconds(text: string): number {
-  return valueOf(parseDuration(bareText(text)))
+  return valueOf(parseDuration(unquoted(text)))
 }
 
 function timeout(text: string): number {
@@ -235,14 +235,14 @@ function timeout(text: string): number {
 
 function endpoints(text: string): string[] {
   try {
-    return parseEndpoints(bareText(text))
+    return parseEndpoints(unquoted(text))
   } catch (error) {
     if (error instanceof ClientError) throw new InvalidArgumentError(`${error.message}.`)
     throw error
   }
 }
 
-function valueOf(parsed: Parsed): number {
+function valueOf(parsed: ParsedQuantity): number {
   if ('problem' in parsed) throw new InvalidArgumentError(`It ${parsed.problem}.`)
   return parsed.value
 }

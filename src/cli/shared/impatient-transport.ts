@@ -1,11 +1,11 @@
 // A transport that fails immediately if no endpoint accepts connections. Applications should retry until their timeout,
 // because nodes restart; for an interactive command, it is more likely that no node is running.
-import { FailedAnswer } from '../../client/network/answers.ts'
+import { ResponseError } from '../../client/network/answers.ts'
 import { TransportError } from '../../client/network/transport.ts'
 import type { Transport, TransportRequest, TransportResponse, TransportStream } from '../../client/network/transport.ts'
 import { tlsAdvice } from '../../client/network/tls-advice.ts'
 
-export class ImpatientTransport implements Transport {
+export class FailFastTransport implements Transport {
   readonly #transport: Required<Transport>
   /** The origins that have not yet refused a connection. Several endpoints may share an origin. */
   readonly #origins: Set<string>
@@ -18,34 +18,34 @@ export class ImpatientTransport implements Transport {
   }
 
   send(request: TransportRequest): Promise<TransportResponse> {
-    return this.#judge(request, this.#transport.send(request))
+    return this.#observe(request, this.#transport.send(request))
   }
 
   stream(request: TransportRequest): Promise<TransportStream> {
-    return this.#judge(request, this.#transport.stream(request))
+    return this.#observe(request, this.#transport.stream(request))
   }
 
   close(): Promise<void> {
     return this.#transport.close()
   }
 
-  async #judge<T>({ endpoint }: TransportRequest, answer: Promise<T>): Promise<T> {
+  async #observe<T>({ endpoint }: TransportRequest, response: Promise<T>): Promise<T> {
     try {
-      const value = await answer
+      const value = await response
       this.#isAnyEndpointUp = true
       return value
     } catch (error) {
-      if (!isRefusal(error)) this.#isAnyEndpointUp = true
-      else if (!this.#isAnyEndpointUp) this.#refuse(endpoint, error)
+      if (!isConnectFailure(error)) this.#isAnyEndpointUp = true
+      else if (!this.#isAnyEndpointUp) this.#markUnreachable(endpoint, error)
       throw error
     }
   }
 
   /** Once all endpoints have refused, throws an error that the client does not retry. */
-  #refuse(endpoint: string, error: TransportError): void {
+  #markUnreachable(endpoint: string, error: TransportError): void {
     this.#origins.delete(endpoint)
     if (this.#origins.size > 0) return
-    throw new FailedAnswer({
+    throw new ResponseError({
       kind: 'unknown-code',
       code: 'UNAVAILABLE',
       outcome: 'not-applied',
@@ -60,12 +60,12 @@ export class ImpatientTransport implements Transport {
  * Whether the port is closed, the host is unknown, or the certificate is untrusted. A host with several addresses fails
  * with an AggregateError.
  */
-const isRefusal = (error: unknown): error is TransportError =>
-  error instanceof TransportError && error.kind === 'not-sent' && causesOf(error.cause).every(isRefused)
+const isConnectFailure = (error: unknown): error is TransportError =>
+  error instanceof TransportError && error.kind === 'not-sent' && causesOf(error.cause).every(isPermanentCause)
 
 const causesOf = (cause: unknown): readonly unknown[] => (cause instanceof AggregateError ? cause.errors : [cause])
 
-function isRefused(cause: unknown): boolean {
+function isPermanentCause(cause: unknown): boolean {
   const { code } = (cause ?? {}) as { readonly code?: unknown }
   return code === 'ECONNREFUSED' || code === 'ENOTFOUND' || tlsAdvice(cause) !== undefined
 }

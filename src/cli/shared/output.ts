@@ -138,14 +138,14 @@ export function entryJson(entry: Entry): Readonly<Record<string, unknown>> {
 }
 
 /** The time, author and note of an entry, if the response included them. */
-export const originJson = ({ modifiedAt, modifiedBy, note }: Entry): object => ({
+export const changeMetadataJson = ({ modifiedAt, modifiedBy, note }: Entry): object => ({
   ...(modifiedAt === undefined ? {} : { modifiedAt: modifiedAt.toISOString() }),
   ...(modifiedBy === undefined ? {} : { modifiedBy }),
   ...(note === undefined ? {} : { note }),
 })
 
 /** Formats a key or value for display on a single line. */
-export function shownBytes(bytes: string | Uint8Array): string {
+export function displayBytes(bytes: string | Uint8Array): string {
   if (typeof bytes === 'string') return printable(bytes)
   return isUtf8(bytes)
     ? printable(asBuffer(bytes).toString('utf8'))

@@ -1,13 +1,13 @@
 // A progress line for long operations, with the amount done, the rate and the remaining time. It appears only on a
 // terminal, after one second.
 import { write } from './data-io.ts'
-import type { Output } from './data-io.ts'
+import type { OutputStream } from './data-io.ts'
 
 /** Initial delay and redraw interval, in milliseconds. */
 const TIMES = { quiet: 1_000, redraw: 250 }
 const ERASE = '\r\u001B[K'
 
-export interface ProgressOptions {
+export interface ProgressLineOptions {
   /** Printed before the amount, for example `exported`. */
   readonly verb: string
   readonly unit: 'keys' | 'bytes' | 'tasks'
@@ -16,10 +16,10 @@ export interface ProgressOptions {
   readonly now?: () => number
 }
 
-export class Progress {
+export class ProgressLine {
   /** Can be set later, once it is known. */
   total: number | undefined
-  readonly #output: Output
+  readonly #output: OutputStream
   readonly #verb: string
   readonly #unit: Unit
   readonly #now: () => number
@@ -29,7 +29,7 @@ export class Progress {
   #isShown = false
 
   /** `output` should be stderr. Nothing is written unless it is a terminal. */
-  constructor(output: Output, { verb, unit, total, now = () => performance.now() }: ProgressOptions) {
+  constructor(output: OutputStream, { verb, unit, total, now = () => performance.now() }: ProgressLineOptions) {
     this.total = total
     this.#output = output
     this.#verb = verb
@@ -79,7 +79,10 @@ export class Progress {
 /**
  * Passes chunks through and reports their total size. The line is erased at the end, even if the consumer stops early.
  */
-export async function* counted(chunks: AsyncIterable<Uint8Array>, progress: Progress): AsyncGenerator<Uint8Array> {
+export async function* withProgress(
+  chunks: AsyncIterable<Uint8Array>,
+  progress: ProgressLine,
+): AsyncGenerator<Uint8Array> {
   let bytes = 0
   try {
     for await (const chunk of chunks) {
@@ -103,12 +106,12 @@ interface Unit {
   readonly rateWindowMs: number
 }
 
-const showWhole = (amount: number): string => Math.round(amount).toLocaleString('en-US')
+const formatInteger = (amount: number): string => Math.round(amount).toLocaleString('en-US')
 
-const UNITS: Readonly<Record<ProgressOptions['unit'], Unit>> = {
-  keys: { show: showWhole, name: 'keys', rate: '/s', rateWindowMs: 5_000 },
+const UNITS: Readonly<Record<ProgressLineOptions['unit'], Unit>> = {
+  keys: { show: formatInteger, name: 'keys', rate: '/s', rateWindowMs: 5_000 },
   bytes: { show: (bytes) => (bytes / 1_048_576).toFixed(1), name: 'MiB', rate: ' MiB/s', rateWindowMs: 5_000 },
-  tasks: { show: showWhole, name: 'tasks', rateWindowMs: 60_000 },
+  tasks: { show: formatInteger, name: 'tasks', rateWindowMs: 60_000 },
 }
 
 function duration(seconds: number): string {

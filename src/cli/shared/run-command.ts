@@ -1,6 +1,6 @@
 // Runs a data command: creates its client, handles signals, and maps failures to exit codes.
 import { hostname, userInfo } from 'node:os'
-import { REMARK_LIMITS } from '../../api/origin.ts'
+import { ANNOTATION_LIMITS } from '../../api/origin.ts'
 import { Client, ClientError } from '../../client/index.ts'
 import type { ClientOptions, RangeOptions } from '../../client/index.ts'
 import { UndiciTransport } from '../../client/network/undici-transport.ts'
@@ -8,7 +8,7 @@ import { fromBase64url } from '../../lib/bytes.ts'
 import { OutputError } from './data-io.ts'
 import type { DataIo } from './data-io.ts'
 import type { CommonOptions, RangeCommandOptions } from './data-options.ts'
-import { ImpatientTransport } from './impatient-transport.ts'
+import { FailFastTransport } from './impatient-transport.ts'
 import { CommandFailure, EXIT, exitCodeOf, reportError } from './output.ts'
 import type { Hints } from './output.ts'
 import { SAME_SIGNAL_MS } from './signals.ts'
@@ -21,11 +21,11 @@ export interface CommandContext {
   readonly signal: AbortSignal
 }
 
-export interface CommandNature {
+export interface CommandBehavior {
   /** The signals that the command handles. Other signals terminate the process immediately. */
-  readonly endsAt?: readonly StopSignal[]
+  readonly stopSignals?: readonly StopSignal[]
   /** The command prints until it is stopped, so it also exits when stdout is closed. */
-  readonly isEndless?: boolean
+  readonly isStreaming?: boolean
   /** Command-specific hints that override the default ones. */
   readonly hints?: Hints
 }
@@ -37,7 +37,7 @@ export async function runCommand(
   io: DataIo,
   options: CommonOptions,
   command: (context: CommandContext) => Promise<number>,
-  { endsAt = ['SIGINT'], isEndless = false, hints }: CommandNature = {},
+  { stopSignals: endsAt = ['SIGINT'], isStreaming: isEndless = false, hints }: CommandBehavior = {},
 ): Promise<void> {
   const controller = new AbortController()
   const unlisten = io.onSignals(endsAt, (signal) => {
@@ -73,8 +73,7 @@ export async function runCommand(
 export function openClient(options: CommonOptions, { sessions }: { sessions: boolean }): Client {
   const { endpoints, timeout: timeoutMs, ca, cert, key, tokenFile } = options
   const tls = { ca, cert, key }
-  const ports =
-    timeoutMs === undefined ? { transport: new ImpatientTransport(endpoints, new UndiciTransport(tls)) } : {}
+  const ports = timeoutMs === undefined ? { transport: new FailFastTransport(endpoints, new UndiciTransport(tls)) } : {}
   return new Client({ endpoints, timeoutMs, sessions, tls, ...identityOf(tokenFile) }, ports)
 }
 
@@ -91,7 +90,7 @@ function identityOf(tokenFile: string | undefined): Pick<ClientOptions, 'name' |
 /** For example `ada@laptop`. */
 function userName(): string {
   const all = `${userOf()}@${hostname()}`.replaceAll(/\p{Cc}/gu, '')
-  return Array.from(all).slice(0, REMARK_LIMITS.client).join('')
+  return Array.from(all).slice(0, ANNOTATION_LIMITS.client).join('')
 }
 
 function userOf(): string {

@@ -16,7 +16,7 @@ import type { ExportOptions } from './export.ts'
 import type { ImportOptions } from './import.ts'
 
 /** How long an export or import waits for unavailable nodes by default. */
-export const PATIENCE_MS = 30_000
+export const TRANSFER_TIMEOUT_MS = 30_000
 
 const EXPORT_HELP = `
 Without a range, all keys are exported. Each line is an entry in JSON; the last one is {"end":true,"count":N,"revision":R}.
@@ -67,7 +67,7 @@ export function registerImport(program: Command, io: DataIo): void {
     .option('--dry-run', 'only say what would be written')
     .addOption(noteOption())
   withEtcdOptions(command)
-  withCommonOptions(command, 'how long to wait for nodes that do not answer', PATIENCE_MS)
+  withCommonOptions(command, 'how long to wait for nodes that do not answer', TRANSFER_TIMEOUT_MS)
     .addHelpText('after', IMPORT_HELP)
     .action(async (file: string | undefined, options: ImportOptions & Partial<EtcdOptions>) => {
       const { fromEtcd } = options
@@ -91,7 +91,7 @@ export function registerExport(program: Command, io: DataIo): void {
     .addOption(new Option('--revision <N>', 'the state at this revision of the store').argParser(wholeNumber))
     .option('--output <FILE>', 'write to this file, which appears or is replaced when it is complete')
     .option('--key64', 'the range is base64url: for keys that are not text')
-  withCommonOptions(withRangeOptions(command), 'how long to wait for nodes that do not answer', PATIENCE_MS)
+  withCommonOptions(withRangeOptions(command), 'how long to wait for nodes that do not answer', TRANSFER_TIMEOUT_MS)
     .addHelpText('after', EXPORT_HELP)
     .action(async (options: ExportOptions) => {
       const { exportRange } = await import('./export.ts')

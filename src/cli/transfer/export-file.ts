@@ -5,7 +5,7 @@ import type { FileHandle } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { CommandFailure, EXIT } from '../shared/output.ts'
 
-export class NewFile {
+export class AtomicFile {
   readonly #path: string
   readonly #temporary: string
   readonly #handle: FileHandle
@@ -16,7 +16,7 @@ export class NewFile {
     this.#handle = handle
   }
 
-  static open(path: string): Promise<NewFile> {
+  static open(path: string): Promise<AtomicFile> {
     return orFailure(path, async () => {
       const known = await stat(path).catch(() => undefined)
       // Renaming a file over a device or a pipe would replace it.
@@ -25,7 +25,7 @@ export class NewFile {
       const target = known === undefined ? path : await realpath(path)
       const temporary = `${target}.${process.pid}.tmp`
       // Preserve the permissions of an existing file.
-      return new NewFile(target, temporary, await open(temporary, 'w', known && known.mode & 0o777))
+      return new AtomicFile(target, temporary, await open(temporary, 'w', known && known.mode & 0o777))
     })
   }
 
@@ -39,11 +39,11 @@ export class NewFile {
       await this.#handle.sync()
       await this.#handle.close()
       await rename(this.#temporary, this.#path)
-      const folder = await open(dirname(this.#path))
+      const directory = await open(dirname(this.#path))
       try {
-        await folder.sync()
+        await directory.sync()
       } finally {
-        await folder.close()
+        await directory.close()
       }
     })
   }

@@ -4,10 +4,10 @@ import type { Client } from '../../client/index.ts'
 import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import type { KeyOptions, RangeCommandOptions } from '../shared/data-options.ts'
-import { PATIENCE_MS } from './export-commands.ts'
-import { NewFile } from './export-file.ts'
+import { TRANSFER_TIMEOUT_MS } from './export-commands.ts'
+import { AtomicFile } from './export-file.ts'
 import { CommandFailure, entryJson, EXIT, exitCodeOfSignal, writeJson } from '../shared/output.ts'
-import { Progress } from '../shared/progress.ts'
+import { ProgressLine } from '../shared/progress.ts'
 import { boundsOf, runCommand } from '../shared/run-command.ts'
 import type { CommandContext } from '../shared/run-command.ts'
 import { STOP_SIGNALS } from '../shared/signals.ts'
@@ -19,7 +19,7 @@ export interface ExportOptions extends KeyOptions, RangeCommandOptions {
 }
 
 /** Output is buffered and written in chunks of about this many characters. */
-const PIECE_LENGTH = 65_536
+const CHUNK_LENGTH = 65_536
 
 export const exportRange = (io: DataIo, options: ExportOptions): Promise<void> =>
   runCommand(
@@ -30,7 +30,7 @@ export const exportRange = (io: DataIo, options: ExportOptions): Promise<void> =
         await exportTo(context, options, (text) => writeOut(io, text))
         return EXIT.ok
       }
-      const file = await NewFile.open(options.output)
+      const file = await AtomicFile.open(options.output)
       try {
         const { count, revision } = await exportTo(context, options, (text) => file.write(text))
         await file.finish()
@@ -42,7 +42,7 @@ export const exportRange = (io: DataIo, options: ExportOptions): Promise<void> =
       }
     },
     // Handle all stop signals, so that the temporary file is removed.
-    { endsAt: STOP_SIGNALS },
+    { stopSignals: STOP_SIGNALS },
   )
 
 /** A closed stdout is an error here, because the reader has received an incomplete export. */
@@ -51,7 +51,7 @@ async function writeOut(io: DataIo, text: string): Promise<void> {
     throw new CommandFailure('OUTPUT', EXIT.notApplied, 'the output has lost its reader before the export was complete')
 }
 
-interface End {
+interface ExportTrailer {
   readonly count: number
   readonly revision: number
 }
@@ -60,11 +60,16 @@ async function exportTo(
   { client, io, signal }: CommandContext,
   options: ExportOptions,
   take: (text: string) => Promise<unknown>,
-): Promise<End> {
-  const range = { ...boundsOf(options), revision: options.revision, timeoutMs: options.timeout ?? PATIENCE_MS, signal }
+): Promise<ExportTrailer> {
+  const range = {
+    ...boundsOf(options),
+    revision: options.revision,
+    timeoutMs: options.timeout ?? TRANSFER_TIMEOUT_MS,
+    signal,
+  }
   // No progress line is needed if the entries are printed to the terminal.
   const isPrinted = options.output === undefined && io.stdout.isTTY === true
-  const progress = isPrinted ? undefined : new Progress(io.stderr, { verb: 'exported', unit: 'keys' })
+  const progress = isPrinted ? undefined : new ProgressLine(io.stderr, { verb: 'exported', unit: 'keys' })
   if (progress !== undefined && io.stderr.isTTY === true)
     void client.count(range).then(
       (total) => (progress.total = total),
@@ -83,7 +88,7 @@ async function exportTo(
       const line = isTimed ? entryJson(entry) : { ...entryJson(entry), ttlMs: await leases.remainingMs(lease) }
       text += `${JSON.stringify(line)}\n`
       count++
-      if (text.length < PIECE_LENGTH) continue
+      if (text.length < CHUNK_LENGTH) continue
       await take(text)
       text = ''
       progress?.update(count)

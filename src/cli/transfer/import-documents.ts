@@ -7,7 +7,7 @@ import type { EntryReader, ImportedEntry, InputEnd } from './import-entry.ts'
 import { JsonChunks } from './import-json.ts'
 import { entryOf } from './import-lines.ts'
 
-const CUT_SHORT = 'ends within the document'
+const TRUNCATED = 'ends within the document'
 
 /**
  * Reads `{"header": …, "kvs": [{"key", "value", "lease", …}], "more": true, "count": N}`. etcd omits zero and empty
@@ -28,10 +28,10 @@ export class EtcdReader implements EntryReader {
   }
 
   end(): InputEnd {
-    return { entries: [], lack: this.#json.end() ? this.#lack() : CUT_SHORT }
+    return { entries: [], incompleteness: this.#json.end() ? this.#incompleteness() : TRUNCATED }
   }
 
-  #lack(): string | undefined {
+  #incompleteness(): string | undefined {
     if (this.#count !== this.#entryCount) return `has ${this.#entryCount} of ${this.#count} keys, as after --limit`
     if (this.#entryCount > 0 && !this.#hasValue) return 'has no value for any key, as after --keys-only'
     return undefined
@@ -72,7 +72,7 @@ export class ArrayReader implements EntryReader {
   }
 
   end(): InputEnd {
-    return { entries: [], lack: this.#json.end() ? undefined : CUT_SHORT }
+    return { entries: [], incompleteness: this.#json.end() ? undefined : TRUNCATED }
   }
 
   #take(value: unknown): void {

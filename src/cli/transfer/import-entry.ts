@@ -24,7 +24,7 @@ export interface InputEnd {
   /** The entries that the end of the input completes. */
   readonly entries: readonly ImportedEntry[]
   /** Set if the input is incomplete. The text continues a sentence that starts with the input's name. */
-  readonly lack?: string | undefined
+  readonly incompleteness?: string | undefined
 }
 
 /** The input is malformed. The message gives the position and the reason. */

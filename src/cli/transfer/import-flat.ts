@@ -26,7 +26,7 @@ export class FlatReader implements EntryReader {
     if (!this.#json.end()) throw new InputError('the JSON object is not closed')
     const members = membersOf(Buffer.concat(this.#chunks).toString('utf8'))
     const entries = Array.from(members, ([name, token]) => entryOf(name, token))
-    return { entries, lack: entries.length === 0 ? 'is empty' : undefined }
+    return { entries, incompleteness: entries.length === 0 ? 'is empty' : undefined }
   }
 }
 

@@ -95,7 +95,7 @@ export class JsonChunks {
 const NEWLINE = 0x0a
 
 /** Returns the offset of the first syntax error, or the length of the text if it is merely truncated. */
-export function faultIn(text: Buffer): number {
+export function syntaxErrorOffset(text: Buffer): number {
   const parser = new JSONParser({ paths: [] })
   let token = 0
   parser.onToken = ({ offset }) => {
@@ -139,7 +139,7 @@ export function* membersOf(text: string): Generator<readonly [name: string, toke
 const NAME_END = /(?<!\\)"\s*:/g
 
 /** Returns the first duplicate member name in `text`, a valid JSON object with `distinct` different names. */
-export function duplicateIn(text: string, distinct: number): string | undefined {
+export function findDuplicateMember(text: string, distinct: number): string | undefined {
   // Counting is much faster than tokenizing, and settles almost every line of an export.
   if (text.match(NAME_END)?.length === distinct) return undefined
   const names = new Set<string>()

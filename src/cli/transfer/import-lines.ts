@@ -7,7 +7,7 @@ import type { JsonObject } from '../../client/values/json.ts'
 import { LONE_SURROGATE } from '../../client/values/key-path.ts'
 import { InputError } from './import-entry.ts'
 import type { EntryReader, ImportedEntry, InputEnd } from './import-entry.ts'
-import { duplicateIn, duplicateText, faultIn, membersOf } from './import-json.ts'
+import { findDuplicateMember, duplicateText, syntaxErrorOffset, membersOf } from './import-json.ts'
 
 /** Fits the largest key and value with every byte escaped as \u0000, plus the other fields. */
 const LINE_BYTES_MAX = 8 * WIRE_LIMITS.valueBytesMax
@@ -29,7 +29,7 @@ export const ENTRY_MEMBERS: ReadonlySet<string> = new Set([
   'note',
 ])
 
-export class LineReader implements EntryReader {
+export class JsonLinesReader implements EntryReader {
   /** The start of an unterminated line. */
   #rest: Buffer[] = []
   #restLength = 0
@@ -41,7 +41,7 @@ export class LineReader implements EntryReader {
   #isInExport = false
   #isEmpty = true
   #endsWithReturn = false
-  #lack: string | undefined
+  #incompleteness: string | undefined
 
   push(bytes: Buffer): readonly ImportedEntry[] {
     const chunk = this.#withNewlines(bytes)
@@ -65,10 +65,13 @@ export class LineReader implements EntryReader {
     } catch (error) {
       const isCutOff = error instanceof InputError && this.#isInExport && isUnfinished(rest)
       if (!isCutOff) throw error
-      return { entries: [], lack: `ends within line ${this.#line}` }
+      return { entries: [], incompleteness: `ends within line ${this.#line}` }
     }
-    if (this.#isEmpty) return { entries, lack: 'is empty' }
-    return { entries, lack: this.#lack ?? (this.#isInExport ? 'does not end with {"end":true,…}' : undefined) }
+    if (this.#isEmpty) return { entries, incompleteness: 'is empty' }
+    return {
+      entries,
+      incompleteness: this.#incompleteness ?? (this.#isInExport ? 'does not end with {"end":true,…}' : undefined),
+    }
   }
 
   /** Replaces CR and CRLF with LF. Neither can occur within a JSON string. */
@@ -80,7 +83,7 @@ export class LineReader implements EntryReader {
   }
 
   #entriesOf(lines: Buffer): readonly ImportedEntry[] {
-    if (!isUtf8(lines)) this.#refuseBytes(lines)
+    if (!isUtf8(lines)) this.#rejectInvalidUtf8(lines)
     const entries: ImportedEntry[] = []
     for (const text of lines.toString('utf8').split('\n')) {
       this.#line++
@@ -106,24 +109,24 @@ export class LineReader implements EntryReader {
       document = JSON.parse(line)
     } catch {
       const bytes = Buffer.from(line)
-      const column = bytes.subarray(0, faultIn(bytes)).toString('utf8').length + 1
+      const column = bytes.subarray(0, syntaxErrorOffset(bytes)).toString('utf8').length + 1
       throw new InputError(`line ${this.#line}, column ${column}: this is not JSON`)
     }
-    if (!isObject(document)) throw this.#refusal('this is not an entry')
-    const duplicate = duplicateIn(line, Object.keys(document).length)
-    if (duplicate !== undefined) throw this.#refusal(duplicateText(duplicate))
+    if (!isObject(document)) throw this.#lineError('this is not an entry')
+    const duplicate = findDuplicateMember(line, Object.keys(document).length)
+    if (duplicate !== undefined) throw this.#lineError(duplicateText(duplicate))
     return document
   }
 
   /** Checks the trailer's count. The input may contain several concatenated exports. */
   #endExport({ count }: JsonObject): void {
     if (count !== this.#count)
-      this.#lack ??= `lacks entries before line ${this.#line}: it has ${this.#count} of ${String(count)}`
+      this.#incompleteness ??= `lacks entries before line ${this.#line}: it has ${this.#count} of ${String(count)}`
     this.#count = 0
     this.#isInExport = false
   }
 
-  #refuseBytes(lines: Buffer): never {
+  #rejectInvalidUtf8(lines: Buffer): never {
     for (let start = 0; ; this.#line++) {
       const end = lines.indexOf(NEWLINE, start)
       const line = lines.subarray(start, end === -1 ? lines.length : end)
@@ -136,7 +139,7 @@ export class LineReader implements EntryReader {
     }
   }
 
-  #refusal(why: string): InputError {
+  #lineError(why: string): InputError {
     return new InputError(`line ${this.#line}: ${why}`)
   }
 
@@ -157,7 +160,7 @@ function isUnfinished(line: Buffer): boolean {
   const members = membersOf(text)
   let next = members.next()
   while (next.done !== true) next = members.next()
-  return !next.value && faultIn(Buffer.from(text)) === Buffer.byteLength(text)
+  return !next.value && syntaxErrorOffset(Buffer.from(text)) === Buffer.byteLength(text)
 }
 
 const ALTERNATIVES = [

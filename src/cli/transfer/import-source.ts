@@ -8,7 +8,7 @@ import { InputError } from './import-entry.ts'
 import type { ImportedEntry } from './import-entry.ts'
 import { InputReader } from './import-input.ts'
 import { CommandFailure, EXIT } from '../shared/output.ts'
-import { Progress } from '../shared/progress.ts'
+import { ProgressLine } from '../shared/progress.ts'
 
 /** With larger chunks, entries live so long that garbage collection takes half of the running time. */
 const CHUNK_BYTES = 65_536
@@ -37,7 +37,7 @@ export class ImportSource {
   async check(allowsIncomplete: boolean): Promise<number | undefined> {
     const size = await this.#sizeOfFile()
     if (size === undefined) return undefined
-    const progress = new Progress(this.#io.stderr, { verb: 'checked', unit: 'bytes', total: size })
+    const progress = new ProgressLine(this.#io.stderr, { verb: 'checked', unit: 'bytes', total: size })
     let count = 0
     try {
       const lack = await this.read((entries, bytes) => {
@@ -69,12 +69,12 @@ export class ImportSource {
         await take(reader.push(asBuffer(chunk)), bytes)
       }
       this.#signal.throwIfAborted()
-      const { entries, lack } = reader.end()
+      const { entries, incompleteness: lack } = reader.end()
       await take(entries, bytes)
       return lack
     } catch (error) {
       if (error instanceof InputError) throw new InputError(`${this.name}: ${error.message}`)
-      if (isOfSystem(error)) throw new InputError(`${this.name} cannot be read: ${error.message}`)
+      if (isSystemError(error)) throw new InputError(`${this.name} cannot be read: ${error.message}`)
       throw error
     } finally {
       this.#signal.removeEventListener('abort', onAbort)
@@ -94,5 +94,5 @@ export class ImportSource {
   }
 }
 
-const isOfSystem = (error: unknown): error is NodeJS.ErrnoException =>
+const isSystemError = (error: unknown): error is NodeJS.ErrnoException =>
   error instanceof Error && 'code' in error && 'syscall' in error

@@ -10,7 +10,7 @@ import { keyOfString, keyString } from '../../client/values/key-path.ts'
 import { equalBytes, keyFromBytes, keyToBytes } from '../../lib/bytes.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import type { ImportedEntry } from './import-entry.ts'
-import { shownBytes } from '../shared/output.ts'
+import { displayBytes } from '../shared/output.ts'
 
 const BATCH = {
   entries: 500,
@@ -35,16 +35,16 @@ export interface WriteRules {
 }
 
 /** Why an entry that differs from the store was not written. */
-export type LeftOut = 'outside-prefix' | 'existing' | 'lease-without-time' | 'refused'
+export type ImportSkipReason = 'outside-prefix' | 'existing' | 'lease-without-time' | 'refused'
 
 export class ImportWriter {
   /** The number of keys written, or that would be written in a dry run. */
   written = 0
   /** The number of keys that already had the same value and content type, and likewise had or lacked a TTL. */
   equal = 0
-  readonly leftOut = new Map<LeftOut, number>()
+  readonly leftOut = new Map<ImportSkipReason, number>()
   /** The first few rejected keys, with the reasons. */
-  readonly refusals: string[] = []
+  readonly rejections: string[] = []
   readonly #client: Client
   readonly #rules: WriteRules
   #batch: Item[] = []
@@ -163,7 +163,7 @@ export class ImportWriter {
       (current.lease !== undefined) === (ttlMs !== undefined)
     if (isEqual) this.equal++
     else if (!ifAbsent) return item
-    else this.#leaveOut('existing')
+    else this.#skip('existing')
     return undefined
   }
 
@@ -195,7 +195,7 @@ export class ImportWriter {
     } catch (error) {
       // Another client has created the key in the meantime.
       if (!(error instanceof ClientError) || error.code !== 'PRECONDITION_FAILED') throw error
-      this.#leaveOut('existing')
+      this.#skip('existing')
     }
   }
 
@@ -204,12 +204,12 @@ export class ImportWriter {
     const { prefix, leaseTtlMs } = this.#rules
     let name = keyFromBytes(typeof entry.key === 'string' ? Buffer.from(entry.key) : entry.key)
     if (prefix !== undefined) {
-      if (!name.startsWith(prefix.from)) return this.#leaveOut('outside-prefix')
+      if (!name.startsWith(prefix.from)) return this.#skip('outside-prefix')
       name = prefix.to + name.slice(prefix.from.length)
     }
-    if (entry.damage !== undefined) return this.#refuse(name, entry.damage)
+    if (entry.damage !== undefined) return this.#reject(name, entry.damage)
     const ttlMs = entry.ttlMs ?? (entry.hasLease ? leaseTtlMs : undefined)
-    if (entry.hasLease && ttlMs === undefined) return this.#leaveOut('lease-without-time')
+    if (entry.hasLease && ttlMs === undefined) return this.#skip('lease-without-time')
     const key = keyOfString(name)
     try {
       const { value, contentType } = entry
@@ -218,27 +218,27 @@ export class ImportWriter {
       const command = putCommand(key, value, { contentType, ttlMs: lifetime })
       return { name, key, entry, ttlMs: lifetime, command, bytes: checkCommand(command) }
     } catch (error) {
-      if (error instanceof ClientError) return this.#refuse(name, error.message)
+      if (error instanceof ClientError) return this.#reject(name, error.message)
       throw error
     }
   }
 
-  #refuse(name: KeyString, why: string): undefined {
-    if (this.refusals.length < REFUSALS_SHOWN) this.refusals.push(`${shownKey(name)}: ${why}`)
-    return this.#leaveOut('refused')
+  #reject(name: KeyString, why: string): undefined {
+    if (this.rejections.length < REJECTIONS_SHOWN) this.rejections.push(`${shownKey(name)}: ${why}`)
+    return this.#skip('refused')
   }
 
-  #leaveOut(why: LeftOut): undefined {
+  #skip(why: ImportSkipReason): undefined {
     this.leftOut.set(why, (this.leftOut.get(why) ?? 0) + 1)
   }
 }
 
-const REFUSALS_SHOWN = 10
+const REJECTIONS_SHOWN = 10
 /** Keys in messages are truncated to this many characters. */
 const SHOWN_MAX = 100
 
 function shownKey(name: KeyString): string {
-  const shown = shownBytes(keyToBytes(name))
+  const shown = displayBytes(keyToBytes(name))
   return shown.length > SHOWN_MAX ? `${shown.slice(0, SHOWN_MAX)}…` : shown
 }
 

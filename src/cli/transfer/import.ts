@@ -5,13 +5,13 @@ import { boundString } from '../../client/values/key-path.ts'
 import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import type { KeyOptions, NoteCommandOptions } from '../shared/data-options.ts'
-import { PATIENCE_MS } from './export-commands.ts'
+import { TRANSFER_TIMEOUT_MS } from './export-commands.ts'
 import { InputError } from './import-entry.ts'
 import { ImportSource } from './import-source.ts'
 import { ImportWriter } from './import-writer.ts'
-import type { LeftOut, WriteRules } from './import-writer.ts'
+import type { ImportSkipReason, WriteRules } from './import-writer.ts'
 import { CommandFailure, EXIT, exitCodeOfSignal, writeJson } from '../shared/output.ts'
-import { Progress } from '../shared/progress.ts'
+import { ProgressLine } from '../shared/progress.ts'
 import { argumentBytes, openClient, runCommand } from '../shared/run-command.ts'
 import type { StopSignal } from '../shared/signals.ts'
 
@@ -33,7 +33,7 @@ export const importFile = (io: DataIo, file: string, options: ImportOptions): Pr
       prefix: prefixOf(options),
       leaseTtlMs: options.leaseTtl,
       note: options.note,
-      timeoutMs: options.timeout ?? PATIENCE_MS,
+      timeoutMs: options.timeout ?? TRANSFER_TIMEOUT_MS,
       signal,
     }
     const source = new ImportSource(io, file, signal)
@@ -46,7 +46,7 @@ export const importFile = (io: DataIo, file: string, options: ImportOptions): Pr
       return await report(io, writer, options, lack && `${source.name} ${lack}`)
     } catch (error) {
       await writer.settled()
-      throw failureOf(error, writer.written, signal)
+      throw importFailure(error, writer.written, signal)
     } finally {
       await client.close()
     }
@@ -59,7 +59,7 @@ async function copy(
   writer: ImportWriter,
   total: number | undefined,
 ): Promise<string | undefined> {
-  const progress = new Progress(io.stderr, { verb: 'imported', unit: 'keys', total })
+  const progress = new ProgressLine(io.stderr, { verb: 'imported', unit: 'keys', total })
   let done = 0
   try {
     const lack = await source.read(async (entries) => {
@@ -75,7 +75,7 @@ async function copy(
 }
 
 /** Adds the number of keys already written to the error of a failed import. */
-export function failureOf(error: unknown, written: number, signal: AbortSignal): unknown {
+export function importFailure(error: unknown, written: number, signal: AbortSignal): unknown {
   // "At least", because the outcome of in-flight writes is unknown.
   const part = written === 0 ? '' : ` after at least ${written} keys`
   if (signal.aborted)
@@ -101,23 +101,23 @@ export function failureOf(error: unknown, written: number, signal: AbortSignal):
 }
 
 /** `isRequested` means that the user's options asked for these keys to be skipped. */
-const REASONS: Readonly<Record<LeftOut, { readonly text: string; readonly isAsked: boolean }>> = {
-  'outside-prefix': { text: 'not below --from-prefix', isAsked: true },
-  existing: { text: 'in the store with another value', isAsked: true },
+const REASONS: Readonly<Record<ImportSkipReason, { readonly text: string; readonly isRequested: boolean }>> = {
+  'outside-prefix': { text: 'not below --from-prefix', isRequested: true },
+  existing: { text: 'in the store with another value', isRequested: true },
   'lease-without-time': {
     text: 'with a lease whose time is not in the file (--lease-ttl gives them one)',
-    isAsked: false,
+    isRequested: false,
   },
-  refused: { text: 'that the store does not take', isAsked: false },
+  refused: { text: 'that the store does not take', isRequested: false },
 }
 
 async function report(
   io: DataIo,
-  { written, equal, leftOut, refusals }: ImportWriter,
+  { written, equal, leftOut, rejections: refusals }: ImportWriter,
   options: ImportOptions,
   lack: string | undefined,
 ): Promise<number> {
-  const isWhole = [...leftOut.keys()].every((why) => REASONS[why].isAsked)
+  const isComplete = [...leftOut.keys()].every((why) => REASONS[why].isRequested)
   if (options.json === true) {
     await writeJson(io, { written, equal, leftOut: Object.fromEntries(leftOut) })
   } else {
@@ -126,11 +126,11 @@ async function report(
     for (const [why, count] of leftOut) lines.push(`left out: ${count} ${REASONS[why].text}`)
     await write(io.stdout, `${lines.join('\n')}\n`)
   }
-  if (refusals.length > 0) await write(io.stderr, refusals.map((refusal) => `left out: ${refusal}\n`).join(''))
+  if (refusals.length > 0) await write(io.stderr, refusals.map((rejection) => `left out: ${rejection}\n`).join(''))
   if (lack !== undefined && options.incomplete !== true)
     throw new CommandFailure('INCOMPLETE', EXIT.notApplied, `${lack}, so entries are missing`)
   if (lack !== undefined) await write(io.stderr, `warning: ${lack}, so entries are missing\n`)
-  return isWhole ? EXIT.ok : EXIT.notApplied
+  return isComplete ? EXIT.ok : EXIT.notApplied
 }
 
 /** Returns the key prefix in the input and its replacement in the store. */

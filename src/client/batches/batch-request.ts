@@ -1,7 +1,7 @@
 // Builds and validates requests to `POST /v1/batch`, and parses their responses.
 import { BATCH_MEDIA_TYPE, decodeBatchResponse } from '../../api/batch-codec.ts'
-import type { BatchAnswer } from '../../api/batch-codec.ts'
-import type { BatchReadAnswer } from '../../api/batch-reads.ts'
+import type { BatchItemResponse } from '../../api/batch-codec.ts'
+import type { BatchReadResponse } from '../../api/batch-reads.ts'
 import { ORIGINS_HEADER } from '../../api/batch-reads.ts'
 import { checkClientCommand } from '../../api/client-command.ts'
 import { encodedCommandLength } from '../../api/command-codec.ts'
@@ -11,11 +11,11 @@ import { ERRORS } from '../../api/errors.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { DecodeError } from '../../lib/bytes.ts'
 import { expectStatus, header, unexpected } from '../network/answers.ts'
-import type { Failure } from '../network/answers.ts'
-import type { Carrier } from './pending-call.ts'
-import { refusal } from '../values/client-error.ts'
+import type { AttemptFailure } from '../network/answers.ts'
+import type { InFlightBatch } from './pending-call.ts'
+import { argumentError } from '../values/client-error.ts'
 import { decide } from '../network/retry-policy.ts'
-import type { HttpRequest } from '../network/requests.ts'
+import type { ClientRequest } from '../network/requests.ts'
 import type { RequestKind } from '../network/retry-policy.ts'
 import type { TransportResponse } from '../network/transport.ts'
 
@@ -34,7 +34,7 @@ export const batchRequest = <T>({
   parse,
   onFailure,
   isApart,
-}: Pick<HttpRequest<T>, 'name' | 'kind' | 'body' | 'parse' | 'onFailure' | 'isApart'>): HttpRequest<T> => ({
+}: Pick<ClientRequest<T>, 'name' | 'kind' | 'body' | 'parse' | 'onFailure' | 'isApart'>): ClientRequest<T> => ({
   name,
   kind,
   method: 'POST',
@@ -59,72 +59,76 @@ export function checkCommand(command: ClientCommand): number {
     checkClientCommand(command)
   } catch (error) {
     if (!(error instanceof DecodeError)) throw error
-    throw refusal('BAD_REQUEST', error.message)
+    throw argumentError('BAD_REQUEST', error.message)
   }
   const bytes = encodedCommandLength(command)
   if (bytes > COMMAND_BYTES_MAX)
-    throw refusal('VALUE_TOO_LARGE', `the command has ${bytes} bytes; the limit is ${COMMAND_BYTES_MAX}`)
+    throw argumentError('VALUE_TOO_LARGE', `the command has ${bytes} bytes; the limit is ${COMMAND_BYTES_MAX}`)
   return bytes
 }
 
 /** The maximum request body, minus framing overhead. Only a transaction can exceed it. */
 const COMMAND_BYTES_MAX = 2 * WIRE_LIMITS.valueBytesMax - 4_096
 
-type Refused = Extract<BatchAnswer, { kind: 'error' }>
-export type CommandAnswer = { readonly kind: 'result'; readonly result: CommandResult } | Refused
-export type ReadAnswer = BatchReadAnswer | { readonly kind: 'left-out' } | Refused
+type ItemError = Extract<BatchItemResponse, { kind: 'error' }>
+export type BatchCommandOutcome = { readonly kind: 'result'; readonly result: CommandResult } | ItemError
+export type BatchReadOutcome = BatchReadResponse | { readonly kind: 'left-out' } | ItemError
 
 /** Parses the response to a batch of `count` commands. */
-export function commandAnswers(response: TransportResponse, count: number): readonly CommandAnswer[] {
-  const answers = batchAnswers(response, count)
-  for (const { kind } of answers)
+export function parseCommandOutcomes(response: TransportResponse, count: number): readonly BatchCommandOutcome[] {
+  const items = parseBatch(response, count)
+  for (const { kind } of items)
     if (kind !== 'result' && kind !== 'error') throw unexpected(response, `a command was answered with "${kind}"`)
-  return answers as readonly CommandAnswer[]
+  return items as readonly BatchCommandOutcome[]
 }
 
 /** Parses the response to a batch of `count` reads. */
-export function readAnswers(response: TransportResponse, count: number): readonly ReadAnswer[] {
-  const answers = batchAnswers(response, count)
-  for (const { kind } of answers)
+export function parseReadOutcomes(response: TransportResponse, count: number): readonly BatchReadOutcome[] {
+  const items = parseBatch(response, count)
+  for (const { kind } of items)
     if (kind === 'result') throw unexpected(response, 'a read was answered with the result of a command')
-  return answers as readonly ReadAnswer[]
+  return items as readonly BatchReadOutcome[]
 }
 
-function batchAnswers(response: TransportResponse, count: number): readonly BatchAnswer[] {
+function parseBatch(response: TransportResponse, count: number): readonly BatchItemResponse[] {
   expectStatus(response, 200)
   if (!header(response, 'content-type')?.startsWith(BATCH_MEDIA_TYPE))
     throw unexpected(response, 'the body is not a batch of answers')
-  let answers: BatchAnswer[]
+  let items: BatchItemResponse[]
   try {
-    answers = decodeBatchResponse(response.body)
+    items = decodeBatchResponse(response.body)
   } catch (error) {
     if (!(error instanceof DecodeError)) throw error
     throw unexpected(response, error.message)
   }
-  if (answers.length !== count) throw unexpected(response, `${answers.length} answers to a batch of ${count}`)
-  return answers
+  if (items.length !== count) throw unexpected(response, `${items.length} answers to a batch of ${count}`)
+  return items
 }
 
-export const failureOfAnswer = (answer: Refused): Failure => ({
-  kind: answer.code,
-  code: answer.code,
-  outcome: answer.outcome,
-  retryable: ERRORS[answer.code].isRetryable,
-  message: answer.detail,
-  status: ERRORS[answer.code].status,
-  retryAfterMs: answer.retryAfterMs,
+export const failureOfItem = (item: ItemError): AttemptFailure => ({
+  kind: item.code,
+  code: item.code,
+  outcome: item.outcome,
+  retryable: ERRORS[item.code].isRetryable,
+  message: item.detail,
+  status: ERRORS[item.code].status,
+  retryAfterMs: item.retryAfterMs,
 })
 
 /**
  * Picks which of two failures in one response determines the retry. A backoff takes precedence over an immediate retry.
  */
-export function worseOf(kind: RequestKind, a: Failure | undefined, b: Failure | undefined): Failure | undefined {
+export function worseOf(
+  kind: RequestKind,
+  a: AttemptFailure | undefined,
+  b: AttemptFailure | undefined,
+): AttemptFailure | undefined {
   if (a === undefined || b === undefined) return a ?? b
   return decide(kind, a.kind, a.outcome) === 'later' ? a : b
 }
 
 /** Counts the unsettled calls in a batch, and calls `close` to cancel the request when none remain. */
-export function carrierOf(calls: number, close: () => void): Carrier {
+export function trackBatch(calls: number, close: () => void): InFlightBatch {
   let left = calls
   return {
     settled: () => {

@@ -5,11 +5,11 @@
 // been sent for STALL_MS.
 import type { ClientClock } from '../network/transport.ts'
 
-const STEADY = 2
+const IN_FLIGHT_NORMAL = 2
 /** Several round trips in a healthy cluster. */
-const PATIENCE_MS = 20
+const STALL_MS = 20
 
-export class Gate {
+export class BatchLimiter {
   readonly #clock: ClientClock
   readonly #requestsMax: number
   readonly #onOpen: () => void
@@ -31,9 +31,9 @@ export class Gate {
   /** Returns whether a batch may be sent now. If not, `onOpen` is called later. */
   enter(): boolean {
     const nowMs = this.#clock.now()
-    if (this.#requests < STEADY || (this.#requests < this.#requestsMax && nowMs >= this.#openAtMs)) {
+    if (this.#requests < IN_FLIGHT_NORMAL || (this.#requests < this.#requestsMax && nowMs >= this.#openAtMs)) {
       this.#requests++
-      this.#openAtMs = nowMs + PATIENCE_MS
+      this.#openAtMs = nowMs + STALL_MS
       return true
     }
     if (this.#timer === undefined && this.#requests < this.#requestsMax) {

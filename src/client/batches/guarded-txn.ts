@@ -3,8 +3,8 @@
 // are merged into the result of the original transaction.
 import type { Compare, KeyRange, TxnCommand, TxnGet, TxnOperation } from '../../api/commands.ts'
 import type { RangeResult, TxnOperationResult, TxnResult } from '../../api/command-results.ts'
-import type { Use } from '../../api/operation.ts'
-import { touchesOf } from '../../api/operations.ts'
+import type { KeyAccess } from '../../api/operation.ts'
+import { visitKeys } from '../../api/operations.ts'
 import { isEmptyRange, rangeOfKey, singleKeyOf } from '../../api/ranges.ts'
 import { assert } from '../../lib/assert.ts'
 import type { KeyString } from '../../lib/bytes.ts'
@@ -13,7 +13,7 @@ import type { KeyString } from '../../lib/bytes.ts'
  * Builds the read phase by replacing each write with a read of the values that it would return. Results keep their
  * positions.
  */
-export const readingHalf = (txn: TxnCommand): TxnCommand => ({
+export const readPhase = (txn: TxnCommand): TxnCommand => ({
   ...txn,
   success: txn.success.map(readingOperation),
   failure: txn.failure.map(readingOperation),
@@ -26,16 +26,16 @@ const COUNT: TxnGet = { op: 'get', range: rangeOfKey('\0'), limit: 0, reverse: f
 
 function readingOperation(operation: TxnOperation): TxnOperation {
   if (operation.op === 'get') return operation
-  if (operation.op === 'txn') return readingHalf(operation)
-  const [range, ...others] = rangesOf(operation, ({ tells }) => tells === 'entries')
+  if (operation.op === 'txn') return readPhase(operation)
+  const [range, ...others] = rangesOf(operation, ({ reveals: tells }) => tells === 'entries')
   assert(others.length === 0, `the answer to ${operation.op} has entries of several keys: it cannot be split`)
   return range === undefined ? COUNT : { ...COUNT, range, limit: 1, countOnly: false }
 }
 
 /** Returns the keys and ranges of an operation whose use matches `isWanted`. */
-function rangesOf(operation: TxnOperation, isWanted: (use: Use) => boolean): KeyRange[] {
+function rangesOf(operation: TxnOperation, isWanted: (use: KeyAccess) => boolean): KeyRange[] {
   const ranges: KeyRange[] = []
-  touchesOf(operation, {
+  visitKeys(operation, {
     key: (key, use) => void (isWanted(use) && ranges.push(rangeOfKey(key))),
     range: (range, use) => void (isWanted(use) && ranges.push(range)),
   })
@@ -43,31 +43,31 @@ function rangesOf(operation: TxnOperation, isWanted: (use: Use) => boolean): Key
 }
 
 /** Returns whether the branches taken contain only reads, in which case no write phase is needed. */
-export function isWholeAnswer(txn: TxnCommand, { succeeded, results }: TxnResult): boolean {
+export function isCompleteResult(txn: TxnCommand, { succeeded, results }: TxnResult): boolean {
   return branchOf(txn, succeeded).every((operation, at) => {
     const result = results[at]!
     return (
-      operation.op === 'get' || (operation.op === 'txn' && result.kind === 'txn' && isWholeAnswer(operation, result))
+      operation.op === 'get' || (operation.op === 'txn' && result.kind === 'txn' && isCompleteResult(operation, result))
     )
   })
 }
 
-export interface WritingHalf {
+export interface WritePhase {
   readonly command: TxnCommand
   /** Returns the result of the original transaction, or undefined if a value changed and nothing was written. */
-  merge(answer: TxnResult): TxnResult | undefined
+  merge(outcome: TxnResult): TxnResult | undefined
 }
 
 /**
  * Builds the write phase. Returns undefined if comparisons cannot guarantee that the original transaction would have
  * read the same values.
  */
-export function writingHalf(txn: TxnCommand, seen: TxnResult): WritingHalf | undefined {
+export function writePhase(txn: TxnCommand, seen: TxnResult): WritePhase | undefined {
   const { succeeded } = seen
   const guards: Compare[] = []
   const writes: TxnOperation[] = []
   /** For each operation in the branch, whether the read phase produced its complete result. */
-  const isAnswered: boolean[] = []
+  const hasResult: boolean[] = []
   const written: KeyRange[] = []
   for (const [at, operation] of branchOf(txn, succeeded).entries()) {
     if (operation.op === 'txn') return undefined
@@ -79,7 +79,7 @@ export function writingHalf(txn: TxnCommand, seen: TxnResult): WritingHalf | und
       if (written.some((range) => overlap(range, read.range))) return undefined
       guards.push(...unchanged(read.range, found, seen.revision))
     }
-    isAnswered.push(operation.op === 'get' && read !== undefined)
+    hasResult.push(operation.op === 'get' && read !== undefined)
     if (operation.op !== 'get' || read === undefined) writes.push(withoutPrevious(operation))
     written.push(...rangesOf(operation, (use) => use.writes !== 'nothing'))
   }
@@ -90,14 +90,14 @@ export function writingHalf(txn: TxnCommand, seen: TxnResult): WritingHalf | und
     : { ...txn, compares: guards, success: [inner], failure: [] }
   return {
     command,
-    merge(answer) {
-      const done = succeeded ? answer : answer.results[0]
-      if (!answer.succeeded || done?.kind !== 'txn' || done.succeeded !== succeeded) return undefined
+    merge(outcome) {
+      const done = succeeded ? outcome : outcome.results[0]
+      if (!outcome.succeeded || done?.kind !== 'txn' || done.succeeded !== succeeded) return undefined
       const left = done.results.values()
       const results = seen.results.map((found, at) =>
-        isAnswered[at]! ? found : withPrevious(left.next().value!, found),
+        hasResult[at]! ? found : withPrevious(left.next().value!, found),
       )
-      return { ...seen, revision: answer.revision, results }
+      return { ...seen, revision: outcome.revision, results }
     },
   }
 }

@@ -8,57 +8,60 @@ import type { ClientCommand, TxnCommand } from '../../api/commands.ts'
 import type { CommandResult, TxnResult } from '../../api/command-results.ts'
 import { checkCommand } from './batch-request.ts'
 import { ClientError } from '../values/client-error.ts'
-import type { CallHost, WriteOptions } from '../network/call-host.ts'
-import { isWholeAnswer, readingHalf, readOfKey, writingHalf } from './guarded-txn.ts'
+import type { CallHost, WriteCallOptions } from '../network/call-host.ts'
+import { isCompleteResult, readPhase, readOfKey, writePhase } from './guarded-txn.ts'
 import { pause } from '../network/pause.ts'
-import type { Written } from './pending-write.ts'
-import { pauseMs } from '../network/retry-policy.ts'
+import type { WriteOutcome } from './pending-write.ts'
+import { backoffMs } from '../network/retry-policy.ts'
 import type { RequestKind } from '../network/retry-policy.ts'
 
 /** The part of ClientCore that executes commands. */
 interface Writer extends CallHost {
   /** Executes a command in the client's session. */
-  writeNumbered(command: ClientCommand, options: WriteOptions): Promise<Written>
+  writeInSession(command: ClientCommand, options: WriteCallOptions): Promise<WriteOutcome>
   /** Executes a command in a separate request, without a session. */
-  writeAlone(command: ClientCommand, options: WriteOptions & { readonly kind: RequestKind }): Promise<Written>
+  writeWithoutSession(
+    command: ClientCommand,
+    options: WriteCallOptions & { readonly kind: RequestKind },
+  ): Promise<WriteOutcome>
 }
 
-export const isTooLarge = ({ result }: Written): boolean => {
+export const isTooLarge = ({ result }: WriteOutcome): boolean => {
   const first = firstOf(result)
   return first.kind === 'refused' && first.reason === 'result-too-large'
 }
 
 /** Executes a command that was rejected because its result is too large. The timeout counts from `calledAtMs`. */
-export async function writeInHalves(
+export async function writeInTwoPhases(
   writer: Writer,
   command: ClientCommand,
-  options: WriteOptions,
-  madeAtMs: number,
-): Promise<Written> {
-  const halves = new Halves(writer, options, madeAtMs)
+  options: WriteCallOptions,
+  calledAtMs: number,
+): Promise<WriteOutcome> {
+  const write = new TwoPhaseWrite(writer, options, calledAtMs)
   for (let attempt = 0; ; attempt++) {
-    const written = command.op === 'txn' ? await halves.txn(command) : await halves.oneKey(command)
+    const written = command.op === 'txn' ? await write.txn(command) : await write.oneKey(command)
     if (written !== undefined) return written
-    await pause(writer.context, pauseMs(attempt, 0, writer.context.prng), options.signal)
+    await pause(writer.context, backoffMs(attempt, 0, writer.context.prng), options.signal)
     // Retry the original command. After the concurrent change, its result may fit, or its own condition may fail.
-    const again = await writer.writeNumbered(command, halves.options())
+    const again = await writer.writeInSession(command, write.options())
     if (!isTooLarge(again)) return again
   }
 }
 
-class Halves {
+class TwoPhaseWrite {
   readonly #writer: Writer
-  readonly #options: WriteOptions
+  readonly #options: WriteCallOptions
   readonly #untilMs: number
 
-  constructor(writer: Writer, options: WriteOptions, madeAtMs: number) {
+  constructor(writer: Writer, options: WriteCallOptions, calledAtMs: number) {
     this.#writer = writer
     this.#options = options
-    this.#untilMs = madeAtMs + (options.timeoutMs ?? writer.timeoutMs)
+    this.#untilMs = calledAtMs + (options.timeoutMs ?? writer.timeoutMs)
   }
 
   /** Returns the options for the next request, with the remaining time. Throws TIMEOUT if none remains. */
-  options(): WriteOptions {
+  options(): WriteCallOptions {
     const { name } = this.#options
     const leftMs = Math.floor(this.#untilMs - this.#writer.context.clock.now())
     if (leftMs > 0) return { ...this.#options, timeoutMs: leftMs }
@@ -67,44 +70,45 @@ class Halves {
   }
 
   /** Executes a put or delete with `wantsPrevious`. Returns undefined if the key changed and nothing was written. */
-  async oneKey(command: ClientCommand): Promise<Written | undefined> {
-    if (command.op !== 'put' && command.op !== 'delete') return this.#alone(command, 'write')
+  async oneKey(command: ClientCommand): Promise<WriteOutcome | undefined> {
+    if (command.op !== 'put' && command.op !== 'delete') return this.#withoutSession(command, 'write')
     const read: TxnCommand = { op: 'txn', compares: [], success: [readOfKey(command.key)], failure: [] }
-    const seen = await this.#alone(read, 'read')
+    const seen = await this.#withoutSession(read, 'read')
     const [found] = seen.result.kind === 'txn' ? seen.result.results : []
     if (found?.kind !== 'range') return seen
     const [previous] = found.entries
     const { condition } = command
     if (previous === undefined) return undefined
     if (condition.kind === 'revision' && condition.revision !== previous.modRevision) return undefined
-    const asItWas = { kind: 'revision', revision: previous.modRevision } as const
-    const guarded = { ...command, condition: asItWas, wantsPrevious: false }
-    const { result, attempts } = await this.#writer.writeNumbered(guarded, this.options())
+    const unchanged = { kind: 'revision', revision: previous.modRevision } as const
+    const guarded = { ...command, condition: unchanged, wantsPrevious: false }
+    const { result, attempts } = await this.#writer.writeInSession(guarded, this.options())
     const first = firstOf(result)
     if (first.kind === 'precondition-failed') return undefined
-    const whole = first.kind === 'put' || first.kind === 'deleted' ? { ...first, previous } : first
-    return { result: whole, attempts }
+    const complete = first.kind === 'put' || first.kind === 'deleted' ? { ...first, previous } : first
+    return { result: complete, attempts }
   }
 
   /** Executes a transaction. Returns undefined if a key changed and nothing was written. */
-  async txn(command: TxnCommand): Promise<Written | undefined> {
-    const seen = await this.#alone(readingHalf(command), 'read')
-    if (seen.result.kind !== 'txn' || isWholeAnswer(command, seen.result)) return seen
-    const half = writingHalf(command, seen.result)
+  async txn(command: TxnCommand): Promise<WriteOutcome | undefined> {
+    const seen = await this.#withoutSession(readPhase(command), 'read')
+    if (seen.result.kind !== 'txn' || isCompleteResult(command, seen.result)) return seen
+    const phase = writePhase(command, seen.result)
     // Comparisons cannot guard this transaction, so send it once without a session. If the response is lost, the
     // outcome is `unknown`.
-    if (half === undefined || !isAllowed(half.command)) return this.#alone(command, 'write')
-    const written = await this.#writer.writeNumbered(half.command, this.options())
+    if (phase === undefined || !isAllowed(phase.command)) return this.#withoutSession(command, 'write')
+    const written = await this.#writer.writeInSession(phase.command, this.options())
     const first = firstOf(written.result)
-    if (first.kind === 'refused' && OF_HALVES.has(first.reason)) return this.#alone(command, 'write')
+    if (first.kind === 'refused' && WRITE_PHASE_REJECTIONS.has(first.reason))
+      return this.#withoutSession(command, 'write')
     if (first.kind !== 'txn') return written
-    const result: TxnResult | undefined = half.merge(first)
+    const result: TxnResult | undefined = phase.merge(first)
     return result && { result, attempts: written.attempts }
   }
 
   /** Results are not subject to the session's size limit here. */
-  #alone(command: ClientCommand, kind: 'read' | 'write'): Promise<Written> {
-    return this.#writer.writeAlone(command, { ...this.options(), kind })
+  #withoutSession(command: ClientCommand, kind: 'read' | 'write'): Promise<WriteOutcome> {
+    return this.#writer.writeWithoutSession(command, { ...this.options(), kind })
   }
 }
 
@@ -112,7 +116,7 @@ class Halves {
  * Rejections that can apply to the write phase but not to the original transaction, for example because the added
  * comparisons read too many keys.
  */
-const OF_HALVES: ReadonlySet<string> = new Set(['range-too-large', 'result-too-large'])
+const WRITE_PHASE_REJECTIONS: ReadonlySet<string> = new Set(['range-too-large', 'result-too-large'])
 
 const firstOf = (result: CommandResult): CommandResult => (result.kind === 'replayed' ? result.result : result)
 

@@ -1,8 +1,8 @@
 // A call that is part of a batch, with its own promise, deadline, signal and failure state.
 import type { Outcome } from '../../api/errors.ts'
-import type { Failure } from '../network/answers.ts'
+import type { AttemptFailure } from '../network/answers.ts'
 import type { CallContext } from '../network/call.ts'
-import { ClientError, isRetryableHere } from '../values/client-error.ts'
+import { ClientError, isRetryableClientCode } from '../values/client-error.ts'
 import type { RequestKind } from '../network/retry-policy.ts'
 import { decide } from '../network/retry-policy.ts'
 
@@ -12,16 +12,16 @@ export interface PendingOptions {
   readonly timeoutMs: number
   readonly signal?: AbortSignal | undefined
   /** When the call was made, if it was queued first. */
-  readonly madeAtMs?: number | undefined
+  readonly calledAtMs?: number | undefined
 }
 
 /** Collects calls into batches. `settled` is called once for each call. */
-export interface Gatherer<T> {
+export interface Batcher<T> {
   settled(pending: T): void
 }
 
 /** The request that contains a call. `settled` is called when the call settles. */
-export interface Carrier {
+export interface InFlightBatch {
   settled(): void
 }
 
@@ -41,20 +41,20 @@ export abstract class PendingCall<T> {
   readonly callerDeadlineMs: number
   isSettled = false
   place = -1
-  carrier: Carrier | undefined
+  batchInFlight: InFlightBatch | undefined
   readonly timeoutMs: number
   readonly #signal: AbortSignal | undefined
   #resolve!: (value: T) => void
   #reject!: (error: ClientError) => void
   #unlisten: (() => void) | undefined
   #attempts = 0
-  #lastFailure: Failure | undefined
+  #lastFailure: AttemptFailure | undefined
 
-  constructor({ name, timeoutMs, signal, madeAtMs }: PendingOptions, context: CallContext) {
+  constructor({ name, timeoutMs, signal, calledAtMs }: PendingOptions, context: CallContext) {
     this.name = name
     this.timeoutMs = timeoutMs
     this.#signal = signal
-    this.callerDeadlineMs = (madeAtMs ?? context.clock.now()) + timeoutMs
+    this.callerDeadlineMs = (calledAtMs ?? context.clock.now()) + timeoutMs
     this.promise = new Promise((resolve, reject) => {
       this.#resolve = resolve
       this.#reject = reject
@@ -95,15 +95,15 @@ export abstract class PendingCall<T> {
    * Handles an error that the node returned for this call. Returns the failure if it should be retried; otherwise
    * rejects the call.
    */
-  attemptFailed(failure: Failure): Failure | undefined {
+  attemptFailed(failure: AttemptFailure): AttemptFailure | undefined {
     this.attemptEnded(failure)
     if (decide(this.kind, failure.kind, failure.outcome) !== 'fail') return failure
-    this.#refuse(failure.code, `${this.name} failed: ${failure.message}`, failure)
+    this.#rejectWith(failure.code, `${this.name} failed: ${failure.message}`, failure)
     return undefined
   }
 
   /** Records a failed attempt. */
-  attemptEnded(failure: Failure): void {
+  attemptEnded(failure: AttemptFailure): void {
     this.#lastFailure = failure
   }
 
@@ -113,21 +113,21 @@ export abstract class PendingCall<T> {
     // The hint in the message describes the whole batch, but this call has its own outcome.
     const [message = ''] = error.message.split(HINT_START)
     this.#attempts = Math.max(this.#attempts, error.attempts)
-    this.#refuse(code, message, { retryable, status, details, cause })
+    this.#rejectWith(code, message, { retryable, status, details, cause })
   }
 
   /** Rejects the call with TIMEOUT. */
-  late(): void {
+  onTimeout(): void {
     const last = this.#lastFailure
     const why = last === undefined ? '' : `; last failure: ${last.message}`
     const message = `${this.name} failed: no answer within ${this.timeoutMs} ms${why}`
-    this.#refuse('TIMEOUT', message, { retryable: true, cause: last?.cause })
+    this.#rejectWith('TIMEOUT', message, { retryable: true, cause: last?.cause })
   }
 
   interrupt(code: 'ABORTED' | 'CLOSED'): void {
     const what = code === 'CLOSED' ? 'the client was closed' : 'its signal fired'
     const cause: unknown = code === 'ABORTED' ? this.#signal?.reason : undefined
-    this.#refuse(code, `${this.name} ended early: ${what}`, { retryable: isRetryableHere(code), cause })
+    this.#rejectWith(code, `${this.name} ended early: ${what}`, { retryable: isRetryableClientCode(code), cause })
   }
 
   protected resolve(value: T): void {
@@ -136,10 +136,10 @@ export abstract class PendingCall<T> {
     this.#resolve(value)
   }
 
-  #refuse(
+  #rejectWith(
     code: ClientError['code'],
     message: string,
-    facts: Pick<Failure, 'retryable' | 'status' | 'details' | 'cause'>,
+    facts: Pick<AttemptFailure, 'retryable' | 'status' | 'details' | 'cause'>,
   ): void {
     if (this.isSettled) return
     const { outcome } = this
@@ -153,7 +153,7 @@ export abstract class PendingCall<T> {
     this.isSettled = true
     this.#unlisten?.()
     this.leave()
-    this.carrier?.settled()
+    this.batchInFlight?.settled()
   }
 }
 

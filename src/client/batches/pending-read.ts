@@ -1,5 +1,5 @@
 // A single-key read in a batch.
-import type { BatchRead, BatchReadAnswer } from '../../api/batch-reads.ts'
+import type { BatchRead, BatchReadResponse } from '../../api/batch-reads.ts'
 import { asBuffer } from '../../lib/bytes.ts'
 import type { CallContext } from '../network/call.ts'
 import { GetResult, OCTET_STREAM } from '../values/entry.ts'
@@ -8,25 +8,25 @@ import type { Key } from '../values/key-path.ts'
 import { checkFreshness } from '../values/option-checks.ts'
 import type { GetOptions } from '../values/options.ts'
 import { PendingCall } from './pending-call.ts'
-import type { Gatherer, PendingOptions } from './pending-call.ts'
+import type { Batcher, PendingOptions } from './pending-call.ts'
 
 export class PendingRead extends PendingCall<GetResult | undefined> {
   readonly item: BatchRead
   protected readonly kind = 'read'
   protected readonly outcome = 'not-applied'
   readonly #key: Key
-  #gatherer: Gatherer<PendingRead> | undefined
+  #batcher: Batcher<PendingRead> | undefined
 
   constructor(
     key: Key,
     options: GetOptions,
-    { timeoutMs, madeAtMs }: Pick<PendingOptions, 'timeoutMs' | 'madeAtMs'>,
+    { timeoutMs, calledAtMs }: Pick<PendingOptions, 'timeoutMs' | 'calledAtMs'>,
     context: CallContext,
   ) {
     const { consistency, maxStaleMs, minRevision, signal } = options
     checkFreshness(options)
     const isStale = consistency === 'stale' || maxStaleMs !== undefined
-    super({ name: 'get', timeoutMs, signal, madeAtMs }, context)
+    super({ name: 'get', timeoutMs, signal, calledAtMs }, context)
     this.#key = key
     this.item = {
       op: 'read',
@@ -39,11 +39,11 @@ export class PendingRead extends PendingCall<GetResult | undefined> {
   }
 
   /** Registers the batcher to notify when the read settles. */
-  join(gatherer: Gatherer<PendingRead>): void {
-    this.#gatherer = gatherer
+  join(batcher: Batcher<PendingRead>): void {
+    this.#batcher = batcher
   }
 
-  found({ revision, stalenessMs, entry, ttlMs }: BatchReadAnswer): void {
+  found({ revision, stalenessMs, entry, ttlMs }: BatchReadResponse): void {
     if (entry === undefined) return this.resolve(undefined)
     const { value, contentType, createRevision, modRevision, version, lease, origin } = entry
     const facts = {
@@ -64,7 +64,7 @@ export class PendingRead extends PendingCall<GetResult | undefined> {
   }
 
   protected leave(): void {
-    this.#gatherer?.settled(this)
+    this.#batcher?.settled(this)
   }
 }
 

@@ -3,27 +3,27 @@ import type { ClientCommand, PutCommand } from '../../api/commands.ts'
 import type { CommandResult } from '../../api/command-results.ts'
 import { isCoordination } from '../../api/operations.ts'
 import type { Outcome } from '../../api/errors.ts'
-import type { Failure } from '../network/answers.ts'
+import type { AttemptFailure } from '../network/answers.ts'
 import type { CallContext } from '../network/call.ts'
 import { ClientError } from '../values/client-error.ts'
 import { PendingCall } from './pending-call.ts'
-import type { Gatherer, PendingOptions } from './pending-call.ts'
-import type { Session } from './session.ts'
+import type { Batcher, PendingOptions } from './pending-call.ts'
+import type { ClientSession } from './session.ts'
 
-export interface Written {
+export interface WriteOutcome {
   readonly result: CommandResult
   readonly attempts: number
 }
 
-export class PendingWrite extends PendingCall<Written> {
+export class PendingWrite extends PendingCall<WriteOutcome> {
   readonly bytes: number
   protected readonly kind = 'repeatable'
   readonly #command: ClientCommand
-  #gatherer: Gatherer<PendingWrite> | undefined
-  #session: Session | undefined
+  #batcher: Batcher<PendingWrite> | undefined
+  #session: ClientSession | undefined
   #sequence = 0
   /** An attempt is in flight, and may still be applied. */
-  #isAtRisk = false
+  #isInFlight = false
   /** An earlier attempt may have been applied. */
   #isUnknown = false
 
@@ -39,12 +39,12 @@ export class PendingWrite extends PendingCall<Written> {
   }
 
   /** Registers the batcher to notify when the write settles. */
-  join(gatherer: Gatherer<PendingWrite>): void {
-    this.#gatherer = gatherer
+  join(batcher: Batcher<PendingWrite>): void {
+    this.#batcher = batcher
   }
 
   /** Assigns the session's next sequence number, which every attempt reuses. */
-  number(session: Session): void {
+  number(session: ClientSession): void {
     this.#session = session
     this.#sequence = session.take()
   }
@@ -52,13 +52,13 @@ export class PendingWrite extends PendingCall<Written> {
   /** Returns the command for the next attempt, tagged with its session and sequence number. */
   numbered(session: string, acknowledgedBelow: number): ClientCommand {
     this.attempted()
-    this.#isAtRisk = true
-    const once = { kind: 'session', session, sequence: this.#sequence, acknowledgedBelow } as const
+    this.#isInFlight = true
+    const dedup = { kind: 'session', session, sequence: this.#sequence, acknowledgedBelow } as const
     const command = this.#command
-    if (command.op !== 'put' || hasMore(command)) return { once, ...command } as ClientCommand
+    if (command.op !== 'put' || hasOptionalFields(command)) return { dedup, ...command } as ClientCommand
     // Fast path for a plain put: copying it with a spread takes as long as encoding it.
     const { key, value, contentType, condition, wantsPrevious } = command
-    return { op: 'put', key, value, contentType, condition, wantsPrevious, once }
+    return { op: 'put', key, value, contentType, condition, wantsPrevious, dedup }
   }
 
   succeed(result: CommandResult): void {
@@ -69,9 +69,9 @@ export class PendingWrite extends PendingCall<Written> {
    * Records only the first failure of an attempt. An error for this write is reported before the failure of the whole
    * request.
    */
-  override attemptEnded(failure: Failure): void {
-    if (!this.#isAtRisk) return
-    this.#isAtRisk = false
+  override attemptEnded(failure: AttemptFailure): void {
+    if (!this.#isInFlight) return
+    this.#isInFlight = false
     super.attemptEnded(failure)
     if (failure.outcome === 'unknown') this.#isUnknown = true
   }
@@ -84,15 +84,15 @@ export class PendingWrite extends PendingCall<Written> {
   }
 
   protected get outcome(): Outcome {
-    return this.#isUnknown || this.#isAtRisk ? 'unknown' : 'not-applied'
+    return this.#isUnknown || this.#isInFlight ? 'unknown' : 'not-applied'
   }
 
   protected leave(): void {
     // Acknowledge the sequence number, so that the store rejects any duplicate that is still in transit.
     this.#session?.resolve(this.#sequence)
-    this.#gatherer?.settled(this)
+    this.#batcher?.settled(this)
   }
 }
 
-const hasMore = ({ ttlMs, lease, fence, remark }: PutCommand): boolean =>
+const hasOptionalFields = ({ ttlMs, lease, fence, annotation: remark }: PutCommand): boolean =>
   ttlMs !== undefined || lease !== undefined || fence !== undefined || remark !== undefined

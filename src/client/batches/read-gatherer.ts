@@ -2,20 +2,27 @@
 // share a batch only if they have the same consistency and timeout.
 import { encodeBatchRequest } from '../../api/batch-codec.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
-import { FailedAnswer } from '../network/answers.ts'
-import type { Failure } from '../network/answers.ts'
-import { BATCH_BYTES_MAX, batchRequest, carrierOf, failureOfAnswer, readAnswers, worseOf } from './batch-request.ts'
+import { ResponseError } from '../network/answers.ts'
+import type { AttemptFailure } from '../network/answers.ts'
+import {
+  BATCH_BYTES_MAX,
+  batchRequest,
+  trackBatch,
+  failureOfItem,
+  parseReadOutcomes,
+  worseOf,
+} from './batch-request.ts'
 import { Call } from '../network/call.ts'
 import { ClientError } from '../values/client-error.ts'
 import type { CallHost } from '../network/call-host.ts'
 import { Deadlines } from '../network/deadlines.ts'
 import type { GetResult } from '../values/entry.ts'
-import { Gate } from './gate.ts'
+import { BatchLimiter } from './gate.ts'
 import type { Key } from '../values/key-path.ts'
-import type { HttpRequest } from '../network/requests.ts'
+import type { ClientRequest } from '../network/requests.ts'
 import type { GetOptions } from '../values/options.ts'
 import { isWaiting } from './pending-call.ts'
-import type { Carrier, Gatherer } from './pending-call.ts'
+import type { InFlightBatch, Batcher } from './pending-call.ts'
 import { PendingRead } from './pending-read.ts'
 import { microtask } from '../../lib/microtask.ts'
 
@@ -23,13 +30,13 @@ import { microtask } from '../../lib/microtask.ts'
 const REQUESTS_MAX = 64
 
 /** Idle queues are dropped once there are this many. Most applications use one or two. */
-const LANES_KEPT = 16
+const QUEUES_KEPT = 16
 
-export class ReadGatherer {
+export class ReadBatcher {
   readonly #host: CallHost
   readonly #all: Deadlines<PendingRead>
   /** Keyed by consistency and timeout. */
-  readonly #lanes = new Map<string | number, Lane>()
+  readonly #queues = new Map<string | number, ReadQueue>()
 
   constructor(host: CallHost) {
     this.#host = host
@@ -45,12 +52,12 @@ export class ReadGatherer {
    * Adds a read to a batch. `knownRevision` is the highest revision that the client has seen. `calledAtMs` is set if
    * the call was queued first.
    */
-  read(key: Key, options: GetOptions, knownRevision: number, madeAtMs?: number): Promise<GetResult | undefined> {
+  read(key: Key, options: GetOptions, knownRevision: number, calledAtMs?: number): Promise<GetResult | undefined> {
     const { context, timeoutMs } = this.#host
-    const pending = new PendingRead(key, options, { timeoutMs: options.timeoutMs ?? timeoutMs, madeAtMs }, context)
+    const pending = new PendingRead(key, options, { timeoutMs: options.timeoutMs ?? timeoutMs, calledAtMs }, context)
     if (pending.isSettled) return pending.promise
     this.#all.add(pending)
-    this.#laneOf(pending, knownRevision).add(pending)
+    this.#queueOf(pending, knownRevision).add(pending)
     return pending.promise
   }
 
@@ -64,74 +71,74 @@ export class ReadGatherer {
    * node to catch up, and other stale reads do not wait. A revision that the client has not seen may never arrive, so
    * such a read is batched only with reads that have the same `minRevision`.
    */
-  #laneOf({ item, timeoutMs }: PendingRead, knownRevision: number): Lane {
+  #queueOf({ item, timeoutMs }: PendingRead, knownRevision: number): ReadQueue {
     const { consistency, minRevision = 0 } = item
     const isUnseen = minRevision > knownRevision
     const awaits = isUnseen ? minRevision : consistency === 'stale' && minRevision > 0 ? 'known' : 'nothing'
     // A numeric key avoids building a string in the common case.
     const isPlain = consistency === 'linearizable' && !isUnseen
     const name = isPlain ? timeoutMs : `${consistency} ${awaits} ${timeoutMs}`
-    let lane = this.#lanes.get(name)
-    if (lane === undefined) {
-      if (this.#lanes.size >= LANES_KEPT) this.#dropIdleLanes()
-      lane = new Lane(this.#host, this.#all)
-      this.#lanes.set(name, lane)
+    let queue = this.#queues.get(name)
+    if (queue === undefined) {
+      if (this.#queues.size >= QUEUES_KEPT) this.#dropIdleQueues()
+      queue = new ReadQueue(this.#host, this.#all)
+      this.#queues.set(name, queue)
     }
-    return lane
+    return queue
   }
 
-  #dropIdleLanes(): void {
-    for (const [name, lane] of this.#lanes) if (lane.isIdle) this.#lanes.delete(name)
+  #dropIdleQueues(): void {
+    for (const [name, queue] of this.#queues) if (queue.isIdle) this.#queues.delete(name)
   }
 }
 
 /** A queue of reads that can share a request. */
-class Lane implements Gatherer<PendingRead> {
+class ReadQueue implements Batcher<PendingRead> {
   readonly #host: CallHost
   /** Shared by all queues. */
   readonly #all: Deadlines<PendingRead>
-  readonly #gate: Gate
+  readonly #limiter: BatchLimiter
   #queue: PendingRead[] = []
   /** True if the queue contains settled reads. */
-  #hasLeavers = false
-  #isPlanned = false
+  #hasSettled = false
+  #isScheduled = false
 
   constructor(host: CallHost, all: Deadlines<PendingRead>) {
     this.#host = host
     this.#all = all
-    this.#gate = new Gate(host.context.clock, REQUESTS_MAX, () => this.#plan())
+    this.#limiter = new BatchLimiter(host.context.clock, REQUESTS_MAX, () => this.#schedule())
   }
 
   get isIdle(): boolean {
-    return this.#queue.length === 0 && this.#gate.isIdle
+    return this.#queue.length === 0 && this.#limiter.isIdle
   }
 
   add(pending: PendingRead): void {
     pending.join(this)
     this.#queue.push(pending)
-    this.#plan()
+    this.#schedule()
   }
 
   settled(pending: PendingRead): void {
     this.#all.delete(pending)
-    if (pending.carrier === undefined) this.#hasLeavers = true
+    if (pending.batchInFlight === undefined) this.#hasSettled = true
     this.#host.ended()
   }
 
   /** Schedules a send for the end of this turn of the event loop. */
-  #plan(): void {
-    if (this.#isPlanned) return
-    this.#isPlanned = true
+  #schedule(): void {
+    if (this.#isScheduled) return
+    this.#isScheduled = true
     microtask(() => {
-      this.#isPlanned = false
+      this.#isScheduled = false
       this.#send()
     })
   }
 
   #send(): void {
-    if (this.#hasLeavers) this.#queue = this.#queue.filter(isWaiting)
-    this.#hasLeavers = false
-    while (this.#queue.length > 0 && this.#gate.enter()) void this.#sendBatch(this.#takeBatch())
+    if (this.#hasSettled) this.#queue = this.#queue.filter(isWaiting)
+    this.#hasSettled = false
+    while (this.#queue.length > 0 && this.#limiter.enter()) void this.#sendBatch(this.#takeBatch())
   }
 
   #takeBatch(): PendingRead[] {
@@ -152,27 +159,27 @@ class Lane implements Gatherer<PendingRead> {
     let deadlineMs = 0
     for (const { callerDeadlineMs } of batch) deadlineMs = Math.max(deadlineMs, callerDeadlineMs)
     const timeoutMs = deadlineMs - context.clock.now()
-    const carrier = carrierOf(batch.length, () => call.close())
+    const carrier = trackBatch(batch.length, () => call.close())
     const request = this.#request(batch, carrier)
     const call = new Call(context, request, { timeoutMs: Math.max(1, timeoutMs), signal: undefined })
-    for (const pending of batch) pending.carrier = carrier
+    for (const pending of batch) pending.batchInFlight = carrier
     try {
       await this.#host.track(call)
     } catch (error) {
       if (!(error instanceof ClientError)) throw error
-      for (const pending of batch) if (pending.carrier === carrier) pending.fail(error)
+      for (const pending of batch) if (pending.batchInFlight === carrier) pending.fail(error)
     } finally {
-      this.#gate.leave()
+      this.#limiter.leave()
     }
   }
 
   /** Builds the request for a batch. Each attempt includes only the unsettled reads. */
-  #request(batch: readonly PendingRead[], carrier: Carrier): HttpRequest<void> {
+  #request(batch: readonly PendingRead[], carrier: InFlightBatch): ClientRequest<void> {
     let sent: readonly PendingRead[] = []
     /** Requeues a read that the node omitted because the response was full. */
     const leaveOut = (pending: PendingRead): void => {
       if (!isWaiting(pending)) return
-      pending.carrier = undefined
+      pending.batchInFlight = undefined
       carrier.settled()
       this.#queue.push(pending)
     }
@@ -180,20 +187,20 @@ class Lane implements Gatherer<PendingRead> {
       name: batch.length === 1 ? 'get' : `a batch of ${batch.length} gets`,
       kind: 'read',
       body: () => {
-        sent = batch.filter((pending) => isWaiting(pending) && pending.carrier === carrier)
+        sent = batch.filter((pending) => isWaiting(pending) && pending.batchInFlight === carrier)
         for (const pending of sent) pending.attempted()
         return encodeBatchRequest(sent.map(({ item }) => item))
       },
       parse: (response) => {
-        const answers = readAnswers(response, sent.length)
-        let failure: Failure | undefined
-        for (const [at, answer] of answers.entries()) {
+        const outcomes = parseReadOutcomes(response, sent.length)
+        let failure: AttemptFailure | undefined
+        for (const [at, outcome] of outcomes.entries()) {
           const pending = sent[at]!
-          if (answer.kind === 'read') pending.found(answer)
-          else if (answer.kind === 'left-out') leaveOut(pending)
-          else failure = worseOf('read', failure, pending.attemptFailed(failureOfAnswer(answer)))
+          if (outcome.kind === 'read') pending.found(outcome)
+          else if (outcome.kind === 'left-out') leaveOut(pending)
+          else failure = worseOf('read', failure, pending.attemptFailed(failureOfItem(outcome)))
         }
-        if (failure !== undefined) throw new FailedAnswer(failure)
+        if (failure !== undefined) throw new ResponseError(failure)
       },
       onFailure: (failure) => {
         for (const pending of sent) pending.attemptEnded(failure)

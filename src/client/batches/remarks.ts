@@ -3,38 +3,38 @@
 import { HISTORY_VERSION } from '../../api/cluster-version.ts'
 import type { ClientCommand } from '../../api/commands.ts'
 import { isKeyCommand } from '../../api/operations.ts'
-import { checkRemark } from '../../api/origin.ts'
-import type { Remark } from '../../api/origin.ts'
+import { checkAnnotation } from '../../api/origin.ts'
+import type { ChangeAnnotation } from '../../api/origin.ts'
 import { DecodeError } from '../../lib/bytes.ts'
 import { parseCluster } from '../network/admin-answers.ts'
-import { FailedAnswer } from '../network/answers.ts'
+import { ResponseError } from '../network/answers.ts'
 import type { TransportResponse } from '../network/transport.ts'
 import { Call } from '../network/call.ts'
-import type { CallHost, WriteOptions } from '../network/call-host.ts'
+import type { CallHost, WriteCallOptions } from '../network/call-host.ts'
 import { clusterRequest } from '../network/requests.ts'
-import { ClientError, refusal } from '../values/client-error.ts'
+import { ClientError, argumentError } from '../values/client-error.ts'
 
 /**
  * Bounds on the interval between probes while an upgrade is unfinished. Writes omit the client's name in the meantime.
  */
-const ASK_AGAIN = { msMin: 500, msMax: 60_000 } as const
+const REPROBE = { msMin: 500, msMax: 60_000 } as const
 
-export interface Asked {
+export interface ResolvedMetadata {
   /** Undefined if the cluster cannot store metadata. */
-  readonly remark: Remark | undefined
+  readonly annotation: ChangeAnnotation | undefined
   /** The time remaining for the write. */
   readonly timeoutMs: number
 }
 
-export class Remarks {
+export class ChangeMetadataSource {
   readonly #host: CallHost
   readonly #client: string
   /** True once all members support metadata. This never reverts. */
-  #isKept = false
-  #askAgainAtMs = -Infinity
-  #pauseMs: number = ASK_AGAIN.msMin
+  #isSupported = false
+  #nextProbeAtMs = -Infinity
+  #pauseMs: number = REPROBE.msMin
   /** The probe in progress, shared by all writes. Resolves with its error, if any. */
-  #question: Promise<ClientError | undefined> | undefined
+  #probe: Promise<ClientError | undefined> | undefined
 
   /** `client` is the client's name, or ''. Throws a ClientError if the name is invalid. */
   constructor(host: CallHost, client: string) {
@@ -44,7 +44,7 @@ export class Remarks {
   }
 
   /** Returns whether a write with this note has no metadata. */
-  isSilent(note: string | undefined): boolean {
+  isEmpty(note: string | undefined): boolean {
     return this.#client === '' && (note === undefined || note === '')
   }
 
@@ -62,18 +62,18 @@ export class Remarks {
    * Resolves the metadata for a write. If the probe fails or the upgrade is unfinished, the name is omitted and a write
    * with a note is rejected.
    */
-  async of({ name, note = '', timeoutMs = this.#host.timeoutMs, signal }: WriteOptions): Promise<Asked> {
+  async of({ name, note = '', timeoutMs = this.#host.timeoutMs, signal }: WriteCallOptions): Promise<ResolvedMetadata> {
     const { clock } = this.#host.context
     const remark = { client: this.#client, note }
     check(remark)
-    if (this.#isKept) return { remark, timeoutMs }
+    if (this.#isSupported) return { annotation: remark, timeoutMs }
     const untilMs = clock.now() + timeoutMs
     let failure: ClientError | undefined
-    const mustAsk = (): boolean => !this.#isKept && (note !== '' || clock.now() >= this.#askAgainAtMs)
-    while (mustAsk() && !isAborted(signal)) {
-      const isOwn = this.#question === undefined
-      this.#question ??= this.#ask(name, timeoutMs)
-      failure = await this.#answerTo(this.#question, isOwn ? undefined : untilMs, signal)
+    const mustProbe = (): boolean => !this.#isSupported && (note !== '' || clock.now() >= this.#nextProbeAtMs)
+    while (mustProbe() && !isAborted(signal)) {
+      const isOwn = this.#probe === undefined
+      this.#probe ??= this.#probeVersion(name, timeoutMs)
+      failure = await this.#awaitProbe(this.#probe, isOwn ? undefined : untilMs, signal)
       // A probe started by another write may have had a shorter timeout, so try again.
       if (isOwn || clock.now() >= untilMs) break
     }
@@ -81,14 +81,14 @@ export class Remarks {
     // The probe has already retried until the deadline. Sending the write now could apply it without its author.
     if (failure?.retryable === true) throw failure
     // The write itself reports the abort.
-    if (isAborted(signal)) return { remark: undefined, timeoutMs: Math.max(1, leftMs) }
-    if (leftMs < 1) throw failure ?? tooLate(name, timeoutMs)
-    if (this.#isKept) return { remark, timeoutMs: leftMs }
-    if (note !== '') throw failure ?? refusal('UPGRADE_PENDING', `${name} was refused: ${NOT_YET}`)
-    return { remark: undefined, timeoutMs: leftMs }
+    if (isAborted(signal)) return { annotation: undefined, timeoutMs: Math.max(1, leftMs) }
+    if (leftMs < 1) throw failure ?? timeoutError(name, timeoutMs)
+    if (this.#isSupported) return { annotation: remark, timeoutMs: leftMs }
+    if (note !== '') throw failure ?? argumentError('UPGRADE_PENDING', `${name} was refused: ${UPGRADE_HINT}`)
+    return { annotation: undefined, timeoutMs: leftMs }
   }
 
-  async #ask(name: string, timeoutMs: number): Promise<ClientError | undefined> {
+  async #probeVersion(name: string, timeoutMs: number): Promise<ClientError | undefined> {
     const { context } = this.#host
     const call = new Call(
       context,
@@ -97,21 +97,21 @@ export class Remarks {
     )
     try {
       const clusterVersion = await this.#host.track(call)
-      this.#isKept = clusterVersion >= HISTORY_VERSION
-      this.#askAgainAtMs = context.clock.now() + this.#pauseMs
-      this.#pauseMs = Math.min(ASK_AGAIN.msMax, 2 * this.#pauseMs)
+      this.#isSupported = clusterVersion >= HISTORY_VERSION
+      this.#nextProbeAtMs = context.clock.now() + this.#pauseMs
+      this.#pauseMs = Math.min(REPROBE.msMax, 2 * this.#pauseMs)
       return undefined
     } catch (error) {
       if (!(error instanceof ClientError)) throw error
       return error
     } finally {
-      this.#question = undefined
+      this.#probe = undefined
     }
   }
 
   /** Waits for the probe. Resolves early at `untilMs` or when the signal is aborted. */
-  #answerTo(
-    question: Promise<ClientError | undefined>,
+  #awaitProbe(
+    probe: Promise<ClientError | undefined>,
     untilMs: number | undefined,
     signal: AbortSignal | undefined,
   ): Promise<ClientError | undefined> {
@@ -124,7 +124,7 @@ export class Remarks {
       }
       const timer = untilMs === undefined ? undefined : clock.after(Math.max(0, untilMs - clock.now()), () => end())
       const unlisten = signal && abortListeners.add(signal, () => end())
-      question.then(end, reject)
+      probe.then(end, reject)
     })
   }
 }
@@ -134,34 +134,36 @@ function parseSettledVersion(response: TransportResponse): number {
   const { clusterVersion, bootstrapping } = parseCluster(response)
   if (bootstrapping !== true) return clusterVersion
   const message = 'the new cluster is still starting; check that all of its initial members are running'
-  throw new FailedAnswer({ kind: 'NO_LEADER', code: 'NO_LEADER', outcome: 'not-applied', retryable: true, message })
+  throw new ResponseError({ kind: 'NO_LEADER', code: 'NO_LEADER', outcome: 'not-applied', retryable: true, message })
 }
 
 const isAborted = (signal: AbortSignal | undefined): boolean => signal?.aborted === true
 
-const NOT_YET = 'notes are kept once the upgrade of the cluster is finished: quorate upgrade finish'
+const UPGRADE_HINT = 'notes are kept once the upgrade of the cluster is finished: quorate upgrade finish'
 
-const tooLate = (name: string, timeoutMs: number): ClientError =>
+const timeoutError = (name: string, timeoutMs: number): ClientError =>
   new ClientError('TIMEOUT', `${name} failed: no answer within ${timeoutMs} ms`, {
     outcome: 'not-applied',
     retryable: true,
   })
 
-function check(remark: Remark): void {
+function check(remark: ChangeAnnotation): void {
   try {
-    checkRemark(remark)
+    checkAnnotation(remark)
   } catch (error) {
     if (!(error instanceof DecodeError)) throw error
-    throw refusal('BAD_PARAMETER', error.message)
+    throw argumentError('BAD_PARAMETER', error.message)
   }
 }
 
 /** Returns whether the command appears in the history. */
-export const changesKeys = (command: ClientCommand): command is Extract<ClientCommand, { readonly remark?: Remark }> =>
+export const changesKeys = (
+  command: ClientCommand,
+): command is Extract<ClientCommand, { readonly annotation?: ChangeAnnotation }> =>
   isKeyCommand(command) || command.op === 'lease-revoke'
 
 /** Returns the metadata as query parameters. */
-export const remarkQuery = ({ client, note }: Remark): string[] =>
+export const metadataQuery = ({ client, note }: ChangeAnnotation): string[] =>
   Object.entries({ client, note }).flatMap(([name, text]) =>
     text === '' ? [] : [`${name}=${encodeURIComponent(text)}`],
   )

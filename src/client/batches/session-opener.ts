@@ -4,25 +4,25 @@ import { encodeBatchRequest } from '../../api/batch-codec.ts'
 import type { ClientCommand } from '../../api/commands.ts'
 import type { CommandResult } from '../../api/command-results.ts'
 import { ERRORS } from '../../api/errors.ts'
-import { FailedAnswer, unexpected } from '../network/answers.ts'
+import { ResponseError, unexpected } from '../network/answers.ts'
 import { Call } from '../network/call.ts'
 import { ClientError } from '../values/client-error.ts'
-import { batchRequest, commandAnswers, failureOfAnswer } from './batch-request.ts'
+import { batchRequest, parseCommandOutcomes, failureOfItem } from './batch-request.ts'
 import type { CallHost } from '../network/call-host.ts'
 import { randomId } from '../values/random-id.ts'
-import type { HttpRequest } from '../network/requests.ts'
-import { refusalError } from '../values/refusals.ts'
-import { Session, SESSION } from './session.ts'
+import type { ClientRequest } from '../network/requests.ts'
+import { rejectionError } from '../values/refusals.ts'
+import { ClientSession, SESSION } from './session.ts'
 import type { TransportResponse } from '../network/transport.ts'
 
 /** Timeout for closing the session. If closing fails, the session expires on its own. */
-const LEAVE_MS_MAX = 500
+const CLOSE_MS_MAX = 500
 
 export class SessionOpener {
   readonly #host: CallHost
   readonly #onFull: (rejection: CommandResult) => void
-  #session: Session | undefined
-  #opening: Call<Session> | undefined
+  #session: ClientSession | undefined
+  #opening: Call<ClientSession> | undefined
 
   /** `onFull` is called for each attempt that the store rejects because it has too many sessions. */
   constructor(host: CallHost, onFull: (rejection: CommandResult) => void) {
@@ -31,7 +31,7 @@ export class SessionOpener {
   }
 
   /** The session for new writes, or undefined if one must be opened. */
-  get session(): Session | undefined {
+  get session(): ClientSession | undefined {
     if (this.#session?.isUsable(this.#host.context.clock.now()) === false) this.#session = undefined
     return this.#session
   }
@@ -54,12 +54,12 @@ export class SessionOpener {
   }
 
   /** Cancels the request that opens a session, once no write is waiting for it. */
-  giveUp(): void {
+  cancelOpening(): void {
     this.#opening?.close()
   }
 
   /** Discards a session that has expired in the store. */
-  lost(session: Session): void {
+  lost(session: ClientSession): void {
     if (this.#session === session) this.#session = undefined
   }
 
@@ -68,16 +68,16 @@ export class SessionOpener {
     const session = this.session
     if (session === undefined) return
     this.#session = undefined
-    const request = sessionRequest('close', () => ({ op: 'session-close', session: session.id }), ignoreAnswer)
+    const request = sessionRequest('close', () => ({ op: 'session-close', session: session.id }), ignoreResponse)
     try {
-      await new Call(this.#host.context, request, { timeoutMs: LEAVE_MS_MAX, signal: undefined }).run()
+      await new Call(this.#host.context, request, { timeoutMs: CLOSE_MS_MAX, signal: undefined }).run()
     } catch (error) {
       // The session expires on its own.
       if (!(error instanceof ClientError)) throw error
     }
   }
 
-  #openRequest(): HttpRequest<Session> {
+  #openRequest(): ClientRequest<ClientSession> {
     const { context, prng } = this.#host
     let id = ''
     let sentAtMs = 0
@@ -88,25 +88,25 @@ export class SessionOpener {
       return { op: 'session-open', session: id, ttlMs: SESSION.ttlMs }
     }
     return sessionRequest('opening a session', command, (response) => {
-      const answer = commandAnswers(response, 1)[0]!
-      if (answer.kind === 'error') throw new FailedAnswer(failureOfAnswer(answer))
-      if (answer.result.kind === 'refused') {
-        if (answer.result.reason === 'too-many-sessions') this.#onFull(answer.result)
-        const { code, message, outcome, retryable, details } = refusalError('a session', answer.result.reason, 1)
+      const item = parseCommandOutcomes(response, 1)[0]!
+      if (item.kind === 'error') throw new ResponseError(failureOfItem(item))
+      if (item.result.kind === 'refused') {
+        if (item.result.reason === 'too-many-sessions') this.#onFull(item.result)
+        const { code, message, outcome, retryable, details } = rejectionError('a session', item.result.reason, 1)
         if (!(code in ERRORS)) throw unexpected(response, message)
-        throw new FailedAnswer({ kind: code as keyof typeof ERRORS, code, message, outcome, retryable, details })
+        throw new ResponseError({ kind: code as keyof typeof ERRORS, code, message, outcome, retryable, details })
       }
-      if (answer.result.kind !== 'session' || answer.result.session !== id)
+      if (item.result.kind !== 'session' || item.result.session !== id)
         throw unexpected(response, 'the opening of a session was answered with another result')
-      return new Session(id, sentAtMs)
+      return new ClientSession(id, sentAtMs)
     })
   }
 }
 
-const ignoreAnswer = (): void => {}
+const ignoreResponse = (): void => {}
 
 const sessionRequest = <T>(
   name: string,
   command: () => ClientCommand,
   parse: (response: TransportResponse) => T,
-): HttpRequest<T> => batchRequest({ name, kind: 'repeatable', body: () => encodeBatchRequest([command()]), parse })
+): ClientRequest<T> => batchRequest({ name, kind: 'repeatable', body: () => encodeBatchRequest([command()]), parse })

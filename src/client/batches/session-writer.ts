@@ -7,51 +7,51 @@ import { encodeBatchRequest } from '../../api/batch-codec.ts'
 import type { ClientCommand } from '../../api/commands.ts'
 import type { CommandResult } from '../../api/command-results.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
-import { FailedAnswer } from '../network/answers.ts'
-import type { Failure } from '../network/answers.ts'
+import { ResponseError } from '../network/answers.ts'
+import type { AttemptFailure } from '../network/answers.ts'
 import {
   BATCH_BYTES_MAX,
   batchRequest,
-  carrierOf,
+  trackBatch,
   checkCommand,
-  commandAnswers,
-  failureOfAnswer,
+  parseCommandOutcomes,
+  failureOfItem,
   worseOf,
 } from './batch-request.ts'
 import { Call } from '../network/call.ts'
 import { ClientError } from '../values/client-error.ts'
-import type { CallHost, WriteOptions } from '../network/call-host.ts'
+import type { CallHost, WriteCallOptions } from '../network/call-host.ts'
 import { Deadlines } from '../network/deadlines.ts'
-import { Gate } from './gate.ts'
-import type { HttpRequest } from '../network/requests.ts'
+import { BatchLimiter } from './gate.ts'
+import type { ClientRequest } from '../network/requests.ts'
 import { isWaiting } from './pending-call.ts'
-import type { Gatherer } from './pending-call.ts'
+import type { Batcher } from './pending-call.ts'
 import { PendingWrite } from './pending-write.ts'
-import type { Written } from './pending-write.ts'
+import type { WriteOutcome } from './pending-write.ts'
 import { SessionOpener } from './session-opener.ts'
-import type { Session } from './session.ts'
+import type { ClientSession } from './session.ts'
 import { microtask } from '../../lib/microtask.ts'
 
 const REQUESTS_MAX = 8
 /** Maximum session overhead per command: a tag byte, an ID and two varints. */
 const NUMBER_BYTES_MAX = 1 + 8 + 2 * 8
 
-export class SessionWriter implements Gatherer<PendingWrite> {
+export class SessionWriter implements Batcher<PendingWrite> {
   readonly #host: CallHost
   readonly #opener: SessionOpener
   /** Writes that have not been sent, in order. */
   #queue: PendingWrite[] = []
   /** True if the queue contains settled writes. */
-  #hasLeavers = false
+  #hasSettled = false
   readonly #all: Deadlines<PendingWrite>
-  readonly #gate: Gate
-  #isPlanned = false
+  readonly #limiter: BatchLimiter
+  #isScheduled = false
 
   constructor(host: CallHost) {
     this.#host = host
     this.#opener = new SessionOpener(host, (rejection) => this.#onFull(rejection))
     this.#all = new Deadlines(host.context.clock)
-    this.#gate = new Gate(host.context.clock, REQUESTS_MAX, () => this.#plan())
+    this.#limiter = new BatchLimiter(host.context.clock, REQUESTS_MAX, () => this.#schedule())
   }
 
   /** Number of unsettled writes. */
@@ -60,28 +60,28 @@ export class SessionWriter implements Gatherer<PendingWrite> {
   }
 
   /** Adds a write to a batch. `calledAtMs` is set if the call was queued first. */
-  write(command: ClientCommand, options: WriteOptions, madeAtMs?: number): Promise<Written> {
+  write(command: ClientCommand, options: WriteCallOptions, calledAtMs?: number): Promise<WriteOutcome> {
     const { context, timeoutMs } = this.#host
     const { name, signal } = options
     const bytes = checkCommand(command)
     const pending = new PendingWrite(
       command,
-      { name, signal, bytes, timeoutMs: options.timeoutMs ?? timeoutMs, madeAtMs },
+      { name, signal, bytes, timeoutMs: options.timeoutMs ?? timeoutMs, calledAtMs },
       context,
     )
     if (pending.isSettled) return pending.promise
     pending.join(this)
     this.#all.add(pending)
     this.#queue.push(pending)
-    this.#plan()
+    this.#schedule()
     return pending.promise
   }
 
   settled(pending: PendingWrite): void {
     this.#all.delete(pending)
-    if (pending.carrier === undefined) this.#hasLeavers = true
+    if (pending.batchInFlight === undefined) this.#hasSettled = true
     this.#host.ended()
-    if (this.#all.size === 0) this.#opener.giveUp()
+    if (this.#all.size === 0) this.#opener.cancelOpening()
   }
 
   /** Rejects all writes with CLOSED. */
@@ -95,26 +95,26 @@ export class SessionWriter implements Gatherer<PendingWrite> {
   }
 
   /** Schedules a send for the end of this turn of the event loop. */
-  #plan(): void {
-    if (this.#isPlanned || this.#queue.length === 0) return
-    this.#isPlanned = true
+  #schedule(): void {
+    if (this.#isScheduled || this.#queue.length === 0) return
+    this.#isScheduled = true
     microtask(() => {
-      this.#isPlanned = false
+      this.#isScheduled = false
       this.#send()
     })
   }
 
   #send(): void {
     // Filter only when needed, because thousands of writes may be waiting for the limiter.
-    if (this.#hasLeavers) this.#queue = this.#queue.filter(isWaiting)
-    this.#hasLeavers = false
+    if (this.#hasSettled) this.#queue = this.#queue.filter(isWaiting)
+    this.#hasSettled = false
     if (this.#queue.length === 0) return
     const session = this.#opener.session
     if (session === undefined) {
       void this.#open()
       return
     }
-    while (this.#queue.length > 0 && session.hasRoom && this.#gate.enter()) {
+    while (this.#queue.length > 0 && session.hasCapacity && this.#limiter.enter()) {
       void this.#sendBatch(session, this.#takeBatch(session))
     }
   }
@@ -129,7 +129,7 @@ export class SessionWriter implements Gatherer<PendingWrite> {
       // Writes queued in the meantime may have later deadlines, so they get another attempt.
       for (const pending of waiting) pending.failUnsent(error)
     }
-    this.#plan()
+    this.#schedule()
   }
 
   /** Coordination writes do not wait for a free session. ClientCore sends them without one. */
@@ -137,39 +137,39 @@ export class SessionWriter implements Gatherer<PendingWrite> {
     for (const pending of this.#queue) if (pending.isCoordination) pending.succeed(rejection)
   }
 
-  #takeBatch(session: Session): PendingWrite[] {
+  #takeBatch(session: ClientSession): PendingWrite[] {
     let bytes = 0
     let count = 0
     for (const pending of this.#queue) {
       bytes += pending.bytes
       const isFull = bytes > BATCH_BYTES_MAX || count === WIRE_LIMITS.batchCommandsMax
-      if (count > 0 && (isFull || !session.hasRoom)) break
+      if (count > 0 && (isFull || !session.hasCapacity)) break
       pending.number(session)
       count++
     }
     return this.#queue.splice(0, count)
   }
 
-  async #sendBatch(session: Session, batch: readonly PendingWrite[]): Promise<void> {
+  async #sendBatch(session: ClientSession, batch: readonly PendingWrite[]): Promise<void> {
     const { context } = this.#host
     let deadlineMs = 0
     for (const { callerDeadlineMs } of batch) deadlineMs = Math.max(deadlineMs, callerDeadlineMs)
     const timeoutMs = deadlineMs - context.clock.now()
     const call = new Call(context, this.#request(session, batch), { timeoutMs, signal: undefined })
-    const carrier = carrierOf(batch.length, () => call.close())
-    for (const pending of batch) pending.carrier = carrier
+    const carrier = trackBatch(batch.length, () => call.close())
+    for (const pending of batch) pending.batchInFlight = carrier
     try {
       await this.#host.track(call)
     } catch (error) {
       if (!(error instanceof ClientError)) throw error
       for (const pending of batch) pending.fail(error)
     } finally {
-      this.#gate.leave()
+      this.#limiter.leave()
     }
   }
 
   /** Builds the request for a batch. Each attempt includes only the unsettled writes. */
-  #request(session: Session, batch: readonly PendingWrite[]): HttpRequest<void> {
+  #request(session: ClientSession, batch: readonly PendingWrite[]): ClientRequest<void> {
     let sent: readonly PendingWrite[] = []
     let sentAtMs = 0
     const { clock } = this.#host.context
@@ -188,15 +188,15 @@ export class SessionWriter implements Gatherer<PendingWrite> {
         )
       },
       parse: (response) => {
-        const answers = commandAnswers(response, sent.length)
+        const outcomes = parseCommandOutcomes(response, sent.length)
         session.used(sentAtMs)
-        let failure: Failure | undefined
-        for (let at = 0; at < answers.length; at++) {
-          const answer = answers[at]!
-          if (answer.kind === 'result') this.#answered(session, sent[at]!, answer.result)
-          else failure = worseOf('repeatable', failure, sent[at]!.attemptFailed(failureOfAnswer(answer)))
+        let failure: AttemptFailure | undefined
+        for (let at = 0; at < outcomes.length; at++) {
+          const outcome = outcomes[at]!
+          if (outcome.kind === 'result') this.#onResult(session, sent[at]!, outcome.result)
+          else failure = worseOf('repeatable', failure, sent[at]!.attemptFailed(failureOfItem(outcome)))
         }
-        if (failure !== undefined) throw new FailedAnswer(failure)
+        if (failure !== undefined) throw new ResponseError(failure)
       },
       onFailure: (failure) => {
         for (const pending of sent) pending.attemptEnded(failure)
@@ -204,7 +204,7 @@ export class SessionWriter implements Gatherer<PendingWrite> {
     })
   }
 
-  #answered(session: Session, pending: PendingWrite, result: CommandResult): void {
+  #onResult(session: ClientSession, pending: PendingWrite, result: CommandResult): void {
     if (result.kind === 'refused' && result.reason === 'session-gone') this.#opener.lost(session)
     pending.succeed(result)
   }

@@ -19,7 +19,7 @@ export const SESSION = {
   windowMax: 900,
 } as const
 
-export class Session {
+export class ClientSession {
   readonly id: SessionId
   /** The lowest unresolved number, or the next number if there is none. */
   #lowest = 1
@@ -42,7 +42,7 @@ export class Session {
     this.#usableUntilMs = Math.max(this.#usableUntilMs, sentAtMs + SESSION.usableMs)
   }
 
-  get hasRoom(): boolean {
+  get hasCapacity(): boolean {
     return this.#next - this.#lowest < SESSION.windowMax
   }
 
@@ -52,7 +52,7 @@ export class Session {
 
   /** Allocates the next sequence number. */
   take(): number {
-    assert(this.hasRoom, 'the session has too many unresolved numbers')
+    assert(this.hasCapacity, 'the session has too many unresolved numbers')
     return this.#next++
   }
 

@@ -1,17 +1,17 @@
 // A FIFO queue for calls beyond `inflightMax`, which applies backpressure to bursts instead of rejecting them. A queued
 // call still honors its timeout and signal.
-import type { Placed } from '../../lib/transient.ts'
+import type { SlotHolder } from '../../lib/transient.ts'
 import type { CallContext } from '../network/call.ts'
-import { ClientError, isRetryableHere } from '../values/client-error.ts'
+import { ClientError, isRetryableClientCode } from '../values/client-error.ts'
 import { Deadlines } from '../network/deadlines.ts'
 
-export interface TurnLimits {
+export interface CallQueueLimits {
   readonly inflightMax: number
   readonly waitingMax: number
 }
 
 /** Starts the call. Its timeout counts from `calledAtMs`. */
-type Begin<T> = (madeAtMs: number) => Promise<T>
+type Begin<T> = (calledAtMs: number) => Promise<T>
 
 interface QueuedCall {
   /** The method name used in error messages, such as `put`. */
@@ -20,9 +20,9 @@ interface QueuedCall {
   readonly signal: AbortSignal | undefined
 }
 
-export class Turns {
+export class CallQueue {
   readonly #context: Pick<CallContext, 'clock' | 'abortListeners'>
-  readonly #limits: TurnLimits
+  readonly #limits: CallQueueLimits
   readonly #inflight: () => number
   /** In arrival order. */
   readonly #waiting = new Set<Waiter>()
@@ -30,7 +30,7 @@ export class Turns {
 
   constructor(
     context: Pick<CallContext, 'clock' | 'abortListeners'>,
-    limits: TurnLimits,
+    limits: CallQueueLimits,
     /** Returns the number of calls in flight. */
     inflight: () => number,
   ) {
@@ -54,7 +54,7 @@ export class Turns {
       const message = `${name} failed: ${inflightMax} calls are in flight (inflightMax), and ${waiting} (waitingMax)`
       return Promise.reject(new ClientError('OVERLOADED', message, { outcome: 'not-applied', retryable: true }))
     }
-    const madeAtMs = clock.now()
+    const calledAtMs = clock.now()
     return new Promise((resolve, reject) => {
       const end = (why: EndOfWait): void => {
         this.#leave(waiter)
@@ -62,13 +62,13 @@ export class Turns {
       }
       const waiter: Waiter = {
         place: -1,
-        deadlineMs: madeAtMs + timeoutMs,
-        late: () => end('TIMEOUT'),
+        deadlineMs: calledAtMs + timeoutMs,
+        onTimeout: () => end('TIMEOUT'),
         interrupt: () => end('CLOSED'),
         begin: () => {
           this.#leave(waiter)
           try {
-            resolve(begin(madeAtMs))
+            resolve(begin(calledAtMs))
           } catch (error) {
             // Arguments are validated when the call starts.
             reject(error)
@@ -102,9 +102,9 @@ export class Turns {
   }
 }
 
-interface Waiter extends Placed {
+interface Waiter extends SlotHolder {
   readonly deadlineMs: number
-  late(): void
+  onTimeout(): void
   interrupt(): void
   begin(): void
   readonly unlisten: (() => void) | undefined
@@ -114,7 +114,7 @@ type EndOfWait = 'TIMEOUT' | 'ABORTED' | 'CLOSED'
 
 /** Creates the error for a call that failed while queued. Nothing was sent, so the outcome is `not-applied`. */
 function endedEarly(code: EndOfWait, { name, timeoutMs, signal }: QueuedCall, inflightMax: number): ClientError {
-  const facts = { outcome: 'not-applied', retryable: code === 'TIMEOUT' || isRetryableHere(code) } as const
+  const facts = { outcome: 'not-applied', retryable: code === 'TIMEOUT' || isRetryableClientCode(code) } as const
   if (code === 'TIMEOUT') {
     const message = `${name} failed: it was queued for ${timeoutMs} ms; this client has reached its limit of ${inflightMax} calls in flight (inflightMax)`
     return new ClientError(code, message, facts)

@@ -2,7 +2,7 @@
 import type { Account, AuthMode, ClusterRight, Grant, Role } from '../../api/auth.ts'
 import { successfulJson } from '../network/answers.ts'
 import type { ClientCore } from '../core.ts'
-import type { HttpRequest } from '../network/requests.ts'
+import type { ClientRequest } from '../network/requests.ts'
 import { ALLOWED, checkOptions } from '../values/option-checks.ts'
 import type { CallOptions } from '../values/options.ts'
 
@@ -113,7 +113,7 @@ export class ClientAuth {
     document?: object,
     endpoint?: string,
   ): Promise<T> {
-    const request: HttpRequest<T> = {
+    const request: ClientRequest<T> = {
       name,
       kind: method === 'GET' ? 'read' : 'write',
       method,

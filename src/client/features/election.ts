@@ -4,10 +4,10 @@ import type { ClientCore } from '../core.ts'
 import { keyString, nameTarget } from '../values/key-path.ts'
 import type { Key } from '../values/key-path.ts'
 import { acquire, leaderOf, leaderRequest, leaveQueue } from './lock.ts'
-import type { Held, Leader, LockOptions } from './lock.ts'
+import type { HeldLock, Leader, LockOptions } from './lock.ts'
 import { ALLOWED, checkOptions } from '../values/option-checks.ts'
 import type { CallOptions } from '../values/options.ts'
-import { streamDocuments, StreamEnd } from '../network/streams.ts'
+import { streamDocuments, StreamLifetime } from '../network/streams.ts'
 
 export type CampaignOptions = LockOptions
 
@@ -20,9 +20,9 @@ export class Leadership {
   /** The fencing token. Each leader has a higher token than the previous one. */
   readonly token: number
   readonly #core: ClientCore
-  readonly #held: Held
+  readonly #held: HeldLock
 
-  constructor(core: ClientCore, name: Key, held: Held) {
+  constructor(core: ClientCore, name: Key, held: HeldLock) {
     this.#core = core
     this.name = name
     this.token = held.token
@@ -92,11 +92,11 @@ export class Election {
   async *observe(options: CallOptions = {}): AsyncGenerator<Leader | undefined, void> {
     checkOptions(options, ALLOWED.call)
     const { signal, timeoutMs = this.#core.timeoutMs } = options
-    const end = new StreamEnd(this.#core, signal)
+    const end = new StreamLifetime(this.#core, signal)
     const path = `/v1/elections/${nameTarget(this.name)}`
     const request = { name: 'observe', path, query: () => ['watch'], signal: end.signal, timeoutMs }
     let last: Leader | undefined
-    let hasTold = false
+    let hasYielded = false
     let highest = 0
     try {
       for await (const { event, leader } of streamDocuments(this.#core, request)) {
@@ -104,10 +104,10 @@ export class Election {
         const next = leader === null ? undefined : leaderOf(leader)
         // After a reconnect, the new node may lag behind the previous one.
         if (next !== undefined && next.token < highest) continue
-        if (hasTold && isSame(next, last)) continue
+        if (hasYielded && isSame(next, last)) continue
         highest = Math.max(highest, next?.token ?? 0)
         last = next
-        hasTold = true
+        hasYielded = true
         yield next
       }
     } finally {

@@ -2,10 +2,10 @@
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { successfulJson, unexpected } from '../network/answers.ts'
 import { readRequest } from '../network/requests.ts'
-import type { HttpRequest } from '../network/requests.ts'
+import type { ClientRequest } from '../network/requests.ts'
 import type { TransportResponse } from '../network/transport.ts'
 import type { ClientCore } from '../core.ts'
-import { ClientError, refusal } from '../values/client-error.ts'
+import { ClientError, argumentError } from '../values/client-error.ts'
 import type { Entry } from '../values/entry.ts'
 import { entryOfJson, isCount, isObject, isTime, keyOfJson, textOf, valueOfJson } from '../values/json.ts'
 import type { JsonObject } from '../values/json.ts'
@@ -99,9 +99,9 @@ export async function* listChanges(
   let left = limit
   let cursor: string | undefined
   do {
-    const place = cursor === undefined ? [] : [`cursor=${encodeURIComponent(cursor)}`]
+    const paging = cursor === undefined ? [] : [`cursor=${encodeURIComponent(cursor)}`]
     const page: ChangePage = await core.run(
-      pageRequest([...query, `limit=${Math.min(left, pageSize)}`, ...place]),
+      pageRequest([...query, `limit=${Math.min(left, pageSize)}`, ...paging]),
       options,
     )
     yield* page.changes
@@ -113,7 +113,7 @@ export async function* listChanges(
 export async function diff(core: ClientCore, keys: PastKeys, options: DiffOptions): Promise<DiffResult> {
   checkOptions(options, ALLOWED.diff)
   if ((options.since as unknown) === undefined)
-    throw refusal('BAD_PARAMETER', 'diff needs the option since: what to compare with')
+    throw argumentError('BAD_PARAMETER', 'diff needs the option since: what to compare with')
   const query = [...keysQuery(keys), ...momentsQuery(options)]
   const read = (paging: readonly string[]): Promise<Paged<DiffResult>> =>
     core.run(readRequest('diff', '/v1/diff', parseDiff, { query: [...query, ...paging] }), options)
@@ -137,24 +137,24 @@ export async function revert(core: ClientCore, keys: PastKeys, options: RevertOp
   checkOptions(isObject(options) ? { ...options, to: undefined } : options, ALLOWED.revert)
   const { to, ifRevision, dryRun, batches, except, note, onProgress } = options
   if ((to as unknown) === undefined)
-    throw refusal('BAD_PARAMETER', 'revert needs the option to: the moment to go back to')
-  const order = {
-    ...keysMember(keys),
+    throw argumentError('BAD_PARAMETER', 'revert needs the option to: the moment to go back to')
+  const document = {
+    ...keysField(keys),
     to: momentText(to),
     ifRevision,
     dryRun,
     batches,
     except,
-    ...core.remarks.members(note),
+    ...core.metadata.members(note),
   }
-  const request = (cursor: string | undefined): HttpRequest<Paged<RevertResult>> => ({
+  const request = (cursor: string | undefined): ClientRequest<Paged<RevertResult>> => ({
     name: 'revert',
     kind: dryRun === true ? 'read' : 'write',
     method: 'POST',
     path: '/v1/revert',
     query: [],
     headers: { 'content-type': 'application/json' },
-    body: () => Buffer.from(JSON.stringify({ ...order, cursor })),
+    body: () => Buffer.from(JSON.stringify({ ...document, cursor })),
     takesTimeout: true,
     parse: parseRevert,
   })
@@ -204,7 +204,7 @@ const isKey = (keys: PastKeys): keys is Key => typeof keys === 'string' || keys 
 function singleOf(keys: PastKeys): Key | undefined {
   if (isKey(keys)) return keys
   if (typeof keys !== 'object' || (keys as unknown) === null)
-    throw refusal('BAD_PARAMETER', 'the first argument must be a key, { prefix }, or { from, to }')
+    throw argumentError('BAD_PARAMETER', 'the first argument must be a key, { prefix }, or { from, to }')
   if (!('key' in keys)) {
     checkOptions(keys, ALLOWED.range)
     return undefined
@@ -220,21 +220,21 @@ function keysQuery(keys: PastKeys): string[] {
   return [keyParameter('key', key)]
 }
 
-function keysMember(keys: PastKeys): object {
+function keysField(keys: PastKeys): object {
   const key = singleOf(keys)
   if (key !== undefined) {
     keyString(key)
-    return member('key', key)
+    return keyField('key', key)
   }
   const { prefix, from, to } = keys as RangeOptions
   if (prefix === undefined || from !== undefined || to !== undefined)
-    throw refusal('BAD_PARAMETER', "revert takes a key or { prefix }; use prefix: '' for all keys")
+    throw argumentError('BAD_PARAMETER', "revert takes a key or { prefix }; use prefix: '' for all keys")
   boundString(prefix)
-  return member('prefix', prefix)
+  return keyField('prefix', prefix)
 }
 
 /** Binary keys are sent in base64url. */
-const member = (name: string, key: Key): object =>
+const keyField = (name: string, key: Key): object =>
   typeof key === 'string' ? { [name]: key } : { [`${name}64`]: Buffer.from(key).toString('base64url') }
 
 const momentsQuery = (options: {
@@ -255,7 +255,7 @@ interface ChangePage {
   readonly cursor: string | undefined
 }
 
-const pageRequest = (query: readonly string[]): HttpRequest<ChangePage> =>
+const pageRequest = (query: readonly string[]): ClientRequest<ChangePage> =>
   readRequest('history', '/v1/history', parsePage, { query })
 
 function parsePage(response: TransportResponse): ChangePage {

@@ -1,10 +1,10 @@
 // Reads the remaining TTL and the keys of leases.
 import { successfulJson, unexpected } from '../network/answers.ts'
 import type { ClientCore } from '../core.ts'
-import { isCount, isObject, isTexts, keyOfJson } from '../values/json.ts'
+import { isCount, isObject, isStringArray, keyOfJson } from '../values/json.ts'
 import type { Key } from '../values/key-path.ts'
 import { readRequest } from '../network/requests.ts'
-import type { HttpRequest } from '../network/requests.ts'
+import type { ClientRequest } from '../network/requests.ts'
 import type { CallOptions } from '../values/options.ts'
 import type { TransportResponse } from '../network/transport.ts'
 
@@ -39,7 +39,7 @@ export async function allLeases(core: ClientCore, options: CallOptions): Promise
   return found
 }
 
-function pageRequest(after: string | undefined): HttpRequest<LeasePage> {
+function pageRequest(after: string | undefined): ClientRequest<LeasePage> {
   const query = after === undefined ? [] : [`cursor=${encodeURIComponent(after)}`]
   return readRequest('lease', '/v1/leases', (response) => parsePage(response, after), { query })
 }
@@ -53,11 +53,11 @@ function parsePage(response: TransportResponse, after: string | undefined): Leas
   return { leases: page, cursor: more === true ? (cursor as string) : undefined }
 }
 
-export const leaseRequest = (id: string): HttpRequest<LeaseInfo> =>
+export const leaseRequest = (id: string): ClientRequest<LeaseInfo> =>
   readRequest('lease', `/v1/leases/${id}`, (response) => {
     const body = successfulJson(response)
     const { keys, keys64 = [] } = body
-    if (!isTexts(keys) || !isTexts(keys64)) throw unexpected(response, 'the body has no "keys"')
+    if (!isStringArray(keys) || !isStringArray(keys64)) throw unexpected(response, 'the body has no "keys"')
     const others = keys64.flatMap((key64) => keyOfJson({ key64 }) ?? [])
     return { ...summaryOf(response, body), keys: [...keys, ...others] }
   })

@@ -1,9 +1,9 @@
 // Leases with automatic keep-alives. The client considers a lease lost once 90% of its TTL has passed since the last
 // successful request was sent, so the lease's signal is aborted before the store can expire it.
 import { WIRE_LIMITS } from '../../api/limits.ts'
-import { ClientError, refusal } from '../values/client-error.ts'
-import { wrongResult } from '../values/refusals.ts'
-import type { Answer, ClientCore } from '../core.ts'
+import { ClientError, argumentError } from '../values/client-error.ts'
+import { unexpectedResultError } from '../values/refusals.ts'
+import type { AcceptedResult, ClientCore } from '../core.ts'
 import type { ClientClock } from '../network/transport.ts'
 import { ALLOWED, checkOptions } from '../values/option-checks.ts'
 import type { CallOptions } from '../values/options.ts'
@@ -14,7 +14,7 @@ export interface LeaseOptions extends CallOptions {
   readonly ttlMs: number
 }
 
-const KEEPING = {
+const KEEP_ALIVE = {
   /** Maximum interval between keep-alives. It prevents timer overflow and ensures that a lost lease is detected. */
   everyMsMax: 600_000,
   /** Bounds on the delay after a failed keep-alive, which is 5% of the TTL. */
@@ -32,7 +32,7 @@ export class Lease {
   readonly ttlMs: number
   readonly #core: ClientCore
   readonly #controller = new AbortController()
-  readonly #leave: () => void
+  readonly #unregister: () => void
   /** The time after which the lease is considered lost. */
   #expiresMs: number
   #expiry: { cancel(): void } | undefined
@@ -44,11 +44,11 @@ export class Lease {
     this.id = id
     this.ttlMs = ttlMs
     this.#expiresMs = sentAtMs + ttlMs * 0.9
-    this.#leave = core.accompany({
+    this.#unregister = core.register({
       close: () => this.#end('the client was closed; the lease expires after its time to live'),
     })
-    this.#planExpiry()
-    this.#planRenewal(sentAtMs + Math.min(ttlMs / 3, KEEPING.everyMsMax))
+    this.#scheduleExpiry()
+    this.#scheduleRenewal(sentAtMs + Math.min(ttlMs / 3, KEEP_ALIVE.everyMsMax))
   }
 
   /** Aborted when the lease is revoked, and when it may be lost, before the store can expire it. */
@@ -81,15 +81,15 @@ export class Lease {
   }
 
   /** Schedules the local expiry. If a response took longer than the TTL, the lease expires immediately. */
-  #planExpiry(): void {
+  #scheduleExpiry(): void {
     const { clock } = this.#core.context
     this.#expiry?.cancel()
     const leftMs = this.#expiresMs - clock.now()
     if (leftMs <= 0) return this.#end('no keep-alive of the lease succeeded in time')
-    this.#expiry = whileHeld(clock, Math.min(leftMs, KEEPING.everyMsMax), () => this.#planExpiry())
+    this.#expiry = whileHeld(clock, Math.min(leftMs, KEEP_ALIVE.everyMsMax), () => this.#scheduleExpiry())
   }
 
-  #planRenewal(atMs: number): void {
+  #scheduleRenewal(atMs: number): void {
     if (this.signal.aborted) return
     const { clock } = this.#core.context
     this.#renewal?.cancel()
@@ -104,13 +104,16 @@ export class Lease {
       const result = await keepAlive(this.#core, this.id, { timeoutMs, signal: this.signal })
       this.#expiresMs = Math.max(this.#expiresMs, sentAtMs + result.ttlMs * 0.9)
       if (this.signal.aborted) return
-      this.#planExpiry()
-      this.#planRenewal(sentAtMs + Math.min(result.ttlMs / 3, KEEPING.everyMsMax))
+      this.#scheduleExpiry()
+      this.#scheduleRenewal(sentAtMs + Math.min(result.ttlMs / 3, KEEP_ALIVE.everyMsMax))
     } catch (error) {
       if (this.signal.aborted) return
       if (!(error instanceof ClientError)) throw error
       if (error.code === 'LEASE_NOT_FOUND') this.#end('the lease does not exist any more', error)
-      else this.#planRenewal(clock.now() + Math.min(KEEPING.againMsMax, Math.max(KEEPING.againMsMin, this.ttlMs / 20)))
+      else
+        this.#scheduleRenewal(
+          clock.now() + Math.min(KEEP_ALIVE.againMsMax, Math.max(KEEP_ALIVE.againMsMin, this.ttlMs / 20)),
+        )
     }
   }
 
@@ -118,7 +121,7 @@ export class Lease {
     if (this.signal.aborted) return
     this.#expiry?.cancel()
     this.#renewal?.cancel()
-    this.#leave()
+    this.#unregister()
     const facts = { outcome: 'not-applied', retryable: false, cause } as const
     this.#controller.abort(new ClientError('LEASE_NOT_FOUND', why, facts))
   }
@@ -131,13 +134,14 @@ const whileHeld = (clock: ClientClock, delayMs: number, callback: () => void): {
 export async function grantLease(core: ClientCore, options: LeaseOptions): Promise<Lease> {
   checkOptions(options, ALLOWED.lease)
   const { ttlMs } = options
-  if (ttlMs === undefined) throw refusal('BAD_PARAMETER', 'the option ttlMs is missing: a lease needs a time to live')
-  const leavePlace = core.accompany({ close: () => {} })
+  if (ttlMs === undefined)
+    throw argumentError('BAD_PARAMETER', 'the option ttlMs is missing: a lease needs a time to live')
+  const releaseSlot = core.register({ close: () => {} })
   try {
     const { lease, sentAtMs } = await grant(core, { ...options, ttlMs })
-    return heldLease(core, { lease, ttlMs, sentAtMs, leavePlace })
+    return heldLease(core, { lease, ttlMs, sentAtMs, releaseSlot })
   } finally {
-    leavePlace()
+    releaseSlot()
   }
 }
 
@@ -163,12 +167,12 @@ export interface GrantedLease {
   readonly ttlMs: number
   readonly sentAtMs: number
   /** Releases the resource slot that was reserved for the request. The lease registers its own. */
-  readonly leavePlace: () => void
+  readonly releaseSlot: () => void
 }
 
 /** Creates the Lease for a successful grant. Throws LEASE_NOT_FOUND if the response took longer than the TTL. */
-export function heldLease(core: ClientCore, { lease: id, ttlMs, sentAtMs, leavePlace }: GrantedLease): Lease {
-  leavePlace()
+export function heldLease(core: ClientCore, { lease: id, ttlMs, sentAtMs, releaseSlot }: GrantedLease): Lease {
+  releaseSlot()
   const lease = new Lease(core, id, ttlMs, sentAtMs)
   if (!lease.signal.aborted) return lease
   throw new ClientError('LEASE_NOT_FOUND', 'the lease expired before the answer came', {
@@ -185,11 +189,11 @@ export async function keepAlive(
   core: ClientCore,
   lease: string,
   options: CallOptions,
-): Promise<Extract<Answer, { kind: 'lease' }>> {
+): Promise<Extract<AcceptedResult, { kind: 'lease' }>> {
   const result = await core.write(
     { op: 'lease-keep-alive', lease },
     { ...options, name: 'keepAlive', isRepeatable: true, isUrgent: true },
   )
-  if (result.kind !== 'lease') throw wrongResult('keepAlive', result)
+  if (result.kind !== 'lease') throw unexpectedResultError('keepAlive', result)
   return result
 }

@@ -2,14 +2,14 @@
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { requiredNumber, successfulJson, unexpected } from '../network/answers.ts'
 import { rangeOf } from '../values/commands.ts'
-import { refusal } from '../values/client-error.ts'
+import { argumentError } from '../values/client-error.ts'
 import type { ClientCore } from '../core.ts'
 import type { Entry } from '../values/entry.ts'
-import { entryOfJson, isCount, isObject, isTexts, keyOfJson } from '../values/json.ts'
+import { entryOfJson, isCount, isObject, isStringArray, keyOfJson } from '../values/json.ts'
 import { boundString } from '../values/key-path.ts'
 import type { Key } from '../values/key-path.ts'
 import { freshness, readRequest } from '../network/requests.ts'
-import type { HttpRequest } from '../network/requests.ts'
+import type { ClientRequest } from '../network/requests.ts'
 import type { CountOptions, ListOptions, PageOptions, RangeOptions } from '../values/options.ts'
 import type { TransportResponse } from '../network/transport.ts'
 
@@ -23,10 +23,13 @@ export interface Page {
   readonly cursor: string | undefined
 }
 
-export function pageRequest(options: PageOptions): HttpRequest<Page> {
+export function pageRequest(options: PageOptions): ClientRequest<Page> {
   const { limit, cursor, reverse, keysOnly, separator, revision } = options
   if (limit !== undefined && limit > WIRE_LIMITS.pageEntriesMax)
-    throw refusal('BAD_PARAMETER', `a page has at most ${WIRE_LIMITS.pageEntriesMax} entries; use list() to read more`)
+    throw argumentError(
+      'BAD_PARAMETER',
+      `a page has at most ${WIRE_LIMITS.pageEntriesMax} entries; use list() to read more`,
+    )
   const query = rangeQuery(options)
   if (limit !== undefined) query.push(`limit=${limit}`)
   if (cursor !== undefined) query.push(`cursor=${encodeURIComponent(cursor)}`)
@@ -41,7 +44,7 @@ export function pageRequest(options: PageOptions): HttpRequest<Page> {
   })
 }
 
-export function countRequest(options: CountOptions): HttpRequest<number> {
+export function countRequest(options: CountOptions): ClientRequest<number> {
   const query = [...rangeQuery(options), 'countOnly']
   if (options.revision !== undefined) query.push(`revision=${options.revision}`)
   query.push(...freshness(options))
@@ -86,7 +89,7 @@ function parsePage(response: TransportResponse, keysOnly: boolean): Page {
     }),
     prefixes: [
       ...texts(response, prefixes).map((key) => keyOfJson({ key })!),
-      ...texts(response, prefixes64).map((key64) => keyOfJson({ key64 }) ?? refuseText(response)),
+      ...texts(response, prefixes64).map((key64) => keyOfJson({ key64 }) ?? rejectPrefixes(response)),
     ],
     revision,
     cursor: more ? (cursor as string) : undefined,
@@ -94,10 +97,10 @@ function parsePage(response: TransportResponse, keysOnly: boolean): Page {
 }
 
 function texts(response: TransportResponse, list: unknown): string[] {
-  return isTexts(list) ? list : refuseText(response)
+  return isStringArray(list) ? list : rejectPrefixes(response)
 }
 
-const refuseText = (response: TransportResponse): never => {
+const rejectPrefixes = (response: TransportResponse): never => {
   throw unexpected(response, 'its "prefixes" are not a list of texts')
 }
 

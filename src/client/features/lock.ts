@@ -5,7 +5,7 @@ import { WIRE_LIMITS } from '../../api/limits.ts'
 import type { LockKind } from '../../api/commands.ts'
 import { asBuffer } from '../../lib/bytes.ts'
 import { successfulJson, unexpected } from '../network/answers.ts'
-import { ClientError, refusal } from '../values/client-error.ts'
+import { ClientError, argumentError } from '../values/client-error.ts'
 import type { ClientCore } from '../core.ts'
 import { decodeText } from '../values/entry.ts'
 import { isCount, isObject, valueOfJson } from '../values/json.ts'
@@ -14,11 +14,11 @@ import type { Key } from '../values/key-path.ts'
 import { heldLease, keepAlive } from './lease.ts'
 import type { GrantedLease, Lease } from './lease.ts'
 import { readRequest } from '../network/requests.ts'
-import type { HttpRequest } from '../network/requests.ts'
+import type { ClientRequest } from '../network/requests.ts'
 import type { CallOptions } from '../values/options.ts'
 import { pause } from '../network/pause.ts'
 import { randomId } from '../values/random-id.ts'
-import { pauseMs } from '../network/retry-policy.ts'
+import { backoffMs } from '../network/retry-policy.ts'
 import type { TransportResponse } from '../network/transport.ts'
 
 export interface LockOptions extends CallOptions {
@@ -37,7 +37,7 @@ export const LOCK_TTL_MS_DEFAULT = 15_000
 const OWNER_BYTES_MAX = 200
 
 /** The head of a queue, which holds the lock. */
-export interface Held {
+export interface HeldLock {
   readonly token: number
   readonly lease: Lease
 }
@@ -52,7 +52,7 @@ export class Lock {
   readonly #core: ClientCore
   readonly #lease: Lease
 
-  constructor(core: ClientCore, name: Key, held: Held) {
+  constructor(core: ClientCore, name: Key, held: HeldLock) {
     this.#core = core
     this.name = name
     this.token = held.token
@@ -104,25 +104,25 @@ async function unlock(core: ClientCore, { kind, name }: Queue, token: number, op
 type QueueOptions = LockOptions & { readonly value?: Uint8Array }
 
 /** Joins the queue and waits to reach its head. Rejects with LOCKED after `waitMs`. */
-export async function acquire(core: ClientCore, queue: Queue, options: QueueOptions): Promise<Held> {
+export async function acquire(core: ClientCore, queue: Queue, options: QueueOptions): Promise<HeldLock> {
   // Reserve the resource slot first, so that an acquired lock cannot exceed the client's limit.
-  const leavePlace = core.accompany({ close: () => {} })
+  const releaseSlot = core.register({ close: () => {} })
   try {
-    return await queueUp(core, queue, { ...options, leavePlace })
+    return await enqueue(core, queue, { ...options, releaseSlot })
   } finally {
-    leavePlace()
+    releaseSlot()
   }
 }
 
-async function queueUp(
+async function enqueue(
   core: ClientCore,
   queue: Queue,
-  options: QueueOptions & Pick<GrantedLease, 'leavePlace'>,
-): Promise<Held> {
+  options: QueueOptions & Pick<GrantedLease, 'releaseSlot'>,
+): Promise<HeldLock> {
   const { clock, prng } = core.context
   const { ttlMs = LOCK_TTL_MS_DEFAULT, waitMs = WIRE_LIMITS.waitMsMax, timeoutMs = core.timeoutMs, signal } = options
   if (Buffer.byteLength(options.owner ?? '') > OWNER_BYTES_MAX)
-    throw refusal('BAD_PARAMETER', `the option owner must have at most ${OWNER_BYTES_MAX} bytes`)
+    throw argumentError('BAD_PARAMETER', `the option owner must have at most ${OWNER_BYTES_MAX} bytes`)
   const untilMs = clock.now() + waitMs
   for (let attempt = 0; ; attempt++) {
     // Each attempt has a unique owner name, which identifies its queue position if it is orphaned.
@@ -132,22 +132,22 @@ async function queueUp(
     try {
       const request = lockRequest(queue, { ttlMs, waitMs: leftMs, owner, timeoutMs, value: options.value })
       const { token, lease } = await core.run(request, { timeoutMs: leftMs + timeoutMs, signal })
-      return await held(core, { token, lease, ttlMs, sentAtMs, leavePlace: options.leavePlace })
+      return await held(core, { token, lease, ttlMs, sentAtMs, releaseSlot: options.releaseSlot })
     } catch (error) {
       if (!(error instanceof ClientError) || error.outcome !== 'unknown' || signal?.aborted === true) throw error
       if (!error.retryable && error.code !== 'UNEXPECTED_ANSWER' && error.code !== 'LEASE_NOT_FOUND') throw error
-      const isOver = clock.now() >= untilMs
+      const isPastDeadline = clock.now() >= untilMs
       // Once `waitMs` has passed, only the rest of `timeoutMs` is available for cleanup.
-      const releaseMs = isOver ? Math.floor(sentAtMs + leftMs + timeoutMs - clock.now()) : timeoutMs
+      const releaseMs = isPastDeadline ? Math.floor(sentAtMs + leftMs + timeoutMs - clock.now()) : timeoutMs
       if (releaseMs > 0) await releaseOwn(core, queue, owner, { timeoutMs: releaseMs, signal })
-      if (isOver) throw error
-      await pause(core.context, pauseMs(attempt, 0, prng), signal)
+      if (isPastDeadline) throw error
+      await pause(core.context, backoffMs(attempt, 0, prng), signal)
     }
   }
 }
 
 /** Starts the keep-alives. After a long wait the remaining TTL is unknown, so an immediate keep-alive resets it. */
-async function held(core: ClientCore, facts: GrantedLease & { readonly token: number }): Promise<Held> {
+async function held(core: ClientCore, facts: GrantedLease & { readonly token: number }): Promise<HeldLock> {
   const { token, lease, ttlMs } = facts
   const { clock } = core.context
   let { sentAtMs } = facts
@@ -178,9 +178,9 @@ interface LockFacts {
   readonly value: Uint8Array | undefined
 }
 
-function lockRequest(queue: Queue, facts: LockFacts): HttpRequest<{ token: number; lease: string }> {
+function lockRequest(queue: Queue, facts: LockFacts): ClientRequest<{ token: number; lease: string }> {
   const { ttlMs, waitMs, owner, timeoutMs, value } = facts
-  const body = { ttl: `${ttlMs}ms`, wait: `${waitMs}ms`, owner, ...(value === undefined ? {} : valueMember(value)) }
+  const body = { ttl: `${ttlMs}ms`, wait: `${waitMs}ms`, owner, ...(value === undefined ? {} : valueField(value)) }
   return {
     name: queue.kind === 'lock' ? 'lock' : 'campaign',
     kind: 'write',
@@ -202,7 +202,7 @@ function lockRequest(queue: Queue, facts: LockFacts): HttpRequest<{ token: numbe
 }
 
 /** Encodes a value as a JSON field: text if it is valid UTF-8, and base64url otherwise. */
-function valueMember(value: Uint8Array): { value: string } | { value64: string } {
+function valueField(value: Uint8Array): { value: string } | { value64: string } {
   try {
     return { value: decodeText(value) }
   } catch {
@@ -227,15 +227,15 @@ export interface LockInfo {
   readonly queue: readonly LockPlace[]
 }
 
-export const lockInfoRequest = (name: Key): HttpRequest<LockInfo> =>
+export const lockInfoRequest = (name: Key): ClientRequest<LockInfo> =>
   readRequest('lock', pathOf({ kind: 'lock', name }), (response) => {
     const { holder, queue } = successfulJson(response)
     if (!Array.isArray(queue)) throw unexpected(response, 'the body has no "queue"')
-    const place = (value: unknown): LockPlace => placeOf(value) ?? refusePlace(response)
-    return { holder: holder === null ? undefined : place(holder), queue: (queue as unknown[]).map(place) }
+    const waiter = (value: unknown): LockPlace => waiterOf(value) ?? rejectWaiter(response)
+    return { holder: holder === null ? undefined : waiter(holder), queue: (queue as unknown[]).map(waiter) }
   })
 
-const refusePlace = (response: TransportResponse): never => {
+const rejectWaiter = (response: TransportResponse): never => {
   throw unexpected(response, 'a place in the queue lacks a field')
 }
 
@@ -249,13 +249,13 @@ export interface Leader {
   readonly value: Uint8Array
 }
 
-export const leaderRequest = (name: Key): HttpRequest<Leader | undefined> =>
+export const leaderRequest = (name: Key): ClientRequest<Leader | undefined> =>
   readRequest('election', pathOf({ kind: 'election', name }), (response) => {
     const { leader } = successfulJson(response)
-    return leader === null ? undefined : (leaderOf(leader) ?? refusePlace(response))
+    return leader === null ? undefined : (leaderOf(leader) ?? rejectWaiter(response))
   })
 
-function placeOf(value: unknown): LockPlace | undefined {
+function waiterOf(value: unknown): LockPlace | undefined {
   if (!isObject(value)) return undefined
   const { token, owner, lease } = value
   if (!isCount(token) || typeof owner !== 'string' || typeof lease !== 'string') return undefined
@@ -263,11 +263,11 @@ function placeOf(value: unknown): LockPlace | undefined {
 }
 
 export function leaderOf(value: unknown): Leader | undefined {
-  const place = placeOf(value)
+  const waiter = waiterOf(value)
   const proclaimed = isObject(value) ? valueOfJson(value) : undefined
-  return place === undefined || proclaimed === undefined
+  return waiter === undefined || proclaimed === undefined
     ? undefined
-    : { token: place.token, owner: place.owner, value: proclaimed }
+    : { token: waiter.token, owner: waiter.owner, value: proclaimed }
 }
 
 /**
@@ -275,15 +275,15 @@ export function leaderOf(value: unknown): Leader | undefined {
  */
 async function releaseOwn(core: ClientCore, queue: Queue, owner: string, options: CallOptions): Promise<void> {
   try {
-    const places =
-      queue.kind === 'lock' ? await lockPlaces(core, queue.name, options) : await leaders(core, queue.name, options)
-    for (const place of places) if (place.owner === owner) await unlock(core, queue, place.token, options)
+    const waiters =
+      queue.kind === 'lock' ? await lockWaiters(core, queue.name, options) : await leaders(core, queue.name, options)
+    for (const waiter of waiters) if (waiter.owner === owner) await unlock(core, queue, waiter.token, options)
   } catch (error) {
     if (!(error instanceof ClientError)) throw error
   }
 }
 
-async function lockPlaces(core: ClientCore, name: Key, options: CallOptions): Promise<readonly LockPlace[]> {
+async function lockWaiters(core: ClientCore, name: Key, options: CallOptions): Promise<readonly LockPlace[]> {
   const { holder, queue } = await core.run(lockInfoRequest(name), options)
   return holder === undefined ? queue : [holder, ...queue]
 }

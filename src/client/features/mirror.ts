@@ -9,7 +9,7 @@ import type { Entry } from '../values/entry.ts'
 import { ALLOWED, checkOptions } from '../values/option-checks.ts'
 import type { CallOptions } from '../values/options.ts'
 import { pause } from '../network/pause.ts'
-import { pauseMs } from '../network/retry-policy.ts'
+import { backoffMs } from '../network/retry-policy.ts'
 import { Watcher } from './watch.ts'
 
 export interface MirrorChange {
@@ -125,7 +125,7 @@ export class Mirror implements Iterable<readonly [Key, Entry]> {
           // Once ready, a mirror must survive any outage, including one that occurs while it is listing the prefix
           // again.
           if (this.#revision === 0 || !error.retryable || signal.aborted) throw error
-          await pause(context, pauseMs(pauses++, 0, context.prng), signal)
+          await pause(context, backoffMs(pauses++, 0, context.prng), signal)
         }
       }
     } catch (error) {

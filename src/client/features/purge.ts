@@ -11,7 +11,7 @@ import { keyString } from '../values/key-path.ts'
 import { isObject } from '../values/json.ts'
 import type { Key } from '../values/key-path.ts'
 import type { CallOptions } from '../values/options.ts'
-import { wrongResult } from '../values/refusals.ts'
+import { unexpectedResultError } from '../values/refusals.ts'
 
 const POLL_MS = { first: 50, max: 1_000 }
 
@@ -24,7 +24,7 @@ export interface PurgeResult extends PurgeStatus {
 
 export async function purge(core: ClientCore, key: Key, options: CallOptions): Promise<PurgeResult> {
   const result = await core.write({ op: 'purge', purgedKey: keyString(key) }, { ...options, name: 'purge' })
-  if (result.kind !== 'purged') throw wrongResult('purge', result)
+  if (result.kind !== 'purged') throw unexpectedResultError('purge', result)
   const { revision, currentRevision } = result
   const status = await whileErasing(core, options).catch(progressUnknown)
   return { revision, currentRevision: currentRevision === 0 ? null : currentRevision, ...status }

@@ -1,7 +1,7 @@
 // Converts command results into the results of client calls.
 import type { CommandResult, RangeResult, TxnOperationResult } from '../../api/command-results.ts'
 import type { DeleteResult, PutResult } from '../network/answers.ts'
-import { wrongResult } from '../values/refusals.ts'
+import { unexpectedResultError } from '../values/refusals.ts'
 import { entryOfResult } from '../values/entry.ts'
 import type { Entry } from '../values/entry.ts'
 import type { Key } from '../values/key-path.ts'
@@ -32,28 +32,28 @@ export interface RangeAnswer {
 type AnyResult = CommandResult | TxnOperationResult
 
 export function putResult(result: AnyResult, key: Key): PutResult {
-  if (result.kind !== 'put') throw wrongResult('put', result)
+  if (result.kind !== 'put') throw unexpectedResultError('put', result)
   const { revision, isCreated, previous } = result
   return { revision, created: isCreated, previous: previous && entryOfResult(previous, key) }
 }
 
 export function deleteResult(result: AnyResult, key: Key): DeleteResult {
-  if (result.kind !== 'deleted') throw wrongResult('delete', result)
+  if (result.kind !== 'deleted') throw unexpectedResultError('delete', result)
   const { revision, count, previous } = result
   return { deleted: count > 0, revision, previous: previous && entryOfResult(previous, key) }
 }
 
 export function deleteRangeResult(result: AnyResult): DeleteRangeResult {
-  if (result.kind !== 'deleted') throw wrongResult('deleteRange', result)
+  if (result.kind !== 'deleted') throw unexpectedResultError('deleteRange', result)
   return { deleted: result.count, revision: result.revision }
 }
 
 export function addResult(result: AnyResult): AddResult {
-  if (result.kind !== 'added') throw wrongResult('add', result)
+  if (result.kind !== 'added') throw unexpectedResultError('add', result)
   return { value: result.value, revision: result.revision }
 }
 
-export const rangeAnswer = ({ entries, count, isMore }: RangeResult, key?: Key): RangeAnswer => ({
+export const rangeResult = ({ entries, count, isMore }: RangeResult, key?: Key): RangeAnswer => ({
   entries: entries.map((entry) => entryOfResult(entry, key)),
   count,
   more: isMore,

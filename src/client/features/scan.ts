@@ -2,7 +2,7 @@
 // If the connection breaks, the scan resumes at the same revision, provided that it has not been compacted.
 import { keyToBytes } from '../../lib/bytes.ts'
 import { storeRevision } from '../network/answers.ts'
-import { ClientError, isRetryableHere } from '../values/client-error.ts'
+import { ClientError, isRetryableClientCode } from '../values/client-error.ts'
 import { rangeOf } from '../values/commands.ts'
 import type { ClientCore } from '../core.ts'
 import type { Entry } from '../values/entry.ts'
@@ -11,7 +11,7 @@ import { keyString } from '../values/key-path.ts'
 import { keyParameter, rangeQuery } from './listing.ts'
 import { ALLOWED, checkOptions } from '../values/option-checks.ts'
 import type { ScanOptions } from '../values/options.ts'
-import { NEW_CONNECTION, StreamEnd, streamDocuments } from '../network/streams.ts'
+import { NEW_CONNECTION, StreamLifetime, streamDocuments } from '../network/streams.ts'
 
 /** The entries of a range at one revision, in key byte order. Consume it with a single `for await` loop. */
 export class Scan implements AsyncIterable<Entry> {
@@ -36,7 +36,7 @@ export class Scan implements AsyncIterable<Entry> {
 
   async *[Symbol.asyncIterator](): AsyncGenerator<Entry, void, undefined> {
     const { signal, timeoutMs = this.#core.timeoutMs } = this.#options
-    const end = new StreamEnd(this.#core, signal)
+    const end = new StreamLifetime(this.#core, signal)
     const request = {
       name: 'scan',
       path: '/v1/kv',
@@ -88,5 +88,5 @@ export class Scan implements AsyncIterable<Entry> {
 const unreadable = (): ClientError =>
   new ClientError('UNEXPECTED_ANSWER', 'scan failed: a line of the listing is not an entry', {
     outcome: 'not-applied',
-    retryable: isRetryableHere('UNEXPECTED_ANSWER'),
+    retryable: isRetryableClientCode('UNEXPECTED_ANSWER'),
   })

@@ -6,7 +6,7 @@ import type { KeyString } from '../../lib/bytes.ts'
 import { requiredNumber } from '../network/answers.ts'
 import { ClientError } from '../values/client-error.ts'
 import { deleteCommand, fenceOf, jsonText, putCommand } from '../values/commands.ts'
-import { wrongResult } from '../values/refusals.ts'
+import { unexpectedResultError } from '../values/refusals.ts'
 import type { ClientCore } from '../core.ts'
 import { Entry, OCTET_STREAM } from '../values/entry.ts'
 import { keyString } from '../values/key-path.ts'
@@ -15,7 +15,7 @@ import { leaseIdOf, checkOptions, ALLOWED } from '../values/option-checks.ts'
 import { getRequest } from '../network/requests.ts'
 import type { CallOptions, FenceOption, Lifetime, NotedOptions } from '../values/options.ts'
 import { pause } from '../network/pause.ts'
-import { pauseMs } from '../network/retry-policy.ts'
+import { backoffMs } from '../network/retry-policy.ts'
 import type { TransportResponse } from '../network/transport.ts'
 
 export interface TransactionOptions extends NotedOptions {
@@ -120,7 +120,7 @@ export class Transaction {
       { op: 'txn', compares, success, failure: [], ...fenceOf(fence) },
       { name: 'transaction', timeoutMs, signal, note },
     )
-    if (result.kind !== 'txn') throw wrongResult('transaction', result)
+    if (result.kind !== 'txn') throw unexpectedResultError('transaction', result)
     return result.succeeded
   }
 }
@@ -151,6 +151,6 @@ export async function runTransaction<T>(
       const message = `transaction failed: other clients changed the keys that it read in each of ${attempt} runs`
       throw new ClientError('CONFLICT', message, { outcome: 'not-applied', retryable: true, attempts: attempt })
     }
-    await pause(core.context, pauseMs(attempt - 1, 0, core.context.prng), signal)
+    await pause(core.context, backoffMs(attempt - 1, 0, core.context.prng), signal)
   }
 }

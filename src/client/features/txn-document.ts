@@ -1,9 +1,9 @@
 // Sends transactions written in the JSON format of the HTTP API, as the CLI accepts them.
 import { successfulJson } from '../network/answers.ts'
 import type { JsonObject } from '../values/json.ts'
-import type { HttpRequest } from '../network/requests.ts'
+import type { ClientRequest } from '../network/requests.ts'
 
-export const txnDocumentRequest = (document: object): HttpRequest<JsonObject> => ({
+export const txnDocumentRequest = (document: object): ClientRequest<JsonObject> => ({
   name: 'txn',
   kind: 'write',
   method: 'POST',

@@ -5,7 +5,7 @@ import type { Compare, CompareOperator, KeyRange, TxnOperation } from '../../api
 import type { TxnOperationResult } from '../../api/command-results.ts'
 import { rangeOfKey } from '../../api/ranges.ts'
 import type { DeleteResult, PutResult } from '../network/answers.ts'
-import { refusal } from '../values/client-error.ts'
+import { argumentError } from '../values/client-error.ts'
 import {
   addCommand,
   appendCommand,
@@ -15,14 +15,14 @@ import {
   rangeOf,
   valueBytes,
 } from '../values/commands.ts'
-import { wrongResult } from '../values/refusals.ts'
+import { unexpectedResultError } from '../values/refusals.ts'
 import type { Entry } from '../values/entry.ts'
 import { entryOfResult } from '../values/entry.ts'
 import { keyString } from '../values/key-path.ts'
 import type { Key } from '../values/key-path.ts'
 import { checkOptions, leaseIdOf } from '../values/option-checks.ts'
 import type { Lifetime, PutOptions, RangeOptions } from '../values/options.ts'
-import { addResult, deleteRangeResult, deleteResult, putResult, rangeAnswer } from './results.ts'
+import { addResult, deleteRangeResult, deleteResult, putResult, rangeResult } from './results.ts'
 import type { AddResult, DeleteRangeResult, RangeAnswer } from './results.ts'
 
 /** An operation in a transaction, created with `op`. */
@@ -85,7 +85,7 @@ export const op = {
     return {
       operation: { op: 'get', range, limit: 1, reverse: false, keysOnly: false, countOnly: false },
       read(result) {
-        if (result.kind !== 'range') throw wrongResult('get', result)
+        if (result.kind !== 'range') throw unexpectedResultError('get', result)
         const [entry] = result.entries
         return entry && entryOfResult(entry, key)
       },
@@ -97,12 +97,15 @@ export const op = {
     checkOptions(options, TXN_ALLOWED.range)
     const { limit = WIRE_LIMITS.pageEntriesDefault, reverse = false, keysOnly = false } = options
     if (limit > WIRE_LIMITS.pageEntriesMax)
-      throw refusal('BAD_PARAMETER', `a transaction reads at most ${WIRE_LIMITS.pageEntriesMax} entries of a range`)
+      throw argumentError(
+        'BAD_PARAMETER',
+        `a transaction reads at most ${WIRE_LIMITS.pageEntriesMax} entries of a range`,
+      )
     return {
       operation: { op: 'get', range: rangeOf(options), limit, reverse, keysOnly, countOnly: false },
       read(result) {
-        if (result.kind !== 'range') throw wrongResult('range', result)
-        return rangeAnswer(result)
+        if (result.kind !== 'range') throw unexpectedResultError('range', result)
+        return rangeResult(result)
       },
     }
   },
@@ -114,7 +117,7 @@ export const op = {
     return {
       operation: { op: 'get', range, limit: 0, reverse: false, keysOnly: false, countOnly: true },
       read(result) {
-        if (result.kind !== 'range') throw wrongResult('count', result)
+        if (result.kind !== 'range') throw unexpectedResultError('count', result)
         return result.count
       },
     }
@@ -151,7 +154,7 @@ export function when(keys: Key | RangeOptions): Comparison {
     lease(operator, operand) {
       const lease = operand === undefined ? '' : leaseIdOf(operand)
       if (lease === undefined)
-        throw refusal('BAD_PARAMETER', 'a lease must be compared with a Lease, the id of one, or undefined')
+        throw argumentError('BAD_PARAMETER', 'a lease must be compared with a Lease, the id of one, or undefined')
       return { range, operator, target: 'lease', operand: lease }
     },
     exists: { range, operator: '>', target: 'version', operand: 0 },
@@ -161,5 +164,5 @@ export function when(keys: Key | RangeOptions): Comparison {
 
 function natural(operand: number): number {
   if (Number.isSafeInteger(operand) && operand >= 0) return operand
-  throw refusal('BAD_PARAMETER', 'versions and revisions must be compared with whole numbers from 0')
+  throw argumentError('BAD_PARAMETER', 'versions and revisions must be compared with whole numbers from 0')
 }

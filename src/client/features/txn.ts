@@ -1,9 +1,9 @@
 // The builder for atomic if/then/else transactions.
 import type { Compare, TxnCommand, TxnOperation } from '../../api/commands.ts'
 import type { TxnResult } from '../../api/command-results.ts'
-import { ClientError, refusal } from '../values/client-error.ts'
+import { ClientError, argumentError } from '../values/client-error.ts'
 import { fenceOf } from '../values/commands.ts'
-import { wrongResult } from '../values/refusals.ts'
+import { unexpectedResultError } from '../values/refusals.ts'
 import type { ClientCore } from '../core.ts'
 import { ALLOWED, checkOptions } from '../values/option-checks.ts'
 import type { FenceOption, NotedOptions } from '../values/options.ts'
@@ -46,7 +46,8 @@ export class Txn<Then extends Steps = readonly [], Else extends Steps = readonly
   if(...compares: readonly Compare[]): Txn<Then, Else> {
     for (const compare of compares as readonly unknown[]) {
       const isMade = typeof compare === 'object' && compare !== null && 'operand' in compare
-      if (!isMade) throw refusal('BAD_REQUEST', 'a comparison must be made by when(key), such as when(key).exists')
+      if (!isMade)
+        throw argumentError('BAD_REQUEST', 'a comparison must be made by when(key), such as when(key).exists')
     }
     return new Txn(this.#core, [...this.#compares, ...compares], this.#then, this.#else)
   }
@@ -57,7 +58,7 @@ export class Txn<Then extends Steps = readonly [], Else extends Steps = readonly
   then<const S extends Steps>(...steps: S): Txn<S, Else> {
     for (const step of steps as readonly unknown[]) {
       if (typeof step === 'function')
-        throw refusal('BAD_REQUEST', 'call commit() to run a transaction; do not await its builder')
+        throw argumentError('BAD_REQUEST', 'call commit() to run a transaction; do not await its builder')
     }
     checkSteps(steps)
     return new Txn(this.#core, this.#compares, steps, this.#else)
@@ -74,7 +75,7 @@ export class Txn<Then extends Steps = readonly [], Else extends Steps = readonly
     return {
       operation: this.#command(),
       read: (result) => {
-        if (result.kind !== 'txn') throw wrongResult('txn', result)
+        if (result.kind !== 'txn') throw unexpectedResultError('txn', result)
         return this.#outcome(result)
       },
     }
@@ -86,7 +87,7 @@ export class Txn<Then extends Steps = readonly [], Else extends Steps = readonly
     const { timeoutMs, signal, note, fence } = options
     const command: TxnCommand = { ...this.#command(), ...fenceOf(fence) }
     const result = await this.#core.write(command, { name: 'txn', timeoutMs, signal, note })
-    if (result.kind !== 'txn') throw wrongResult('txn', result)
+    if (result.kind !== 'txn') throw unexpectedResultError('txn', result)
     return this.#outcome(result)
   }
 
@@ -110,7 +111,7 @@ function checkSteps(steps: readonly unknown[]): void {
   for (const step of steps) {
     const isMade = typeof step === 'object' && step !== null && 'operation' in step
     if (!isMade)
-      throw refusal('BAD_REQUEST', 'an operation must be made by op, such as op.put(key, value), or by nested()')
+      throw argumentError('BAD_REQUEST', 'an operation must be made by op, such as op.put(key, value), or by nested()')
   }
 }
 

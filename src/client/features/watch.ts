@@ -3,7 +3,7 @@
 // nodes send the events of a revision in the same order.
 import { rangeOfKey } from '../../api/ranges.ts'
 import { keyToBytes } from '../../lib/bytes.ts'
-import { ClientError, isRetryableHere, refusal } from '../values/client-error.ts'
+import { ClientError, isRetryableClientCode, argumentError } from '../values/client-error.ts'
 import { rangeOf } from '../values/commands.ts'
 import type { ClientCore } from '../core.ts'
 import type { Entry } from '../values/entry.ts'
@@ -60,7 +60,7 @@ export class Watcher implements AsyncIterableIterator<WatchEvent> {
   readonly #isBackground: boolean
   readonly #controller = new AbortController()
   readonly #events: AsyncGenerator<WatchEvent, void>
-  readonly #leave: () => void
+  readonly #unregister: () => void
   /**
    * The first event is requested in the constructor, so that a watch starts when it is created rather than when it is
    * first read.
@@ -79,19 +79,19 @@ export class Watcher implements AsyncIterableIterator<WatchEvent> {
     const { key, revision, initial, signal } = options
     const range = rangeOf(options)
     if (key !== undefined && (range.from !== '' || range.to !== undefined))
-      throw refusal('BAD_PARAMETER', 'a watch takes either key or a range (prefix, from, to), not both')
+      throw argumentError('BAD_PARAMETER', 'a watch takes either key or a range (prefix, from, to), not both')
     if (key !== undefined) keyString(key)
     if (initial === true && revision !== undefined)
-      throw refusal('BAD_PARAMETER', 'a watch takes either initial or revision, not both')
+      throw argumentError('BAD_PARAMETER', 'a watch takes either initial or revision, not both')
     this.#core = core
     this.#options = options
     this.#isBackground = isBackground
     this.#next = revision
-    const leaveCore = core.accompany({ close: () => this.#finish('client closed') })
+    const unregister = core.register({ close: () => this.#finish('client closed') })
     const { abortListeners } = core.context
     const unlisten = signal && abortListeners.add(signal, () => this.#finish('aborted'))
-    this.#leave = () => {
-      leaveCore()
+    this.#unregister = () => {
+      unregister()
       unlisten?.()
     }
     if (signal?.aborted === true) this.#finish('aborted')
@@ -150,7 +150,7 @@ export class Watcher implements AsyncIterableIterator<WatchEvent> {
       if (this.#options.initial === true) yield* this.#initial()
       yield* this.#changes()
     } finally {
-      this.#leave()
+      this.#unregister()
     }
     const reason: unknown = this.#options.signal?.reason
     const facts = { outcome: 'not-applied', retryable: false } as const
@@ -191,9 +191,9 @@ export class Watcher implements AsyncIterableIterator<WatchEvent> {
     for await (const document of streamDocuments(this.#core, request)) {
       const { event, revision } = document
       if (event === 'connected') at = { revision: -1, count: 0 }
-      else if (event === 'progress' || event === 'sync') this.#whole(counted(revision))
+      else if (event === 'progress' || event === 'sync') this.#completeThrough(requireRevision(revision))
       else if (event === 'put' || event === 'delete') {
-        const number = counted(revision)
+        const number = requireRevision(revision)
         at = number === at.revision ? { revision: number, count: at.count + 1 } : { revision: number, count: 1 }
         if (!this.#isNew(at)) continue
         const change = changeOf(document, event, number, this.#options.key)
@@ -226,7 +226,7 @@ export class Watcher implements AsyncIterableIterator<WatchEvent> {
   }
 
   /** Records that all events up to this revision have been delivered. */
-  #whole(revision: number): void {
+  #completeThrough(revision: number): void {
     if (this.#next !== undefined && revision < this.#next) return
     this.#next = revision + 1
     this.#delivered = 0
@@ -238,8 +238,13 @@ function boundsOfKey(key: Key): RangeOptions {
   return { from: keyToBytes(from), to: keyToBytes(to!) }
 }
 
-function changeOf(document: JsonObject, event: 'put' | 'delete', revision: number, asked: Key | undefined): WatchEvent {
-  const key = asked ?? keyOfJson(document)
+function changeOf(
+  document: JsonObject,
+  event: 'put' | 'delete',
+  revision: number,
+  requestedKey: Key | undefined,
+): WatchEvent {
+  const key = requestedKey ?? keyOfJson(document)
   const previous = isObject(document['prev']) ? entryOfJson(document['prev'], key) : undefined
   if (key === undefined) throw unreadable('an event without a key')
   if (event === 'delete') return { kind: 'delete', key, revision, previous }
@@ -248,7 +253,7 @@ function changeOf(document: JsonObject, event: 'put' | 'delete', revision: numbe
   return { kind: 'put', key, revision, entry, previous }
 }
 
-function counted(revision: unknown): number {
+function requireRevision(revision: unknown): number {
   if (isCount(revision)) return revision
   throw unreadable('an event without a revision')
 }
@@ -256,7 +261,7 @@ function counted(revision: unknown): number {
 const unreadable = (why: string): ClientError =>
   new ClientError('UNEXPECTED_ANSWER', `watch failed: the stream has ${why}`, {
     outcome: 'not-applied',
-    retryable: isRetryableHere('UNEXPECTED_ANSWER'),
+    retryable: isRetryableClientCode('UNEXPECTED_ANSWER'),
   })
 
 /** Converts the final error line of a stream. */

@@ -14,7 +14,7 @@ import type {
   PutOptions,
 } from '../values/options.ts'
 import { ALLOWED, checkOptions } from '../values/option-checks.ts'
-import { wrongResult } from '../values/refusals.ts'
+import { unexpectedResultError } from '../values/refusals.ts'
 import { addResult, deleteRangeResult, deleteResult, putResult } from './results.ts'
 import type { AddResult, DeleteRangeResult } from './results.ts'
 
@@ -30,8 +30,8 @@ export async function put(
   const command = putCommand(key, value, options)
   const request = { name: 'put', timeoutMs, signal, note }
   // Only `prev` can make the result too large for a session. Plain puts skip that check, which saves a promise.
-  if (prev === true || !core.remarks.isSilent(note)) return putResult(await core.write(command, request), key)
-  return putResult(core.answer('put', await core.writeNumbered(command, request)), key)
+  if (prev === true || !core.metadata.isEmpty(note)) return putResult(await core.write(command, request), key)
+  return putResult(core.answer('put', await core.writeInSession(command, request)), key)
 }
 
 export async function remove(core: ClientCore, key: Key, options: DeleteOptions): Promise<DeleteResult> {
@@ -69,20 +69,20 @@ export async function deleteRange(core: ClientCore, options: DeleteRangeOptions)
 /** Resolves with the number of deleted keys. */
 export async function revokeLease(core: ClientCore, lease: string, options: NotedOptions): Promise<number> {
   const result = await core.write({ op: 'lease-revoke', lease }, { ...options, name: 'revoke' })
-  if (result.kind !== 'lease-revoked') throw wrongResult('revoke', result)
+  if (result.kind !== 'lease-revoked') throw unexpectedResultError('revoke', result)
   return result.count
 }
 
 /** Resolves with the lowest readable revision. */
 export async function compact(core: ClientCore, revision: number, options: CallOptions): Promise<number> {
   const result = await core.write({ op: 'compact', revision }, { ...options, name: 'compact' })
-  if (result.kind !== 'compacted') throw wrongResult('compact', result)
+  if (result.kind !== 'compacted') throw unexpectedResultError('compact', result)
   return result.revision
 }
 
 /** Resolves with the store revision. */
 export async function advanceRevision(core: ClientCore, revision: number, options: CallOptions): Promise<number> {
   const result = await core.write({ op: 'advance-revision', revision }, { ...options, name: 'advanceRevision' })
-  if (result.kind !== 'advanced') throw wrongResult('advanceRevision', result)
+  if (result.kind !== 'advanced') throw unexpectedResultError('advanceRevision', result)
   return result.revision
 }

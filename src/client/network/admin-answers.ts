@@ -1,7 +1,7 @@
 // Parses and validates the responses of the status and administration routes.
 import type { MembersAnswer } from '../../api/documents/members.ts'
 import type { ClusterStatus, MemberStatus, NodeRole, NodeStatus } from '../../api/documents/status.ts'
-import { FailedAnswer, problem, successfulJson, unexpected } from './answers.ts'
+import { ResponseError, problem, successfulJson, unexpected } from './answers.ts'
 import { isCount, isObject } from '../values/json.ts'
 import type { JsonObject } from '../values/json.ts'
 import type { TransportResponse } from './transport.ts'
@@ -16,7 +16,7 @@ export interface VersionInfo {
 }
 
 export function parseStatus(response: TransportResponse): NodeStatus {
-  const read = new Members(response, successfulJson(response))
+  const read = new FieldReader(response, successfulJson(response))
   const leader = read.object('leader', true)
   return {
     name: read.text('name'),
@@ -38,18 +38,18 @@ export function parseStatus(response: TransportResponse): NodeStatus {
 }
 
 export function parseCluster(response: TransportResponse): ClusterStatus {
-  const read = new Members(response, successfulJson(response))
-  const clusterVersion = read.maybeCount('clusterVersion')
+  const read = new FieldReader(response, successfulJson(response))
+  const clusterVersion = read.optionalCount('clusterVersion')
   const members = read.list('members').map(parseMember)
   return {
     clusterId: read.text('clusterId'),
     clusterVersion: clusterVersion ?? 1,
     term: read.count('term'),
-    tolerance: read.maybeCount('tolerance'),
-    comparedIndex: read.maybeCount('comparedIndex'),
-    difference: read.maybeText('difference'),
+    tolerance: read.optionalCount('tolerance'),
+    comparedIndex: read.optionalCount('comparedIndex'),
+    difference: read.optionalText('difference'),
     ...read.change,
-    ...(read.maybeFlag('bootstrapping') === true ? { bootstrapping: true } : {}),
+    ...(read.optionalFlag('bootstrapping') === true ? { bootstrapping: true } : {}),
     members: clusterVersion === null ? members.map(withSupport) : members,
   }
 }
@@ -61,61 +61,61 @@ export function parseCluster(response: TransportResponse): ClusterStatus {
 const withSupport = (member: MemberStatus): MemberStatus =>
   member.version === null ? member : { ...member, supports: member.version === '0.1.0' ? 1 : 3 }
 
-function parseMember(read: Members): MemberStatus {
+function parseMember(read: FieldReader): MemberStatus {
   const kind = read.text('kind')
   if (kind !== 'voter' && kind !== 'learner') throw read.wrong('kind')
   return {
     name: read.text('name'),
     id: read.text('id'),
-    url: read.maybeText('url'),
+    url: read.optionalText('url'),
     peer: read.text('peer'),
     kind,
     role: read.role('role', true),
-    matchIndex: read.maybeCount('matchIndex'),
-    lagEntries: read.maybeCount('lagEntries'),
-    reachable: read.maybeFlag('reachable'),
-    version: read.maybeText('version'),
-    supports: read.maybeCount('supports'),
-    waitsFor: read.maybeText('waitsFor'),
-    standby: read.maybeFlag('standby'),
+    matchIndex: read.optionalCount('matchIndex'),
+    lagEntries: read.optionalCount('lagEntries'),
+    reachable: read.optionalFlag('reachable'),
+    version: read.optionalText('version'),
+    supports: read.optionalCount('supports'),
+    waitsFor: read.optionalText('waitsFor'),
+    standby: read.optionalFlag('standby'),
   }
 }
 
 export function parseVersion(response: TransportResponse): VersionInfo {
-  const read = new Members(response, successfulJson(response))
+  const read = new FieldReader(response, successfulJson(response))
   return { version: read.text('version'), node: read.text('node'), api: read.count('api') }
 }
 
-export function parseRaise(response: TransportResponse): number {
-  refuseOldRelease(response, 'finish an upgrade')
-  return new Members(response, successfulJson(response)).count('clusterVersion')
+export function parseClusterVersion(response: TransportResponse): number {
+  rejectOldRelease(response, 'finish an upgrade')
+  return new FieldReader(response, successfulJson(response)).count('clusterVersion')
 }
 
 export function parseMembers(response: TransportResponse): MembersAnswer {
-  refuseOldRelease(response, 'change members')
-  const read = new Members(response, successfulJson(response))
+  rejectOldRelease(response, 'change members')
+  const read = new FieldReader(response, successfulJson(response))
   return { voters: read.count('voters'), tolerance: read.count('tolerance') }
 }
 
 /** Release 0.1.0 lacks these routes and responds with 404. */
-function refuseOldRelease(response: TransportResponse, what: string): void {
+function rejectOldRelease(response: TransportResponse, what: string): void {
   if (response.status !== 404) return
   const failure = problem(response)
   const message = `the node that answered runs release 0.1.0, which cannot ${what}: upgrade all members first`
   if (failure.code === 'NOT_FOUND')
-    throw new FailedAnswer({ ...failure, kind: 'CONFLICT', code: 'CONFLICT', status: 409, message })
+    throw new ResponseError({ ...failure, kind: 'CONFLICT', code: 'CONFLICT', status: 409, message })
 }
 
 export function parseTransfer(response: TransportResponse): void {
   // The body of a successful response is ignored.
-  if (response.status < 200 || response.status >= 300) throw new FailedAnswer(problem(response))
+  if (response.status < 200 || response.status >= 300) throw new ResponseError(problem(response))
   if (response.headers['quorate-node'] === undefined) throw unexpected(response, 'the header quorate-node is missing')
 }
 
 const ROLES: readonly string[] = ['leader', 'follower', 'candidate', 'pre-candidate', 'learner'] satisfies NodeRole[]
 
 /** Reads the fields of a JSON object. Throws if a field is missing or has the wrong type. */
-class Members {
+class FieldReader {
   readonly #response: TransportResponse
   readonly #body: JsonObject
 
@@ -124,13 +124,13 @@ class Members {
     this.#body = body
   }
 
-  wrong(name: string): FailedAnswer {
+  wrong(name: string): ResponseError {
     return unexpected(this.#response, `its "${name}" is missing or of the wrong type`)
   }
 
   /** Describes a pending membership change. Older releases never send it. */
   get change(): { readonly change?: string } {
-    const change = this.maybeText('change')
+    const change = this.optionalText('change')
     return change === null ? {} : { change }
   }
 
@@ -140,7 +140,7 @@ class Members {
     return value
   }
 
-  maybeText(name: string): string | null {
+  optionalText(name: string): string | null {
     return this.#isAbsent(name) ? null : this.text(name)
   }
 
@@ -150,11 +150,11 @@ class Members {
     return value
   }
 
-  maybeCount(name: string): number | null {
+  optionalCount(name: string): number | null {
     return this.#isAbsent(name) ? null : this.count(name)
   }
 
-  maybeFlag(name: string): boolean | null {
+  optionalFlag(name: string): boolean | null {
     if (this.#isAbsent(name)) return null
     const value = this.#body[name]
     if (typeof value !== 'boolean') throw this.wrong(name)
@@ -168,19 +168,19 @@ class Members {
     return value as NodeRole
   }
 
-  object(name: string, mayBeAbsent = false): Members | null {
+  object(name: string, mayBeAbsent = false): FieldReader | null {
     if (mayBeAbsent && this.#isAbsent(name)) return null
     const value = this.#body[name]
     if (!isObject(value)) throw this.wrong(name)
-    return new Members(this.#response, value)
+    return new FieldReader(this.#response, value)
   }
 
-  list(name: string): Members[] {
+  list(name: string): FieldReader[] {
     const value = this.#body[name]
     if (!Array.isArray(value)) throw this.wrong(name)
     return (value as readonly unknown[]).map((item) => {
       if (!isObject(item)) throw this.wrong(name)
-      return new Members(this.#response, item)
+      return new FieldReader(this.#response, item)
     })
   }
 

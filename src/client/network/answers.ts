@@ -3,8 +3,8 @@
 import { ERRORS } from '../../api/errors.ts'
 import type { Outcome } from '../../api/errors.ts'
 import type { ClientErrorCode } from '../values/client-error.ts'
-import { isRetryableHere } from '../values/client-error.ts'
-import type { Sighting } from './endpoints.ts'
+import { isRetryableClientCode } from '../values/client-error.ts'
+import type { NodeHeaders } from './endpoints.ts'
 import { decodeText, GetResult, OCTET_STREAM } from '../values/entry.ts'
 import type { Entry, EntryFacts } from '../values/entry.ts'
 import { entryOfJson, isCount, isObject, isTime } from '../values/json.ts'
@@ -15,7 +15,7 @@ import type { FailureKind } from './retry-policy.ts'
 import type { TransportResponse } from './transport.ts'
 
 /** Describes why an attempt failed. */
-export interface Failure {
+export interface AttemptFailure {
   readonly kind: FailureKind
   readonly code: ClientErrorCode
   /** Applies to writes only. Failed reads are always reported as `not-applied`. */
@@ -29,14 +29,14 @@ export interface Failure {
 }
 
 /** A response without its body. */
-type Head = Pick<TransportResponse, 'headers'>
+type ResponseHead = Pick<TransportResponse, 'headers'>
 
 /** Thrown by parsers. `Call` turns it into a failed attempt. */
-export class FailedAnswer extends Error {
+export class ResponseError extends Error {
   override readonly name = 'FailedAnswer'
-  readonly failure: Failure
+  readonly failure: AttemptFailure
 
-  constructor(failure: Failure) {
+  constructor(failure: AttemptFailure) {
     super(failure.message)
     this.failure = failure
   }
@@ -46,13 +46,13 @@ export class FailedAnswer extends Error {
  * Creates the error for a response that did not come from a node. The outcome is `unknown`, because a node behind a
  * proxy may have applied the write.
  */
-export function unexpected(response: TransportResponse, why: string): FailedAnswer {
+export function unexpected(response: TransportResponse, why: string): ResponseError {
   const type = header(response, 'content-type') ?? 'no content type'
-  return new FailedAnswer({
+  return new ResponseError({
     kind: 'unreadable',
     code: 'UNEXPECTED_ANSWER',
     outcome: 'unknown',
-    retryable: isRetryableHere('UNEXPECTED_ANSWER'),
+    retryable: isRetryableClientCode('UNEXPECTED_ANSWER'),
     message: `the answer does not come from a Quorate node: ${why} (status ${response.status}, ${type})`,
     status: response.status,
   })
@@ -60,7 +60,7 @@ export function unexpected(response: TransportResponse, why: string): FailedAnsw
 
 // Headers
 
-export function header(response: Head, name: string): string | undefined {
+export function header(response: ResponseHead, name: string): string | undefined {
   const value = response.headers[name]
   return typeof value === 'string' ? value : undefined
 }
@@ -69,13 +69,13 @@ const DIGITS = /^\d{1,15}$/
 const NAME = /^[A-Za-z0-9._-]{1,64}$/
 const ETAG = /^"(\d{1,15})"$/
 
-function numberHeader(response: Head, name: string): number | undefined {
+function numberHeader(response: ResponseHead, name: string): number | undefined {
   const text = header(response, name)
   return text !== undefined && DIGITS.test(text) ? Number(text) : undefined
 }
 
 /** Reads the names of the responding node and its leader. Returns undefined if the headers did not come from a node. */
-export function sighting(response: Head): Sighting | undefined {
+export function nodeHeaders(response: ResponseHead): NodeHeaders | undefined {
   const name = header(response, 'quorate-node')
   const leaderName = header(response, 'quorate-leader')
   const term = numberHeader(response, 'quorate-term')
@@ -85,7 +85,7 @@ export function sighting(response: Head): Sighting | undefined {
 }
 
 /** Returns the store revision that the response reflects. */
-export const storeRevision = (response: Head): number | undefined => numberHeader(response, 'quorate-revision')
+export const storeRevision = (response: ResponseHead): number | undefined => numberHeader(response, 'quorate-revision')
 
 /** Reads a numeric header. Throws if it is missing. */
 export function requiredNumber(response: TransportResponse, name: string): number {
@@ -106,7 +106,7 @@ export function parseGet(response: TransportResponse, key: Key): GetResult | und
   if (response.status === 404) {
     const failure = problem(response)
     if (failure.code === 'KEY_NOT_FOUND') return undefined
-    throw new FailedAnswer(failure)
+    throw new ResponseError(failure)
   }
   expectStatus(response, 200)
   return new GetResult(
@@ -119,7 +119,7 @@ export function parseGet(response: TransportResponse, key: Key): GetResult | und
       version: requiredNumber(response, 'quorate-key-version'),
       lease: header(response, 'quorate-lease'),
       ttlMs: numberHeader(response, 'quorate-ttl-ms'),
-      ...originIn(response),
+      ...metadataIn(response),
     },
     {
       storeRevision: requiredNumber(response, 'quorate-revision'),
@@ -129,7 +129,7 @@ export function parseGet(response: TransportResponse, key: Key): GetResult | und
 }
 
 /** Reads the change metadata headers, which are present only if the entry has a timestamp. */
-function originIn(response: Head): Pick<EntryFacts, 'modifiedAt' | 'modifiedBy' | 'note'> {
+function metadataIn(response: ResponseHead): Pick<EntryFacts, 'modifiedAt' | 'modifiedBy' | 'note'> {
   const at = header(response, 'quorate-modified-at')
   const by = header(response, 'quorate-modified-by')
   const note = header(response, 'quorate-note')
@@ -191,7 +191,7 @@ function previousOf(response: TransportResponse, body: JsonObject, key: Key): En
 // Error responses
 
 /** Parses an error response. Nodes send application/problem+json; anything else is an unexpected response. */
-export function problem(response: TransportResponse): Failure {
+export function problem(response: TransportResponse): AttemptFailure {
   const type = header(response, 'content-type') ?? ''
   const body = /^application\/problem\+json(\s*;|$)/i.test(type) ? parseJson(response.body) : undefined
   if (!isObject(body)) return unexpected(response, 'an error without problem+json').failure
@@ -203,7 +203,7 @@ export function problem(response: TransportResponse): Failure {
   )
     return unexpected(response, 'its problem+json has no code, outcome or retryable').failure
 
-  const details = Object.fromEntries(Object.entries(body).filter(([name]) => !COMMON_MEMBERS.has(name)))
+  const details = Object.fromEntries(Object.entries(body).filter(([name]) => !COMMON_FIELDS.has(name)))
   const isKnown = isErrorCode(code)
   return {
     kind: isKnown ? code : 'unknown-code',
@@ -217,7 +217,7 @@ export function problem(response: TransportResponse): Failure {
   }
 }
 
-const COMMON_MEMBERS = new Set(['type', 'title', 'status', 'detail', 'code', 'outcome', 'retryable'])
+const COMMON_FIELDS = new Set(['type', 'title', 'status', 'detail', 'code', 'outcome', 'retryable'])
 
 function problemText(from: { code: string; detail: unknown; title: unknown; isKnown: boolean }): string {
   const { code, detail, title, isKnown } = from
@@ -250,7 +250,7 @@ function jsonObject(response: TransportResponse): JsonObject {
 /** Throws a ResponseError unless the response has one of these statuses. */
 export function expectStatus(response: TransportResponse, ...statuses: readonly number[]): void {
   if (statuses.includes(response.status)) return
-  throw new FailedAnswer(problem(response))
+  throw new ResponseError(problem(response))
 }
 
 /** Returns undefined if the bytes are not valid UTF-8 JSON. */

@@ -14,7 +14,7 @@ export interface CallHost {
   /** Called when a call finishes. Starts the next queued call. */
   ended(): void
   /** Registers a resource to be closed with the client. Returns a function that unregisters it. */
-  accompany(companion: Closable): () => void
+  register(resource: Closable): () => void
 }
 
 /** A watch, lease or observer that is closed together with the client. */
@@ -22,7 +22,7 @@ export interface Closable {
   close(): void
 }
 
-export interface WriteOptions extends CallOptions {
+export interface WriteCallOptions extends CallOptions {
   /** The method name used in error messages, such as `put`. */
   readonly name: string
   /** The note to record in the history. */

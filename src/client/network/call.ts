@@ -3,14 +3,14 @@
 import type { Outcome } from '../../api/errors.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import type { Prng } from '../../lib/prng.ts'
-import type { Placed } from '../../lib/transient.ts'
+import type { SlotHolder } from '../../lib/transient.ts'
 import type { AbortListeners } from './abort-listeners.ts'
-import { FailedAnswer, sighting, storeRevision } from './answers.ts'
-import type { Failure } from './answers.ts'
-import { ClientError, isRetryableHere } from '../values/client-error.ts'
+import { ResponseError, nodeHeaders, storeRevision } from './answers.ts'
+import type { AttemptFailure } from './answers.ts'
+import { ClientError, isRetryableClientCode } from '../values/client-error.ts'
 import type { Endpoint, Endpoints } from './endpoints.ts'
-import type { HttpRequest } from './requests.ts'
-import { decide, isEndpointDown, pauseMs } from './retry-policy.ts'
+import type { ClientRequest } from './requests.ts'
+import { decide, isEndpointDown, backoffMs } from './retry-policy.ts'
 import { Cancellation, TransportError } from './transport.ts'
 import type { ClientClock, Transport, TransportResponse } from './transport.ts'
 
@@ -39,7 +39,7 @@ export interface CallSettings {
    * Marks a background request. It tries each endpoint at most once, and its result does not affect endpoint health or
    * leader tracking.
    */
-  readonly isAside?: boolean | undefined
+  readonly isProbe?: boolean | undefined
 }
 
 const ATTEMPT = {
@@ -63,33 +63,33 @@ const ATTEMPT = {
 
 interface FailedAttempt {
   readonly endpoint: Endpoint
-  readonly failure: Failure
+  readonly failure: AttemptFailure
   /**
    * The deadline passed before anything was sent. The previous failure is then more informative and is reported
    * instead.
    */
-  readonly isCutShort: boolean
+  readonly isCutOffUnsent: boolean
 }
 
 /** The reason that a call was cancelled. */
 type Interruption = 'aborted' | 'closed'
 
-export class Call<T> implements Placed {
+export class Call<T> implements SlotHolder {
   place = -1
   readonly #context: CallContext
-  readonly #request: HttpRequest<T>
+  readonly #request: ClientRequest<T>
   readonly #settings: CallSettings
   readonly #startedMs: number
   readonly #deadlineMs: number
   readonly #tried = new Set<Endpoint>()
   #attempts = 0
   #pauses = 0
-  #worst: Outcome = 'not-applied'
+  #outcome: Outcome = 'not-applied'
   #interruption: Interruption | undefined
   /** Cancels the current attempt or backoff. */
   #interrupt: (() => void) | undefined
 
-  constructor(context: CallContext, request: HttpRequest<T>, settings: CallSettings) {
+  constructor(context: CallContext, request: ClientRequest<T>, settings: CallSettings) {
     this.#context = context
     this.#request = request
     this.#settings = settings
@@ -130,15 +130,15 @@ export class Call<T> implements Placed {
       if ('value' in result) return result.value
 
       const { failure } = result
-      if (reported === undefined || !result.isCutShort) reported = result
-      this.#worst = this.#request.kind !== 'read' && failure.outcome === 'unknown' ? 'unknown' : this.#worst
+      if (reported === undefined || !result.isCutOffUnsent) reported = result
+      this.#outcome = this.#request.kind !== 'read' && failure.outcome === 'unknown' ? 'unknown' : this.#outcome
       if (this.#interruption !== undefined) throw this.#interrupted(failure)
-      if (!(await this.#shouldGoOn(endpoint, failure))) throw this.#failed(reported)
+      if (!(await this.#shouldRetry(endpoint, failure))) throw this.#failed(reported)
     }
   }
 
   /** Waits for the backoff, if any, and returns whether to make another attempt. */
-  async #shouldGoOn(endpoint: Endpoint, failure: Failure): Promise<boolean> {
+  async #shouldRetry(endpoint: Endpoint, failure: AttemptFailure): Promise<boolean> {
     const { endpoints, clock, prng } = this.#context
     if (this.#settings.only !== undefined) return false
     const decision = decide(this.#request.kind, failure.kind, failure.outcome)
@@ -147,11 +147,11 @@ export class Call<T> implements Placed {
     this.#tried.add(endpoint)
     const nowMs = clock.now()
     if (decision === 'elsewhere' && endpoints.hasUntried(this.#tried, nowMs)) return nowMs < this.#deadlineMs
-    if (this.#settings.isAside === true) return false
+    if (this.#settings.isProbe === true) return false
 
     // After a backoff, every endpoint may be tried again.
     this.#tried.clear()
-    const pause = pauseMs(this.#pauses++, failure.retryAfterMs ?? 0, prng)
+    const pause = backoffMs(this.#pauses++, failure.retryAfterMs ?? 0, prng)
     if (nowMs + pause > this.#deadlineMs - ATTEMPT.leftMsMin) return false
     await this.#pause(pause)
     return true
@@ -172,9 +172,9 @@ export class Call<T> implements Placed {
     const { method, headers, isApart } = this.#request
     const budgetMs = this.#attemptBudgetMs()
     const cancellation = new Cancellation()
-    let isLate = false
+    let isTimedOut = false
     const timer = clock.after(budgetMs, () => {
-      isLate = true
+      isTimedOut = true
       cancellation.cancel()
     })
     this.#interrupt = () => cancellation.cancel()
@@ -186,17 +186,17 @@ export class Call<T> implements Placed {
       const response = await transport.send(request)
       // Parsing settles the batched calls, which may close this call. There is nothing left to cancel by then.
       this.#interrupt = undefined
-      const { isAside } = this.#settings
-      if (isAside !== true) learn(this.#context, endpoint, response)
+      const { isProbe: isAside } = this.#settings
+      if (isAside !== true) recordResponseHeaders(this.#context, endpoint, response)
       const value = this.#request.parse(response)
       if (isAside !== true) endpoints.up(endpoint)
       return { value }
     } catch (error) {
-      const failure = failureOf(error, isLate ? budgetMs : undefined)
+      const failure = failureOf(error, isTimedOut ? budgetMs : undefined)
       // Cancellation by the caller says nothing about the endpoint's health.
-      if (this.#interruption === undefined) this.#judge(endpoint, failure)
+      if (this.#interruption === undefined) this.#updateEndpointHealth(endpoint, failure)
       this.#request.onFailure?.(failure)
-      return { endpoint, failure, isCutShort: isLate && failure.kind === 'not-sent' }
+      return { endpoint, failure, isCutOffUnsent: isTimedOut && failure.kind === 'not-sent' }
     } finally {
       timer.cancel()
     }
@@ -219,8 +219,8 @@ export class Call<T> implements Placed {
     return `${path}?${[...query, `timeout=${timeoutMs}ms`].join('&')}`
   }
 
-  #judge(endpoint: Endpoint, failure: Failure): void {
-    if (this.#settings.isAside === true) return
+  #updateEndpointHealth(endpoint: Endpoint, failure: AttemptFailure): void {
+    if (this.#settings.isProbe === true) return
     const { endpoints, clock } = this.#context
     if (isEndpointDown(failure.kind)) endpoints.down(endpoint, clock.now())
     else endpoints.up(endpoint)
@@ -228,14 +228,16 @@ export class Call<T> implements Placed {
 
   #failed({ endpoint, failure }: FailedAttempt): ClientError {
     const hint =
-      this.#worst === 'unknown' ? '; it may or may not have been applied, now or later: read before you repeat it' : ''
+      this.#outcome === 'unknown'
+        ? '; it may or may not have been applied, now or later: read before you repeat it'
+        : ''
     // Transport errors already name the endpoint.
     const where = failure.message.includes(endpoint.url) ? '' : `, last at ${endpoint.url}`
     return new ClientError(
       failure.code,
-      `${this.#request.name} failed: ${failure.message} (${this.#effort()}${where})${hint}`,
+      `${this.#request.name} failed: ${failure.message} (${this.#attemptSummary()}${where})${hint}`,
       {
-        outcome: this.#worst,
+        outcome: this.#outcome,
         retryable: failure.retryable,
         status: failure.status,
         details: failure.details,
@@ -245,32 +247,32 @@ export class Call<T> implements Placed {
     )
   }
 
-  #interrupted(last: Failure | undefined): ClientError {
+  #interrupted(last: AttemptFailure | undefined): ClientError {
     const code = this.#interruption === 'closed' ? 'CLOSED' : 'ABORTED'
     const what = code === 'CLOSED' ? 'the client was closed' : 'its signal fired'
-    const hint = this.#worst === 'unknown' ? '; it may or may not have been applied, now or later' : ''
-    return new ClientError(code, `${this.#request.name} ended early: ${what} (${this.#effort()})${hint}`, {
-      outcome: this.#worst,
-      retryable: isRetryableHere(code),
+    const hint = this.#outcome === 'unknown' ? '; it may or may not have been applied, now or later' : ''
+    return new ClientError(code, `${this.#request.name} ended early: ${what} (${this.#attemptSummary()})${hint}`, {
+      outcome: this.#outcome,
+      retryable: isRetryableClientCode(code),
       attempts: this.#attempts,
       cause: code === 'ABORTED' ? this.#settings.signal?.reason : last?.cause,
     })
   }
 
-  #effort(): string {
+  #attemptSummary(): string {
     const elapsedMs = Math.round(this.#context.clock.now() - this.#startedMs)
     return `${this.#attempts} ${this.#attempts === 1 ? 'attempt' : 'attempts'} in ${elapsedMs} ms`
   }
 }
 
 /** Updates the node names, the leader and the last revision from the headers of a response. */
-export function learn(
+export function recordResponseHeaders(
   context: Pick<CallContext, 'endpoints' | 'onRevision'>,
   endpoint: Endpoint,
   response: Pick<TransportResponse, 'headers'>,
 ): void {
-  const seen = sighting(response)
-  if (seen !== undefined) context.endpoints.saw(endpoint, seen)
+  const seen = nodeHeaders(response)
+  if (seen !== undefined) context.endpoints.observe(endpoint, seen)
   const revision = storeRevision(response)
   if (revision !== undefined) context.onRevision(revision)
 }
@@ -279,26 +281,26 @@ export function learn(
  * Converts a transport or parser error to a failure. Any other error is a bug and is rethrown. `timedOutAfterMs` is set
  * if the attempt timed out.
  */
-export function failureOf(error: unknown, lateAfterMs: number | undefined): Failure {
-  if (error instanceof FailedAnswer) return error.failure
+export function failureOf(error: unknown, timedOutAfterMs: number | undefined): AttemptFailure {
+  if (error instanceof ResponseError) return error.failure
   if (!(error instanceof TransportError)) throw error
   if (error.kind === 'not-sent') {
     return {
       kind: 'not-sent',
       code: 'UNAVAILABLE',
       outcome: 'not-applied',
-      retryable: isRetryableHere('UNAVAILABLE'),
+      retryable: isRetryableClientCode('UNAVAILABLE'),
       message: error.message,
       cause: error,
     }
   }
-  if (lateAfterMs !== undefined) {
+  if (timedOutAfterMs !== undefined) {
     return {
       kind: 'timeout',
       code: 'TIMEOUT',
       outcome: 'unknown',
       retryable: true,
-      message: `no answer within ${Math.round(lateAfterMs)} ms`,
+      message: `no answer within ${Math.round(timedOutAfterMs)} ms`,
       cause: error,
     }
   }
@@ -307,7 +309,7 @@ export function failureOf(error: unknown, lateAfterMs: number | undefined): Fail
     kind: error.kind,
     code,
     outcome: 'unknown',
-    retryable: isRetryableHere(code),
+    retryable: isRetryableClientCode(code),
     message: error.message,
     cause: error,
   }

@@ -1,15 +1,15 @@
 // Tracks the deadlines of many calls with a single timer. A timer per call would dominate the cost of a small call.
 import { TransientSet } from '../../lib/transient.ts'
-import type { Placed } from '../../lib/transient.ts'
+import type { SlotHolder } from '../../lib/transient.ts'
 import type { ClientClock } from './transport.ts'
 
-export interface Waiting extends Placed {
+export interface DeadlineEntry extends SlotHolder {
   readonly deadlineMs: number
   /** Called after `deadlineMs`. Must remove this entry from its Deadlines. */
-  late(): void
+  onTimeout(): void
 }
 
-export class Deadlines<T extends Waiting> {
+export class Deadlines<T extends DeadlineEntry> {
   readonly #clock: ClientClock
   readonly #waiting = new TransientSet<T>()
   #timer: { cancel(): void } | undefined
@@ -25,7 +25,7 @@ export class Deadlines<T extends Waiting> {
 
   add(waiting: T): void {
     this.#waiting.add(waiting)
-    if (waiting.deadlineMs < this.#timerAtMs) this.#plan(waiting.deadlineMs)
+    if (waiting.deadlineMs < this.#timerAtMs) this.#schedule(waiting.deadlineMs)
   }
 
   /** Leaves the timer running while other entries remain. If it then fires early, it reschedules itself. */
@@ -42,7 +42,7 @@ export class Deadlines<T extends Waiting> {
     return this.#waiting.values()
   }
 
-  #plan(atMs: number): void {
+  #schedule(atMs: number): void {
     this.#timer?.cancel()
     this.#timerAtMs = atMs
     this.#timer = this.#clock.after(Math.max(0, atMs - this.#clock.now()), () => this.#sweep())
@@ -53,9 +53,9 @@ export class Deadlines<T extends Waiting> {
     this.#timerAtMs = Infinity
     let next = Infinity
     for (const waiting of this.all()) {
-      if (waiting.deadlineMs <= nowMs) waiting.late()
+      if (waiting.deadlineMs <= nowMs) waiting.onTimeout()
       else if (waiting.deadlineMs < next) next = waiting.deadlineMs
     }
-    if (next < this.#timerAtMs && this.#waiting.size > 0) this.#plan(next)
+    if (next < this.#timerAtMs && this.#waiting.size > 0) this.#schedule(next)
   }
 }

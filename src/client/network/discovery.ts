@@ -12,7 +12,7 @@ import { newEndpoint } from './endpoints.ts'
 import type { Endpoint } from './endpoints.ts'
 import { isObject } from '../values/json.ts'
 import { clusterRequest, readRequest } from './requests.ts'
-import type { HttpRequest } from './requests.ts'
+import type { ClientRequest } from './requests.ts'
 import type { TransportResponse } from './transport.ts'
 
 const LIMITS = {
@@ -39,13 +39,13 @@ export class Discovery {
   /** The cluster ID in the first response. Members of other clusters are ignored. */
   #clusterId: string | undefined
   /** Advertised addresses that are not configured endpoints, whether or not they are in use. */
-  #places: readonly Endpoint[] = []
+  #candidates: readonly Endpoint[] = []
   /** Candidates that have been used before, so their host names are known to resolve. */
-  readonly #familiar = new WeakSet<Endpoint>()
+  readonly #previouslyUsed = new WeakSet<Endpoint>()
   #lastMs: number | undefined
   #next: { readonly atMs: number; cancel(): void } | undefined
   /** Another check was requested while one was running. */
-  #isWanted = false
+  #isCheckRequested = false
   #isChecking = false
   #isClosed = false
   #retryMs: number = LIMITS.spacingMs
@@ -59,7 +59,7 @@ export class Discovery {
     this.#run = run
     this.#mustVerify = rules.mustVerify
     this.#mustEncrypt = rules.mustEncrypt
-    context.endpoints.onNews = () => this.#hurry()
+    context.endpoints.onChange = () => this.#checkSoon()
   }
 
   close(): void {
@@ -67,15 +67,15 @@ export class Discovery {
     this.#next?.cancel()
   }
 
-  #hurry(): void {
+  #checkSoon(): void {
     const nowMs = this.#context.clock.now()
     this.#lastMs ??= nowMs
-    if (this.#isChecking) this.#isWanted = true
-    else this.#plan(Math.max(nowMs, this.#lastMs + LIMITS.spacingMs))
+    if (this.#isChecking) this.#isCheckRequested = true
+    else this.#schedule(Math.max(nowMs, this.#lastMs + LIMITS.spacingMs))
   }
 
   /** Schedules a check, unless an earlier one is already scheduled. */
-  #plan(atMs: number): void {
+  #schedule(atMs: number): void {
     if (this.#isClosed || (this.#next !== undefined && this.#next.atMs <= atMs)) return
     this.#next?.cancel()
     const { clock } = this.#context
@@ -94,7 +94,7 @@ export class Discovery {
     const { clock, endpoints, prng } = this.#context
     this.#next = undefined
     this.#lastMs = clock.now()
-    this.#isWanted = false
+    this.#isCheckRequested = false
     this.#isChecking = true
     const isSettled = await this.#update()
     this.#isChecking = false
@@ -102,63 +102,65 @@ export class Discovery {
     if (isSettled) {
       this.#retryMs = LIMITS.spacingMs
       // Jitter spreads out the checks of clients that started at the same time.
-      this.#plan(nowMs + prng.between(LIMITS.everyMs * 0.8, LIMITS.everyMs))
+      this.#schedule(nowMs + prng.between(LIMITS.everyMs * 0.8, LIMITS.everyMs))
     } else {
       const retryMsMax = endpoints.hasUntried(NONE, nowMs) ? LIMITS.everyMs : LIMITS.outageMs
-      this.#plan(nowMs + Math.min(retryMsMax, this.#retryMs))
+      this.#schedule(nowMs + Math.min(retryMsMax, this.#retryMs))
       this.#retryMs = Math.min(retryMsMax, 2 * this.#retryMs)
     }
-    if (this.#isWanted) this.#hurry()
+    if (this.#isCheckRequested) this.#checkSoon()
   }
 
   /** Updates the endpoints. Returns false if the check should be retried soon. */
   async #update(): Promise<boolean> {
     const { endpoints, clock } = this.#context
-    const familiar = this.#places.filter((place) => this.#familiar.has(place))
+    const previouslyUsed = this.#candidates.filter((candidate) => this.#previouslyUsed.has(candidate))
     const [cluster] = await Promise.all([
-      this.#ask(clusterRequest()),
-      ...familiar.map((place) => this.#consider(place)),
+      this.#request(clusterRequest()),
+      ...previouslyUsed.map((candidate) => this.#verify(candidate)),
     ])
-    if (cluster !== undefined) this.#learn(cluster)
+    if (cluster !== undefined) this.#applyMembership(cluster)
     if (endpoints.lacksLeader || this.#unreached().length > 0) await this.#nameEndpoints()
     // Verify addresses one at a time, for a limited time. A host name that does not resolve can block one of the few
     // DNS threads that the whole process shares.
     const startedMs = clock.now()
-    for (const place of this.#unreached()) {
+    for (const candidate of this.#unreached()) {
       if (endpoints.isFull || clock.now() - startedMs >= LIMITS.timeoutMs) break
-      await this.#consider(place)
+      await this.#verify(candidate)
     }
-    const isComplete = this.#places.every((place) => !this.#familiar.has(place) || endpoints.all.includes(place))
+    const isComplete = this.#candidates.every(
+      (candidate) => !this.#previouslyUsed.has(candidate) || endpoints.all.includes(candidate),
+    )
     return cluster !== undefined && isComplete && !endpoints.lacksLeader
   }
 
-  #learn({ clusterId, members }: ClusterStatus): void {
+  #applyMembership({ clusterId, members }: ClusterStatus): void {
     this.#clusterId ??= clusterId
     if (clusterId !== this.#clusterId) return
     const { endpoints } = this.#context
-    const listed = members.flatMap((member) => this.#placesOf(member))
-    const others = this.#places.filter((place) => !listed.includes(place))
+    const listed = members.flatMap((member) => this.#candidatesOf(member))
+    const others = this.#candidates.filter((candidate) => !listed.includes(candidate))
     // A node without a leader may have missed membership changes.
     const isCurrent = members.some(({ role }) => role === 'leader')
-    this.#places = isCurrent ? listed : [...listed, ...others]
+    this.#candidates = isCurrent ? listed : [...listed, ...others]
     if (!isCurrent) return
-    for (const place of others) endpoints.remove(place)
+    for (const candidate of others) endpoints.remove(candidate)
     for (const { name } of endpoints.all)
-      if (name !== undefined && members.every((member) => member.name !== name)) endpoints.desert(name)
+      if (name !== undefined && members.every((member) => member.name !== name)) endpoints.forgetNode(name)
   }
 
   /**
    * Returns a member's candidate addresses, excluding configured endpoints. If the leader does not know the member's
    * address yet, the existing candidates are kept.
    */
-  #placesOf({ name, url }: MemberStatus): readonly Endpoint[] {
-    const known = this.#places.filter((place) => place.name === name)
+  #candidatesOf({ name, url }: MemberStatus): readonly Endpoint[] {
+    const known = this.#candidates.filter((candidate) => candidate.name === name)
     if (url === null) return known
     const address = endpointUrl(url)
-    const same = known.find((place) => place.url === address)
+    const same = known.find((candidate) => candidate.url === address)
     if (same !== undefined) return [same]
     const isConfigured = this.#context.endpoints.all.some(
-      (endpoint) => endpoint.url === address && !this.#places.includes(endpoint),
+      (endpoint) => endpoint.url === address && !this.#candidates.includes(endpoint),
     )
     if (address === undefined || isConfigured || (this.#mustEncrypt && !address.startsWith('https:'))) return []
     return [newEndpoint(address, { name, isProvisional: this.#mustVerify })]
@@ -169,8 +171,8 @@ export class Discovery {
     const { all } = this.#context.endpoints
     const isReached = (name: string | undefined): boolean =>
       all.some((endpoint) => endpoint.name === name && endpoint.failuresInRow === 0)
-    return this.#places
-      .filter((place) => !all.includes(place) && !isReached(place.name))
+    return this.#candidates
+      .filter((candidate) => !all.includes(candidate) && !isReached(candidate.name))
       .toSorted((a, b) => a.failuresInRow - b.failuresInRow)
   }
 
@@ -183,31 +185,32 @@ export class Discovery {
     const unnamed = all.filter(({ name, failuresInRow }) => name === undefined && failuresInRow === 0)
     await Promise.all(
       unnamed.map(async (endpoint) => {
-        const identity = await this.#ask(identityRequest(), endpoint)
+        const identity = await this.#request(identityRequest(), endpoint)
         endpoint.name ??= identity?.name
       }),
     )
   }
 
   /** Adds the candidate if the expected node responds there, and removes it if another server does. */
-  async #consider(place: Endpoint): Promise<void> {
+  async #verify(candidate: Endpoint): Promise<void> {
     const { endpoints } = this.#context
-    const identity = this.#mustVerify ? await this.#ask(identityRequest(), place) : undefined
-    const isProven = identity !== undefined && identity.name === place.name && identity.clusterId === this.#clusterId
+    const identity = this.#mustVerify ? await this.#request(identityRequest(), candidate) : undefined
+    const isProven =
+      identity !== undefined && identity.name === candidate.name && identity.clusterId === this.#clusterId
     if (isProven || !this.#mustVerify) {
-      endpoints.add(place)
-      this.#familiar.add(place)
+      endpoints.add(candidate)
+      this.#previouslyUsed.add(candidate)
       return
     }
     // If there is no response, regular calls determine whether the endpoint is down.
-    if (identity !== undefined) endpoints.remove(place)
-    if (!endpoints.all.includes(place)) place.failuresInRow++
+    if (identity !== undefined) endpoints.remove(candidate)
+    if (!endpoints.all.includes(candidate)) candidate.failuresInRow++
   }
 
   /** Returns undefined on failure. Nothing awaits a check, so no error may propagate, even from a custom transport. */
-  async #ask<T>(request: HttpRequest<T>, only?: Endpoint): Promise<T | undefined> {
+  async #request<T>(request: ClientRequest<T>, only?: Endpoint): Promise<T | undefined> {
     if (this.#isClosed) return undefined
-    const settings = { timeoutMs: LIMITS.timeoutMs, signal: undefined, only, isAside: true }
+    const settings = { timeoutMs: LIMITS.timeoutMs, signal: undefined, only, isProbe: true }
     try {
       return await this.#run(new Call(this.#context, request, settings))
     } catch {
@@ -219,7 +222,7 @@ export class Discovery {
 const NONE: ReadonlySet<Endpoint> = new Set()
 
 /** Asks a server to identify itself. The request has no headers, because the server is not trusted yet. */
-const identityRequest = (): HttpRequest<Identity> =>
+const identityRequest = (): ClientRequest<Identity> =>
   readRequest('identity', '/version', identityIn, { takesTimeout: false })
 
 /** Both fields are undefined if the server is not a Quorate node, or runs release 0.1.0. */

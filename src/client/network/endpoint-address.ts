@@ -1,15 +1,15 @@
 // Parses the base URLs of nodes. A URL may include the path under which a gateway serves the HTTP API.
-import { refusal } from '../values/client-error.ts'
+import { argumentError } from '../values/client-error.ts'
 
 /** Normalizes the `endpoints` option. Throws a ClientError that names the first invalid URL. */
 export function parseEndpoints(endpoints: string | readonly string[]): string[] {
   const texts = typeof endpoints === 'string' ? endpoints.split(',') : endpoints
   if (!Array.isArray(texts) || texts.length === 0)
-    throw refusal('BAD_PARAMETER', 'the option endpoints needs at least one URL, such as http://127.0.0.1:7700')
+    throw argumentError('BAD_PARAMETER', 'the option endpoints needs at least one URL, such as http://127.0.0.1:7700')
   const urls = texts.map((text: string) => {
     const read = readEndpoint(text)
     if ('url' in read) return read.url
-    throw refusal('BAD_PARAMETER', `${JSON.stringify(text)} is not an endpoint: ${read.fault}`)
+    throw argumentError('BAD_PARAMETER', `${JSON.stringify(text)} is not an endpoint: ${read.fault}`)
   })
   return [...new Set(urls)]
 }

@@ -20,7 +20,7 @@ export interface Endpoint {
 }
 
 /** What a node reports about itself and its leader in response headers. */
-export interface Sighting {
+export interface NodeHeaders {
   readonly name: string
   readonly leaderName: string | undefined
   readonly term: number
@@ -36,7 +36,7 @@ const LIMITS = {
    * The upper bound for an endpoint with no known member. The machine may be permanently gone, and each attempt may
    * cost a full timeout.
    */
-  desertedMsMax: 60_000,
+  unnamedDownMsMax: 60_000,
 } as const
 
 export class Endpoints {
@@ -48,7 +48,7 @@ export class Endpoints {
    * Called when a node responds for the first time, when an endpoint starts failing, and when the leader has no known
    * endpoint.
    */
-  onNews: (() => void) | undefined
+  onChange: (() => void) | undefined
 
   constructor(urls: readonly string[], prng: Prng) {
     assert(urls.length > 0, 'a client without endpoints')
@@ -99,24 +99,24 @@ export class Endpoints {
   }
 
   /** Updates the endpoint's node name and the current leader from a response. */
-  saw(endpoint: Endpoint, sighting: Sighting): void {
+  observe(endpoint: Endpoint, headers: NodeHeaders): void {
     const formerName = endpoint.name
     const formerLeader = this.#leaderName
-    if (endpoint.isProvisional && sighting.name !== formerName) {
+    if (endpoint.isProvisional && headers.name !== formerName) {
       this.remove(endpoint)
-      this.onNews?.()
+      this.onChange?.()
       return
     }
     // The presumed leader is trusted even if it reports a lower term, because the cluster may have been re-created.
     const isLeaderItself = formerName !== undefined && formerName === formerLeader
-    endpoint.name = sighting.name
-    if (sighting.term >= this.#term || isLeaderItself) {
-      if (sighting.term > this.#term || isLeaderItself || sighting.leaderName !== undefined) {
-        this.#leaderName = sighting.leaderName
+    endpoint.name = headers.name
+    if (headers.term >= this.#term || isLeaderItself) {
+      if (headers.term > this.#term || isLeaderItself || headers.leaderName !== undefined) {
+        this.#leaderName = headers.leaderName
       }
-      this.#term = sighting.term
+      this.#term = headers.term
     }
-    if (formerName === undefined || (this.#leaderName !== formerLeader && this.lacksLeader)) this.onNews?.()
+    if (formerName === undefined || (this.#leaderName !== formerLeader && this.lacksLeader)) this.onChange?.()
   }
 
   /** Marks the endpoint as healthy. */
@@ -127,12 +127,12 @@ export class Endpoints {
 
   /** Marks the endpoint as failed. */
   down(endpoint: Endpoint, nowMs: number): void {
-    const max = endpoint.name === undefined ? LIMITS.desertedMsMax : LIMITS.downMsMax
+    const max = endpoint.name === undefined ? LIMITS.unnamedDownMsMax : LIMITS.downMsMax
     const ceiling = Math.min(max, LIMITS.downMsMin * 2 ** Math.min(endpoint.failuresInRow, 16))
     endpoint.failuresInRow++
     endpoint.downUntilMs = nowMs + this.#prng.between(ceiling / 2, ceiling)
     if (endpoint.isProvisional) this.remove(endpoint)
-    if (endpoint.failuresInRow === 1 || endpoint.isProvisional) this.onNews?.()
+    if (endpoint.failuresInRow === 1 || endpoint.isProvisional) this.onChange?.()
   }
 
   /** Adds an advertised endpoint. */
@@ -140,7 +140,7 @@ export class Endpoints {
     if (this.isFull || this.#all.some(({ url }) => url === endpoint.url)) return
     endpoint.failuresInRow = 0
     endpoint.downUntilMs = 0
-    this.desert(endpoint.name)
+    this.forgetNode(endpoint.name)
     this.#all = [...this.#all, endpoint]
   }
 
@@ -149,7 +149,7 @@ export class Endpoints {
   }
 
   /** Clears the node's name from its failing endpoints, after the node was removed or found at another address. */
-  desert(nodeName: string | undefined): void {
+  forgetNode(nodeName: string | undefined): void {
     for (const endpoint of this.#all)
       if (endpoint.name === nodeName && endpoint.failuresInRow > 0 && !endpoint.isProvisional) endpoint.name = undefined
   }

@@ -6,7 +6,7 @@ import { TransportError } from './transport.ts'
 import type { Transport, TransportRequest, TransportResponse, TransportStream } from './transport.ts'
 import type { UndiciTransport } from './undici-transport.ts'
 
-export class LateTransport implements Transport {
+export class LazyTransport implements Transport {
   readonly #tls: ClientTls
   #loading: Promise<UndiciTransport> | undefined
   #loaded: UndiciTransport | undefined

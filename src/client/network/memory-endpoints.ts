@@ -1,6 +1,6 @@
 // Connects clients to in-process `quorate/testing` clusters. Their host names end in `.quorate.test`, which DNS never
 // resolves.
-import { refusal } from '../values/client-error.ts'
+import { argumentError } from '../values/client-error.ts'
 import type { ClientClock, Transport } from './transport.ts'
 
 const DOMAIN = /\.?([^.]+\.quorate\.test)$/i
@@ -29,8 +29,11 @@ export function memoryPorts(urls: readonly string[], client: object): MemoryPort
   const [name] = names
   if (names.size === 1 && name === undefined) return undefined
   if (names.size > 1 || name === undefined)
-    throw refusal('BAD_PARAMETER', 'the endpoints belong to different clusters, at least one of them a test cluster')
+    throw argumentError(
+      'BAD_PARAMETER',
+      'the endpoints belong to different clusters, at least one of them a test cluster',
+    )
   const open = memoryClusters().get(name)
   if (open !== undefined) return open(client)
-  throw refusal('BAD_PARAMETER', `the test cluster ${name} is closed, or runs in another process`)
+  throw argumentError('BAD_PARAMETER', `the test cluster ${name} is closed, or runs in another process`)
 }

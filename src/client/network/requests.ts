@@ -1,11 +1,18 @@
 // Describes the client's HTTP requests as plain data: path, headers, body and response parser.
-import type { MemberOrder, MembersAnswer } from '../../api/documents/members.ts'
+import type { MemberRequest, MembersAnswer } from '../../api/documents/members.ts'
 import type { ClusterStatus, NodeStatus } from '../../api/documents/status.ts'
 import { parseDelete, parseGet, parsePut, parseText } from './answers.ts'
-import type { DeleteResult, Failure, PutResult } from './answers.ts'
-import { parseCluster, parseMembers, parseRaise, parseStatus, parseTransfer, parseVersion } from './admin-answers.ts'
+import type { DeleteResult, AttemptFailure, PutResult } from './answers.ts'
+import {
+  parseCluster,
+  parseMembers,
+  parseClusterVersion,
+  parseStatus,
+  parseTransfer,
+  parseVersion,
+} from './admin-answers.ts'
 import type { VersionInfo } from './admin-answers.ts'
-import { refusal } from '../values/client-error.ts'
+import { argumentError } from '../values/client-error.ts'
 import { valueBytes } from '../values/commands.ts'
 import type { GetResult } from '../values/entry.ts'
 import { keyPath, nameTarget } from '../values/key-path.ts'
@@ -16,7 +23,7 @@ import type { DeleteOptions, FenceOption, GetOptions, PutOptions, ReadOptions } 
 import type { RequestKind } from './retry-policy.ts'
 import type { TransportRequest, TransportResponse } from './transport.ts'
 
-export interface HttpRequest<T> {
+export interface ClientRequest<T> {
   /** The method name used in error messages, such as `put`. */
   readonly name: string
   readonly kind: RequestKind
@@ -34,12 +41,12 @@ export interface HttpRequest<T> {
   /** Throws a ResponseError if the response is an error or is malformed. */
   readonly parse: (response: TransportResponse) => T
   /** Called after each failed attempt. */
-  readonly onFailure?: ((failure: Failure) => void) | undefined
+  readonly onFailure?: ((failure: AttemptFailure) => void) | undefined
 }
 
 const NO_HEADERS: Readonly<Record<string, string>> = {}
 
-export function getRequest(key: Key, options: GetOptions): HttpRequest<GetResult | undefined> {
+export function getRequest(key: Key, options: GetOptions): ClientRequest<GetResult | undefined> {
   const query = freshness(options)
   if (options.revision !== undefined) query.push(`revision=${options.revision}`)
   if (options.at !== undefined) query.push(`at=${encodeURIComponent(momentText(options.at))}`)
@@ -57,7 +64,7 @@ export function freshness(options: ReadOptions): string[] {
   return query
 }
 
-export function putRequest(key: Key, value: string | Uint8Array, options: PutOptions): HttpRequest<PutResult> {
+export function putRequest(key: Key, value: string | Uint8Array, options: PutOptions): ClientRequest<PutResult> {
   checkLifetime(options)
   const { contentType, prev = false, ttlMs, lease, fence } = options
   const headers: Record<string, string> = {}
@@ -81,7 +88,7 @@ export function putRequest(key: Key, value: string | Uint8Array, options: PutOpt
   }
 }
 
-export function deleteRequest(key: Key, options: DeleteOptions): HttpRequest<DeleteResult> {
+export function deleteRequest(key: Key, options: DeleteOptions): ClientRequest<DeleteResult> {
   const { prev = false, fence } = options
   const headers: Record<string, string> = {}
   const query = applyCondition(options, headers)
@@ -99,10 +106,10 @@ export function deleteRequest(key: Key, options: DeleteOptions): HttpRequest<Del
   }
 }
 
-export const metricsRequest = (): HttpRequest<string> =>
+export const metricsRequest = (): ClientRequest<string> =>
   readRequest('metrics', '/metrics', parseText, { takesTimeout: false })
 
-export const transferRequest = (to: string | undefined): HttpRequest<void> => ({
+export const transferRequest = (to: string | undefined): ClientRequest<void> => ({
   name: 'transferLeadership',
   kind: 'admin',
   method: 'POST',
@@ -114,8 +121,8 @@ export const transferRequest = (to: string | undefined): HttpRequest<void> => ({
   parse: parseTransfer,
 })
 
-export function raiseVersionRequest(without: unknown = []): HttpRequest<number> {
-  if (!Array.isArray(without)) throw refusal('BAD_PARAMETER', 'the option without must be a list of names')
+export function raiseVersionRequest(without: unknown = []): ClientRequest<number> {
+  if (!Array.isArray(without)) throw argumentError('BAD_PARAMETER', 'the option without must be a list of names')
   return {
     name: 'finishUpgrade',
     kind: 'admin',
@@ -125,11 +132,11 @@ export function raiseVersionRequest(without: unknown = []): HttpRequest<number> 
     headers: { 'content-type': 'application/json' },
     body: () => Buffer.from(JSON.stringify({ without })),
     takesTimeout: false,
-    parse: parseRaise,
+    parse: parseClusterVersion,
   }
 }
 
-const ORDER_NAMES: Readonly<Record<MemberOrder['action'], string>> = {
+const METHOD_NAMES: Readonly<Record<MemberRequest['action'], string>> = {
   remove: 'removeMembers',
   promote: 'promoteMembers',
   demote: 'demoteMembers',
@@ -139,13 +146,13 @@ const ORDER_NAMES: Readonly<Record<MemberOrder['action'], string>> = {
 }
 
 /** Membership changes are idempotent, so they can be retried. */
-export function orderRequest(order: MemberOrder): HttpRequest<MembersAnswer> {
-  const { action } = order
-  const names = order.names.join(',')
-  const body = order.action === 'replace' ? { by: order.by } : {}
+export function memberChangeRequest(change: MemberRequest): ClientRequest<MembersAnswer> {
+  const { action } = change
+  const names = change.names.join(',')
+  const body = change.action === 'replace' ? { by: change.by } : {}
   const paths: Partial<Record<typeof action, string>> = { remove: '/v1/members', cancel: '/v1/cluster/change' }
   return {
-    name: ORDER_NAMES[action],
+    name: METHOD_NAMES[action],
     kind: 'repeatable',
     method: paths[action] === undefined ? 'POST' : 'DELETE',
     path: paths[action] ?? `/v1/members/${names}/${action}`,
@@ -159,11 +166,11 @@ export function orderRequest(order: MemberOrder): HttpRequest<MembersAnswer> {
 
 const WITHOUT_TIMEOUT = { takesTimeout: false } as const
 
-export const statusRequest = (): HttpRequest<NodeStatus> =>
+export const statusRequest = (): ClientRequest<NodeStatus> =>
   readRequest('status', '/v1/status', parseStatus, WITHOUT_TIMEOUT)
-export const clusterRequest = (): HttpRequest<ClusterStatus> =>
+export const clusterRequest = (): ClientRequest<ClusterStatus> =>
   readRequest('cluster', '/v1/cluster', parseCluster, WITHOUT_TIMEOUT)
-export const versionRequest = (): HttpRequest<VersionInfo> =>
+export const versionRequest = (): ClientRequest<VersionInfo> =>
   readRequest('version', '/version', parseVersion, WITHOUT_TIMEOUT)
 
 /** Builds a GET request. */
@@ -171,8 +178,8 @@ export const readRequest = <T>(
   name: string,
   path: string,
   parse: (response: TransportResponse) => T,
-  { query = [], headers = NO_HEADERS, takesTimeout = true }: Partial<HttpRequest<T>> = {},
-): HttpRequest<T> => ({ name, kind: 'read', method: 'GET', path, query, headers, takesTimeout, parse })
+  { query = [], headers = NO_HEADERS, takesTimeout = true }: Partial<ClientRequest<T>> = {},
+): ClientRequest<T> => ({ name, kind: 'read', method: 'GET', path, query, headers, takesTimeout, parse })
 
 const fenceQuery = (fence: FenceOption | undefined): string[] =>
   fence === undefined ? [] : [`fence=${nameTarget(fence.name)}:${fence.token}`]

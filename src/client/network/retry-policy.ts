@@ -24,10 +24,10 @@ export type FailureKind = TransportFailure | 'timeout' | 'unknown-code' | ErrorC
  * - `later`: retry after a backoff.
  * - `fail`: reject the call.
  */
-export type Decision = 'elsewhere' | 'later' | 'fail'
+export type RetryDecision = 'elsewhere' | 'later' | 'fail'
 
 /** The first column also applies to reads. */
-type Row = readonly [repeatable: Decision, write: Decision, admin: Decision]
+type Row = readonly [repeatable: RetryDecision, write: RetryDecision, admin: RetryDecision]
 
 const FAIL: Row = ['fail', 'fail', 'fail']
 
@@ -93,7 +93,7 @@ const RETRY_TABLE: Readonly<Record<FailureKind, Row>> = {
 
 const COLUMN: Readonly<Record<RequestKind, 0 | 1 | 2>> = { read: 0, repeatable: 0, write: 1, admin: 2 }
 
-export function decide(kind: RequestKind, failure: FailureKind, outcome: Outcome): Decision {
+export function decide(kind: RequestKind, failure: FailureKind, outcome: Outcome): RetryDecision {
   // Checked before the table, because SHUTTING_DOWN, TIMEOUT and LEADERSHIP_LOST can have either outcome.
   if (outcome === 'unknown' && (kind === 'write' || kind === 'admin')) return 'fail'
   return RETRY_TABLE[failure][COLUMN[kind]]
@@ -113,7 +113,7 @@ const DOWN: ReadonlySet<FailureKind> = new Set<FailureKind>([
 /** Returns whether the failure is specific to the endpoint, so that other calls should avoid it for a while. */
 export const isEndpointDown = (failure: FailureKind): boolean => DOWN.has(failure)
 
-export const PAUSE = {
+export const BACKOFF = {
   /** The initial backoff, about one round trip in a healthy cluster. */
   msMin: 20,
   /** The maximum backoff. While the cluster is down, each call sends about one request per second. */
@@ -121,8 +121,8 @@ export const PAUSE = {
 } as const
 
 /** Returns an exponential backoff with jitter. It is never shorter than the node's `retryAfterMs`. */
-export function pauseMs(pausesBefore: number, retryAfterMs: number, prng: Prng): number {
-  const ceiling = Math.min(PAUSE.msMax, PAUSE.msMin * 2 ** Math.min(pausesBefore, 16))
+export function backoffMs(pausesBefore: number, retryAfterMs: number, prng: Prng): number {
+  const ceiling = Math.min(BACKOFF.msMax, BACKOFF.msMin * 2 ** Math.min(pausesBefore, 16))
   const drawn = prng.between(Math.ceil(ceiling / 2), ceiling)
   // Add jitter to `retryAfterMs` too, because the node sends the same value to all clients.
   return retryAfterMs > 0 ? Math.max(drawn, retryAfterMs + prng.below(Math.ceil(retryAfterMs / 4) + 1)) : drawn

@@ -1,14 +1,14 @@
 // Reads newline-delimited JSON streams for watches, observers and scans. Reconnects to another node when a stream ends,
 // breaks or goes silent. Callers interpret the lines and use `query` to set where the next connection resumes.
-import { problem, FailedAnswer, header, parseJson, unexpected } from './answers.ts'
-import type { Failure } from './answers.ts'
-import { failureOf, learn } from './call.ts'
-import { ClientError, isRetryableHere } from '../values/client-error.ts'
+import { problem, ResponseError, header, parseJson, unexpected } from './answers.ts'
+import type { AttemptFailure } from './answers.ts'
+import { failureOf, recordResponseHeaders } from './call.ts'
+import { ClientError, isRetryableClientCode } from '../values/client-error.ts'
 import type { CallHost } from './call-host.ts'
 import type { Endpoint } from './endpoints.ts'
 import { isObject } from '../values/json.ts'
 import type { JsonObject } from '../values/json.ts'
-import { decide, isEndpointDown, pauseMs } from './retry-policy.ts'
+import { decide, isEndpointDown, backoffMs } from './retry-policy.ts'
 import { pause } from './pause.ts'
 import { Cancellation, inBackground, TransportError } from './transport.ts'
 import type { TransportStream } from './transport.ts'
@@ -51,7 +51,7 @@ type StreamHost = Pick<CallHost, 'context'>
 export const NEW_CONNECTION = { event: 'connected' } as const
 
 /** Cancels a stream when the caller's signal is aborted or the client is closed. */
-export class StreamEnd {
+export class StreamLifetime {
   readonly #controller = new AbortController()
   readonly #callerSignal: AbortSignal | undefined
   readonly #forget: () => void
@@ -63,7 +63,7 @@ export class StreamEnd {
       this.#controller.abort()
     }
     this.#callerSignal = signal
-    const leave = host.accompany({ close: () => finish('CLOSED') })
+    const leave = host.register({ close: () => finish('CLOSED') })
     const unlisten = signal && host.context.abortListeners.add(signal, () => finish('ABORTED'))
     if (signal?.aborted === true) finish('ABORTED')
     this.#forget = () => {
@@ -103,15 +103,15 @@ export async function* streamDocuments(caller: StreamHost, request: StreamReques
   const tried = new Set<Endpoint>()
   /** Number of leading documents on a connection that may be duplicates. */
   const knownMax = isFinite ? 1 : 0
-  let giveUpMs = clock.now() + request.timeoutMs
+  let deadlineMs = clock.now() + request.timeoutMs
   let hasBegun = false
   let pauses = 0
   for (;;) {
     let documents = 0
     if (request.signal.aborted) return
     const endpoint = endpoints.choose({ wantsLeader: false, tried, nowMs: clock.now() })
-    let failure: Failure
-    const leftMs = hasBegun ? STREAM.connectMsMax : Math.max(1, giveUpMs - clock.now())
+    let failure: AttemptFailure
+    const leftMs = hasBegun ? STREAM.connectMsMax : Math.max(1, deadlineMs - clock.now())
     try {
       for await (const document of oneConnection(host, request, endpoint, Math.min(leftMs, STREAM.connectMsMax))) {
         hasBegun = true
@@ -130,12 +130,12 @@ export async function* streamDocuments(caller: StreamHost, request: StreamReques
     if (request.signal.aborted) return
     tried.add(endpoint)
     const decision = decide('read', failure.kind, failure.outcome)
-    if (isFinite && documents > knownMax) giveUpMs = clock.now() + request.timeoutMs
-    const isTooLate = (isFinite || !hasBegun) && clock.now() >= giveUpMs
+    if (isFinite && documents > knownMax) deadlineMs = clock.now() + request.timeoutMs
+    const isTooLate = (isFinite || !hasBegun) && clock.now() >= deadlineMs
     if (decision === 'fail' || isTooLate) throw streamError(request.name, failure)
     if (decision === 'elsewhere' && endpoints.hasUntried(tried, clock.now())) continue
     tried.clear()
-    await pause(host.context, pauseMs(pauses++, failure.retryAfterMs ?? 0, host.context.prng), request.signal)
+    await pause(host.context, backoffMs(pauses++, failure.retryAfterMs ?? 0, host.context.prng), request.signal)
   }
 }
 
@@ -143,7 +143,7 @@ export async function* streamDocuments(caller: StreamHost, request: StreamReques
  * A node that is shutting down ends its streams cleanly. The client treats this like a broken connection and
  * reconnects.
  */
-const ENDED: Failure = {
+const ENDED: AttemptFailure = {
   kind: 'broken',
   code: 'CONNECTION_LOST',
   outcome: 'not-applied',
@@ -151,7 +151,7 @@ const ENDED: Failure = {
   message: 'the stream ended',
 }
 
-export function streamError(name: string, failure: Failure): ClientError {
+export function streamError(name: string, failure: AttemptFailure): ClientError {
   const { code, message, retryable, status, details, cause } = failure
   return new ClientError(code, `${name} failed: ${message}`, {
     outcome: 'not-applied',
@@ -173,8 +173,8 @@ async function* oneConnection(
   const unlisten = context.abortListeners.add(request.signal, () => cancellation.cancel())
   let stream: TransportStream | undefined
   try {
-    stream = await within(host, cancellation, connectMs, () => connect(host, request, endpoint, cancellation))
-    learn(context, endpoint, stream)
+    stream = await withTimeout(host, cancellation, connectMs, () => connect(host, request, endpoint, cancellation))
+    recordResponseHeaders(context, endpoint, stream)
     await checkHead(stream)
     request.onHead?.(stream)
     context.endpoints.up(endpoint)
@@ -183,7 +183,7 @@ async function* oneConnection(
     const lines = new LineReader()
     for (;;) {
       // The timeout covers only the wait for the node, not the time that the consumer takes.
-      const chunk = await within(host, cancellation, STREAM.silenceMsMax, () => chunks.next())
+      const chunk = await withTimeout(host, cancellation, STREAM.silenceMsMax, () => chunks.next())
       if (chunk.done !== true) {
         for (const line of lines.push(chunk.value)) yield documentOf(line)
         continue
@@ -229,21 +229,21 @@ export function connect(
 }
 
 /** Cancels the connection if `step` takes longer than `ms`. */
-export async function within<T>(
+export async function withTimeout<T>(
   host: StreamHost,
   cancellation: Cancellation,
   ms: number,
   step: () => Promise<T>,
 ): Promise<T> {
-  let isLate = false
+  let isTimedOut = false
   const timer = host.context.clock.after(ms, () => {
-    isLate = true
+    isTimedOut = true
     cancellation.cancel()
   })
   try {
     return await step()
   } catch (error) {
-    throw isLate ? new TransportError('broken', `the node sent nothing for ${Math.round(ms)} ms`, error) : error
+    throw isTimedOut ? new TransportError('broken', `the node sent nothing for ${Math.round(ms)} ms`, error) : error
   } finally {
     timer.cancel()
   }
@@ -253,7 +253,7 @@ async function checkHead(stream: TransportStream): Promise<void> {
   const { status, headers } = stream
   if (status !== 200) {
     const body = await firstBytes(stream.body)
-    throw new FailedAnswer(problem({ status, headers, body }))
+    throw new ResponseError(problem({ status, headers, body }))
   }
   if (!header(stream, 'content-type')?.startsWith('application/x-ndjson'))
     throw unexpected({ status, headers, body: new Uint8Array(0) }, 'the body is not a stream of JSON lines')
@@ -273,11 +273,11 @@ export async function firstBytes(body: AsyncIterable<Uint8Array>): Promise<Uint8
 function documentOf(line: Uint8Array): JsonObject {
   const document = parseJson(line)
   if (isObject(document)) return document
-  throw new FailedAnswer({
+  throw new ResponseError({
     kind: 'unreadable',
     code: 'UNEXPECTED_ANSWER',
     outcome: 'not-applied',
-    retryable: isRetryableHere('UNEXPECTED_ANSWER'),
+    retryable: isRetryableClientCode('UNEXPECTED_ANSWER'),
     message: 'a line of the stream is not a JSON object',
   })
 }
@@ -306,7 +306,7 @@ export class LineReader {
       this.#parts.push(chunk.subarray(start))
       this.#length += chunk.length - start
       if (this.#length > STREAM.lineBytesMax)
-        throw new FailedAnswer({
+        throw new ResponseError({
           kind: 'unreadable',
           code: 'UNEXPECTED_ANSWER',
           outcome: 'not-applied',

@@ -3,11 +3,11 @@ import { readFileSync } from 'node:fs'
 import { createSecureContext } from 'node:tls'
 import type { SecureContext } from 'node:tls'
 import type { buildConnector } from 'undici'
-import { refusal } from '../values/client-error.ts'
+import { argumentError } from '../values/client-error.ts'
 import type { TlsClientOptions } from '../values/options.ts'
 
 const NAMES = ['ca', 'cert', 'key'] as const
-type Texts = Readonly<Partial<Record<(typeof NAMES)[number], string>>>
+type Pems = Readonly<Partial<Record<(typeof NAMES)[number], string>>>
 
 /** Minimum interval between reloads of the files. */
 const READ_MS = 1_000
@@ -20,7 +20,7 @@ export class ClientTls {
   readonly #hasFiles: boolean
   /** Errors that occurred before a connection was established. */
   readonly #failures = new WeakSet()
-  #texts: Texts
+  #pems: Pems
   #context: SecureContext | undefined
   #readAtMs = performance.now()
 
@@ -28,8 +28,8 @@ export class ClientTls {
   constructor(options: TlsClientOptions) {
     this.#options = options
     this.#hasFiles = NAMES.some((name) => isPath(options[name]))
-    this.#texts = textsOf(options)
-    this.#context = contextOf(this.#texts)
+    this.#pems = readPems(options)
+    this.#context = contextOf(this.#pems)
   }
 
   /**
@@ -62,10 +62,10 @@ export class ClientTls {
     if (!this.#hasFiles || now - this.#readAtMs < READ_MS) return
     this.#readAtMs = now
     try {
-      const texts = textsOf(this.#options)
-      if (NAMES.every((name) => texts[name] === this.#texts[name])) return
-      this.#context = contextOf(texts)
-      this.#texts = texts
+      const pems = readPems(this.#options)
+      if (NAMES.every((name) => pems[name] === this.#pems[name])) return
+      this.#context = contextOf(pems)
+      this.#pems = pems
     } catch {
       // The next connection tries again.
     }
@@ -75,35 +75,35 @@ export class ClientTls {
 const isPath = (value: string | Uint8Array | undefined): value is string =>
   typeof value === 'string' && !value.includes('-----BEGIN')
 
-function textsOf(options: TlsClientOptions): Texts {
+function readPems(options: TlsClientOptions): Pems {
   return Object.fromEntries(
     NAMES.flatMap((name) => {
       const value = options[name]
       if (value === undefined) return []
-      if (!isPath(value)) return [[name, withoutMarks(value)]]
+      if (!isPath(value)) return [[name, withoutBom(value)]]
       try {
-        return [[name, withoutMarks(readFileSync(value))]]
+        return [[name, withoutBom(readFileSync(value))]]
       } catch (error) {
-        throw refusal('BAD_PARAMETER', `tls.${name} cannot be read: ${messageOf(error)}`)
+        throw argumentError('BAD_PARAMETER', `tls.${name} cannot be read: ${messageOf(error)}`)
       }
     }),
   )
 }
 
 /** OpenSSL silently skips a certificate that follows a byte-order mark. */
-const withoutMarks = (text: string | Uint8Array): string => Buffer.from(text).toString('utf8').replaceAll('\ufeff', '')
+const withoutBom = (text: string | Uint8Array): string => Buffer.from(text).toString('utf8').replaceAll('\ufeff', '')
 
 /** Returns undefined if the Node.js defaults apply. */
-function contextOf(texts: Texts): SecureContext | undefined {
-  if (NAMES.every((name) => texts[name] === undefined)) return undefined
-  if ((texts.cert === undefined) !== (texts.key === undefined))
-    throw refusal('BAD_PARAMETER', 'tls.cert and tls.key belong together: give both')
-  if (texts.ca?.includes('-----BEGIN CERTIFICATE-----') === false)
-    throw refusal('BAD_PARAMETER', 'tls.ca holds no certificate in PEM')
+function contextOf(pems: Pems): SecureContext | undefined {
+  if (NAMES.every((name) => pems[name] === undefined)) return undefined
+  if ((pems.cert === undefined) !== (pems.key === undefined))
+    throw argumentError('BAD_PARAMETER', 'tls.cert and tls.key belong together: give both')
+  if (pems.ca?.includes('-----BEGIN CERTIFICATE-----') === false)
+    throw argumentError('BAD_PARAMETER', 'tls.ca holds no certificate in PEM')
   try {
-    return createSecureContext(texts)
+    return createSecureContext(pems)
   } catch (error) {
-    throw refusal('BAD_PARAMETER', `the certificates in the option tls cannot be used: ${messageOf(error)}`)
+    throw argumentError('BAD_PARAMETER', `the certificates in the option tls cannot be used: ${messageOf(error)}`)
   }
 }
 

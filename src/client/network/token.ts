@@ -1,7 +1,7 @@
 // Adds the bearer token to requests. A token file is reloaded periodically, and immediately when a node rejects the
 // token, so that the token can be rotated without a restart.
 import { readFileSync } from 'node:fs'
-import { refusal } from '../values/client-error.ts'
+import { argumentError } from '../values/client-error.ts'
 import type { ClientOptions } from '../values/options.ts'
 import type { Transport, TransportRequest, TransportResponse, TransportStream } from './transport.ts'
 
@@ -14,7 +14,7 @@ const OPEN_PATH = '/version'
 
 export function withToken(transport: Transport, { token, tokenFile }: ClientOptions): Transport {
   if (token !== undefined && tokenFile !== undefined)
-    throw refusal('BAD_PARAMETER', 'give the option token or tokenFile, not both')
+    throw argumentError('BAD_PARAMETER', 'give the option token or tokenFile, not both')
   if (tokenFile !== undefined) return new AuthorizedTransport(transport, new TokenFile(tokenFile))
   if (token === undefined) return transport
   const own = checked(token, 'the option token')
@@ -40,7 +40,7 @@ class AuthorizedTransport implements Transport {
         this.#authorized(
           request,
           (complete) => transport.stream!(complete),
-          (refused) => refused.close(),
+          (rejected) => rejected.close(),
         )
   }
 
@@ -59,16 +59,16 @@ class AuthorizedTransport implements Transport {
   async #authorized<T extends { readonly status: number }>(
     request: TransportRequest,
     send: (complete: TransportRequest) => Promise<T>,
-    drop: (refused: T) => void = () => {},
+    drop: (rejected: T) => void = () => {},
   ): Promise<T> {
     if (request.path === OPEN_PATH) return send(request)
     const token = this.#source.current()
-    const answer = await send(withHeader(request, token))
-    if (answer.status !== 401 || request.cancellation.isCancelled) return answer
+    const response = await send(withHeader(request, token))
+    if (response.status !== 401 || request.cancellation.isCancelled) return response
     // Another request may have loaded a newer token while this one was in flight.
     const latest = this.#source.latest()
-    if (latest === token) return answer
-    drop(answer)
+    if (latest === token) return response
+    drop(response)
     return send(withHeader(request, latest))
   }
 }
@@ -107,7 +107,7 @@ class TokenFile implements TokenSource {
     try {
       text = readFileSync(this.#path, 'utf8')
     } catch (error) {
-      throw refusal('BAD_PARAMETER', `the file of the token cannot be read: ${(error as Error).message}`)
+      throw argumentError('BAD_PARAMETER', `the file of the token cannot be read: ${(error as Error).message}`)
     }
     return checked(text.replace(/^\ufeff/, '').trim(), `the file ${this.#path}`)
   }
@@ -116,5 +116,8 @@ class TokenFile implements TokenSource {
 /** Checks that the token is a valid header value. The error message must not include the token. */
 function checked(token: string, source: string): string {
   if (/^[!-~]+$/.test(token)) return token
-  throw refusal('BAD_PARAMETER', `${source} must have a token: one line of letters, digits and signs, without blanks`)
+  throw argumentError(
+    'BAD_PARAMETER',
+    `${source} must have a token: one line of letters, digits and signs, without blanks`,
+  )
 }

@@ -18,7 +18,7 @@ const LIMITS = {
   /**
    * Maximum streams being opened to one node at a time. The node's kernel drops connections beyond its listen backlog.
    */
-  beginningMax: 64,
+  openingStreamsMax: 64,
   /** The connect timeout is short, because nothing has been sent yet and another node can be tried. */
   connectMsMax: 2_000,
   /**
@@ -29,7 +29,7 @@ const LIMITS = {
 } as const
 
 export class UndiciTransport implements Transport {
-  readonly #lanes = new Map<string, Lane>()
+  readonly #allPools = new Map<string, EndpointPools>()
   readonly #tls: ClientTls
   readonly #connect: Connect
 
@@ -41,42 +41,43 @@ export class UndiciTransport implements Transport {
   }
 
   send(request: TransportRequest): Promise<TransportResponse> {
-    const lane = this.#lane(request.endpoint)
-    return (request.isApart === true ? lane.apart : lane.calls).send(request)
+    const pools = this.#pools(request.endpoint)
+    return (request.isApart === true ? pools.apart : pools.calls).send(request)
   }
 
   stream(request: TransportRequest): Promise<TransportStream> {
-    const lane = this.#lane(request.endpoint)
-    return (request.isBackground === true ? lane.background : lane.apart).stream(request)
+    const pools = this.#pools(request.endpoint)
+    return (request.isBackground === true ? pools.background : pools.apart).stream(request)
   }
 
-  #lane(endpoint: string): Lane {
-    let lane = this.#lanes.get(endpoint)
-    if (lane === undefined) this.#lanes.set(endpoint, (lane = new Lane(endpoint, this.#tls, this.#connect)))
-    return lane
+  #pools(endpoint: string): EndpointPools {
+    let pools = this.#allPools.get(endpoint)
+    if (pools === undefined)
+      this.#allPools.set(endpoint, (pools = new EndpointPools(endpoint, this.#tls, this.#connect)))
+    return pools
   }
 
   async close(): Promise<void> {
-    const lanes = [...this.#lanes.values()]
-    this.#lanes.clear()
-    await Promise.all(lanes.map((lane) => lane.close()))
+    const allPools = [...this.#allPools.values()]
+    this.#allPools.clear()
+    await Promise.all(allPools.map((pools) => pools.close()))
   }
 }
 
 /** The connection pools for one endpoint. */
-class Lane {
-  readonly calls: Sockets
+class EndpointPools {
+  readonly calls: SocketPool
   readonly #origin: string
   readonly #tls: ClientTls
   readonly #connect: Connect
-  #apart: Sockets | undefined
-  #background: Sockets | undefined
+  #unlimited: SocketPool | undefined
+  #background: SocketPool | undefined
 
   constructor(origin: string, tls: ClientTls, connect: Connect) {
     this.#origin = origin
     this.#tls = tls
     this.#connect = connect
-    this.calls = new Sockets(origin, tls, connect, {
+    this.calls = new SocketPool(origin, tls, connect, {
       max: LIMITS.connectionsMax,
       maxResponseSize: LIMITS.responseBytesMax,
     })
@@ -86,19 +87,19 @@ class Lane {
    * This pool is unlimited. The client already limits watches, leases and lock waits, and a stream can be of any
    * length.
    */
-  get apart(): Sockets {
-    this.#apart ??= new Sockets(this.#origin, this.#tls, this.#connect, { max: Infinity })
-    return this.#apart
+  get apart(): SocketPool {
+    this.#unlimited ??= new SocketPool(this.#origin, this.#tls, this.#connect, { max: Infinity })
+    return this.#unlimited
   }
 
   /** An unlimited pool whose connections do not keep the process alive. */
-  get background(): Sockets {
-    this.#background ??= new Sockets(this.#origin, this.#tls, unreferenced(this.#connect), { max: Infinity })
+  get background(): SocketPool {
+    this.#background ??= new SocketPool(this.#origin, this.#tls, unreferenced(this.#connect), { max: Infinity })
     return this.#background
   }
 
   async close(): Promise<void> {
-    await Promise.all([this.calls.close(), this.#apart?.close(), this.#background?.close()])
+    await Promise.all([this.calls.close(), this.#unlimited?.close(), this.#background?.close()])
   }
 }
 
@@ -115,11 +116,11 @@ const unreferenced =
       callback(...result)
     })
 
-class Sockets {
+class SocketPool {
   readonly #pool: Pool
   readonly #tls: ClientTls
-  readonly #places: Places
-  readonly #beginnings = new Places(LIMITS.beginningMax)
+  readonly #slots: Slots
+  readonly #openingStreams = new Slots(LIMITS.openingStreamsMax)
   /**
    * Total number of connections established. If the pool never had a connection during a request, the request was not
    * sent.
@@ -134,7 +135,7 @@ class Sockets {
   ) {
     const { max, maxResponseSize } = limits
     this.#tls = tls
-    this.#places = new Places(max)
+    this.#slots = new Slots(max)
     this.#pool = new Pool(origin, {
       ...(max === Infinity ? {} : { connections: max }),
       pipelining: 1,
@@ -148,7 +149,7 @@ class Sockets {
   }
 
   async send(request: TransportRequest): Promise<TransportResponse> {
-    if (!(await this.#places.take(request.cancellation))) throw neverSent(request.endpoint)
+    if (!(await this.#slots.take(request.cancellation))) throw neverSent(request.endpoint)
 
     const connects = this.#connects
     const wasConnected = this.#pool.stats.connected > 0
@@ -165,7 +166,7 @@ class Sockets {
    * unnecessary.
    */
   async stream({ method, path, headers, body, cancellation, endpoint }: TransportRequest): Promise<TransportStream> {
-    if (!(await this.#beginnings.take(cancellation))) throw neverSent(endpoint)
+    if (!(await this.#openingStreams.take(cancellation))) throw neverSent(endpoint)
     const controller = new AbortController()
     cancellation.onCancel = () => controller.abort()
     if (cancellation.isCancelled) controller.abort()
@@ -177,12 +178,12 @@ class Sockets {
       // The reader receives errors through the iterator. Without this listener, an error after the reader has stopped
       // would crash the process.
       stream.on('error', ignore)
-      const { statusCode: status, headers: answered } = response
-      return { status, headers: answered, body: chunksOf(stream, endpoint), close: () => void stream.destroy() }
+      const { statusCode: status, headers: responseHeaders } = response
+      return { status, headers: responseHeaders, body: chunksOf(stream, endpoint), close: () => void stream.destroy() }
     } catch (error) {
       throw transportError(error, this.#isConnectFailure(error), endpoint)
     } finally {
-      this.#beginnings.giveBack()
+      this.#openingStreams.release()
     }
   }
 
@@ -197,7 +198,7 @@ class Sockets {
 
   #exchange({ method, path, headers, body, cancellation }: TransportRequest): Promise<TransportResponse> {
     return new Promise((resolve, reject) => {
-      const exchange = new Exchange(cancellation, { resolve, reject, onDone: () => this.#places.giveBack() })
+      const exchange = new Exchange(cancellation, { resolve, reject, onDone: () => this.#slots.release() })
       this.#pool.dispatch({ method, path, headers, body: body ?? null }, exchange)
     })
   }
@@ -207,9 +208,9 @@ const neverSent = (endpoint: string): TransportError =>
   new TransportError('not-sent', `no connection to ${endpoint} became free in time; nothing was sent`)
 
 /** A FIFO semaphore. Its queue is bounded by the client's limit on calls. */
-class Places {
+class Slots {
   readonly #max: number
-  readonly #waiting = new Set<(isTurn: boolean) => void>()
+  readonly #waiting = new Set<(isGranted: boolean) => void>()
   #taken = 0
 
   constructor(max: number) {
@@ -224,10 +225,10 @@ class Places {
       return true
     }
     return new Promise((resolve) => {
-      const wake = (isTurn: boolean): void => {
+      const wake = (isGranted: boolean): void => {
         cancellation.onCancel = undefined
         this.#waiting.delete(wake)
-        resolve(isTurn)
+        resolve(isGranted)
       }
       cancellation.onCancel = () => wake(false)
       this.#waiting.add(wake)
@@ -235,7 +236,7 @@ class Places {
   }
 
   /** Releases a slot, handing it to the first waiter if there is one. */
-  giveBack(): void {
+  release(): void {
     const [first] = this.#waiting
     if (first === undefined) this.#taken--
     else first(true)
@@ -310,13 +311,13 @@ const CANCELLED = new Error('the request was cancelled')
 function joined(chunks: readonly Uint8Array[]): Uint8Array {
   let size = 0
   for (const chunk of chunks) size += chunk.length
-  const whole = new Uint8Array(size)
+  const result = new Uint8Array(size)
   let at = 0
   for (const chunk of chunks) {
-    whole.set(chunk, at)
+    result.set(chunk, at)
     at += chunk.length
   }
-  return whole
+  return result
 }
 
 const ignore = (): void => {}

@@ -50,28 +50,28 @@ export class Hold {
 }
 
 /** Decides whether a client may proceed, given the keys ahead of its own in queue order. */
-export type Turn = (before: readonly string[]) => boolean
+export type MayProceed = (before: readonly string[]) => boolean
 
 /**
  * Matches a waiter's key after the prefix. Applications may store other keys under the same prefix, such as the jobs
  * that a semaphore named `jobs` protects.
  */
-const PLACE = /^(?:permit|read|write)\/[0-9a-f]{16}$/
+const WAITER_KEY = /^(?:permit|read|write)\/[0-9a-f]{16}$/
 
 /** Creates a key under `prefix` and waits until `mayProceed` returns true. */
-export async function standInLine(
+export async function waitInQueue(
   core: ClientCore,
-  place: { readonly prefix: string; readonly kind: string; readonly isTurn: Turn },
+  waiter: { readonly prefix: string; readonly kind: string; readonly mayProceed: MayProceed },
   options: LineOptions,
 ): Promise<Hold> {
   checkOptions(options, ALLOWED.line)
   const { ttlMs = LOCK_TTL_MS_DEFAULT, timeoutMs, signal } = options
   const lease = await grantLease(core, { ttlMs, timeoutMs, signal })
   try {
-    const key = `${place.prefix}${place.kind}/${lease.id}`
+    const key = `${waiter.prefix}${waiter.kind}/${lease.id}`
     // A retry keeps the key's position and cannot outlive the lease, so the write needs no session.
     await core.write(putCommand(key, '', { lease: lease.id }), { name: 'put', isRepeatable: true, timeoutMs, signal })
-    await waitForTurn(core, { ...place, key, lease }, options)
+    await waitForTurn(core, { ...waiter, key, lease }, options)
     return new Hold(lease)
   } catch (error) {
     // The caller gets no Hold to release, so clean up here. If revoking fails, the lease expires.
@@ -80,24 +80,24 @@ export async function standInLine(
   }
 }
 
-interface Place {
+interface Waiter {
   readonly prefix: string
   readonly key: string
-  readonly isTurn: Turn
+  readonly mayProceed: MayProceed
 }
 
-async function waitForTurn(core: ClientCore, place: Place & { lease: Lease }, options: LineOptions): Promise<void> {
-  const { lease } = place
+async function waitForTurn(core: ClientCore, waiter: Waiter & { lease: Lease }, options: LineOptions): Promise<void> {
+  const { lease } = waiter
   const controller = new AbortController()
   const { abortListeners } = core.context
   const stop = (): void => controller.abort()
   const unlisten = [lease.signal, options.signal].map((signal) => signal && abortListeners.add(signal, stop))
   if (options.signal?.aborted === true || lease.signal.aborted) stop()
   try {
-    while (!(await watchLine(core, place, { timeoutMs: options.timeoutMs, signal: controller.signal })));
+    while (!(await watchQueue(core, waiter, { timeoutMs: options.timeoutMs, signal: controller.signal })));
   } catch (error) {
     if (!lease.signal.aborted || options.signal?.aborted === true) throw error
-    throw lostPlace(lease.signal.reason)
+    throw lostPosition(lease.signal.reason)
   } finally {
     for (const end of unlisten) end?.()
   }
@@ -107,9 +107,13 @@ async function waitForTurn(core: ClientCore, place: Place & { lease: Lease }, op
  * Resolves with true when the client may proceed, or with false if the watch was compacted and the queue must be listed
  * again.
  */
-async function watchLine(core: ClientCore, { prefix, key, isTurn }: Place, options: CallOptions): Promise<boolean> {
+async function watchQueue(
+  core: ClientCore,
+  { prefix, key, mayProceed }: Waiter,
+  options: CallOptions,
+): Promise<boolean> {
   /** Maps each waiter's key to its creation revision. */
-  const line = new Map<string, number>()
+  const queue = new Map<string, number>()
   let isComplete = false
   try {
     const watcher = new Watcher(core, { prefix, initial: true, ...options })
@@ -117,16 +121,16 @@ async function watchLine(core: ClientCore, { prefix, key, isTurn }: Place, optio
       if (event.kind === 'sync') isComplete = true
       else {
         const name = String(event.key)
-        if (event.kind === 'delete') line.delete(name)
-        else if (PLACE.test(name.slice(prefix.length))) line.set(name, event.entry.createRevision)
+        if (event.kind === 'delete') queue.delete(name)
+        else if (WAITER_KEY.test(name.slice(prefix.length))) queue.set(name, event.entry.createRevision)
       }
       // The revision that deletes the predecessor's key may delete this client's key, too.
       if (!isComplete || (watcher.revision ?? 0) < event.revision) continue
-      const mine = line.get(key)
+      const mine = queue.get(key)
       // The key was deleted, although the lease may still exist.
-      if (mine === undefined) throw lostPlace(undefined)
-      const before = [...line].filter(([, revision]) => revision < mine).sort(([, a], [, b]) => a - b)
-      if (isTurn(before.map(([other]) => other))) return true
+      if (mine === undefined) throw lostPosition(undefined)
+      const before = [...queue].filter(([, revision]) => revision < mine).sort(([, a], [, b]) => a - b)
+      if (mayProceed(before.map(([other]) => other))) return true
     }
   } catch (error) {
     if (!(error instanceof ClientError) || error.code !== 'COMPACTED') throw error
@@ -134,7 +138,7 @@ async function watchLine(core: ClientCore, { prefix, key, isTurn }: Place, optio
   return false
 }
 
-const lostPlace = (cause: unknown): ClientError =>
+const lostPosition = (cause: unknown): ClientError =>
   new ClientError('LEASE_NOT_FOUND', 'the place in the queue was lost while waiting', {
     outcome: 'not-applied',
     retryable: true,

@@ -1,6 +1,6 @@
 // A fair read-write lock: readers do not overtake a waiting writer.
 import type { ClientCore } from '../core.ts'
-import { standInLine } from './line.ts'
+import { waitInQueue } from './line.ts'
 import type { Hold, LineOptions } from './line.ts'
 
 /** A lock that admits many readers or one writer, in FIFO order. Its keys are stored under `<name>/`. */
@@ -16,15 +16,15 @@ export class ReadWriteLock {
   /** Acquires a shared read lock. */
   read(options: LineOptions = {}): Promise<Hold> {
     const writers = `${this.name}/write/`
-    const isTurn = (before: readonly string[]): boolean => !before.some((key) => key.startsWith(writers))
-    return standInLine(this.#core, { prefix: `${this.name}/`, kind: 'read', isTurn }, options)
+    const mayProceed = (before: readonly string[]): boolean => !before.some((key) => key.startsWith(writers))
+    return waitInQueue(this.#core, { prefix: `${this.name}/`, kind: 'read', mayProceed }, options)
   }
 
   /** Acquires the exclusive write lock. */
   write(options: LineOptions = {}): Promise<Hold> {
-    return standInLine(
+    return waitInQueue(
       this.#core,
-      { prefix: `${this.name}/`, kind: 'write', isTurn: (before) => before.length === 0 },
+      { prefix: `${this.name}/`, kind: 'write', mayProceed: (before) => before.length === 0 },
       options,
     )
   }

@@ -1,7 +1,7 @@
 // A distributed counting semaphore.
-import { refusal } from '../values/client-error.ts'
+import { argumentError } from '../values/client-error.ts'
 import type { ClientCore } from '../core.ts'
-import { standInLine } from './line.ts'
+import { waitInQueue } from './line.ts'
 import type { Hold, LineOptions } from './line.ts'
 
 /** A semaphore with a fixed number of permits, granted in FIFO order. Its keys are stored under `<name>/`. */
@@ -13,7 +13,7 @@ export class Semaphore {
 
   constructor(core: ClientCore, name: string, permits: number) {
     if (!Number.isSafeInteger(permits) || permits < 1)
-      throw refusal('BAD_PARAMETER', 'the number of permits must be a whole number, at least 1')
+      throw argumentError('BAD_PARAMETER', 'the number of permits must be a whole number, at least 1')
     this.#core = core
     this.name = name
     this.permits = permits
@@ -21,7 +21,7 @@ export class Semaphore {
 
   /** Waits for a free permit and acquires it. Pass a `signal` to limit the wait. */
   acquire(options: LineOptions = {}): Promise<Hold> {
-    const isTurn = (before: readonly string[]): boolean => before.length < this.permits
-    return standInLine(this.#core, { prefix: `${this.name}/`, kind: 'permit', isTurn }, options)
+    const mayProceed = (before: readonly string[]): boolean => before.length < this.permits
+    return waitInQueue(this.#core, { prefix: `${this.name}/`, kind: 'permit', mayProceed }, options)
   }
 }

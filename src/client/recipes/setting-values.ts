@@ -1,5 +1,5 @@
 // Setting definitions, and conversion between setting values and the text stored for them.
-import { refusal } from '../values/client-error.ts'
+import { argumentError } from '../values/client-error.ts'
 import { jsonText } from '../values/commands.ts'
 import type { Entry } from '../values/entry.ts'
 import { isObject } from '../values/json.ts'
@@ -57,28 +57,33 @@ export type SettingChanges<D> =
       : { readonly [K in keyof D]?: SettingChanges<D[K]> }
 
 /** The validated value, or the reason that validation failed. */
-type Verdict = { readonly value: unknown } | { readonly problem: string }
+type Validation = { readonly value: unknown } | { readonly problem: string }
 
-export interface Setting {
+export interface SettingDefinition {
   /** The setting's path in the definitions, such as `['limits', 'perMinute']`. */
   readonly path: readonly string[]
   /** The keys that can hold the setting: its own key, then those of its enclosing groups, innermost first. */
   readonly keys: readonly string[]
   /** Validates a candidate value. Passing undefined yields the default. */
-  readonly check: (reading: unknown) => Verdict | Promise<Verdict>
+  readonly check: (reading: unknown) => Validation | Promise<Validation>
 }
 
 /** Settings and nested groups by name. Each level of nesting adds a slash to the key. */
-export type Group = ReadonlyMap<string, Setting | Group>
+export type SettingGroup = ReadonlyMap<string, SettingDefinition | SettingGroup>
 
-export const isGroup = (member: Setting | Group): member is Group => member instanceof Map
+export const isGroup = (member: SettingDefinition | SettingGroup): member is SettingGroup => member instanceof Map
 
 /** Builds a group from definitions. `keys` lists the key of this group, then those of its enclosing groups. */
-export function groupOf(definitions: object, prefix: string, path: readonly string[] = [], keys: string[] = []): Group {
+export function groupOf(
+  definitions: object,
+  prefix: string,
+  path: readonly string[] = [],
+  keys: string[] = [],
+): SettingGroup {
   const members = Object.entries(definitions).map(
-    ([name, definition]: [string, unknown]): [string, Setting | Group] => {
+    ([name, definition]: [string, unknown]): [string, SettingDefinition | SettingGroup] => {
       const inner = { path: [...path, name], keys: [`${prefix}${name}`, ...keys] }
-      if (name === '') throw refusal('BAD_PARAMETER', 'a setting must have a name')
+      if (name === '') throw argumentError('BAD_PARAMETER', 'a setting must have a name')
       const isNested = isPlainObject(definition) && Object.keys(definition).length > 0
       if (isNested && !isSchema(definition))
         return [name, groupOf(definition, `${prefix}${name}/`, inner.path, inner.keys)]
@@ -88,7 +93,7 @@ export function groupOf(definitions: object, prefix: string, path: readonly stri
   return new Map(members)
 }
 
-export const settingsOf = (group: Group): Setting[] =>
+export const settingsOf = (group: SettingGroup): SettingDefinition[] =>
   [...group.values()].flatMap((member) => (isGroup(member) ? settingsOf(member) : [member]))
 
 const isSchema = (definition: unknown): definition is StandardSchema =>
@@ -102,23 +107,23 @@ function isPlainObject(value: unknown): value is object {
   return prototype === null || Object.getPrototypeOf(prototype) === null
 }
 
-function checkOf(definition: unknown, path: readonly string[]): Setting['check'] {
-  if (isSchema(definition)) return (reading) => judge(definition, reading)
+function checkOf(definition: unknown, path: readonly string[]): SettingDefinition['check'] {
+  if (isSchema(definition)) return (reading) => validate(definition, reading)
   const isValue = ['string', 'number', 'boolean'].includes(typeof definition)
   if (!isValue && !Array.isArray(definition) && !isPlainObject(definition))
-    throw refusal(
+    throw argumentError(
       'BAD_PARAMETER',
       `the setting ${path.join('/')} needs a default (a text, a number, true or false, a list or an object) or a Standard Schema`,
     )
-  const preset = frozen(structuredClone(definition))
-  const presetText = JSON.stringify(preset)
+  const defaultValue = frozen(structuredClone(definition))
+  const defaultText = JSON.stringify(defaultValue)
   return (reading) => {
-    if (reading === undefined || JSON.stringify(reading) === presetText) return { value: preset }
-    return isLike(reading, preset) ? { value: frozen(reading) } : { problem: `is not ${kindOf(preset)}` }
+    if (reading === undefined || JSON.stringify(reading) === defaultText) return { value: defaultValue }
+    return isLike(reading, defaultValue) ? { value: frozen(reading) } : { problem: `is not ${kindOf(defaultValue)}` }
   }
 }
 
-async function judge(schema: StandardSchema, reading: unknown): Promise<Verdict> {
+async function validate(schema: StandardSchema, reading: unknown): Promise<Validation> {
   try {
     const result = await schema['~standard'].validate(reading)
     if (result.issues === undefined) return { value: result.value }
@@ -160,32 +165,35 @@ function frozen<T>(json: T): T {
 }
 
 /** The stored value of a setting. */
-export interface Written {
+export interface StoredSetting {
   readonly key: string
   readonly revision: number
   /** The account or client that wrote it, if known. */
   readonly by: string | undefined
   /** The possible interpretations of the stored text, most likely first. Empty if it cannot be parsed. */
-  readonly readings: readonly unknown[]
+  readonly candidates: readonly unknown[]
 }
 
 /** Finds a setting in its own key or in the JSON of an enclosing group. The most recent write wins. */
-export function writtenFor({ path, keys }: Setting, entries: ReadonlyMap<string, Entry>): Written | undefined {
-  let latest: Written | undefined
+export function storedSetting(
+  { path, keys }: SettingDefinition,
+  entries: ReadonlyMap<string, Entry>,
+): StoredSetting | undefined {
+  let latest: StoredSetting | undefined
   for (const [depth, key] of keys.entries()) {
     const entry = entries.get(key)
     if (entry === undefined || entry.revision <= (latest?.revision ?? 0)) continue
-    const readings = readingsWithin(textIn(entry), path.slice(path.length - depth))
-    if (readings !== undefined) latest = { key, revision: entry.revision, by: entry.modifiedBy, readings }
+    const readings = candidatesWithin(textIn(entry), path.slice(path.length - depth))
+    if (readings !== undefined) latest = { key, revision: entry.revision, by: entry.modifiedBy, candidates: readings }
   }
   return latest
 }
 
 /** Returns the candidate values at `path` in the JSON text, or undefined if the path is absent. */
-function readingsWithin(text: string | undefined, path: readonly string[]): readonly unknown[] | undefined {
+function candidatesWithin(text: string | undefined, path: readonly string[]): readonly unknown[] | undefined {
   if (text === undefined) return []
-  if (path.length === 0) return readingsOf(text)
-  let found = jsonIn(withoutMarks(text))
+  if (path.length === 0) return candidatesOf(text)
+  let found = jsonIn(trimEditorArtifacts(text))
   for (const name of path) {
     if (!isObject(found)) return []
     if (!Object.hasOwn(found, name)) return undefined
@@ -204,7 +212,7 @@ function textIn(entry: Entry): string | undefined {
 }
 
 /** Strips the byte-order mark and trailing newline that editors and shells add. */
-const withoutMarks = (text: string): string => text.replace(/^\ufeff/, '').replace(/\r?\n$/, '')
+const trimEditorArtifacts = (text: string): string => text.replace(/^\ufeff/, '').replace(/\r?\n$/, '')
 
 function jsonIn(text: string): unknown {
   try {
@@ -214,70 +222,73 @@ function jsonIn(text: string): unknown {
   }
 }
 
-const SWITCHES: ReadonlyMap<string, boolean> = new Map([
+const BOOLEAN_WORDS: ReadonlyMap<string, boolean> = new Map([
   ...['true', 'yes', 'on', '1'].map((word) => [word, true] as const),
   ...['false', 'no', 'off', '0'].map((word) => [word, false] as const),
 ])
 
 /** Interprets text as JSON, as a plain string, as a number, and as a boolean word such as `yes`, in that order. */
-function readingsOf(marked: string): readonly unknown[] {
-  const text = withoutMarks(marked)
+function candidatesOf(marked: string): readonly unknown[] {
+  const text = trimEditorArtifacts(marked)
   const word = text.trim().toLowerCase()
   const number = word === '' ? Number.NaN : Number(word)
-  const readings = [jsonIn(text), text, Number.isNaN(number) ? undefined : number, SWITCHES.get(word)]
+  const readings = [jsonIn(text), text, Number.isNaN(number) ? undefined : number, BOOLEAN_WORDS.get(word)]
   return readings.filter((reading) => reading !== undefined)
 }
 
-export interface Found {
+export interface ParsedSetting {
   /** Undefined if the default is in use. */
-  readonly reading: unknown
+  readonly candidate: unknown
   readonly value: unknown
 }
 
 /** Returns the first candidate that passes validation, or the first candidate's problem if none does. */
 export async function firstValid(
-  { check }: Setting,
+  { check }: SettingDefinition,
   readings: readonly unknown[],
-): Promise<Found | { readonly problem: string }> {
+): Promise<ParsedSetting | { readonly problem: string }> {
   let problem: string | undefined
   for (const reading of readings) {
-    const verdict = await check(reading)
-    if ('value' in verdict) return { reading, value: verdict.value }
-    problem ??= verdict.problem
+    const validation = await check(reading)
+    if ('value' in validation) return { candidate: reading, value: validation.value }
+    problem ??= validation.problem
   }
   return { problem: problem ?? 'cannot be read: it must be UTF-8, and a group of settings a JSON object' }
 }
 
 /** Pairs each setting in `changes` with its new value. Throws a ClientError for an unknown setting. */
 export function changesIn(
-  group: Group,
+  group: SettingGroup,
   changes: unknown,
   path: readonly string[] = [],
-): (readonly [Setting, unknown])[] {
+): (readonly [SettingDefinition, unknown])[] {
   const known = [...group.keys()].join(', ')
   if (!isObject(changes))
-    throw refusal(
+    throw argumentError(
       'BAD_PARAMETER',
       `${path.join('/') || 'the argument of set'} must be an object with some of: ${known}`,
     )
   return Object.entries(changes).flatMap(([name, value]) => {
     const member = group.get(name)
     if (member === undefined)
-      throw refusal('BAD_PARAMETER', `there is no setting ${[...path, name].join('/')}; there are ${known}`)
+      throw argumentError('BAD_PARAMETER', `there is no setting ${[...path, name].join('/')}; there are ${known}`)
     return isGroup(member) ? changesIn(member, value, [...path, name]) : [[member, value] as const]
   })
 }
 
 /** Serializes a value so that it parses back unchanged. Throws a ClientError if the value is invalid. */
-export async function textFor(setting: Setting, value: unknown): Promise<string> {
+export async function textFor(setting: SettingDefinition, value: unknown): Promise<string> {
   const name = `the setting ${setting.path.join('/')}`
   if (value === undefined)
-    throw refusal('BAD_PARAMETER', `${name} cannot be undefined; delete ${setting.keys[0]} to return to the default`)
+    throw argumentError(
+      'BAD_PARAMETER',
+      `${name} cannot be undefined; delete ${setting.keys[0]} to return to the default`,
+    )
   let problem = 'would change when it is written as text'
   for (const text of typeof value === 'string' ? [value, jsonText(value)] : [jsonText(value)]) {
-    const found = await firstValid(setting, readingsOf(text))
+    const found = await firstValid(setting, candidatesOf(text))
     if ('problem' in found) problem = found.problem
-    else if (typeof value !== 'string' || found.reading === value) return text
+    else if (typeof value !== 'string' || found.candidate === value) return text
   }
-  throw refusal('BAD_PARAMETER', `the value for ${name} ${problem}`)
+  throw argumentError('BAD_PARAMETER', `the value for ${name} ${problem}`)
 }

@@ -7,15 +7,22 @@ import { Watcher } from '../features/watch.ts'
 import type { WatchEvent } from '../features/watch.ts'
 import { getRequest } from '../network/requests.ts'
 import { pause } from '../network/pause.ts'
-import { pauseMs } from '../network/retry-policy.ts'
+import { backoffMs } from '../network/retry-policy.ts'
 import { inBackground } from '../network/transport.ts'
-import { ClientError, refusal } from '../values/client-error.ts'
+import { ClientError, argumentError } from '../values/client-error.ts'
 import type { Entry } from '../values/entry.ts'
 import type { JsonObject } from '../values/json.ts'
 import { ALLOWED, checkOptions } from '../values/option-checks.ts'
 import type { CallOptions, NotedOptions } from '../values/options.ts'
-import { changesIn, firstValid, groupOf, isGroup, settingsOf, textFor, writtenFor } from './setting-values.ts'
-import type { Found, Group, Setting, SettingChanges, SettingValues, Written } from './setting-values.ts'
+import { changesIn, firstValid, groupOf, isGroup, settingsOf, textFor, storedSetting } from './setting-values.ts'
+import type {
+  ParsedSetting,
+  SettingGroup,
+  SettingDefinition,
+  SettingChanges,
+  SettingValues,
+  StoredSetting,
+} from './setting-values.ts'
 
 /** Maximum number of consecutive invalid values to skip when searching the history for the last valid one. */
 const LOOK_BACK_MAX = 20
@@ -34,7 +41,7 @@ export interface SettingsOptions extends CallOptions {
  */
 export type Defaults<D> = D & { readonly '~standard'?: never }
 
-interface State extends Found {
+interface State extends ParsedSetting {
   /**
    * Identifies the stored value, even an invalid one. The revision alone is not enough, because a re-created store can
    * reuse it.
@@ -49,28 +56,28 @@ export class Settings<D extends object> implements AsyncDisposable {
   readonly #core: ClientCore
   readonly #prefix: string
   readonly #options: SettingsOptions
-  readonly #group: Group
-  readonly #settings: readonly Setting[]
+  readonly #group: SettingGroup
+  readonly #settings: readonly SettingDefinition[]
   readonly #keys: ReadonlySet<string>
   readonly #controller = new AbortController()
   readonly #listeners = new Set<Listener<D>>()
   /** Calls to `set` that are waiting for `values` to reach a revision. */
   readonly #waiting = new Map<AbortController, number>()
-  #states: ReadonlyMap<Setting, State> = new Map()
+  #states: ReadonlyMap<SettingDefinition, State> = new Map()
   #values: SettingValues<D> | undefined
   #revision = -1
   /** Number of consecutive failures. */
   #failures = 0
-  #isFailureTold = false
+  #isFailureReported = false
   /** Problems that have not been reported yet. A set, because one stored value can be invalid for several settings. */
-  readonly #faults = new Set<string>()
+  readonly #problems = new Set<string>()
   #ended: Promise<void> = Promise.resolve()
 
   private constructor(core: ClientCore, prefix: string, definitions: D, options: SettingsOptions) {
     checkOptions(options, ALLOWED.settings)
-    if (typeof prefix !== 'string') throw refusal('BAD_PARAMETER', 'the prefix of settings must be a string')
+    if (typeof prefix !== 'string') throw argumentError('BAD_PARAMETER', 'the prefix of settings must be a string')
     if (typeof definitions !== 'object' || definitions === null || '~standard' in definitions)
-      throw refusal(
+      throw argumentError(
         'BAD_PARAMETER',
         'settings need an object with a default or a schema for each, such as { timeout: 30 }',
       )
@@ -121,7 +128,7 @@ export class Settings<D extends object> implements AsyncDisposable {
     const endMs = this.#core.context.clock.now() + timeoutMs
     const steps = changed.map(([{ keys }], at) => op.put(keys[0]!, texts[at]!))
     const { revision } = await new Txn(this.#core, [], steps, []).commit(options)
-    await this.#shows(revision, endMs, signal)
+    await this.#waitForRevision(revision, endMs, signal)
   }
 
   /**
@@ -144,19 +151,19 @@ export class Settings<D extends object> implements AsyncDisposable {
   }
 
   /** Resolves when `values` reaches the revision, or at `endMs` at the latest. */
-  async #shows(revision: number, endMs: number, signal: AbortSignal | undefined): Promise<void> {
+  async #waitForRevision(revision: number, endMs: number, signal: AbortSignal | undefined): Promise<void> {
     const { context } = this.#core
     if (this.#revision >= revision || this.#controller.signal.aborted || signal?.aborted === true) return
-    const shown = new AbortController()
-    this.#waiting.set(shown, revision)
-    const unlisten = signal && context.abortListeners.add(signal, () => shown.abort())
-    await pause(context, Math.max(0, endMs - context.clock.now()), shown.signal)
+    const applied = new AbortController()
+    this.#waiting.set(applied, revision)
+    const unlisten = signal && context.abortListeners.add(signal, () => applied.abort())
+    await pause(context, Math.max(0, endMs - context.clock.now()), applied.signal)
     unlisten?.()
-    this.#waiting.delete(shown)
+    this.#waiting.delete(applied)
   }
 
   #wake(revision: number): void {
-    for (const [shown, awaited] of this.#waiting) if (awaited <= revision) shown.abort()
+    for (const [applied, awaited] of this.#waiting) if (awaited <= revision) applied.abort()
   }
 
   /**
@@ -174,11 +181,11 @@ export class Settings<D extends object> implements AsyncDisposable {
         const { code, retryable } = error instanceof ClientError ? error : { code: undefined, retryable: false }
         if (this.#values === undefined && code !== 'COMPACTED') throw error
         if (signal.aborted || code === 'CLOSED') break
-        if (!retryable && code !== 'COMPACTED' && !this.#isFailureTold) {
-          this.#isFailureTold = true
-          this.#tell(`the settings below ${this.#prefix} are not updated until this ends`, error)
+        if (!retryable && code !== 'COMPACTED' && !this.#isFailureReported) {
+          this.#isFailureReported = true
+          this.#report(`the settings below ${this.#prefix} are not updated until this ends`, error)
         }
-        await pause(background, pauseMs(this.#failures++, 0, context.prng), signal)
+        await pause(background, backoffMs(this.#failures++, 0, context.prng), signal)
       }
     }
     this.#wake(Infinity)
@@ -194,18 +201,18 @@ export class Settings<D extends object> implements AsyncDisposable {
       else if (event.kind === 'put' && this.#keys.has(String(event.key))) entries.set(String(event.key), event.entry)
       // Apply the initial listing, and all changes in a transaction, as one update.
       if ((watch.revision ?? -1) < event.revision) continue
-      await this.#show(entries, event)
+      await this.#apply(entries, event)
       onOpen()
       this.#failures = 0
-      this.#isFailureTold = false
+      this.#isFailureReported = false
     }
   }
 
-  async #show(entries: ReadonlyMap<string, Entry>, { kind, revision }: WatchEvent): Promise<void> {
-    const states = new Map<Setting, State>()
+  async #apply(entries: ReadonlyMap<string, Entry>, { kind, revision }: WatchEvent): Promise<void> {
+    const states = new Map<SettingDefinition, State>()
     for (const setting of this.#settings) states.set(setting, await this.#stateOf(setting, entries, kind === 'sync'))
-    for (const fault of this.#faults) this.#tell(fault)
-    this.#faults.clear()
+    for (const problem of this.#problems) this.#report(problem)
+    this.#problems.clear()
     const previous = this.#values
     const values = valuesOf(this.#group, states, previous as JsonObject | undefined) as SettingValues<D>
     this.#states = states
@@ -220,55 +227,55 @@ export class Settings<D extends object> implements AsyncDisposable {
     try {
       await listener(values, previous)
     } catch (error) {
-      this.#tell(`a listener of the settings below ${this.#prefix} failed`, error)
+      this.#report(`a listener of the settings below ${this.#prefix} failed`, error)
     }
   }
 
   /** `isListed` is true after a full listing, when changes (including the last valid value) may have been missed. */
-  async #stateOf(setting: Setting, entries: ReadonlyMap<string, Entry>, isListed: boolean): Promise<State> {
+  async #stateOf(setting: SettingDefinition, entries: ReadonlyMap<string, Entry>, isListed: boolean): Promise<State> {
     const known = this.#states.get(setting)
-    const written = writtenFor(setting, entries)
-    const source = written && JSON.stringify(written)
+    const stored = storedSetting(setting, entries)
+    const source = stored && JSON.stringify(stored)
     if (known !== undefined && known.source === source) return known
-    const found = await firstValid(setting, written?.readings ?? [undefined])
+    const found = await firstValid(setting, stored?.candidates ?? [undefined])
     if ('value' in found) return { ...kept(found, known), source }
-    const good = isListed ? await this.#lastGood(setting, written) : known
+    const valid = isListed ? await this.#lastValid(setting, stored) : known
     const problem =
-      written === undefined
+      stored === undefined
         ? `the setting ${setting.keys[0]} is missing and has no default`
-        : `the setting ${written.key}${written.by === undefined ? '' : `, written by ${written.by},`} ${found.problem}`
-    if (good === undefined) throw refusal('BAD_PARAMETER', problem)
-    this.#faults.add(`${problem}; ${good.reading === undefined ? 'the default' : 'the last good value'} holds`)
-    return { ...kept(good, known), source }
+        : `the setting ${stored.key}${stored.by === undefined ? '' : `, written by ${stored.by},`} ${found.problem}`
+    if (valid === undefined) throw argumentError('BAD_PARAMETER', problem)
+    this.#problems.add(`${problem}; ${valid.candidate === undefined ? 'the default' : 'the last good value'} holds`)
+    return { ...kept(valid, known), source }
   }
 
   /**
    * Finds the last valid value in the history, so that processes that start later use the same value. Falls back to the
    * current value, then to the default.
    */
-  async #lastGood(setting: Setting, refused: Written | undefined): Promise<Found | undefined> {
+  async #lastValid(setting: SettingDefinition, invalid: StoredSetting | undefined): Promise<ParsedSetting | undefined> {
     const { signal } = this.#controller
-    let written = refused
-    for (let steps = 0; steps < LOOK_BACK_MAX && written !== undefined && written.revision > 1; steps++) {
-      const revision = written.revision - 1
+    let stored = invalid
+    for (let steps = 0; steps < LOOK_BACK_MAX && stored !== undefined && stored.revision > 1; steps++) {
+      const revision = stored.revision - 1
       const options = { timeoutMs: this.#options.timeoutMs, signal }
       const reads = setting.keys.map((key) => this.#core.run(getRequest(key, { revision }), options))
-      const past = await Promise.all(reads).catch((error: unknown) => {
+      const earlier = await Promise.all(reads).catch((error: unknown) => {
         if (error instanceof ClientError && !error.retryable) return undefined
         throw error
       })
-      if (past === undefined) break
-      written = writtenFor(setting, new Map(past.flatMap((entry) => (entry ? [[String(entry.key), entry]] : []))))
-      const found = await firstValid(setting, written?.readings ?? [undefined])
+      if (earlier === undefined) break
+      stored = storedSetting(setting, new Map(earlier.flatMap((entry) => (entry ? [[String(entry.key), entry]] : []))))
+      const found = await firstValid(setting, stored?.candidates ?? [undefined])
       if ('value' in found) return found
     }
     const known = this.#states.get(setting)
     if (known !== undefined) return known
-    const preset = await firstValid(setting, [undefined])
-    return 'value' in preset ? preset : undefined
+    const fallback = await firstValid(setting, [undefined])
+    return 'value' in fallback ? fallback : undefined
   }
 
-  #tell(message: string, cause?: unknown): void {
+  #report(message: string, cause?: unknown): void {
     const reason = cause instanceof Error ? `: ${cause.message}` : ''
     const problem = new Error(message + reason, cause === undefined ? undefined : { cause })
     try {
@@ -285,13 +292,19 @@ const warn = (problem: unknown): void =>
   process.emitWarning(problem instanceof Error ? problem.message : String(problem), 'QuorateWarning')
 
 /** Reuses the previous value if it is equal, so that applications can detect changes with `===`. */
-const kept = (found: Found, known: Found | undefined): Found =>
-  known !== undefined && found.reading !== undefined && JSON.stringify(found.reading) === JSON.stringify(known.reading)
+const kept = (found: ParsedSetting, known: ParsedSetting | undefined): ParsedSetting =>
+  known !== undefined &&
+  found.candidate !== undefined &&
+  JSON.stringify(found.candidate) === JSON.stringify(known.candidate)
     ? known
     : found
 
 /** Builds the `values` object, reusing unchanged groups. */
-function valuesOf(group: Group, states: ReadonlyMap<Setting, State>, previous: JsonObject | undefined): JsonObject {
+function valuesOf(
+  group: SettingGroup,
+  states: ReadonlyMap<SettingDefinition, State>,
+  previous: JsonObject | undefined,
+): JsonObject {
   const members = [...group].map(([name, member]) => {
     const before = previous?.[name]
     return [name, isGroup(member) ? valuesOf(member, states, before as JsonObject) : states.get(member)!.value] as const

@@ -68,8 +68,8 @@ export class ClientError extends Error {
   }
 }
 
-export const isRetryableHere = (code: keyof typeof CLIENT_CODES): boolean => CLIENT_CODES[code]
+export const isRetryableClientCode = (code: keyof typeof CLIENT_CODES): boolean => CLIENT_CODES[code]
 
 /** Creates the error for a call that is rejected before anything is sent. */
-export const refusal = (code: ErrorCode, message: string): ClientError =>
+export const argumentError = (code: ErrorCode, message: string): ClientError =>
   new ClientError(code, message, { outcome: 'not-applied', retryable: false })

@@ -12,7 +12,7 @@ import type {
 } from '../../api/commands.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { rangeOfPrefix } from '../../api/ranges.ts'
-import { refusal } from './client-error.ts'
+import { argumentError } from './client-error.ts'
 import { boundString, keyString, LONE_SURROGATE } from './key-path.ts'
 import type { Key } from './key-path.ts'
 import { checkConditions, checkLifetime, leaseIdOf } from './option-checks.ts'
@@ -56,15 +56,16 @@ export function deleteRangeCommand(options: DeleteRangeOptions): DeleteRangeComm
   const { prefix, from, to, fence } = options
   // Omitting the range by mistake must not delete the whole store.
   if (prefix === undefined && from === undefined && to === undefined)
-    throw refusal('BAD_PARAMETER', "deleteRange needs prefix, from or to; use prefix: '' to delete all keys")
+    throw argumentError('BAD_PARAMETER', "deleteRange needs prefix, from or to; use prefix: '' to delete all keys")
   return { op: 'delete-range', range: rangeOf({ prefix, from, to }), ...fenceOf(fence) }
 }
 
 export function addCommand(key: Key, by: bigint | number, options: AddOptions): AddCommand {
   if (typeof by === 'number' && !Number.isSafeInteger(by))
-    throw refusal('BAD_PARAMETER', 'the number to add must be whole; use a bigint beyond 2^53')
+    throw argumentError('BAD_PARAMETER', 'the number to add must be whole; use a bigint beyond 2^53')
   const number = BigInt(by)
-  if (BigInt.asIntN(64, number) !== number) throw refusal('BAD_PARAMETER', 'the number to add must fit into 64 bits')
+  if (BigInt.asIntN(64, number) !== number)
+    throw argumentError('BAD_PARAMETER', 'the number to add must fit into 64 bits')
   return { op: 'add', key: keyString(key), by: number, condition: conditionOf(options), ...fenceOf(options.fence) }
 }
 
@@ -80,11 +81,12 @@ export const appendCommand = (key: Key, value: string | Uint8Array, options: Add
 export function rangeOf({ prefix, from, to }: RangeOptions): KeyRange {
   if (prefix !== undefined) {
     if (from !== undefined || to !== undefined)
-      throw refusal('BAD_PARAMETER', 'a range takes either prefix, or from and to, not both')
+      throw argumentError('BAD_PARAMETER', 'a range takes either prefix, or from and to, not both')
     return rangeOfPrefix(boundString(prefix))
   }
   // A request cannot express an empty upper bound, because empty means unbounded.
-  if (to?.length === 0) throw refusal('BAD_PARAMETER', 'the option "to" is empty; omit it for a range without an end')
+  if (to?.length === 0)
+    throw argumentError('BAD_PARAMETER', 'the option "to" is empty; omit it for a range without an end')
   return { from: boundString(from ?? ''), to: to === undefined ? undefined : boundString(to) }
 }
 
@@ -111,7 +113,8 @@ const FORM = /^application\/x-www-form-urlencoded[ \t]*(?:;|$)/i
 
 export function jsonText(value: unknown): string {
   const text = JSON.stringify(value) as string | undefined
-  if (text === undefined) throw refusal('BAD_REQUEST', `a value of type ${typeof value} cannot be written as JSON`)
+  if (text === undefined)
+    throw argumentError('BAD_REQUEST', `a value of type ${typeof value} cannot be written as JSON`)
   return text
 }
 
@@ -119,14 +122,23 @@ export function valueBytes(value: string | Uint8Array): Uint8Array {
   let bytes: Uint8Array
   if (typeof value === 'string') {
     if (LONE_SURROGATE.test(value))
-      throw refusal('BAD_REQUEST', 'the value is not well-formed Unicode (a lone surrogate); pass a Uint8Array instead')
+      throw argumentError(
+        'BAD_REQUEST',
+        'the value is not well-formed Unicode (a lone surrogate); pass a Uint8Array instead',
+      )
     bytes = Buffer.from(value, 'utf8')
   } else if (value instanceof Uint8Array) {
     bytes = value
   } else {
-    throw refusal('BAD_REQUEST', `a value must be a string or a Uint8Array, not ${typeof value}; use putJson for JSON`)
+    throw argumentError(
+      'BAD_REQUEST',
+      `a value must be a string or a Uint8Array, not ${typeof value}; use putJson for JSON`,
+    )
   }
   if (bytes.length > WIRE_LIMITS.valueBytesMax)
-    throw refusal('VALUE_TOO_LARGE', `the value has ${bytes.length} bytes; the limit is ${WIRE_LIMITS.valueBytesMax}`)
+    throw argumentError(
+      'VALUE_TOO_LARGE',
+      `the value has ${bytes.length} bytes; the limit is ${WIRE_LIMITS.valueBytesMax}`,
+    )
   return bytes
 }

@@ -16,7 +16,7 @@ export const isCount = (value: unknown): value is number => Number.isSafeInteger
 /** True for a timestamp string. */
 export const isTime = (value: unknown): value is string => typeof value === 'string' && !Number.isNaN(Date.parse(value))
 
-export const isTexts = (value: unknown): value is string[] =>
+export const isStringArray = (value: unknown): value is string[] =>
   Array.isArray(value) && value.every((text) => typeof text === 'string')
 
 /**
@@ -32,11 +32,11 @@ export function entryOfJson(entry: JsonObject, key?: Key, options: { keysOnly?: 
   if (typeof contentType !== 'string' || (lease !== undefined && typeof lease !== 'string')) return undefined
   if (ttlMs !== undefined && !isCount(ttlMs)) return undefined
   const facts = { key: name, value, contentType, revision: modRevision, createRevision, version, lease, ttlMs }
-  return new Entry(Object.assign(facts, originOfJson(entry)))
+  return new Entry(Object.assign(facts, metadataOfJson(entry)))
 }
 
 /** Parses the time, author and note of an entry. Entries written before cluster version 5 have none. */
-function originOfJson({ modifiedAt, account, client, note }: JsonObject): Partial<EntryFacts> {
+function metadataOfJson({ modifiedAt, account, client, note }: JsonObject): Partial<EntryFacts> {
   const atMs = typeof modifiedAt === 'string' ? Date.parse(modifiedAt) : NaN
   if (Number.isNaN(atMs)) return {}
   return { modifiedAt: new Date(atMs), modifiedBy: textOf(account) ?? textOf(client), note: textOf(note) }

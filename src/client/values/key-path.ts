@@ -3,7 +3,7 @@
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { asBuffer, keyFromBytes, keyToBytes } from '../../lib/bytes.ts'
 import type { KeyString } from '../../lib/bytes.ts'
-import { refusal } from './client-error.ts'
+import { argumentError } from './client-error.ts'
 
 /** A key. Strings are encoded as UTF-8; pass a Uint8Array for binary keys. */
 export type Key = string | Uint8Array
@@ -58,7 +58,7 @@ const percent = (byte: number): string => `%${byte.toString(16).padStart(2, '0')
 
 function keyBytes(key: Key): Buffer {
   const bytes = boundBytes(key, 'the key')
-  if (bytes.length === 0) throw refusal('KEY_REQUIRED', 'a key must have at least one byte')
+  if (bytes.length === 0) throw argumentError('KEY_REQUIRED', 'a key must have at least one byte')
   return bytes
 }
 
@@ -67,14 +67,17 @@ function boundBytes(key: Key, what: string): Buffer {
   if (typeof key === 'string') {
     // UTF-8 encoding replaces lone surrogates with U+FFFD, so distinct keys would collide.
     if (LONE_SURROGATE.test(key))
-      throw refusal('BAD_REQUEST', `${what} is not well-formed Unicode (a lone surrogate); pass a Uint8Array instead`)
+      throw argumentError(
+        'BAD_REQUEST',
+        `${what} is not well-formed Unicode (a lone surrogate); pass a Uint8Array instead`,
+      )
     bytes = Buffer.from(key, 'utf8')
   } else if (key instanceof Uint8Array) {
     bytes = asBuffer(key)
   } else {
-    throw refusal('BAD_REQUEST', `a key must be a string or a Uint8Array, not ${typeof key}`)
+    throw argumentError('BAD_REQUEST', `a key must be a string or a Uint8Array, not ${typeof key}`)
   }
   if (bytes.length > WIRE_LIMITS.keyBytesMax)
-    throw refusal('KEY_TOO_LONG', `${what} has ${bytes.length} bytes; the limit is ${WIRE_LIMITS.keyBytesMax}`)
+    throw argumentError('KEY_TOO_LONG', `${what} has ${bytes.length} bytes; the limit is ${WIRE_LIMITS.keyBytesMax}`)
   return bytes
 }

@@ -1,5 +1,5 @@
 // Points in time, as accepted by historical reads.
-import { refusal } from './client-error.ts'
+import { argumentError } from './client-error.ts'
 
 /**
  * A point in time: a Date, a store revision, or a string. The string is an age such as `2h`, a timestamp with a time
@@ -12,5 +12,5 @@ export function momentText(moment: Moment): string {
   if (typeof moment === 'string' && moment !== '') return moment
   if (typeof moment === 'number' && Number.isSafeInteger(moment) && moment >= 0) return `r${moment}`
   if (moment instanceof Date && !Number.isNaN(moment.getTime())) return moment.toISOString()
-  throw refusal('BAD_PARAMETER', 'a moment must be a Date, a revision, or a text such as "2h"')
+  throw argumentError('BAD_PARAMETER', 'a moment must be a Date, a revision, or a text such as "2h"')
 }

@@ -2,7 +2,7 @@
 // turn into an unconditional write.
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { MEMBER_NAME } from '../../api/documents/members.ts'
-import { refusal } from './client-error.ts'
+import { argumentError } from './client-error.ts'
 import type { Lifetime, ReadOptions, WriteConditions } from './options.ts'
 
 const CALL = ['timeoutMs', 'signal'] as const
@@ -64,13 +64,13 @@ export const NO_OPTIONS = Object.freeze({})
 /** Throws a ClientError for the first unknown option or invalid value. */
 export function checkOptions(options: object, allowed: ReadonlySet<string>): void {
   if (options === NO_OPTIONS) return
-  if (typeof options !== 'object' || options === null) throw refusal('BAD_PARAMETER', 'options must be an object')
+  if (typeof options !== 'object' || options === null) throw argumentError('BAD_PARAMETER', 'options must be an object')
   for (const [name, value] of Object.entries(options) as [string, unknown][]) {
     if (!allowed.has(name))
-      throw refusal('BAD_PARAMETER', `there is no option ${name}; the options are ${[...allowed].join(', ')}`)
+      throw argumentError('BAD_PARAMETER', `there is no option ${name}; the options are ${[...allowed].join(', ')}`)
     if (value === undefined) continue
     const expectation = expectationOf(name, value)
-    if (expectation !== undefined) throw refusal('BAD_PARAMETER', `the option ${name} must be ${expectation}`)
+    if (expectation !== undefined) throw argumentError('BAD_PARAMETER', `the option ${name} must be ${expectation}`)
   }
 }
 
@@ -80,35 +80,43 @@ const MEMBER_NAME_RULE = '1 to 64 letters, digits, dots, underscores or dashes'
 /** Validates member names, which are inserted into request paths unescaped. */
 export function checkNames(names: readonly string[]): void {
   if (Array.isArray(names) && names.length > 0 && names.every(isMemberName)) return
-  throw refusal('BAD_PARAMETER', `members are named by a list of names, each with ${MEMBER_NAME_RULE}`)
+  throw argumentError('BAD_PARAMETER', `members are named by a list of names, each with ${MEMBER_NAME_RULE}`)
 }
 
-const TEXTS: ReadonlySet<string> = new Set(['cursor', 'separator', 'owner', 'name', 'note', 'token', 'tokenFile'])
+const STRING_OPTIONS: ReadonlySet<string> = new Set([
+  'cursor',
+  'separator',
+  'owner',
+  'name',
+  'note',
+  'token',
+  'tokenFile',
+])
 
 /** Returns a description of the valid values if `value` is invalid, and undefined otherwise. */
 function expectationOf(name: string, value: unknown): string | undefined {
-  if (TEXTS.has(name)) return typeof value === 'string' ? undefined : 'a string'
+  if (STRING_OPTIONS.has(name)) return typeof value === 'string' ? undefined : 'a string'
   switch (name) {
     case 'timeoutMs':
       return durationExpectation(value, 1, WIRE_LIMITS.timeoutMsMax)
     case 'ttlMs':
-      return isWhole(value, 1, WIRE_LIMITS.ttlMsMax) ? undefined : 'a whole number of milliseconds, at least 1'
+      return isIntegerInRange(value, 1, WIRE_LIMITS.ttlMsMax) ? undefined : 'a whole number of milliseconds, at least 1'
     case 'waitMs':
       return durationExpectation(value, 0, WIRE_LIMITS.waitMsMax)
     case 'pageSize':
-      return isWhole(value, 1, WIRE_LIMITS.pageEntriesMax)
+      return isIntegerInRange(value, 1, WIRE_LIMITS.pageEntriesMax)
         ? undefined
         : `a whole number, 1 to ${WIRE_LIMITS.pageEntriesMax}`
     case 'limit':
     case 'attempts':
     case 'inflightMax':
-      return isWhole(value, 1, Number.MAX_SAFE_INTEGER) ? undefined : 'a whole number, at least 1'
+      return isIntegerInRange(value, 1, Number.MAX_SAFE_INTEGER) ? undefined : 'a whole number, at least 1'
     case 'waitingMax':
     case 'maxStaleMs':
     case 'minRevision':
     case 'ifRevision':
     case 'revision':
-      return isWhole(value, 0, NUMBER_MAX) ? undefined : 'a whole number of at most 15 digits'
+      return isIntegerInRange(value, 0, NUMBER_MAX) ? undefined : 'a whole number of at most 15 digits'
     case 'ifAbsent':
     case 'ifExists':
     case 'prev':
@@ -158,11 +166,11 @@ const NUMBER_MAX = 999_999_999_999_999
 const CONTENT_TYPE = new RegExp(`^[!-~][ -~]{0,${WIRE_LIMITS.contentTypeBytesMax - 1}}(?<! )$`)
 const CONTENT_TYPE_RULE = `1 to ${WIRE_LIMITS.contentTypeBytesMax} printable ASCII characters, such as text/plain`
 
-const isWhole = (value: unknown, min: number, max: number): boolean =>
+const isIntegerInRange = (value: unknown, min: number, max: number): boolean =>
   Number.isSafeInteger(value) && (value as number) >= min && (value as number) <= max
 
 const durationExpectation = (value: unknown, min: number, max: number): string | undefined =>
-  isWhole(value, min, max) ? undefined : `a whole number of milliseconds, ${min} to ${max}`
+  isIntegerInRange(value, min, max) ? undefined : `a whole number of milliseconds, ${min} to ${max}`
 
 const LEASE_ID = /^[0-7][0-9a-f]{15}$/
 
@@ -185,28 +193,29 @@ function isTls(tls: unknown): boolean {
 function isFence(fence: unknown): boolean {
   if (typeof fence !== 'object' || fence === null) return false
   const { name, token } = fence as { name?: unknown; token?: unknown }
-  return (typeof name === 'string' || name instanceof Uint8Array) && isWhole(token, 1, NUMBER_MAX)
+  return (typeof name === 'string' || name instanceof Uint8Array) && isIntegerInRange(token, 1, NUMBER_MAX)
 }
 
 export function checkFreshness({ consistency, maxStaleMs }: ReadOptions): void {
   if (consistency === 'linearizable' && maxStaleMs !== undefined)
-    throw refusal('BAD_PARAMETER', 'maxStaleMs is for stale reads; omit it, or omit consistency: linearizable')
+    throw argumentError('BAD_PARAMETER', 'maxStaleMs is for stale reads; omit it, or omit consistency: linearizable')
 }
 
 export function checkLifetime({ ttlMs, lease }: Lifetime): void {
   if (ttlMs !== undefined && lease !== undefined)
-    throw refusal('BAD_PARAMETER', 'a write takes either ttlMs or lease, not both')
+    throw argumentError('BAD_PARAMETER', 'a write takes either ttlMs or lease, not both')
 }
 
 export function checkConditions(conditions: WriteConditions): void {
   let count = conditions.ifRevision === undefined ? 0 : 1
   if (conditions.ifAbsent === true) count++
   if (conditions.ifExists === true) count++
-  if (count > 1) throw refusal('BAD_PARAMETER', 'a write takes at most one condition: ifRevision, ifAbsent or ifExists')
+  if (count > 1)
+    throw argumentError('BAD_PARAMETER', 'a write takes at most one condition: ifRevision, ifAbsent or ifExists')
 }
 
 export function checkLeaseId(id: string): string {
   const lease = leaseIdOf(id)
-  if (lease === undefined) throw refusal('BAD_PARAMETER', 'the id of a lease must have 16 hexadecimal digits')
+  if (lease === undefined) throw argumentError('BAD_PARAMETER', 'the id of a lease must have 16 hexadecimal digits')
   return lease
 }

@@ -2,12 +2,12 @@
 import type { CommandResult, RangeResult } from '../../api/command-results.ts'
 import { ERRORS } from '../../api/errors.ts'
 import type { Outcome } from '../../api/errors.ts'
-import { REFUSALS } from '../../api/refusals.ts'
-import type { RefusalReason } from '../../api/refusals.ts'
+import { REJECTIONS } from '../../api/refusals.ts'
+import type { RejectionReason } from '../../api/refusals.ts'
 import { ClientError } from './client-error.ts'
 
-export function refusalError(name: string, reason: RefusalReason, attempts: number): ClientError {
-  const { code, detail } = REFUSALS[reason]
+export function rejectionError(name: string, reason: RejectionReason, attempts: number): ClientError {
+  const { code, detail } = REJECTIONS[reason]
   const outcome: Outcome = ERRORS[code].outcome
   return new ClientError(code, `${name} was refused: ${asClause(detail)}`, {
     outcome,
@@ -33,7 +33,7 @@ export function preconditionError(name: string, currentRevision: number, attempt
 }
 
 /** Creates the error for a result whose type does not match the command. The outcome is unknown. */
-export const wrongResult = (name: string, result: CommandResult | RangeResult): ClientError =>
+export const unexpectedResultError = (name: string, result: CommandResult | RangeResult): ClientError =>
   new ClientError(
     'UNEXPECTED_ANSWER',
     `${name} failed: the node answered with the result of another command (${result.kind})`,

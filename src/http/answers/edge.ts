@@ -8,22 +8,22 @@ import { SLICE_BYTES } from '../../budget/limits.ts'
 import { MemoryBudget } from '../../budget/memory-budget.ts'
 import type { Reservation } from '../../budget/memory-budget.ts'
 import { writePieces } from '../../budget/output.ts'
-import type { Output, Pieces } from '../../budget/output.ts'
+import type { ResponseOutput, ResponsePieces } from '../../budget/output.ts'
 import { readAgain } from '../../budget/reads.ts'
 import type { BudgetedRead } from '../../budget/reads.ts'
 import type { SizeSource } from '../../budget/writes.ts'
 import { AssertionError } from '../../lib/assert.ts'
 import type { FaultHandler } from '../../lib/contain.ts'
-import type { Caller, Course, Credentials, NodeFacade } from '../../node/facade.ts'
-import { breakOff, responseOf } from '../connections/connections.ts'
-import type { Breakable } from '../connections/connections.ts'
+import type { Caller, RequestTiming, TokenCredentials, NodeFacade } from '../../node/facade.ts'
+import { abortResponse, responseOf } from '../connections/connections.ts'
+import type { AbortableResponse } from '../connections/connections.ts'
 import { CredentialReader } from '../parsing/credentials.ts'
-import { jsonPieces } from './json-pieces.ts'
+import { jsonChunks } from './json-pieces.ts'
 import { problem, problemOf, retryHeaders } from './problems.ts'
 import type { Problem } from './problems.ts'
 import type { RequestRecord } from './request-meter.ts'
 import { ResponseMemory } from './response-memory.ts'
-import type { Exchange } from './response-memory.ts'
+import type { MeteredResponse } from './response-memory.ts'
 
 /**
  * A JSON response is streamed if its request has reserved more than this many bytes. The encoded text can be six times
@@ -62,23 +62,23 @@ export interface ResponseLike {
     end(): unknown
     end(body: string, encoding: 'latin1'): unknown
     end(body: Uint8Array): unknown
-  } & Breakable &
-    Partial<Pick<Output, 'write'>> &
-    Exchange['raw']
+  } & AbortableResponse &
+    Partial<Pick<ResponseOutput, 'write'>> &
+    MeteredResponse['raw']
 }
 
 /**
  * Returns a view of the node that enforces the permissions of `credentials`. `onFault` receives exceptions thrown by
  * callbacks.
  */
-export type NodeFor = (credentials: Credentials | undefined, caller?: Caller, onFault?: FaultHandler) => NodeFacade
+export type NodeFor = (credentials: TokenCredentials | undefined, caller?: Caller, onFault?: FaultHandler) => NodeFacade
 
-export interface EdgeOptions {
+export interface ResponderOptions {
   readonly node: NodeFacade
   /** Applies a client's permissions to the node. By default every client has full access. */
   readonly nodeFor?: NodeFor | undefined
   readonly log: FastifyBaseLogger
-  readonly onBrokenClaim?: ((error: AssertionError) => void) | undefined
+  readonly onAssertionFailure?: ((error: AssertionError) => void) | undefined
   /**
    * Allows pages from other origins to embed values, such as images. Browsers send no Origin header for these requests.
    */
@@ -88,11 +88,11 @@ export interface EdgeOptions {
 }
 
 /** The node methods that require no permission. */
-export type OpenNode = Pick<NodeFacade, 'vitals' | 'identity' | 'liveness' | 'readiness' | 'leaseTtlMs'>
+export type UnauthenticatedNode = Pick<NodeFacade, 'nodeInfo' | 'identity' | 'liveness' | 'readiness' | 'leaseTtlMs'>
 
-export class Edge {
+export class Responder {
   /** Use `nodeFor` for anything that requires a permission. */
-  readonly node: OpenNode
+  readonly node: UnauthenticatedNode
   /**
    * Headers sent with stored values. They prevent a value from running scripts in this origin and from being embedded
    * in other sites.
@@ -102,20 +102,20 @@ export class Edge {
   /** Used only to estimate sizes, because it does not check permissions. */
   readonly sizes: SizeSource
   readonly #credentials = new CredentialReader()
-  readonly #gate: NodeFor
+  readonly #resolveNode: NodeFor
   readonly #log: FastifyBaseLogger
-  readonly #onBrokenClaim: (error: AssertionError) => void
+  readonly #onAssertionFailure: (error: AssertionError) => void
   #isDraining = false
 
-  constructor(options: EdgeOptions) {
-    const { node, log, onBrokenClaim = rethrow, nodeFor = () => node, isEmbeddable = false } = options
+  constructor(options: ResponderOptions) {
+    const { node, log, onAssertionFailure = rethrow, nodeFor = () => node, isEmbeddable = false } = options
     this.memory = new ResponseMemory(options.budget ?? new MemoryBudget())
     this.sizes = node
     if (!isEmbeddable) this.isolation.push('Cross-Origin-Resource-Policy', 'same-origin')
     this.node = node
-    this.#gate = nodeFor
+    this.#resolveNode = nodeFor
     this.#log = log
-    this.#onBrokenClaim = onBrokenClaim
+    this.#onAssertionFailure = onAssertionFailure
   }
 
   /** Returns a view of the node that enforces the permissions of the request's client. */
@@ -125,15 +125,15 @@ export class Edge {
   }
 
   /** Like `nodeFor`, for a client of any protocol. An exception in a callback closes the `caller` connection. */
-  nodeOf(credentials: Credentials | undefined, caller: Caller | undefined): NodeFacade {
-    return this.#gate(credentials, caller, (error) => this.abort(caller, error))
+  nodeOf(credentials: TokenCredentials | undefined, caller: Caller | undefined): NodeFacade {
+    return this.#resolveNode(credentials, caller, (error) => this.abort(caller, error))
   }
 
   /** Handles an exception that cannot be reported in a response: logs it and closes the connection. */
   abort(caller: Caller | null | undefined, error: unknown): void {
     this.report(error, 'closed a client connection after an internal error')
     // An injected request has no socket.
-    if (caller instanceof Socket) breakOff(responseOf(caller) ?? caller)
+    if (caller instanceof Socket) abortResponse(responseOf(caller) ?? caller)
   }
 
   get isDraining(): boolean {
@@ -147,7 +147,7 @@ export class Edge {
 
   /** Returns the headers common to all responses. `revision` is the revision at which the result was read, if any. */
   head(revision: number | undefined): FlatHeaders {
-    const vitals = this.node.vitals()
+    const vitals = this.node.nodeInfo()
     const headers = [
       'Quorate-Revision',
       String(revision ?? vitals.revision),
@@ -186,9 +186,9 @@ export class Edge {
   }
 
   /** Sends the body in chunks, with backpressure. A failure aborts the connection. */
-  stream(reply: ResponseLike, status: number, headers: FlatHeaders, body: Pieces): void {
+  stream(reply: ResponseLike, status: number, headers: FlatHeaders, body: ResponsePieces): void {
     const memory = this.memory.of(reply)
-    const response = reply.raw as ResponseLike['raw'] & Output
+    const response = reply.raw as ResponseLike['raw'] & ResponseOutput
     reply.hijack()
     reply.request.record?.answered()
     if (response.destroyed) return memory.close()
@@ -209,14 +209,14 @@ export class Edge {
   /** Runs a read within the memory budget and passes the result to `respond`. Errors are sent to the client. */
   read<T>(reply: ResponseLike, read: BudgetedRead<T>, respond: (result: T) => void): void {
     const { request } = reply
-    const done = (outcome: T | QuorateError, course?: Course): void => {
-      if (request.record !== undefined) request.record.course = course
+    const done = (outcome: T | QuorateError, timing?: RequestTiming): void => {
+      if (request.record !== undefined) request.record.course = timing
       if (outcome instanceof QuorateError) this.fail(request, reply, outcome)
       else this.guarded(request, reply, () => respond(outcome))
     }
-    read.start((outcome, course) => {
+    read.start((outcome, timing) => {
       const bytes = outcome instanceof QuorateError ? 0 : read.sizeOf(outcome)
-      if (this.memory.budget.admitsUnreserved(bytes) || this.memory.of(reply).tryReserve(bytes)) done(outcome, course)
+      if (this.memory.budget.admitsUnreserved(bytes) || this.memory.of(reply).tryReserve(bytes)) done(outcome, timing)
       else readAgain(this.memory.of(reply), read, bytes, done)
     })
   }
@@ -247,11 +247,17 @@ export class Edge {
 
   json(reply: ResponseLike, status: number, document: unknown, revision?: number, extra: FlatHeaders = []): void {
     if ((reply.request.memory?.bytes ?? 0) > STREAMED_BYTES_MIN && canStream(reply))
-      this.jsonStream(reply, status, jsonPieces(document), revision, extra)
+      this.jsonStream(reply, status, jsonChunks(document), revision, extra)
     else this.jsonText(reply, status, JSON.stringify(document), revision, extra)
   }
 
-  jsonStream(reply: ResponseLike, status: number, text: Pieces, revision?: number, extra: FlatHeaders = []): void {
+  jsonStream(
+    reply: ResponseLike,
+    status: number,
+    text: ResponsePieces,
+    revision?: number,
+    extra: FlatHeaders = [],
+  ): void {
     const headers = this.head(revision)
     headers.push('Content-Type', 'application/json', 'Cache-Control', 'no-store', ...extra)
     this.stream(reply, status, headers, text)
@@ -263,13 +269,13 @@ export class Edge {
     this.finish(reply, status, headers, Buffer.from(text))
   }
 
-  problem(reply: ResponseLike, refusal: Problem, revision?: number, extra: FlatHeaders = []): void {
+  problem(reply: ResponseLike, failure: Problem, revision?: number, extra: FlatHeaders = []): void {
     const headers = this.head(revision)
     headers.push('Content-Type', 'application/problem+json', 'Cache-Control', 'no-store')
-    headers.push(...retryHeaders(refusal), ...extra)
+    headers.push(...retryHeaders(failure), ...extra)
     const { record } = reply.request
-    if (record !== undefined) record.code = refusal.code
-    this.finish(reply, refusal.status, headers, Buffer.from(refusal.body))
+    if (record !== undefined) record.code = failure.code
+    this.finish(reply, failure.status, headers, Buffer.from(failure.body))
   }
 
   /**
@@ -288,18 +294,18 @@ export class Edge {
     if (error instanceof QuorateError) {
       if (error.code === 'FORBIDDEN') this.nodeFor(request).refused?.(error)
       // Once the headers are sent, it is too late to send a problem document.
-      if (reply.raw.headersSent) breakOff(reply.raw)
+      if (reply.raw.headersSent) abortResponse(reply.raw)
       else this.problem(reply, problemOf(error, isRead), undefined, [...extra, ...challengeOf(request, error)])
       return
     }
-    if (error instanceof AssertionError) this.#onBrokenClaim(error)
+    if (error instanceof AssertionError) this.#onAssertionFailure(error)
     if (reply.raw.destroyed) {
       this.#log.debug({ err: error }, 'the client closed the connection before the response was sent')
       return
     }
     this.#log.error({ err: error, method: request.method }, 'a request failed with an internal error')
     if (reply.raw.headersSent) {
-      breakOff(reply.raw)
+      abortResponse(reply.raw)
       return
     }
     const outcome = isRead ? 'not-applied' : 'unknown'
@@ -308,14 +314,14 @@ export class Edge {
 
   /** Logs an error that cannot be sent to the client, for example because the response has already ended. */
   report(error: unknown, what = 'failed to release resources after a response'): void {
-    if (error instanceof AssertionError) this.#onBrokenClaim(error)
+    if (error instanceof AssertionError) this.#onAssertionFailure(error)
     this.#log.error({ err: error }, what)
   }
 
   /** Calls `respond` with the value of the promise, or sends its error to the client. */
-  later<T>(request: RequestLike, reply: ResponseLike, value: Promise<T>, answer: (value: T) => void): void {
+  whenResolved<T>(request: RequestLike, reply: ResponseLike, value: Promise<T>, respond: (value: T) => void): void {
     value.then(
-      (found) => this.guarded(request, reply, () => answer(found)),
+      (found) => this.guarded(request, reply, () => respond(found)),
       (error: unknown) => this.fail(request, reply, error),
     )
   }
@@ -324,9 +330,9 @@ export class Edge {
    * Runs `respond` and sends any exception to the client. Use it in node callbacks, where Fastify cannot catch errors
    * and an exception would propagate into the node.
    */
-  guarded(request: RequestLike, reply: ResponseLike, answer: () => void): void {
+  guarded(request: RequestLike, reply: ResponseLike, respond: () => void): void {
     try {
-      answer()
+      respond()
     } catch (error) {
       this.fail(request, reply, error)
     }
@@ -354,4 +360,4 @@ function rethrow(error: AssertionError): void {
 }
 
 /** Distinguishes errors from results in node callbacks. */
-export const isRefusal = (outcome: object): outcome is QuorateError => outcome instanceof QuorateError
+export const isQuorateError = (outcome: object): outcome is QuorateError => outcome instanceof QuorateError

@@ -2,22 +2,22 @@
 // the node references the event or the revision's event array.
 import { keyToBytes } from '../../lib/bytes.ts'
 import type { KeyEntry } from '../../api/command-results.ts'
-import type { WatchEvent } from '../../node/facade.ts'
+import type { NodeWatchEvent } from '../../node/facade.ts'
 import { EVENT_STREAM, NDJSON } from '../parsing/accept.ts'
-import { entryDocument, entryText, namedBytes } from './entry-json.ts'
+import { entryDocument, entryText, bytesField } from './entry-json.ts'
 
-export type StreamType = typeof EVENT_STREAM | typeof NDJSON
+export type EventStreamType = typeof EVENT_STREAM | typeof NDJSON
 
 type Kind = 'put' | 'delete' | 'sync' | 'progress' | 'compacted' | 'lagging' | 'leader' | 'problem'
 
 /** Encodes events in one stream format. A client can resume only from an event that has an `id`. */
-export class EventText {
-  readonly type: StreamType
-  readonly #ofEvent = new WeakMap<WatchEvent, Buffer>()
-  readonly #ofLastEvent = new WeakMap<WatchEvent, Buffer>()
-  readonly #ofRevision = new WeakMap<readonly WatchEvent[], Buffer>()
+export class EventEncoder {
+  readonly type: EventStreamType
+  readonly #ofEvent = new WeakMap<NodeWatchEvent, Buffer>()
+  readonly #ofLastEvent = new WeakMap<NodeWatchEvent, Buffer>()
+  readonly #ofRevision = new WeakMap<readonly NodeWatchEvent[], Buffer>()
 
-  constructor(type: StreamType) {
+  constructor(type: EventStreamType) {
     this.type = type
   }
 
@@ -42,7 +42,7 @@ export class EventText {
   }
 
   /** Encodes all events of one revision. Only the last event carries the revision as its id. */
-  revision(revision: number, events: readonly WatchEvent[]): Buffer {
+  revision(revision: number, events: readonly NodeWatchEvent[]): Buffer {
     if (events.length === 1) return this.#single(events[0]!, revision)
     let text = this.#ofRevision.get(events)
     if (text === undefined) {
@@ -53,7 +53,7 @@ export class EventText {
     return text
   }
 
-  #single(event: WatchEvent, id: number | undefined): Buffer {
+  #single(event: NodeWatchEvent, id: number | undefined): Buffer {
     const texts = id === undefined ? this.#ofEvent : this.#ofLastEvent
     let text = texts.get(event)
     if (text === undefined) {
@@ -64,7 +64,7 @@ export class EventText {
   }
 }
 
-const dataOf = ({ kind, entry, previous }: WatchEvent): string =>
+const dataOf = ({ kind, entry, previous }: NodeWatchEvent): string =>
   kind === 'put' ? putData(entry, previous) : deleteData(entry, previous)
 
 const putData = (entry: KeyEntry, previous: KeyEntry | undefined): string => {
@@ -76,14 +76,14 @@ const putData = (entry: KeyEntry, previous: KeyEntry | undefined): string => {
 const deleteData = (entry: KeyEntry, previous: KeyEntry | undefined): string =>
   JSON.stringify({
     revision: entry.modRevision,
-    ...namedBytes('key', keyToBytes(entry.key)),
+    ...bytesField('key', keyToBytes(entry.key)),
     modRevision: entry.modRevision,
     version: entry.version,
     ...(previous === undefined ? {} : { prev: entryDocument(previous) }),
   })
 
 /** Call once per server, so that all watchers share one cache. */
-export const eventTexts = (): Readonly<Record<StreamType, EventText>> => ({
-  [EVENT_STREAM]: new EventText(EVENT_STREAM),
-  [NDJSON]: new EventText(NDJSON),
+export const createEventEncoders = (): Readonly<Record<EventStreamType, EventEncoder>> => ({
+  [EVENT_STREAM]: new EventEncoder(EVENT_STREAM),
+  [NDJSON]: new EventEncoder(NDJSON),
 })

@@ -21,7 +21,7 @@ export class LazyArray<T> {
 }
 
 /** Yields the output of `JSON.stringify(document)` in chunks of about `SLICE_BYTES`. */
-export function* jsonPieces(document: unknown): Generator<string> {
+export function* jsonChunks(document: unknown): Generator<string> {
   let text = ''
   for (const token of tokens(document)) {
     text += token

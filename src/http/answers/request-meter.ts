@@ -3,10 +3,10 @@
 import type { ErrorCode } from '../../api/errors.ts'
 import { KEY_ROUTE, PUBLIC_PATHS, ROUTES } from '../../api/routes.ts'
 import { Histogram, REQUEST_BOUNDS_MS } from '../../lib/histogram.ts'
-import type { Course, Stage } from '../../node/facade.ts'
+import type { RequestTiming, RequestPhase } from '../../node/facade.ts'
 import { keyOf } from '../parsing/target.ts'
 
-export type AnswerCode = ErrorCode | 'OK'
+export type ResponseCode = ErrorCode | 'OK'
 
 /** Response counters for one method of one route. */
 export interface RouteCounts {
@@ -20,14 +20,14 @@ export interface RouteCounts {
 }
 
 /** A completed request, as reported to the observer. */
-export interface AnsweredRequest {
+export interface CompletedRequest {
   readonly route: string
   readonly method: string
-  readonly code: AnswerCode
+  readonly code: ResponseCode
   /** When the request had been fully received. All timestamps here come from `performance.now()`. */
   readonly startedAtMs: number
   readonly endedAtMs: number
-  readonly stages: readonly Stage[]
+  readonly stages: readonly RequestPhase[]
   /** Whether this node was the leader when it accepted the write. */
   readonly isLeading: boolean
   /** The index of the log entry that contains the write, which is the same on all nodes. */
@@ -45,10 +45,10 @@ export interface RequestObserver {
   readonly slowMs: number
   /** If true, all requests are reported. Read once per request. */
   readonly isTracing: boolean
-  report(request: AnsweredRequest): void
+  report(request: CompletedRequest): void
 }
 
-const NOBODY: RequestObserver = { slowMs: Infinity, isTracing: false, report: () => {} }
+const NO_OBSERVER: RequestObserver = { slowMs: Infinity, isTracing: false, report: () => {} }
 const PREFIX_BYTES_MAX = 64
 
 export class RequestMeter {
@@ -57,7 +57,7 @@ export class RequestMeter {
   readonly counts: RouteCounts[] = []
   readonly #byRoute = new Map<string, Map<string, RouteCounts>>()
 
-  constructor(observer: RequestObserver = NOBODY) {
+  constructor(observer: RequestObserver = NO_OBSERVER) {
     this.observer = observer
   }
 
@@ -70,7 +70,7 @@ export class RequestMeter {
   }
 
   /** `name` becomes a metric label, so it must come from a small, fixed set. */
-  countsOfGuest(name: string): RouteCounts {
+  countsOfProtocolCall(name: string): RouteCounts {
     return this.#byRoute.get(name)?.get('POST') ?? this.#add(name, 'POST')
   }
 
@@ -95,9 +95,9 @@ export class RequestRecord {
   #startedAtMs = 0
   /** True if the request blocks by design. Its duration is then excluded from the latency histogram. */
   isWaiting = false
-  code: AnswerCode = 'OK'
+  code: ResponseCode = 'OK'
   /** The timing of the request's phases, if the node reported it. */
-  course: Course | undefined
+  course: RequestTiming | undefined
 
   constructor(meter: RequestMeter) {
     this.#meter = meter
@@ -133,8 +133,8 @@ export class RequestRecord {
     if (durationMs >= observer.slowMs || observer.isTracing) observer.report(this.#describe(counts, endedAtMs))
   }
 
-  #describe({ route, method }: RouteCounts, endedAtMs: number): AnsweredRequest {
-    const { code, course } = this
+  #describe({ route, method }: RouteCounts, endedAtMs: number): CompletedRequest {
+    const { code, course: timing } = this
     const key = route === PUBLIC_PATHS[KEY_ROUTE] ? keyIn(this.#target) : undefined
     const slash = key?.indexOf('/') ?? -1
     return {
@@ -143,9 +143,9 @@ export class RequestRecord {
       code,
       startedAtMs: this.#startedAtMs,
       endedAtMs,
-      stages: course?.stages() ?? [],
-      isLeading: course?.isLeading ?? false,
-      entry: course?.index,
+      stages: timing?.stages() ?? [],
+      isLeading: timing?.isLeading ?? false,
+      entry: timing?.index,
       traceparent: this.#traceparent,
       keyBytes: key?.length,
       prefix: slash === -1 ? undefined : key!.slice(0, Math.min(slash + 1, PREFIX_BYTES_MAX)),

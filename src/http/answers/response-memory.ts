@@ -2,8 +2,8 @@
 // and closed when the socket has taken the response or the connection has closed.
 import { Reservation } from '../../budget/memory-budget.ts'
 import type { MemoryBudget } from '../../budget/memory-budget.ts'
-import { breakOff } from '../connections/connections.ts'
-import type { Breakable } from '../connections/connections.ts'
+import { abortResponse } from '../connections/connections.ts'
+import type { AbortableResponse } from '../connections/connections.ts'
 
 /** The parts of a socket that are used here. Connections in memory lack the optional ones. */
 export interface SocketLike {
@@ -14,9 +14,9 @@ export interface SocketLike {
 }
 
 /** A response, with its request. */
-export interface Exchange {
+export interface MeteredResponse {
   readonly request: { memory?: Reservation | undefined; readonly raw: { readonly socket?: SocketLike | null } }
-  readonly raw: Breakable & {
+  readonly raw: AbortableResponse & {
     readonly writableLength?: number
     once?(event: 'finish' | 'drain', listener: () => void): unknown
   }
@@ -31,10 +31,10 @@ export class ResponseMemory {
     this.budget = budget
   }
 
-  of({ request, raw }: Exchange): Reservation {
+  of({ request, raw }: MeteredResponse): Reservation {
     if (request.memory !== undefined) return request.memory
     const { socket } = request.raw
-    const memory = new Reservation(this.budget, { disconnect: () => breakOff(raw) })
+    const memory = new Reservation(this.budget, { disconnect: () => abortResponse(raw) })
     request.memory = memory
     if (socket?.destroyed === true) memory.close()
     else if (socket !== undefined && socket !== null) {
@@ -45,14 +45,14 @@ export class ResponseMemory {
   }
 
   /** Takes the reservation from its request: the fast path uses one request object for a whole connection. */
-  detach({ request }: Exchange): Reservation | undefined {
+  detach({ request }: MeteredResponse): Reservation | undefined {
     const { memory } = request
     if (memory !== undefined) request.memory = undefined
     return memory
   }
 
   /** The response has ended. `memory` was detached before that. Whatever the socket has not taken yet stays charged. */
-  ended(exchange: Exchange, memory: Reservation | undefined): void {
+  ended(exchange: MeteredResponse, memory: Reservation | undefined): void {
     const { raw, request } = exchange
     const { socket } = request.raw
     const unsent = raw.writableLength ?? socket?.writableLength ?? 0
@@ -63,7 +63,7 @@ export class ResponseMemory {
     raw.once?.('finish', () => held.close())
   }
 
-  #openDetached({ request, raw }: Exchange): Reservation {
+  #openDetached({ request, raw }: MeteredResponse): Reservation {
     return this.of({ request: { raw: request.raw }, raw })
   }
 

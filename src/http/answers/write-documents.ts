@@ -6,19 +6,21 @@ import { entryDocument, entryOrNull } from './entry-json.ts'
 import { LazyArray } from './json-pieces.ts'
 
 /** The JSON fields for each kind of result. */
-const DONE: { readonly [K in KeyResult['kind']]: (result: Extract<KeyResult, { kind: K }>) => object } = {
+const RESULT_FIELDS: { readonly [K in KeyResult['kind']]: (result: Extract<KeyResult, { kind: K }>) => object } = {
   put: ({ isCreated }) => ({ created: isCreated }),
   deleted: ({ count }) => ({ deleted: count }),
   added: ({ value }) => ({ value: String(value) }),
 }
 
-const done = (result: KeyResult): object => (DONE[result.kind] as (result: KeyResult) => object)(result)
+const resultFields = (result: KeyResult): object =>
+  (RESULT_FIELDS[result.kind] as (result: KeyResult) => object)(result)
 
-export const isKeyResult = (result: { readonly kind: string }): result is KeyResult => Object.hasOwn(DONE, result.kind)
+export const isKeyResult = (result: { readonly kind: string }): result is KeyResult =>
+  Object.hasOwn(RESULT_FIELDS, result.kind)
 
 /** Builds the response body for a single write. */
 export const writeDocument = (result: KeyResult, wantsPrevious: boolean): object => ({
-  ...done(result),
+  ...resultFields(result),
   revision: result.revision,
   ...previousOf(result, wantsPrevious),
 })
@@ -34,7 +36,7 @@ function stepDocument(operation: TxnOperation, result: TxnOperationResult): obje
     return { txn: { succeeded: result.succeeded, results: txnResults(operation as TxnCommand, result) } }
   if (result.kind === 'range') return { get: rangeDocument(operation as TxnOperation & { op: 'get' }, result) }
   const wantsPrevious = 'wantsPrevious' in operation && operation.wantsPrevious
-  return { [nameOf(operation)]: { ...done(result), ...previousOf(result, wantsPrevious) } }
+  return { [nameOf(operation)]: { ...resultFields(result), ...previousOf(result, wantsPrevious) } }
 }
 
 function nameOf({ op }: TxnOperation): StepName {

@@ -3,19 +3,19 @@
 // certificate has expired since.
 import { TLSSocket } from 'node:tls'
 
-const NEEDED = 'This node needs a client certificate from a CA that it trusts (--tls-client-ca)'
+const CERTIFICATE_REQUIRED = 'This node needs a client certificate from a CA that it trusts (--tls-client-ca)'
 
 /** Undefined if the certificate is valid now. */
-export function certificateRefusal(socket: TLSSocket): string | undefined {
+export function certificateProblem(socket: TLSSocket): string | undefined {
   const certificate = socket.getPeerX509Certificate()
   if (certificate === undefined)
-    return `${NEEDED}, and this client has sent none. Commands take it as --cert and --key.`
+    return `${CERTIFICATE_REQUIRED}, and this client has sent none. Commands take it as --cert and --key.`
   if (Date.parse(certificate.validTo) <= Date.now())
-    return `${NEEDED}, and that of this client has expired: it was valid until ${certificate.validTo}.`
+    return `${CERTIFICATE_REQUIRED}, and that of this client has expired: it was valid until ${certificate.validTo}.`
   if (socket.authorized) return undefined
   const error: unknown = socket.authorizationError
   const reason = error instanceof Error ? ((error as NodeJS.ErrnoException).code ?? error.message) : String(error)
-  return `${NEEDED}, and does not accept that of this client: ${reason}.`
+  return `${CERTIFICATE_REQUIRED}, and does not accept that of this client: ${reason}.`
 }
 
 /** The common name of each connection's certificate, and when that expires. Parsing it takes longer than a request. */
@@ -26,7 +26,7 @@ export function commonNameOf(connection: unknown): string | undefined {
   if (!(connection instanceof TLSSocket)) return undefined
   let subject = subjects.get(connection)
   if (subject === undefined) {
-    const certificate = certificateRefusal(connection) === undefined ? connection.getPeerX509Certificate() : undefined
+    const certificate = certificateProblem(connection) === undefined ? connection.getPeerX509Certificate() : undefined
     const name: unknown = certificate?.toLegacyObject().subject?.CN
     subject = { name: typeof name === 'string' ? name : undefined, expiresAtMs: Date.parse(certificate?.validTo ?? '') }
     subjects.set(connection, subject)

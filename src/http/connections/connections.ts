@@ -6,11 +6,11 @@ import type { FastifyBaseLogger } from 'fastify'
 import { containEvents } from '../../lib/contain.ts'
 import { HTTP_LIMITS } from '../limits.ts'
 import { containServer } from './faults.ts'
-import type { Abort } from './faults.ts'
-import { awaitBytes, speaksHttp2 } from './first-bytes.ts'
+import type { AbortConnection } from './faults.ts'
+import { peekBytes, isHttp2Preface } from './first-bytes.ts'
 
 /** The state of a connection, from the fast lane, from Node's server or from the guest. */
-export interface Served {
+export interface ConnectionState {
   /** Number of its last request, in the order of all requests of the server. */
   lastUse: number
   /** No request is in progress. */
@@ -21,31 +21,31 @@ export interface Served {
   drain?(): void
 }
 
-export interface ConnectionOptions {
+export interface ClientConnectionsOptions {
   readonly server: Server
   readonly log: FastifyBaseLogger
   /** The maximum number of connections. Called repeatedly, because the limit of the operating system can change. */
   readonly allowed: () => number
   /** Answers a new connection with OVERLOADED and closes it. */
-  readonly refuse: (socket: Socket) => void
+  readonly reject: (socket: Socket) => void
   /** Ends this number of streams, such as watches, if closing idle connections is not enough. */
   readonly endStreams: (count: number) => void
   /** Looks at each new connection before it is served. Undefined: there is only plain HTTP. */
-  readonly entrance?: Entrance | undefined
+  readonly acceptor?: ConnectionAcceptor | undefined
   /** Serves a connection that begins with HTTP/2. Undefined: Node's server refuses it. */
-  readonly serveHttp2?: ((socket: Socket) => Served) | undefined
+  readonly serveHttp2?: ((socket: Socket) => ConnectionState) | undefined
   /** Answers a client that sends nothing. */
-  readonly onSilence: (socket: Socket) => void
+  readonly onRequestTimeout: (socket: Socket) => void
   /** Receives every exception from an event of a connection. */
-  readonly abort: Abort
+  readonly abort: AbortConnection
 }
 
 /** Tells https from plain HTTP. See first-byte.ts. */
-export interface Entrance {
+export interface ConnectionAcceptor {
   /** Calls `admit` with the connection to serve: this one, or the encrypted one that it carries. */
   receive(socket: Socket, admit: (socket: Socket) => void): void
   /** Otherwise each of its requests needs a check, which the fast lane does not make. */
-  mayAskAll(socket: Socket): boolean
+  isUnrestricted(socket: Socket): boolean
 }
 
 /** Node's response in progress on a connection. */
@@ -57,7 +57,7 @@ export function responseOf(socket: Socket): ServerResponse | undefined {
 /** An error destroys the socket, and `close` follows. */
 const ignore = (): void => {}
 
-class ServedByNode implements Served {
+class NodeHttpConnection implements ConnectionState {
   lastUse: number
   readonly #socket: Socket
 
@@ -77,7 +77,7 @@ class ServedByNode implements Served {
 }
 
 /** A connection that has not sent its first byte, or not finished its TLS handshake. */
-class Arriving implements Served {
+class PendingConnection implements ConnectionState {
   lastUse: number
   readonly isIdle = true
   readonly isAwaited = false
@@ -87,16 +87,16 @@ class Arriving implements Served {
   }
 }
 
-export class Connections {
+export class ClientConnections {
   readonly server: Server
-  readonly #options: ConnectionOptions
-  readonly #served = new Map<Socket, Served>()
+  readonly #options: ClientConnectionsOptions
+  readonly #states = new Map<Socket, ConnectionState>()
   readonly #toNode: (socket: Socket) => void
-  #serve = (socket: Socket): Served => this.#serveUnknown(socket)
+  #serve = (socket: Socket): ConnectionState => this.#serveUnknown(socket)
   #uses = 0
-  #arrivals = 0
+  #acceptedCount = 0
   #allowed: number
-  #refusals = 0
+  #pendingRejections = 0
   #warnedAtMs = -Infinity
   #checking: NodeJS.Timeout | undefined
   #isClosing = false
@@ -105,7 +105,7 @@ export class Connections {
   readonly #listeners: TcpServer[] = []
 
   /** Takes over the server's new connections. */
-  constructor(options: ConnectionOptions) {
+  constructor(options: ClientConnectionsOptions) {
     const { server } = options
     this.server = server
     this.#options = options
@@ -115,14 +115,14 @@ export class Connections {
     }
     containServer(server, options.abort)
     server.removeAllListeners('connection')
-    server.on('connection', (socket: Socket) => this.#arrived(socket))
+    server.on('connection', (socket: Socket) => this.#accept(socket))
     server.on('timeout', (socket: Socket) => this.expired(socket))
     server.once('listening', () => this.#start())
-    this.#allowed = this.#askAllowed()
+    this.#allowed = this.#readLimit()
   }
 
   get size(): number {
-    return this.#served.size
+    return this.#states.size
   }
 
   get isClosing(): boolean {
@@ -132,7 +132,7 @@ export class Connections {
   /** Also accepts connections at another address, on the same port. */
   async listenAlso(host: string): Promise<void> {
     const { port } = this.server.address() as AddressInfo
-    const listener = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => this.#arrived(socket))
+    const listener = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => this.#accept(socket))
     containServer(listener, this.#options.abort)
     await new Promise<void>((resolve, reject) => {
       listener.once('error', reject)
@@ -143,51 +143,51 @@ export class Connections {
   }
 
   /** Sets the handler for new connections. The default is Node's server. */
-  serveWith(serve: (socket: Socket) => Served): void {
+  serveWith(serve: (socket: Socket) => ConnectionState): void {
     this.#serve = serve
   }
 
   /** Hands the connection over to Node's server, for good. */
-  serveByNode(socket: Socket): Served {
-    const served = new ServedByNode(socket, this.nextUse())
-    if (this.#served.has(socket)) this.#served.set(socket, served)
+  serveByNode(socket: Socket): ConnectionState {
+    const states = new NodeHttpConnection(socket, this.nextUse())
+    if (this.#states.has(socket)) this.#states.set(socket, states)
     this.#toNode(socket)
     if (this.#isClosing) socket.setTimeout(HTTP_LIMITS.closingIdleMs)
-    return served
+    return states
   }
 
   /** Hands over a connection of which `bytes` were read, for good: to the guest if it speaks HTTP/2, otherwise to Node's server. */
   handOver(socket: Socket, bytes: Buffer): void {
-    const isHttp2 = this.#options.serveHttp2 === undefined ? false : speaksHttp2(bytes)
+    const isHttp2 = this.#options.serveHttp2 === undefined ? false : isHttp2Preface(bytes)
     socket.pause()
     socket.unshift(bytes)
     if (isHttp2 === true) return this.#serveHttp2(socket)
-    if (isHttp2 === undefined) this.#served.set(socket, this.#serveUnknown(socket))
+    if (isHttp2 === undefined) this.#states.set(socket, this.#serveUnknown(socket))
     else this.serveByNode(socket)
     socket.resume()
   }
 
   /** For a connection without the fast lane, which would see what it speaks. */
-  #serveUnknown(socket: Socket): Served {
-    const { serveHttp2, onSilence } = this.#options
+  #serveUnknown(socket: Socket): ConnectionState {
+    const { serveHttp2, onRequestTimeout } = this.#options
     if (serveHttp2 === undefined) return this.serveByNode(socket)
-    awaitBytes(socket, {
-      isEnough: (bytes) => speaksHttp2(bytes) !== undefined,
+    peekBytes(socket, {
+      isEnough: (bytes) => isHttp2Preface(bytes) !== undefined,
       onBytes: (bytes) => {
-        if (speaksHttp2(bytes) === true) return this.#serveHttp2(socket)
+        if (isHttp2Preface(bytes) === true) return this.#serveHttp2(socket)
         this.serveByNode(socket)
         socket.resume()
       },
-      onSilence,
+      onRequestTimeout,
     })
-    return new Arriving(this.nextUse())
+    return new PendingConnection(this.nextUse())
   }
 
   #serveHttp2(socket: Socket): void {
-    const served = this.#options.serveHttp2!(socket)
-    served.lastUse = this.nextUse()
-    this.#served.set(socket, served)
-    if (this.#isClosing) served.drain?.()
+    const states = this.#options.serveHttp2!(socket)
+    states.lastUse = this.nextUse()
+    this.#states.set(socket, states)
+    if (this.#isClosing) states.drain?.()
   }
 
   /** Call it for each request, to update `lastUse`. */
@@ -197,8 +197,8 @@ export class Connections {
 
   /** Called for each request on Node's server. */
   used(socket: Socket): void {
-    const served = this.#served.get(socket)
-    if (served !== undefined) served.lastUse = this.nextUse()
+    const states = this.#states.get(socket)
+    if (states !== undefined) states.lastUse = this.nextUse()
   }
 
   /** Logs an unexpected exception and closes its connection. */
@@ -208,7 +208,7 @@ export class Connections {
 
   /** Called after the idle timeout. It is short while the server closes, so a connection that waits for the node's answer is spared then. */
   expired(socket: Socket): void {
-    if (!this.#isClosing || this.#served.get(socket)?.isAwaited !== true) breakOff(responseOf(socket) ?? socket)
+    if (!this.#isClosing || this.#states.get(socket)?.isAwaited !== true) abortResponse(responseOf(socket) ?? socket)
   }
 
   // ------------------------------------------------------------------------------------------------------ maximum number
@@ -224,25 +224,25 @@ export class Connections {
     this.#checkLimit()
   }
 
-  #arrived(socket: Socket): void {
+  #accept(socket: Socket): void {
     this.#contain(socket)
-    if (++this.#arrivals % HTTP_LIMITS.arrivalsPerCheck === 0) this.#checkLimit()
-    if (this.size >= this.#allowed) this.#makeRoom(this.size + 1 - this.#allowed)
+    if (++this.#acceptedCount % HTTP_LIMITS.acceptsPerCheck === 0) this.#checkLimit()
+    if (this.size >= this.#allowed) this.#evictIdle(this.size + 1 - this.#allowed)
     if (this.size >= this.#allowed) {
-      this.#refuse(socket)
+      this.#reject(socket)
       return
     }
-    const { entrance } = this.#options
-    if (entrance === undefined) return this.#admit(socket, this.#serve)
-    this.#hold(socket, new Arriving(this.nextUse()))
-    this.#receive(entrance, socket, (admitted) => {
-      if (admitted !== socket) this.#served.delete(socket)
-      this.#admit(admitted, entrance.mayAskAll(admitted) ? this.#serve : (checked) => this.#serveUnknown(checked))
+    const { acceptor } = this.#options
+    if (acceptor === undefined) return this.#admit(socket, this.#serve)
+    this.#track(socket, new PendingConnection(this.nextUse()))
+    this.#receive(acceptor, socket, (admitted) => {
+      if (admitted !== socket) this.#states.delete(socket)
+      this.#admit(admitted, acceptor.isUnrestricted(admitted) ? this.#serve : (checked) => this.#serveUnknown(checked))
     })
   }
 
-  #receive(entrance: Entrance, socket: Socket, admit: (socket: Socket) => void): void {
-    entrance.receive(socket, (admitted) => {
+  #receive(acceptor: ConnectionAcceptor, socket: Socket, admit: (socket: Socket) => void): void {
+    acceptor.receive(socket, (admitted) => {
       if (admitted !== socket) this.#contain(admitted)
       admit(admitted)
     })
@@ -254,58 +254,58 @@ export class Connections {
     containEvents(socket, (error) => this.abort(socket, error))
   }
 
-  #admit(socket: Socket, serve: (socket: Socket) => Served): void {
-    this.#hold(socket, serve(socket))
+  #admit(socket: Socket, serve: (socket: Socket) => ConnectionState): void {
+    this.#track(socket, serve(socket))
     if (this.#isClosing) socket.setTimeout(HTTP_LIMITS.closingIdleMs)
   }
 
-  #hold(socket: Socket, served: Served): void {
-    if (!this.#served.has(socket)) socket.on('close', () => this.#ended(socket))
-    this.#served.set(socket, served)
+  #track(socket: Socket, states: ConnectionState): void {
+    if (!this.#states.has(socket)) socket.on('close', () => this.#ended(socket))
+    this.#states.set(socket, states)
   }
 
   #ended(socket: Socket): void {
-    if (this.#served.delete(socket) && this.size === 0) this.#onEmpty()
+    if (this.#states.delete(socket) && this.size === 0) this.#onEmpty()
   }
 
-  #askAllowed(): number {
+  #readLimit(): number {
     return Math.min(HTTP_LIMITS.connectionsMax, this.#options.allowed())
   }
 
   #checkLimit(): void {
-    this.#allowed = this.#askAllowed()
-    if (this.size > this.#allowed) this.#makeRoom(this.size - this.#allowed)
+    this.#allowed = this.#readLimit()
+    if (this.size > this.#allowed) this.#evictIdle(this.size - this.#allowed)
     // This happens only if the limit was lowered. Connections whose streams end here become idle and are closed at the next check.
     if (this.size > this.#allowed) this.#options.endStreams(this.size - this.#allowed)
   }
 
   /** Closes the connections that have been idle for longest. Closes some more than needed, so that not every new connection has to. */
-  #makeRoom(count: number): void {
+  #evictIdle(count: number): void {
     this.#warn()
-    const idle = [...this.#served].filter(([, served]) => served.isIdle)
+    const idle = [...this.#states].filter(([, states]) => states.isIdle)
     idle.sort(([, one], [, other]) => one.lastUse - other.lastUse)
-    for (const [socket] of idle.slice(0, count + Math.floor(this.#allowed / HTTP_LIMITS.arrivalsPerCheck))) {
+    for (const [socket] of idle.slice(0, count + Math.floor(this.#allowed / HTTP_LIMITS.acceptsPerCheck))) {
       socket.destroy()
       this.#ended(socket)
     }
   }
 
-  #refuse(socket: Socket): void {
+  #reject(socket: Socket): void {
     // Each refusal keeps its connection open until the client has read it.
-    if (this.#refusals >= HTTP_LIMITS.refusalsMax) {
+    if (this.#pendingRejections >= HTTP_LIMITS.rejectionsMax) {
       socket.destroy()
       return
     }
-    this.#refusals++
-    socket.on('close', () => this.#refusals--)
-    const { refuse, entrance } = this.#options
-    if (entrance === undefined) refuse(socket)
-    else this.#receive(entrance, socket, refuse)
+    this.#pendingRejections++
+    socket.on('close', () => this.#pendingRejections--)
+    const { reject, acceptor } = this.#options
+    if (acceptor === undefined) reject(socket)
+    else this.#receive(acceptor, socket, reject)
   }
 
   #warn(error?: Error): void {
     const now = performance.now()
-    if (now - this.#warnedAtMs < HTTP_LIMITS.crowdedLogMs) return
+    if (now - this.#warnedAtMs < HTTP_LIMITS.warningIntervalMs) return
     this.#warnedAtMs = now
     this.#options.log.warn(
       { connections: this.size, allowed: this.#allowed, ...(error === undefined ? {} : { error: String(error) }) },
@@ -335,10 +335,10 @@ export class Connections {
     if (this.#isClosing) return
     this.#isClosing = true
     clearInterval(this.#checking)
-    for (const [socket, served] of this.#served) {
-      if (served.drain === undefined)
-        socket.setTimeout(served.isIdle ? HTTP_LIMITS.closingIdleMs : HTTP_LIMITS.closingStalledMs)
-      else served.drain()
+    for (const [socket, states] of this.#states) {
+      if (states.drain === undefined)
+        socket.setTimeout(states.isIdle ? HTTP_LIMITS.closingIdleMs : HTTP_LIMITS.closingStalledMs)
+      else states.drain()
     }
   }
 
@@ -348,7 +348,7 @@ export class Connections {
     this.drain()
     if (this.size === 0) return
     const late = setTimeout(() => {
-      for (const socket of this.#served.keys()) breakOff(responseOf(socket) ?? socket)
+      for (const socket of this.#states.keys()) abortResponse(responseOf(socket) ?? socket)
     }, HTTP_LIMITS.closingMs)
     await new Promise<void>((resolve) => {
       this.#onEmpty = resolve
@@ -358,7 +358,7 @@ export class Connections {
 }
 
 /** An answer in progress: Node's response, or one of the fast lane, which supports only HTTP/1.1. */
-export interface Breakable {
+export interface AbortableResponse {
   destroy(): unknown
   readonly req?: { readonly httpVersionMinor: number }
   readonly socket?: { resetAndDestroy(): unknown } | null
@@ -368,7 +368,7 @@ export interface Breakable {
  * Aborts an answer and its connection. Over HTTP/1.0 the end of the connection is the end of a stream, so only a reset tells a proxy, such
  * as nginx, that the answer is incomplete.
  */
-export function breakOff(response: Breakable): void {
+export function abortResponse(response: AbortableResponse): void {
   if (response.req?.httpVersionMinor === 0) response.socket?.resetAndDestroy()
   response.destroy()
 }

@@ -6,12 +6,12 @@ import type { SecureContextOptions, TLSSocket } from 'node:tls'
 import type { FastifyBaseLogger, FastifyReply, FastifyRequest } from 'fastify'
 import { QuorateError } from '../../api/errors.ts'
 import { HTTP_LIMITS } from '../limits.ts'
-import { certificateRefusal } from './client-certificate.ts'
-import type { ConnectionOptions } from './connections.ts'
+import { certificateProblem } from './client-certificate.ts'
+import type { ClientConnectionsOptions } from './connections.ts'
 import { containServer } from './faults.ts'
-import { awaitBytes } from './first-bytes.ts'
+import { peekBytes } from './first-bytes.ts'
 
-export interface TlsOptions {
+export interface HttpsOptions {
   /** `require`: plain HTTP gets an answer that says to use https. */
   readonly mode: 'accept' | 'require'
   /** Requests over https need a certificate from the `ca` of the credentials. */
@@ -35,11 +35,11 @@ const PLAIN_CLIENTS_MAX = 100
 /** Whether the connection is encrypted by this node. */
 export const isEncrypted = (socket: object): boolean => (socket as Partial<TLSSocket>).encrypted === true
 
-export class FirstByte {
+export class TlsAcceptor {
   readonly #tls: TlsServer
-  readonly #options: TlsOptions
+  readonly #options: HttpsOptions
   readonly #log: FastifyBaseLogger
-  readonly #onSilence: (socket: Socket) => void
+  readonly #onRequestTimeout: (socket: Socket) => void
   /** By the raw sockets whose handshake is in progress. */
   readonly #admissions = new WeakMap<Socket, (socket: Socket) => void>()
   /** Connections whose client has shown a valid certificate. They go on until they end. */
@@ -50,13 +50,13 @@ export class FirstByte {
   #namedFromMs = 0
 
   constructor(
-    options: TlsOptions,
+    options: HttpsOptions,
     log: FastifyBaseLogger,
-    { onSilence, abort }: Pick<ConnectionOptions, 'onSilence' | 'abort'>,
+    { onRequestTimeout, abort }: Pick<ClientConnectionsOptions, 'onRequestTimeout' | 'abort'>,
   ) {
     this.#options = options
     this.#log = log
-    this.#onSilence = onSilence
+    this.#onRequestTimeout = onRequestTimeout
     this.#tls = new TlsServer({
       ...options.credentials,
       requestCert: options.needsClientCertificate,
@@ -89,11 +89,11 @@ export class FirstByte {
         this.#tls.emit('connection', socket)
         return
       }
-      if (this.#options.mode === 'accept') this.#notePlain(socket.remoteAddress, bytes)
+      if (this.#options.mode === 'accept') this.#logPlainClient(socket.remoteAddress, bytes)
       admit(socket)
       socket.resume()
     }
-    awaitBytes(socket, { isEnough: () => true, onBytes, onSilence: this.#onSilence })
+    peekBytes(socket, { isEnough: () => true, onBytes, onRequestTimeout: this.#onRequestTimeout })
   }
 
   #secured(socket: TLSSocket): void {
@@ -110,7 +110,7 @@ export class FirstByte {
   }
 
   /** Tells who must change before https is required: each address once an hour. Health checks need not. */
-  #notePlain(address = '', bytes: Buffer): void {
+  #logPlainClient(address = '', bytes: Buffer): void {
     if (this.#plainClients.has(address) && performance.now() - this.#namedFromMs < PLAIN_LOG_MS) return
     if (PROBE.test(bytes.toString('latin1', 0, PROBE_BYTES))) return
     if (performance.now() - this.#namedFromMs >= PLAIN_LOG_MS) {
@@ -125,45 +125,45 @@ export class FirstByte {
   /** A client that does not trust the certificate says so in the handshake, and perhaps nobody reads its own log. */
   #report(error: Error): void {
     const now = performance.now()
-    if (now - this.#reportedAtMs < HTTP_LIMITS.crowdedLogMs) return
+    if (now - this.#reportedAtMs < HTTP_LIMITS.warningIntervalMs) return
     this.#reportedAtMs = now
     this.#log.info({ error: error.message }, 'the TLS handshake with a client failed')
   }
 
   /** The fast lane runs no checks, so it serves only connections that may ask for everything. */
-  mayAskAll(socket: Socket): boolean {
+  isUnrestricted(socket: Socket): boolean {
     const { mode, needsClientCertificate } = this.#options
     if (!isEncrypted(socket)) return mode === 'accept'
     if (!needsClientCertificate || this.#certified.has(socket)) return true
-    if (certificateRefusal(socket as TLSSocket) !== undefined) return false
+    if (certificateProblem(socket as TLSSocket) !== undefined) return false
     this.#certified.add(socket)
     return true
   }
 
   /** Throws if the request needs https or a client certificate. */
   check({ raw }: FastifyRequest, reply: FastifyReply): void {
-    if (this.mayAskAll(raw.socket)) return
+    if (this.isUnrestricted(raw.socket)) return
     const route = raw.url ?? ''
     const isSecure = isEncrypted(raw.socket)
     if ((isSecure ? OPEN_TO_ALL : PROBES).has(route)) return
     // The next connection may come with a certificate.
     reply.raw.setHeader('Connection', 'close')
-    const refusal = this.refusalOf(raw.socket)
-    if (refusal !== undefined) throw refusal
+    const rejection = this.rejectionOf(raw.socket)
+    if (rejection !== undefined) throw rejection
   }
 
   /** Why this connection may not ask for everything. */
-  refusalOf(socket: Socket): QuorateError | undefined {
-    if (this.mayAskAll(socket)) return undefined
+  rejectionOf(socket: Socket): QuorateError | undefined {
+    if (this.isUnrestricted(socket)) return undefined
     // 0.1.0's client repeats a request elsewhere after NOT_READY: so it works on while not all nodes have changed.
     if (!isEncrypted(socket)) {
       const advice = 'This node serves https only: use https:// instead of http:// in its address.'
       return new QuorateError('NOT_READY', advice, { details: { needs: 'https' } })
     }
-    const refusal = certificateRefusal(socket as TLSSocket)
+    const rejection = certificateProblem(socket as TLSSocket)
     // Unlike plain HTTP, which other nodes may still serve: whoever has no certificate gets none by trying again.
-    return refusal === undefined
+    return rejection === undefined
       ? undefined
-      : new QuorateError('FORBIDDEN', refusal, { details: { needs: 'client-certificate' } })
+      : new QuorateError('FORBIDDEN', rejection, { details: { needs: 'client-certificate' } })
   }
 }

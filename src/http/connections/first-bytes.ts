@@ -8,22 +8,22 @@ const PREFACE = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n')
 const DECISIVE_BYTES = 4
 
 /** Undefined while there are too few bytes to tell. */
-export function speaksHttp2(bytes: Buffer): boolean | undefined {
+export function isHttp2Preface(bytes: Buffer): boolean | undefined {
   const length = Math.min(bytes.length, PREFACE.length)
   if (bytes.compare(PREFACE, 0, length, 0, length) !== 0) return false
   return length < DECISIVE_BYTES ? undefined : true
 }
 
-interface Awaited {
+interface PeekOptions {
   /** Whether these bytes tell enough. */
   readonly isEnough: (bytes: Buffer) => boolean
   /** The socket is paused, and its bytes can be read again. */
   readonly onBytes: (bytes: Buffer) => void
   /** Nothing that tells enough has come for a while. */
-  readonly onSilence: (socket: Socket) => void
+  readonly onRequestTimeout: (socket: Socket) => void
 }
 
-export function awaitBytes(socket: Socket, { isEnough, onBytes, onSilence }: Awaited): void {
+export function peekBytes(socket: Socket, { isEnough, onBytes, onRequestTimeout }: PeekOptions): void {
   let seen: Buffer | undefined
   const onData = (bytes: Buffer): void => {
     seen = seen === undefined ? bytes : Buffer.concat([seen, bytes])
@@ -37,7 +37,7 @@ export function awaitBytes(socket: Socket, { isEnough, onBytes, onSilence }: Awa
   const onError = (): void => void socket.destroy()
   const onTimeout = (): void => {
     leave()
-    onSilence(socket)
+    onRequestTimeout(socket)
   }
   const leave = (): void => {
     socket.setTimeout(0)

@@ -8,11 +8,11 @@ import { microtask } from '../../lib/microtask.ts'
 type Socket = FastifyRequest['raw']['socket']
 
 /** A registered stream. Call `leave` when it ends, for whatever reason. */
-export interface Registration {
+export interface StreamRegistration {
   leave(): void
 }
 
-export class Streams {
+export class StreamRegistry {
   /** The callbacks that end the streams, oldest first. */
   readonly #streams = new Set<() => void>()
   readonly #counts = new WeakMap<Socket, number>()
@@ -37,7 +37,7 @@ export class Streams {
   register(
     request: FastifyRequest,
     handlers: { readonly onGone: () => void; readonly onDrain: () => void },
-  ): Registration {
+  ): StreamRegistration {
     const { socket } = request.raw
     const count = this.#counts.get(socket) ?? 0
     if (count >= HTTP_LIMITS.streamsPerConnectionMax)

@@ -2,28 +2,28 @@
 import type { ClientCommand } from '../../api/commands.ts'
 import { QuorateError } from '../../api/errors.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
-import { REFUSALS } from '../../api/refusals.ts'
-import type { LeaseSummary, CoordinationFacts } from '../../node/facade.ts'
-import { afterOptionalBody, propose, refuseConditions, timeoutOf, unexpected, withJson } from '../commands.ts'
-import type { Handler, HttpContext } from '../context.ts'
+import { REJECTIONS } from '../../api/refusals.ts'
+import type { NodeLeaseSummary, CoordinationView } from '../../node/facade.ts'
+import { afterOptionalBody, propose, rejectConditions, timeoutOf, unexpected, withJson } from '../commands.ts'
+import type { RouteHandler, HttpContext } from '../context.ts'
 import { invalidCursor } from '../parsing/cursor.ts'
-import { namedKeys } from '../answers/entry-json.ts'
+import { keysField } from '../answers/entry-json.ts'
 import { inspect } from './inspection.ts'
 import { HTTP_LIMITS } from '../limits.ts'
-import { checkIdempotencyKey, onceOf } from '../parsing/once.ts'
+import { checkIdempotencyKey, dedupOf } from '../parsing/once.ts'
 import { limitOf, parseQuery } from '../parsing/query.ts'
 import { READ_PARAMETERS } from '../parsing/read-options.ts'
 import { isLeaseId, LEASE_ID_FORM, leaseOf, queryOf } from '../parsing/target.ts'
 
 export interface LeaseRoutes {
-  readonly grant: Handler
-  readonly keepAlive: Handler
-  readonly get: Handler
-  readonly list: Handler
-  readonly revoke: Handler
+  readonly grant: RouteHandler
+  readonly keepAlive: RouteHandler
+  readonly get: RouteHandler
+  readonly list: RouteHandler
+  readonly revoke: RouteHandler
 }
 
-const { code, detail } = REFUSALS['lease-not-found']
+const { code, detail } = REJECTIONS['lease-not-found']
 const NOT_FOUND = new QuorateError(code, detail)
 
 export function leaseRoutes(context: HttpContext): LeaseRoutes {
@@ -36,7 +36,7 @@ export function leaseRoutes(context: HttpContext): LeaseRoutes {
       return (facts) => {
         const lease = facts.lease(id)
         if (lease === undefined) return NOT_FOUND
-        return { ...summary({ ...lease, keyCount: lease.keys.length }), ...namedKeys('keys', lease.keys) }
+        return { ...summary({ ...lease, keyCount: lease.keys.length }), ...keysField('keys', lease.keys) }
       }
     }),
     list: inspect(context, listing, ['limit', 'cursor']),
@@ -47,7 +47,7 @@ export function leaseRoutes(context: HttpContext): LeaseRoutes {
  * Lists leases in id order, optionally paginated. Unlike key listings, each page reflects the state at the time it is
  * read.
  */
-function listing(target: string): (facts: CoordinationFacts) => object {
+function listing(target: string): (facts: CoordinationView) => object {
   const query = parseQuery(queryOf(target), [...READ_PARAMETERS, 'limit', 'cursor'])
   const limit = query.has('limit') ? limitOf(query, WIRE_LIMITS.pageEntriesMax) : Infinity
   const after = query.get('cursor') ?? ''
@@ -60,15 +60,15 @@ function listing(target: string): (facts: CoordinationFacts) => object {
   }
 }
 
-const summary = ({ lease, ttlMs, remainingMs, keyCount }: LeaseSummary): object => ({
+const summary = ({ lease, ttlMs, remainingMs, keyCount }: NodeLeaseSummary): object => ({
   id: lease,
   ttlMs,
   remainingMs,
   keyCount,
 })
 
-function grant(context: HttpContext): Handler {
-  const { edge } = context
+function grant(context: HttpContext): RouteHandler {
+  const { responder } = context
   return (request, reply) => {
     const timeout = timeoutOf(request.originalUrl)
     withJson(context, request, reply, { isRepeatable: true }, (document, body) => {
@@ -78,44 +78,44 @@ function grant(context: HttpContext): Handler {
       if (ttlMs === undefined) throw document.error('is missing', 'ttl')
       if (id !== undefined && !isLeaseId(id)) throw document.error(`must be ${LEASE_ID_FORM}`, 'id')
       const lease = id ?? context.newLeaseId()
-      const command: ClientCommand = { op: 'lease-grant', lease, ttlMs, ...onceOf(request, body) }
-      propose(edge, request, reply, command, timeout, (result, extra) => {
+      const command: ClientCommand = { op: 'lease-grant', lease, ttlMs, ...dedupOf(request, body) }
+      propose(responder, request, reply, command, timeout, (result, extra) => {
         if (result.kind !== 'lease') throw unexpected(result, command.op)
-        edge.json(reply, 201, { id: result.lease, ttlMs: result.ttlMs }, result.revision, extra)
+        responder.json(reply, 201, { id: result.lease, ttlMs: result.ttlMs }, result.revision, extra)
       })
     })
   }
 }
 
-function keepAlive(context: HttpContext): Handler {
-  const { edge } = context
+function keepAlive(context: HttpContext): RouteHandler {
+  const { responder } = context
   return (request, reply) => {
     const lease = leaseOf(request.originalUrl)
     const timeout = timeoutOf(request.originalUrl)
     withJson(context, request, reply, { isRepeatable: true }, (document, body) => {
       document.close()
-      const command: ClientCommand = { op: 'lease-keep-alive', lease, ...onceOf(request, body) }
-      propose(edge, request, reply, command, timeout, (result, extra) => {
+      const command: ClientCommand = { op: 'lease-keep-alive', lease, ...dedupOf(request, body) }
+      propose(responder, request, reply, command, timeout, (result, extra) => {
         if (result.kind !== 'lease') throw unexpected(result, command.op)
-        edge.json(reply, 200, { ttlMs: result.ttlMs }, result.revision, extra)
+        responder.json(reply, 200, { ttlMs: result.ttlMs }, result.revision, extra)
       })
     })
   }
 }
 
-function revoke(context: HttpContext): Handler {
-  const { edge } = context
+function revoke(context: HttpContext): RouteHandler {
+  const { responder } = context
   return (request, reply) => {
     const { headers } = request.raw
     const lease = leaseOf(request.originalUrl)
     const timeout = timeoutOf(request.originalUrl)
-    refuseConditions(headers)
+    rejectConditions(headers)
     checkIdempotencyKey(headers)
     afterOptionalBody(context, request, reply, HTTP_LIMITS.jsonBytesMax, (body) => {
-      const command: ClientCommand = { op: 'lease-revoke', lease, ...onceOf(request, body) }
-      propose(edge, request, reply, command, timeout, (result, extra) => {
+      const command: ClientCommand = { op: 'lease-revoke', lease, ...dedupOf(request, body) }
+      propose(responder, request, reply, command, timeout, (result, extra) => {
         if (result.kind !== 'lease-revoked') throw unexpected(result, command.op)
-        edge.json(reply, 200, { deleted: result.count, revision: result.revision }, result.revision, extra)
+        responder.json(reply, 200, { deleted: result.count, revision: result.revision }, result.revision, extra)
       })
     })
   }

@@ -1,16 +1,16 @@
 // GET /v1/locks: lists the locks and elections that are currently held, optionally paginated.
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import type { HeldLock } from '../../node/facade.ts'
-import type { Handler, HttpContext } from '../context.ts'
+import type { RouteHandler, HttpContext } from '../context.ts'
 import { invalidCursor } from '../parsing/cursor.ts'
 import { inspect } from './inspection.ts'
-import { named, placeDocument } from './locks.ts'
+import { nameField, contenderDocument } from './locks.ts'
 import { limitOf, parseQuery } from '../parsing/query.ts'
 import { READ_PARAMETERS } from '../parsing/read-options.ts'
 import { queryOf } from '../parsing/target.ts'
 
 /** The cursor is the token of the last holder listed. Each page reflects the state at the time it is read. */
-export const lockList = (context: HttpContext): Handler =>
+export const lockList = (context: HttpContext): RouteHandler =>
   inspect(
     context,
     (target) => {
@@ -30,8 +30,8 @@ export const lockList = (context: HttpContext): Handler =>
 
 const document = ({ kind, name, holder, waiting, remainingMs }: HeldLock): object => ({
   kind,
-  ...named(name),
-  holder: placeDocument(holder),
+  ...nameField(name),
+  holder: contenderDocument(holder),
   waiting,
   remainingMs,
 })

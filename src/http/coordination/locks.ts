@@ -4,33 +4,33 @@ import type { LockCommand, LockKind } from '../../api/commands.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { EMPTY_BYTES, keyToBytes } from '../../lib/bytes.ts'
 import type { KeyString } from '../../lib/bytes.ts'
-import type { LockPlace } from '../../node/facade.ts'
+import type { LockQueueEntry } from '../../node/facade.ts'
 import {
   afterOptionalBody,
-  answerOutcome,
+  handleOutcome,
   propose,
-  refuseConditions,
+  rejectConditions,
   timeoutOf,
   unexpected,
   withJson,
 } from '../commands.ts'
-import type { Handler, HttpContext } from '../context.ts'
-import { namedBytes } from '../answers/entry-json.ts'
+import type { RouteHandler, HttpContext } from '../context.ts'
+import { bytesField } from '../answers/entry-json.ts'
 import { inspect } from './inspection.ts'
-import type { JsonObject } from '../parsing/json-object.ts'
+import type { JsonObjectReader } from '../parsing/json-object.ts'
 import { HTTP_LIMITS } from '../limits.ts'
 import { observeElection } from './observe.ts'
-import { checkIdempotencyKey, onceOf } from '../parsing/once.ts'
+import { checkIdempotencyKey, dedupOf } from '../parsing/once.ts'
 import { flag, parseQuery, timeoutMs, token } from '../parsing/query.ts'
 import { READ_PARAMETERS, readOptions } from '../parsing/read-options.ts'
-import { refusal } from '../answers/refusals.ts'
+import { rejectionProblem } from '../answers/refusals.ts'
 import { allowIdle } from '../connections/streams.ts'
 import { nameOf, queryOf } from '../parsing/target.ts'
 
 export interface LockRoutes {
-  readonly get: Handler
-  readonly post: Handler
-  readonly delete: Handler
+  readonly get: RouteHandler
+  readonly post: RouteHandler
+  readonly delete: RouteHandler
 }
 
 export function lockRoutes(context: HttpContext): LockRoutes {
@@ -40,9 +40,9 @@ export function lockRoutes(context: HttpContext): LockRoutes {
       return (facts) => {
         const { holder, queue } = facts.lock('lock', name)
         return {
-          ...named(name),
-          holder: holder === undefined ? null : placeDocument(holder),
-          queue: queue.map(placeDocument),
+          ...nameField(name),
+          holder: holder === undefined ? null : contenderDocument(holder),
+          queue: queue.map(contenderDocument),
         }
       }
     }),
@@ -51,7 +51,7 @@ export function lockRoutes(context: HttpContext): LockRoutes {
       const timeout = timeoutOf(request.originalUrl)
       withJson(context, request, reply, { isRepeatable: true }, (document, body) => {
         const command = lockCommand(context, document, 'lock', name, EMPTY_BYTES)
-        acquire(context, request, reply, { ...command, ...onceOf(request, body) }, timeout)
+        acquire(context, request, reply, { ...command, ...dedupOf(request, body) }, timeout)
       })
     },
     delete: release(context, 'lock'),
@@ -65,7 +65,7 @@ export function electionRoutes(context: HttpContext): LockRoutes {
       const name = nameOf(target)
       return (facts) => {
         const { holder, queue } = facts.lock('election', name)
-        return { ...named(name), leader: leaderDocument(holder), candidates: queue.length + (holder ? 1 : 0) }
+        return { ...nameField(name), leader: leaderDocument(holder), candidates: queue.length + (holder ? 1 : 0) }
       }
     },
     ['watch'],
@@ -82,21 +82,21 @@ export function electionRoutes(context: HttpContext): LockRoutes {
       const query = parseQuery(queryOf(request.originalUrl), ['timeout', 'token'])
       const name = nameOf(request.originalUrl)
       const timeout = timeoutMs(query)
-      const holding = query.has('token') ? token(query) : undefined
+      const heldToken = query.has('token') ? token(query) : undefined
       withJson(context, request, reply, { isRepeatable: true }, (document, body) => {
-        const once = onceOf(request, body)
+        const dedup = dedupOf(request, body)
         const value = document.bytes('value', WIRE_LIMITS.proclaimedBytesMax)
-        if (holding === undefined) {
+        if (heldToken === undefined) {
           const command = lockCommand(context, document, 'election', name, value ?? EMPTY_BYTES)
-          acquire(context, request, reply, { ...command, ...once }, timeout)
+          acquire(context, request, reply, { ...command, ...dedup }, timeout)
           return
         }
         document.close()
         if (value === undefined) throw document.error('is missing', 'value')
-        const command = { op: 'proclaim', name, token: holding, value, ...once } as const
-        propose(context.edge, request, reply, command, timeout, (result, extra) => {
+        const command = { op: 'proclaim', name, token: heldToken, value, ...dedup } as const
+        propose(context.responder, request, reply, command, timeout, (result, extra) => {
           if (result.kind !== 'proclaimed') throw unexpected(result, command.op)
-          context.edge.json(reply, 200, { revision: result.revision }, result.revision, extra)
+          context.responder.json(reply, 200, { revision: result.revision }, result.revision, extra)
         })
       })
     },
@@ -105,18 +105,18 @@ export function electionRoutes(context: HttpContext): LockRoutes {
 }
 
 /** Converts the elected leader to JSON, or returns null if there is none. */
-export const leaderDocument = (holder: LockPlace | undefined): object | null =>
+export const leaderDocument = (holder: LockQueueEntry | undefined): object | null =>
   holder === undefined
     ? null
-    : { token: holder.token, lease: holder.lease, owner: holder.owner, ...namedBytes('value', holder.value) }
+    : { token: holder.token, lease: holder.lease, owner: holder.owner, ...bytesField('value', holder.value) }
 
-export const placeDocument = ({ token, lease, owner }: LockPlace): object => ({ token, lease, owner })
+export const contenderDocument = ({ token, lease, owner }: LockQueueEntry): object => ({ token, lease, owner })
 
-export const named = (name: KeyString): object => namedBytes('name', keyToBytes(name))
+export const nameField = (name: KeyString): object => bytesField('name', keyToBytes(name))
 
 function lockCommand(
   context: HttpContext,
-  document: JsonObject,
+  document: JsonObjectReader,
   kind: LockKind,
   name: KeyString,
   value: Uint8Array,
@@ -134,7 +134,7 @@ function lockCommand(
  * lock.
  */
 function acquire(
-  { edge }: HttpContext,
+  { responder }: HttpContext,
   request: FastifyRequest,
   reply: FastifyReply,
   command: LockCommand,
@@ -146,31 +146,32 @@ function acquire(
   socket.on('close', abandon)
   if (command.waitMs > 0) allowIdle(request, command.waitMs)
   let waiting: { abandon(): void } | undefined
-  waiting = edge.nodeFor(request).acquire(command, timeoutMs, (outcome) => {
+  waiting = responder.nodeFor(request).acquire(command, timeoutMs, (outcome) => {
     socket.removeListener('close', abandon)
-    answerOutcome(edge, request, reply, outcome, (result, extra) => {
+    handleOutcome(responder, request, reply, outcome, (result, extra) => {
       if (result.kind !== 'lock') throw unexpected(result, command.op)
-      if (result.isHeld) edge.json(reply, 200, { token: result.token, lease: result.lease }, result.revision, extra)
-      else edge.problem(reply, refusal('locked'), result.revision, extra)
+      if (result.isHeld)
+        responder.json(reply, 200, { token: result.token, lease: result.lease }, result.revision, extra)
+      else responder.problem(reply, rejectionProblem('locked'), result.revision, extra)
     })
   })
 }
 
-function release(context: HttpContext, kind: LockKind): Handler {
-  const { edge } = context
+function release(context: HttpContext, kind: LockKind): RouteHandler {
+  const { responder } = context
   return (request, reply) => {
     const { headers } = request.raw
     const name = nameOf(request.originalUrl)
     const query = parseQuery(queryOf(request.originalUrl), ['token', 'timeout'])
     const timeout = timeoutMs(query)
-    const holding = token(query)
-    refuseConditions(headers)
+    const heldToken = token(query)
+    rejectConditions(headers)
     checkIdempotencyKey(headers)
     afterOptionalBody(context, request, reply, HTTP_LIMITS.jsonBytesMax, (body) => {
-      const command = { op: 'unlock', kind, name, token: holding, ...onceOf(request, body) } as const
-      propose(edge, request, reply, command, timeout, (result, extra) => {
+      const command = { op: 'unlock', kind, name, token: heldToken, ...dedupOf(request, body) } as const
+      propose(responder, request, reply, command, timeout, (result, extra) => {
         if (result.kind !== 'unlocked') throw unexpected(result, command.op)
-        edge.json(reply, 200, { wasHeld: result.wasHeld, revision: result.revision }, result.revision, extra)
+        responder.json(reply, 200, { wasHeld: result.wasHeld, revision: result.revision }, result.revision, extra)
       })
     })
   }

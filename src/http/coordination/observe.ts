@@ -1,25 +1,25 @@
 // Streams election events: every new leader and every proclaimed value. Events are not queued; a slow observer receives
 // only the latest one.
 import type { FastifyReply, FastifyRequest } from 'fastify'
-import type { LockPlace, NodeFacade, ReadOptions } from '../../node/facade.ts'
+import type { LockQueueEntry, NodeFacade, NodeReadOptions } from '../../node/facade.ts'
 import { EVENT_STREAM, NDJSON, preferredType } from '../parsing/accept.ts'
 import type { HttpContext } from '../context.ts'
-import { isRefusal } from '../answers/edge.ts'
-import { eventTexts } from '../answers/event-text.ts'
-import type { EventText } from '../answers/event-text.ts'
+import { isQuorateError } from '../answers/edge.ts'
+import { createEventEncoders } from '../answers/event-text.ts'
+import type { EventEncoder } from '../answers/event-text.ts'
 import { HTTP_LIMITS } from '../limits.ts'
 import { leaderDocument } from './locks.ts'
 import { problemOf } from '../answers/problems.ts'
 import { nameOf } from '../parsing/target.ts'
 
-const TEXTS = eventTexts()
+const ENCODERS = createEventEncoders()
 
 /** `options` sets the consistency of the initial state. */
 export function observeElection(
   context: HttpContext,
   request: FastifyRequest,
   reply: FastifyReply,
-  options: ReadOptions,
+  options: NodeReadOptions,
 ): void {
   new ElectionStream(context, request, reply).start(options)
 }
@@ -28,7 +28,7 @@ class ElectionStream {
   readonly #context: HttpContext
   readonly #request: FastifyRequest
   readonly #reply: FastifyReply
-  readonly #text: EventText
+  readonly #text: EventEncoder
   readonly #node: NodeFacade
   /** Encodes the event to send when the socket becomes writable. */
   #latest: (() => string) | undefined
@@ -41,14 +41,14 @@ class ElectionStream {
   constructor(context: HttpContext, request: FastifyRequest, reply: FastifyReply) {
     this.#context = context
     this.#request = request
-    this.#node = context.edge.nodeFor(request)
+    this.#node = context.responder.nodeFor(request)
     this.#reply = reply
-    this.#text = TEXTS[preferredType(request.raw.headers.accept, [EVENT_STREAM, NDJSON]) ?? EVENT_STREAM]
+    this.#text = ENCODERS[preferredType(request.raw.headers.accept, [EVENT_STREAM, NDJSON]) ?? EVENT_STREAM]
   }
 
   /** Starts with a read barrier, so that an observer that switches nodes never sees an older state than before. */
-  start(options: ReadOptions): void {
-    const { edge, streams } = this.#context
+  start(options: NodeReadOptions): void {
+    const { responder, streams } = this.#context
     const registration = streams.register(this.#request, { onGone: () => this.#stop(), onDrain: () => this.#end() })
     this.#leave = () => {
       this.#alive?.cancel()
@@ -59,7 +59,7 @@ class ElectionStream {
       options,
       () => undefined,
       (outcome) => {
-        if (!this.#isOver) edge.guarded(this.#request, this.#reply, () => this.#observe(outcome))
+        if (!this.#isOver) responder.guarded(this.#request, this.#reply, () => this.#observe(outcome))
       },
     )
   }
@@ -68,18 +68,18 @@ class ElectionStream {
   #keepAlive(): void {
     this.#alive = this.#context.after(HTTP_LIMITS.streamIdleMs, () => {
       this.#keepAlive()
-      this.#remind()
+      this.#sendProgress()
     })
   }
 
   #observe(outcome: object): void {
     try {
-      if (isRefusal(outcome)) throw outcome
+      if (isQuorateError(outcome)) throw outcome
       const name = nameOf(this.#request.originalUrl)
       this.#observation = this.#node.observe(
         'election',
         name,
-        (holder, revision) => this.#tell(holder, revision),
+        (holder, revision) => this.#onLeader(holder, revision),
         (error) => this.#end(this.#text.event('problem', problemOf(error, true).body)),
       )
     } catch (error) {
@@ -88,24 +88,25 @@ class ElectionStream {
     }
   }
 
-  #tell(holder: LockPlace | undefined, revision: number): void {
+  #onLeader(holder: LockQueueEntry | undefined, revision: number): void {
     if (!this.#reply.raw.headersSent) this.#begin()
     this.#latest = () => this.#text.event('leader', JSON.stringify({ leader: leaderDocument(holder), revision }))
-    this.#flow()
+    this.#flush()
   }
 
-  #remind(): void {
-    const { edge } = this.#context
+  #sendProgress(): void {
+    const { responder } = this.#context
     if (this.#reply.raw.headersSent)
-      this.#latest ??= () => this.#text.event('progress', JSON.stringify({ revision: edge.node.vitals().revision }))
-    this.#flow()
+      this.#latest ??= () =>
+        this.#text.event('progress', JSON.stringify({ revision: responder.node.nodeInfo().revision }))
+    this.#flush()
   }
 
   #begin(): void {
-    this.#context.edge.beginEvents(this.#reply, this.#text.type)
+    this.#context.responder.beginEvents(this.#reply, this.#text.type)
   }
 
-  #flow(): void {
+  #flush(): void {
     const response = this.#reply.raw
     if (this.#isBlocked || this.#latest === undefined) return
     const next = this.#latest()
@@ -114,7 +115,7 @@ class ElectionStream {
     this.#isBlocked = true
     response.once('drain', () => {
       this.#isBlocked = false
-      this.#flow()
+      this.#flush()
     })
   }
 

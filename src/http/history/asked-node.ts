@@ -11,66 +11,66 @@ import type {
   ChangedKeysQuery,
   ChangedKeysResult,
   Freshness,
-  HistoryAnswer,
+  NodeHistoryResult,
   HistoryRequest,
-  Moment,
+  RevisionAtTime,
   NodeFacade,
-  ReadOptions,
+  NodeReadOptions,
 } from '../../node/facade.ts'
 
-export class AskedNode {
+export class HistoryReader {
   readonly #node: NodeFacade
-  readonly #options: ReadOptions
+  readonly #options: NodeReadOptions
   readonly #memory: Reservation | undefined
 
   /** If `memory` is given, values that are read stay reserved until the response is sent. */
-  constructor(node: NodeFacade, options: ReadOptions, memory?: Reservation) {
+  constructor(node: NodeFacade, options: NodeReadOptions, memory?: Reservation) {
     this.#memory = memory
     this.#node = node
     this.#options = options
   }
 
-  history(request: HistoryRequest): Promise<HistoryAnswer> {
+  history(request: HistoryRequest): Promise<NodeHistoryResult> {
     return this.#read((done) => this.#node.history(request, this.#options, done), historyBytes)
   }
 
   changedKeys(query: ChangedKeysQuery): Promise<ChangedKeysResult> {
-    return answerOf((done) => this.#node.changedKeys(query, this.#options, done))
+    return toPromise((done) => this.#node.changedKeys(query, this.#options, done))
   }
 
   admitWrites(ranges: readonly KeyRange[]): Promise<void> {
     return this.#node.admitWrites(ranges)
   }
 
-  revisionAt(atMs: number): Promise<Freshness & Moment> {
-    return answerOf((done) => this.#node.revisionAt(atMs, this.#options, done))
+  revisionAt(atMs: number): Promise<Freshness & RevisionAtTime> {
+    return toPromise((done) => this.#node.revisionAt(atMs, this.#options, done))
   }
 
   /** Returns the latest revision. */
   async now(): Promise<{ readonly revision: number }> {
-    return answerOf<Freshness>((done) => this.#node.inspect(this.#options, () => undefined, done))
+    return toPromise<Freshness>((done) => this.#node.inspect(this.#options, () => undefined, done))
   }
 
   async entryAt(key: KeyString, revision: number): Promise<KeyEntry | undefined> {
     const read = await this.#read<{ entry: KeyEntry | undefined }>(
-      (done) => this.#node.readPast(key, revision, this.#options, done),
+      (done) => this.#node.readAtRevision(key, revision, this.#options, done),
       readBytes,
     )
     return read.entry
   }
 
   write(command: ClientCommand): Promise<CommandResult> {
-    return answerOf((done) => this.#node.write(command, this.#options.timeoutMs, done))
+    return toPromise((done) => this.#node.write(command, this.#options.timeoutMs, done))
   }
 
   #read<T>(start: BudgetedRead<T>['start'], sizeOf: (result: T) => number): Promise<T> {
-    if (this.#memory === undefined) return answerOf(start)
+    if (this.#memory === undefined) return toPromise(start)
     return readWithinAsync(this.#memory, { timeoutMs: this.#options.timeoutMs, start, sizeOf })
   }
 }
 
-function answerOf<T>(ask: (done: (outcome: T | QuorateError) => void) => void): Promise<T> {
+function toPromise<T>(start: (done: (outcome: T | QuorateError) => void) => void): Promise<T> {
   return new Promise((resolve, reject) => {
-    ask((outcome) => (outcome instanceof QuorateError ? reject(outcome) : resolve(outcome)))
+    start((outcome) => (outcome instanceof QuorateError ? reject(outcome) : resolve(outcome)))
   })
 }

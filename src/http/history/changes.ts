@@ -4,20 +4,20 @@ import { WIRE_LIMITS } from '../../api/limits.ts'
 import { rangeOfKey } from '../../api/ranges.ts'
 import { keyToBytes } from '../../lib/bytes.ts'
 import type { KeyRange } from '../../api/commands.ts'
-import type { PastChange } from '../../node/facade.ts'
-import { beginningOf, namedBytes, originDocument } from '../answers/entry-json.ts'
-import type { Handler, HttpContext } from '../context.ts'
+import type { HistoryChange } from '../../node/facade.ts'
+import { truncateUtf8, bytesField, changeMetadataDocument } from '../answers/entry-json.ts'
+import type { RouteHandler, HttpContext } from '../context.ts'
 import { bytesParameter, flag, integer, limitOf, parseQuery } from '../parsing/query.ts'
 import type { QueryParameters } from '../parsing/query.ts'
 import { EVERYTHING, RANGE_PARAMETERS, rangeParameters } from '../parsing/range-parameters.ts'
 import { READ_PARAMETERS, readOptions, stalenessHeaders } from '../parsing/read-options.ts'
 import { queryOf } from '../parsing/target.ts'
-import { AskedNode } from './asked-node.ts'
-import { momentParameter } from './moments.ts'
+import { HistoryReader } from './asked-node.ts'
+import { pointInTimeParameter } from './moments.ts'
 
-export const PAST_RANGE_PARAMETERS = ['key', 'key64', ...RANGE_PARAMETERS]
+export const HISTORY_RANGE_PARAMETERS = ['key', 'key64', ...RANGE_PARAMETERS]
 const PARAMETERS = [
-  ...PAST_RANGE_PARAMETERS,
+  ...HISTORY_RANGE_PARAMETERS,
   ...READ_PARAMETERS,
   'since',
   'until',
@@ -28,19 +28,19 @@ const PARAMETERS = [
 ]
 const CURSOR = /^(\d{1,15})\.(\d{1,9})$/
 
-export function changesRoute({ edge, wallMs }: HttpContext): Handler {
+export function changesRoute({ responder, wallMs }: HttpContext): RouteHandler {
   return (request, reply) => {
     const parameters = parseQuery(queryOf(request.originalUrl), PARAMETERS)
     const options = readOptions(parameters)
-    const range = pastRange(parameters) ?? EVERYTHING.range
+    const range = historyRange(parameters) ?? EVERYTHING.range
     const limit = limitOf(parameters, WIRE_LIMITS.pageEntriesDefault)
     const valueBytes = integer(parameters, 'valueBytes')
     const wantsValues = flag(parameters, 'values') || valueBytes !== undefined
     const cursor = cursorOf(parameters)
-    const node = new AskedNode(edge.nodeFor(request), options, edge.memory.of(reply))
-    const answer = async (): Promise<void> => {
+    const node = new HistoryReader(responder.nodeFor(request), options, responder.memory.of(reply))
+    const respond = async (): Promise<void> => {
       const since = await sinceOf(node, parameters, wallMs())
-      const end = await momentParameter(node, parameters, 'until', wallMs())
+      const end = await pointInTimeParameter(node, parameters, 'until', wallMs())
       const below = cursor ?? (end && { revision: end.revision + 1, sub: 0 })
       const found = await node.history({ range, below, since, limit, wantsValues })
       const { changes, rest, revision, compactRevision } = found
@@ -51,14 +51,14 @@ export function changesRoute({ edge, wallMs }: HttpContext): Handler {
         more: rest !== undefined,
         ...(rest === undefined ? {} : { cursor: `${rest.revision}.${rest.sub}` }),
       }
-      edge.json(reply, 200, document, revision, stalenessHeaders(found.stalenessMs))
+      responder.json(reply, 200, document, revision, stalenessHeaders(found.stalenessMs))
     }
-    answer().catch((error: unknown) => edge.fail(request, reply, error))
+    respond().catch((error: unknown) => responder.fail(request, reply, error))
   }
 }
 
 /** Parses the range of a history or diff request, which may be a single key. */
-export function pastRange(parameters: QueryParameters): KeyRange | undefined {
+export function historyRange(parameters: QueryParameters): KeyRange | undefined {
   const key = bytesParameter(parameters, 'key', WIRE_LIMITS.keyBytesMax)
   const named = rangeParameters(parameters)
   if (key === undefined) return named?.range
@@ -68,9 +68,9 @@ export function pastRange(parameters: QueryParameters): KeyRange | undefined {
 }
 
 /** Returns the first revision after `since`, or 0 if `since` predates the retained history. */
-async function sinceOf(node: AskedNode, parameters: QueryParameters, nowMs: number): Promise<number> {
+async function sinceOf(node: HistoryReader, parameters: QueryParameters, nowMs: number): Promise<number> {
   try {
-    const since = await momentParameter(node, parameters, 'since', nowMs)
+    const since = await pointInTimeParameter(node, parameters, 'since', nowMs)
     return since === undefined ? 0 : since.revision + 1
   } catch (error) {
     if (error instanceof QuorateError && error.code === 'COMPACTED') return 0
@@ -87,18 +87,18 @@ function cursorOf(parameters: QueryParameters): { revision: number; sub: number 
 }
 
 function changeDocument(
-  { at, key, isDeletion, isErased, bytes, value, version, contentType, lease, origin }: PastChange,
+  { at, key, isDeletion, isErased, bytes, value, version, contentType, lease, origin }: HistoryChange,
   valueBytes = Infinity,
 ): object {
   return {
-    ...namedBytes('key', keyToBytes(key)),
+    ...bytesField('key', keyToBytes(key)),
     type: isDeletion ? 'delete' : 'put',
     revision: at.revision,
     ...(isDeletion ? {} : { version, bytes }),
     ...(isErased === true ? { erased: true } : {}),
-    ...(value === undefined ? {} : namedBytes('value', beginningOf(value, valueBytes))),
+    ...(value === undefined ? {} : bytesField('value', truncateUtf8(value, valueBytes))),
     ...(contentType === '' ? {} : { contentType }),
     ...(lease === '' ? {} : { lease }),
-    ...(origin === undefined ? {} : originDocument(origin)),
+    ...(origin === undefined ? {} : changeMetadataDocument(origin)),
   }
 }

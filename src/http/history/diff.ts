@@ -3,21 +3,21 @@ import { QuorateError } from '../../api/errors.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import { entryOrNull } from '../answers/entry-json.ts'
-import type { Handler, HttpContext } from '../context.ts'
+import type { RouteHandler, HttpContext } from '../context.ts'
 import { integer, limitOf, parseQuery } from '../parsing/query.ts'
 import type { QueryParameters } from '../parsing/query.ts'
 import { EVERYTHING } from '../parsing/range-parameters.ts'
 import { READ_PARAMETERS, readOptions } from '../parsing/read-options.ts'
 import { queryOf } from '../parsing/target.ts'
-import { AskedNode } from './asked-node.ts'
-import { PAST_RANGE_PARAMETERS, pastRange } from './changes.ts'
-import { compare, isSameValue, named } from './differences.ts'
+import { HistoryReader } from './asked-node.ts'
+import { HISTORY_RANGE_PARAMETERS, historyRange } from './changes.ts'
+import { compare, isSameValue, keyField } from './differences.ts'
 import type { CompareRequest } from './differences.ts'
-import { checkNotFuture, momentDocument, momentParameter } from './moments.ts'
-import type { FoundMoment } from './moments.ts'
+import { checkNotFuture, pointInTimeDocument, pointInTimeParameter } from './moments.ts'
+import type { ResolvedPointInTime } from './moments.ts'
 import { decodeCursor, encodeCursor } from './page-cursor.ts'
 
-const PARAMETERS = [...PAST_RANGE_PARAMETERS, ...READ_PARAMETERS, 'since', 'until', 'valueBytes', 'limit', 'cursor']
+const PARAMETERS = [...HISTORY_RANGE_PARAMETERS, ...READ_PARAMETERS, 'since', 'until', 'valueBytes', 'limit', 'cursor']
 
 const MiB = 1_048_576
 /** Maximum size of the values on one page. A page always contains at least one key, however large its values are. */
@@ -37,20 +37,20 @@ interface Page {
   readonly next?: KeyString
 }
 
-export function diffRoute({ edge, wallMs }: HttpContext): Handler {
+export function diffRoute({ responder, wallMs }: HttpContext): RouteHandler {
   return (request, reply) => {
     const parameters = parseQuery(queryOf(request.originalUrl), PARAMETERS)
     const options = readOptions(parameters)
-    const range = pastRange(parameters) ?? EVERYTHING.range
+    const range = historyRange(parameters) ?? EVERYTHING.range
     const valueBytes = integer(parameters, 'valueBytes')
     const cursor = parameters.has('cursor') ? decodeCursor(parameters.get('cursor') ?? '', range) : undefined
     const isPaged = parameters.has('limit') || cursor !== undefined
     const bounds = isPaged ? { keys: limitOf(parameters, WIRE_LIMITS.pageEntriesDefault), bytes: PAGE_BYTES } : UNPAGED
-    const node = new AskedNode(edge.nodeFor(request), options, edge.memory.of(reply))
+    const node = new HistoryReader(responder.nodeFor(request), options, responder.memory.of(reply))
     const respond = async (): Promise<void> => {
       const [from, to] =
         cursor === undefined
-          ? await momentsOf(node, parameters, wallMs())
+          ? await diffEndpointsOf(node, parameters, wallMs())
           : [{ revision: cursor.from }, { revision: cursor.to }]
       const now = await node.now()
       checkNotFuture(to, now)
@@ -58,31 +58,31 @@ export function diffRoute({ edge, wallMs }: HttpContext): Handler {
       const { keys, unknown, next } = await readPage(node, comparison, bounds, valueBytes)
       if (next !== undefined && !isPaged) throw tooLarge()
       const document = {
-        from: momentDocument(from),
-        to: momentDocument(to),
+        from: pointInTimeDocument(from),
+        to: pointInTimeDocument(to),
         keys,
         ...(unknown.length === 0 ? {} : { unknown }),
         ...(isPaged ? { more: next !== undefined } : {}),
         ...(next === undefined ? {} : { cursor: encodeCursor(from.revision, to.revision, next) }),
       }
-      edge.json(reply, 200, document, to.revision)
+      responder.json(reply, 200, document, to.revision)
     }
-    respond().catch((error: unknown) => edge.fail(request, reply, error))
+    respond().catch((error: unknown) => responder.fail(request, reply, error))
   }
 }
 
-async function momentsOf(
-  node: AskedNode,
+async function diffEndpointsOf(
+  node: HistoryReader,
   parameters: QueryParameters,
   nowMs: number,
-): Promise<readonly [FoundMoment, FoundMoment]> {
-  const from = await momentParameter(node, parameters, 'since', nowMs)
+): Promise<readonly [ResolvedPointInTime, ResolvedPointInTime]> {
+  const from = await pointInTimeParameter(node, parameters, 'since', nowMs)
   if (from === undefined)
     throw new QuorateError(
       'BAD_PARAMETER',
       'The parameter since is required: specify the time or revision to compare with.',
     )
-  const until = await momentParameter(node, parameters, 'until', nowMs)
+  const until = await pointInTimeParameter(node, parameters, 'until', nowMs)
   const to = until ?? (await node.now())
   if (until === undefined) checkNotFuture(from, to)
   if (to.revision < from.revision)
@@ -91,7 +91,7 @@ async function momentsOf(
 }
 
 async function readPage(
-  node: AskedNode,
+  node: HistoryReader,
   request: CompareRequest,
   bounds: Bounds,
   valueBytes: number | undefined,
@@ -106,10 +106,10 @@ async function readPage(
     const count = page.keys.length + page.unknown.length
     if (isKnown) bytes += shown(before) + shown(after)
     if (count === bounds.keys || (count > 0 && bytes > bounds.bytes)) return { ...page, next: key }
-    if (!isKnown) page.unknown.push(named(key))
+    if (!isKnown) page.unknown.push(keyField(key))
     else
       page.keys.push(
-        Object.assign(named(key), {
+        Object.assign(keyField(key), {
           before: entryOrNull(before, { valueBytes }),
           after: entryOrNull(after, { valueBytes }),
         }),

@@ -6,20 +6,20 @@ import type { KeyEntry } from '../../api/command-results.ts'
 import { rangeOfKey, singleKeyOf } from '../../api/ranges.ts'
 import { keyToBytes } from '../../lib/bytes.ts'
 import type { KeyString } from '../../lib/bytes.ts'
-import type { ChangedKey, ChangedKeysResult, HistoryAnswer } from '../../node/facade.ts'
-import { namedBytes } from '../answers/entry-json.ts'
-import type { AskedNode } from './asked-node.ts'
+import type { ChangedKey, ChangedKeysResult, NodeHistoryResult } from '../../node/facade.ts'
+import { bytesField } from '../answers/entry-json.ts'
+import type { HistoryReader } from './asked-node.ts'
 
 const KEYS_PER_PAGE = 1_000
 /** Number of keys whose values are read concurrently. */
-const KEYS_AT_ONCE = 4
+const READ_CONCURRENCY = 4
 
 /** A key at one revision: undefined if it did not exist, `unknown` if that version is no longer retained. */
-export type Version = KeyEntry | undefined | 'unknown'
+export type KeyVersionAt = KeyEntry | undefined | 'unknown'
 
-export interface Comparison extends ChangedKey {
-  readonly before: Version
-  readonly after: Version
+export interface KeyComparison extends ChangedKey {
+  readonly before: KeyVersionAt
+  readonly after: KeyVersionAt
 }
 
 export interface CompareRequest {
@@ -35,23 +35,23 @@ export interface CompareRequest {
 }
 
 /** Yields each key that was written or deleted after `from`, even if its value is the same at both revisions. */
-export async function* compare(node: AskedNode, request: CompareRequest): AsyncGenerator<Comparison> {
+export async function* compare(node: HistoryReader, request: CompareRequest): AsyncGenerator<KeyComparison> {
   const { from, to, filter } = request
-  const read = async ({ key, mayHaveChildren }: ChangedKey): Promise<Comparison> => {
+  const read = async ({ key, mayHaveChildren }: ChangedKey): Promise<KeyComparison> => {
     const [before, after] = await Promise.all([versionAt(node, key, from), versionAt(node, key, to)])
     return { key, mayHaveChildren, before, after }
   }
   for await (const page of changedKeys(node, request)) {
     const keys: ChangedKey[] = []
     for (const changed of page) if (filter === undefined || (await filter(changed.key))) keys.push(changed)
-    for (let at = 0; at < keys.length; at += KEYS_AT_ONCE)
-      yield* await Promise.all(keys.slice(at, at + KEYS_AT_ONCE).map(read))
+    for (let at = 0; at < keys.length; at += READ_CONCURRENCY)
+      yield* await Promise.all(keys.slice(at, at + READ_CONCURRENCY).map(read))
   }
 }
 
 /** Yields pages of the keys that were written or deleted after `from`. Throws COMPACTED if some may be missing. */
 export async function* changedKeys(
-  node: AskedNode,
+  node: HistoryReader,
   { range, from, rest: start = range, includesUnchanged = false }: Omit<CompareRequest, 'to' | 'filter'>,
 ): AsyncGenerator<readonly ChangedKey[]> {
   // A single key is always compared, because the record of its deletion may have been compacted.
@@ -69,7 +69,7 @@ export async function* changedKeys(
   }
 }
 
-export async function versionAt(node: AskedNode, key: KeyString, revision: number): Promise<Version> {
+export async function versionAt(node: HistoryReader, key: KeyString, revision: number): Promise<KeyVersionAt> {
   try {
     return await node.entryAt(key, revision)
   } catch (error) {
@@ -85,11 +85,16 @@ export async function versionAt(node: AskedNode, key: KeyString, revision: numbe
  * True if the key provably did not exist at `revision`: all later deletions are retained, and its next known version
  * was created after `revision`.
  */
-async function wasAbsent(node: AskedNode, key: KeyString, revision: number, compactRevision: number): Promise<boolean> {
+async function wasAbsent(
+  node: HistoryReader,
+  key: KeyString,
+  revision: number,
+  compactRevision: number,
+): Promise<boolean> {
   const request = { range: rangeOfKey(key), since: revision + 1, limit: KEYS_PER_PAGE, wantsValues: false }
   let createRevision = Infinity
-  for (let below: HistoryAnswer['rest'] = { revision: compactRevision + 1, sub: 0 }; below !== undefined;) {
-    const page: HistoryAnswer = await node.history({ ...request, below })
+  for (let below: NodeHistoryResult['rest'] = { revision: compactRevision + 1, sub: 0 }; below !== undefined;) {
+    const page: NodeHistoryResult = await node.history({ ...request, below })
     if (page.compactRevision > compactRevision) return await wasAbsent(node, key, revision, page.compactRevision)
     if (revision < page.deletionsFrom) return false
     createRevision = page.changes.at(-1)?.createRevision ?? createRevision
@@ -114,4 +119,4 @@ export const isSameValue = (a: KeyEntry | undefined, b: KeyEntry | undefined): b
     ? a === b
     : a.modRevision === b.modRevision || (a.contentType === b.contentType && Buffer.compare(a.value, b.value) === 0)
 
-export const named = (key: KeyString): object => ({ ...namedBytes('key', keyToBytes(key)) })
+export const keyField = (key: KeyString): object => ({ ...bytesField('key', keyToBytes(key)) })

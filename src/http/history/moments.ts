@@ -2,42 +2,47 @@
 import { QuorateError } from '../../api/errors.ts'
 import { durationOf } from '../parsing/query.ts'
 import type { QueryParameters } from '../parsing/query.ts'
-import type { AskedNode } from './asked-node.ts'
+import type { HistoryReader } from './asked-node.ts'
 
 /** A space is accepted as the sign of the offset, because an unescaped `+` in a query is decoded as a space. */
 const TIME = /^(\d{4}-\d\d-\d\dT\d\d:\d\d(?::\d\d(?:\.\d{1,9})?)?)(Z|[+ -]\d\d:?\d\d)$/
 const REVISION = /^r(\d{1,15})$/
 
-export interface FoundMoment {
+export interface ResolvedPointInTime {
   readonly revision: number
   /** When the revision was written, if known, as Unix time in milliseconds. */
   readonly atMs?: number | undefined
 }
 
 /** Resolves the point in time given by parameter `name`. Returns undefined if the parameter is absent. */
-export async function momentParameter(
-  node: AskedNode,
+export async function pointInTimeParameter(
+  node: HistoryReader,
   parameters: QueryParameters,
   name: string,
   nowMs: number,
-): Promise<FoundMoment | undefined> {
+): Promise<ResolvedPointInTime | undefined> {
   const text = parameters.get(name)
-  return text === undefined ? undefined : resolveMoment(node, name, text ?? '', nowMs)
+  return text === undefined ? undefined : resolvePointInTime(node, name, text ?? '', nowMs)
 }
 
 /** Returns the latest revision at the given point in time. `name` is the parameter name, for error messages. */
-export async function resolveMoment(node: AskedNode, name: string, text: string, nowMs: number): Promise<FoundMoment> {
+export async function resolvePointInTime(
+  node: HistoryReader,
+  name: string,
+  text: string,
+  nowMs: number,
+): Promise<ResolvedPointInTime> {
   const revision = REVISION.exec(text)?.[1]
   if (revision !== undefined) return { revision: Number(revision) }
   return node.revisionAt(timeOf(name, text, nowMs))
 }
 
-export function checkNotFuture({ revision }: FoundMoment, now: FoundMoment): void {
+export function checkNotFuture({ revision }: ResolvedPointInTime, now: ResolvedPointInTime): void {
   if (revision > now.revision)
     throw new QuorateError('BAD_PARAMETER', `Revision ${revision} is in the future; the latest is ${now.revision}.`)
 }
 
-export const momentDocument = ({ revision, atMs }: FoundMoment): object =>
+export const pointInTimeDocument = ({ revision, atMs }: ResolvedPointInTime): object =>
   atMs === undefined ? { revision } : { revision, at: new Date(atMs).toISOString() }
 
 function timeOf(name: string, text: string, nowMs: number): number {

@@ -6,9 +6,9 @@ import type { KeyEntry } from '../../api/command-results.ts'
 import { isInRange, rangeOfPrefix } from '../../api/ranges.ts'
 import { asBuffer, keyToBytes } from '../../lib/bytes.ts'
 import type { KeyString } from '../../lib/bytes.ts'
-import type { AskedNode } from './asked-node.ts'
+import type { HistoryReader } from './asked-node.ts'
 import { compare, versionAt } from './differences.ts'
-import type { Comparison, Version } from './differences.ts'
+import type { KeyComparison, KeyVersionAt } from './differences.ts'
 
 /** Maximum total text size of the cached parent objects. Each key is charged an additional `ENTRY_BYTES`. */
 const CACHE_BYTES = 2 * 1_048_576
@@ -17,7 +17,7 @@ const ENTRY_BYTES = 256
 type JsonObject = Readonly<Record<string, unknown>>
 
 /** One key in a group of overlapping keys, without its values. */
-export interface Member {
+export interface OverlapMember {
   readonly key: KeyString
   /** The key's modRevision at the revert target. */
   readonly target: number
@@ -28,7 +28,7 @@ export interface Member {
 
 /** Finds the keys that overlapped at one revision. */
 export class Overlaps {
-  readonly #node: AskedNode
+  readonly #node: HistoryReader
   readonly #range: KeyRange
   readonly #from: number
   readonly #to: number
@@ -36,7 +36,7 @@ export class Overlaps {
   #cachedBytes = 0
 
   /** Only keys in `range` are considered. `from` is the revert target and `to` is the current revision. */
-  constructor(node: AskedNode, { range, from, to }: { range: KeyRange; from: number; to: number }) {
+  constructor(node: HistoryReader, { range, from, to }: { range: KeyRange; from: number; to: number }) {
     this.#node = node
     this.#range = range
     this.#from = from
@@ -54,7 +54,7 @@ export class Overlaps {
   }
 
   /** Yields the keys under `root` that overlap it, directly or transitively, in key order. */
-  async *below(root: KeyString): AsyncGenerator<Comparison> {
+  async *below(root: KeyString): AsyncGenerator<KeyComparison> {
     if ((await this.#objectOf(root)) === undefined) return
     const request = { range: rangeOfPrefix(`${root}/`), from: this.#from, to: this.#to, includesUnchanged: true }
     const isMember = async (key: KeyString): Promise<boolean> => (await this.rootOf(key)) === root
@@ -62,11 +62,11 @@ export class Overlaps {
   }
 
   /** Maps each member to the parents in `members` that overlap it. */
-  async parentsAmong(members: readonly Member[]): Promise<Map<Member, Member[]>> {
+  async parentsAmong(members: readonly OverlapMember[]): Promise<Map<OverlapMember, OverlapMember[]>> {
     const byKey = new Map(members.map((member) => [member.key, member]))
-    const found = new Map<Member, Member[]>()
+    const found = new Map<OverlapMember, OverlapMember[]>()
     for (const member of members) {
-      const parents: Member[] = []
+      const parents: OverlapMember[] = []
       for (const key of parentsOf(member.key))
         if (byKey.has(key) && (await this.#overlap(key, member.key))) parents.push(byKey.get(key)!)
       found.set(member, parents)
@@ -98,15 +98,15 @@ export class Overlaps {
  * Assigns each member the last pass in which it is written. Pass 1 restores the values, each later pass has a higher
  * revision, and 0 means that the key is not written. A key is written only if its value or precedence requires it.
  */
-export function passesOf(parents: ReadonlyMap<Member, readonly Member[]>): Map<Member, number> {
-  const overridden = new Map<Member, Member[]>([...parents.keys()].map((member) => [member, []]))
+export function passesOf(parents: ReadonlyMap<OverlapMember, readonly OverlapMember[]>): Map<OverlapMember, number> {
+  const overridden = new Map<OverlapMember, OverlapMember[]>([...parents.keys()].map((member) => [member, []]))
   for (const [child, outer] of parents) {
     for (const parent of outer) {
       if (parent.target > child.target) overridden.get(parent)!.push(child)
       else overridden.get(child)!.push(parent)
     }
   }
-  const passes = new Map<Member, number>()
+  const passes = new Map<OverlapMember, number>()
   for (const winner of [...parents.keys()].sort((a, b) => a.target - b.target || a.key.length - b.key.length)) {
     let pass = winner.hasSameValue ? 0 : 1
     for (const loser of overridden.get(winner)!) {
@@ -121,7 +121,7 @@ export function passesOf(parents: ReadonlyMap<Member, readonly Member[]>): Map<M
   return passes
 }
 
-export const isEntry = (version: Version): version is KeyEntry => version !== undefined && version !== 'unknown'
+export const isEntry = (version: KeyVersionAt): version is KeyEntry => version !== undefined && version !== 'unknown'
 
 /** Yields the ancestors of a key, outermost first. */
 function* parentsOf(key: KeyString): Generator<KeyString> {

@@ -7,7 +7,7 @@ import type { KeyString } from '../../lib/bytes.ts'
 
 const CURSOR = /^(\d{1,15})\.(\d{1,15})\.([\w-]+)$/
 
-export interface PageCursor {
+export interface DiffCursor {
   readonly from: number
   readonly to: number
   /** The part of the range that remains. */
@@ -17,7 +17,7 @@ export interface PageCursor {
 export const encodeCursor = (from: number, to: number, next: KeyString): string =>
   `${from}.${to}.${keyToBytes(next).toString('base64url')}`
 
-export function decodeCursor(text: string, range: KeyRange): PageCursor {
+export function decodeCursor(text: string, range: KeyRange): DiffCursor {
   const [, from, to, next64] = CURSOR.exec(text) ?? []
   const bytes = next64 === undefined ? undefined : fromBase64url(next64)
   const next = bytes && keyFromBytes(bytes)

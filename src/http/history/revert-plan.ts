@@ -6,11 +6,11 @@ import { QuorateError } from '../../api/errors.ts'
 import { isInRange } from '../../api/ranges.ts'
 import { keyToBytes } from '../../lib/bytes.ts'
 import type { KeyString } from '../../lib/bytes.ts'
-import type { AskedNode } from './asked-node.ts'
+import type { HistoryReader } from './asked-node.ts'
 import { changedKeys, compare, isSameValue, versionAt } from './differences.ts'
-import type { Comparison, Version } from './differences.ts'
+import type { KeyComparison, KeyVersionAt } from './differences.ts'
 import { isEntry, Overlaps, passesOf } from './overlaps.ts'
-import type { Member } from './overlaps.ts'
+import type { OverlapMember } from './overlaps.ts'
 
 /** Maximum number of leased keys, and of excluded keys, listed in one response. */
 const NAMES_MAX = 1_000
@@ -44,7 +44,7 @@ export interface PlannedWrite {
 }
 
 /** The size of a set of keys, and the first `NAMES_MAX` of them. */
-export class Names {
+export class KeySample {
   readonly keys: KeyString[] = []
   count = 0
 
@@ -56,18 +56,18 @@ export class Names {
 export interface RevertPlan {
   /** Sorted by key. */
   readonly writes: readonly PlannedWrite[]
-  readonly leased: Names
-  readonly excluded: Names
+  readonly leased: KeySample
+  readonly excluded: KeySample
   /** The first key of the next page. */
   readonly next: KeyString | undefined
 }
 
 export class RevertPlanner {
-  readonly #node: AskedNode
+  readonly #node: HistoryReader
   readonly #scope: RevertScope
   readonly #overlaps: Overlaps
 
-  constructor(node: AskedNode, scope: RevertScope) {
+  constructor(node: HistoryReader, scope: RevertScope) {
     this.#node = node
     this.#scope = scope
     this.#overlaps = new Overlaps(node, scope)
@@ -79,7 +79,7 @@ export class RevertPlanner {
    */
   async page(rest: KeyRange | undefined, writesMax: number): Promise<RevertPlan> {
     const writes: PlannedWrite[] = []
-    const [leased, unknown] = [new Names(), new Names()]
+    const [leased, unknown] = [new KeySample(), new KeySample()]
     const groups = new Map<KeyString, Group>()
     let next: KeyString | undefined
     for await (const comparison of compare(this.#node, { ...this.#scope, rest, filter: this.#isWanted })) {
@@ -94,7 +94,7 @@ export class RevertPlanner {
       } else if (before?.modRevision !== after?.modRevision) writes.push(...(await this.#writesFor(comparison, groups)))
     }
     if (unknown.count > 0) throw unknownVersions(unknown, this.#scope.from)
-    const excluded = rest === undefined ? await this.#excluded() : new Names()
+    const excluded = rest === undefined ? await this.#excluded() : new KeySample()
     return { writes: writes.sort((a, b) => (a.key < b.key ? -1 : 1)), leased, excluded, next }
   }
 
@@ -115,8 +115,8 @@ export class RevertPlanner {
 
   readonly #isWanted = (key: KeyString): boolean => !this.#scope.except.some((range) => isInRange(range, key))
 
-  async #excluded(): Promise<Names> {
-    const names = new Names()
+  async #excluded(): Promise<KeySample> {
+    const names = new KeySample()
     if (this.#scope.except.length === 0) return names
     for await (const page of changedKeys(this.#node, this.#scope))
       for (const { key } of page) if (!this.#isWanted(key)) names.add(key)
@@ -124,7 +124,7 @@ export class RevertPlanner {
   }
 
   /** All writes of a group are planned at its first changed key, on whichever page that key appears. */
-  async #writesFor(comparison: Comparison, groups: Map<KeyString, Group>): Promise<readonly PlannedWrite[]> {
+  async #writesFor(comparison: KeyComparison, groups: Map<KeyString, Group>): Promise<readonly PlannedWrite[]> {
     const { key, before, after, mayHaveChildren } = comparison
     const root = isEntry(before) ? await this.#overlaps.rootOf(key) : key
     if (root === key && !(mayHaveChildren && isEntry(before)))
@@ -138,8 +138,8 @@ export class RevertPlanner {
 
   async #groupOf(root: KeyString): Promise<Group> {
     const { from, to } = this.#scope
-    const members = new Map<Member, PlannedWrite>()
-    const add = (comparison: Comparison): void => {
+    const members = new Map<OverlapMember, PlannedWrite>()
+    const add = (comparison: KeyComparison): void => {
       const { key, before, after } = comparison
       if (!isEntry(before) || after === 'unknown' || isLeased(before) || isLeased(after) || !this.#isWanted(key)) return
       const write = writeOf(comparison, 0)
@@ -162,14 +162,14 @@ interface Group {
   readonly writes: readonly PlannedWrite[]
 }
 
-const isLeased = (version: Version): boolean => isEntry(version) && version.lease !== ''
+const isLeased = (version: KeyVersionAt): boolean => isEntry(version) && version.lease !== ''
 
-const needsWrite = (target: Version, current: Version): boolean =>
+const needsWrite = (target: KeyVersionAt, current: KeyVersionAt): boolean =>
   !isLeased(target) &&
   !isLeased(current) &&
   (target === 'unknown' || current === 'unknown' || !isSameValue(target, current))
 
-function writeOf({ key, before, after }: Comparison, pass: number): PlannedWrite {
+function writeOf({ key, before, after }: KeyComparison, pass: number): PlannedWrite {
   const entry = isEntry(before) ? before : undefined
   const bytes = entry === undefined ? 0 : entry.value.length + entry.contentType.length
   return {
@@ -185,7 +185,7 @@ function writeOf({ key, before, after }: Comparison, pass: number): PlannedWrite
 
 const textOf = (key: KeyString): string => keyToBytes(key).toString()
 
-function unknownVersions({ keys, count }: Names, revision: number): QuorateError {
+function unknownVersions({ keys, count }: KeySample, revision: number): QuorateError {
   const names = keys.slice(0, NAMES_IN_ERROR).map(textOf).join(', ')
   const others = count > NAMES_IN_ERROR ? ` and ${count - NAMES_IN_ERROR} other keys` : ''
   return new QuorateError(

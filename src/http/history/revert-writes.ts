@@ -4,12 +4,12 @@ import { NO_CONDITION } from '../../api/commands.ts'
 import type { TxnCommand, TxnOperation } from '../../api/commands.ts'
 import { QuorateError } from '../../api/errors.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
-import type { Remark } from '../../api/origin.ts'
+import type { ChangeAnnotation } from '../../api/origin.ts'
 import { rangeOfKey } from '../../api/ranges.ts'
-import { REFUSALS } from '../../api/refusals.ts'
+import { REJECTIONS } from '../../api/refusals.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import { unexpected } from '../commands.ts'
-import type { AskedNode } from './asked-node.ts'
+import type { HistoryReader } from './asked-node.ts'
 import type { PlannedWrite } from './revert-plan.ts'
 
 /** A node accepts commands of up to 3 MiB. The margin leaves room for the note and the framing. */
@@ -44,10 +44,10 @@ function split(writes: readonly PlannedWrite[]): Batch[] {
 
 /** Commits the batches and returns the revision of the last one, if any. `target` is the revision to restore. */
 export async function writeBatches(
-  node: AskedNode,
+  node: HistoryReader,
   batches: readonly Batch[],
   target: number,
-  remark: Remark | undefined,
+  remark: ChangeAnnotation | undefined,
 ): Promise<number | undefined> {
   const written = new Map<KeyString, number>()
   let revision: number | undefined
@@ -61,7 +61,13 @@ export async function writeBatches(
         target: 'modRevision' as const,
         operand: written.get(key) ?? expected,
       }))
-      revision = await commit(node, { op: 'txn', compares, success, failure: [], ...(remark && { remark }) })
+      revision = await commit(node, {
+        op: 'txn',
+        compares,
+        success,
+        failure: [],
+        ...(remark && { annotation: remark }),
+      })
       for (const { key } of batch) written.set(key, revision)
     }
     return revision
@@ -75,7 +81,7 @@ export async function writeBatches(
   }
 }
 
-async function operationOf(node: AskedNode, write: PlannedWrite, target: number): Promise<TxnOperation> {
+async function operationOf(node: HistoryReader, write: PlannedWrite, target: number): Promise<TxnOperation> {
   const { key } = write
   const entry = write.type === 'delete' ? undefined : (write.entry ?? (await node.entryAt(key, target)))
   if (entry === undefined) return { op: 'delete', key, condition: NO_CONDITION, wantsPrevious: false }
@@ -83,9 +89,10 @@ async function operationOf(node: AskedNode, write: PlannedWrite, target: number)
   return { op: 'put', key, value, contentType, condition: NO_CONDITION, wantsPrevious: false }
 }
 
-async function commit(node: AskedNode, command: TxnCommand): Promise<number> {
+async function commit(node: HistoryReader, command: TxnCommand): Promise<number> {
   const result = await node.write(command)
-  if (result.kind === 'refused') throw new QuorateError(REFUSALS[result.reason].code, REFUSALS[result.reason].detail)
+  if (result.kind === 'refused')
+    throw new QuorateError(REJECTIONS[result.reason].code, REJECTIONS[result.reason].detail)
   if (result.kind !== 'txn') throw unexpected(result, 'revert')
   if (result.succeeded) return result.revision
   throw new QuorateError('PRECONDITION_FAILED', 'A key was changed during the revert. Review the diff and try again.')

@@ -3,21 +3,21 @@
 import { QuorateError } from '../../api/errors.ts'
 import type { KeyRange } from '../../api/commands.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
-import type { Remark } from '../../api/origin.ts'
+import type { ChangeAnnotation } from '../../api/origin.ts'
 import { rangeOfKey, rangeOfPrefix } from '../../api/ranges.ts'
 import { keyFromBytes } from '../../lib/bytes.ts'
 import { withJson } from '../commands.ts'
-import type { Handler, HttpContext } from '../context.ts'
-import type { JsonObject } from '../parsing/json-object.ts'
+import type { RouteHandler, HttpContext } from '../context.ts'
+import type { JsonObjectReader } from '../parsing/json-object.ts'
 import { parseQuery } from '../parsing/query.ts'
 import { readOptions } from '../parsing/read-options.ts'
-import { remarkIn } from '../parsing/remark.ts'
+import { changeMetadataIn } from '../parsing/remark.ts'
 import { queryOf } from '../parsing/target.ts'
-import { AskedNode } from './asked-node.ts'
-import { named } from './differences.ts'
-import { checkNotFuture, momentDocument, resolveMoment } from './moments.ts'
+import { HistoryReader } from './asked-node.ts'
+import { keyField } from './differences.ts'
+import { checkNotFuture, pointInTimeDocument, resolvePointInTime } from './moments.ts'
 import { decodeCursor, encodeCursor } from './page-cursor.ts'
-import type { PageCursor } from './page-cursor.ts'
+import type { DiffCursor } from './page-cursor.ts'
 import { RevertPlanner } from './revert-plan.ts'
 import type { PlannedWrite, RevertPlan } from './revert-plan.ts'
 import { batchesOf, writeBatches } from './revert-writes.ts'
@@ -29,31 +29,32 @@ interface RevertRequest {
   readonly ifRevision: number | undefined
   readonly isDryRun: boolean
   readonly allowsBatches: boolean
-  readonly cursor: PageCursor | undefined
+  readonly cursor: DiffCursor | undefined
   /** Keys and prefixes to leave unchanged. */
   readonly except: readonly KeyRange[]
-  readonly remark: Remark | undefined
+  readonly annotation: ChangeAnnotation | undefined
 }
 
 /** Maximum number of keys that one request writes in batch mode. */
 const PAGE_KEYS = 8 * WIRE_LIMITS.txnOperationsMax
 
-export function revertRoute(context: HttpContext): Handler {
-  const { edge, wallMs } = context
+export function revertRoute(context: HttpContext): RouteHandler {
+  const { responder, wallMs } = context
   return (request, reply) => {
     const options = readOptions(parseQuery(queryOf(request.originalUrl), ['timeout']))
-    const node = new AskedNode(edge.nodeFor(request), options)
+    const node = new HistoryReader(responder.nodeFor(request), options)
     withJson(context, request, reply, {}, (document) => {
       revert(node, requestOf(document), wallMs())
-        .then((result) => edge.json(reply, 200, result, result.revision))
-        .catch((error: unknown) => edge.fail(request, reply, error))
+        .then((result) => responder.json(reply, 200, result, result.revision))
+        .catch((error: unknown) => responder.fail(request, reply, error))
     })
   }
 }
 
-async function revert(node: AskedNode, request: RevertRequest, nowMs: number): Promise<{ revision: number }> {
-  const { range, except, cursor, ifRevision, isDryRun, allowsBatches, remark } = request
-  const target = cursor === undefined ? await resolveMoment(node, 'to', request.to, nowMs) : { revision: cursor.from }
+async function revert(node: HistoryReader, request: RevertRequest, nowMs: number): Promise<{ revision: number }> {
+  const { range, except, cursor, ifRevision, isDryRun, allowsBatches, annotation: remark } = request
+  const target =
+    cursor === undefined ? await resolvePointInTime(node, 'to', request.to, nowMs) : { revision: cursor.from }
   const now = await node.now()
   checkNotFuture(target, now)
   const scope = { range, except, from: target.revision, to: cursor?.to ?? now.revision }
@@ -69,11 +70,11 @@ async function revert(node: AskedNode, request: RevertRequest, nowMs: number): P
   const written = isDryRun ? undefined : await writeBatches(node, batches, scope.from, remark)
   const document = {
     revision: written ?? scope.to,
-    to: momentDocument(target),
+    to: pointInTimeDocument(target),
     keys: plan.writes.map(writeDocument),
-    skipped: plan.leased.keys.map(named),
+    skipped: plan.leased.keys.map(keyField),
     skippedCount: plan.leased.count,
-    excluded: plan.excluded.keys.map(named),
+    excluded: plan.excluded.keys.map(keyField),
     excludedCount: plan.excluded.count,
     transactions: batches.length,
     ...(plan.next === undefined ? {} : { cursor: encodeCursor(scope.from, scope.to, plan.next) }),
@@ -81,12 +82,12 @@ async function revert(node: AskedNode, request: RevertRequest, nowMs: number): P
   return document
 }
 
-const admit = (node: AskedNode, { writes }: RevertPlan): Promise<void> =>
+const admit = (node: HistoryReader, { writes }: RevertPlan): Promise<void> =>
   node.admitWrites(writes.map(({ key }) => rangeOfKey(key)))
 
 /** Plans all later pages, so that a missing version or permission fails the revert before its first write. */
 async function checkLaterPages(
-  node: AskedNode,
+  node: HistoryReader,
   planner: RevertPlanner,
   range: KeyRange,
   first: RevertPlan,
@@ -104,9 +105,9 @@ const tooLarge = (): QuorateError =>
   )
 
 const writeDocument = ({ key, type, isPrecedenceOnly }: PlannedWrite): object =>
-  Object.assign(named(key), { type }, isPrecedenceOnly ? { precedenceOnly: true } : {})
+  Object.assign(keyField(key), { type }, isPrecedenceOnly ? { precedenceOnly: true } : {})
 
-function requestOf(document: JsonObject): RevertRequest {
+function requestOf(document: JsonObjectReader): RevertRequest {
   const range = rangeIn(document)
   const to = document.text('to', 64)
   if (to === undefined)
@@ -120,21 +121,21 @@ function requestOf(document: JsonObject): RevertRequest {
     allowsBatches: document.flag('batches'),
     cursor: cursor === undefined ? undefined : decodeCursor(cursor, range),
     except: exceptions(document),
-    remark: remarkIn(document),
+    annotation: changeMetadataIn(document),
   }
   if (cursor !== undefined && !request.allowsBatches) throw document.error('requires batches to be true', 'cursor')
   document.close()
   return request
 }
 
-function rangeIn(document: JsonObject): KeyRange {
+function rangeIn(document: JsonObjectReader): KeyRange {
   const [key, prefix] = [document.keyBytes('key'), document.keyBytes('prefix')]
   if ((key === undefined) === (prefix === undefined)) throw document.error('must specify either a key or a prefix')
   if (key === '') throw document.error('must not be empty', 'key')
   return key === undefined ? rangeOfPrefix(prefix ?? '') : rangeOfKey(key)
 }
 
-function exceptions(document: JsonObject): readonly KeyRange[] {
+function exceptions(document: JsonObjectReader): readonly KeyRange[] {
   const list = document.value('except') ?? []
   if (!Array.isArray(list) || !list.every((item): item is string => typeof item === 'string' && item !== ''))
     throw document.error('must be a list of keys or prefixes, where each prefix ends in a slash', 'except')

@@ -3,40 +3,40 @@
 // between.
 import type { Condition, KeyCommand } from '../../api/commands.ts'
 import { QuorateError } from '../../api/errors.ts'
-import { answerOutcome, writeWithin } from '../commands.ts'
-import type { Answer } from '../commands.ts'
-import { isRefusal } from '../answers/edge.ts'
-import type { ResponseLike, RequestLike, Edge } from '../answers/edge.ts'
+import { handleOutcome, writeWithinBudget } from '../commands.ts'
+import type { ResultHandler } from '../commands.ts'
+import { isQuorateError } from '../answers/edge.ts'
+import type { ResponseLike, RequestLike, Responder } from '../answers/edge.ts'
 import { DEFAULT_READ } from '../parsing/read-options.ts'
-import { stateOfKey } from '../answers/refusals.ts'
+import { describeKeyRevision } from '../answers/refusals.ts'
 
 /** The read and the write each get half of the timeout. */
 export function proposeToAnyRevision(
-  edge: Edge,
+  responder: Responder,
   request: RequestLike,
   reply: ResponseLike,
   command: KeyCommand,
   revisions: readonly number[],
   timeoutMs: number,
-  answer: Answer,
+  onResult: ResultHandler,
 ): void {
   const stepMs = Math.ceil(timeoutMs / 2)
-  edge.nodeFor(request).read(command.key, { ...DEFAULT_READ, timeoutMs: stepMs }, (found) => {
-    edge.guarded(request, reply, () => {
-      if (isRefusal(found)) throw notApplied(found)
+  responder.nodeFor(request).read(command.key, { ...DEFAULT_READ, timeoutMs: stepMs }, (found) => {
+    responder.guarded(request, reply, () => {
+      if (isQuorateError(found)) throw notApplied(found)
       const revision = found.entry?.modRevision ?? 0
       const isCurrent = revisions.includes(revision)
       // With an Idempotency-Key, this may be a retry of a write that was applied and thereby changed the revision.
-      if (!isCurrent && !('once' in command)) throw noneIsCurrent(revision)
+      if (!isCurrent && !('dedup' in command)) throw noneIsCurrent(revision)
       const condition: Condition = isCurrent ? { kind: 'revision', revision } : { kind: 'never' }
-      writeWithin(edge, reply, { ...command, condition }, stepMs, (outcome) => {
-        const isReplayed = !isRefusal(outcome) && outcome.kind === 'replayed'
+      writeWithinBudget(responder, reply, { ...command, condition }, stepMs, (outcome) => {
+        const isReplayed = !isQuorateError(outcome) && outcome.kind === 'replayed'
         const result = isReplayed ? outcome.result : outcome
-        if (isRefusal(result) || result.kind !== 'precondition-failed')
-          answerOutcome(edge, request, reply, outcome, answer)
+        if (isQuorateError(result) || result.kind !== 'precondition-failed')
+          handleOutcome(responder, request, reply, outcome, onResult)
         else {
-          const refusal = noneIsCurrent(result.currentRevision)
-          edge.fail(request, reply, refusal, isReplayed ? ['Quorate-Replayed', 'true'] : [])
+          const rejection = noneIsCurrent(result.currentRevision)
+          responder.fail(request, reply, rejection, isReplayed ? ['Quorate-Replayed', 'true'] : [])
         }
       })
     })
@@ -52,6 +52,6 @@ export const notApplied = ({ code, message, details }: QuorateError): QuorateErr
  * with a single tag.
  */
 function noneIsCurrent(currentRevision: number): QuorateError {
-  const detail = `None of the entity tags in If-Match matches the key. ${stateOfKey(currentRevision)}`
+  const detail = `None of the entity tags in If-Match matches the key. ${describeKeyRevision(currentRevision)}`
   return new QuorateError('BAD_REQUEST', detail, { details: { currentRevision } })
 }

@@ -1,6 +1,6 @@
 // Executes the items of a batch. Commands are proposed individually, reads share one read round, and the results are
 // returned together when the last one is known. This file does not depend on HTTP, so that the simulator can use it.
-import type { BatchAnswer, BatchItem } from '../../api/batch-codec.ts'
+import type { BatchItemResponse, BatchItem } from '../../api/batch-codec.ts'
 import type { BatchRead } from '../../api/batch-reads.ts'
 import type { CommandResult } from '../../api/command-results.ts'
 import type { QuorateError } from '../../api/errors.ts'
@@ -8,23 +8,27 @@ import { WIRE_LIMITS } from '../../api/limits.ts'
 import type { Reservation } from '../../budget/memory-budget.ts'
 import { readAgain } from '../../budget/reads.ts'
 import { readBytes } from '../../budget/sizes.ts'
-import type { Course, NodeFacade, ReadAnswer } from '../../node/facade.ts'
-import { isRefusal } from '../answers/edge.ts'
+import type { RequestTiming, NodeFacade, NodeReadResult } from '../../node/facade.ts'
+import { isQuorateError } from '../answers/edge.ts'
 import { problemOf } from '../answers/problems.ts'
 
 /**
  * `revision` is the highest revision among the results and the node. `timing` belongs to the item that finished last.
  */
-export type BatchDone = (answers: readonly BatchAnswer[], revision: number, course: Course | undefined) => void
+export type BatchCallback = (
+  results: readonly BatchItemResponse[],
+  revision: number,
+  timing: RequestTiming | undefined,
+) => void
 
-type BatchNode = Pick<NodeFacade, 'write' | 'read' | 'leaseTtlMs' | 'vitals'>
+type BatchNode = Pick<NodeFacade, 'write' | 'read' | 'leaseTtlMs' | 'nodeInfo'>
 
 /** Starts all items in batch order. Calls `done` exactly once, possibly synchronously. */
-export function answerBatch(
+export function executeBatch(
   node: BatchNode,
   items: readonly BatchItem[],
   timeoutMs: number,
-  done: BatchDone,
+  done: BatchCallback,
   memory?: Reservation,
 ): void {
   const batch = new PendingBatch(node, items.length, done)
@@ -32,22 +36,22 @@ export function answerBatch(
   // A value that does not fit in the memory budget is omitted. If the batch has no value yet, one read waits for memory
   // instead.
   const readItem = (item: BatchRead, at: number): void => {
-    read(node, item, timeoutMs, (outcome, course) => {
-      const bytes = isRefusal(outcome) || !batch.hasRoomFor(outcome) ? 0 : readBytes(outcome)
-      if (memory === undefined || bytes === 0 || memory.tryReserve(bytes)) return batch.wasRead(at, outcome, course)
+    read(node, item, timeoutMs, (outcome, timing) => {
+      const bytes = isQuorateError(outcome) || !batch.hasRoomFor(outcome) ? 0 : readBytes(outcome)
+      if (memory === undefined || bytes === 0 || memory.tryReserve(bytes)) return batch.wasRead(at, outcome, timing)
       if (isWaiting || batch.hasValues) return batch.leaveOut(at)
       isWaiting = true
-      readAgain<ReadAnswer>(
+      readAgain<NodeReadResult>(
         memory,
         { timeoutMs, sizeOf: readBytes, start: (again) => read(node, item, timeoutMs, again) },
         bytes,
-        (found, foundCourse) => batch.wasRead(at, found, foundCourse),
+        (found, foundTiming) => batch.wasRead(at, found, foundTiming),
       )
     })
   }
   for (const [at, item] of items.entries()) {
     if (item.op === 'read') readItem(item, at)
-    else node.write(item, timeoutMs, (outcome, course) => batch.wasWritten(at, outcome, course))
+    else node.write(item, timeoutMs, (outcome, timing) => batch.wasWritten(at, outcome, timing))
   }
 }
 
@@ -58,17 +62,17 @@ function read(node: BatchNode, item: BatchRead, timeoutMs: number, done: Paramet
 
 class PendingBatch {
   readonly #node: BatchNode
-  readonly #answers: BatchAnswer[]
-  readonly #done: BatchDone
+  readonly #results: BatchItemResponse[]
+  readonly #done: BatchCallback
   #waiting: number
   /** Total size of the values that are buffered until the batch completes. */
   #readBytes = 0
   #revision = 0
-  #course: Course | undefined
+  #timing: RequestTiming | undefined
 
-  constructor(node: BatchNode, count: number, done: BatchDone) {
+  constructor(node: BatchNode, count: number, done: BatchCallback) {
     this.#node = node
-    this.#answers = Array.from({ length: count })
+    this.#results = Array.from({ length: count })
     this.#waiting = count
     this.#done = done
   }
@@ -78,7 +82,7 @@ class PendingBatch {
   }
 
   /** The first value is always accepted, so that a client that retries omitted reads makes progress. */
-  hasRoomFor({ entry }: ReadAnswer): boolean {
+  hasRoomFor({ entry }: NodeReadResult): boolean {
     return !this.hasValues || this.#readBytes + (entry?.value.length ?? 0) <= WIRE_LIMITS.batchReadBytesMax
   }
 
@@ -86,18 +90,18 @@ class PendingBatch {
     this.#settle(at, LEFT_OUT)
   }
 
-  wasWritten(at: number, outcome: CommandResult | QuorateError, course: Course | undefined): void {
-    this.#course = course
-    if (isRefusal(outcome)) return this.#settle(at, errorOf(outcome, false))
-    this.#saw(outcome.revision)
+  wasWritten(at: number, outcome: CommandResult | QuorateError, timing: RequestTiming | undefined): void {
+    this.#timing = timing
+    if (isQuorateError(outcome)) return this.#settle(at, errorOf(outcome, false))
+    this.#observeRevision(outcome.revision)
     this.#settle(at, { kind: 'result', result: outcome })
   }
 
-  wasRead(at: number, outcome: ReadAnswer | QuorateError, course: Course | undefined): void {
-    this.#course = course
-    if (isRefusal(outcome)) return this.#settle(at, errorOf(outcome, true))
+  wasRead(at: number, outcome: NodeReadResult | QuorateError, timing: RequestTiming | undefined): void {
+    this.#timing = timing
+    if (isQuorateError(outcome)) return this.#settle(at, errorOf(outcome, true))
     const { entry, revision, stalenessMs } = outcome
-    this.#saw(revision)
+    this.#observeRevision(revision)
     if (entry === undefined) return this.#settle(at, { kind: 'read', revision, stalenessMs, entry, ttlMs: undefined })
     if (!this.hasRoomFor(outcome)) return this.leaveOut(at)
     this.#readBytes += entry.value.length
@@ -105,21 +109,21 @@ class PendingBatch {
     this.#settle(at, { kind: 'read', revision, stalenessMs, entry, ttlMs })
   }
 
-  #saw(revision: number): void {
+  #observeRevision(revision: number): void {
     if (revision > this.#revision) this.#revision = revision
   }
 
-  #settle(at: number, answer: BatchAnswer): void {
-    this.#answers[at] = answer
+  #settle(at: number, result: BatchItemResponse): void {
+    this.#results[at] = result
     this.#waiting--
     if (this.#waiting > 0) return
-    this.#done(this.#answers, Math.max(this.#revision, this.#node.vitals().revision), this.#course)
+    this.#done(this.#results, Math.max(this.#revision, this.#node.nodeInfo().revision), this.#timing)
   }
 }
 
-const LEFT_OUT: BatchAnswer = { kind: 'left-out' }
+const LEFT_OUT: BatchItemResponse = { kind: 'left-out' }
 
-function errorOf(error: QuorateError, isRead: boolean): BatchAnswer {
+function errorOf(error: QuorateError, isRead: boolean): BatchItemResponse {
   const { retryAfterMs } = problemOf(error, isRead)
   const outcome = isRead ? 'not-applied' : error.outcome
   const again = retryAfterMs === undefined ? {} : { retryAfterMs }

@@ -6,75 +6,81 @@ import {
   decodeBatchRequest,
   encodeBatchResponse,
 } from '../../api/batch-codec.ts'
-import type { BatchAnswer, BatchItem } from '../../api/batch-codec.ts'
+import type { BatchItemResponse, BatchItem } from '../../api/batch-codec.ts'
 import { ORIGINS_HEADER } from '../../api/batch-reads.ts'
 import type { ClientCommand } from '../../api/commands.ts'
 import { QuorateError } from '../../api/errors.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
-import { answersWithEntries, valuesReadBy } from '../../api/operations.ts'
+import { returnsEntries, valuesReadBy } from '../../api/operations.ts'
 import { expandedResultBytes, resultBytes } from '../../budget/sizes.ts'
 import { reserveResults } from '../../budget/writes.ts'
 import { DecodeError } from '../../lib/bytes.ts'
-import { answerBatch } from './batch-answers.ts'
-import type { BatchDone } from './batch-answers.ts'
-import { afterBody, refuseConditions, timeoutOf } from '../commands.ts'
-import { refuseEncoding, wrongMediaType } from '../parsing/body.ts'
-import type { Handler, HttpContext } from '../context.ts'
+import { executeBatch } from './batch-answers.ts'
+import type { BatchCallback } from './batch-answers.ts'
+import { afterBody, rejectConditions, timeoutOf } from '../commands.ts'
+import { rejectEncoding, wrongMediaType } from '../parsing/body.ts'
+import type { RouteHandler, HttpContext } from '../context.ts'
 import { canStream } from '../answers/edge.ts'
-import type { ResponseLike, RequestLike, Edge } from '../answers/edge.ts'
+import type { ResponseLike, RequestLike, Responder } from '../answers/edge.ts'
 import { HTTP_LIMITS } from '../limits.ts'
-import { refuseIdempotencyKey } from '../parsing/once.ts'
+import { rejectIdempotencyKey } from '../parsing/once.ts'
 
-export function batchRoute(context: HttpContext): Handler {
-  const { edge } = context
+export function batchRoute(context: HttpContext): RouteHandler {
+  const { responder } = context
   return (request, reply) => {
     const { headers } = request.raw
     const timeout = timeoutOf(request.originalUrl)
     const type = headers['content-type']
     if (type?.split(';', 1)[0]!.trim().toLowerCase() !== BATCH_MEDIA_TYPE) throw wrongMediaType(BATCH_MEDIA_TYPE, type)
-    refuseEncoding(headers['content-encoding'])
-    refuseConditions(headers)
-    refuseIdempotencyKey(headers)
+    rejectEncoding(headers['content-encoding'])
+    rejectConditions(headers)
+    rejectIdempotencyKey(headers)
     afterBody(context, request, reply, HTTP_LIMITS.batchBytesMax, (body) => {
-      answerBody(edge, request, reply, body, timeout)
+      executeBody(responder, request, reply, body, timeout)
     })
   }
 }
 
 /** Executes a batch received on the fast path, which has already checked the media type. */
 export function executePlainBatch(
-  edge: Edge,
+  responder: Responder,
   request: RequestLike,
   reply: ResponseLike,
   target: string,
   body: Uint8Array,
 ): void {
-  answerBody(edge, request, reply, body, timeoutOf(target))
+  executeBody(responder, request, reply, body, timeoutOf(target))
 }
 
-function answerBody(edge: Edge, request: RequestLike, reply: ResponseLike, body: Uint8Array, timeout: number): void {
+function executeBody(
+  responder: Responder,
+  request: RequestLike,
+  reply: ResponseLike,
+  body: Uint8Array,
+  timeout: number,
+): void {
   const items = decode(body)
-  const memory = edge.memory.of(reply)
-  const done: BatchDone = (answers, revision, course) => {
+  const memory = responder.memory.of(reply)
+  const done: BatchCallback = (results, revision, timing) => {
     if (request.record !== undefined) {
-      request.record.course = course
-      const failure = answers.find(({ kind }) => kind === 'error')
+      request.record.course = timing
+      const failure = results.find(({ kind }) => kind === 'error')
       if (failure?.kind === 'error') request.record.code = failure.code
     }
-    edge.guarded(request, reply, () => answer(edge, request, reply, answers, revision))
+    responder.guarded(request, reply, () => sendResults(responder, request, reply, results, revision))
   }
-  const start = (): void => answerBatch(edge.nodeFor(request), items, timeout, done, memory)
+  const start = (): void => executeBatch(responder.nodeFor(request), items, timeout, done, memory)
   const commands = items.filter(mayReturnLargeResult)
   if (commands.length === 0) return start()
-  reserveResults(memory, { node: edge.sizes, commands, timeoutMs: timeout }, (reserved) => {
-    if (typeof reserved === 'number') edge.guarded(request, reply, start)
-    else edge.fail(request, reply, reserved)
+  reserveResults(memory, { node: responder.sizes, commands, timeoutMs: timeout }, (reserved) => {
+    if (typeof reserved === 'number') responder.guarded(request, reply, start)
+    else responder.fail(request, reply, reserved)
   })
 }
 
 /** Commands that belong to a session always have small results. */
 const mayReturnLargeResult = (item: BatchItem): item is ClientCommand =>
-  item.op !== 'read' && !('once' in item) && answersWithEntries(item)
+  item.op !== 'read' && !('dedup' in item) && returnsEntries(item)
 
 function decode(body: Uint8Array): BatchItem[] {
   let items: BatchItem[]
@@ -96,7 +102,7 @@ function decode(body: Uint8Array): BatchItem[] {
 function checkValues(items: readonly BatchItem[]): void {
   const { batchValuesMax } = WIRE_LIMITS
   let values = 0
-  for (const item of items) if (item.op !== 'read' && !('once' in item)) values += valuesReadBy(item)
+  for (const item of items) if (item.op !== 'read' && !('dedup' in item)) values += valuesReadBy(item)
   if (items.length > 1 && values > batchValuesMax)
     throw new QuorateError(
       'BAD_REQUEST',
@@ -104,28 +110,28 @@ function checkValues(items: readonly BatchItem[]): void {
     )
 }
 
-function answer(
-  edge: Edge,
+function sendResults(
+  responder: Responder,
   request: RequestLike,
   reply: ResponseLike,
-  answers: readonly BatchAnswer[],
+  results: readonly BatchItemResponse[],
   revision: number,
 ): void {
   // The client refreshes its token only if the whole request is rejected.
-  const [first] = answers
-  if (first?.kind === 'error' && answers.every((one) => one.kind === 'error' && one.code === 'UNAUTHENTICATED'))
+  const [first] = results
+  if (first?.kind === 'error' && results.every((one) => one.kind === 'error' && one.code === 'UNAUTHENTICATED'))
     throw new QuorateError('UNAUTHENTICATED', first.detail)
-  const headers = edge.head(revision)
+  const headers = responder.head(revision)
   headers.push('Content-Type', BATCH_MEDIA_TYPE, 'Cache-Control', 'no-store')
-  const withOrigins = request.raw.headers[ORIGINS_HEADER] !== undefined
-  if (sizeOf(answers, expandedResultBytes) <= WIRE_LIMITS.batchReadBytesMax || !canStream(reply))
-    return edge.finish(reply, 200, headers, encodeBatchResponse(answers, withOrigins))
-  const memory = edge.memory.of(reply)
-  memory.charge(Math.max(0, sizeOf(answers, resultBytes) - memory.bytes))
-  const { length, pieces } = batchResponsePieces(answers, withOrigins)
+  const withMetadata = request.raw.headers[ORIGINS_HEADER] !== undefined
+  if (sizeOf(results, expandedResultBytes) <= WIRE_LIMITS.batchReadBytesMax || !canStream(reply))
+    return responder.finish(reply, 200, headers, encodeBatchResponse(results, withMetadata))
+  const memory = responder.memory.of(reply)
+  memory.charge(Math.max(0, sizeOf(results, resultBytes) - memory.bytes))
+  const { length, pieces } = batchResponsePieces(results, withMetadata)
   headers.push('Content-Length', String(length))
-  edge.stream(reply, 200, headers, pieces)
+  responder.stream(reply, 200, headers, pieces)
 }
 
-const sizeOf = (answers: readonly BatchAnswer[], measure: typeof resultBytes): number =>
-  answers.reduce((bytes, one) => bytes + (one.kind === 'result' ? measure(one.result) : 0), 0)
+const sizeOf = (results: readonly BatchItemResponse[], measure: typeof resultBytes): number =>
+  results.reduce((bytes, one) => bytes + (one.kind === 'result' ? measure(one.result) : 0), 0)

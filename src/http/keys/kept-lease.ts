@@ -3,29 +3,29 @@
 import type { KeyCommand } from '../../api/commands.ts'
 import { notApplied } from './any-revision.ts'
 import { propose } from '../commands.ts'
-import type { Answer } from '../commands.ts'
-import { isRefusal } from '../answers/edge.ts'
-import type { ResponseLike, RequestLike, Edge } from '../answers/edge.ts'
+import type { ResultHandler } from '../commands.ts'
+import { isQuorateError } from '../answers/edge.ts'
+import type { ResponseLike, RequestLike, Responder } from '../answers/edge.ts'
 import { DEFAULT_READ } from '../parsing/read-options.ts'
 
 /** The command must have a revision condition. The read and the write each get half of the timeout. */
-export function proposeWithKeptLease(
-  edge: Edge,
+export function proposeKeepingLease(
+  responder: Responder,
   request: RequestLike,
   reply: ResponseLike,
   command: KeyCommand,
   timeoutMs: number,
-  answer: Answer,
+  onResult: ResultHandler,
 ): void {
   const stepMs = Math.ceil(timeoutMs / 2)
-  edge.nodeFor(request).read(command.key, { ...DEFAULT_READ, timeoutMs: stepMs }, (found) => {
-    edge.guarded(request, reply, () => {
-      if (isRefusal(found)) throw notApplied(found)
+  responder.nodeFor(request).read(command.key, { ...DEFAULT_READ, timeoutMs: stepMs }, (found) => {
+    responder.guarded(request, reply, () => {
+      if (isQuorateError(found)) throw notApplied(found)
       // If the revision differs, the lease is irrelevant: the write either fails or is a retry of one that was already
       // applied.
       const lease = found.entry?.lease ?? ''
       const complete = lease === '' ? command : { ...command, lease }
-      propose(edge, request, reply, complete, stepMs, answer)
+      propose(responder, request, reply, complete, stepMs, onResult)
     })
   })
 }

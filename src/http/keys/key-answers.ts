@@ -5,24 +5,24 @@ import { readBytes } from '../../budget/sizes.ts'
 import { asBuffer } from '../../lib/bytes.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import { isoTime } from '../../lib/iso-time.ts'
-import type { ReadAnswer, ReadOptions } from '../../node/facade.ts'
+import type { NodeReadResult, NodeReadOptions } from '../../node/facade.ts'
 import { unexpected } from '../commands.ts'
 import { entityTag, readVerdict } from '../parsing/conditions.ts'
-import { isRefusal } from '../answers/edge.ts'
-import type { ResponseLike, RequestLike, Edge, FlatHeaders } from '../answers/edge.ts'
+import { isQuorateError } from '../answers/edge.ts'
+import type { ResponseLike, RequestLike, Responder, FlatHeaders } from '../answers/edge.ts'
 import { entryOrNull } from '../answers/entry-json.ts'
 import { HTTP_LIMITS } from '../limits.ts'
 import { problem } from '../answers/problems.ts'
 import { stalenessHeaders } from '../parsing/read-options.ts'
-import { refusePrecondition } from '../answers/refusals.ts'
+import { sendPreconditionFailed } from '../answers/refusals.ts'
 import { isKeyResult, writeDocument } from '../answers/write-documents.ts'
 
 export const OCTET_STREAM = 'application/octet-stream'
 
 const KEY_NOT_FOUND = problem('KEY_NOT_FOUND', 'The key does not exist.')
 
-export function answerWrite(
-  edge: Edge,
+export function sendWriteResult(
+  responder: Responder,
   reply: ResponseLike,
   result: CommandResult,
   wantsPrevious: boolean,
@@ -33,29 +33,29 @@ export function answerWrite(
     const etag = entityTag(result.revision)
     if (wantsPrevious) {
       const document = { prev: entryOrNull(result.previous) }
-      edge.json(reply, status, document, result.revision, ['ETag', etag, ...extra])
+      responder.json(reply, status, document, result.revision, ['ETag', etag, ...extra])
       return
     }
-    const headers = edge.head(result.revision)
+    const headers = responder.head(result.revision)
     headers.push('ETag', etag, 'Cache-Control', 'no-store')
     if (extra.length > 0) headers.push(...extra)
-    edge.finish(reply, status, headers, '')
+    responder.finish(reply, status, headers, '')
   } else if (isKeyResult(result)) {
-    edge.json(reply, 200, writeDocument(result, wantsPrevious), result.revision, extra)
+    responder.json(reply, 200, writeDocument(result, wantsPrevious), result.revision, extra)
   } else throw unexpected(result, 'write of one key')
 }
 
 /** Reads a key within the memory budget. Errors are sent to the client. */
 export function readKey(
-  edge: Edge,
+  responder: Responder,
   reply: ResponseLike,
   key: KeyString,
-  options: ReadOptions,
-  respond: (found: ReadAnswer) => void,
+  options: NodeReadOptions,
+  respond: (found: NodeReadResult) => void,
 ): void {
-  const node = edge.nodeFor(reply.request)
+  const node = responder.nodeFor(reply.request)
   const { timeoutMs } = options
-  edge.read<ReadAnswer>(
+  responder.read<NodeReadResult>(
     reply,
     { timeoutMs, sizeOf: readBytes, start: (done) => node.read(key, options, done) },
     respond,
@@ -63,29 +63,29 @@ export function readKey(
 }
 
 /** `isNow` is true for a current entry, for which the lease's remaining TTL is included. */
-export function answerRead(
-  edge: Edge,
+export function sendReadResult(
+  responder: Responder,
   request: RequestLike,
   reply: ResponseLike,
-  outcome: ReadAnswer | QuorateError,
+  outcome: NodeReadResult | QuorateError,
   isNow: boolean,
 ): void {
-  if (isRefusal(outcome)) throw outcome
+  if (isQuorateError(outcome)) throw outcome
   const { entry, revision, stalenessMs } = outcome
   if (entry === undefined) {
-    edge.problem(reply, KEY_NOT_FOUND, revision, stalenessHeaders(stalenessMs))
+    responder.problem(reply, KEY_NOT_FOUND, revision, stalenessHeaders(stalenessMs))
     return
   }
   const verdict = readVerdict(request.raw.headers, entry.modRevision)
   if (verdict === 'precondition-failed') {
-    refusePrecondition(edge, reply, entry.modRevision, revision)
+    sendPreconditionFailed(responder, reply, entry.modRevision, revision)
     return
   }
-  const headers = edge.head(revision)
+  const headers = responder.head(revision)
   if (stalenessMs !== undefined) headers.push(...stalenessHeaders(stalenessMs))
-  pushMetadata(edge, headers, entry, isNow)
+  pushMetadata(responder, headers, entry, isNow)
   if (verdict === 'not-modified') {
-    edge.finish(reply, 304, headers, undefined)
+    responder.finish(reply, 304, headers, undefined)
     return
   }
   headers.push(
@@ -93,12 +93,12 @@ export function answerRead(
     entry.contentType === '' ? OCTET_STREAM : entry.contentType,
     'X-Content-Type-Options',
     'nosniff',
-    ...edge.isolation,
+    ...responder.isolation,
   )
-  edge.finish(reply, 200, headers, inline(entry.value))
+  responder.finish(reply, 200, headers, inline(entry.value))
 }
 
-function pushMetadata(edge: Edge, headers: FlatHeaders, entry: KeyEntry, isNow: boolean): void {
+function pushMetadata(responder: Responder, headers: FlatHeaders, entry: KeyEntry, isNow: boolean): void {
   headers.push(
     'ETag',
     entityTag(entry.modRevision),
@@ -118,7 +118,7 @@ function pushMetadata(edge: Edge, headers: FlatHeaders, entry: KeyEntry, isNow: 
   }
   if (entry.lease === '') return
   headers.push('Quorate-Lease', entry.lease)
-  const ttlMs = isNow ? edge.node.leaseTtlMs(entry.lease) : undefined
+  const ttlMs = isNow ? responder.node.leaseTtlMs(entry.lease) : undefined
   if (ttlMs !== undefined) headers.push('Quorate-Ttl-Ms', String(ttlMs))
 }
 

@@ -5,37 +5,37 @@ import { NO_CONDITION } from '../../api/commands.ts'
 import type { Condition, Fence, KeyCommand, LeaseId } from '../../api/commands.ts'
 import { QuorateError } from '../../api/errors.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
-import type { Remark } from '../../api/origin.ts'
+import type { ChangeAnnotation } from '../../api/origin.ts'
 import { readBytes } from '../../budget/sizes.ts'
 import type { KeyString } from '../../lib/bytes.ts'
-import type { ReadAnswer, ReadOptions } from '../../node/facade.ts'
+import type { NodeReadResult, NodeReadOptions } from '../../node/facade.ts'
 import { proposeToAnyRevision } from './any-revision.ts'
-import { refuseEncoding } from '../parsing/body.ts'
+import { rejectEncoding } from '../parsing/body.ts'
 import { afterBody, afterOptionalBody, propose } from '../commands.ts'
-import type { Answer } from '../commands.ts'
+import type { ResultHandler } from '../commands.ts'
 import { checkReadConditions, writeCondition } from '../parsing/conditions.ts'
-import type { Handler, HttpContext } from '../context.ts'
-import type { ResponseLike, RequestLike, Edge } from '../answers/edge.ts'
-import { answerRead, answerWrite, OCTET_STREAM, readKey } from './key-answers.ts'
-import { AskedNode } from '../history/asked-node.ts'
-import { resolveMoment } from '../history/moments.ts'
-import { proposeWithKeptLease } from './kept-lease.ts'
+import type { RouteHandler, HttpContext } from '../context.ts'
+import type { ResponseLike, RequestLike, Responder } from '../answers/edge.ts'
+import { sendReadResult, sendWriteResult, OCTET_STREAM, readKey } from './key-answers.ts'
+import { HistoryReader } from '../history/asked-node.ts'
+import { resolvePointInTime } from '../history/moments.ts'
+import { proposeKeepingLease } from './kept-lease.ts'
 import { waitForChange } from './long-poll.ts'
-import { checkIdempotencyKey, onceOf } from '../parsing/once.ts'
+import { checkIdempotencyKey, dedupOf } from '../parsing/once.ts'
 import { fenceOf, flag, integer, parseQuery, timeoutMs, timeToLive, waitMs } from '../parsing/query.ts'
 import type { QueryParameters } from '../parsing/query.ts'
 import { DEFAULT_READ, READ_PARAMETERS, readOptions } from '../parsing/read-options.ts'
-import { REMARK_PARAMETERS, remarkOf } from '../parsing/remark.ts'
+import { CHANGE_METADATA_PARAMETERS, changeMetadataOf } from '../parsing/remark.ts'
 import { isLeaseId, keyOf, LEASE_ID_FORM, queryOf } from '../parsing/target.ts'
 
 /** curl's default content type for any body. It is not stored, because it does not describe the value. */
 const FORM = /^application\/x-www-form-urlencoded[ \t]*(?:;|$)/i
 
 const GET_PARAMETERS = [...READ_PARAMETERS, 'revision', 'at', 'wait', 'after']
-const PUT_PARAMETERS = ['cas', 'prev', 'timeout', 'ttl', 'lease', 'fence', ...REMARK_PARAMETERS]
-const DELETE_PARAMETERS = ['cas', 'prev', 'timeout', 'fence', ...REMARK_PARAMETERS]
-const APPEND_PARAMETERS = ['append', 'cas', 'timeout', 'fence', ...REMARK_PARAMETERS]
-const ADD_PARAMETERS = ['add', 'cas', 'timeout', 'fence', ...REMARK_PARAMETERS]
+const PUT_PARAMETERS = ['cas', 'prev', 'timeout', 'ttl', 'lease', 'fence', ...CHANGE_METADATA_PARAMETERS]
+const DELETE_PARAMETERS = ['cas', 'prev', 'timeout', 'fence', ...CHANGE_METADATA_PARAMETERS]
+const APPEND_PARAMETERS = ['append', 'cas', 'timeout', 'fence', ...CHANGE_METADATA_PARAMETERS]
+const ADD_PARAMETERS = ['add', 'cas', 'timeout', 'fence', ...CHANGE_METADATA_PARAMETERS]
 
 interface WriteOptions {
   readonly condition: Condition
@@ -53,18 +53,18 @@ interface WriteRest {
   readonly lease?: LeaseId
   readonly ttlMs?: number
   readonly fence?: Fence
-  readonly remark?: Remark
+  readonly annotation?: ChangeAnnotation
 }
 
 export interface KeyRoutes {
-  readonly get: Handler
-  readonly put: Handler
-  readonly post: Handler
-  readonly delete: Handler
+  readonly get: RouteHandler
+  readonly put: RouteHandler
+  readonly post: RouteHandler
+  readonly delete: RouteHandler
 }
 
 export function keyRoutes(context: HttpContext): KeyRoutes {
-  const { edge } = context
+  const { responder } = context
   return {
     get(request, reply) {
       const target = request.originalUrl
@@ -75,7 +75,7 @@ export function keyRoutes(context: HttpContext): KeyRoutes {
         readWithParameters(context, request, reply, key, parseQuery(query, GET_PARAMETERS))
         return
       }
-      readUnconditional(edge, request, reply, key)
+      readUnconditional(responder, request, reply, key)
     },
 
     put(request, reply) {
@@ -86,12 +86,12 @@ export function keyRoutes(context: HttpContext): KeyRoutes {
       const contentType = contentTypeOf(raw.headers)
       afterBody(context, request, reply, WIRE_LIMITS.valueBytesMax, (body) => {
         const { condition, wantsPrevious, rest } = options
-        const once = onceOf(request, body, contentType)
+        const dedup = dedupOf(request, body, contentType)
         const command: KeyCommand =
-          rest === NO_REST && once.once === undefined
+          rest === NO_REST && dedup.dedup === undefined
             ? { op: 'put', key, value: body, contentType, condition, wantsPrevious }
-            : { op: 'put', key, value: body, contentType, condition, wantsPrevious, ...rest, ...once }
-        write(edge, request, reply, command, options)
+            : { op: 'put', key, value: body, contentType, condition, wantsPrevious, ...rest, ...dedup }
+        write(responder, request, reply, command, options)
       })
     },
 
@@ -107,8 +107,8 @@ export function keyRoutes(context: HttpContext): KeyRoutes {
       const options = writeOptions(request.raw.headers, queryOf(target), DELETE_PARAMETERS)
       const { condition, wantsPrevious, rest } = options
       afterOptionalBody(context, request, reply, WIRE_LIMITS.valueBytesMax, (body) => {
-        const once = onceOf(request, body)
-        write(edge, request, reply, { op: 'delete', key, condition, wantsPrevious, ...rest, ...once }, options)
+        const dedup = dedupOf(request, body)
+        write(responder, request, reply, { op: 'delete', key, condition, wantsPrevious, ...rest, ...dedup }, options)
       })
     },
   }
@@ -123,7 +123,13 @@ function add(context: HttpContext, request: FastifyRequest, reply: FastifyReply)
   const options = writeOptions(request.raw.headers, query, ADD_PARAMETERS)
   const { condition, rest } = options
   afterOptionalBody(context, request, reply, WIRE_LIMITS.valueBytesMax, (body) => {
-    write(context.edge, request, reply, { op: 'add', key, by, condition, ...rest, ...onceOf(request, body) }, options)
+    write(
+      context.responder,
+      request,
+      reply,
+      { op: 'add', key, by, condition, ...rest, ...dedupOf(request, body) },
+      options,
+    )
   })
 }
 
@@ -132,34 +138,44 @@ function append(context: HttpContext, request: FastifyRequest, reply: FastifyRep
   const target = request.originalUrl
   const key = keyOf(target)
   const query = queryOf(target)
-  if (!flag(parseQuery(query, APPEND_PARAMETERS), 'append')) throw nothingToDo()
+  if (!flag(parseQuery(query, APPEND_PARAMETERS), 'append')) throw missingOperation()
   const options = writeOptions(request.raw.headers, query, APPEND_PARAMETERS)
   const { condition, rest } = options
   afterBody(context, request, reply, WIRE_LIMITS.valueBytesMax, (value) => {
-    const command: KeyCommand = { op: 'append', key, value, condition, ...rest, ...onceOf(request, value) }
-    write(context.edge, request, reply, command, options)
+    const command: KeyCommand = { op: 'append', key, value, condition, ...rest, ...dedupOf(request, value) }
+    write(context.responder, request, reply, command, options)
   })
 }
 
 /** Handles a GET without parameters. */
-export function readUnconditional(edge: Edge, request: RequestLike, reply: ResponseLike, key: KeyString): void {
-  readKey(edge, reply, key, DEFAULT_READ, (found) => answerRead(edge, request, reply, found, true))
+export function readUnconditional(
+  responder: Responder,
+  request: RequestLike,
+  reply: ResponseLike,
+  key: KeyString,
+): void {
+  readKey(responder, reply, key, DEFAULT_READ, (found) => sendReadResult(responder, request, reply, found, true))
 }
 
 /** Handles a PUT that has no condition, parameters or Idempotency-Key. */
 export function putUnconditional(
-  edge: Edge,
+  responder: Responder,
   request: RequestLike,
   reply: ResponseLike,
   { key, value, contentType }: { readonly key: KeyString; readonly value: Uint8Array; readonly contentType: string },
 ): void {
   const command: KeyCommand = { op: 'put', key, value, contentType, condition: NO_CONDITION, wantsPrevious: false }
-  write(edge, request, reply, command, PLAIN)
+  write(responder, request, reply, command, PLAIN)
 }
 
 /** Handles a DELETE that has no condition, parameters or Idempotency-Key. */
-export function deleteUnconditional(edge: Edge, request: RequestLike, reply: ResponseLike, key: KeyString): void {
-  write(edge, request, reply, { op: 'delete', key, condition: NO_CONDITION, wantsPrevious: false }, PLAIN)
+export function deleteUnconditional(
+  responder: Responder,
+  request: RequestLike,
+  reply: ResponseLike,
+  key: KeyString,
+): void {
+  write(responder, request, reply, { op: 'delete', key, condition: NO_CONDITION, wantsPrevious: false }, PLAIN)
 }
 
 function readWithParameters(
@@ -169,7 +185,7 @@ function readWithParameters(
   key: KeyString,
   parameters: QueryParameters,
 ): void {
-  const { edge } = context
+  const { responder } = context
   const options = readOptions(parameters)
   const revision = integer(parameters, 'revision')
   const at = parameters.get('at')
@@ -182,45 +198,49 @@ function readWithParameters(
   if (at !== undefined && (revision !== undefined || wait !== undefined))
     throw new QuorateError('BAD_PARAMETER', 'The parameter at cannot be combined with revision or wait.')
   if (at !== undefined) {
-    const node = new AskedNode(edge.nodeFor(request), options)
-    resolveMoment(node, 'at', at ?? '', context.wallMs()).then(
-      (moment) => readAt(edge, request, reply, key, moment.revision, options),
-      (error: unknown) => edge.fail(request, reply, error),
+    const node = new HistoryReader(responder.nodeFor(request), options)
+    resolvePointInTime(node, 'at', at ?? '', context.wallMs()).then(
+      (pointInTime) => readAt(responder, request, reply, key, pointInTime.revision, options),
+      (error: unknown) => responder.fail(request, reply, error),
     )
   } else if (wait !== undefined) waitForChange(context, request, reply, key, { waitMs: wait, after, options })
   else if (revision === undefined)
-    readKey(edge, reply, key, options, (found) => answerRead(edge, request, reply, found, true))
-  else readAt(edge, request, reply, key, revision, options)
+    readKey(responder, reply, key, options, (found) => sendReadResult(responder, request, reply, found, true))
+  else readAt(responder, request, reply, key, revision, options)
 }
 
 function readAt(
-  edge: Edge,
+  responder: Responder,
   request: RequestLike,
   reply: ResponseLike,
   key: KeyString,
   revision: number,
-  options: ReadOptions,
+  options: NodeReadOptions,
 ): void {
-  const node = edge.nodeFor(request)
-  edge.read<ReadAnswer>(
+  const node = responder.nodeFor(request)
+  responder.read<NodeReadResult>(
     reply,
-    { timeoutMs: options.timeoutMs, sizeOf: readBytes, start: (done) => node.readPast(key, revision, options, done) },
-    (found) => answerRead(edge, request, reply, found, false),
+    {
+      timeoutMs: options.timeoutMs,
+      sizeOf: readBytes,
+      start: (done) => node.readAtRevision(key, revision, options, done),
+    },
+    (found) => sendReadResult(responder, request, reply, found, false),
   )
 }
 
 function write(
-  edge: Edge,
+  responder: Responder,
   request: RequestLike,
   reply: ResponseLike,
   command: KeyCommand,
   options: WriteOptions,
 ): void {
   const { anyRevision, keepsLease, timeoutMs: timeout, wantsPrevious } = options
-  const answer: Answer = (result, extra) => answerWrite(edge, reply, result, wantsPrevious, extra)
-  if (keepsLease) proposeWithKeptLease(edge, request, reply, command, timeout, answer)
-  else if (anyRevision === undefined) propose(edge, request, reply, command, timeout, answer)
-  else proposeToAnyRevision(edge, request, reply, command, anyRevision, timeout, answer)
+  const onResult: ResultHandler = (result, extra) => sendWriteResult(responder, reply, result, wantsPrevious, extra)
+  if (keepsLease) proposeKeepingLease(responder, request, reply, command, timeout, onResult)
+  else if (anyRevision === undefined) propose(responder, request, reply, command, timeout, onResult)
+  else proposeToAnyRevision(responder, request, reply, command, anyRevision, timeout, onResult)
 }
 
 // ------------------------------------------------------------------------------------------------------------ requests
@@ -264,8 +284,8 @@ function writeRest(parameters: QueryParameters): WriteRest {
   const ttlMs = timeToLive(parameters)
   if (parameters.has('lease') && ttlMs !== undefined)
     throw new QuorateError('BAD_PARAMETER', 'Specify either lease or ttl, not both.')
-  const more = { ...fenceOf(parameters), ...remarkOf(parameters) }
-  const isPlain = more.fence === undefined && more.remark === undefined
+  const more = { ...fenceOf(parameters), ...changeMetadataOf(parameters) }
+  const isPlain = more.fence === undefined && more.annotation === undefined
   if (lease === undefined && ttlMs === undefined && isPlain) return NO_REST
   return {
     ...(lease === undefined ? {} : { lease }),
@@ -282,7 +302,7 @@ function leaseParameter(parameters: QueryParameters): LeaseId | undefined {
   return lease
 }
 
-const nothingToDo = (): QuorateError =>
+const missingOperation = (): QuorateError =>
   new QuorateError(
     'BAD_PARAMETER',
     'POST requires a parameter: add=NUMBER to increment a counter, or append to append the body to the value.',
@@ -290,7 +310,7 @@ const nothingToDo = (): QuorateError =>
 
 function summand(parameters: QueryParameters): bigint {
   const text = parameters.get('add')
-  if (text === undefined) throw nothingToDo()
+  if (text === undefined) throw missingOperation()
   const by = text !== null && /^-?\d{1,19}$/.test(text) ? BigInt(text) : undefined
   if (by === undefined || BigInt.asIntN(64, by) !== by)
     throw new QuorateError('BAD_PARAMETER', 'The parameter add must be a decimal 64-bit integer.')
@@ -299,7 +319,7 @@ function summand(parameters: QueryParameters): bigint {
 
 /** Returns the content type to store. Rejects an encoded or partial body, which would not be the actual value. */
 export function contentTypeOf(headers: RequestHeaders): string {
-  refuseEncoding(headers['content-encoding'])
+  rejectEncoding(headers['content-encoding'])
   if (headers['content-range'] !== undefined)
     throw new QuorateError('BAD_REQUEST', 'Content-Range is not supported: a PUT replaces the whole value.')
   const type = headers['content-type']

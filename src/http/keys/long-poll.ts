@@ -4,16 +4,16 @@ import type { FastifyReply, FastifyRequest } from 'fastify'
 import { QuorateError } from '../../api/errors.ts'
 import { rangeOfKey } from '../../api/ranges.ts'
 import type { KeyString } from '../../lib/bytes.ts'
-import type { ReadAnswer, ReadOptions, WatchHandle } from '../../node/facade.ts'
+import type { NodeReadResult, NodeReadOptions, WatchHandle } from '../../node/facade.ts'
 import type { HttpContext } from '../context.ts'
-import { answerRead, readKey } from './key-answers.ts'
+import { sendReadResult, readKey } from './key-answers.ts'
 import { allowIdle } from '../connections/streams.ts'
 
-export interface Wait {
+export interface LongPollOptions {
   readonly waitMs: number
   /** Changes after this revision count. Undefined: changes after the first read. */
   readonly after: number | undefined
-  readonly options: ReadOptions
+  readonly options: NodeReadOptions
 }
 
 export function waitForChange(
@@ -21,14 +21,14 @@ export function waitForChange(
   request: FastifyRequest,
   reply: FastifyReply,
   key: KeyString,
-  wait: Wait,
+  wait: LongPollOptions,
 ): void {
-  const { edge } = context
-  readKey(edge, reply, key, wait.options, (found) => {
+  const { responder } = context
+  readKey(responder, reply, key, wait.options, (found) => {
     const after = wait.after ?? found.revision
     if (found.entry !== undefined && found.entry.modRevision > after)
-      return answerRead(edge, request, reply, found, true)
-    edge.memory.detach(reply)?.close()
+      return sendReadResult(responder, request, reply, found, true)
+    responder.memory.detach(reply)?.close()
     new LongPoll(context, request, reply, wait).start(key, after, found)
   })
 }
@@ -37,14 +37,14 @@ class LongPoll {
   readonly #context: HttpContext
   readonly #request: FastifyRequest
   readonly #reply: FastifyReply
-  readonly #wait: Wait
+  readonly #wait: LongPollOptions
   /** The key has not changed after `after` and up to this revision. */
   #through = 0
   #handle: WatchHandle | undefined
   #isOver = false
   #leave = (): void => {}
 
-  constructor(context: HttpContext, request: FastifyRequest, reply: FastifyReply, wait: Wait) {
+  constructor(context: HttpContext, request: FastifyRequest, reply: FastifyReply, wait: LongPollOptions) {
     this.#context = context
     this.#request = request
     this.#reply = reply
@@ -52,16 +52,16 @@ class LongPoll {
   }
 
   /** An existing entry has not changed up to the revision of its read. An absent one may have been deleted after `after`. */
-  start(key: KeyString, after: number, { entry, revision, stalenessMs }: ReadAnswer): void {
-    const { edge, streams, after: afterDelay } = this.#context
+  start(key: KeyString, after: number, { entry, revision, stalenessMs }: NodeReadResult): void {
+    const { responder, streams, after: afterDelay } = this.#context
     const { waitMs, options } = this.#wait
     const from = (entry === undefined ? after : Math.max(after, revision)) + 1
     this.#through = entry === undefined ? Math.min(after, revision) : revision
     const registration = streams.register(this.#request, {
       onGone: () => this.#stop(),
-      onDrain: () => this.#giveUp(),
+      onDrain: () => this.#respondUnchanged(),
     })
-    const timer = afterDelay(waitMs, () => this.#giveUp())
+    const timer = afterDelay(waitMs, () => this.#respondUnchanged())
     this.#leave = () => {
       timer.cancel()
       registration.leave()
@@ -75,15 +75,15 @@ class LongPoll {
       only: undefined,
       timeoutMs: options.timeoutMs,
     }
-    this.#handle = edge.nodeFor(this.#request).watch(watch, {
+    this.#handle = responder.nodeFor(this.#request).watch(watch, {
       onInitial: () => true,
       onSync: () => true,
       onEvents: (changed, events) => {
         const last = events.at(-1)
         if (last === undefined) return true
         const found = last.kind === 'put' ? last.entry : undefined
-        this.#answer(() => {
-          answerRead(edge, this.#request, this.#reply, { entry: found, revision: changed, stalenessMs }, true)
+        this.#respond(() => {
+          sendReadResult(responder, this.#request, this.#reply, { entry: found, revision: changed, stalenessMs }, true)
         })
         return false
       },
@@ -96,31 +96,31 @@ class LongPoll {
         this.#fail(new QuorateError('COMPACTED', detail, { details: { compactRevision } }))
       },
       // Only one event is ever awaited.
-      onLagging: () => this.#giveUp(),
+      onLagging: () => this.#respondUnchanged(),
       onFailure: (error) => this.#fail(error),
     })
     if (this.#isOver) this.#handle.cancel()
   }
 
-  #giveUp(): void {
-    const { edge } = this.#context
-    this.#answer(() => {
-      const headers = edge.head(this.#through)
+  #respondUnchanged(): void {
+    const { responder } = this.#context
+    this.#respond(() => {
+      const headers = responder.head(this.#through)
       headers.push('Cache-Control', 'no-store')
-      edge.finish(this.#reply, 204, headers, undefined)
+      responder.finish(this.#reply, 204, headers, undefined)
     })
   }
 
   #fail(error: QuorateError): void {
-    this.#answer(() => {
+    this.#respond(() => {
       throw error
     })
   }
 
-  #answer(answer: () => void): void {
+  #respond(respond: () => void): void {
     if (this.#isOver) return
     this.#stop()
-    this.#context.edge.guarded(this.#request, this.#reply, answer)
+    this.#context.responder.guarded(this.#request, this.#reply, respond)
   }
 
   #stop(): void {

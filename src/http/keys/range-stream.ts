@@ -5,15 +5,15 @@
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { writePieces } from '../../budget/output.ts'
 import { nextPageWithin } from '../../budget/reads.ts'
-import type { EntryStream, ListedItem, ListRequest, ReadOptions } from '../../node/facade.ts'
+import type { EntryStream, ListedItem, ListRequest, NodeReadOptions } from '../../node/facade.ts'
 import { NDJSON } from '../parsing/accept.ts'
 import type { HttpContext } from '../context.ts'
-import { isRefusal } from '../answers/edge.ts'
-import type { Edge } from '../answers/edge.ts'
+import { isQuorateError } from '../answers/edge.ts'
+import type { Responder } from '../answers/edge.ts'
 import { listedLine } from '../answers/entry-json.ts'
 import type { EntryShape } from '../answers/entry-json.ts'
 import { stalenessHeaders } from '../parsing/read-options.ts'
-import type { Registration } from '../connections/streams.ts'
+import type { StreamRegistration } from '../connections/streams.ts'
 
 /**
  * The last two bytes of every line. They are withheld from the last line sent until the next page is ready or the
@@ -27,22 +27,22 @@ export function streamRange(
   reply: FastifyReply,
   listing: ListRequest,
   shape: EntryShape,
-  options: ReadOptions,
+  options: NodeReadOptions,
 ): void {
-  const { edge, streams } = context
+  const { responder, streams } = context
   const { timeoutMs } = options
   // A listing is finite, so it is allowed to finish during shutdown. A disconnect closes its reservation.
   const registration = streams.register(request, { onGone: () => {}, onDrain: () => {} })
-  edge.nodeFor(request).stream(listing, options, (outcome) => {
-    if (isRefusal(outcome)) {
+  responder.nodeFor(request).stream(listing, options, (outcome) => {
+    if (isQuorateError(outcome)) {
       registration.leave()
-      edge.fail(request, reply, outcome)
+      responder.fail(request, reply, outcome)
       return
     }
     const isNow = listing.revision === undefined
     const encode: Encode = (items) =>
-      Buffer.from(items.map((item) => listedLine(edge.node, item, shape, isNow)).join(''))
-    void send(edge, reply, outcome, { encode, timeoutMs }, registration)
+      Buffer.from(items.map((item) => listedLine(responder.node, item, shape, isNow)).join(''))
+    void send(responder, reply, outcome, { encode, timeoutMs }, registration)
   })
 }
 
@@ -50,17 +50,17 @@ type Encode = (items: readonly ListedItem[]) => Buffer
 
 /** Never rejects: errors end the response. `timeoutMs` limits the wait for memory before the response begins. */
 async function send(
-  edge: Edge,
+  responder: Responder,
   reply: FastifyReply,
   stream: EntryStream,
   { encode, timeoutMs }: { readonly encode: Encode; readonly timeoutMs: number },
-  registration: Registration,
+  registration: StreamRegistration,
 ): Promise<void> {
   const { request, raw: response } = reply
-  const memory = edge.memory.of(reply)
+  const memory = responder.memory.of(reply)
   const nextLines = (waitMs: number) => nextPageWithin(memory, stream, waitMs, encode, (lines) => lines.length)
   try {
-    const headers = edge.head(Math.max(stream.revision, stream.listedRevision))
+    const headers = responder.head(Math.max(stream.revision, stream.listedRevision))
     headers.push('Content-Type', NDJSON, 'Cache-Control', 'no-store', ...stalenessHeaders(stream.stalenessMs))
     // Read the first page before sending the headers, so that an error can be sent as a problem document.
     let lines = await nextLines(timeoutMs)
@@ -81,11 +81,11 @@ async function send(
       lines = undefined
       lines = await nextLines(Infinity)
     }
-    edge.end(reply, held)
+    responder.end(reply, held)
   } catch (error) {
-    if (!memory.isClosed) edge.fail(request, reply, error)
+    if (!memory.isClosed) responder.fail(request, reply, error)
   } finally {
     registration.leave()
-    await stream.close().catch((error: unknown) => edge.report(error))
+    await stream.close().catch((error: unknown) => responder.report(error))
   }
 }

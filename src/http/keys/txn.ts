@@ -5,33 +5,33 @@ import { QuorateError } from '../../api/errors.ts'
 import { expandedResultBytes } from '../../budget/sizes.ts'
 import { DecodeError } from '../../lib/bytes.ts'
 import { propose, unexpected, withJson } from '../commands.ts'
-import type { Handler, HttpContext } from '../context.ts'
+import type { RouteHandler, HttpContext } from '../context.ts'
 import { HTTP_LIMITS } from '../limits.ts'
-import { onceOf } from '../parsing/once.ts'
+import { dedupOf } from '../parsing/once.ts'
 import { fenceOf, parseQuery, timeoutMs } from '../parsing/query.ts'
-import { REMARK_PARAMETERS, remarkOf } from '../parsing/remark.ts'
+import { CHANGE_METADATA_PARAMETERS, changeMetadataOf } from '../parsing/remark.ts'
 import { queryOf } from '../parsing/target.ts'
 import { txnOf } from '../parsing/txn-request.ts'
 import { STREAMED_BYTES_MIN } from '../answers/edge.ts'
-import { jsonPieces } from '../answers/json-pieces.ts'
+import { jsonChunks } from '../answers/json-pieces.ts'
 import { txnResults } from '../answers/write-documents.ts'
 
-export function txnRoute(context: HttpContext): Handler {
-  const { edge } = context
+export function txnRoute(context: HttpContext): RouteHandler {
+  const { responder } = context
   return (request, reply) => {
-    const query = parseQuery(queryOf(request.originalUrl), ['fence', 'timeout', ...REMARK_PARAMETERS])
+    const query = parseQuery(queryOf(request.originalUrl), ['fence', 'timeout', ...CHANGE_METADATA_PARAMETERS])
     const timeout = timeoutMs(query)
-    const fenced = { ...fenceOf(query), ...remarkOf(query) }
+    const fenced = { ...fenceOf(query), ...changeMetadataOf(query) }
     const options = { bytesMax: HTTP_LIMITS.txnBytesMax, isRepeatable: true }
     withJson(context, request, reply, options, (document, body) => {
-      const command: TxnCommand = { ...txnOf(document), ...fenced, ...onceOf(request, body) }
+      const command: TxnCommand = { ...txnOf(document), ...fenced, ...dedupOf(request, body) }
       checkWhole(command)
-      propose(edge, request, reply, command, timeout, (result, extra) => {
+      propose(responder, request, reply, command, timeout, (result, extra) => {
         if (result.kind !== 'txn') throw unexpected(result, command.op)
         const { succeeded, revision } = result
         const response = { succeeded, revision, results: txnResults(command, result) }
-        if (expandedResultBytes(result) <= STREAMED_BYTES_MIN) edge.json(reply, 200, response, revision, extra)
-        else edge.jsonStream(reply, 200, jsonPieces(response), revision, extra)
+        if (expandedResultBytes(result) <= STREAMED_BYTES_MIN) responder.json(reply, 200, response, revision, extra)
+        else responder.jsonStream(reply, 200, jsonChunks(response), revision, extra)
       })
     })
   }

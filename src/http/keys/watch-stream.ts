@@ -7,18 +7,18 @@ import { SLICE_BYTES } from '../../budget/limits.ts'
 import type { Reservation } from '../../budget/memory-budget.ts'
 import { drained, writePieces } from '../../budget/output.ts'
 import { microtask } from '../../lib/microtask.ts'
-import type { WatchEvent, WatchHandle, WatchRequest, WatchSink } from '../../node/facade.ts'
+import type { NodeWatchEvent, WatchHandle, NodeWatchRequest, WatchSink } from '../../node/facade.ts'
 import type { HttpContext } from '../context.ts'
-import type { EventText } from '../answers/event-text.ts'
+import type { EventEncoder } from '../answers/event-text.ts'
 import { problemOf } from '../answers/problems.ts'
 
 export class WatchStream implements WatchSink {
   readonly #context: HttpContext
   readonly #request: FastifyRequest
   readonly #reply: FastifyReply
-  readonly #text: EventText
+  readonly #text: EventEncoder
   readonly #memory: Reservation
-  #watch!: WatchRequest
+  #watch!: NodeWatchRequest
   #handle: WatchHandle | undefined
   /** Memory was granted for the next events, so they are sent without asking again. */
   #grantedBytes = 0
@@ -34,15 +34,15 @@ export class WatchStream implements WatchSink {
   #through: number | undefined
   #leave = (): void => {}
 
-  constructor(context: HttpContext, request: FastifyRequest, reply: FastifyReply, text: EventText) {
+  constructor(context: HttpContext, request: FastifyRequest, reply: FastifyReply, text: EventEncoder) {
     this.#context = context
     this.#request = request
     this.#reply = reply
     this.#text = text
-    this.#memory = context.edge.memory.of(reply)
+    this.#memory = context.responder.memory.of(reply)
   }
 
-  start(watch: WatchRequest): void {
+  start(watch: NodeWatchRequest): void {
     this.#isSyncing = watch.wantsInitial
     const registration = this.#context.streams.register(this.#request, {
       onGone: () => this.#stop(),
@@ -52,14 +52,14 @@ export class WatchStream implements WatchSink {
     this.#open(watch)
   }
 
-  #open(watch: WatchRequest): void {
+  #open(watch: NodeWatchRequest): void {
     this.#watch = watch
-    this.#handle = this.#context.edge.nodeFor(this.#request).watch(watch, this)
+    this.#handle = this.#context.responder.nodeFor(this.#request).watch(watch, this)
     if (this.#isOver) this.#handle.cancel()
   }
 
   /** Events that do not fit into the memory budget are dropped. The watch begins again with them when there is room. */
-  #reopenWhenRoom(bytes: number, watch: WatchRequest): false {
+  #reopenWhenRoom(bytes: number, watch: NodeWatchRequest): false {
     // The node may deliver events before it has returned the handle.
     microtask(() => {
       this.#handle?.cancel()
@@ -73,7 +73,7 @@ export class WatchStream implements WatchSink {
     this.#memory.reserve(bytes, Infinity, (error) => {
       if (error !== undefined || this.#isOver) return
       this.#grantedBytes = bytes
-      this.#context.edge.guarded(this.#request, this.#reply, then)
+      this.#context.responder.guarded(this.#request, this.#reply, then)
     })
   }
 
@@ -96,7 +96,7 @@ export class WatchStream implements WatchSink {
     return this.#write(this.#text.mark('sync', revision))
   }
 
-  onEvents(revision: number, events: readonly WatchEvent[]): boolean {
+  onEvents(revision: number, events: readonly NodeWatchEvent[]): boolean {
     if (events.length === 0) return true
     const text = this.#text.revision(revision, events)
     if (!this.#hasRoom(text))
@@ -115,7 +115,7 @@ export class WatchStream implements WatchSink {
     if (this.#hasBegun) this.#end(this.#text.event('compacted', JSON.stringify({ compactRevision })))
     else {
       const detail = 'The first events of this watch have been compacted; read the range and watch from its revision.'
-      this.#refuse(new QuorateError('COMPACTED', detail, { details: { compactRevision } }))
+      this.#reject(new QuorateError('COMPACTED', detail, { details: { compactRevision } }))
     }
   }
 
@@ -124,7 +124,7 @@ export class WatchStream implements WatchSink {
   }
 
   onFailure(error: QuorateError): void {
-    if (!this.#hasBegun) this.#refuse(error)
+    if (!this.#hasBegun) this.#reject(error)
     else if (error.code === 'SHUTTING_DOWN') this.#end(this.#resumeMark())
     else this.#end(this.#text.event('problem', problemOf(error, true).body))
   }
@@ -154,7 +154,7 @@ export class WatchStream implements WatchSink {
       else if (!this.#isOver) this.#handle?.resume()
     }
     const writing = resumeWhenSent().catch((error: unknown) =>
-      this.#context.edge.fail(this.#request, this.#reply, error),
+      this.#context.responder.fail(this.#request, this.#reply, error),
     )
     if (isLarge) this.#writing = writing
     return false
@@ -168,13 +168,13 @@ export class WatchStream implements WatchSink {
   #begin(): void {
     if (this.#hasBegun) return
     this.#hasBegun = true
-    this.#context.edge.beginEvents(this.#reply, this.#text.type)
+    this.#context.responder.beginEvents(this.#reply, this.#text.type)
   }
 
-  #refuse(error: QuorateError): void {
+  #reject(error: QuorateError): void {
     if (this.#isOver) return
     this.#stop()
-    this.#context.edge.fail(this.#request, this.#reply, error)
+    this.#context.responder.fail(this.#request, this.#reply, error)
   }
 
   /** Ends the stream with `text`. */
@@ -182,9 +182,9 @@ export class WatchStream implements WatchSink {
     if (this.#isOver) return
     this.#begin()
     this.#stop()
-    const end = (): void => this.#context.edge.end(this.#reply, text)
+    const end = (): void => this.#context.responder.end(this.#reply, text)
     if (this.#writing === undefined) end()
-    else this.#writing.then(end).catch((error: unknown) => this.#context.edge.report(error))
+    else this.#writing.then(end).catch((error: unknown) => this.#context.responder.report(error))
   }
 
   #stop(): void {

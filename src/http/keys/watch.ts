@@ -4,10 +4,10 @@ import type { KeyRange } from '../../api/commands.ts'
 import { QuorateError } from '../../api/errors.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { rangeOfKey } from '../../api/ranges.ts'
-import type { WatchRequest } from '../../node/facade.ts'
+import type { NodeWatchRequest } from '../../node/facade.ts'
 import { EVENT_STREAM, NDJSON, preferredType } from '../parsing/accept.ts'
-import type { Handler, HttpContext } from '../context.ts'
-import { eventTexts } from '../answers/event-text.ts'
+import type { RouteHandler, HttpContext } from '../context.ts'
+import { createEventEncoders } from '../answers/event-text.ts'
 import { bytesParameter, choice, flag, integer, parseQuery, timeoutMs } from '../parsing/query.ts'
 import type { QueryParameters } from '../parsing/query.ts'
 import { EVERYTHING, RANGE_PARAMETERS, rangeParameters } from '../parsing/range-parameters.ts'
@@ -16,8 +16,8 @@ import { WatchStream } from './watch-stream.ts'
 
 const WATCH_PARAMETERS = ['key', 'key64', ...RANGE_PARAMETERS, 'revision', 'initial', 'prev', 'only', 'timeout']
 
-export function watchRoute(context: HttpContext): Handler {
-  const texts = eventTexts()
+export function watchRoute(context: HttpContext): RouteHandler {
+  const texts = createEventEncoders()
   return (request, reply) => {
     const parameters = parseQuery(queryOf(request.originalUrl), WATCH_PARAMETERS)
     const type = preferredType(request.raw.headers.accept, [EVENT_STREAM, NDJSON]) ?? EVENT_STREAM
@@ -25,7 +25,7 @@ export function watchRoute(context: HttpContext): Handler {
   }
 }
 
-function watchOf(request: FastifyRequest, parameters: QueryParameters): WatchRequest {
+function watchOf(request: FastifyRequest, parameters: QueryParameters): NodeWatchRequest {
   const revision = integer(parameters, 'revision')
   const wantsInitial = flag(parameters, 'initial')
   if (wantsInitial && revision !== undefined)

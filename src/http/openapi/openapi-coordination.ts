@@ -6,7 +6,7 @@ import {
   BODY_PROBLEMS,
   digits,
   flags,
-  freshness,
+  readParameters,
   idempotencyKey,
   json,
   ok,
@@ -20,41 +20,48 @@ import {
   tokenParameter,
   WRITE_PROBLEMS,
 } from './openapi-parts.ts'
-import type { Json } from './openapi-parts.ts'
+import type { OpenApiObject } from './openapi-parts.ts'
 
 type SchemaName = keyof typeof schemas
 
-const read = (summary: string, answer: SchemaName, ...others: number[]): Json => ({
+const read = (summary: string, response: SchemaName, ...others: number[]): OpenApiObject => ({
   summary,
-  parameters: freshness,
-  responses: { 200: ok(summary, json(ref(answer))), ...problems(...others, ...READ_PROBLEMS) },
+  parameters: readParameters,
+  responses: { 200: ok(summary, json(ref(response))), ...problems(...others, ...READ_PROBLEMS) },
 })
 
 interface WriteParts {
   readonly summary: string
   readonly request?: SchemaName
-  readonly answer: SchemaName
+  readonly response: SchemaName
   readonly status?: number
-  readonly parameters?: readonly Json[]
-  readonly refusals?: readonly number[]
+  readonly parameters?: readonly OpenApiObject[]
+  readonly rejections?: readonly number[]
 }
 
-const write = ({ summary, request, answer, status = 200, parameters = [], refusals = [] }: WriteParts): Json => ({
+const write = ({
+  summary,
+  request,
+  response,
+  status = 200,
+  parameters = [],
+  rejections = [],
+}: WriteParts): OpenApiObject => ({
   summary,
   parameters: [...parameters, idempotencyKey, timeout],
   ...(request === undefined ? {} : { requestBody: { required: true, content: json(ref(request)) } }),
   responses: {
-    [status]: ok(summary, json(ref(answer))),
-    ...problems(...refusals, ...WRITE_PROBLEMS, ...BODY_PROBLEMS),
+    [status]: ok(summary, json(ref(response))),
+    ...problems(...rejections, ...WRITE_PROBLEMS, ...BODY_PROBLEMS),
   },
 })
 
-const list = (summary: string, answer: SchemaName): Json => ({
-  ...read(summary, answer),
+const list = (summary: string, response: SchemaName): OpenApiObject => ({
+  ...read(summary, response),
   parameters: [
     query('limit', `Page size, at most ${WIRE_LIMITS.pageEntriesMax}; by default all items are returned`, digits),
     query('cursor', 'The cursor from the previous page', { type: 'string' }),
-    ...freshness,
+    ...readParameters,
   ],
 })
 
@@ -63,43 +70,47 @@ export const leaseOperations = {
   grant: write({
     summary: 'Grant a lease',
     request: 'LeaseRequest',
-    answer: 'LeaseAnswer',
+    response: 'LeaseAnswer',
     status: 201,
-    refusals: [409],
+    rejections: [409],
   }),
   get: read('Read a lease with its keys', 'LeaseInfoAnswer', 404),
-  keepAlive: write({ summary: 'Renew a lease for its full time to live', answer: 'KeepAliveAnswer', refusals: [404] }),
+  keepAlive: write({
+    summary: 'Renew a lease for its full time to live',
+    response: 'KeepAliveAnswer',
+    rejections: [404],
+  }),
   revoke: write({
     summary: 'Revoke a lease and delete its keys in one revision',
-    answer: 'RevokeAnswer',
-    refusals: [404],
+    response: 'RevokeAnswer',
+    rejections: [404],
   }),
 }
 
 export const lockListOperation = list('List the locks and elections that are currently held', 'LocksAnswer')
 
-export const lockOperations: Readonly<Record<string, Json>> = {
+export const lockOperations: Readonly<Record<string, OpenApiObject>> = {
   get: read('Read the holder and the queue of a lock', 'LockInfoAnswer'),
   post: write({
     summary: 'Acquire a lock, waiting in its queue',
     request: 'LockRequest',
-    answer: 'LockAnswer',
-    refusals: [423],
+    response: 'LockAnswer',
+    rejections: [423],
   }),
   delete: write({
     summary: 'Release a lock or leave its queue',
-    answer: 'UnlockAnswer',
+    response: 'UnlockAnswer',
     parameters: [required(tokenParameter)],
-    refusals: [404],
+    rejections: [404],
   }),
 }
 
 const observe = query('watch', 'Stream an event for each new leader and each proclaimed value', flags)
 
-export const electionOperations: Readonly<Record<string, Json>> = {
+export const electionOperations: Readonly<Record<string, OpenApiObject>> = {
   get: {
     summary: 'Read or watch the leader of an election',
-    parameters: [...freshness, observe],
+    parameters: [...readParameters, observe],
     responses: {
       200: ok('The leader, or null if there is none', {
         ...json(ref('ElectionInfoAnswer')),
@@ -112,37 +123,37 @@ export const electionOperations: Readonly<Record<string, Json>> = {
   post: write({
     summary: 'Campaign in an election or, with token, proclaim a new value as its leader',
     request: 'ElectionRequest',
-    answer: 'ElectionAnswer',
+    response: 'ElectionAnswer',
     parameters: [tokenParameter],
-    refusals: [404, 423],
+    rejections: [404, 423],
   }),
   delete: write({
     summary: 'Resign or stop campaigning',
-    answer: 'UnlockAnswer',
+    response: 'UnlockAnswer',
     parameters: [required(tokenParameter)],
-    refusals: [404],
+    rejections: [404],
   }),
 }
 
-export const compactOperation: Json = write({
+export const compactOperation: OpenApiObject = write({
   summary: 'Compact the history below a revision',
   request: 'CompactRequest',
-  answer: 'CompactAnswer',
+  response: 'CompactAnswer',
 })
 
-export const advanceRevisionOperation: Json = write({
+export const advanceRevisionOperation: OpenApiObject = write({
   summary: 'Advance the revision of the store; the etcd API reports lower revisions as compacted',
   request: 'AdvanceRevisionRequest',
-  answer: 'AdvanceRevisionAnswer',
+  response: 'AdvanceRevisionAnswer',
 })
 
-export const transferOperation: Json = {
+export const transferOperation: OpenApiObject = {
   summary: 'Transfer leadership to the named voter, or to the most up-to-date one',
   requestBody: { content: json(ref('TransferRequest')) },
   responses: { 204: ok('Transferred'), ...problems(400, 401, 403, 404, 409, ...BODY_PROBLEMS, 500, 503, 504) },
 }
 
-export const raiseVersionOperation: Json = {
+export const raiseVersionOperation: OpenApiObject = {
   summary: 'Finish an upgrade by raising the cluster version; members cannot be downgraded afterwards',
   requestBody: { content: json(ref('RaiseVersionRequest')) },
   responses: {
@@ -151,36 +162,40 @@ export const raiseVersionOperation: Json = {
   },
 }
 
-const memberOrder = (summary: string, others: Json, ...refusals: number[]): Json => ({
+const memberOperation = (summary: string, others: OpenApiObject, ...rejections: number[]): OpenApiObject => ({
   summary,
   ...others,
   responses: {
     200: ok('The current voters', json(ref('MembersAnswer'))),
-    ...problems(400, 401, 403, ...refusals, 409, ...BODY_PROBLEMS, 500, 503, 504),
+    ...problems(400, 401, 403, ...rejections, 409, ...BODY_PROBLEMS, 500, 503, 504),
   },
 })
 
 const names = required(query('names', 'Member names, separated by commas', { type: 'string' }))
 
 export const memberOperations = {
-  remove: memberOrder('Remove members in one change', { parameters: [timeout] }),
-  removeNamed: memberOrder('Remove the members named in the query in one change', { parameters: [names, timeout] }),
-  promote: memberOrder('Promote members to voters in one change', { parameters: [timeout] }, 404),
-  demote: memberOrder('Demote members to standbys (non-voting learners) in one change', { parameters: [timeout] }, 404),
-  replace: memberOrder(
+  remove: memberOperation('Remove members in one change', { parameters: [timeout] }),
+  removeNamed: memberOperation('Remove the members named in the query in one change', { parameters: [names, timeout] }),
+  promote: memberOperation('Promote members to voters in one change', { parameters: [timeout] }, 404),
+  demote: memberOperation(
+    'Demote members to standbys (non-voting learners) in one change',
+    { parameters: [timeout] },
+    404,
+  ),
+  replace: memberOperation(
     'Replace a lost member with a new one as soon as the new one has caught up',
     { parameters: [timeout], requestBody: { content: json(ref('ReplaceMemberRequest')) } },
     404,
   ),
-  cancel: memberOrder('Cancel a membership change that has not taken effect yet', { parameters: [timeout] }),
-  distrust: memberOrder(
+  cancel: memberOperation('Cancel a membership change that has not taken effect yet', { parameters: [timeout] }),
+  distrust: memberOperation(
     'Discard the state of a diverged member and replace it with a snapshot',
     { parameters: [timeout] },
     404,
   ),
 }
 
-export const backupOperation: Json = {
+export const backupOperation: OpenApiObject = {
   summary: 'Download a backup that includes every write acknowledged before the request',
   parameters: [timeout],
   responses: {
@@ -191,7 +206,7 @@ export const backupOperation: Json = {
   },
 }
 
-export const metricsOperation: Json = {
+export const metricsOperation: OpenApiObject = {
   summary: 'Read the metrics of this node in the Prometheus text format',
   responses: {
     200: ok('One line per sample', { 'text/plain': { schema: { type: 'string' } } }),
@@ -200,15 +215,15 @@ export const metricsOperation: Json = {
 }
 
 /** Describes a GET operation without parameters. */
-export const page = (summary: string, answer: SchemaName | undefined): Json => ({
+export const simpleGet = (summary: string, response: SchemaName | undefined): OpenApiObject => ({
   summary,
   responses: {
-    200: ok(summary, json(answer === undefined ? { type: 'object' } : ref(answer))),
+    200: ok(summary, json(response === undefined ? { type: 'object' } : ref(response))),
     ...problems(400, 401, 403, 500, 503),
   },
 })
 
-export const health = (summary: string): Json => ({
+export const health = (summary: string): OpenApiObject => ({
   summary,
   parameters: [query('verbose', 'Report all checks, not only failed ones', flags)],
   responses: {

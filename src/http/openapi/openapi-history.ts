@@ -1,9 +1,9 @@
 // OpenAPI operations for history, diff and revert.
 import {
-  beginnings,
+  valueBytesParameter,
   BODY_PROBLEMS,
   flags,
-  freshness,
+  readParameters,
   json,
   ok,
   problems,
@@ -14,10 +14,10 @@ import {
   timeout,
   WRITE_PROBLEMS,
 } from './openapi-parts.ts'
-import type { Json } from './openapi-parts.ts'
+import type { OpenApiObject } from './openapi-parts.ts'
 
-const MOMENT = 'a timestamp with a time zone (2026-12-18T10:30:00Z), a relative time (2h), or a revision (r812)'
-const text: Json = { type: 'string' }
+const POINT_IN_TIME = 'a timestamp with a time zone (2026-12-18T10:30:00Z), a relative time (2h), or a revision (r812)'
+const text: OpenApiObject = { type: 'string' }
 const range = [query('key', 'A single key', text), query('key64', 'Like key, in base64url', text), ...rangeParameters]
 
 export const historyOperations = {
@@ -25,13 +25,13 @@ export const historyOperations = {
     summary: 'List the changes to a range with their authors and times, newest first',
     parameters: [
       ...range,
-      query('since', `Only changes after this point in time: ${MOMENT}`, text),
+      query('since', `Only changes after this point in time: ${POINT_IN_TIME}`, text),
       query('until', 'Only changes up to this point in time', text),
       query('values', 'Include the values', flags),
-      beginnings,
+      valueBytesParameter,
       query('limit', 'Maximum number of changes per page', text),
       query('cursor', 'The cursor from the previous page; the other parameters must be unchanged', text),
-      ...freshness,
+      ...readParameters,
     ],
     responses: { 200: ok('The changes', json(ref('HistoryAnswer'))), ...problems(409, 410, ...READ_PROBLEMS) },
   },
@@ -39,12 +39,12 @@ export const historyOperations = {
     summary: 'Compare a range at two points in time',
     parameters: [
       ...range,
-      query('since', `The earlier point in time: ${MOMENT}`, text),
+      query('since', `The earlier point in time: ${POINT_IN_TIME}`, text),
       query('until', 'The later point in time; defaults to now', text),
       query('limit', 'Maximum number of keys per page; if omitted, the diff must fit in one response', text),
       query('cursor', 'The cursor from the previous page', text),
-      beginnings,
-      ...freshness,
+      valueBytesParameter,
+      ...readParameters,
     ],
     responses: { 200: ok('The keys that differ', json(ref('DiffAnswer'))), ...problems(409, 410, ...READ_PROBLEMS) },
   },
@@ -57,4 +57,4 @@ export const historyOperations = {
       ...problems(409, 412, ...WRITE_PROBLEMS, ...BODY_PROBLEMS),
     },
   },
-} as const satisfies Readonly<Record<string, Json>>
+} as const satisfies Readonly<Record<string, OpenApiObject>>

@@ -3,40 +3,40 @@ import { BATCH_MEDIA_TYPE } from '../../api/batch-codec.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { EVENT_STREAM, NDJSON } from '../parsing/accept.ts'
 import {
-  beginnings,
+  valueBytesParameter,
   BODY_PROBLEMS,
   bytes,
   conditions,
   digits,
   durations,
-  fenced,
+  fenceParameter,
   flags,
-  freshness,
+  readParameters,
   header,
   idempotencyKey,
   json,
   ok,
-  past,
+  revisionParameter,
   problems,
   query,
   rangeParameters,
   READ_PROBLEMS,
   ref,
-  remarks,
+  changeMetadataParameters,
   text,
   timeout,
   WRITE_PROBLEMS,
 } from './openapi-parts.ts'
-import type { Json } from './openapi-parts.ts'
+import type { OpenApiObject } from './openapi-parts.ts'
 
 const prev = query('prev', 'Return the previous entry', flags)
 
-export const keyOperations: Readonly<Record<string, Json>> = {
+export const keyOperations: Readonly<Record<string, OpenApiObject>> = {
   get: {
     summary: 'Read the value of a key',
     parameters: [
-      ...freshness,
-      past,
+      ...readParameters,
+      revisionParameter,
       query(
         'at',
         'Read the value at a point in time: a timestamp with a time zone, a relative time (2h), or a revision (r812)',
@@ -68,8 +68,8 @@ export const keyOperations: Readonly<Record<string, Json>> = {
       query('lease', 'Attach the key to this lease. keep retains its current lease and requires If-Match or cas', {
         type: 'string',
       }),
-      fenced,
-      ...remarks,
+      fenceParameter,
+      ...changeMetadataParameters,
       idempotencyKey,
       timeout,
     ],
@@ -86,8 +86,8 @@ export const keyOperations: Readonly<Record<string, Json>> = {
       query('add', 'The number to add, which may be negative', { type: 'string', pattern: '^-?[0-9]{1,19}$' }),
       query('append', 'Append the body to the value', flags),
       ...conditions,
-      fenced,
-      ...remarks,
+      fenceParameter,
+      ...changeMetadataParameters,
       idempotencyKey,
       timeout,
     ],
@@ -99,7 +99,7 @@ export const keyOperations: Readonly<Record<string, Json>> = {
   },
   delete: {
     summary: 'Delete a key',
-    parameters: [...conditions, prev, fenced, ...remarks, idempotencyKey, timeout],
+    parameters: [...conditions, prev, fenceParameter, ...changeMetadataParameters, idempotencyKey, timeout],
     responses: {
       200: ok('The number of deleted keys, 0 or 1', json(ref('DeleteAnswer'))),
       ...problems(412, ...WRITE_PROBLEMS),
@@ -107,7 +107,7 @@ export const keyOperations: Readonly<Record<string, Json>> = {
   },
 }
 
-export const rangeOperations: Readonly<Record<string, Json>> = {
+export const rangeOperations: Readonly<Record<string, OpenApiObject>> = {
   get: {
     summary: 'List a range, paginated or streamed',
     parameters: [
@@ -118,7 +118,7 @@ export const rangeOperations: Readonly<Record<string, Json>> = {
       }),
       query('cursor', 'The cursor from the previous page; the other parameters must be unchanged', { type: 'string' }),
       query('keysOnly', 'Omit the values and the change metadata', flags),
-      beginnings,
+      valueBytesParameter,
       query('countOnly', 'Return only the number of keys in the whole range', flags),
       query('reverse', 'List in descending key order', flags),
       query('contains', 'Only keys whose names contain all of these words, ignoring case', {
@@ -129,8 +129,8 @@ export const rangeOperations: Readonly<Record<string, Json>> = {
         type: 'string',
         minLength: 1,
       }),
-      past,
-      ...freshness,
+      revisionParameter,
+      ...readParameters,
       header('Accept', `${NDJSON} streams the whole range, one entry per line`),
     ],
     responses: {
@@ -143,7 +143,7 @@ export const rangeOperations: Readonly<Record<string, Json>> = {
   },
   delete: {
     summary: 'Delete all keys in a range in one revision',
-    parameters: [...rangeParameters, fenced, ...remarks, idempotencyKey, timeout],
+    parameters: [...rangeParameters, fenceParameter, ...changeMetadataParameters, idempotencyKey, timeout],
     responses: {
       200: ok('The number of deleted keys', json(ref('DeleteAnswer'))),
       ...problems(412, ...WRITE_PROBLEMS),
@@ -151,9 +151,9 @@ export const rangeOperations: Readonly<Record<string, Json>> = {
   },
 }
 
-export const txnOperation: Json = {
+export const txnOperation: OpenApiObject = {
   summary: 'Compare and write atomically, in one revision',
-  parameters: [fenced, ...remarks, idempotencyKey, timeout],
+  parameters: [fenceParameter, ...changeMetadataParameters, idempotencyKey, timeout],
   requestBody: { required: true, content: json(ref('TxnRequest')) },
   responses: {
     200: ok('The executed branch and its results', json(ref('TxnAnswer'))),
@@ -161,7 +161,7 @@ export const txnOperation: Json = {
   },
 }
 
-export const batchOperation: Json = {
+export const batchOperation: OpenApiObject = {
   summary: 'Execute many commands and reads, in the binary encoding of the TypeScript client',
   parameters: [timeout],
   requestBody: { required: true, content: text(BATCH_MEDIA_TYPE) },
@@ -171,7 +171,7 @@ export const batchOperation: Json = {
   },
 }
 
-export const watchOperation: Json = {
+export const watchOperation: OpenApiObject = {
   summary: 'Watch a key or a range for changes',
   parameters: [
     query('key', 'Watch one key', { type: 'string', minLength: 1 }),

@@ -3,41 +3,45 @@ import { ERRORS } from '../../api/errors.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import type * as schemas from '../../api/documents/schemas.ts'
 
-export type Json = Readonly<Record<string, unknown>>
+export type OpenApiObject = Readonly<Record<string, unknown>>
 
-export const ref = (name: keyof typeof schemas): Json => ({ $ref: `#/components/schemas/${name}` })
-export const json = (schema: Json): Json => ({ 'application/json': { schema } })
-export const bytes: Json = {
+export const ref = (name: keyof typeof schemas): OpenApiObject => ({ $ref: `#/components/schemas/${name}` })
+export const json = (schema: OpenApiObject): OpenApiObject => ({ 'application/json': { schema } })
+export const bytes: OpenApiObject = {
   '*/*': { schema: { type: 'string', format: 'binary', maxLength: WIRE_LIMITS.valueBytesMax } },
 }
-export const text = (mediaType: string): Json => ({ [mediaType]: { schema: { type: 'string' } } })
+export const text = (mediaType: string): OpenApiObject => ({ [mediaType]: { schema: { type: 'string' } } })
 
-export const query = (name: string, description: string, schema: Json): Json => ({
+export const query = (name: string, description: string, schema: OpenApiObject): OpenApiObject => ({
   name,
   in: 'query',
   description,
   schema,
 })
-export const header = (name: string, description: string): Json => ({
+export const header = (name: string, description: string): OpenApiObject => ({
   name,
   in: 'header',
   description,
   schema: { type: 'string' },
 })
-export const inPath = (name: string, description: string): Json => ({
+export const inPath = (name: string, description: string): OpenApiObject => ({
   name,
   in: 'path',
   required: true,
   description,
   schema: { type: 'string', minLength: 1 },
 })
-export const required = (parameter: Json): Json => ({ ...parameter, required: true })
+export const required = (parameter: OpenApiObject): OpenApiObject => ({ ...parameter, required: true })
 
-export const digits: Json = { type: 'string', pattern: '^[0-9]{1,15}$' }
-export const durations: Json = { type: 'string', pattern: '^[0-9]{1,15}(ms|s|m|h|d)?$', examples: ['500ms', '2s'] }
-export const flags: Json = { type: 'string', enum: ['', 'true', 'false'] }
-const anyText: Json = { type: 'string' }
-const base64url: Json = { type: 'string', pattern: '^[A-Za-z0-9_-]*$' }
+export const digits: OpenApiObject = { type: 'string', pattern: '^[0-9]{1,15}$' }
+export const durations: OpenApiObject = {
+  type: 'string',
+  pattern: '^[0-9]{1,15}(ms|s|m|h|d)?$',
+  examples: ['500ms', '2s'],
+}
+export const flags: OpenApiObject = { type: 'string', enum: ['', 'true', 'false'] }
+const anyText: OpenApiObject = { type: 'string' }
+const base64url: OpenApiObject = { type: 'string', pattern: '^[A-Za-z0-9_-]*$' }
 
 export const timeout = query('timeout', `Request timeout, at most ${WIRE_LIMITS.timeoutMsMax / 1_000}s`, {
   ...durations,
@@ -45,7 +49,7 @@ export const timeout = query('timeout', `Request timeout, at most ${WIRE_LIMITS.
 })
 
 /** The parameters common to all reads. */
-export const freshness: readonly Json[] = [
+export const readParameters: readonly OpenApiObject[] = [
   query('consistency', 'linearizable: the latest state. stale: the state of this node, which may be behind', {
     type: 'string',
     enum: ['linearizable', 'stale'],
@@ -56,16 +60,20 @@ export const freshness: readonly Json[] = [
   timeout,
 ]
 
-export const beginnings = query(
+export const valueBytesParameter = query(
   'valueBytes',
   'Truncate each value to this many bytes, and report its full size in the field bytes',
   digits,
 )
 
-export const past = query('revision', 'Read the state at this revision; 410 if it has been compacted', digits)
+export const revisionParameter = query(
+  'revision',
+  'Read the state at this revision; 410 if it has been compacted',
+  digits,
+)
 
 /** The parameters that define a range: either `prefix`, or `from` and `to`. */
-export const rangeParameters: readonly Json[] = [
+export const rangeParameters: readonly OpenApiObject[] = [
   query('prefix', 'Keys that start with this prefix; an empty prefix matches all keys', anyText),
   query('prefix64', 'Like prefix, in base64url', base64url),
   query('from', 'The start of the range (inclusive)', anyText),
@@ -74,7 +82,7 @@ export const rangeParameters: readonly Json[] = [
   query('to64', 'Like to, in base64url', base64url),
 ]
 
-export const conditions: readonly Json[] = [
+export const conditions: readonly OpenApiObject[] = [
   header('If-Match', 'Entity tags, one of which must match; or *, the key must exist'),
   header('If-None-Match', '*: the key must not exist'),
   query('cas', 'The modRevision that the key must have; 0: the key must not exist', digits),
@@ -84,25 +92,25 @@ export const idempotencyKey = header(
   'Idempotency-Key',
   `Makes retries safe: a retry returns the original response, with Quorate-Replayed. 1 to ${WIRE_LIMITS.idempotencyKeyBytesMax} visible characters; spaces are allowed inside double quotes`,
 )
-export const remarks: readonly Json[] = [
+export const changeMetadataParameters: readonly OpenApiObject[] = [
   query('note', 'The reason for the change, recorded in the history. At most 200 characters', anyText),
   query('client', 'The author of the change, for clients without an account. At most 100 characters', anyText),
 ]
-export const fenced = query(
+export const fenceParameter = query(
   'fence',
   'name:token of a lock or an election; 412 unless the token is the current holder or leader',
   anyText,
 )
 export const tokenParameter = query('token', 'The fencing token returned by POST', digits)
 
-const CHALLENGE: Json = {
+const CHALLENGE: OpenApiObject = {
   'WWW-Authenticate': {
     description: 'The Bearer challenge, with an error if the token is invalid',
     schema: { type: 'string' },
   },
 }
 
-export const problems = (...statuses: number[]): Record<string, Json> =>
+export const problems = (...statuses: number[]): Record<string, OpenApiObject> =>
   Object.fromEntries(
     statuses.map((status) => [
       String(status),
@@ -117,7 +125,7 @@ export const problems = (...statuses: number[]): Record<string, Json> =>
     ]),
   )
 
-export const ok = (description: string, content?: Json): Json =>
+export const ok = (description: string, content?: OpenApiObject): OpenApiObject =>
   content === undefined ? { description } : { description, content }
 
 /** Error statuses that any read, or any write, can return. */

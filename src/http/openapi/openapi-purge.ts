@@ -10,9 +10,9 @@ import {
   timeout,
   WRITE_PROBLEMS,
 } from './openapi-parts.ts'
-import type { Json } from './openapi-parts.ts'
+import type { OpenApiObject } from './openapi-parts.ts'
 
-export const purgeOperations: { readonly get: Json; readonly post: Json } = {
+export const purgeOperations: { readonly get: OpenApiObject; readonly post: OpenApiObject } = {
   get: {
     summary: 'Read which members have erased the values of all purges',
     parameters: [timeout],

@@ -24,7 +24,7 @@ import { purgeOperations } from './openapi-purge.ts'
 import { batchOperation, keyOperations, rangeOperations, txnOperation, watchOperation } from './openapi-keys.ts'
 import { historyOperations } from './openapi-history.ts'
 import { inPath } from './openapi-parts.ts'
-import type { Json } from './openapi-parts.ts'
+import type { OpenApiObject } from './openapi-parts.ts'
 import {
   advanceRevisionOperation,
   backupOperation,
@@ -36,13 +36,13 @@ import {
   lockOperations,
   memberOperations,
   metricsOperation,
-  page,
+  simpleGet,
   raiseVersionOperation,
   transferOperation,
 } from './openapi-coordination.ts'
 
 /** Operations by route and method. HEAD is derived from GET. */
-const OPERATIONS: Readonly<Record<RoutePath, Readonly<Record<string, Json>>>> = {
+const OPERATIONS: Readonly<Record<RoutePath, Readonly<Record<string, OpenApiObject>>>> = {
   [KEY_ROUTE]: keyOperations,
   '/v1/kv': rangeOperations,
   '/v1/txn': { post: txnOperation },
@@ -60,10 +60,10 @@ const OPERATIONS: Readonly<Record<RoutePath, Readonly<Record<string, Json>>>> = 
   '/v1/compact': { post: compactOperation },
   '/v1/purge': purgeOperations,
   '/v1/revision': { post: advanceRevisionOperation },
-  '/v1/digest': { get: page('Read the digest of the state, to compare nodes', 'DigestAnswer') },
+  '/v1/digest': { get: simpleGet('Read the digest of the state, to compare nodes', 'DigestAnswer') },
   '/v1/backup': { get: backupOperation },
-  '/v1/status': { get: page('Read the status of this node', 'StatusAnswer') },
-  '/v1/cluster': { get: page('List the members of the cluster, as seen by the leader', 'ClusterAnswer') },
+  '/v1/status': { get: simpleGet('Read the status of this node', 'StatusAnswer') },
+  '/v1/cluster': { get: simpleGet('List the members of the cluster, as seen by the leader', 'ClusterAnswer') },
   '/v1/cluster/version': { post: raiseVersionOperation },
   '/v1/cluster/change': { delete: memberOperations.cancel },
   '/v1/members': { delete: memberOperations.removeNamed },
@@ -73,14 +73,14 @@ const OPERATIONS: Readonly<Record<RoutePath, Readonly<Record<string, Json>>>> = 
   [REPLACE_ROUTE]: { post: memberOperations.replace },
   [DISTRUST_ROUTE]: { post: memberOperations.distrust },
   '/v1/auth': {
-    get: page('Read accounts, roles, tokens and the mode', 'AuthAnswer'),
+    get: simpleGet('Read accounts, roles, tokens and the mode', 'AuthAnswer'),
     post: authOperations.change,
   },
   '/v1/auth/init': { post: authOperations.init },
-  '/v1/auth/self': { get: page("Read the account and roles of the request's token", 'AuthSelfAnswer') },
+  '/v1/auth/self': { get: simpleGet("Read the account and roles of the request's token", 'AuthSelfAnswer') },
   '/v1/auth/tokens': { post: authOperations.createToken },
   '/v1/leader/transfer': { post: transferOperation },
-  '/v1/openapi.json': { get: page('Read this description', undefined) },
+  '/v1/openapi.json': { get: simpleGet('Read this description', undefined) },
   '/metrics': { get: metricsOperation },
   '/livez': { get: health('Check whether the process is alive; does not require a quorum') },
   '/readyz': {
@@ -89,13 +89,13 @@ const OPERATIONS: Readonly<Record<RoutePath, Readonly<Record<string, Json>>>> = 
     ),
   },
   '/health': {
-    get: page(
+    get: simpleGet(
       'etcd-compatible health check; serializable=true does not require a leader, and exclude=NOSPACE ignores a full disk',
       'EtcdHealthAnswer',
     ),
   },
-  '/version': { get: page('Read the versions of Quorate, Node.js and this API', 'VersionAnswer') },
-  '/': { get: page('List links to other paths. Clients that accept text/html receive the web UI', 'RootAnswer') },
+  '/version': { get: simpleGet('Read the versions of Quorate, Node.js and this API', 'VersionAnswer') },
+  '/': { get: simpleGet('List links to other paths. Clients that accept text/html receive the web UI', 'RootAnswer') },
   [PAGE_ROUTE]: {},
   [GATEWAY_ROUTE]: {},
 }
@@ -105,7 +105,9 @@ const name = inPath('name', `1 to ${WIRE_LIMITS.lockNameBytesMax} bytes, percent
 const members = inPath('names', 'Member names, separated by commas')
 
 /** Maps internal routes to their public paths and path parameters. */
-const OUTSIDE: Partial<Record<RoutePath, readonly { readonly path: string; readonly parameter: Json }[]>> = {
+const PUBLIC_ROUTES: Partial<
+  Record<RoutePath, readonly { readonly path: string; readonly parameter: OpenApiObject }[]>
+> = {
   [KEY_ROUTE]: [
     {
       path: PUBLIC_PATHS[KEY_ROUTE],
@@ -131,7 +133,7 @@ const OUTSIDE: Partial<Record<RoutePath, readonly { readonly path: string; reado
   [DISTRUST_ROUTE]: [{ path: PUBLIC_PATHS[DISTRUST_ROUTE], parameter: inPath('name', 'The name of a member') }],
 }
 
-function pathItem(route: RoutePath): Json {
+function pathItem(route: RoutePath): OpenApiObject {
   const operations = OPERATIONS[route]
   const methods: readonly string[] = ROUTES[route]
   const get = operations['get']
@@ -140,11 +142,11 @@ function pathItem(route: RoutePath): Json {
     : operations
 }
 
-function paths(): Json {
-  const all = (Object.keys(ROUTES) as RoutePath[]).flatMap((route): [string, Json][] => {
-    const outside = OUTSIDE[route]
-    if (outside === undefined) return [[route, pathItem(route)]]
-    return outside.map(({ path, parameter }) => [path, { parameters: [parameter], ...pathItem(route) }])
+function paths(): OpenApiObject {
+  const all = (Object.keys(ROUTES) as RoutePath[]).flatMap((route): [string, OpenApiObject][] => {
+    const publicRoutes = PUBLIC_ROUTES[route]
+    if (publicRoutes === undefined) return [[route, pathItem(route)]]
+    return publicRoutes.map(({ path, parameter }) => [path, { parameters: [parameter], ...pathItem(route) }])
   })
   return Object.fromEntries(all)
 }

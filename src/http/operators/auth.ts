@@ -8,87 +8,89 @@ import { QuorateError } from '../../api/errors.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { DecodeError } from '../../lib/bytes.ts'
 import { propose, timeoutOf, unexpected, withJson } from '../commands.ts'
-import type { Handler, HttpContext } from '../context.ts'
+import type { RouteHandler, HttpContext } from '../context.ts'
 import { credentialsOf, newToken } from '../parsing/credentials.ts'
-import type { JsonObject } from '../parsing/json-object.ts'
+import type { JsonObjectReader } from '../parsing/json-object.ts'
 import { parseQuery } from '../parsing/query.ts'
 import { queryOf } from '../parsing/target.ts'
 
 export interface AuthRoutes {
-  readonly list: Handler
-  readonly change: Handler
-  readonly init: Handler
-  readonly self: Handler
-  readonly createToken: Handler
+  readonly list: RouteHandler
+  readonly change: RouteHandler
+  readonly init: RouteHandler
+  readonly self: RouteHandler
+  readonly createToken: RouteHandler
 }
 
 /** The name of the first administrator account. */
 const FIRST_ACCOUNT = 'admin'
 
 export function authRoutes(context: HttpContext): AuthRoutes {
-  const { edge } = context
+  const { responder } = context
   return {
     list(request, reply) {
       parseQuery(queryOf(request.originalUrl), [])
-      const node = edge.nodeFor(request)
-      edge.later(request, reply, node.admit('admin'), () => edge.json(reply, 200, node.permissions()))
+      const node = responder.nodeFor(request)
+      responder.whenResolved(request, reply, node.admit('admin'), () => responder.json(reply, 200, node.permissions()))
     },
 
     self(request, reply) {
       parseQuery(queryOf(request.originalUrl), [])
-      edge.later(request, reply, edge.nodeFor(request).self(), (found) => edge.json(reply, 200, found))
+      responder.whenResolved(request, reply, responder.nodeFor(request).self(), (found) =>
+        responder.json(reply, 200, found),
+      )
     },
 
     change(request, reply) {
-      order(context, request, reply, (document) => ({ changes: changesIn(document), answer: {} }))
+      proposeAuthUpdate(context, request, reply, (document) => ({ changes: changesIn(document), response: {} }))
     },
 
     /** Requests without a token are still allowed afterwards. Enforcing permissions is a separate step. */
     init(request, reply) {
-      order(context, request, reply, (document) => {
-        const { change, answer } = tokenFor(FIRST_ACCOUNT, document)
+      proposeAuthUpdate(context, request, reply, (document) => {
+        const { change, response } = tokenFor(FIRST_ACCOUNT, document)
         const account: AuthChange = { kind: 'account', name: FIRST_ACCOUNT, account: { roles: [ADMIN_ROLE] } }
-        return { isFirst: true, changes: [account, change, { kind: 'mode', mode: 'permissive' }], answer }
+        return { isFirst: true, changes: [account, change, { kind: 'mode', mode: 'permissive' }], response }
       })
     },
 
     createToken(request, reply) {
-      order(context, request, reply, (document) => {
+      proposeAuthUpdate(context, request, reply, (document) => {
         const account = document.text('account', AUTH_LIMITS.nameLengthMax)
         if (account === undefined) throw document.error('is missing', 'account')
-        const { change, answer } = tokenFor(account, document)
-        return { changes: [change], answer }
+        const { change, response } = tokenFor(account, document)
+        return { changes: [change], response }
       })
     },
   }
 }
 
-interface Order {
+interface AuthUpdate {
   readonly isFirst?: boolean
   readonly changes: readonly AuthChange[]
-  readonly answer: object
+  readonly response: object
 }
 
-function order(
+function proposeAuthUpdate(
   context: HttpContext,
   request: FastifyRequest,
   reply: FastifyReply,
-  read: (document: JsonObject) => Order,
+  read: (document: JsonObjectReader) => AuthUpdate,
 ): void {
   const timeout = timeoutOf(request.originalUrl)
   withJson(context, request, reply, {}, (document) => {
-    const { isFirst = false, changes, answer } = checked(document, () => read(document))
+    const { isFirst = false, changes, response } = checked(document, () => read(document))
     const command: AuthCommand = { op: 'auth', isFirst, changes }
     document.close()
     checked(document, () => checkClientCommand(command))
-    propose(context.edge, request, reply, command, timeout, (result, extra) => {
+    propose(context.responder, request, reply, command, timeout, (result, extra) => {
       if (result.kind !== 'auth-changed') throw unexpected(result, command.op)
-      context.edge.json(reply, 200, answer, result.revision, extra)
+      context.responder.json(reply, 200, response, result.revision, extra)
     })
   })
 }
 
-function checked<T>(document: JsonObject, read: () => T): T {
+function checked<T>(document: JsonObjectReader, read: () => T): T {
   try {
     return read()
   } catch (error) {
@@ -100,7 +102,7 @@ function checked<T>(document: JsonObject, read: () => T): T {
  * Parses changes to roles and accounts, keyed by name; null removes one. Roles are created before accounts are updated
  * and removed afterwards, so one request can both assign a new role and drop an old one.
  */
-function changesIn(document: JsonObject): readonly AuthChange[] {
+function changesIn(document: JsonObjectReader): readonly AuthChange[] {
   const mode = document.value('mode')
   const roles = entriesOf(document, 'roles')
   const accounts = entriesOf(document, 'accounts')
@@ -124,13 +126,13 @@ function changesIn(document: JsonObject): readonly AuthChange[] {
 
 const isRemoved = ([, role]: [string, unknown]): boolean => role === null
 
-function entriesOf(document: JsonObject, name: string): [string, unknown][] {
+function entriesOf(document: JsonObjectReader, name: string): [string, unknown][] {
   const value = document.value(name) ?? {}
   if (typeof value !== 'object' || Array.isArray(value)) throw document.error('must be an object keyed by name', name)
   return Object.entries(value)
 }
 
-function tokenFor(account: string, document: JsonObject): { change: AuthChange; answer: object } {
+function tokenFor(account: string, document: JsonObjectReader): { change: AuthChange; response: object } {
   const note = document.text('note', AUTH_LIMITS.noteLengthMax) ?? ''
   const ttlMs = document.duration('ttl', 1_000, WIRE_LIMITS.ttlMsMax) ?? 0
   const token = newToken()
@@ -139,6 +141,6 @@ function tokenFor(account: string, document: JsonObject): { change: AuthChange; 
   const expiresInMs = ttlMs === 0 ? null : ttlMs
   return {
     change: { kind: 'token', id, token: { account, hash, note, createdAtMs, ttlMs } },
-    answer: { token, id, account, expiresInMs },
+    response: { token, id, account, expiresInMs },
   }
 }

@@ -6,61 +6,61 @@ import { writeBackup } from '../../backup/frames.ts'
 import { preambleOf } from '../../backup/preamble.ts'
 import type { StateCopy } from '../../node/facade.ts'
 import { timeoutOf } from '../commands.ts'
-import type { Handler, HttpContext } from '../context.ts'
-import type { Registration } from '../connections/streams.ts'
+import type { RouteHandler, HttpContext } from '../context.ts'
+import type { StreamRegistration } from '../connections/streams.ts'
 
-export function backupRoute(context: HttpContext, release: string): Handler {
-  const { edge, streams } = context
+export function backupRoute(context: HttpContext, release: string): RouteHandler {
+  const { responder, streams } = context
   return (request, reply) => {
     const timeoutMs = timeoutOf(request.originalUrl)
-    const receiver = new Receiver(reply)
-    const registration = streams.register(request, { onGone: () => receiver.leave(), onDrain: () => {} })
-    const node = edge.nodeFor(request)
+    const sink = new BackupSink(reply)
+    const registration = streams.register(request, { onGone: () => sink.leave(), onDrain: () => {} })
+    const node = responder.nodeFor(request)
     node.copyState(timeoutMs).then(
       (copy) =>
-        send(context, receiver, copy, release, registration).catch((error: unknown) =>
-          edge.fail(request, reply, error),
+        send(context, sink, copy, release, registration).catch((error: unknown) =>
+          responder.fail(request, reply, error),
         ),
       (error: unknown) => {
         registration.leave()
-        edge.fail(request, reply, error)
+        responder.fail(request, reply, error)
       },
     )
   }
 }
 
 async function send(
-  { edge }: HttpContext,
-  receiver: Receiver,
+  { responder }: HttpContext,
+  sink: BackupSink,
   copy: StateCopy,
   release: string,
-  registration: Registration,
+  registration: StreamRegistration,
 ): Promise<void> {
   const { term, index, revision, digest, keys, clusterVersion, members, clusterTimeMs } = copy
-  const { name: member, clusterId, life, lostClusters } = edge.node.identity()
-  const facts = { release, clusterVersion, clusterId, life, member, takenAtMs: Date.now(), clusterTimeMs }
-  const preamble = preambleOf({ ...facts, term, index, revision, digest, keys, members, lostClusters })
+  const { name: member, clusterId, life, lostClusters } = responder.node.identity()
+  const metadata = { release, clusterVersion, clusterId, life, member, takenAtMs: Date.now(), clusterTimeMs }
+  const preamble = preambleOf({ ...metadata, term, index, revision, digest, keys, members, lostClusters })
   try {
-    const headers = edge.head(revision)
+    const headers = responder.head(revision)
     headers.push('Content-Type', 'application/octet-stream', 'Cache-Control', 'no-store')
     headers.push('Content-Disposition', `attachment; filename="${member}-${revision}.backup"`)
-    if (receiver.reply.request.method === 'HEAD') return edge.finish(receiver.reply, 200, headers, undefined)
-    receiver.reply.hijack()
-    receiver.reply.request.record?.answered()
-    if (!receiver.isGone) receiver.reply.raw.writeHead(200, headers)
+    if (sink.reply.request.method === 'HEAD') return responder.finish(sink.reply, 200, headers, undefined)
+    sink.reply.hijack()
+    sink.reply.request.record?.answered()
+    if (!sink.isGone) sink.reply.raw.writeHead(200, headers)
     for await (const frame of writeBackup(preamble, compressed('state', copy.chunks()), undefined)) {
-      if (receiver.isGone) return
-      await receiver.take(frame)
+      if (sink.isGone) return
+      await sink.take(frame)
     }
-    receiver.reply.raw.end()
+    sink.reply.raw.end()
   } finally {
     registration.leave()
-    await copy.close().catch((error: unknown) => edge.report(error))
+    await copy.close().catch((error: unknown) => responder.report(error))
   }
 }
 
 /** Writes the backup to the client, with backpressure. */
-class Receiver {
+class BackupSink {
   readonly reply: FastifyReply
   isGone = false
   #wake: (() => void) | undefined

@@ -3,18 +3,18 @@ import type { IncomingHttpHeaders } from 'node:http'
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { QuorateError } from '../../api/errors.ts'
 import type { Reservation } from '../../budget/memory-budget.ts'
-import type { Output, Pieces } from '../../budget/output.ts'
+import type { ResponseOutput, ResponsePieces } from '../../budget/output.ts'
 import { asBuffer } from '../../lib/bytes.ts'
 import type { Caller } from '../../node/facade.ts'
 import { afterBody } from '../commands.ts'
-import type { Registration } from '../connections/streams.ts'
+import type { StreamRegistration } from '../connections/streams.ts'
 import { localUrl } from '../connections/local-url.ts'
-import type { Handler, HttpContext } from '../context.ts'
-import type { Exchange, ExchangeEvents, Guest, Measured } from '../guest.ts'
+import type { RouteHandler, HttpContext } from '../context.ts'
+import type { GatewayExchange, GatewayStreamEvents, ProtocolHandler, RequestMeasurement } from '../guest.ts'
 import { HTTP_LIMITS } from '../limits.ts'
 import { gatewayPathOf } from '../parsing/target.ts'
 
-export function gatewayRoute(context: HttpContext, gateway: Pick<Guest, 'answer'> | undefined): Handler {
+export function gatewayRoute(context: HttpContext, gateway: Pick<ProtocolHandler, 'answer'> | undefined): RouteHandler {
   return (request, reply) => {
     if (gateway === undefined) throw new QuorateError('NOT_FOUND', 'This node does not serve the etcd API.')
     afterBody(context, request, reply, HTTP_LIMITS.gatewayBytesMax, (body) =>
@@ -23,7 +23,7 @@ export function gatewayRoute(context: HttpContext, gateway: Pick<Guest, 'answer'
   }
 }
 
-class HttpExchange implements Exchange {
+class HttpExchange implements GatewayExchange {
   readonly path: string
   readonly headers: IncomingHttpHeaders
   readonly body: string
@@ -34,7 +34,7 @@ class HttpExchange implements Exchange {
   readonly #request: FastifyRequest
   readonly #reply: FastifyReply
   #hasBegun = false
-  #registration: Registration | undefined
+  #registration: StreamRegistration | undefined
 
   constructor(context: HttpContext, request: FastifyRequest, reply: FastifyReply, body: string) {
     const { headers, socket } = request.raw
@@ -43,42 +43,42 @@ class HttpExchange implements Exchange {
     this.body = body
     this.caller = socket
     this.localUrl = localUrl(socket)
-    this.memory = context.edge.memory.of(reply)
+    this.memory = context.responder.memory.of(reply)
     this.#context = context
     this.#request = request
     this.#reply = reply
   }
 
-  get measured(): Measured {
+  get measured(): RequestMeasurement {
     return this.#request.record ?? { isWaiting: false, code: 'OK', course: undefined, answered: () => {} }
   }
 
   answer(status: number, json: string): void {
     this.#registration?.leave()
-    this.#context.edge.jsonText(this.#reply, status, json)
+    this.#context.responder.jsonText(this.#reply, status, json)
   }
 
-  answerInPieces(json: Pieces): void {
-    this.#context.edge.jsonStream(this.#reply, 200, json)
+  respondInChunks(json: ResponsePieces): void {
+    this.#context.responder.jsonStream(this.#reply, 200, json)
   }
 
-  listen({ onGone, onShutdown }: ExchangeEvents): void {
+  listen({ onGone, onShutdown }: GatewayStreamEvents): void {
     this.#registration = this.#context.streams.register(this.#request, { onGone, onDrain: onShutdown })
   }
 
-  begin(): Output {
-    this.#context.edge.beginEvents(this.#reply, 'application/json')
+  begin(): ResponseOutput {
+    this.#context.responder.beginEvents(this.#reply, 'application/json')
     this.#hasBegun = true
     return this.#reply.raw
   }
 
   end(lastLine?: string): void {
     this.#registration?.leave()
-    if (this.#hasBegun) this.#context.edge.end(this.#reply, lastLine)
+    if (this.#hasBegun) this.#context.responder.end(this.#reply, lastLine)
     else this.answer(200, '{}')
   }
 
   abort(error: unknown): void {
-    this.#context.edge.abort(this.caller, error)
+    this.#context.responder.abort(this.caller, error)
   }
 }

@@ -3,8 +3,8 @@ import type { ClientCommand } from '../../api/commands.ts'
 import { ADVANCE_MAX } from '../../api/coordination-operations.ts'
 import { MEMBER_NAME } from '../../api/documents/members.ts'
 import { propose, timeoutOf, unexpected, withJson } from '../commands.ts'
-import type { Handler, HttpContext } from '../context.ts'
-import { onceOf } from '../parsing/once.ts'
+import type { RouteHandler, HttpContext } from '../context.ts'
+import { dedupOf } from '../parsing/once.ts'
 import { parseQuery } from '../parsing/query.ts'
 import { queryOf } from '../parsing/target.ts'
 
@@ -12,15 +12,15 @@ const isListOfNames = (value: unknown): value is string[] =>
   Array.isArray(value) && value.every((name) => typeof name === 'string' && MEMBER_NAME.test(name))
 
 export interface MaintenanceRoutes {
-  readonly transfer: Handler
-  readonly raiseVersion: Handler
-  readonly compact: Handler
-  readonly advanceRevision: Handler
-  readonly digest: Handler
+  readonly transfer: RouteHandler
+  readonly raiseVersion: RouteHandler
+  readonly compact: RouteHandler
+  readonly advanceRevision: RouteHandler
+  readonly digest: RouteHandler
 }
 
 export function maintenanceRoutes(context: HttpContext): MaintenanceRoutes {
-  const { edge } = context
+  const { responder } = context
   return {
     advanceRevision: advanceRevisionRoute(context),
     transfer(request, reply) {
@@ -29,15 +29,15 @@ export function maintenanceRoutes(context: HttpContext): MaintenanceRoutes {
         const to = document.text('to', 64)
         document.close()
         if (to !== undefined && !MEMBER_NAME.test(to)) throw document.error('must be the name of a node', 'to')
-        const node = edge.nodeFor(request)
+        const node = responder.nodeFor(request)
         node.transferLeadership(to).then(
           () =>
-            edge.guarded(request, reply, () => {
-              const headers = edge.head(undefined)
+            responder.guarded(request, reply, () => {
+              const headers = responder.head(undefined)
               headers.push('Cache-Control', 'no-store')
-              edge.finish(reply, 204, headers, undefined)
+              responder.finish(reply, 204, headers, undefined)
             }),
-          (error: unknown) => edge.fail(request, reply, error),
+          (error: unknown) => responder.fail(request, reply, error),
         )
       })
     },
@@ -50,8 +50,10 @@ export function maintenanceRoutes(context: HttpContext): MaintenanceRoutes {
         document.close()
         if (without !== undefined && !isListOfNames(without))
           throw document.error('must be a list of node names', 'without')
-        const raised = edge.nodeFor(request).raiseClusterVersion(to, without ?? [])
-        edge.later(request, reply, raised, (clusterVersion) => edge.json(reply, 200, { clusterVersion }))
+        const raised = responder.nodeFor(request).raiseClusterVersion(to, without ?? [])
+        responder.whenResolved(request, reply, raised, (clusterVersion) =>
+          responder.json(reply, 200, { clusterVersion }),
+        )
       })
     },
 
@@ -61,37 +63,37 @@ export function maintenanceRoutes(context: HttpContext): MaintenanceRoutes {
         const revision = document.integer('revision', 1, Number.MAX_SAFE_INTEGER)
         document.close()
         if (revision === undefined) throw document.error('is missing', 'revision')
-        const command: ClientCommand = { op: 'compact', revision, ...onceOf(request, body) }
-        propose(edge, request, reply, command, timeout, (result, extra) => {
+        const command: ClientCommand = { op: 'compact', revision, ...dedupOf(request, body) }
+        propose(responder, request, reply, command, timeout, (result, extra) => {
           if (result.kind !== 'compacted') throw unexpected(result, command.op)
-          edge.json(reply, 200, { compactRevision: result.revision }, undefined, extra)
+          responder.json(reply, 200, { compactRevision: result.revision }, undefined, extra)
         })
       })
     },
 
     digest(request, reply) {
       parseQuery(queryOf(request.originalUrl), [])
-      const node = edge.nodeFor(request)
-      edge.later(request, reply, node.admit(), () => {
+      const node = responder.nodeFor(request)
+      responder.whenResolved(request, reply, node.admit(), () => {
         const { digest, appliedIndex, revision, version } = node.digest()
-        edge.json(reply, 200, { digest, appliedIndex, revision, version }, revision)
+        responder.json(reply, 200, { digest, appliedIndex, revision, version }, revision)
       })
     },
   }
 }
 
-function advanceRevisionRoute(context: HttpContext): Handler {
-  const { edge } = context
+function advanceRevisionRoute(context: HttpContext): RouteHandler {
+  const { responder } = context
   return (request, reply) => {
     const timeout = timeoutOf(request.originalUrl)
     withJson(context, request, reply, { isRepeatable: true }, (document, body) => {
       const revision = document.integer('revision', 1, ADVANCE_MAX)
       document.close()
       if (revision === undefined) throw document.error('is missing', 'revision')
-      const command: ClientCommand = { op: 'advance-revision', revision, ...onceOf(request, body) }
-      propose(edge, request, reply, command, timeout, (result, extra) => {
+      const command: ClientCommand = { op: 'advance-revision', revision, ...dedupOf(request, body) }
+      propose(responder, request, reply, command, timeout, (result, extra) => {
         if (result.kind !== 'advanced') throw unexpected(result, command.op)
-        edge.json(reply, 200, { revision: result.revision }, result.revision, extra)
+        responder.json(reply, 200, { revision: result.revision }, result.revision, extra)
       })
     })
   }

@@ -1,23 +1,23 @@
 // Routes for membership changes. The leader validates each change, and retrying a request has no further effect.
 import { QuorateError } from '../../api/errors.ts'
 import { MEMBER_NAME } from '../../api/documents/members.ts'
-import type { MemberOrder } from '../../api/documents/members.ts'
+import type { MemberRequest } from '../../api/documents/members.ts'
 import { withJson } from '../commands.ts'
-import type { Handler, HttpContext } from '../context.ts'
-import type { JsonObject } from '../parsing/json-object.ts'
+import type { RouteHandler, HttpContext } from '../context.ts'
+import type { JsonObjectReader } from '../parsing/json-object.ts'
 import { parseQuery, timeoutMs } from '../parsing/query.ts'
 import type { QueryParameters } from '../parsing/query.ts'
 import { membersIn, queryOf } from '../parsing/target.ts'
 
 export interface MemberRoutes {
-  readonly remove: Handler
+  readonly remove: RouteHandler
   /** Like `remove`, but takes the names from the query. */
-  readonly removeNamed: Handler
-  readonly promote: Handler
-  readonly demote: Handler
-  readonly replace: Handler
-  readonly distrust: Handler
-  readonly cancel: Handler
+  readonly removeNamed: RouteHandler
+  readonly promote: RouteHandler
+  readonly demote: RouteHandler
+  readonly replace: RouteHandler
+  readonly distrust: RouteHandler
+  readonly cancel: RouteHandler
 }
 
 export function memberRoutes(context: HttpContext): MemberRoutes {
@@ -74,20 +74,21 @@ function nameIn(text: string): string {
 function route(
   context: HttpContext,
   parameters: readonly string[],
-  read: (target: string, parameters: QueryParameters) => (body: JsonObject) => MemberOrder,
-): Handler {
-  const { edge } = context
+  read: (target: string, parameters: QueryParameters) => (body: JsonObjectReader) => MemberRequest,
+): RouteHandler {
+  const { responder } = context
   return (request, reply) => {
     const given = parseQuery(queryOf(request.originalUrl), [...parameters, 'timeout'])
     const timeout = timeoutMs(given)
-    const orderIn = read(request.originalUrl, given)
+    const parseChange = read(request.originalUrl, given)
     withJson(context, request, reply, {}, (body) => {
-      const order = orderIn(body)
+      const change = parseChange(body)
       body.close()
-      const node = edge.nodeFor(request)
-      node.changeMembers(order, timeout).then(
-        ({ voters, tolerance }) => edge.guarded(request, reply, () => edge.json(reply, 200, { voters, tolerance })),
-        (error: unknown) => edge.fail(request, reply, error),
+      const node = responder.nodeFor(request)
+      node.changeMembers(change, timeout).then(
+        ({ voters, tolerance }) =>
+          responder.guarded(request, reply, () => responder.json(reply, 200, { voters, tolerance })),
+        (error: unknown) => responder.fail(request, reply, error),
       )
     })
   }

@@ -1,7 +1,7 @@
 // GET /metrics: metrics in the Prometheus text format.
 import { QuorateError } from '../../api/errors.ts'
-import type { Handler } from '../context.ts'
-import type { Edge } from '../answers/edge.ts'
+import type { RouteHandler } from '../context.ts'
+import type { Responder } from '../answers/edge.ts'
 import { parseQuery } from '../parsing/query.ts'
 import type { RequestMeter } from '../answers/request-meter.ts'
 import { queryOf } from '../parsing/target.ts'
@@ -14,19 +14,19 @@ export interface MetricsText {
 /** Renders the metrics. `meter` provides the HTTP server's counters. */
 export type MetricsSource = (meter: RequestMeter) => Promise<MetricsText>
 
-export function metricsRoute(edge: Edge, page: (() => Promise<MetricsText>) | undefined): Handler {
+export function metricsRoute(responder: Responder, scrape: (() => Promise<MetricsText>) | undefined): RouteHandler {
   return (request, reply) => {
     parseQuery(queryOf(request.originalUrl), [])
-    if (page === undefined) throw new QuorateError('NOT_FOUND', 'This node does not serve metrics.')
+    if (scrape === undefined) throw new QuorateError('NOT_FOUND', 'This node does not serve metrics.')
     // The first scrape loads a library, which should not be reported as a slow request.
     if (request.record !== undefined) request.record.isWaiting = true
-    const answer = ({ contentType, text }: MetricsText): void =>
-      edge.guarded(request, reply, () => {
-        const headers = edge.head(undefined)
+    const respond = ({ contentType, text }: MetricsText): void =>
+      responder.guarded(request, reply, () => {
+        const headers = responder.head(undefined)
         headers.push('Content-Type', contentType, 'Cache-Control', 'no-store')
-        edge.finish(reply, 200, headers, Buffer.from(text))
+        responder.finish(reply, 200, headers, Buffer.from(text))
       })
-    const admitted = edge.nodeFor(request).admit('metrics')
-    admitted.then(page).then(answer, (error: unknown) => edge.fail(request, reply, error))
+    const admitted = responder.nodeFor(request).admit('metrics')
+    admitted.then(scrape).then(respond, (error: unknown) => responder.fail(request, reply, error))
   }
 }

@@ -2,12 +2,12 @@
 // links.
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { BackupStatus, HealthReport } from '../../api/documents/status.ts'
-import type { Handler } from '../context.ts'
-import type { Edge } from '../answers/edge.ts'
+import type { RouteHandler } from '../context.ts'
+import type { Responder } from '../answers/edge.ts'
 import { flag, parseQuery } from '../parsing/query.ts'
 import { queryOf } from '../parsing/target.ts'
 
-export interface Versions {
+export interface ServerVersions {
   /** The Quorate release, such as 0.1.0. */
   readonly release: string
   /** The Node.js version, such as v20.19.0. */
@@ -16,15 +16,15 @@ export interface Versions {
   readonly etcd?: string
 }
 
-export interface Pages {
-  readonly root: Handler
-  readonly version: Handler
-  readonly openApi: Handler
-  readonly livez: Handler
-  readonly readyz: Handler
-  readonly health: Handler
-  readonly status: Handler
-  readonly cluster: Handler
+export interface StatusRoutes {
+  readonly root: RouteHandler
+  readonly version: RouteHandler
+  readonly openApi: RouteHandler
+  readonly livez: RouteHandler
+  readonly readyz: RouteHandler
+  readonly health: RouteHandler
+  readonly status: RouteHandler
+  readonly cluster: RouteHandler
 }
 
 const LINKS = {
@@ -36,52 +36,56 @@ const LINKS = {
   version: '/version',
 }
 
-export function pages(
-  edge: Edge,
-  versions: Versions,
+export function statusRoutes(
+  responder: Responder,
+  versions: ServerVersions,
   backupStatus: (() => BackupStatus | undefined) | undefined,
-): Pages {
+): StatusRoutes {
   let description: Promise<string> | undefined
   return {
-    root: plain((_, reply) => edge.json(reply, 200, { name: 'quorate', version: versions.release, links: LINKS })),
-    version: plain((_, reply) => {
-      const { name, clusterId, life } = edge.node.identity()
+    root: withoutParameters((_, reply) =>
+      responder.json(reply, 200, { name: 'quorate', version: versions.release, links: LINKS }),
+    ),
+    version: withoutParameters((_, reply) => {
+      const { name, clusterId, life } = responder.node.identity()
       const { release, node, etcd } = versions
       // etcd clients read these fields to detect the available features.
       const asEtcd = etcd === undefined ? {} : { etcdserver: etcd, etcdcluster: etcd }
-      edge.json(reply, 200, { version: release, node, api: 1, name, clusterId, life, ...asEtcd })
+      responder.json(reply, 200, { version: release, node, api: 1, name, clusterId, life, ...asEtcd })
     }),
-    openApi: plain((request, reply) => {
+    openApi: withoutParameters((request, reply) => {
       // Loaded on first use, because the schemas pull in hundreds of modules that would slow down startup.
       description ??= import('../openapi/openapi.ts').then(({ openApiText }) => openApiText(versions.release))
       description.then(
-        (text) => edge.guarded(request, reply, () => edge.jsonText(reply, 200, text)),
-        (error: unknown) => edge.fail(request, reply, error),
+        (text) => responder.guarded(request, reply, () => responder.jsonText(reply, 200, text)),
+        (error: unknown) => responder.fail(request, reply, error),
       )
     }),
-    livez: (request, reply) => answerHealth(edge, request, reply, edge.node.liveness()),
+    livez: (request, reply) => sendHealth(responder, request, reply, responder.node.liveness()),
     readyz: (request, reply) => {
-      const report = edge.node.readiness()
-      const checks = { ...report.checks, http: edge.isDraining ? 'shutting down' : 'ok' }
-      answerHealth(edge, request, reply, { ok: report.ok && !edge.isDraining, checks })
+      const report = responder.node.readiness()
+      const checks = { ...report.checks, http: responder.isDraining ? 'shutting down' : 'ok' }
+      sendHealth(responder, request, reply, { ok: report.ok && !responder.isDraining, checks })
     },
-    health: (request, reply) => answerEtcdHealth(edge, request, reply),
-    status: plain((request, reply) => {
-      const node = edge.nodeFor(request)
-      edge.later(request, reply, node.admit(), () => {
+    health: (request, reply) => sendEtcdHealth(responder, request, reply),
+    status: withoutParameters((request, reply) => {
+      const node = responder.nodeFor(request)
+      responder.whenResolved(request, reply, node.admit(), () => {
         const status = node.status()
         const backup = backupStatus?.()
-        edge.json(reply, 200, backup === undefined ? status : { ...status, backup }, status.revision)
+        responder.json(reply, 200, backup === undefined ? status : { ...status, backup }, status.revision)
       })
     }),
-    cluster: plain((request, reply) => {
-      edge.later(request, reply, edge.nodeFor(request).cluster(), (cluster) => edge.json(reply, 200, cluster))
+    cluster: withoutParameters((request, reply) => {
+      responder.whenResolved(request, reply, responder.nodeFor(request).cluster(), (cluster) =>
+        responder.json(reply, 200, cluster),
+      )
     }),
   }
 }
 
 /** Wraps a handler so that it rejects all query parameters. */
-function plain(handler: Handler): Handler {
+function withoutParameters(handler: RouteHandler): RouteHandler {
   return (request, reply) => {
     parseQuery(queryOf(request.originalUrl), [])
     handler(request, reply)
@@ -92,23 +96,23 @@ function plain(handler: Handler): Handler {
  * As in etcd, `serializable=true` does not require a leader, `exclude=NOSPACE` ignores a full disk, and other
  * parameters are ignored.
  */
-function answerEtcdHealth(edge: Edge, request: FastifyRequest, reply: FastifyReply): void {
+function sendEtcdHealth(responder: Responder, request: FastifyRequest, reply: FastifyReply): void {
   const query = new URLSearchParams(queryOf(request.originalUrl))
-  const { ok, checks } = edge.node.readiness()
+  const { ok, checks } = responder.node.readiness()
   const failed = Object.keys(checks).filter((name) => checks[name] !== 'ok')
-  const excused = query.getAll('exclude').includes('NOSPACE') ? ['disk'] : []
+  const excluded = query.getAll('exclude').includes('NOSPACE') ? ['disk'] : []
   const isServing =
     query.get('serializable') === 'true'
-      ? edge.node.liveness().ok && (!failed.includes('disk') || excused.includes('disk'))
-      : ok || (failed.length > 0 && failed.every((name) => excused.includes(name)))
-  const isHealthy = isServing && !edge.isDraining
-  edge.json(reply, isHealthy ? 200 : 503, { health: String(isHealthy) })
+      ? responder.node.liveness().ok && (!failed.includes('disk') || excluded.includes('disk'))
+      : ok || (failed.length > 0 && failed.every((name) => excluded.includes(name)))
+  const isHealthy = isServing && !responder.isDraining
+  responder.json(reply, isHealthy ? 200 : 503, { health: String(isHealthy) })
 }
 
 /** Reports the failed checks, or all checks if `verbose` is set. */
-function answerHealth(edge: Edge, request: FastifyRequest, reply: FastifyReply, report: HealthReport): void {
+function sendHealth(responder: Responder, request: FastifyRequest, reply: FastifyReply, report: HealthReport): void {
   const isVerbose = flag(parseQuery(queryOf(request.originalUrl), ['verbose']), 'verbose')
   const checks = Object.entries(report.checks).filter(([, state]) => isVerbose || state !== 'ok')
   const document = { ok: report.ok, checks: Object.fromEntries(checks) }
-  edge.json(reply, report.ok ? 200 : 503, document, undefined, report.ok ? [] : ['Retry-After', '1'])
+  responder.json(reply, report.ok ? 200 : 503, document, undefined, report.ok ? [] : ['Retry-After', '1'])
 }

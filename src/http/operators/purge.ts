@@ -2,15 +2,15 @@
 import type { ClientCommand } from '../../api/commands.ts'
 import { QuorateError } from '../../api/errors.ts'
 import { propose, timeoutOf, unexpected, withJson } from '../commands.ts'
-import type { Handler, HttpContext } from '../context.ts'
-import { onceOf } from '../parsing/once.ts'
+import type { RouteHandler, HttpContext } from '../context.ts'
+import { dedupOf } from '../parsing/once.ts'
 
-export function purgeRoutes(context: HttpContext): { readonly get: Handler; readonly post: Handler } {
-  const { edge } = context
+export function purgeRoutes(context: HttpContext): { readonly get: RouteHandler; readonly post: RouteHandler } {
+  const { responder } = context
   return {
     get(request, reply) {
-      const status = edge.nodeFor(request).purgeStatus({ timeoutMs: timeoutOf(request.originalUrl), waits: false })
-      edge.later(request, reply, status, (found) => edge.json(reply, 200, found))
+      const status = responder.nodeFor(request).purgeStatus({ timeoutMs: timeoutOf(request.originalUrl), waits: false })
+      responder.whenResolved(request, reply, status, (found) => responder.json(reply, 200, found))
     },
 
     post(request, reply) {
@@ -20,14 +20,14 @@ export function purgeRoutes(context: HttpContext): { readonly get: Handler; read
         document.close()
         if (purgedKey === undefined || purgedKey === '')
           throw new QuorateError('KEY_REQUIRED', 'Specify the key to purge in the field "key" or "key64".')
-        const command: ClientCommand = { op: 'purge', purgedKey, ...onceOf(request, body) }
-        propose(edge, request, reply, command, timeoutMs, (result, extra) => {
+        const command: ClientCommand = { op: 'purge', purgedKey, ...dedupOf(request, body) }
+        propose(responder, request, reply, command, timeoutMs, (result, extra) => {
           if (result.kind !== 'purged') throw unexpected(result, command.op)
           const { revision, currentRevision } = result
-          const status = edge.nodeFor(request).purgeStatus({ timeoutMs, waits: true }).catch(progressUnknown)
-          edge.later(request, reply, status, (found) => {
+          const status = responder.nodeFor(request).purgeStatus({ timeoutMs, waits: true }).catch(progressUnknown)
+          responder.whenResolved(request, reply, status, (found) => {
             const response = { revision, currentRevision: currentRevision === 0 ? null : currentRevision, ...found }
-            edge.json(reply, found.complete ? 200 : 202, response, revision, extra)
+            responder.json(reply, found.complete ? 200 : 202, response, revision, extra)
           })
         })
       })

@@ -3,12 +3,12 @@
 import { QuorateError } from '../../api/errors.ts'
 import { asBuffer } from '../../lib/bytes.ts'
 import { preferredType } from '../parsing/accept.ts'
-import type { Handler } from '../context.ts'
-import type { Edge, FlatHeaders, ResponseLike, RequestLike } from '../answers/edge.ts'
+import type { RouteHandler } from '../context.ts'
+import type { Responder, FlatHeaders, ResponseLike, RequestLike } from '../answers/edge.ts'
 import { parseQuery } from '../parsing/query.ts'
-import { pageFileOf, queryOf } from '../parsing/target.ts'
+import { uiFileOf, queryOf } from '../parsing/target.ts'
 
-export interface PageFile {
+export interface UiFile {
   readonly type: string
   readonly bytes: Uint8Array
   /** The gzip-compressed content, if available. */
@@ -20,39 +20,39 @@ export interface PageFile {
 }
 
 /** Looks up a file of the web UI by name. Resolves with undefined if there is no such file. */
-export type FindPageFile = (name: string) => Promise<PageFile | undefined>
+export type FindUiFile = (name: string) => Promise<UiFile | undefined>
 
 const INDEX = 'index.html'
 
-const UNTIL_CHANGED = 'no-cache'
+const REVALIDATE = 'no-cache'
 /** One year, the longest that caches keep a file. */
-const FOR_EVER = 'public, max-age=31536000, immutable'
+const IMMUTABLE = 'public, max-age=31536000, immutable'
 
 /**
  * GET /ui/<name>. If the URL contains the file's current version, the browser may cache it indefinitely. A different
  * version means that the page came from a node that runs another release behind the same address. This node's file is
  * still returned, but must not be cached under that URL.
  */
-export const pageFile =
-  (edge: Edge, find: FindPageFile): Handler =>
+export const uiFileRoute =
+  (responder: Responder, find: FindUiFile): RouteHandler =>
   (request, reply) => {
     const target = request.originalUrl
     const version = parseQuery(queryOf(target), ['v']).get('v')
-    find(pageFileOf(target)).then(
+    find(uiFileOf(target)).then(
       (file) =>
-        edge.guarded(request, reply, () => {
+        responder.guarded(request, reply, () => {
           if (file === undefined) throw new QuorateError('NOT_FOUND', 'The web UI has no such file.')
-          sendFile(edge, request, reply, file, version === file.version ? FOR_EVER : UNTIL_CHANGED)
+          sendFile(responder, request, reply, file, version === file.version ? IMMUTABLE : REVALIDATE)
         }),
-      (error: unknown) => edge.fail(request, reply, error),
+      (error: unknown) => responder.fail(request, reply, error),
     )
   }
 
 /**
  * Serves the index page to browsers, which list text/html in `Accept`, and delegates all other requests to `otherwise`.
  */
-export const pageOr =
-  (edge: Edge, find: FindPageFile, otherwise: Handler): Handler =>
+export const uiIndexOr =
+  (responder: Responder, find: FindUiFile, otherwise: RouteHandler): RouteHandler =>
   (request, reply) => {
     if (preferredType(request.raw.headers.accept, ['text/html', 'application/json']) !== 'text/html') {
       otherwise(request, reply)
@@ -60,16 +60,23 @@ export const pageOr =
     }
     find(INDEX).then(
       (file) =>
-        edge.guarded(request, reply, () => {
+        responder.guarded(request, reply, () => {
           if (file === undefined) otherwise(request, reply)
-          else sendFile(edge, request, reply, below(request.raw.headers['x-forwarded-prefix'], file), UNTIL_CHANGED)
+          else
+            sendFile(
+              responder,
+              request,
+              reply,
+              withPathPrefix(request.raw.headers['x-forwarded-prefix'], file),
+              REVALIDATE,
+            )
         }),
-      (error: unknown) => edge.fail(request, reply, error),
+      (error: unknown) => responder.fail(request, reply, error),
     )
   }
 
 /** Rewrites the index page for a reverse proxy that serves this node under `path` (X-Forwarded-Prefix). */
-function below(path: string | string[] | undefined, file: PageFile): PageFile {
+function withPathPrefix(path: string | string[] | undefined, file: UiFile): UiFile {
   if (typeof path !== 'string' || !/^(?:\/[\w.~-]+)+\/?$/.test(path)) return file
   const html = asBuffer(file.bytes)
     .toString('utf8')
@@ -78,14 +85,20 @@ function below(path: string | string[] | undefined, file: PageFile): PageFile {
   return { ...file, bytes, gzip: undefined }
 }
 
-function sendFile(edge: Edge, request: RequestLike, reply: ResponseLike, file: PageFile, caching: string): void {
+function sendFile(
+  responder: Responder,
+  request: RequestLike,
+  reply: ResponseLike,
+  file: UiFile,
+  caching: string,
+): void {
   const { 'accept-encoding': encodings, 'if-none-match': known } = request.raw.headers
-  const headers: FlatHeaders = edge.head(undefined)
+  const headers: FlatHeaders = responder.head(undefined)
   // The ETag is weak because both encodings share it.
   const tag = `"${file.version}"`
   headers.push('ETag', `W/${tag}`, 'Cache-Control', caching, 'Vary', 'Accept, Accept-Encoding')
   if (known?.includes(tag) === true) {
-    edge.finish(reply, 304, headers, undefined)
+    responder.finish(reply, 304, headers, undefined)
     return
   }
   headers.push('Content-Type', file.type, 'X-Content-Type-Options', 'nosniff')
@@ -93,5 +106,5 @@ function sendFile(edge: Edge, request: RequestLike, reply: ResponseLike, file: P
   const { bytes, gzip } = file
   const isZipped = gzip !== undefined && /\bgzip\b(?!\s*;\s*q=0(?:\.0*)?(?:,|$))/.test(encodings ?? '')
   if (isZipped) headers.push('Content-Encoding', 'gzip')
-  edge.finish(reply, 200, headers, isZipped ? gzip : bytes)
+  responder.finish(reply, 200, headers, isZipped ? gzip : bytes)
 }

@@ -145,7 +145,7 @@ export const wrongMediaType = (expected: string, type = ''): QuorateError =>
  * Rejects compressed bodies, which the server does not decode. An empty header, or one that lists only `identity`, is
  * accepted.
  */
-export function refuseEncoding(header: string | undefined): void {
+export function rejectEncoding(header: string | undefined): void {
   if (header === undefined || /^(?:identity|[\s,])*$/i.test(header)) return
   throw new QuorateError(
     'UNSUPPORTED_MEDIA_TYPE',

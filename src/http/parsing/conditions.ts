@@ -27,7 +27,7 @@ const REVISION_TAG = /^(?:W\/)?"([1-9]\d{0,14})(?:(?:--?|;)[a-z]+)?"$/
 const TAG_LIST = /^[ \t,]*(?:(?:W\/)?"[\x21\x23-\x7e\x80-\xff]*"[ \t]*(?:,[ \t,]*|$))*$/
 const ANY = /^[ \t]*\*[ \t]*$/
 
-const refuse = (detail: string): QuorateError => new QuorateError('BAD_REQUEST', detail)
+const invalid = (detail: string): QuorateError => new QuorateError('BAD_REQUEST', detail)
 
 export const entityTag = (revision: number): string => `"${revision}"`
 
@@ -37,11 +37,11 @@ export function writeCondition(headers: ConditionHeaders, cas: number | undefine
   const noneMatch = headers['if-none-match']
   if (match === undefined && noneMatch === undefined && cas === undefined) return NO_CONDITION
   if (Number(match !== undefined) + Number(noneMatch !== undefined) + Number(cas !== undefined) > 1)
-    throw refuse('A write can have only one condition: If-Match, If-None-Match or the parameter cas.')
+    throw invalid('A write can have only one condition: If-Match, If-None-Match or the parameter cas.')
   if (cas !== undefined) return cas === 0 ? ABSENT : { kind: 'revision', revision: cas }
   if (noneMatch !== undefined) {
     if (!ANY.test(noneMatch))
-      throw refuse('On a write, If-None-Match must be *, which means that the key must not exist.')
+      throw invalid('On a write, If-None-Match must be *, which means that the key must not exist.')
     return ABSENT
   }
   return matchCondition(match ?? '')
@@ -50,7 +50,7 @@ export function writeCondition(headers: ConditionHeaders, cas: number | undefine
 function matchCondition(match: string): Condition | AnyRevision {
   if (ANY.test(match)) return { kind: 'exists' }
   const tags = tagsOf('If-Match', match)
-  if (tags.length === 0) throw refuse('If-Match is empty: specify * or the entity tag that the key must have.')
+  if (tags.length === 0) throw invalid('If-Match is empty: specify * or the entity tag that the key must have.')
   const revisions = new Set(tags.flatMap((tag) => revisionOf(tag) ?? []))
   const [revision] = revisions
   if (revision === undefined) return { kind: 'never' }
@@ -84,6 +84,6 @@ function revisionOf(tag: string): number | undefined {
 
 function tagsOf(header: string, text: string): readonly string[] {
   if (!TAG_LIST.test(text))
-    throw refuse(`${header} must be * or entity tags in double quotes, such as "17", separated by commas.`)
+    throw invalid(`${header} must be * or entity tags in double quotes, such as "17", separated by commas.`)
   return text.match(/(?:W\/)?"[^"]*"/g) ?? []
 }

@@ -2,7 +2,7 @@
 // the log, or another node's core dump.
 import { createHash, randomBytes } from 'node:crypto'
 import type { IncomingHttpHeaders } from 'node:http'
-import type { Credentials } from '../../node/facade.ts'
+import type { TokenCredentials } from '../../node/facade.ts'
 
 const BEARER = /^bearer[ ]+(\S+)[ ]*$/i
 const ID_DIGITS = 16
@@ -11,10 +11,10 @@ const ID_DIGITS = 16
 const CACHED_MAX = 1_000
 
 export class CredentialReader {
-  readonly #known = new Map<string, Credentials | undefined>()
+  readonly #known = new Map<string, TokenCredentials | undefined>()
 
   /** Returns undefined if the request has no bearer token. */
-  of({ authorization }: IncomingHttpHeaders): Credentials | undefined {
+  of({ authorization }: IncomingHttpHeaders): TokenCredentials | undefined {
     if (authorization === undefined) return undefined
     if (this.#known.has(authorization)) return this.#known.get(authorization)
     const token = BEARER.exec(authorization)?.[1]
@@ -26,7 +26,7 @@ export class CredentialReader {
 }
 
 /** Hashes a token. A prefix of the hash serves as the token's id, for listing and revoking it. */
-export function credentialsOf(token: string): Credentials {
+export function credentialsOf(token: string): TokenCredentials {
   const hash = createHash('sha256').update(token).digest('hex')
   return { tokenId: hash.slice(0, ID_DIGITS), hash }
 }

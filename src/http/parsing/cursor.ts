@@ -16,7 +16,7 @@ export interface ListingParameters {
   readonly revision: number | undefined
 }
 
-export interface Cursor {
+export interface ListingCursor {
   readonly revision: number
   readonly rest: KeyRange
 }
@@ -33,7 +33,7 @@ export const invalidCursor = (): QuorateError =>
  * Layout: version, revision, a flag for whether the range is bounded, the length and bytes of both bounds, and the
  * hash.
  */
-export function encodeCursor({ revision, rest }: Cursor, parameters: ListingParameters): string {
+export function encodeCursor({ revision, rest }: ListingCursor, parameters: ListingParameters): string {
   const writer = new ByteWriter()
     .uint8(VERSION)
     .varint(revision)
@@ -43,7 +43,7 @@ export function encodeCursor({ revision, rest }: Cursor, parameters: ListingPara
   return writer.int32(hi).int32(lo).finish().toString('base64url')
 }
 
-export function decodeCursor(text: string, parameters: ListingParameters): Cursor {
+export function decodeCursor(text: string, parameters: ListingParameters): ListingCursor {
   const bytes = fromBase64url(text)
   if (bytes === undefined) throw invalidCursor()
   const { cursor, hi, lo } = read(bytes)
@@ -60,7 +60,7 @@ export function decodeCursor(text: string, parameters: ListingParameters): Curso
   return cursor
 }
 
-function read(bytes: Buffer): { cursor: Cursor; hi: number; lo: number } {
+function read(bytes: Buffer): { cursor: ListingCursor; hi: number; lo: number } {
   try {
     const reader = new ByteReader(bytes)
     const version = reader.uint8()

@@ -9,7 +9,7 @@ import { durationOf } from './query.ts'
 /** An unpaired surrogate, which is valid in JSON but cannot be encoded as UTF-8. */
 const LONE_SURROGATE = /\p{Surrogate}/u
 
-export class JsonObject {
+export class JsonObjectReader {
   readonly path: string
   readonly #members: Readonly<Record<string, unknown>>
   readonly #known = new Set<string>()
@@ -105,15 +105,15 @@ export class JsonObject {
     return bytes === undefined ? undefined : keyFromBytes(bytes)
   }
 
-  object(name: string): JsonObject | undefined {
+  object(name: string): JsonObjectReader | undefined {
     const value = this.value(name)
-    return value === undefined ? undefined : new JsonObject(value, this.pathOf(name))
+    return value === undefined ? undefined : new JsonObjectReader(value, this.pathOf(name))
   }
 
   /** Returns an array of objects. A missing field is treated as an empty array. */
-  objects(name: string): JsonObject[] {
+  objects(name: string): JsonObjectReader[] {
     const value = this.value(name) ?? []
     if (!Array.isArray(value)) throw this.error('must be a list', name)
-    return value.map((item, at) => new JsonObject(item, `${this.pathOf(name)}[${at}]`))
+    return value.map((item, at) => new JsonObjectReader(item, `${this.pathOf(name)}[${at}]`))
   }
 }

@@ -3,13 +3,13 @@
 // mark is skipped, because some editors write one.
 import { QuorateError } from '../../api/errors.ts'
 import { countMembers, scanJson } from '../../lib/json-members.ts'
-import { refuseEncoding, wrongMediaType } from './body.ts'
+import { rejectEncoding, wrongMediaType } from './body.ts'
 import { HTTP_LIMITS } from '../limits.ts'
 
 /** This decoder strips a byte-order mark. */
 const utf8 = new TextDecoder('utf-8', { fatal: true })
 
-const refuse = (detail: string): QuorateError => new QuorateError('BAD_REQUEST', detail)
+const invalid = (detail: string): QuorateError => new QuorateError('BAD_REQUEST', detail)
 
 /**
  * Accepts JSON and the types that clients send by default: no type, curl's form type, and `text/plain;charset=UTF-8`
@@ -24,7 +24,7 @@ export function checkJsonType(headers: {
 }): void {
   const type = headers['content-type']
   if (type !== undefined && !JSON_TYPES.test(type)) throw wrongMediaType('application/json', type)
-  refuseEncoding(headers['content-encoding'])
+  rejectEncoding(headers['content-encoding'])
 }
 
 /** An empty body is treated as an empty object. */
@@ -34,18 +34,18 @@ export function parseJson(body: Uint8Array): unknown {
   try {
     text = utf8.decode(body)
   } catch {
-    throw refuse(isUtf16(body) ? UTF_16 : 'The body is not valid UTF-8.')
+    throw invalid(isUtf16(body) ? UTF_16 : 'The body is not valid UTF-8.')
   }
   const { members, depth } = scanJson(text)
   if (depth > HTTP_LIMITS.jsonDepthMax)
-    throw refuse(`The body is nested more than ${HTTP_LIMITS.jsonDepthMax} levels deep.`)
+    throw invalid(`The body is nested more than ${HTTP_LIMITS.jsonDepthMax} levels deep.`)
   let document: unknown
   try {
     document = JSON.parse(text)
   } catch (error) {
-    throw refuse(isUtf16(body) ? UTF_16 : `The body is not valid JSON: ${reasonOf(error)}.`)
+    throw invalid(isUtf16(body) ? UTF_16 : `The body is not valid JSON: ${reasonOf(error)}.`)
   }
-  if (countMembers(document) !== members) throw refuse('An object in the body has a duplicate field.')
+  if (countMembers(document) !== members) throw invalid('An object in the body has a duplicate field.')
   return document
 }
 

@@ -1,7 +1,7 @@
 // Parses the Idempotency-Key header, which lets the store deduplicate a retried write. A fingerprint of the request is
 // stored with the key, so that reusing the key for a different request is rejected.
 import type { FastifyRequest } from 'fastify'
-import type { Once } from '../../api/commands.ts'
+import type { DedupId } from '../../api/commands.ts'
 import { QuorateError } from '../../api/errors.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { EMPTY_BYTES } from '../../lib/bytes.ts'
@@ -31,17 +31,17 @@ export function checkIdempotencyKey(headers: RequestHeaders): void {
  * Rejects the header on routes that do not support it. Ignoring it would make retries unsafe without the client
  * knowing.
  */
-export function refuseIdempotencyKey(headers: RequestHeaders): void {
+export function rejectIdempotencyKey(headers: RequestHeaders): void {
   if (keyIn(headers) !== undefined)
     throw new QuorateError('BAD_REQUEST', 'This request does not support Idempotency-Key; remove it.')
 }
 
 /** Returns the deduplication field to spread into the command, or an empty object if the header is absent. */
-export function onceOf(
+export function dedupOf(
   request: FastifyRequest,
   body: Uint8Array = EMPTY_BYTES,
   contentType = '',
-): { readonly once?: Once } {
+): { readonly dedup?: DedupId } {
   const { headers } = request.raw
   const key = keyIn(headers)
   if (key === undefined) return {}
@@ -52,5 +52,5 @@ export function onceOf(
     .latin1(headers['if-none-match'] ?? '')
     .latin1(contentType)
     .bytes(body)
-  return { once: { kind: 'key', key, fingerprint: hashToHex(hasher.finish()) } }
+  return { dedup: { kind: 'key', key, fingerprint: hashToHex(hasher.finish()) } }
 }

@@ -11,7 +11,7 @@ export type QueryParameters = ReadonlyMap<string, string | null>
 
 const NO_PARAMETERS: QueryParameters = new Map()
 
-const refuse = (detail: string): QuorateError => new QuorateError('BAD_PARAMETER', detail)
+const invalid = (detail: string): QuorateError => new QuorateError('BAD_PARAMETER', detail)
 
 /** Throws BAD_PARAMETER for a parameter that is not in `known`. */
 export function parseQuery(query: string | undefined, known: readonly string[]): QueryParameters {
@@ -24,9 +24,9 @@ export function parseQuery(query: string | undefined, known: readonly string[]):
     if (!known.includes(name)) {
       const choices =
         known.length === 0 ? 'this request accepts no parameters' : `allowed parameters: ${known.join(', ')}`
-      throw refuse(`Unknown parameter ${JSON.stringify(name.slice(0, 64))}; ${choices}.`)
+      throw invalid(`Unknown parameter ${JSON.stringify(name.slice(0, 64))}; ${choices}.`)
     }
-    if (parameters.has(name)) throw refuse(`The parameter ${name} is specified more than once.`)
+    if (parameters.has(name)) throw invalid(`The parameter ${name} is specified more than once.`)
     parameters.set(name, equals === -1 ? null : decode(part.slice(equals + 1)))
   }
   return parameters
@@ -36,7 +36,7 @@ function decode(text: string): string {
   try {
     return decodeURIComponent(text.replaceAll('+', ' '))
   } catch {
-    throw refuse(
+    throw invalid(
       'The query is malformed: two hexadecimal digits must follow each %, and the result must be UTF-8. Send other bytes as base64url, as in prefix64=.',
     )
   }
@@ -47,7 +47,7 @@ export function flag(parameters: QueryParameters, name: string): boolean {
   const text = parameters.get(name)
   if (text === undefined || text === 'false') return false
   if (text === null || text === 'true') return true
-  throw refuse(`The parameter ${name} is a flag: write ${name}, ${name}=true or ${name}=false.`)
+  throw invalid(`The parameter ${name} is a flag: write ${name}, ${name}=true or ${name}=false.`)
 }
 
 /** Accepts at most 15 decimal digits, because numbers above 2^53 lose precision. */
@@ -55,7 +55,7 @@ export function integer(parameters: QueryParameters, name: string): number | und
   const text = parameters.get(name)
   if (text === undefined) return undefined
   if (text === null || !/^\d{1,15}$/.test(text))
-    throw refuse(`The parameter ${name} must be an integer of 1 to 15 decimal digits.`)
+    throw invalid(`The parameter ${name} must be an integer of 1 to 15 decimal digits.`)
   return Number(text)
 }
 
@@ -67,7 +67,7 @@ export function duration(parameters: QueryParameters, name: string): number | un
   if (text === undefined) return undefined
   const durationMs = durationOf(text ?? '')
   if (durationMs === undefined)
-    throw refuse(`The parameter ${name} must be a duration such as 500ms, 2s or 1m, or a whole number of seconds.`)
+    throw invalid(`The parameter ${name} must be a duration such as 500ms, 2s or 1m, or a whole number of seconds.`)
   return durationMs
 }
 
@@ -83,7 +83,7 @@ export function durationOf(text: string): number | undefined {
 export function timeToLive(parameters: QueryParameters): number | undefined {
   const ttlMs = duration(parameters, 'ttl')
   if (ttlMs !== undefined && (ttlMs < 1 || ttlMs > WIRE_LIMITS.ttlMsMax))
-    throw refuse(`The parameter ttl must be from 1ms to ${WIRE_LIMITS.ttlMsMax / UNIT_MS['d']!}d.`)
+    throw invalid(`The parameter ttl must be from 1ms to ${WIRE_LIMITS.ttlMsMax / UNIT_MS['d']!}d.`)
   return ttlMs
 }
 
@@ -91,7 +91,7 @@ export function timeToLive(parameters: QueryParameters): number | undefined {
 export function limitOf(parameters: QueryParameters, whenAbsent: number): number {
   const limit = integer(parameters, 'limit') ?? whenAbsent
   if (limit < 1 || limit > WIRE_LIMITS.pageEntriesMax)
-    throw refuse(`The parameter limit must be from 1 to ${WIRE_LIMITS.pageEntriesMax}.`)
+    throw invalid(`The parameter limit must be from 1 to ${WIRE_LIMITS.pageEntriesMax}.`)
   return limit
 }
 
@@ -99,7 +99,7 @@ export function limitOf(parameters: QueryParameters, whenAbsent: number): number
 export function waitMs(parameters: QueryParameters): number | undefined {
   const wait = duration(parameters, 'wait')
   if (wait !== undefined && wait > WIRE_LIMITS.waitMsMax)
-    throw refuse(`The parameter wait must be at most ${WIRE_LIMITS.waitMsMax / UNIT_MS['h']!}h.`)
+    throw invalid(`The parameter wait must be at most ${WIRE_LIMITS.waitMsMax / UNIT_MS['h']!}h.`)
   return wait
 }
 
@@ -108,9 +108,9 @@ export function bytesParameter(parameters: QueryParameters, name: string, bytesM
   const text = parameters.get(name)
   const text64 = parameters.get(`${name}64`)
   if (text === undefined && text64 === undefined) return undefined
-  if (text !== undefined && text64 !== undefined) throw refuse(`Specify either ${name} or ${name}64, not both.`)
+  if (text !== undefined && text64 !== undefined) throw invalid(`Specify either ${name} or ${name}64, not both.`)
   const bytes = text64 === undefined ? Buffer.from(text ?? '') : fromBase64url(text64 ?? '')
-  if (bytes === undefined) throw refuse(`The parameter ${name}64 must be canonical base64url without padding.`)
+  if (bytes === undefined) throw invalid(`The parameter ${name}64 must be canonical base64url without padding.`)
   if (bytes.length > bytesMax)
     throw new QuorateError(
       'KEY_TOO_LONG',
@@ -126,7 +126,7 @@ export function fenceOf(parameters: QueryParameters): { readonly fence?: Fence }
   const match = /^(.+):([1-9]\d{0,14})$/s.exec(text ?? '')
   const lock = Buffer.from(match?.[1] ?? '')
   if (match === null || lock.length > WIRE_LIMITS.lockNameBytesMax)
-    throw refuse('The parameter fence must be name:token, with the name of a lock and the token that holds it.')
+    throw invalid('The parameter fence must be name:token, with the name of a lock and the token that holds it.')
   return { fence: { lock: keyFromBytes(lock), token: Number(match[2]) } }
 }
 
@@ -134,7 +134,7 @@ export function fenceOf(parameters: QueryParameters): { readonly fence?: Fence }
 export function token(parameters: QueryParameters): number {
   const value = integer(parameters, 'token')
   if (value === undefined || value === 0)
-    throw refuse(
+    throw invalid(
       'The parameter token must be the fencing token that was returned when the lock or election was acquired.',
     )
   return value
@@ -144,7 +144,7 @@ export function timeoutMs(parameters: QueryParameters): number {
   const timeout = duration(parameters, 'timeout')
   if (timeout === undefined) return WIRE_LIMITS.timeoutMsDefault
   if (timeout < 1 || timeout > WIRE_LIMITS.timeoutMsMax)
-    throw refuse(`The parameter timeout must be from 1ms to ${WIRE_LIMITS.timeoutMsMax / 1_000}s.`)
+    throw invalid(`The parameter timeout must be from 1ms to ${WIRE_LIMITS.timeoutMsMax / 1_000}s.`)
   return timeout
 }
 
@@ -157,6 +157,6 @@ export function choice<T extends string>(
   const text = parameters.get(name)
   if (text === undefined) return undefined
   const chosen = choices.find((candidate) => candidate === text)
-  if (chosen === undefined) throw refuse(`The parameter ${name} must be one of: ${choices.join(', ')}.`)
+  if (chosen === undefined) throw invalid(`The parameter ${name} must be one of: ${choices.join(', ')}.`)
   return chosen
 }

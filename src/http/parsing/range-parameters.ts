@@ -22,17 +22,17 @@ export interface NamedRange {
   readonly prefix: KeyString
 }
 
-const refuse = (detail: string): QuorateError => new QuorateError('BAD_PARAMETER', detail)
+const invalid = (detail: string): QuorateError => new QuorateError('BAD_PARAMETER', detail)
 
 /** Returns undefined if no bound is given. */
 export function rangeOf({ prefix, from, to }: Bounds): NamedRange | undefined {
   if (prefix !== undefined) {
-    if (from !== undefined || to !== undefined) throw refuse('prefix cannot be combined with from or to.')
+    if (from !== undefined || to !== undefined) throw invalid('prefix cannot be combined with from or to.')
     return { range: rangeOfPrefix(prefix), prefix }
   }
   if (from === undefined && to === undefined) return undefined
   if (from === '' || to === '')
-    throw refuse('from and to must not be empty; omit either one to leave that end of the range open.')
+    throw invalid('from and to must not be empty; omit either one to leave that end of the range open.')
   return { range: { from: from ?? ALL_KEYS.from, to }, prefix: '' }
 }
 

@@ -1,20 +1,20 @@
 // Parses the parameters common to all reads: consistency and timeout.
 import { QuorateError } from '../../api/errors.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
-import type { ReadOptions } from '../../node/facade.ts'
+import type { NodeReadOptions } from '../../node/facade.ts'
 import { choice, duration, integer, timeoutMs } from './query.ts'
 import type { QueryParameters } from './query.ts'
 
 export const READ_PARAMETERS = ['consistency', 'maxStale', 'minRevision', 'timeout']
 
-export const DEFAULT_READ: ReadOptions = {
+export const DEFAULT_READ: NodeReadOptions = {
   consistency: 'linearizable',
   maxStaleMs: undefined,
   minRevision: undefined,
   timeoutMs: WIRE_LIMITS.timeoutMsDefault,
 }
 
-export function readOptions(parameters: QueryParameters): ReadOptions {
+export function readOptions(parameters: QueryParameters): NodeReadOptions {
   const consistency = choice(parameters, 'consistency', ['linearizable', 'stale'])
   const maxStaleMs = duration(parameters, 'maxStale')
   if (maxStaleMs !== undefined && consistency === 'linearizable')

@@ -1,28 +1,28 @@
 // Parses the change metadata of a write: `client` (the author) and `note` (the reason).
 import { QuorateError } from '../../api/errors.ts'
-import { checkRemark } from '../../api/origin.ts'
-import type { Remark } from '../../api/origin.ts'
+import { checkAnnotation } from '../../api/origin.ts'
+import type { ChangeAnnotation } from '../../api/origin.ts'
 import { DecodeError } from '../../lib/bytes.ts'
-import type { JsonObject } from './json-object.ts'
+import type { JsonObjectReader } from './json-object.ts'
 import type { QueryParameters } from './query.ts'
 
-export const REMARK_PARAMETERS = ['note', 'client']
+export const CHANGE_METADATA_PARAMETERS = ['note', 'client']
 const BYTES_MAX = 1_024
 
 /** Returns the field to spread into the command. */
-export function remarkOf(parameters: QueryParameters): { readonly remark?: Remark } {
+export function changeMetadataOf(parameters: QueryParameters): { readonly annotation?: ChangeAnnotation } {
   const remark = checked(parameters.get('client') ?? '', parameters.get('note') ?? '')
-  return remark === undefined ? {} : { remark }
+  return remark === undefined ? {} : { annotation: remark }
 }
 
-export const remarkIn = (document: JsonObject): Remark | undefined =>
+export const changeMetadataIn = (document: JsonObjectReader): ChangeAnnotation | undefined =>
   checked(document.text('client', BYTES_MAX) ?? '', document.text('note', BYTES_MAX) ?? '')
 
-function checked(client: string, note: string): Remark | undefined {
+function checked(client: string, note: string): ChangeAnnotation | undefined {
   if (client === '' && note === '') return undefined
   const remark = { client, note }
   try {
-    checkRemark(remark)
+    checkAnnotation(remark)
   } catch (error) {
     if (!(error instanceof DecodeError)) throw error
     throw new QuorateError('BAD_PARAMETER', `Invalid parameter: ${error.message}.`)

@@ -31,7 +31,7 @@ const SLASH = 0x2f
 const PERCENT = 0x25
 
 /** An internal path that matches no route. */
-const NOWHERE = '/_'
+const UNKNOWN_ROUTE = '/_'
 
 /** Matches a leading `http://host:port`. Clients send this form to proxies, and servers must accept it. */
 const ABSOLUTE_FORM = /^[a-z][a-z0-9+.-]*:\/\/([^/?#]*)/i
@@ -61,7 +61,7 @@ export function routeOf(target: string): string {
   if (path.startsWith(PAGE_PREFIX)) return PAGE_ROUTE
   if (gatewayPathOf(path) !== undefined) return GATEWAY_ROUTE
   const route = path.startsWith(MEMBER_PREFIX) ? memberRoute(path) : path
-  return ALLOW.has(route) ? route : NOWHERE
+  return ALLOW.has(route) ? route : UNKNOWN_ROUTE
 }
 
 /** Returns the part of the path after `/v3/` or `/v3beta/`, or undefined for any other target. */
@@ -114,19 +114,19 @@ export function nameOf(target: string): KeyString {
 }
 
 /** Extracts the name of a web UI file from a target. */
-export const pageFileOf = (target: string): string => pathOf(originForm(target)).slice(PAGE_PREFIX.length)
+export const uiFileOf = (target: string): string => pathOf(originForm(target)).slice(PAGE_PREFIX.length)
 
 /** Routes `/v1/members/<names>` and `/v1/members/<names>/<action>`. */
 function memberRoute(path: string): string {
   const end = path.lastIndexOf('/')
-  const order = `${MEMBERS_ROUTE}${path.slice(end)}`
-  return ALLOW.has(order) || end >= MEMBER_PREFIX.length ? order : MEMBERS_ROUTE
+  const route = `${MEMBERS_ROUTE}${path.slice(end)}`
+  return ALLOW.has(route) || end >= MEMBER_PREFIX.length ? route : MEMBERS_ROUTE
 }
 
 /** Extracts the member names from a target: the part between `/v1/members/` and the action, if there is one. */
-export function membersIn(target: string, isOrdered = true): string {
+export function membersIn(target: string, hasAction = true): string {
   const path = pathOf(originForm(target))
-  return decodePercent(path.slice(MEMBER_PREFIX.length, isOrdered ? path.lastIndexOf('/') : undefined))
+  return decodePercent(path.slice(MEMBER_PREFIX.length, hasAction ? path.lastIndexOf('/') : undefined))
 }
 
 const LEASE_ID = /^(?!0{16})[0-7][0-9a-f]{15}$/

@@ -7,7 +7,7 @@ import { WIRE_LIMITS } from '../../api/limits.ts'
 import { rangeOfKey } from '../../api/ranges.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import { fromBase64url } from '../../lib/bytes.ts'
-import { JsonObject } from './json-object.ts'
+import { JsonObjectReader } from './json-object.ts'
 import { rangeOf } from './range-parameters.ts'
 import { isLeaseId, LEASE_ID_FORM } from './target.ts'
 
@@ -15,7 +15,7 @@ const TARGETS = ['version', 'createRevision', 'modRevision', 'value', 'value64',
 const OPERATORS: readonly CompareOperator[] = ['=', '!=', '<', '>']
 
 /** `depth` is the number of enclosing transactions. */
-export function txnOf(document: JsonObject, depth = 0): TxnCommand {
+export function txnOf(document: JsonObjectReader, depth = 0): TxnCommand {
   if (depth >= WIRE_LIMITS.txnDepthMax)
     throw document.error(`is nested more than ${WIRE_LIMITS.txnDepthMax} transactions deep`)
   const compares = document.objects('if').map(compareOf)
@@ -27,14 +27,14 @@ export function txnOf(document: JsonObject, depth = 0): TxnCommand {
 
 // ------------------------------------------------------------------------------------------------------------- targets
 
-interface Place {
+interface Target {
   readonly range: KeyRange
   /** Undefined if the request specifies a range. */
   readonly key: KeyString | undefined
 }
 
 /** Parses the key or range that a comparison or operation applies to. */
-function placeOf(document: JsonObject): Place {
+function targetOf(document: JsonObjectReader): Target {
   const key = document.keyBytes('key')
   const bounds = { prefix: document.keyBytes('prefix'), from: document.keyBytes('from'), to: document.keyBytes('to') }
   let named
@@ -50,7 +50,7 @@ function placeOf(document: JsonObject): Place {
   return { range: named.range, key: undefined }
 }
 
-function keyOf(document: JsonObject): KeyString {
+function keyOf(document: JsonObjectReader): KeyString {
   const key = document.keyBytes('key')
   if (key === undefined) throw document.error('is missing', 'key')
   if (key === '') throw document.error('must not be empty', 'key')
@@ -59,8 +59,8 @@ function keyOf(document: JsonObject): KeyString {
 
 // ------------------------------------------------------------------------------------------------------------ compares
 
-function compareOf(document: JsonObject): Compare {
-  const { range } = placeOf(document)
+function compareOf(document: JsonObjectReader): Compare {
+  const { range } = targetOf(document)
   const given = TARGETS.filter((target) => document.has(target))
   document.close()
   const target = given[0]
@@ -75,12 +75,12 @@ function compareOf(document: JsonObject): Compare {
 
 /** Locates the operand. A plain value implies `=`; an object maps one operator to the operand. */
 function operandOf(
-  document: JsonObject,
+  document: JsonObjectReader,
   target: string,
-): { operator: CompareOperator; holder: JsonObject; name: string } {
+): { operator: CompareOperator; holder: JsonObjectReader; name: string } {
   const value = document.value(target)
   if (typeof value !== 'object' || value === null) return { operator: '=', holder: document, name: target }
-  const holder = new JsonObject(value, document.pathOf(target))
+  const holder = new JsonObjectReader(value, document.pathOf(target))
   const given = OPERATORS.filter((operator) => holder.has(operator))
   holder.close()
   const operator = given[0]
@@ -89,7 +89,7 @@ function operandOf(
   return { operator, holder, name: operator }
 }
 
-function valueOperand(holder: JsonObject, name: string, isBase64: boolean): Uint8Array {
+function valueOperand(holder: JsonObjectReader, name: string, isBase64: boolean): Uint8Array {
   const text = holder.text(name, WIRE_LIMITS.valueBytesMax * 2) ?? ''
   const bytes = isBase64 ? fromBase64url(text) : Buffer.from(text)
   if (bytes === undefined) throw holder.error('must be canonical base64url without padding', name)
@@ -99,20 +99,20 @@ function valueOperand(holder: JsonObject, name: string, isBase64: boolean): Uint
 }
 
 /** An empty string or an all-zero id means no lease. */
-function leaseOperand(holder: JsonObject, name: string): string {
+function leaseOperand(holder: JsonObjectReader, name: string): string {
   const text = holder.text(name, 16) ?? ''
   if (text === '' || text === '0'.repeat(16)) return ''
   return leaseIn(holder, name, text)
 }
 
-function leaseIn(document: JsonObject, name: string, text: string): string {
+function leaseIn(document: JsonObjectReader, name: string, text: string): string {
   if (!isLeaseId(text)) throw document.error(`must be ${LEASE_ID_FORM}`, name)
   return text
 }
 
 // ---------------------------------------------------------------------------------------------------------- operations
 
-const OPERATIONS: Readonly<Record<StepName, (document: JsonObject, depth: number) => TxnOperation>> = {
+const OPERATIONS: Readonly<Record<StepName, (document: JsonObjectReader, depth: number) => TxnOperation>> = {
   put: putOf,
   add: addOf,
   append: appendOf,
@@ -122,7 +122,7 @@ const OPERATIONS: Readonly<Record<StepName, (document: JsonObject, depth: number
 }
 const NAMES = Object.keys(OPERATIONS) as StepName[]
 
-function operationOf(document: JsonObject, depth: number): TxnOperation {
+function operationOf(document: JsonObjectReader, depth: number): TxnOperation {
   const given = NAMES.filter((name) => document.has(name))
   document.close()
   const name = given[0]
@@ -131,7 +131,7 @@ function operationOf(document: JsonObject, depth: number): TxnOperation {
   return OPERATIONS[name](document.object(name) ?? document, depth)
 }
 
-function putOf(document: JsonObject): TxnOperation {
+function putOf(document: JsonObjectReader): TxnOperation {
   const key = keyOf(document)
   const value = document.bytes('value', WIRE_LIMITS.valueBytesMax)
   const contentType = document.text('contentType', WIRE_LIMITS.contentTypeBytesMax) ?? ''
@@ -155,7 +155,7 @@ function putOf(document: JsonObject): TxnOperation {
 }
 
 /** `by` is a number, or a string if it is too large to be represented exactly. */
-function addOf(document: JsonObject): TxnOperation {
+function addOf(document: JsonObjectReader): TxnOperation {
   const key = keyOf(document)
   const by = document.value('by')
   document.close()
@@ -167,7 +167,7 @@ function addOf(document: JsonObject): TxnOperation {
   return { op: 'add', key, by: summand, condition: NO_CONDITION }
 }
 
-function appendOf(document: JsonObject): TxnOperation {
+function appendOf(document: JsonObjectReader): TxnOperation {
   const key = keyOf(document)
   const value = document.bytes('value', WIRE_LIMITS.valueBytesMax)
   document.close()
@@ -175,8 +175,8 @@ function appendOf(document: JsonObject): TxnOperation {
   return { op: 'append', key, value, condition: NO_CONDITION }
 }
 
-function deleteOf(document: JsonObject): TxnOperation {
-  const { key, range } = placeOf(document)
+function deleteOf(document: JsonObjectReader): TxnOperation {
+  const { key, range } = targetOf(document)
   const wantsPrevious = document.flag('prev')
   document.close()
   if (key !== undefined) return { op: 'delete', key, condition: NO_CONDITION, wantsPrevious }
@@ -184,8 +184,8 @@ function deleteOf(document: JsonObject): TxnOperation {
   return { op: 'delete-range', range }
 }
 
-function getOf(document: JsonObject): TxnOperation {
-  const { range } = placeOf(document)
+function getOf(document: JsonObjectReader): TxnOperation {
+  const { range } = targetOf(document)
   const limit = document.integer('limit', 1, WIRE_LIMITS.pageEntriesMax)
   const reverse = document.flag('reverse')
   const keysOnly = document.flag('keysOnly')

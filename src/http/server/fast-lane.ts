@@ -12,10 +12,10 @@ import { KEY_ROUTE } from '../../api/routes.ts'
 import type { Reservation } from '../../budget/memory-budget.ts'
 import { contained } from '../../lib/contain.ts'
 import { executePlainBatch } from '../keys/batch.ts'
-import type { Connections, Served } from '../connections/connections.ts'
-import type { ResponseLike, RequestLike, Edge, FlatHeaders } from '../answers/edge.ts'
-import type { RawErrors } from '../answers/raw-errors.ts'
-import type { HostRule } from './guard.ts'
+import type { ClientConnections, ConnectionState } from '../connections/connections.ts'
+import type { ResponseLike, RequestLike, Responder, FlatHeaders } from '../answers/edge.ts'
+import type { ProtocolErrors } from '../answers/raw-errors.ts'
+import type { HostPolicy } from './guard.ts'
 import { contentTypeOf, deleteUnconditional, putUnconditional, readUnconditional } from '../keys/keys.ts'
 import { HTTP_LIMITS } from '../limits.ts'
 import { RequestRecord } from '../answers/request-meter.ts'
@@ -29,10 +29,10 @@ const HEADER = /^([\w-]+):[ \t]*([\x20-\x7e]*?)[ \t]*$/
 const LENGTH = /^(?:0|[1-9]\d{0,6})$/
 
 /** If more than this many body bytes are still missing, the request is left to Node's server. */
-const GATHERED_BYTES_MAX = 65_536
+const BUFFERED_BYTES_MAX = 65_536
 
 /** Headers that do not affect the response. */
-const IDLE_HEADERS = new Set([
+const IGNORED_HEADERS = new Set([
   'user-agent',
   'accept',
   'accept-encoding',
@@ -42,10 +42,10 @@ const IDLE_HEADERS = new Set([
 ])
 
 /** Headers that the responder and the handlers read. */
-const EDGE_HEADERS = new Set(['content-type', 'authorization', 'traceparent', ORIGINS_HEADER])
+const RESPONDER_HEADERS = new Set(['content-type', 'authorization', 'traceparent', ORIGINS_HEADER])
 
 /** A parsed header block. */
-interface Heading {
+interface HeaderBlock {
   readonly block: string
   /** Only the headers that are read later. */
   readonly headers: IncomingHttpHeaders
@@ -53,31 +53,31 @@ interface Heading {
   readonly contentType: string
 }
 
-export interface FastLaneOptions {
-  readonly connections: Connections
-  readonly edge: Edge
-  readonly hosts: HostRule
+export interface FastPathOptions {
+  readonly connections: ClientConnections
+  readonly responder: Responder
+  readonly hosts: HostPolicy
   readonly meter: RequestMeter
-  readonly rawErrors: RawErrors
+  readonly protocolErrors: ProtocolErrors
 }
 
 /** Makes the fast path the initial handler of new connections. */
-export function serveOnFastLane(options: FastLaneOptions): void {
-  const lane = new FastLane(options)
-  options.connections.serveWith((socket) => new LaneConnection(lane, socket))
+export function serveOnFastPath(options: FastPathOptions): void {
+  const fastPath = new FastPath(options)
+  options.connections.serveWith((socket) => new FastPathConnection(fastPath, socket))
 }
 
-class FastLane {
-  readonly edge: Edge
-  readonly connections: Connections
-  readonly rawErrors: RawErrors
+class FastPath {
+  readonly responder: Responder
+  readonly connections: ClientConnections
+  readonly protocolErrors: ProtocolErrors
   readonly meter: RequestMeter
   readonly counts: Readonly<Record<string, RouteCounts>>
-  readonly #hosts: HostRule
+  readonly #hosts: HostPolicy
   #dateText = ''
   #dateAtMs = 0
 
-  constructor({ connections, edge, hosts, meter, rawErrors }: FastLaneOptions) {
+  constructor({ connections, responder, hosts, meter, protocolErrors }: FastPathOptions) {
     this.meter = meter
     this.counts = {
       GET: meter.countsOf(KEY_ROUTE, 'GET'),
@@ -85,14 +85,14 @@ class FastLane {
       DELETE: meter.countsOf(KEY_ROUTE, 'DELETE'),
       POST: meter.countsOf('/v1/batch', 'POST'),
     }
-    this.edge = edge
+    this.responder = responder
     this.connections = connections
-    this.rawErrors = rawErrors
+    this.protocolErrors = protocolErrors
     this.#hosts = hosts
   }
 
   /** Parses a header block. Returns undefined if Node's server must handle the request. */
-  read(block: string): Heading | undefined {
+  read(block: string): HeaderBlock | undefined {
     let host: string | undefined
     const headers: IncomingHttpHeaders = {}
     for (const line of block.split('\r\n')) {
@@ -100,8 +100,8 @@ class FastLane {
       const known = name.toLowerCase()
       if (known === 'host' && host === undefined) host = value
       else if (known === 'content-length' && headers[known] === undefined && LENGTH.test(value)) headers[known] = value
-      else if (EDGE_HEADERS.has(known) && headers[known] === undefined) headers[known] = value
-      else if (!IDLE_HEADERS.has(known) && !(known === 'connection' && value.toLowerCase() === 'keep-alive'))
+      else if (RESPONDER_HEADERS.has(known) && headers[known] === undefined) headers[known] = value
+      else if (!IGNORED_HEADERS.has(known) && !(known === 'connection' && value.toLowerCase() === 'keep-alive'))
         return undefined
     }
     if (host === undefined) return undefined
@@ -134,13 +134,13 @@ const KEEP_ALIVE = `Connection: keep-alive\r\nKeep-Alive: timeout=${HTTP_LIMITS.
  * A connection that serves one request at a time. To avoid allocations, it also acts as the request and response
  * objects.
  */
-class LaneConnection implements RequestLike, ResponseLike, Served {
-  readonly #lane: FastLane
+class FastPathConnection implements RequestLike, ResponseLike, ConnectionState {
+  readonly #fastPath: FastPath
   readonly #socket: Socket
   readonly record: RequestRecord
   memory: Reservation | undefined
   method = ''
-  #heading: Heading | undefined
+  #headerBlock: HeaderBlock | undefined
   lastUse: number
   #isBusy = false
   /** The response has been written, but the socket has not flushed all of it. */
@@ -153,12 +153,12 @@ class LaneConnection implements RequestLike, ResponseLike, Served {
   #head = ''
   headersSent = false
 
-  constructor(lane: FastLane, socket: Socket) {
-    this.#lane = lane
+  constructor(fastPath: FastPath, socket: Socket) {
+    this.#fastPath = fastPath
     this.#socket = socket
-    this.record = new RequestRecord(lane.meter)
-    this.lastUse = lane.connections.nextUse()
-    socket.setTimeout(lane.connections.server.headersTimeout)
+    this.record = new RequestRecord(fastPath.meter)
+    this.lastUse = fastPath.connections.nextUse()
+    socket.setTimeout(fastPath.connections.server.headersTimeout)
     socket.on('data', this.#onData)
     socket.on('end', this.#onEnd)
     socket.on('timeout', this.#onTimeout)
@@ -189,7 +189,7 @@ class LaneConnection implements RequestLike, ResponseLike, Served {
 
   #take(bytes: Buffer): void {
     const headEnd = bytes.indexOf(HEADERS_END)
-    if (headEnd === -1 || headEnd > HTTP_LIMITS.headerBytesMax || this.#lane.edge.isDraining)
+    if (headEnd === -1 || headEnd > HTTP_LIMITS.headerBytesMax || this.#fastPath.responder.isDraining)
       return this.#handOver(bytes)
     const head = bytes.toString('latin1', 0, headEnd)
     const lineEnd = head.indexOf('\r\n')
@@ -197,29 +197,29 @@ class LaneConnection implements RequestLike, ResponseLike, Served {
     const line = KEY_LINE.exec(firstLine) ?? BATCH_LINE.exec(firstLine)
     const block = head.slice(lineEnd + 2)
     // Clients usually send identical headers, so reuse the parsed block.
-    const heading = this.#heading?.block === block ? this.#heading : this.#lane.read(block)
-    if (line === null || heading === undefined) return this.#handOver(bytes)
+    const headerBlock = this.#headerBlock?.block === block ? this.#headerBlock : this.#fastPath.read(block)
+    if (line === null || headerBlock === undefined) return this.#handOver(bytes)
     const [, method, target] = line as unknown as [string, string, string]
     const hasBody = method === 'PUT' || method === 'POST'
-    const missing = headEnd + HEADERS_END.length + (heading.length ?? 0) - bytes.length
-    const isOfType = method !== 'POST' || heading.contentType === BATCH_MEDIA_TYPE
-    if (!isOfType || hasBody !== (heading.length !== undefined)) return this.#handOver(bytes)
-    if (missing > 0 && missing <= GATHERED_BYTES_MAX) return this.#awaitRest(bytes)
+    const missing = headEnd + HEADERS_END.length + (headerBlock.length ?? 0) - bytes.length
+    const isOfType = method !== 'POST' || headerBlock.contentType === BATCH_MEDIA_TYPE
+    if (!isOfType || hasBody !== (headerBlock.length !== undefined)) return this.#handOver(bytes)
+    if (missing > 0 && missing <= BUFFERED_BYTES_MAX) return this.#awaitRest(bytes)
     if (missing !== 0) return this.#handOver(bytes)
-    const { edge, connections } = this.#lane
-    if (this.#heading === undefined) this.#socket.setTimeout(connections.server.keepAliveTimeout)
-    this.#heading = heading
+    const { responder, connections } = this.#fastPath
+    if (this.#headerBlock === undefined) this.#socket.setTimeout(connections.server.keepAliveTimeout)
+    this.#headerBlock = headerBlock
     this.method = method
     this.#isBusy = true
     this.lastUse = connections.nextUse()
-    this.record.begin(this.#lane.counts[method]!, target, heading.headers['traceparent'] as string | undefined)
-    edge.guarded(this, this, () => {
+    this.record.begin(this.#fastPath.counts[method]!, target, headerBlock.headers['traceparent'] as string | undefined)
+    responder.guarded(this, this, () => {
       const body = bytes.subarray(headEnd + HEADERS_END.length)
-      if (method === 'POST') return executePlainBatch(edge, this, this, target, body)
+      if (method === 'POST') return executePlainBatch(responder, this, this, target, body)
       const key = keyOf(target)
-      if (method === 'GET') readUnconditional(edge, this, this, key)
-      else if (method === 'DELETE') deleteUnconditional(edge, this, this, key)
-      else putUnconditional(edge, this, this, { key, value: body, contentType: heading.contentType })
+      if (method === 'GET') readUnconditional(responder, this, this, key)
+      else if (method === 'DELETE') deleteUnconditional(responder, this, this, key)
+      else putUnconditional(responder, this, this, { key, value: body, contentType: headerBlock.contentType })
     })
   }
 
@@ -234,12 +234,12 @@ class LaneConnection implements RequestLike, ResponseLike, Served {
       this.#part = undefined
       this.#handOver(bytes)
     }
-    setImmediate(contained(giveUp, (error) => this.#lane.edge.abort(this.#socket, error)))
+    setImmediate(contained(giveUp, (error) => this.#fastPath.responder.abort(this.#socket, error)))
   }
 
   #handOver(bytes: Buffer): void {
     this.#leave()
-    this.#lane.connections.handOver(this.#socket, bytes)
+    this.#fastPath.connections.handOver(this.#socket, bytes)
   }
 
   #leave(): void {
@@ -253,7 +253,7 @@ class LaneConnection implements RequestLike, ResponseLike, Served {
   // --------------------------------------------------------------------------------------------------------- responses
 
   get headers(): IncomingHttpHeaders {
-    return this.#heading?.headers ?? {}
+    return this.#headerBlock?.headers ?? {}
   }
 
   get raw(): this {
@@ -280,13 +280,13 @@ class LaneConnection implements RequestLike, ResponseLike, Served {
 
   writeHead(status: number, headers: FlatHeaders): void {
     this.headersSent = true
-    this.#isClosing ||= this.#lane.connections.isClosing
+    this.#isClosing ||= this.#fastPath.connections.isClosing
     let text = `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? ''}\r\n`
     for (let at = 0; at < headers.length; at += 2) {
       if (headers[at] === 'Connection') this.#isClosing = true
       else text += `${headers[at]}: ${headers[at + 1]}\r\n`
     }
-    this.#head = text + this.#lane.ending(this.#isClosing)
+    this.#head = text + this.#fastPath.ending(this.#isClosing)
   }
 
   /** Writes one chunk of a streamed response. */
@@ -316,17 +316,17 @@ class LaneConnection implements RequestLike, ResponseLike, Served {
     }
     // Do not start the next request until the socket has accepted this response.
     if (isTaken || socket.destroyed) {
-      this.#answered()
+      this.#onResponseSent()
       return
     }
     this.#isSending = true
     socket.once('drain', () => {
       this.#isSending = false
-      this.#answered()
+      this.#onResponseSent()
     })
   }
 
-  #answered(): void {
+  #onResponseSent(): void {
     this.headersSent = false
     this.#isBusy = false
     if (this.#isClosing) {
@@ -347,7 +347,7 @@ class LaneConnection implements RequestLike, ResponseLike, Served {
     if (this.#part !== undefined) {
       this.#part = undefined
       this.#leave()
-      this.#lane.rawErrors.onBreak(this.#socket)
+      this.#fastPath.protocolErrors.onTruncatedRequest(this.#socket)
       return
     }
     this.#isClosing = true
@@ -357,13 +357,13 @@ class LaneConnection implements RequestLike, ResponseLike, Served {
   /** The socket has been idle for too long. A request that is waiting for the node has its own timeout. */
   readonly #onTimeout = (): void => {
     if (this.isAwaited) return
-    const { connections, rawErrors } = this.#lane
-    if (this.#heading !== undefined || connections.isClosing) {
+    const { connections, protocolErrors } = this.#fastPath
+    if (this.#headerBlock !== undefined || connections.isClosing) {
       connections.expired(this.#socket)
       return
     }
     this.#leave()
-    rawErrors.onSilence(this.#socket)
+    protocolErrors.onRequestTimeout(this.#socket)
   }
 
   readonly #onError = (): void => {

@@ -3,11 +3,11 @@
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { QuorateError } from '../../api/errors.ts'
 import { ALLOW, ALLOW_ANYWHERE, KEY_ROUTE } from '../../api/routes.ts'
-import type { Edge } from '../answers/edge.ts'
+import type { Responder } from '../answers/edge.ts'
 import { isEncrypted } from '../connections/first-byte.ts'
-import type { FirstByte } from '../connections/first-byte.ts'
+import type { TlsAcceptor } from '../connections/first-byte.ts'
 import { HTTP_LIMITS } from '../limits.ts'
-import type { Streams } from '../connections/streams.ts'
+import type { StreamRegistry } from '../connections/streams.ts'
 import { keyOf } from '../parsing/target.ts'
 
 export interface GuardOptions {
@@ -32,7 +32,7 @@ const ALLOW_ORIGIN = 'Access-Control-Allow-Origin'
 const PREFLIGHT = ['Access-Control-Allow-Headers', '*, Authorization', 'Access-Control-Max-Age', '600']
 
 /** Prevents web pages from reaching a local node through a visitor's browser, including by DNS rebinding. */
-export class HostRule {
+export class HostPolicy {
   readonly #isLoopback: boolean
   readonly #names: ReadonlySet<string>
   readonly #origins: ReadonlySet<string>
@@ -94,41 +94,41 @@ export class HostRule {
 }
 
 /** These paths are served even during shutdown, so that an orchestrator does not consider the node dead. */
-const ALWAYS = new Set(['/livez', '/readyz', '/health'])
+const HEALTH_PATHS = new Set(['/livez', '/readyz', '/health'])
 
 export type GuardHook = (request: FastifyRequest, reply: FastifyReply, done: (error?: Error) => void) => void
 
 /** Returns the first hook for every request, including requests that match no route. */
 export function guard(
-  edge: Edge,
-  streams: Streams,
-  rule: HostRule,
-  entrance: Pick<FirstByte, 'check'> | undefined,
+  responder: Responder,
+  streams: StreamRegistry,
+  policy: HostPolicy,
+  acceptor: Pick<TlsAcceptor, 'check'> | undefined,
 ): GuardHook {
   return (request, reply, done) => {
     try {
       streams.arrived(request)
-      checkRequest(request, reply, rule)
-      entrance?.check(request, reply)
-      if (edge.isDraining && !ALWAYS.has(request.raw.url ?? ''))
+      checkRequest(request, reply, policy)
+      acceptor?.check(request, reply)
+      if (responder.isDraining && !HEALTH_PATHS.has(request.raw.url ?? ''))
         throw new QuorateError('SHUTTING_DOWN', 'This node is shutting down; retry on another node.')
     } catch (error) {
       done(error as Error)
       return
     }
-    if (request.is404) refuseUnrouted(edge, request, reply)
+    if (request.is404) handleUnrouted(responder, request, reply)
     else done()
   }
 }
 
-function checkRequest(request: FastifyRequest, reply: FastifyReply, rule: HostRule): void {
+function checkRequest(request: FastifyRequest, reply: FastifyReply, policy: HostPolicy): void {
   const { headers, rawHeaders, httpVersionMinor } = request.raw
   if (rawHeaders.length > 2 * HTTP_LIMITS.headersMax)
     throw new QuorateError('HEADERS_TOO_LARGE', `The request has more than ${HTTP_LIMITS.headersMax} headers.`)
   const { host, origin } = headers
-  if (host !== undefined) rule.checkHost(host)
+  if (host !== undefined) policy.checkHost(host)
   else if (httpVersionMinor > 0) throw new QuorateError('MALFORMED_HTTP', 'The Host header is missing.')
-  if (origin !== undefined && rule.checkOrigin(origin, host, isEncrypted(request.raw.socket))) {
+  if (origin !== undefined && policy.checkOrigin(origin, host, isEncrypted(request.raw.socket))) {
     // Node adds these headers to any response, including errors.
     reply.raw.setHeader(ALLOW_ORIGIN, origin)
     reply.raw.setHeader('Access-Control-Expose-Headers', '*')
@@ -139,30 +139,34 @@ function checkRequest(request: FastifyRequest, reply: FastifyReply, rule: HostRu
 }
 
 /** Responds to OPTIONS, unsupported methods and unknown paths. `raw.url` is the internal path from `routeOf`. */
-function refuseUnrouted(edge: Edge, request: FastifyRequest, reply: FastifyReply): void {
+function handleUnrouted(responder: Responder, request: FastifyRequest, reply: FastifyReply): void {
   const route = request.raw.url ?? ''
   const isServerWide = request.originalUrl === '*'
   const allow = isServerWide ? ALLOW_ANYWHERE : ALLOW.get(route)
   if (allow === undefined) {
-    edge.fail(request, reply, new QuorateError('NOT_FOUND', 'Unknown path; GET /v1/openapi.json describes all paths.'))
+    responder.fail(
+      request,
+      reply,
+      new QuorateError('NOT_FOUND', 'Unknown path; GET /v1/openapi.json describes all paths.'),
+    )
     return
   }
   try {
     if (route === KEY_ROUTE) keyOf(request.originalUrl)
   } catch (error) {
-    edge.fail(request, reply, error)
+    responder.fail(request, reply, error)
     return
   }
   if (request.method === 'OPTIONS') {
-    const headers = edge.head(undefined)
+    const headers = responder.head(undefined)
     headers.push('Allow', allow, 'Cache-Control', 'no-store')
     if (reply.raw.hasHeader(ALLOW_ORIGIN)) headers.push('Access-Control-Allow-Methods', allow, ...PREFLIGHT)
-    edge.finish(reply, 204, headers, undefined)
+    responder.finish(reply, 204, headers, undefined)
     return
   }
-  const refusal = new QuorateError(
+  const rejection = new QuorateError(
     'METHOD_NOT_ALLOWED',
     `This path does not allow the method ${request.method}; it allows ${allow}.`,
   )
-  edge.fail(request, reply, refusal, ['Allow', allow])
+  responder.fail(request, reply, rejection, ['Allow', allow])
 }

@@ -5,7 +5,7 @@ import type { AuthChange } from '../../api/auth.ts'
 import { SECURITY_VERSION } from '../../api/cluster-version.ts'
 import type { AuthCommand } from '../../api/commands.ts'
 import { QuorateError } from '../../api/errors.ts'
-import { REFUSALS } from '../../api/refusals.ts'
+import { REJECTIONS } from '../../api/refusals.ts'
 import { initialMeta } from '../../kv/index.ts'
 import type { AuthState, CoordinationState, KvMeta } from '../../kv/index.ts'
 import type { NodeOptions } from '../node-options.ts'
@@ -49,7 +49,7 @@ export class FirstAdministrator {
     if (this.#store.auth.accounts.size > 0 || !this.#isUnused) return false
     const { mode, foundedVersion = 1 } = this.#upgrade ?? {}
     // In any other case an operator must finish the upgrade first, so the store stays open.
-    return this.#canBeMade || mode === 'auto' || foundedVersion >= SECURITY_VERSION
+    return this.#canBeCreated || mode === 'auto' || foundedVersion >= SECURITY_VERSION
   }
 
   /**
@@ -59,9 +59,9 @@ export class FirstAdministrator {
     const { accounts, tokens } = this.#store.auth
     if (accounts.size > 0) {
       if (!this.#hasChecked && [...tokens.values()].every(({ hash }) => hash !== this.#hash))
-        this.#logger.warn({}, NOT_USED)
+        this.#logger.warn({}, TOKEN_IGNORED)
       this.#hasChecked = true
-    } else if (this.#canBeMade) {
+    } else if (this.#canBeCreated) {
       const mode: AuthChange = { kind: 'mode', mode: this.#isUnused ? 'enforce' : 'permissive' }
       propose({
         op: 'auth',
@@ -71,7 +71,7 @@ export class FirstAdministrator {
     }
   }
 
-  get #canBeMade(): boolean {
+  get #canBeCreated(): boolean {
     return this.#store.store.meta.clusterVersion >= SECURITY_VERSION
   }
 
@@ -85,7 +85,7 @@ export class FirstAdministrator {
 
 const FIRST_REVISION = initialMeta().revision
 
-const NOT_USED =
+const TOKEN_IGNORED =
   'the token in --admin-token-file is not valid: it makes the first account only, and there are accounts already. ' +
   'If no administrator is left, run quorate auth rescue'
 
@@ -93,14 +93,14 @@ const NOT_USED =
 export function rescue(writes: Pick<Writes, 'submit'>, hash: string, createdAtMs: number): Promise<void> {
   const command: AuthCommand = { op: 'auth', isFirst: false, changes: administrator(hash, 'rescue', createdAtMs) }
   return new Promise((resolve, reject) => {
-    const author = { account: '', refusal: () => undefined }
+    const author = { account: '', rejection: () => undefined }
     writes.submit(
       command,
       TIMEOUT_MS,
       (outcome) => {
         if (outcome instanceof QuorateError) reject(outcome)
         else if (outcome.kind === 'refused')
-          reject(new QuorateError(REFUSALS[outcome.reason].code, REFUSALS[outcome.reason].detail))
+          reject(new QuorateError(REJECTIONS[outcome.reason].code, REJECTIONS[outcome.reason].detail))
         else resolve()
       },
       author,

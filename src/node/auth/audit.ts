@@ -2,12 +2,12 @@
 // this node denies. It never delays a request. If the sink falls behind, it records how many lines it dropped.
 import type { ClientCommand } from '../../api/commands.ts'
 import type { CommandResult } from '../../api/command-results.ts'
-import { needsOf } from '../../api/needs.ts'
+import { requiredPermissions } from '../../api/needs.ts'
 import { rangeOfKey } from '../../api/ranges.ts'
 import { accountOf } from '../../api/vouch.ts'
-import type { Applied } from '../driver/applier.ts'
+import type { AppliedEntry } from '../driver/applier.ts'
 import type { AuditSink, Clock } from '../ports.ts'
-import { describeNeed, describeRange } from './describe-need.ts'
+import { describePermission, describeRange } from './describe-need.ts'
 
 /**
  * Denied requests that are logged per second. Without a limit, anyone could flood the file and rotate earlier lines
@@ -17,13 +17,13 @@ const DENIED_MAX = 100
 const SECOND_MS = 1_000
 
 /** Identifies a denied caller. `token` is the token id, even if the token is invalid. */
-export interface Denied {
+export interface DeniedCaller {
   readonly account: string
   readonly token: string | undefined
   readonly address: string | undefined
 }
 
-export class Audit {
+export class AuditLog {
   readonly #sink: AuditSink
   readonly #clock: Pick<Clock, 'now'>
   #index: number
@@ -37,17 +37,17 @@ export class Audit {
     this.#index = index
   }
 
-  onApplied({ id, batch, results }: Applied): void {
+  onApplied({ id, batch, results }: AppliedEntry): void {
     this.#index = id.index
     if (this.#denied > DENIED_MAX) this.#endSecond()
-    batch?.groups.forEach(({ tag, vouch, commands }, group) => {
+    batch?.groups.forEach(({ tag, authStamp, commands }, group) => {
       // Skip commands that the leader issued itself, such as expiry.
       if (tag.number === 0) return
       commands.forEach((command, at) => {
         const result = results[group]![at]!
         // The submitting node will retry this command.
         if (result.kind === 'refused' && result.reason === 'unchecked') return
-        const account = vouch === undefined ? '' : accountOf(vouch, at)
+        const account = authStamp === undefined ? '' : accountOf(authStamp, at)
         this.#sink.write({
           index: id.index,
           account,
@@ -64,7 +64,7 @@ export class Audit {
     this.#index = index
   }
 
-  onDenied(who: Denied, on: readonly string[], outcome: string): void {
+  onDenied(who: DeniedCaller, on: readonly string[], outcome: string): void {
     this.#endSecond()
     if (this.#denied++ < DENIED_MAX) this.#sink.write({ ...who, op: 'request', on, outcome })
   }
@@ -86,7 +86,7 @@ function describeCommand(command: ClientCommand): { readonly op: string; readonl
   if (op === 'auth') return { op, on: command.changes.map(({ kind, ...change }) => nameOf(kind, change)) }
   if (op === 'lease-grant' || op === 'lease-keep-alive' || op === 'lease-revoke') return { op, on: [command.lease] }
   if (op === 'purge') return { op, on: [describeRange(rangeOfKey(command.purgedKey))] }
-  return { op, on: needsOf(command).map(describeNeed) }
+  return { op, on: requiredPermissions(command).map(describePermission) }
 }
 
 function nameOf(kind: string, change: object): string {

@@ -4,12 +4,12 @@ import type { KeyEntry } from '../../api/command-results.ts'
 import type { QuorateError } from '../../api/errors.ts'
 import { contained } from '../../lib/contain.ts'
 import type { FaultHandler } from '../../lib/contain.ts'
-import type { CoordinationFacts, Freshness, ReadOptions, WatchEvent, WatchHandle, WatchSink } from '../facade.ts'
+import type { CoordinationView, Freshness, NodeReadOptions, NodeWatchEvent, WatchHandle, WatchSink } from '../facade.ts'
 import { GuardedNode } from './guarded-node.ts'
 
 type Args<Method extends keyof GuardedNode> = Parameters<GuardedNode[Method]>
 
-export class ContainedNode extends GuardedNode {
+export class FaultIsolatedNode extends GuardedNode {
   readonly #onFault: FaultHandler
 
   constructor(onFault: FaultHandler, ...parts: ConstructorParameters<typeof GuardedNode>) {
@@ -29,8 +29,8 @@ export class ContainedNode extends GuardedNode {
     return super.acquire(command, timeoutMs, contained(done, this.#onFault))
   }
 
-  override readPast(...[key, revision, options, done]: Args<'readPast'>): void {
-    super.readPast(key, revision, options, contained(done, this.#onFault))
+  override readAtRevision(...[key, revision, options, done]: Args<'readAtRevision'>): void {
+    super.readAtRevision(key, revision, options, contained(done, this.#onFault))
   }
 
   override list(...[request, options, done]: Args<'list'>): void {
@@ -54,28 +54,28 @@ export class ContainedNode extends GuardedNode {
   }
 
   override inspect<T>(
-    options: ReadOptions,
-    look: (facts: CoordinationFacts) => T,
+    options: NodeReadOptions,
+    callback: (facts: CoordinationView) => T,
     done: (outcome: (Freshness & { readonly found: T }) | QuorateError) => void,
   ): void {
-    super.inspect(options, look, contained(done, this.#onFault))
+    super.inspect(options, callback, contained(done, this.#onFault))
   }
 
   override observe(...[kind, name, onHolder, onFailure]: Args<'observe'>): { cancel(): void } {
     return super.observe(kind, name, contained(onHolder, this.#onFault), contained(onFailure, this.#onFault))
   }
 
-  override guard(...[needs, onDenied]: Args<'guard'>): () => void {
-    return super.guard(needs, contained(onDenied, this.#onFault))
+  override guard(...[required, onDenied]: Args<'guard'>): () => void {
+    return super.guard(required, contained(onDenied, this.#onFault))
   }
 
   override watch(...[request, sink]: Args<'watch'>): WatchHandle {
-    return super.watch(request, new ContainedSink(sink, this.#onFault))
+    return super.watch(request, new FaultIsolatedSink(sink, this.#onFault))
   }
 }
 
 /** If a method throws, the watch pauses. It is cancelled when its connection closes. */
-class ContainedSink implements WatchSink {
+class FaultIsolatedSink implements WatchSink {
   readonly #sink: WatchSink
   readonly #onFault: FaultHandler
 
@@ -92,7 +92,7 @@ class ContainedSink implements WatchSink {
     return this.#run(() => this.#sink.onSync(revision)) ?? false
   }
 
-  onEvents(revision: number, events: readonly WatchEvent[]): boolean {
+  onEvents(revision: number, events: readonly NodeWatchEvent[]): boolean {
     return this.#run(() => this.#sink.onEvents(revision, events)) ?? false
   }
 

@@ -1,26 +1,26 @@
 // Describes permissions for error messages and the audit log.
 import type { KeyRange } from '../../api/commands.ts'
-import type { Need } from '../../api/needs.ts'
+import type { RequiredPermission } from '../../api/needs.ts'
 import { singleKeyOf } from '../../api/ranges.ts'
 import { unreachable } from '../../lib/assert.ts'
 
-export function describeNeed(need: Need): string {
-  switch (need.kind) {
+export function describePermission(permission: RequiredPermission): string {
+  switch (permission.kind) {
     case 'read':
     case 'write':
-      return `${need.kind} ${describeRange(need.range)}`
+      return `${permission.kind} ${describeRange(permission.range)}`
     case 'lock':
-      return `use the lock ${quoted(need.name)}`
+      return `use the lock ${quoted(permission.name)}`
     case 'cluster':
-      return NEEDS_OF_CLUSTER[need.right]
+      return CLUSTER_PERMISSIONS[permission.right]
     case 'accounts':
       return 'change accounts, roles and tokens'
     default:
-      return unreachable(need)
+      return unreachable(permission)
   }
 }
 
-const NEEDS_OF_CLUSTER = {
+const CLUSTER_PERMISSIONS = {
   status: 'see the diagnosis of the cluster',
   metrics: 'read the metrics',
   backup: 'back up the store',

@@ -1,65 +1,65 @@
 // Gives each client a view of the node that enforces the client's permissions. The view is used even while auth is off,
 // because auth may be enabled during a long-running request.
 import type { AuthState } from '../../kv/index.ts'
-import type { Caller, NodeFacade, Permissions } from '../facade.ts'
-import type { Audit } from './audit.ts'
+import type { Caller, NodeFacade, AuthReport } from '../facade.ts'
+import type { AuditLog } from './audit.ts'
 import type { FaultHandler } from '../../lib/contain.ts'
-import { ContainedNode } from './contained-node.ts'
+import { FaultIsolatedNode } from './contained-node.ts'
 import { GuardedClient } from './guarded-client.ts'
-import type { Proof } from './guarded-client.ts'
+import type { ClientCredentials } from './guarded-client.ts'
 import { GuardedNode } from './guarded-node.ts'
-import type { Common, UnguardedNode } from './guarded-node.ts'
-import { Missing } from './missing.ts'
+import type { SharedGuardState, UnguardedNode } from './guarded-node.ts'
+import { MissingPermissions } from './missing.ts'
 import { OpenRequests } from './open-requests.ts'
-import type { Shares } from './shares.ts'
+import type { FairShare } from './shares.ts'
 
 /** Sweeps between two reviews of open requests, which detect expired tokens. */
 const REVIEW_SWEEPS = 20
 
 /** The live state on which authorization depends. */
-export interface AuthFacts {
+export interface AuthContext {
   readonly auth: AuthState
   /** True while a new store rejects all requests because its first administrator does not exist yet. */
   readonly awaitsAdministrator: boolean
   /** The cluster time against which token expiry is checked. */
   readonly timeMs: number
-  readonly audit: Audit | undefined
+  readonly audit: AuditLog | undefined
   readonly shares: RequestShares
 }
 
 /** One fair share for each of the node's concurrency limits. */
 export interface RequestShares {
-  readonly writes: Shares
-  readonly reads: Shares
-  readonly watches: Shares
+  readonly writes: FairShare
+  readonly reads: FairShare
+  readonly watches: FairShare
 }
 
-export class Gate {
+export class AccessControl {
   readonly #node: UnguardedNode & NodeFacade
-  readonly #facts: AuthFacts
-  readonly #missing = new Missing()
+  readonly #context: AuthContext
+  readonly #missing = new MissingPermissions()
   readonly #open = new OpenRequests()
-  readonly #common: Common
+  readonly #common: SharedGuardState
   #sweeps = 0
 
-  constructor(node: UnguardedNode & NodeFacade, facts: AuthFacts, spread: Common['spread']) {
+  constructor(node: UnguardedNode & NodeFacade, context: AuthContext, spread: SharedGuardState['spread']) {
     this.#node = node
-    this.#facts = facts
-    this.#common = { open: this.#open, shares: facts.shares, spread }
+    this.#context = context
+    this.#common = { open: this.#open, shares: context.shares, spread }
   }
 
   /**
    * Call once per request. `credentials` is undefined for an anonymous client. `onFault` receives exceptions thrown by
    * callbacks.
    */
-  nodeFor(credentials: Proof | undefined, caller?: Caller, onFault?: FaultHandler): NodeFacade {
-    const client = new GuardedClient(this.#facts, credentials, caller, this.#missing)
+  nodeFor(credentials: ClientCredentials | undefined, caller?: Caller, onFault?: FaultHandler): NodeFacade {
+    const client = new GuardedClient(this.#context, credentials, caller, this.#missing)
     if (onFault === undefined) return new GuardedNode(this.#node, client, this.#common)
-    return new ContainedNode(onFault, this.#node, client, this.#common)
+    return new FaultIsolatedNode(onFault, this.#node, client, this.#common)
   }
 
-  permissions(): Permissions {
-    const { auth, timeMs } = this.#facts
+  permissions(): AuthReport {
+    const { auth, timeMs } = this.#context
     const { mode, roles, accounts, tokens } = auth
     return {
       mode,
@@ -83,7 +83,7 @@ export class Gate {
 
   /** Called periodically. */
   sweep(): void {
-    if (++this.#sweeps % REVIEW_SWEEPS === 0 && this.#facts.auth.mode !== 'off') this.#open.review()
+    if (++this.#sweeps % REVIEW_SWEEPS === 0 && this.#context.auth.mode !== 'off') this.#open.review()
   }
 }
 

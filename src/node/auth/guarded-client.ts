@@ -2,29 +2,34 @@
 // takes effect as soon as this node has applied it.
 import type { ClientCommand } from '../../api/commands.ts'
 import { QuorateError } from '../../api/errors.ts'
-import { needsOf } from '../../api/needs.ts'
-import type { Need } from '../../api/needs.ts'
-import type { Caller, Credentials, SelfReport } from '../facade.ts'
+import { requiredPermissions } from '../../api/needs.ts'
+import type { RequiredPermission } from '../../api/needs.ts'
+import type { Caller, TokenCredentials, SelfReport } from '../facade.ts'
 import { awaitingAdministrator, unauthenticated } from '../refusals.ts'
 import type { WriteAuthor } from '../writes/pending-write.ts'
-import type { AuthFacts } from './gate.ts'
-import { describeNeed } from './describe-need.ts'
-import type { Missing } from './missing.ts'
+import type { AuthContext } from './gate.ts'
+import { describePermission } from './describe-need.ts'
+import type { MissingPermissions } from './missing.ts'
 
 /** A token, or the common name of a verified client certificate. */
-export type Proof = Credentials | { readonly commonName: string }
+export type ClientCredentials = TokenCredentials | { readonly commonName: string }
 
 export class GuardedClient implements WriteAuthor {
-  readonly #facts: AuthFacts
-  readonly #credentials: Proof | undefined
+  readonly #context: AuthContext
+  readonly #credentials: ClientCredentials | undefined
   readonly #caller: Caller | undefined
-  readonly #missing: Missing
+  readonly #missing: MissingPermissions
   /** The missing permissions that have already been counted for this request in permissive mode. */
   #counted: Set<string> | undefined
 
   /** Create one instance per request. `missing` counts the requests that only permissive mode allows. */
-  constructor(facts: AuthFacts, credentials: Proof | undefined, caller: Caller | undefined, missing: Missing) {
-    this.#facts = facts
+  constructor(
+    context: AuthContext,
+    credentials: ClientCredentials | undefined,
+    caller: Caller | undefined,
+    missing: MissingPermissions,
+  ) {
+    this.#context = context
     this.#credentials = credentials
     this.#caller = caller
     this.#missing = missing
@@ -34,11 +39,11 @@ export class GuardedClient implements WriteAuthor {
   get account(): string {
     if (this.#credentials === undefined) return ''
     if ('commonName' in this.#credentials)
-      return this.#facts.auth.accounts.has(this.#credentials.commonName) ? this.#credentials.commonName : ''
+      return this.#context.auth.accounts.has(this.#credentials.commonName) ? this.#credentials.commonName : ''
     const { tokenId, hash } = this.#credentials
-    const token = this.#facts.auth.tokens.get(tokenId)
+    const token = this.#context.auth.tokens.get(tokenId)
     if (token?.hash !== hash) return ''
-    return token.expiresAtMs !== 0 && this.#facts.timeMs >= token.expiresAtMs ? '' : token.account
+    return token.expiresAtMs !== 0 && this.#context.timeMs >= token.expiresAtMs ? '' : token.account
   }
 
   get #tokenId(): string | undefined {
@@ -55,18 +60,18 @@ export class GuardedClient implements WriteAuthor {
    * released.
    */
   lasting(): WriteAuthor {
-    return { account: this.account, refusal: (command) => this.refusalOf(needsOf(command)) }
+    return { account: this.account, rejection: (command) => this.rejectionOf(requiredPermissions(command)) }
   }
 
   report(): SelfReport {
-    const { mode, accounts } = this.#facts.auth
+    const { mode, accounts } = this.#context.auth
     const { account } = this
     const tokenId = account === '' ? null : (this.#tokenId ?? null)
     return { mode, account, tokenId, roles: accounts.get(account)?.roles ?? [] }
   }
 
   get isAdmin(): boolean {
-    return this.#facts.auth.rightsOf(this.account).isAdmin
+    return this.#context.auth.permissionsOf(this.account).isAdmin
   }
 
   /** Whether this client may see the leases and locks of other accounts. */
@@ -76,73 +81,73 @@ export class GuardedClient implements WriteAuthor {
 
   /** True while no request needs authorization. */
   get isFree(): boolean {
-    return this.#facts.auth.mode === 'off' && !this.#facts.awaitsAdministrator
+    return this.#context.auth.mode === 'off' && !this.#context.awaitsAdministrator
   }
 
   get hasAccounts(): boolean {
-    return this.#facts.auth.accounts.size > 0
+    return this.#context.auth.accounts.size > 0
   }
 
   get isEnforced(): boolean {
-    return this.#facts.auth.mode === 'enforce'
+    return this.#context.auth.mode === 'enforce'
   }
 
   /** Authorizes a queued write again after permissions have changed. */
-  refusal(command: ClientCommand): QuorateError | undefined {
-    return this.decide(needsOf(command))
+  rejection(command: ClientCommand): QuorateError | undefined {
+    return this.decide(requiredPermissions(command))
   }
 
   /** Makes the final decision on a request. A denial is written to the audit log. */
-  decide(needs: readonly Need[]): QuorateError | undefined {
-    const refusal = this.refusalOf(needs)
-    if (refusal === undefined) this.#count(needs)
-    else this.audit(needs.map(describeNeed), refusal.code)
-    return refusal
+  decide(required: readonly RequiredPermission[]): QuorateError | undefined {
+    const rejection = this.rejectionOf(required)
+    if (rejection === undefined) this.#count(required)
+    else this.audit(required.map(describePermission), rejection.code)
+    return rejection
   }
 
   /** Like `decide`, but does not audit a denial, because the caller will check again. */
-  passes(needs: readonly Need[]): boolean {
-    if (this.refusalOf(needs) !== undefined) return false
-    this.#count(needs)
+  passes(required: readonly RequiredPermission[]): boolean {
+    if (this.rejectionOf(required) !== undefined) return false
+    this.#count(required)
     return true
   }
 
   /** `on` describes what was denied. */
   audit(on: readonly string[], outcome: string): void {
-    const { audit } = this.#facts
+    const { audit } = this.#context
     if (audit === undefined) return
     const { account } = this
     audit.onDenied({ account, token: this.#tokenId, address: this.#caller?.remoteAddress }, on, outcome)
   }
 
   /** Returns an error for the first missing permission. If none is required, any valid account passes. */
-  refusalOf(needs: readonly Need[]): QuorateError | undefined {
-    const auth = this.#facts.auth
-    if (auth.mode === 'off' && this.#facts.awaitsAdministrator) return awaitingAdministrator()
+  rejectionOf(required: readonly RequiredPermission[]): QuorateError | undefined {
+    const auth = this.#context.auth
+    if (auth.mode === 'off' && this.#context.awaitsAdministrator) return awaitingAdministrator()
     // Account changes are checked in every mode. Otherwise anyone could create an administrator that outlives the
     // switch to `enforce`.
-    const isOpen = auth.mode !== 'enforce' && (!this.hasAccounts || needs.every(({ kind }) => kind !== 'accounts'))
+    const isOpen = auth.mode !== 'enforce' && (!this.hasAccounts || required.every(({ kind }) => kind !== 'accounts'))
     if (isOpen) return undefined
     const { account } = this
-    const rights = auth.rightsOf(account)
-    const missing = needs.find((need) => !rights.allows(need))
+    const permissions = auth.permissionsOf(account)
+    const missing = required.find((permission) => !permissions.allows(permission))
     if (missing === undefined && account !== '') return undefined
     return account === '' || missing === undefined ? unauthenticated() : denied(account, missing)
   }
 
-  #count(needs: readonly Need[]): void {
-    const { auth } = this.#facts
+  #count(required: readonly RequiredPermission[]): void {
+    const { auth } = this.#context
     if (auth.mode !== 'permissive') return
     const { account } = this
-    const rights = auth.rightsOf(account)
-    const missing = account === '' ? [undefined] : needs.filter((need) => !rights.allows(need))
+    const permissions = auth.permissionsOf(account)
+    const missing = account === '' ? [undefined] : required.filter((permission) => !permissions.allows(permission))
     this.#counted ??= new Set()
-    for (const need of missing) this.#missing.note(account, need, this.#facts.timeMs, this.#counted)
+    for (const permission of missing) this.#missing.note(account, permission, this.#context.timeMs, this.#counted)
   }
 }
 
-const denied = (account: string, need: Need): QuorateError =>
+const denied = (account: string, permission: RequiredPermission): QuorateError =>
   new QuorateError(
     'PERMISSION_DENIED',
-    `The account ${account} has no permission to ${describeNeed(need)}. quorate auth role changes what its roles allow.`,
+    `The account ${account} has no permission to ${describePermission(permission)}. quorate auth role changes what its roles allow.`,
   )

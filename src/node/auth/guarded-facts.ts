@@ -2,40 +2,40 @@
 import { locking, reading } from '../../api/needs.ts'
 import { rangeOfKey } from '../../api/ranges.ts'
 import type { KeyString } from '../../lib/bytes.ts'
-import type { CoordinationFacts, LeaseSummary } from '../facade.ts'
+import type { CoordinationView, NodeLeaseSummary } from '../facade.ts'
 import type { GuardedClient } from './guarded-client.ts'
 
-export function factsFor(client: GuardedClient, facts: CoordinationFacts): CoordinationFacts {
-  const maySee = ({ account }: Pick<LeaseSummary, 'account'>): boolean =>
+export function coordinationViewFor(client: GuardedClient, view: CoordinationView): CoordinationView {
+  const maySee = ({ account }: Pick<NodeLeaseSummary, 'account'>): boolean =>
     client.seesAll || account === '' || account === client.account
   return {
     leases: (after, max) =>
       client.seesAll
-        ? facts.leases(after, max)
+        ? view.leases(after, max)
         : collect(after, max, {
-            page: (from) => facts.leases(from, PAGE),
+            page: (from) => view.leases(from, PAGE),
             keep: maySee,
             next: ({ lease }) => lease,
           }),
     lease: (id) => {
-      const lease = facts.lease(id)
+      const lease = view.lease(id)
       if (lease === undefined || !maySee(lease)) return undefined
       const isOwn = client.seesAll || lease.account !== ''
-      const mayRead = (key: KeyString): boolean => client.refusalOf([reading(rangeOfKey(key))]) === undefined
+      const mayRead = (key: KeyString): boolean => client.rejectionOf([reading(rangeOfKey(key))]) === undefined
       return isOwn ? lease : { ...lease, keys: lease.keys.filter(mayRead) }
     },
     heldLocks: (after, max) =>
       client.seesAll
-        ? facts.heldLocks(after, max)
+        ? view.heldLocks(after, max)
         : collect(after, max, {
-            page: (from) => facts.heldLocks(from, PAGE),
-            keep: ({ name }) => client.refusalOf([locking(name)]) === undefined,
+            page: (from) => view.heldLocks(from, PAGE),
+            keep: ({ name }) => client.rejectionOf([locking(name)]) === undefined,
             next: ({ holder }) => holder.token,
           }),
     lock: (kind, name) => {
-      const refusal = client.decide([locking(name)])
-      if (refusal !== undefined) throw refusal
-      return facts.lock(kind, name)
+      const rejection = client.decide([locking(name)])
+      if (rejection !== undefined) throw rejection
+      return view.lock(kind, name)
     },
   }
 }

@@ -8,9 +8,9 @@ import type { ClusterRight } from '../../api/auth.ts'
 import type { ClientCommand, KeyRange, LeaseId, LockCommand, LockKind } from '../../api/commands.ts'
 import type { CommandResult } from '../../api/command-results.ts'
 import { QuorateError } from '../../api/errors.ts'
-import type { MemberOrder, MembersAnswer } from '../../api/documents/members.ts'
-import { locking, needsOf, onCluster, reading } from '../../api/needs.ts'
-import type { Need } from '../../api/needs.ts'
+import type { MemberRequest, MembersAnswer } from '../../api/documents/members.ts'
+import { locking, requiredPermissions, onCluster, reading } from '../../api/needs.ts'
+import type { RequiredPermission } from '../../api/needs.ts'
 import { rangeOfKey } from '../../api/ranges.ts'
 import type { PurgeStatus } from '../../api/documents/purge.ts'
 import type { ClusterStatus, HealthReport, NodeStatus } from '../../api/documents/status.ts'
@@ -19,14 +19,14 @@ import type * as facade from '../facade.ts'
 import { TOKEN_STALE_MAX_MS, tokenUnconfirmed } from '../refusals.ts'
 import type { WriteAuthor } from '../writes/pending-write.ts'
 import type { GuardedClient } from './guarded-client.ts'
-import { factsFor } from './guarded-facts.ts'
-import { checkedCopy, checkedEntries, endingWith, leavingWith } from './guarded-streams.ts'
-import { owned, shown } from './guarded-writes.ts'
+import { coordinationViewFor } from './guarded-facts.ts'
+import { checkedCopy, checkedEntries, sinkWithCleanup, handleWithCleanup } from './guarded-streams.ts'
+import { scopedToAccount, redactResult } from './guarded-writes.ts'
 import type { RequestShares } from './gate.ts'
 import type { OpenRequests } from './open-requests.ts'
-import type { Shares } from './shares.ts'
+import type { FairShare } from './shares.ts'
 
-type Done<T> = (outcome: T | QuorateError, course?: facade.Course) => void
+type Done<T> = (outcome: T | QuorateError, timing?: facade.RequestTiming) => void
 
 /** The underlying node. Writes carry their author, because they may have to be authorized again. */
 export interface UnguardedNode extends Omit<facade.NodeFacade, 'write' | 'acquire'> {
@@ -35,7 +35,7 @@ export interface UnguardedNode extends Omit<facade.NodeFacade, 'write' | 'acquir
 }
 
 /** State shared by all clients of a node. */
-export interface Common {
+export interface SharedGuardState {
   readonly open: OpenRequests
   readonly shares: RequestShares
   /** Resolves when every reachable member has caught up with this node's applied index. Never rejects. */
@@ -47,24 +47,28 @@ export class GuardedNode implements facade.NodeFacade {
   readonly #client: GuardedClient
   readonly #open: OpenRequests
   readonly #shares: RequestShares
-  readonly #spread: Common['spread']
+  readonly #awaitPropagation: SharedGuardState['spread']
 
-  constructor(node: UnguardedNode, client: GuardedClient, { open, shares, spread }: Common) {
+  constructor(
+    node: UnguardedNode,
+    client: GuardedClient,
+    { open, shares, spread: awaitPropagation }: SharedGuardState,
+  ) {
     this.#node = node
     this.#client = client
     this.#open = open
     this.#shares = shares
-    this.#spread = spread
+    this.#awaitPropagation = awaitPropagation
   }
 
   // --------------------------------------------------------------------------------------------- no permission
   // required
 
-  vitals(): facade.Vitals {
-    return this.#node.vitals()
+  nodeInfo(): facade.NodeInfo {
+    return this.#node.nodeInfo()
   }
 
-  identity(): facade.Identity {
+  identity(): facade.ServingIdentity {
     return this.#node.identity()
   }
 
@@ -92,22 +96,29 @@ export class GuardedNode implements facade.NodeFacade {
     // A client that retries after a lost response has no token. Return the error that explains how to recover.
     if (command.op === 'auth' && command.isFirst && this.#client.hasAccounts) {
       this.#client.audit(['become the first administrator'], 'auth-exists')
-      return done({ kind: 'refused', revision: this.#node.vitals().revision, reason: 'auth-exists' })
+      return done({ kind: 'refused', revision: this.#node.nodeInfo().revision, reason: 'auth-exists' })
     }
-    const answer = this.#shared(this.#shares.writes, done)
-    if (answer === undefined) return
-    this.#admit(needsOf(command), timeoutMs, (refusal) => {
-      if (refusal !== undefined) return answer(refusal)
-      const show: Done<CommandResult> = (outcome, course) => answer(shown(this.#client, command, outcome), course)
+    const response = this.#withFairShare(this.#shares.writes, done)
+    if (response === undefined) return
+    this.#admit(requiredPermissions(command), timeoutMs, (rejection) => {
+      if (rejection !== undefined) return response(rejection)
+      const show: Done<CommandResult> = (outcome, timing) =>
+        response(redactResult(this.#client, command, outcome), timing)
       // Delay the response to an auth change until it has propagated. Until then, other nodes may serve stale reads
       // under the old permissions.
-      const spread: Done<CommandResult> = (outcome, course) => void this.#spread().then(() => show(outcome, course))
-      this.#node.write(owned(this.#client, command), timeoutMs, command.op === 'auth' ? spread : show, this.#client)
+      const awaitPropagation: Done<CommandResult> = (outcome, timing) =>
+        void this.#awaitPropagation().then(() => show(outcome, timing))
+      this.#node.write(
+        scopedToAccount(this.#client, command),
+        timeoutMs,
+        command.op === 'auth' ? awaitPropagation : show,
+        this.#client,
+      )
     })
   }
 
   acquire(command: LockCommand, timeoutMs: number, done: Done<CommandResult>): { abandon(): void } {
-    const needs = needsOf(command)
+    const required = requiredPermissions(command)
     let waiting: { abandon(): void } | undefined
     let isOver = false
     const finish: Done<CommandResult> = (outcome) => {
@@ -117,16 +128,16 @@ export class GuardedNode implements facade.NodeFacade {
       done(outcome)
     }
     const leave = this.#open.add({
-      refusal: () => this.#client.decide(needs),
+      rejection: () => this.#client.decide(required),
       end: (error) => {
         waiting?.abandon()
         finish(error)
       },
     })
-    this.#admit(needs, timeoutMs, (refusal) => {
-      if (refusal !== undefined) finish(refusal)
+    this.#admit(required, timeoutMs, (rejection) => {
+      if (rejection !== undefined) finish(rejection)
       else if (!isOver)
-        waiting = this.#node.acquire(owned(this.#client, command), timeoutMs, finish, this.#client.lasting())
+        waiting = this.#node.acquire(scopedToAccount(this.#client, command), timeoutMs, finish, this.#client.lasting())
     })
     return {
       abandon: () => {
@@ -139,71 +150,85 @@ export class GuardedNode implements facade.NodeFacade {
 
   // ------------------------------------------------------------------------------------------------------------ reads
 
-  read(key: KeyString, options: facade.ReadOptions, done: Done<facade.ReadAnswer>): void {
-    const answer = this.#shared(this.#shares.reads, done)
-    if (answer !== undefined) this.#node.read(key, options, this.#checked([reading(rangeOfKey(key))], options, answer))
+  read(key: KeyString, options: facade.NodeReadOptions, done: Done<facade.NodeReadResult>): void {
+    const response = this.#withFairShare(this.#shares.reads, done)
+    if (response !== undefined)
+      this.#node.read(key, options, this.#checked([reading(rangeOfKey(key))], options, response))
   }
 
-  readPast(key: KeyString, revision: number, options: facade.ReadOptions, done: Done<facade.ReadAnswer>): void {
-    this.#node.readPast(key, revision, options, this.#checked([reading(rangeOfKey(key))], options, done))
+  readAtRevision(
+    key: KeyString,
+    revision: number,
+    options: facade.NodeReadOptions,
+    done: Done<facade.NodeReadResult>,
+  ): void {
+    this.#node.readAtRevision(key, revision, options, this.#checked([reading(rangeOfKey(key))], options, done))
   }
 
-  list(request: facade.ListRequest, options: facade.ReadOptions, done: Done<facade.ListAnswer>): void {
-    const answer = this.#shared(this.#shares.reads, done)
-    if (answer !== undefined)
-      this.#node.list(request, options, this.#checked([reading(request.range)], options, answer))
+  list(request: facade.ListRequest, options: facade.NodeReadOptions, done: Done<facade.NodeListResult>): void {
+    const response = this.#withFairShare(this.#shares.reads, done)
+    if (response !== undefined)
+      this.#node.list(request, options, this.#checked([reading(request.range)], options, response))
   }
 
-  history(request: facade.HistoryRequest, options: facade.ReadOptions, done: Done<facade.HistoryAnswer>): void {
-    const answer = this.#shared(this.#shares.reads, done)
-    if (answer !== undefined)
-      this.#node.history(request, options, this.#checked([reading(request.range)], options, answer))
+  history(request: facade.HistoryRequest, options: facade.NodeReadOptions, done: Done<facade.NodeHistoryResult>): void {
+    const response = this.#withFairShare(this.#shares.reads, done)
+    if (response !== undefined)
+      this.#node.history(request, options, this.#checked([reading(request.range)], options, response))
   }
 
-  changedKeys(query: facade.ChangedKeysQuery, options: facade.ReadOptions, done: Done<facade.ChangedKeysResult>): void {
-    const respond = this.#shared(this.#shares.reads, done)
+  changedKeys(
+    query: facade.ChangedKeysQuery,
+    options: facade.NodeReadOptions,
+    done: Done<facade.ChangedKeysResult>,
+  ): void {
+    const respond = this.#withFairShare(this.#shares.reads, done)
     if (respond !== undefined)
       this.#node.changedKeys(query, options, this.#checked([reading(query.range)], options, respond))
   }
 
-  revisionAt(atMs: number, options: facade.ReadOptions, done: Done<facade.Freshness & facade.Moment>): void {
+  revisionAt(
+    atMs: number,
+    options: facade.NodeReadOptions,
+    done: Done<facade.Freshness & facade.RevisionAtTime>,
+  ): void {
     this.#node.revisionAt(atMs, options, this.#checked([], options, done))
   }
 
-  stream(request: facade.ListRequest, options: facade.ReadOptions, done: Done<facade.EntryStream>): void {
-    const needs = [reading(request.range)]
+  stream(request: facade.ListRequest, options: facade.NodeReadOptions, done: Done<facade.EntryStream>): void {
+    const required = [reading(request.range)]
     this.#node.stream(request, options, (outcome) => {
       if (outcome instanceof QuorateError) return done(outcome)
-      this.#judge(outcome, needs, options, (refusal) => {
-        if (refusal === undefined) return done(checkedEntries(outcome, () => this.#client.decide(needs)))
-        const refuse = (): void => done(refusal)
-        void outcome.close().then(refuse, refuse)
+      this.#authorizeRead(outcome, required, options, (rejection) => {
+        if (rejection === undefined) return done(checkedEntries(outcome, () => this.#client.decide(required)))
+        const reject = (): void => done(rejection)
+        void outcome.close().then(reject, reject)
       })
     })
   }
 
   inspect<T>(
-    options: facade.ReadOptions,
-    look: (facts: facade.CoordinationFacts) => T,
+    options: facade.NodeReadOptions,
+    callback: (view: facade.CoordinationView) => T,
     done: Done<facade.Freshness & { readonly found: T }>,
   ): void {
-    let refused: QuorateError | undefined
-    const lookChecked = (facts: facade.CoordinationFacts): T | undefined => {
+    let denial: QuorateError | undefined
+    const checkedCallback = (view: facade.CoordinationView): T | undefined => {
       try {
-        return look(factsFor(this.#client, facts))
+        return callback(coordinationViewFor(this.#client, view))
       } catch (error) {
         if (!(error instanceof QuorateError)) throw error
-        refused = error
+        denial = error
         return undefined
       }
     }
-    const answer: Done<facade.Freshness & { readonly found: T | undefined }> = (outcome) =>
-      done(refused ?? (outcome as QuorateError | (facade.Freshness & { readonly found: T })))
-    this.#node.inspect(options, lookChecked, this.#checked([], options, answer))
+    const response: Done<facade.Freshness & { readonly found: T | undefined }> = (outcome) =>
+      done(denial ?? (outcome as QuorateError | (facade.Freshness & { readonly found: T })))
+    this.#node.inspect(options, checkedCallback, this.#checked([], options, response))
   }
 
-  watch(request: facade.WatchRequest, sink: facade.WatchSink): facade.WatchHandle {
-    const needs = [reading(request.range)]
+  watch(request: facade.NodeWatchRequest, sink: facade.WatchSink): facade.WatchHandle {
+    const required = [reading(request.range)]
     const { account } = this.#client
     const busy = this.#shares.watches.take(account)
     if (busy !== undefined) {
@@ -224,40 +249,40 @@ export class GuardedNode implements facade.NodeFacade {
       handle?.cancel()
       sink.onFailure(error)
     }
-    const begin = (refusal: QuorateError | undefined): void => {
+    const begin = (rejection: QuorateError | undefined): void => {
       if (isOver) return
-      if (refusal !== undefined) return end(refusal)
+      if (rejection !== undefined) return end(rejection)
       // Register for reviews only now. While the watch waited for a current state, this node may not have known its
       // token.
-      forget = this.#open.add({ refusal: () => this.#client.decide(needs), end })
-      handle = this.#node.watch(request, endingWith(leave, sink))
+      forget = this.#open.add({ rejection: () => this.#client.decide(required), end })
+      handle = this.#node.watch(request, sinkWithCleanup(leave, sink))
     }
-    this.#admit(needs, request.timeoutMs, (refusal) => {
+    this.#admit(required, request.timeoutMs, (rejection) => {
       // A watch from the current revision waits for a read index anyway. One from an earlier revision starts from the
       // local state, so the age of that state must be checked.
-      const isStale = refusal === undefined && request.fromRevision !== undefined && this.#client.isEnforced
-      if (isStale) this.#confirm('stale', needs, request.timeoutMs, begin)
-      else begin(refusal)
+      const isStale = rejection === undefined && request.fromRevision !== undefined && this.#client.isEnforced
+      if (isStale) this.#confirm('stale', required, request.timeoutMs, begin)
+      else begin(rejection)
     })
-    return leavingWith(leave, () => handle)
+    return handleWithCleanup(leave, () => handle)
   }
 
-  guard(needs: readonly Need[], onDenied: (error: QuorateError) => void): () => void {
-    this.#check(needs)
-    return this.#open.add({ refusal: () => this.#client.decide(needs), end: onDenied })
+  guard(required: readonly RequiredPermission[], onDenied: (error: QuorateError) => void): () => void {
+    this.#check(required)
+    return this.#open.add({ rejection: () => this.#client.decide(required), end: onDenied })
   }
 
   observe(
     kind: LockKind,
     name: KeyString,
-    onHolder: (holder: facade.LockPlace | undefined, revision: number) => void,
+    onHolder: (holder: facade.LockQueueEntry | undefined, revision: number) => void,
     onFailure: (error: QuorateError) => void,
   ): { cancel(): void } {
-    const needs = [locking(name)]
-    this.#check(needs)
+    const required = [locking(name)]
+    this.#check(required)
     const observation = this.#node.observe(kind, name, onHolder, onFailure)
     const leave = this.#open.add({
-      refusal: () => this.#client.decide(needs),
+      rejection: () => this.#client.decide(required),
       end: (error) => {
         observation.cancel()
         onFailure(error)
@@ -290,36 +315,36 @@ export class GuardedNode implements facade.NodeFacade {
   }
 
   async copyState(timeoutMs: number): Promise<facade.StateCopy> {
-    const needs = [onCluster('backup')]
-    await this.#admitted(needs)
+    const required = [onCluster('backup')]
+    await this.#admitted(required)
     const copy = await this.#node.copyState(timeoutMs)
-    const refusal = this.#client.decide(needs)
-    if (refusal === undefined) return checkedCopy(copy, () => this.#client.decide(needs))
+    const rejection = this.#client.decide(required)
+    if (rejection === undefined) return checkedCopy(copy, () => this.#client.decide(required))
     await copy.close()
-    throw refusal
+    throw rejection
   }
 
   async purgeStatus(request: facade.PurgeStatusRequest): Promise<PurgeStatus> {
-    await this.#ordered()
+    await this.#authorizeAdmin()
     return this.#node.purgeStatus(request)
   }
 
   async raiseClusterVersion(to: number | undefined, without: readonly string[]): Promise<number> {
-    await this.#ordered()
+    await this.#authorizeAdmin()
     return this.#node.raiseClusterVersion(to, without)
   }
 
-  async changeMembers(order: MemberOrder, timeoutMs: number): Promise<MembersAnswer> {
-    await this.#ordered()
+  async changeMembers(order: MemberRequest, timeoutMs: number): Promise<MembersAnswer> {
+    await this.#authorizeAdmin()
     return this.#node.changeMembers(order, timeoutMs)
   }
 
   async transferLeadership(to: string | undefined): Promise<void> {
-    await this.#ordered()
+    await this.#authorizeAdmin()
     return this.#node.transferLeadership(to)
   }
 
-  permissions(): facade.Permissions {
+  permissions(): facade.AuthReport {
     this.#check([onCluster('admin')])
     return this.#node.permissions()
   }
@@ -336,7 +361,7 @@ export class GuardedNode implements facade.NodeFacade {
    * The token may be newer than this node's state, so catch up first. Without a leader, report what is known locally.
    */
   async self(): Promise<facade.SelfReport> {
-    if (this.#client.isUnknown) await this.#current([]).catch(() => {})
+    if (this.#client.isUnknown) await this.#authorizeLinearizable([]).catch(() => {})
     return this.#client.report()
   }
 
@@ -346,7 +371,7 @@ export class GuardedNode implements facade.NodeFacade {
    * Counts a request against the account's fair share until it completes. If the share is used up, calls `done` with an
    * error and returns undefined.
    */
-  #shared<T extends object>(shares: Shares, done: Done<T>): Done<T> | undefined {
+  #withFairShare<T extends object>(shares: FairShare, done: Done<T>): Done<T> | undefined {
     if (this.#client.isFree) return done
     const { account } = this.#client
     const busy = shares.take(account)
@@ -354,73 +379,83 @@ export class GuardedNode implements facade.NodeFacade {
       done(busy)
       return undefined
     }
-    return (outcome, course) => {
+    return (outcome, timing) => {
       shares.give(account, outcome)
-      done(outcome, course)
+      done(outcome, timing)
     }
   }
 
   /** Calls back immediately if the local state allows the request. Otherwise checks again once the state is current. */
-  #admit(needs: readonly Need[], timeoutMs: number, then: (refusal: QuorateError | undefined) => void): void {
-    if (this.#client.passes(needs)) then(undefined)
-    else this.#confirm('linearizable', needs, timeoutMs, then)
+  #admit(
+    required: readonly RequiredPermission[],
+    timeoutMs: number,
+    then: (rejection: QuorateError | undefined) => void,
+  ): void {
+    if (this.#client.passes(required)) then(undefined)
+    else this.#confirm('linearizable', required, timeoutMs, then)
   }
 
   /** Authorizes a completed read. After a stale read, the local state may not know a new token yet. */
-  #judge(
+  #authorizeRead(
     freshness: facade.Freshness,
-    needs: readonly Need[],
-    { consistency, timeoutMs }: facade.ReadOptions,
-    then: (refusal: QuorateError | undefined) => void,
+    required: readonly RequiredPermission[],
+    { consistency, timeoutMs }: facade.NodeReadOptions,
+    then: (rejection: QuorateError | undefined) => void,
   ): void {
-    if (consistency === 'linearizable') then(this.#client.decide(needs))
-    else this.#admit(needs, timeoutMs, (refusal) => then(refusal ?? this.#staleness(freshness)))
+    if (consistency === 'linearizable') then(this.#client.decide(required))
+    else this.#admit(required, timeoutMs, (rejection) => then(rejection ?? this.#staleness(freshness)))
   }
 
   /** Authorizes once the local state is current or, with `stale`, if it is recent enough. */
   #confirm(
-    consistency: facade.ReadOptions['consistency'],
-    needs: readonly Need[],
+    consistency: facade.NodeReadOptions['consistency'],
+    required: readonly RequiredPermission[],
     timeoutMs: number,
-    then: (refusal: QuorateError | undefined) => void,
+    then: (rejection: QuorateError | undefined) => void,
   ): void {
     const options = { consistency, maxStaleMs: undefined, minRevision: undefined, timeoutMs } as const
     const done: Done<facade.Freshness> = (outcome) => then(outcome instanceof QuorateError ? outcome : undefined)
-    this.#node.inspect(options, () => undefined, this.#checked(needs, options, done))
+    this.#node.inspect(options, () => undefined, this.#checked(required, options, done))
   }
 
-  #admitted(needs: readonly Need[]): Promise<void> {
+  #admitted(required: readonly RequiredPermission[]): Promise<void> {
     return new Promise((resolve, reject) => {
-      this.#admit(needs, CHECK_TIMEOUT_MS, (refusal) => (refusal === undefined ? resolve() : reject(refusal)))
+      this.#admit(required, CHECK_TIMEOUT_MS, (rejection) => (rejection === undefined ? resolve() : reject(rejection)))
     })
   }
 
   /**
    * Authorizes an administrative request against current state, because the leader executes it without checking again.
    */
-  #ordered(): Promise<void> {
-    return this.#client.isFree ? this.#admitted([onCluster('admin')]) : this.#current([onCluster('admin')])
+  #authorizeAdmin(): Promise<void> {
+    return this.#client.isFree
+      ? this.#admitted([onCluster('admin')])
+      : this.#authorizeLinearizable([onCluster('admin')])
   }
 
   /** Authorizes once the local state is current. */
-  #current(needs: readonly Need[]): Promise<void> {
+  #authorizeLinearizable(required: readonly RequiredPermission[]): Promise<void> {
     return new Promise((resolve, reject) => {
-      this.#confirm('linearizable', needs, CHECK_TIMEOUT_MS, (refusal) =>
-        refusal === undefined ? resolve() : reject(refusal),
+      this.#confirm('linearizable', required, CHECK_TIMEOUT_MS, (rejection) =>
+        rejection === undefined ? resolve() : reject(rejection),
       )
     })
   }
 
-  #check(needs: readonly Need[]): void {
-    const refusal = this.#client.decide(needs)
-    if (refusal !== undefined) throw refusal
+  #check(required: readonly RequiredPermission[]): void {
+    const rejection = this.#client.decide(required)
+    if (rejection !== undefined) throw rejection
   }
 
-  #checked<T extends facade.Freshness>(needs: readonly Need[], options: facade.ReadOptions, done: Done<T>): Done<T> {
-    return (outcome, course) => {
-      if (outcome instanceof QuorateError) return done(outcome, course)
-      if (options.consistency === 'linearizable') return done(this.#client.decide(needs) ?? outcome, course)
-      this.#judge(outcome, needs, options, (refusal) => done(refusal ?? outcome, course))
+  #checked<T extends facade.Freshness>(
+    required: readonly RequiredPermission[],
+    options: facade.NodeReadOptions,
+    done: Done<T>,
+  ): Done<T> {
+    return (outcome, timing) => {
+      if (outcome instanceof QuorateError) return done(outcome, timing)
+      if (options.consistency === 'linearizable') return done(this.#client.decide(required) ?? outcome, timing)
+      this.#authorizeRead(outcome, required, options, (rejection) => done(rejection ?? outcome, timing))
     }
   }
 

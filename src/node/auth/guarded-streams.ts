@@ -3,33 +3,33 @@ import type { QuorateError } from '../../api/errors.ts'
 import type { EntryStream, StateCopy, WatchHandle, WatchSink } from '../facade.ts'
 
 /** Checks against the current permissions. */
-type Refusal = () => QuorateError | undefined
+type PermissionCheck = () => QuorateError | undefined
 
-export const checkedEntries = (stream: EntryStream, refusalNow: Refusal): EntryStream => ({
+export const checkedEntries = (stream: EntryStream, checkPermission: PermissionCheck): EntryStream => ({
   revision: stream.revision,
   stalenessMs: stream.stalenessMs,
   listedRevision: stream.listedRevision,
   next: () => {
-    const refusal = refusalNow()
-    return refusal === undefined ? stream.next() : Promise.reject(refusal)
+    const rejection = checkPermission()
+    return rejection === undefined ? stream.next() : Promise.reject(rejection)
   },
   mark: () => stream.mark(),
   close: () => stream.close(),
 })
 
-export const checkedCopy = (copy: StateCopy, refusalNow: Refusal): StateCopy => ({
+export const checkedCopy = (copy: StateCopy, checkPermission: PermissionCheck): StateCopy => ({
   ...copy,
   async *chunks() {
     for await (const chunk of copy.chunks()) {
-      const refusal = refusalNow()
-      if (refusal !== undefined) throw refusal
+      const rejection = checkPermission()
+      if (rejection !== undefined) throw rejection
       yield chunk
     }
   },
 })
 
 /** Calls `leave` when the node ends the watch. */
-export const endingWith = (leave: (error?: QuorateError) => void, sink: WatchSink): WatchSink => ({
+export const sinkWithCleanup = (leave: (error?: QuorateError) => void, sink: WatchSink): WatchSink => ({
   onInitial: (items) => sink.onInitial(items),
   onSync: (revision) => sink.onSync(revision),
   onEvents: (revision, events) => sink.onEvents(revision, events),
@@ -49,7 +49,7 @@ export const endingWith = (leave: (error?: QuorateError) => void, sink: WatchSin
 })
 
 /** Calls `leave` when the client cancels the watch, which may not have started yet. */
-export const leavingWith = (leave: () => void, begun: () => WatchHandle | undefined): WatchHandle => ({
+export const handleWithCleanup = (leave: () => void, begun: () => WatchHandle | undefined): WatchHandle => ({
   resume: () => begun()?.resume(),
   report: () => begun()?.report(),
   cancel: () => {

@@ -1,5 +1,5 @@
 // Scopes a client's writes to its account, and hides the parts of their results that it may not see.
-import type { ClientCommand, Once } from '../../api/commands.ts'
+import type { ClientCommand, DedupId } from '../../api/commands.ts'
 import type { CommandResult } from '../../api/command-results.ts'
 import { QuorateError } from '../../api/errors.ts'
 import { reading } from '../../api/needs.ts'
@@ -11,15 +11,15 @@ import type { GuardedClient } from './guarded-client.ts'
  * Mixes the account into the fingerprint, so that another account cannot use the same Idempotency-Key to obtain the
  * stored result.
  */
-export function owned<C extends ClientCommand>({ account }: GuardedClient, command: C): C {
-  const once: Once | undefined = 'once' in command ? command.once : undefined
-  if (once?.kind !== 'key' || account === '') return command
-  const fingerprint = hashToHex(new Hasher64().bytes(Buffer.from(`${account} ${once.fingerprint}`)).finish())
-  return { ...command, once: { ...once, fingerprint } }
+export function scopedToAccount<C extends ClientCommand>({ account }: GuardedClient, command: C): C {
+  const dedup: DedupId | undefined = 'dedup' in command ? command.dedup : undefined
+  if (dedup?.kind !== 'key' || account === '') return command
+  const fingerprint = hashToHex(new Hasher64().bytes(Buffer.from(`${account} ${dedup.fingerprint}`)).finish())
+  return { ...command, dedup: { ...dedup, fingerprint } }
 }
 
 /** Hides the current revision in a failed precondition unless the client may read the key. */
-export function shown(
+export function redactResult(
   client: GuardedClient,
   command: ClientCommand,
   outcome: CommandResult | QuorateError,
@@ -27,6 +27,6 @@ export function shown(
   if (outcome instanceof QuorateError || !('key' in command)) return outcome
   const { kind } = outcome.kind === 'replayed' ? outcome.result : outcome
   if (kind !== 'precondition-failed') return outcome
-  const isReader = client.refusalOf([reading(rangeOfKey(command.key))]) === undefined
+  const isReader = client.rejectionOf([reading(rangeOfKey(command.key))]) === undefined
   return isReader ? outcome : new QuorateError('PRECONDITION_FAILED', 'The condition does not hold.')
 }

@@ -4,7 +4,7 @@ import type { QuorateError } from '../../api/errors.ts'
 
 interface OpenRequest {
   /** Returns an error if the request is no longer allowed. */
-  refusal(): QuorateError | undefined
+  rejection(): QuorateError | undefined
   end(error: QuorateError): void
 }
 
@@ -19,10 +19,10 @@ export class OpenRequests {
 
   review(): void {
     for (const request of this.#open) {
-      const refusal = request.refusal()
-      if (refusal === undefined) continue
+      const rejection = request.rejection()
+      if (rejection === undefined) continue
       this.#open.delete(request)
-      request.end(refusal)
+      request.end(rejection)
     }
   }
 }

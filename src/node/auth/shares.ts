@@ -6,7 +6,7 @@ import { overloaded } from '../refusals.ts'
 
 const CONTENDED_MS = 10_000
 
-export class Shares {
+export class FairShare {
   readonly #clock: Clock
   readonly #max: number
   readonly #what: string
@@ -34,7 +34,7 @@ export class Shares {
     const count = this.#inUse.get(account) ?? 0
     if (count <= 1) this.#inUse.delete(account)
     else this.#inUse.set(account, count - 1)
-    const isRefused = outcome instanceof QuorateError && outcome.code === 'OVERLOADED'
-    if (isRefused && count < this.#max / 2) this.#contendedUntilMs = this.#clock.now() + CONTENDED_MS
+    const isRejected = outcome instanceof QuorateError && outcome.code === 'OVERLOADED'
+    if (isRejected && count < this.#max / 2) this.#contendedUntilMs = this.#clock.now() + CONTENDED_MS
   }
 }

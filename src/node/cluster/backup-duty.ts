@@ -5,9 +5,9 @@ import type { Clock, MemberInfo } from '../ports.ts'
 import type { NodeId } from '../../raft/index.ts'
 
 /** A member loses the assignment if it does not poll for this long. It spans several polling intervals. */
-const TERM_MS = 30_000
+const ASSIGNMENT_TTL_MS = 30_000
 
-export class BackupDuty {
+export class BackupAssignment {
   readonly #clock: Pick<Clock, 'now'>
   readonly #self: MemberInfo
   readonly #others: () => readonly MemberInfo[]
@@ -28,7 +28,7 @@ export class BackupDuty {
     const holder = this.#holder !== undefined && this.#holder.untilMs > nowMs ? this.#holder.member : undefined
     const isHeld = holder !== undefined && holder !== member && holder !== this.#self.id
     if (isHeld || (isSelf && holder !== member && this.#waitsForOthers(nowMs))) return false
-    this.#holder = { member, untilMs: nowMs + TERM_MS }
+    this.#holder = { member, untilMs: nowMs + ASSIGNMENT_TTL_MS }
     return true
   }
 
@@ -39,6 +39,6 @@ export class BackupDuty {
 
   #waitsForOthers(nowMs: number): boolean {
     this.#askingSinceMs ??= nowMs
-    return this.#others().length > 0 && nowMs < this.#askingSinceMs + TERM_MS / 2
+    return this.#others().length > 0 && nowMs < this.#askingSinceMs + ASSIGNMENT_TTL_MS / 2
   }
 }

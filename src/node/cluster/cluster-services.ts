@@ -8,10 +8,10 @@ import { TICK_MS } from '../driver/node-driver.ts'
 import type { NodeDriver } from '../driver/node-driver.ts'
 import type { NodeId } from '../../raft/index.ts'
 import { Integrity } from '../integrity/integrity.ts'
-import { Finder } from '../members/finder.ts'
-import { introductionIn } from '../members/introduction.ts'
-import { Joining } from '../members/joining.ts'
-import { Membership } from '../members/membership.ts'
+import { MemberFinder } from '../members/finder.ts'
+import { parseDiscoveryResponse } from '../members/introduction.ts'
+import { Joiner } from '../members/joining.ts'
+import { MembershipManager } from '../members/membership.ts'
 import type { Roster } from '../members/roster.ts'
 import { rescue } from '../auth/administrator.ts'
 import type { NodeOptions, NodePorts } from '../node-options.ts'
@@ -22,26 +22,26 @@ import type { Reads } from '../reads/reads.ts'
 import type { Proposer } from '../writes/proposer.ts'
 import type { Writes } from '../writes/writes.ts'
 import { ControlPlane } from './control.ts'
-import { declaredLost, lostData, peerHandlers, removedMember, startAgain } from './peer-handlers.ts'
-import { LostClusters } from './lost-clusters.ts'
-import { Registration } from './registration.ts'
-import { spread } from './spread.ts'
+import { declaredLost, lostData, peerHandlers, removedMember, restartToJoin } from './peer-handlers.ts'
+import { LostClusterFencing } from './lost-clusters.ts'
+import { IncarnationRegistration } from './registration.ts'
+import { awaitPropagation } from './spread.ts'
 import { StartGuard } from './start-guard.ts'
 import { Upgrade } from './upgrade.ts'
 
 const REGISTER_RETRY_MS = 200
-const VISIT_TIMEOUT_MS = 2_000
+const DISCOVERY_TIMEOUT_MS = 2_000
 const STABLE_MS = 10_000
 const LOST_MS = 30_000
 /** A removed member stays connected for this long, so that the response to the removal request can reach its client. */
-const FAREWELL_MS = 500
+const REMOVAL_GRACE_MS = 500
 
 export interface ClusterServicesParts {
   readonly driver: NodeDriver
   readonly roster: Roster
   readonly proposer: Proposer
   readonly writes: Writes
-  readonly refusal: (command: ClientCommand) => QuorateError | undefined
+  readonly rejection: (command: ClientCommand) => QuorateError | undefined
 }
 
 export class ClusterServices {
@@ -50,13 +50,13 @@ export class ClusterServices {
   readonly integrity: Integrity
   readonly #parts: ClusterServicesParts
   readonly #ports: NodePorts
-  readonly #registration: Registration
+  readonly #registration: IncarnationRegistration
   readonly #starts: StartGuard
-  readonly #membership: Membership
-  readonly #joining: Joining | undefined
-  readonly #finder: Finder
+  readonly #membership: MembershipManager
+  readonly #joining: Joiner | undefined
+  readonly #finder: MemberFinder
   readonly #eraser: Eraser
-  readonly #lostClusters: LostClusters
+  readonly #lostClusters: LostClusterFencing
   readonly #hasSecret: boolean
   readonly #tokenMark: string | undefined
   #isStopped = false
@@ -71,12 +71,12 @@ export class ClusterServices {
     this.upgrade = new Upgrade({
       ...shared,
       options: options.upgrade,
-      propose: (command, answer) => proposer.addOwn(command, answer),
+      propose: (command, response) => proposer.addOwn(command, response),
     })
     this.#hasSecret = options.hasPeerSecret === true
     this.#tokenMark = options.tokenMark
     const { electionTimeoutMs, membership, joined, clusterId, places = [] } = options
-    this.#membership = new Membership({
+    this.#membership = new MembershipManager({
       ...shared,
       prng: ports.prng.fork('members'),
       limits: { stableMs: STABLE_MS, lostMs: LOST_MS, ...membership, tickMs: TICK_MS, electionTimeoutMs },
@@ -86,12 +86,12 @@ export class ClusterServices {
       onProposed: () => driver.requestTurn(),
     })
     // A member that joins has a new, unique id, so it needs no registration.
-    const founders = joined === undefined ? options.members.filter(({ id }) => id !== roster.self.id) : []
-    const founderIds = founders.map(({ id }) => id)
-    this.#registration = new Registration(registry, founderIds, transport, logger)
-    this.#joining = joined && new Joining({ ...shared, isRejoining: joined.isRejoining })
-    this.#finder = new Finder({ ...shared, clusterId, places })
-    this.#lostClusters = new LostClusters({ ...shared, clusterId, lostClusters: options.lostClusters ?? [] })
+    const initialMembers = joined === undefined ? options.members.filter(({ id }) => id !== roster.self.id) : []
+    const initialIds = initialMembers.map(({ id }) => id)
+    this.#registration = new IncarnationRegistration(registry, initialIds, transport, logger)
+    this.#joining = joined && new Joiner({ ...shared, isRejoining: joined.isRejoining })
+    this.#finder = new MemberFinder({ ...shared, clusterId, places })
+    this.#lostClusters = new LostClusterFencing({ ...shared, clusterId, lostClusters: options.lostClusters ?? [] })
     this.integrity = new Integrity(options, {
       ...shared,
       transferLeadership: (to) => this.control.transferLeadership(to),
@@ -111,7 +111,7 @@ export class ClusterServices {
     this.#starts = new StartGuard({
       ...ports,
       incarnation: registry.own,
-      isRegisteredFounder: () => joined === undefined && this.#registration.isDone,
+      isRegisteredInitialMember: () => joined === undefined && this.#registration.isDone,
       others: () => roster.others.map(({ id }) => id),
       progress: () => `${raft.term}/${raft.commitIndex}`,
     })
@@ -128,7 +128,7 @@ export class ClusterServices {
   spread(): Promise<void> {
     const { driver, roster } = this.#parts
     const others = roster.others.map(({ id }) => id)
-    return spread(driver.applier.appliedIndex, others, this.#ports)
+    return awaitPropagation(driver.applier.appliedIndex, others, this.#ports)
   }
 
   purgeStatus(reads: Pick<Reads, 'confirm'>, request: PurgeStatusRequest): Promise<PurgeStatus> {
@@ -174,8 +174,9 @@ export class ClusterServices {
       control: this.control,
       upgrade: this.upgrade,
       onRemoved: () => this.#removed(),
-      onDeclaredLost: (reason, by) => (this.#registration.isDone ? this.#declaredLost(reason) : void this.#visit(by)),
-      onOtherCluster: (peer) => void this.#visit(peer),
+      onDeclaredLost: (reason, by) =>
+        this.#registration.isDone ? this.#declaredLost(reason) : void this.#checkOtherCluster(by),
+      onOtherCluster: (peer) => void this.#checkOtherCluster(peer),
     })
   }
 
@@ -184,9 +185,9 @@ export class ClusterServices {
     const { driver } = this.#parts
     try {
       while (!this.#isStopped) {
-        const answer = await this.#registration.ask()
-        if (answer === 'refused') return driver.fail(lostData())
-        if (answer === 'registered') {
+        const response = await this.#registration.ask()
+        if (response === 'refused') return driver.fail(lostData())
+        if (response === 'registered') {
           activate()
           if (this.#joining?.isDone === false) this.#joining.start()
           return
@@ -216,7 +217,7 @@ export class ClusterServices {
     const { roster } = this.#parts
     roster.apply(configuration)
     if (roster.isRemoved(roster.self.id)) this.#removed()
-    else this.#ports.clock.after(FAREWELL_MS, () => this.#ports.transport.review())
+    else this.#ports.clock.after(REMOVAL_GRACE_MS, () => this.#ports.transport.review())
   }
 
   stop(): void {
@@ -231,15 +232,15 @@ export class ClusterServices {
    * Restarts this node to join the peer's cluster if that cluster is already running. Bootstrapping nodes with
    * mismatched settings also reject each other, but have no cluster to join.
    */
-  async #visit(peer: NodeId): Promise<void> {
+  async #checkOtherCluster(peer: NodeId): Promise<void> {
     const { roster, driver } = this.#parts
     const address = roster.find(peer)?.peer
     if (this.#registration.isDone || address === undefined) return
     try {
-      const answer = await this.#ports.transport.introduce(address, { name: roster.self.name }, VISIT_TIMEOUT_MS)
-      const found = introductionIn(answer)
+      const response = await this.#ports.transport.introduce(address, { name: roster.self.name }, DISCOVERY_TIMEOUT_MS)
+      const found = parseDiscoveryResponse(response)
       const isOfOthers = found?.tokenMark !== undefined && found.tokenMark !== this.#tokenMark
-      if (found?.isFormed === true && !isOfOthers) driver.fail(startAgain())
+      if (found?.isFormed === true && !isOfOthers) driver.fail(restartToJoin())
     } catch (error) {
       this.#ports.logger.debug({ error: String(error) }, 'the node of another cluster does not say who it is')
     }
@@ -248,7 +249,7 @@ export class ClusterServices {
   #removed(): void {
     const { clock } = this.#ports
     const { driver, roster } = this.#parts
-    this.#markRemoved(() => void clock.after(FAREWELL_MS, () => driver.fail(removedMember(roster.self.name))))
+    this.#markRemoved(() => void clock.after(REMOVAL_GRACE_MS, () => driver.fail(removedMember(roster.self.name))))
   }
 
   /**

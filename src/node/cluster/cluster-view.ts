@@ -3,14 +3,14 @@ import { CLUSTER_VERSION_MAX } from '../../api/cluster-version.ts'
 import type { ClusterStatus, MemberStatus } from '../../api/documents/status.ts'
 import { unreachable } from '../../lib/assert.ts'
 import { isVoter } from '../../raft/quorum.ts'
-import { describeDifference } from '../integrity/comparison.ts'
-import type { Report } from '../integrity/comparison.ts'
-import type { Membership } from '../members/membership.ts'
-import { changeUnderWay } from '../members/news.ts'
+import { describeMismatch } from '../integrity/comparison.ts'
+import type { ConsistencyReport } from '../integrity/comparison.ts'
+import type { MembershipManager } from '../members/membership.ts'
+import { changeInProgress } from '../members/news.ts'
 import type { MemberInfo, PeerTransport } from '../ports.ts'
 import type { NodeId, PeerStatus, RaftNode, RoleChange } from '../../raft/index.ts'
 
-export interface ClusterFacts {
+export interface ClusterViewSource {
   readonly clusterId: string
   readonly self: MemberInfo
   readonly url: string
@@ -19,19 +19,19 @@ export interface ClusterFacts {
   readonly raft: RaftNode
   readonly transport: Pick<PeerTransport, 'hello'>
   readonly clusterVersion: number
-  readonly membership: Pick<Membership, 'waiting' | 'isAlive' | 'tolerance'>
-  readonly comparison: Report | undefined
+  readonly membership: Pick<MembershipManager, 'waiting' | 'isAlive' | 'tolerance'>
+  readonly comparison: ConsistencyReport | undefined
   readonly nameOf: (member: NodeId) => string
   readonly urlOf: (member: NodeId) => string | undefined
 }
 
-export function describeCluster(facts: ClusterFacts): ClusterStatus {
-  const { raft } = facts
+export function describeCluster(source: ClusterViewSource): ClusterStatus {
+  const { raft } = source
   const peers = new Map<NodeId, PeerStatus>(raft.status().peers.map((peer) => [peer.id, peer]))
-  const members = facts.members.map((member) =>
-    member.id === facts.self.id ? describeSelf(facts, member) : describePeer(facts, member, peers.get(member.id)),
+  const members = source.members.map((member) =>
+    member.id === source.self.id ? describeSelf(source, member) : describePeer(source, member, peers.get(member.id)),
   )
-  const { clusterId, clusterVersion, membership, comparison, nameOf } = facts
+  const { clusterId, clusterVersion, membership, comparison, nameOf } = source
   members.sort((a, b) => (a.name < b.name ? -1 : 1))
   return {
     clusterId,
@@ -39,8 +39,8 @@ export function describeCluster(facts: ClusterFacts): ClusterStatus {
     term: raft.term,
     tolerance: raft.isLeader ? membership.tolerance : null,
     comparedIndex: comparison?.comparedIndex ?? null,
-    difference: comparison?.difference === undefined ? null : describeDifference(comparison.difference, nameOf),
-    ...changeUnderWay(raft, nameOf),
+    difference: comparison?.difference === undefined ? null : describeMismatch(comparison.difference, nameOf),
+    ...changeInProgress(raft, nameOf),
     members,
   }
 }
@@ -48,7 +48,7 @@ export function describeCluster(facts: ClusterFacts): ClusterStatus {
 const kindOf = ({ confState }: RaftNode, id: NodeId): MemberStatus['kind'] =>
   isVoter(confState, id) ? 'voter' : 'learner'
 
-function describeSelf({ raft, url, version }: ClusterFacts, { id, name, peer }: MemberInfo): MemberStatus {
+function describeSelf({ raft, url, version }: ClusterViewSource, { id, name, peer }: MemberInfo): MemberStatus {
   const isLeader = raft.isLeader
   return {
     name,
@@ -69,7 +69,7 @@ function describeSelf({ raft, url, version }: ClusterFacts, { id, name, peer }: 
 
 /** Only the leader knows the progress of its peers; other nodes report null. */
 function describePeer(
-  { raft, transport, membership, urlOf }: ClusterFacts,
+  { raft, transport, membership, urlOf }: ClusterViewSource,
   { id, name, peer }: MemberInfo,
   progress: PeerStatus | undefined,
 ): MemberStatus {

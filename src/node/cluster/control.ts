@@ -1,32 +1,34 @@
 // Handles cluster-level requests: status, leadership transfer, membership and upgrades. Any node accepts them and
 // forwards them to the leader.
 import { ERRORS, type ErrorCode, QuorateError } from '../../api/errors.ts'
-import type { MemberOrder, MembersAnswer } from '../../api/documents/members.ts'
+import type { MemberRequest, MembersAnswer } from '../../api/documents/members.ts'
 import type { ClusterStatus } from '../../api/documents/status.ts'
 import { unreachable } from '../../lib/assert.ts'
-import { BackupDuty } from './backup-duty.ts'
+import { BackupAssignment } from './backup-duty.ts'
 import { describeCluster } from './cluster-view.ts'
 import type { NodeDriver } from '../driver/node-driver.ts'
 import type { NodeOptions, NodePorts } from '../node-options.ts'
 import type { Integrity } from '../integrity/integrity.ts'
-import { stateSums } from '../integrity/state-sums.ts'
-import type { Membership } from '../members/membership.ts'
+import { stateDigests } from '../integrity/state-sums.ts'
+import type { MembershipManager } from '../members/membership.ts'
 import type { Roster } from '../members/roster.ts'
 import type { Eraser } from '../purge/eraser.ts'
 import type { TransferOutcome } from '../../raft/index.ts'
 import { noLeader } from '../refusals.ts'
 import type { ControlKind, PeerHello } from '../ports.ts'
-import { MemberRequests, newcomerIn, orderIn } from './member-requests.ts'
+import { MemberRequests, parseJoinRequest, parseMemberRequest } from './member-requests.ts'
 import { registerIncarnation } from './registration.ts'
 import { memberWithSpace } from './space-handover.ts'
 import type { Upgrade } from './upgrade.ts'
 
-const ASK_TIMEOUT_MS = 2_000
+const REQUEST_TIMEOUT_MS = 2_000
 /** Time limit for a leadership transfer. The Raft core itself gives up after one election timeout. */
 const TRANSFER_TIMEOUT_MS = 3_000
 
 /** Messages for the reasons why the Raft core rejects a transfer. */
-const OBSTACLES: Readonly<Record<Extract<TransferOutcome, { kind: 'dropped' }>['reason'], (to?: string) => string>> = {
+const TRANSFER_FAILURES: Readonly<
+  Record<Extract<TransferOutcome, { kind: 'dropped' }>['reason'], (to?: string) => string>
+> = {
   'not-leader': () => 'this node does not lead any more',
   'not-voter': (to) => `${to} is no voter. To make it one: quorate member promote ${to}`,
   self: () => 'this node leads already',
@@ -42,7 +44,7 @@ type ControlResponse =
 export interface ControlParts {
   readonly upgrade: Upgrade
   readonly roster: Roster
-  readonly membership: Membership
+  readonly membership: MembershipManager
   readonly integrity: Integrity
   readonly eraser: Eraser
   /** Whether this node is a full member of a running cluster. */
@@ -59,11 +61,11 @@ export class ControlPlane {
   readonly #driver: NodeDriver
   readonly #upgrade: Upgrade
   readonly #roster: Roster
-  readonly #membership: Membership
+  readonly #membership: MembershipManager
   readonly #integrity: Integrity
   readonly #eraser: Eraser
   readonly #members: MemberRequests
-  readonly #backupDuty: BackupDuty
+  readonly #backupAssignment: BackupAssignment
   readonly #rescue: ControlParts['rescue']
   readonly #onDeclaredLost: ControlParts['onDeclaredLost']
   readonly #onRoleChange = new Set<() => void>()
@@ -79,7 +81,7 @@ export class ControlPlane {
     this.#eraser = parts.eraser
     this.#rescue = parts.rescue
     this.#onDeclaredLost = parts.onDeclaredLost
-    this.#backupDuty = new BackupDuty(ports.clock, options.self, () => parts.roster.others)
+    this.#backupAssignment = new BackupAssignment(ports.clock, options.self, () => parts.roster.others)
     this.#members = new MemberRequests({
       ...ports,
       ...parts,
@@ -133,14 +135,14 @@ export class ControlPlane {
     return Number(await this.#askLeader('raise-version', { ...(to === undefined ? {} : { to }), without }))
   }
 
-  changeMembers(order: MemberOrder, timeoutMs: number): Promise<MembersAnswer> {
+  changeMembers(order: MemberRequest, timeoutMs: number): Promise<MembersAnswer> {
     return this.#members.order(order, timeoutMs)
   }
 
   /** Whether this node should write the scheduled backups. Poll it every few seconds. */
-  async takeBackupDuty(): Promise<boolean> {
+  async claimBackupAssignment(): Promise<boolean> {
     const { raft } = this.#driver
-    if (raft.isLeader) return this.#backupDuty.grant(this.#options.self.id)
+    if (raft.isLeader) return this.#backupAssignment.grant(this.#options.self.id)
     return raft.leaderId !== undefined && (await this.#askLeader('backup-duty', {})) === true
   }
 
@@ -169,26 +171,26 @@ export class ControlPlane {
       case 'addresses':
         return this.#members.addresses
       case 'join':
-        return this.#respond(() => this.#members.join(newcomerIn(body)))
+        return this.#respond(() => this.#members.join(parseJoinRequest(body)))
       case 'members': {
-        const { order, timeoutMs } = orderIn(body)
+        const { order, timeoutMs } = parseMemberRequest(body)
         return this.#respond(() => this.changeMembers(order, timeoutMs))
       }
       case 'state-sums':
-        return stateSums(this.#ports.states, this.#driver.raft)
+        return stateDigests(this.#ports.states, this.#driver.raft)
       case 'distrust':
-        return this.#integrity.repair.onOrder(from, body)
+        return this.#integrity.repair.onDistrust(from, body)
       case 'purge-progress':
         return this.#eraser.progress
       case 'backup-duty':
-        return this.#respond(() => Promise.resolve(this.#driver.raft.isLeader && this.#backupDuty.grant(from.id)))
+        return this.#respond(() => Promise.resolve(this.#driver.raft.isLeader && this.#backupAssignment.grant(from.id)))
       default:
         return unreachable(kind)
     }
   }
 
   onRoleChange(): void {
-    this.#backupDuty.onRoleChange()
+    this.#backupAssignment.onRoleChange()
     for (const listener of this.#onRoleChange) listener()
   }
 
@@ -220,9 +222,9 @@ export class ControlPlane {
     const { raft } = this.#driver
     if (!raft.isLeader) throw noLeader()
     const { voters } = raft.confState
-    const namesakes = this.#roster.members.filter((member) => member.name === to)
+    const sameName = this.#roster.members.filter((member) => member.name === to)
     // During a replacement, two members can have the same name.
-    const target = namesakes.find(({ id }) => voters.includes(id)) ?? namesakes[0]
+    const target = sameName.find(({ id }) => voters.includes(id)) ?? sameName[0]
     if (to !== undefined && target === undefined)
       throw new QuorateError('MEMBER_NOT_FOUND', `There is no member named ${to}.`)
     if (target?.id === this.#options.self.id) return
@@ -234,7 +236,10 @@ export class ControlPlane {
     }
     const outcome = raft.transferLeadership(target?.id ?? (raft.isTransferring ? undefined : memberWithSpace(raft)))
     if (outcome.kind === 'dropped') {
-      throw new QuorateError('CONFLICT', `Leadership cannot be transferred now: ${OBSTACLES[outcome.reason](to)}.`)
+      throw new QuorateError(
+        'CONFLICT',
+        `Leadership cannot be transferred now: ${TRANSFER_FAILURES[outcome.reason](to)}.`,
+      )
     }
     this.#driver.requestTurn()
     // A leader that steps down within its term has lost its quorum, so no other member is about to take over.
@@ -248,8 +253,8 @@ export class ControlPlane {
   }
 
   /** Resolves when the condition holds after a role or leader change, or when the transfer times out. */
-  #until(claim: () => boolean): Promise<void> {
-    if (claim()) return Promise.resolve()
+  #until(condition: () => boolean): Promise<void> {
+    if (condition()) return Promise.resolve()
     return new Promise((resolve) => {
       const end = (): void => {
         timer.cancel()
@@ -257,7 +262,7 @@ export class ControlPlane {
         resolve()
       }
       const check = (): void => {
-        if (claim()) end()
+        if (condition()) end()
       }
       const timer = this.#ports.clock.after(TRANSFER_TIMEOUT_MS, end)
       this.#onRoleChange.add(check)
@@ -267,11 +272,11 @@ export class ControlPlane {
   async #askLeader(
     kind: ControlKind,
     body: unknown,
-    timeoutMs = ASK_TIMEOUT_MS + TRANSFER_TIMEOUT_MS,
+    timeoutMs = REQUEST_TIMEOUT_MS + TRANSFER_TIMEOUT_MS,
   ): Promise<unknown> {
     const { leaderId } = this.#driver.raft
     if (leaderId === undefined) throw noLeader()
-    const answer = await this.#ports.transport.control(leaderId, kind, body, timeoutMs).catch((error: unknown) => {
+    const response = await this.#ports.transport.control(leaderId, kind, body, timeoutMs).catch((error: unknown) => {
       throw new QuorateError(
         'NO_LEADER',
         `The request to the leader failed: ${error instanceof Error ? error.message : String(error)}.`,
@@ -279,16 +284,16 @@ export class ControlPlane {
         kind === 'members' ? { outcome: 'unknown' } : {},
       )
     })
-    if (!isControlResponse(answer)) throw new QuorateError('INTERNAL', 'The leader sent an invalid response.')
-    if ('ok' in answer) return answer.ok
-    const code = Object.hasOwn(ERRORS, answer.code) ? (answer.code as ErrorCode) : 'INTERNAL'
+    if (!isControlResponse(response)) throw new QuorateError('INTERNAL', 'The leader sent an invalid response.')
+    if ('ok' in response) return response.ok
+    const code = Object.hasOwn(ERRORS, response.code) ? (response.code as ErrorCode) : 'INTERNAL'
     // Preserve an unknown outcome: that member may have forwarded the request to a newer leader.
-    throw new QuorateError(code, answer.detail, answer.outcome === 'unknown' ? { outcome: 'unknown' } : {})
+    throw new QuorateError(code, response.detail, response.outcome === 'unknown' ? { outcome: 'unknown' } : {})
   }
 
-  async #respond(answer: () => Promise<unknown>): Promise<ControlResponse> {
+  async #respond(response: () => Promise<unknown>): Promise<ControlResponse> {
     try {
-      return { ok: (await answer()) ?? null }
+      return { ok: (await response()) ?? null }
     } catch (error) {
       if (error instanceof QuorateError) return { code: error.code, detail: error.message, outcome: error.outcome }
       throw error

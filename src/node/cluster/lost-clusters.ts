@@ -1,17 +1,17 @@
 // Fences the clusters that an operator has declared lost and that this cluster replaces. If their machines came back,
 // clients could write to two clusters. Every member therefore polls the old addresses and tells any node there to stop.
-import { introductionIn } from '../members/introduction.ts'
+import { parseDiscoveryResponse } from '../members/introduction.ts'
 import type { Roster } from '../members/roster.ts'
 import type { Clock, Logger, LostCluster, PeerTransport } from '../ports.ts'
 
 const CALL_EVERY_MS = 5_000
 const CALL_TIMEOUT_MS = 2_000
 
-export interface LostClustersParts {
+export interface LostClusterFencingParts {
   readonly clusterId: string
   readonly lostClusters: readonly LostCluster[]
   readonly roster: Roster
-  readonly transport: Pick<PeerTransport, 'introduce' | 'summon'>
+  readonly transport: Pick<PeerTransport, 'introduce' | 'fence'>
   readonly clock: Clock
   readonly logger: Logger
 }
@@ -20,12 +20,12 @@ export interface LostClustersParts {
 export const reasonToStop = (lost: string, next: string, { name, peer }: { name: string; peer: string }): string =>
   `cluster ${lost} was declared lost, and cluster ${next} continues with its data (${name} at ${peer})`
 
-export class LostClusters {
-  readonly #parts: LostClustersParts
+export class LostClusterFencing {
+  readonly #parts: LostClusterFencingParts
   #nextMs = 0
   #isCalling = false
 
-  constructor(parts: LostClustersParts) {
+  constructor(parts: LostClusterFencingParts) {
     this.#parts = parts
   }
 
@@ -48,8 +48,8 @@ export class LostClusters {
     const { clusterId, roster, transport, logger } = this.#parts
     const reason = reasonToStop(lostCluster, clusterId, roster.self)
     const question = { name: roster.self.name, lostCluster, reason }
-    const answer = await transport.introduce(address, question, CALL_TIMEOUT_MS).catch(() => undefined)
-    const found = introductionIn(answer)
+    const response = await transport.introduce(address, question, CALL_TIMEOUT_MS).catch(() => undefined)
+    const found = parseDiscoveryResponse(response)
     if (found === undefined || found.clusterId === clusterId) return
     const fields = { address, clusterId: found.clusterId }
     if (found.clusterId === lostCluster) {
@@ -59,7 +59,7 @@ export class LostClusters {
       )
       // Release 0.2.0 ignores the request above, so fence the node through the handshake instead.
       if (found.lostClusters === undefined)
-        transport.summon(lostCluster, { id: found.id, name: found.name, peer: address }, CALL_TIMEOUT_MS)
+        transport.fence(lostCluster, { id: found.id, name: found.name, peer: address }, CALL_TIMEOUT_MS)
     } else if (found.lostClusters?.some((other) => other.clusterId === lostCluster) === true)
       logger.error(
         fields,

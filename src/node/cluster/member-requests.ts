@@ -1,13 +1,13 @@
 // Handles membership requests from operators and from other nodes. Any node accepts them, and the leader decides.
 import { QuorateError } from '../../api/errors.ts'
-import type { MemberChange, MemberOrder, MembersAnswer } from '../../api/documents/members.ts'
+import type { MemberChange, MemberRequest, MembersAnswer } from '../../api/documents/members.ts'
 import type { RaftNode } from '../../raft/index.ts'
 import { bySuccession } from '../../raft/transfer.ts'
-import type { Newcomer } from '../members/admission.ts'
+import type { JoinRequest } from '../members/admission.ts'
 import type { Repair } from '../integrity/repair.ts'
 import { isMember } from '../members/introduction.ts'
-import type { Introduction, Place } from '../members/introduction.ts'
-import type { Membership } from '../members/membership.ts'
+import type { DiscoveryResponse, NameStatus } from '../members/introduction.ts'
+import type { MembershipManager } from '../members/membership.ts'
 import type { Roster } from '../members/roster.ts'
 import type { Clock, ControlKind, IncarnationRegistry, LostCluster, MemberInfo, PeerTransport } from '../ports.ts'
 import { noLeader } from '../refusals.ts'
@@ -26,7 +26,7 @@ export interface MemberRequestParts {
   readonly lostClusters: readonly LostCluster[]
   readonly tokenMark: string | undefined
   readonly roster: Roster
-  readonly membership: Membership
+  readonly membership: MembershipManager
   readonly raft: RaftNode
   readonly registry: IncarnationRegistry
   readonly repair: Repair
@@ -38,7 +38,7 @@ export interface MemberRequestParts {
 }
 
 /** The identity that the caller would have as an initial member, given its name and settings. */
-export interface Founder {
+export interface InitialMemberIdentity {
   readonly id: string | undefined
   /** The incarnation of the caller's data directory, if it has already started to bootstrap. */
   readonly incarnation: string | undefined
@@ -51,7 +51,7 @@ export class MemberRequests {
     this.#parts = parts
   }
 
-  async order(order: MemberOrder, withinMs: number): Promise<MembersAnswer> {
+  async order(order: MemberRequest, withinMs: number): Promise<MembersAnswer> {
     const { raft, membership, askLeader, clock } = this.#parts
     const endMs = clock.now() + withinMs
     for (let attempt = 1; ; attempt++) {
@@ -64,7 +64,7 @@ export class MemberRequests {
       if (order.action === 'cancel') return membership.cancel(timeoutMs)
       if (!this.#concernsSelf(order)) return membership.order(order, timeoutMs)
       if (attempt > ATTEMPTS_MAX) throw noLeader()
-      await membership.rehearse(order, timeoutMs)
+      await membership.dryRun(order, timeoutMs)
       await this.#handOver(order).catch((error: unknown) => {
         // The transfer can time out because the target has a slow disk, or another member can win the election.
         const isMissed = error instanceof QuorateError && error.code === 'CONFLICT'
@@ -83,9 +83,9 @@ export class MemberRequests {
     return { voters: raft.confState.voters.length, tolerance: membership.tolerance }
   }
 
-  join(newcomer: Newcomer): Promise<unknown> {
+  join(joiner: JoinRequest): Promise<unknown> {
     const { raft, membership, askLeader } = this.#parts
-    return raft.isLeader ? membership.join(newcomer, JOIN_TIMEOUT_MS) : askLeader('join', newcomer, 2 * JOIN_TIMEOUT_MS)
+    return raft.isLeader ? membership.join(joiner, JOIN_TIMEOUT_MS) : askLeader('join', joiner, 2 * JOIN_TIMEOUT_MS)
   }
 
   /** The members that are connected to this node, with their addresses. */
@@ -94,11 +94,11 @@ export class MemberRequests {
     return [roster.self, ...roster.others.filter(({ id }) => transport.hello(id) !== undefined)]
   }
 
-  introduction(name: string, founder: Founder): Introduction {
+  introduction(name: string, initial: InitialMemberIdentity): DiscoveryResponse {
     const { clusterId, lostClusters, tokenMark, roster, transport, isFormed } = this.#parts
     const { self, members } = roster
     const isPresent = members.some((member) => member.name === name && transport.hello(member.id) !== undefined)
-    const place = this.#placeOf(name, founder)
+    const place = this.#nameStatusOf(name, initial)
     const { id, name: ownName } = self
     return {
       clusterId,
@@ -113,15 +113,15 @@ export class MemberRequests {
     }
   }
 
-  #placeOf(name: string, founder: Founder): Place {
+  #nameStatusOf(name: string, initial: InitialMemberIdentity): NameStatus {
     const { roster, registry } = this.#parts
     if (roster.configuration.membership?.successions.some(({ successor }) => successor === name) === true)
       return 'awaited'
-    const namesakes = roster.members.filter((member) => member.name === name)
-    if (namesakes.length === 0) return 'free'
-    const known = founder.id === undefined ? undefined : registry.get(founder.id)
-    const isExpected = known === undefined || known === founder.incarnation
-    return isExpected && namesakes.some(({ id }) => id === founder.id) ? 'expected' : 'taken'
+    const sameName = roster.members.filter((member) => member.name === name)
+    if (sameName.length === 0) return 'free'
+    const known = initial.id === undefined ? undefined : registry.get(initial.id)
+    const isExpected = known === undefined || known === initial.incarnation
+    return isExpected && sameName.some(({ id }) => id === initial.id) ? 'expected' : 'taken'
   }
 
   #concernsSelf({ action, names }: MemberChange): boolean {
@@ -148,8 +148,8 @@ export class MemberRequests {
 }
 
 /** Validates a join request from a peer. */
-export function newcomerIn(body: unknown): Newcomer {
-  const { isRejoining } = (body ?? {}) as Partial<Newcomer>
+export function parseJoinRequest(body: unknown): JoinRequest {
+  const { isRejoining } = (body ?? {}) as Partial<JoinRequest>
   if (!isMember(body) || typeof isRejoining !== 'boolean')
     throw new Error('a member that joins needs an id, a name and an address')
   const { id, name, peer } = body
@@ -163,10 +163,10 @@ const ACTIONS: readonly string[] = [
   'replace',
   'distrust',
   'cancel',
-] satisfies MemberOrder['action'][]
+] satisfies MemberRequest['action'][]
 
-export function orderIn(body: unknown): { readonly order: MemberOrder; readonly timeoutMs: number } {
-  const { order, timeoutMs } = (body ?? {}) as { readonly order?: Partial<MemberOrder>; readonly timeoutMs?: unknown }
+export function parseMemberRequest(body: unknown): { readonly order: MemberRequest; readonly timeoutMs: number } {
+  const { order, timeoutMs } = (body ?? {}) as { readonly order?: Partial<MemberRequest>; readonly timeoutMs?: unknown }
   const { action, names, by } = (order ?? {}) as { action?: unknown; names?: unknown; by?: unknown }
   const isValid =
     typeof action === 'string' &&
@@ -177,5 +177,5 @@ export function orderIn(body: unknown): { readonly order: MemberOrder; readonly 
     (!['replace', 'distrust'].includes(action) || names.length === 1) &&
     typeof timeoutMs === 'number'
   if (!isValid) throw new Error('an order about members needs an action, names and a time limit')
-  return { order: order as MemberOrder, timeoutMs }
+  return { order: order as MemberRequest, timeoutMs }
 }

@@ -8,7 +8,7 @@ import type { ControlPlane } from './control.ts'
 import type { NodeDriver } from '../driver/node-driver.ts'
 import type { NodeId } from '../../raft/index.ts'
 import type { Roster } from '../members/roster.ts'
-import type { Clock, ForwardAnswer, IncarnationRegistry, Logger, PeerHandlers } from '../ports.ts'
+import type { Clock, ForwardResponse, IncarnationRegistry, Logger, PeerHandlers } from '../ports.ts'
 import type { Proposer } from '../writes/proposer.ts'
 import type { StartGuard } from './start-guard.ts'
 import type { Upgrade } from './upgrade.ts'
@@ -32,7 +32,7 @@ export interface PeerHandlerParts {
   /** Called when a node of the replacement cluster reports that this node's cluster was declared lost. */
   readonly onDeclaredLost: (reason: string, by: NodeId) => void
   /** Returns an error if this node must not propose the command. */
-  readonly refusal: (command: ClientCommand) => QuorateError | undefined
+  readonly rejection: (command: ClientCommand) => QuorateError | undefined
 }
 
 export function peerHandlers(parts: PeerHandlerParts): PeerHandlers {
@@ -50,12 +50,12 @@ export function peerHandlers(parts: PeerHandlerParts): PeerHandlers {
     mustEncrypt: () => upgrade.version >= SECURITY_VERSION,
     // The transport has already logged the rejection. For reasons not listed here, the node keeps retrying, because an
     // operator may fix the cause.
-    onRefused: (peer, refusal, detail) => {
-      if (refusal === 'cluster-id') parts.onOtherCluster(peer)
-      if (refusal === 'incarnation') driver.fail(lostData())
-      if (refusal === 'removed') parts.onRemoved()
-      if (refusal === 'declared-lost') parts.onDeclaredLost(detail, peer)
-      if (refusal === 'set-back') void starts.onSetBack(detail).then((error) => driver.fail(error))
+    onRejected: (peer, rejection, detail) => {
+      if (rejection === 'cluster-id') parts.onOtherCluster(peer)
+      if (rejection === 'incarnation') driver.fail(lostData())
+      if (rejection === 'removed') parts.onRemoved()
+      if (rejection === 'declared-lost') parts.onDeclaredLost(detail, peer)
+      if (rejection === 'set-back') void starts.onOutdated(detail).then((error) => driver.fail(error))
     },
     onMessage: (message) => driver.onMessage(message),
     onForward: forwardHandler(parts),
@@ -84,27 +84,27 @@ export function peerHandlers(parts: PeerHandlerParts): PeerHandlers {
  * Validates a group that another node has forwarded to the leader, and adds it to the open entry. A rejection
  * guarantees that nothing was proposed.
  */
-function forwardHandler({ driver, proposer, refusal }: PeerHandlerParts): PeerHandlers['onForward'] {
-  return (from, number, body, answer, term) => {
+function forwardHandler({ driver, proposer, rejection }: PeerHandlerParts): PeerHandlers['onForward'] {
+  return (from, number, body, response, term) => {
     const isLeader = driver.isActive && driver.raft.isLeader && (term ?? driver.raft.term) === driver.raft.term
-    if (!isLeader) return answer(refuse('NO_LEADER', 'This node is not the leader.'))
+    if (!isLeader) return response(notProposed('NO_LEADER', 'This node is not the leader.'))
     let commands: ClientCommand[]
     try {
       commands = decodeClientCommands(body)
     } catch (error) {
-      return answer(refuse('BAD_REQUEST', `Invalid forwarded commands: ${String(error)}`))
+      return response(notProposed('BAD_REQUEST', `Invalid forwarded commands: ${String(error)}`))
     }
     for (const command of commands) {
-      const error = refusal(command)
-      if (error !== undefined) return answer(refuse(error.code, error.message))
+      const error = rejection(command)
+      if (error !== undefined) return response(notProposed(error.code, error.message))
     }
     const valueReads = commands.reduce((reads, command) => reads + applyCostOf(command), 0)
     const tag = { member: from.id, boot: from.boot, number }
-    proposer.add(tag, { body, commands: commands.length, valueReads, term }, answer)
+    proposer.add(tag, { body, commands: commands.length, valueReads, term }, response)
   }
 }
 
-const refuse = (code: string, detail: string): ForwardAnswer => ({ kind: 'not-proposed', code, detail })
+const notProposed = (code: string, detail: string): ForwardResponse => ({ kind: 'not-proposed', code, detail })
 
 /** The fatal error for a member whose data directory is not the one that its peers have registered. */
 export const lostData = (): Error =>
@@ -127,7 +127,7 @@ export const removedMember = (name: string): Error =>
   )
 
 /** Restarts a bootstrapping node that has found a running cluster at the addresses of the other initial members. */
-export const startAgain = (): Error =>
+export const restartToJoin = (): Error =>
   Object.assign(new Error('the other members belong to a running cluster: this node starts again, to join it'), {
     code: 'START_AGAIN',
   })

@@ -10,11 +10,11 @@ import type { IncarnationRegistry, Logger, PeerTransport } from '../ports.ts'
  */
 export const registrationsNeeded = (others: number): number => (others === 0 ? 0 : Math.floor(others / 2) + 1)
 
-export type RegisterAnswer = { readonly isRegistered: boolean }
+export type RegisterResponse = { readonly isRegistered: boolean }
 
 const ASK_TIMEOUT_MS = 2_000
 
-export class Registration {
+export class IncarnationRegistration {
   readonly #registry: IncarnationRegistry
   readonly #others: readonly NodeId[]
   readonly #transport: Pick<PeerTransport, 'control'>
@@ -47,8 +47,8 @@ export class Registration {
   async ask(): Promise<'registered' | 'waiting' | 'refused'> {
     if (this.#isDone) return 'registered'
     const open = this.#others.filter((id) => !this.#registeredBy.has(id) && !this.#asking.has(id))
-    const answers = await Promise.all(open.map((id) => this.#askOne(id)))
-    if (answers.includes('refused')) return 'refused'
+    const responses = await Promise.all(open.map((id) => this.#askOne(id)))
+    if (responses.includes('refused')) return 'refused'
     if (this.#registeredBy.size < registrationsNeeded(this.#others.length)) return 'waiting'
     await this.#registry.markRegistered()
     this.#isDone = true
@@ -58,9 +58,14 @@ export class Registration {
   async #askOne(id: NodeId): Promise<'registered' | 'refused' | 'silent'> {
     this.#asking.add(id)
     try {
-      const answer = await this.#transport.control(id, 'register', { incarnation: this.#registry.own }, ASK_TIMEOUT_MS)
-      if (!isRegisterAnswer(answer)) return 'silent'
-      if (!answer.isRegistered) return 'refused'
+      const response = await this.#transport.control(
+        id,
+        'register',
+        { incarnation: this.#registry.own },
+        ASK_TIMEOUT_MS,
+      )
+      if (!isRegisterResponse(response)) return 'silent'
+      if (!response.isRegistered) return 'refused'
       this.#registeredBy.add(id)
       return 'registered'
     } catch (error) {
@@ -77,12 +82,12 @@ export async function registerIncarnation(
   registry: IncarnationRegistry,
   member: NodeId,
   incarnation: string,
-): Promise<RegisterAnswer> {
+): Promise<RegisterResponse> {
   if (!/^[0-9a-f]{32}$/.test(incarnation)) throw new Error('invalid incarnation: expected 32 hex digits')
   const known = registry.get(member)
   if (known === undefined) await registry.record(member, incarnation)
   return { isRegistered: known === undefined || known === incarnation }
 }
 
-const isRegisterAnswer = (value: unknown): value is RegisterAnswer =>
+const isRegisterResponse = (value: unknown): value is RegisterResponse =>
   typeof value === 'object' && value !== null && 'isRegistered' in value && typeof value.isRegistered === 'boolean'

@@ -12,11 +12,11 @@ import type { SpaceLevel } from '../writes/space-guard.ts'
  */
 const SETTLED_MS = 1_000
 /** Writes are still accepted for this long while a target is sought. Half of the reserve is available for them. */
-const PATIENCE_MS = 3_000
+const GRACE_MS = 3_000
 /** Time between attempts. Each attempt can block all writes for an election timeout. */
 const RETRY_MS = 10_000
 
-export interface SpaceHandoverPort {
+export interface LowSpaceTransferPort {
   readonly raft: Pick<RaftNode, 'isLeader' | 'term' | 'isTransferring' | 'status' | 'confState' | 'transferLeadership'>
   readonly space: { readonly level: SpaceLevel; readonly sinceMs: number }
   /** Called when a transfer to this member has started. */
@@ -32,12 +32,12 @@ interface Shortage {
   asked: NodeId | undefined
 }
 
-export class SpaceHandover {
+export class LowSpaceTransfer {
   readonly #clock: Clock
-  readonly #port: SpaceHandoverPort
+  readonly #port: LowSpaceTransferPort
   #shortage: Shortage | undefined
 
-  constructor(clock: Clock, port: SpaceHandoverPort) {
+  constructor(clock: Clock, port: LowSpaceTransferPort) {
     this.#clock = clock
     this.#port = port
   }
@@ -46,7 +46,7 @@ export class SpaceHandover {
   get isExpected(): boolean {
     const shortage = this.#shortage
     if (shortage?.term !== this.#port.raft.term) return true
-    return this.#clock.now() - shortage.sinceMs < PATIENCE_MS
+    return this.#clock.now() - shortage.sinceMs < GRACE_MS
   }
 
   /** Called periodically. */

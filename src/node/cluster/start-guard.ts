@@ -18,15 +18,15 @@ import type {
  * Each renewal costs two syncs on every member.
  */
 const RENEW_MS = 600_000
-const TELL_TIMEOUT_MS = 5_000
-const TELL_AGAIN_MS = 1_000
+const ANNOUNCE_TIMEOUT_MS = 5_000
+const ANNOUNCE_RETRY_MS = 1_000
 
 export interface StartGuardParts {
   /** Undefined if no peer could detect an older copy. */
   readonly starts: StartRegistry | undefined
   readonly incarnation: string
   /** Whether this node is an initial member whose incarnation a majority of the others has registered. */
-  readonly isRegisteredFounder: () => boolean
+  readonly isRegisteredInitialMember: () => boolean
   readonly others: () => readonly NodeId[]
   readonly transport: Pick<PeerTransport, 'hello' | 'control'>
   readonly clock: Clock
@@ -41,7 +41,7 @@ export class StartGuard {
   #renewedAt = ''
   #timer: Timer | undefined
   /** Retry timers for the peers that have not received this node's incarnation yet. */
-  readonly #untold = new Map<NodeId, Timer>()
+  readonly #announceRetries = new Map<NodeId, Timer>()
   #isStopped = false
 
   constructor(parts: StartGuardParts) {
@@ -55,7 +55,7 @@ export class StartGuard {
     const isAllowed = starts.admit(peer.id, peer.start)
     if (typeof isAllowed === 'boolean') return isAllowed ? undefined : 'set-back'
     return isAllowed.then(
-      (answer) => (answer ? undefined : 'set-back'),
+      (response) => (response ? undefined : 'set-back'),
       (error: unknown) => {
         // A full disk on this node must not disconnect healthy peers.
         const message = `recording the start of ${peer.name} failed: an older copy of its data directory may not be detected`
@@ -67,10 +67,10 @@ export class StartGuard {
 
   /** Called when a peer has accepted this node. */
   onAdmitted(peer: NodeId): void {
-    const { starts, logger, isRegisteredFounder } = this.#parts
+    const { starts, logger, isRegisteredInitialMember: isRegisteredFounder } = this.#parts
     // The peer may have joined later. It must know this incarnation, so that it can reject this member after a data
     // loss.
-    if (isRegisteredFounder()) this.#introduce(peer)
+    if (isRegisteredFounder()) this.#announceWithRetry(peer)
     if (this.#isAdmitted || starts === undefined) return
     this.#isAdmitted = true
     this.#scheduleRenewal(starts)
@@ -86,10 +86,10 @@ export class StartGuard {
    * Called when a peer knows a later start of this member. Marks the directory as outdated, so that other peers cannot
    * admit it after a restart, and resolves with the fatal error.
    */
-  async onSetBack(detail: string): Promise<Error> {
+  async onOutdated(detail: string): Promise<Error> {
     const { starts, logger } = this.#parts
-    const error = setBack(detail)
-    await starts?.markSetBack(error.message).catch((cause: unknown) => {
+    const error = outdatedDirectory(detail)
+    await starts?.markOutdated(error.message).catch((cause: unknown) => {
       logger.error(
         { error: String(cause) },
         'marking this data directory as outdated failed: do not start from it again',
@@ -100,7 +100,7 @@ export class StartGuard {
 
   /** Called when a running peer reports its renewed start number. */
   async onRenewed(peer: PeerHello, body: unknown): Promise<void> {
-    const start = startIn(body)
+    const start = parseStart(body)
     if (start !== undefined) await this.admit({ ...peer, start })
   }
 
@@ -108,8 +108,8 @@ export class StartGuard {
     this.#isStopped = true
     this.#timer?.cancel()
     this.#timer = undefined
-    for (const timer of this.#untold.values()) timer.cancel()
-    this.#untold.clear()
+    for (const timer of this.#announceRetries.values()) timer.cancel()
+    this.#announceRetries.clear()
   }
 
   #scheduleRenewal(starts: StartRegistry): void {
@@ -132,34 +132,34 @@ export class StartGuard {
       return
     }
     // An unreachable peer receives the number in the next handshake.
-    await Promise.allSettled(others().map((id) => this.#tell(id)))
+    await Promise.allSettled(others().map((id) => this.#announce(id)))
   }
 
   /** Retries while the peer is connected, because the request connection may open later than the message connection. */
-  #introduce(peer: NodeId): void {
+  #announceWithRetry(peer: NodeId): void {
     const { transport, clock } = this.#parts
-    this.#untold.get(peer)?.cancel()
-    this.#untold.delete(peer)
-    this.#tell(peer).catch(() => {
+    this.#announceRetries.get(peer)?.cancel()
+    this.#announceRetries.delete(peer)
+    this.#announce(peer).catch(() => {
       if (this.#isStopped || transport.hello(peer) === undefined) return
-      this.#untold.get(peer)?.cancel()
-      this.#untold.set(
+      this.#announceRetries.get(peer)?.cancel()
+      this.#announceRetries.set(
         peer,
-        clock.after(TELL_AGAIN_MS, () => this.#introduce(peer)),
+        clock.after(ANNOUNCE_RETRY_MS, () => this.#announceWithRetry(peer)),
       )
     })
   }
 
-  #tell(peer: NodeId): Promise<unknown> {
+  #announce(peer: NodeId): Promise<unknown> {
     const { starts, incarnation, transport } = this.#parts
     const { number, token } = starts?.own ?? {}
     const start = starts === undefined ? {} : { start: { number, token } }
-    return transport.control(peer, 'register', { incarnation, ...start }, TELL_TIMEOUT_MS)
+    return transport.control(peer, 'register', { incarnation, ...start }, ANNOUNCE_TIMEOUT_MS)
   }
 }
 
 /** Validates the start number from a peer. Older releases send none. */
-function startIn(body: unknown): ProcessStart | undefined {
+function parseStart(body: unknown): ProcessStart | undefined {
   if (typeof body !== 'object' || body === null || !('start' in body)) return undefined
   const { number, token } = (body.start ?? {}) as Partial<ProcessStart>
   const isValid = Number.isSafeInteger(number) && typeof token === 'string' && /^[0-9a-f]{16}$/.test(token)
@@ -167,7 +167,7 @@ function startIn(body: unknown): ProcessStart | undefined {
   return { number: number!, token }
 }
 
-const setBack = (detail: string): Error =>
+const outdatedDirectory = (detail: string): Error =>
   Object.assign(
     new Error(
       `${detail}. The copy lacks writes and votes that this member has acknowledged since, so it must not take part. ` +

@@ -5,10 +5,10 @@ import type { ClientCommand, Command } from '../../api/commands.ts'
 import { QuorateError } from '../../api/errors.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { largestValueOf, versionNeededBy } from '../../api/operations.ts'
-import { REFUSALS } from '../../api/refusals.ts'
+import { REJECTIONS } from '../../api/refusals.ts'
 import type { NodeId, RaftNode } from '../../raft/index.ts'
 import type { Roster } from '../members/roster.ts'
-import type { Clock, ForwardAnswer, Logger, PeerHello, PeerTransport, StateStorage } from '../ports.ts'
+import type { Clock, ForwardResponse, Logger, PeerHello, PeerTransport, StateStorage } from '../ports.ts'
 import type { UpgradeOptions } from '../node-options.ts'
 import { noLeader } from '../refusals.ts'
 
@@ -34,7 +34,7 @@ export interface UpgradeParts {
   readonly clock: Clock
   readonly logger: Logger
   /** The callback reports whether the command was appended to the log. */
-  readonly propose: (command: Command, answer: (answer: ForwardAnswer) => void) => void
+  readonly propose: (command: Command, response: (response: ForwardResponse) => void) => void
 }
 
 interface Waiter {
@@ -85,7 +85,7 @@ export class Upgrade {
   }
 
   /** Returns an error if the command cannot be proposed until the upgrade is finished. */
-  refusal(command: ClientCommand): QuorateError | undefined {
+  rejection(command: ClientCommand): QuorateError | undefined {
     const { version } = this
     if (version === CLUSTER_VERSION_MAX) return undefined
     const valueBytes = largestValueOf(command)
@@ -105,7 +105,7 @@ export class Upgrade {
 
   /** True on a leader that is about to raise the version. */
   get isRising(): boolean {
-    return this.version < CLUSTER_VERSION_MAX && (this.#proposed > this.version || this.#mayRaiseByItself())
+    return this.version < CLUSTER_VERSION_MAX && (this.#proposed > this.version || this.#mayRaiseAutomatically())
   }
 
   /**
@@ -141,10 +141,10 @@ export class Upgrade {
   /** Called periodically. */
   sweep(): void {
     const { raft, clock } = this.#parts
-    this.#waiters = this.#waiters.filter((waiter) => !this.#isAnswered(waiter, clock.now()))
+    this.#waiters = this.#waiters.filter((waiter) => !this.#settle(waiter, clock.now()))
     if (raft.leaderId !== undefined) this.#bootstrapDeadlineMs ??= clock.now() + BOOTSTRAP_WAIT_MS
     if (this.version === CLUSTER_VERSION_MAX || !raft.isLeader || this.#proposed > this.version) return
-    if (this.#mayRaiseByItself()) this.#propose(CLUSTER_VERSION_MAX)
+    if (this.#mayRaiseAutomatically()) this.#propose(CLUSTER_VERSION_MAX)
   }
 
   /** Fails all pending requests when the node stops. */
@@ -153,7 +153,7 @@ export class Upgrade {
     this.#waiters = []
   }
 
-  #isAnswered({ version, deadlineMs, done }: Waiter, now: number): boolean {
+  #settle({ version, deadlineMs, done }: Waiter, now: number): boolean {
     if (this.version >= version) done()
     else if (now >= deadlineMs || !this.#parts.raft.isLeader) done(outcomeUnknown())
     else return false
@@ -175,7 +175,7 @@ export class Upgrade {
     return members.filter(({ id }) => id !== self.id).map(({ id, name }) => ({ id, name, hello: transport.hello(id) }))
   }
 
-  #mayRaiseByItself(): boolean {
+  #mayRaiseAutomatically(): boolean {
     const { mode, foundedVersion } = this.#parts.options ?? MANUAL
     const isReady = this.#others.every(({ id, hello }) =>
       hello === undefined
@@ -221,7 +221,7 @@ const isNew = (version: number | undefined): boolean => (version ?? 1) >= CLUSTE
 
 const supportOf = ({ clusterVersionMax = 1 }: PeerHello): number => clusterVersionMax
 
-const pending = (): QuorateError => new QuorateError('UPGRADE_PENDING', REFUSALS['upgrade-pending'].detail)
+const pending = (): QuorateError => new QuorateError('UPGRADE_PENDING', REJECTIONS['upgrade-pending'].detail)
 
 /** Uses the same error code that earlier releases return for such a value. */
 const valueTooLarge = (bytes: number): QuorateError =>

@@ -14,19 +14,19 @@ import {
   type CoordinationState,
 } from '../../kv/index.ts'
 import type { KeyString } from '../../lib/bytes.ts'
-import type { Change, KvMeta } from '../../kv/types.ts'
+import type { KeyChange, KvMeta } from '../../kv/types.ts'
 import type { Entry, EntryId, LogIndex } from '../../raft/index.ts'
 import { decodeConfiguration } from '../configuration-codec.ts'
 import type { Clock, ClusterConfiguration, StateStore } from '../ports.ts'
-import { unapplied } from './unapplied.ts'
+import { applyError } from './unapplied.ts'
 
 /** The effects of one entry, reported right after it was applied. */
-export interface Applied {
+export interface AppliedEntry {
   readonly id: EntryId
   /** Undefined for entries without commands (no-op, configuration). */
   readonly batch: EntryBatch | undefined
   readonly results: readonly (readonly CommandResult[])[]
-  readonly changes: readonly Change[]
+  readonly changes: readonly KeyChange[]
   /** Locks whose holder or value has changed. */
   readonly lockChanges: readonly LockChange[]
   readonly meta: KvMeta
@@ -36,7 +36,7 @@ export interface Applied {
 }
 
 export interface ApplierPort {
-  onApplied(applied: Applied): void
+  onApplied(applied: AppliedEntry): void
   /**
    * Reports that the applied index may have changed. Called when the queue is empty and whenever the applier yields.
    */
@@ -54,7 +54,7 @@ const COMPACT_AFTER = 1_024
  * A disk read also prefetches for later entries, up to this many keys and this many entries, because a call costs much
  * more than an additional key.
  */
-const KEYS_AHEAD = 256
+const PREFETCH_KEYS_MAX = 256
 
 export class Applier {
   readonly #clock: Clock
@@ -75,7 +75,7 @@ export class Applier {
   /** True while the current entry is partly applied and is waiting for the disk or yielding. */
   #isMidEntry = false
   /** Callbacks to run after the current entry; at most LIMITS.waitingReadsMax. */
-  #boundaryCallbacks: ((isWhole: boolean) => void)[] = []
+  #boundaryCallbacks: ((isComplete: boolean) => void)[] = []
 
   constructor(clock: Clock, store: StateStore, port: ApplierPort) {
     this.#clock = clock
@@ -97,10 +97,10 @@ export class Applier {
    * Calls back when no entry is partly applied: immediately, or at the end of the current entry. Passes false if the
    * applier stops before that.
    */
-  betweenEntries(look: (isWhole: boolean) => void): void {
-    if (!this.#isMidEntry) look(true)
-    else if (this.#isStopped) look(false)
-    else this.#boundaryCallbacks.push(look)
+  betweenEntries(callback: (isComplete: boolean) => void): void {
+    if (!this.#isMidEntry) callback(true)
+    else if (this.#isStopped) callback(false)
+    else this.#boundaryCallbacks.push(callback)
   }
 
   /** The number of committed entries that have not been applied yet. */
@@ -228,7 +228,7 @@ export class Applier {
   readonly #keysAhead = (): readonly KeyString[] => {
     const keys: KeyString[] = []
     for (let at = this.#head + 1 + this.#decodedAhead.length; at < this.#queue.length; at++) {
-      if (keys.length >= KEYS_AHEAD || this.#decodedAhead.length >= KEYS_AHEAD) break
+      if (keys.length >= PREFETCH_KEYS_MAX || this.#decodedAhead.length >= PREFETCH_KEYS_MAX) break
       const batch = decoded(this.#queue[at]!)
       this.#decodedAhead.push(batch)
       if (batch !== undefined) for (const key of keysWrittenBy(batch)) keys.push(key) // A spread overflows at 100,000 keys.
@@ -254,13 +254,13 @@ export class Applier {
     this.#runBoundaryCallbacks(true)
   }
 
-  #runBoundaryCallbacks(isWhole: boolean): void {
+  #runBoundaryCallbacks(isComplete: boolean): void {
     const callbacks = this.#boundaryCallbacks
     this.#boundaryCallbacks = []
-    for (const callback of callbacks) callback(isWhole)
+    for (const callback of callbacks) callback(isComplete)
   }
 
-  #end(entry: Entry, applied: Omit<Applied, 'id' | 'dataBytes'>): void {
+  #end(entry: Entry, applied: Omit<AppliedEntry, 'id' | 'dataBytes'>): void {
     this.#store.commitEntry(applied.meta, applied.configuration)
     this.#queue[this.#head++] = undefined as never
     if (this.#head >= COMPACT_AFTER && this.#head * 2 >= this.#queue.length) {
@@ -271,7 +271,7 @@ export class Applier {
   }
 
   #failWith(cause: unknown): void {
-    const error = unapplied(this.#current, cause)
+    const error = applyError(this.#current, cause)
     this.stop()
     this.#isRunning = false
     this.#pauseRequest?.reject(error)

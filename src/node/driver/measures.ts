@@ -33,7 +33,7 @@ interface LogWriteMark extends Mark {
   readonly startedAtMs: number
 }
 
-export class Measures {
+export class DriverMetrics {
   /** Durations of the log writes that contain entries. */
   readonly logSync = new Histogram(STEP_BOUNDS_MS)
   /** How late the Raft ticks fired, which shows how long other work blocked the event loop. */

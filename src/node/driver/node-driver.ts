@@ -17,12 +17,12 @@ import {
   type Term,
 } from '../../raft/index.ts'
 import { present } from '../../lib/assert.ts'
-import { type Applied, Applier } from './applier.ts'
+import { type AppliedEntry, Applier } from './applier.ts'
 import { DivergenceReport } from './divergence.ts'
 import { LIMITS } from '../limits.ts'
 import { LogCompaction, type RetentionOptions } from './log-compaction.ts'
 import type {
-  AmnesiaNote,
+  AmnesiaFlag,
   Clock,
   ClusterConfiguration,
   Logger,
@@ -31,9 +31,9 @@ import type {
   StateStorage,
   Timer,
 } from '../ports.ts'
-import { type SnapshotPort, Snapshots } from './snapshots.ts'
-import { Measures } from './measures.ts'
-import { Turn } from './turn.ts'
+import { type SnapshotPort, SnapshotCoordinator } from './snapshots.ts'
+import { DriverMetrics } from './measures.ts'
+import { TurnScheduler } from './turn.ts'
 
 /** The interval between Raft ticks. */
 export const TICK_MS = 10
@@ -48,7 +48,7 @@ export interface DriverDeps {
   readonly log: RaftStorage
   readonly states: StateStorage
   readonly transport: PeerTransport
-  readonly amnesia: AmnesiaNote
+  readonly amnesia: AmnesiaFlag
   readonly logger: Logger
   readonly nameOf: (member: NodeId) => string
   readonly raft: RaftConfig
@@ -70,7 +70,7 @@ export interface DriverOwner {
 
 /** Receives every change to the log and the state while the driver is active. */
 export interface DriverListener {
-  onApplied(applied: Applied): void
+  onApplied(applied: AppliedEntry): void
   /** The applied index has changed. */
   onProgress(): void
   onReads(confirmed: readonly ConfirmedRead[], aborted: readonly ReadId[]): void
@@ -88,14 +88,14 @@ export interface DriverListener {
 export class NodeDriver {
   readonly raft: RaftNode
   readonly applier: Applier
-  readonly measures = new Measures()
+  readonly measures = new DriverMetrics()
   readonly nameOf: (member: NodeId) => string
   readonly #deps: DriverDeps
   readonly #owner: DriverOwner
-  readonly #snapshots: Snapshots
+  readonly #snapshots: SnapshotCoordinator
   readonly #compaction: LogCompaction
   readonly #divergence: DivergenceReport
-  readonly #turn: Turn
+  readonly #turn: TurnScheduler
   #listener: DriverListener | undefined
   #isPumping = false
   #isActive = false
@@ -118,7 +118,7 @@ export class NodeDriver {
     this.nameOf = deps.nameOf
     this.raft = new RaftNode(deps.raft, deps.init)
     this.#configurationIndex = this.raft.configurationIndex
-    this.#turn = new Turn(
+    this.#turn = new TurnScheduler(
       deps.clock,
       () => this.#endTurn(),
       () => this.#pump(),
@@ -135,7 +135,7 @@ export class NodeDriver {
     this.#compaction = new LogCompaction(deps.logRetention)
     this.#divergence = new DivergenceReport(deps.nameOf, deps.logger)
     for (const entry of deps.init.entries) this.#compaction.onAppended(entry, entry.data.length)
-    this.#snapshots = new Snapshots(deps, this.raft, this.#snapshotPort())
+    this.#snapshots = new SnapshotCoordinator(deps, this.raft, this.#snapshotPort())
     this.#watchState()
   }
 

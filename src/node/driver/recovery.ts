@@ -22,7 +22,7 @@ export function recover(log: RaftStorage, states: StateStorage, isAmnesiac: bool
   const isMarkerPending = pending !== undefined
 
   if (states.isWaiting) return withoutState(log, states, isAmnesiac)
-  if (holds(log, applied)) {
+  if (isConsistentWith(log, applied)) {
     const isOlder = applied.index < tail.prev.index
     // A joining member has no state until the leader sends it a snapshot.
     const isStateless = isOlder || isBlank
@@ -40,7 +40,7 @@ export function recover(log: RaftStorage, states: StateStorage, isAmnesiac: bool
       )
     }
     const init: RaftInit = {
-      hardState: witnessed(hardState, applied, tail.prev, lastIndex),
+      hardState: reconciled(hardState, applied, tail.prev, lastIndex),
       base: tail.prev,
       entries: tail.entries,
       // Use the configuration at the start of the log, because an older state may predate several membership changes.
@@ -60,7 +60,7 @@ export function recover(log: RaftStorage, states: StateStorage, isAmnesiac: bool
   }
   const restart: SnapshotMeta = { index: applied.index, term: applied.term, confState }
   const init: RaftInit = {
-    hardState: witnessed(hardState, applied, applied, applied.index),
+    hardState: reconciled(hardState, applied, applied, applied.index),
     base: { index: applied.index, term: applied.term },
     entries: [],
     confState,
@@ -80,7 +80,7 @@ function withoutState(log: RaftStorage, states: StateStorage, isAmnesiac: boolea
     )
   const { configuration, meta } = states.current
   const init: RaftInit = {
-    hardState: witnessed(hardState, tail.prev, tail.prev, tail.prev.index + tail.entries.length),
+    hardState: reconciled(hardState, tail.prev, tail.prev, tail.prev.index + tail.entries.length),
     base: tail.prev,
     entries: tail.entries,
     confState: marker?.confState ?? configuration.confState,
@@ -91,7 +91,7 @@ function withoutState(log: RaftStorage, states: StateStorage, isAmnesiac: boolea
 }
 
 /** Whether the log contains this entry, or starts after it and so cannot contradict it. */
-function holds(log: RaftStorage, id: EntryId): boolean {
+function isConsistentWith(log: RaftStorage, id: EntryId): boolean {
   const { tail } = log.recovered
   const term = termAt(tail.prev, tail.entries, id.index)
   if (term !== undefined) return term === id.term
@@ -107,7 +107,7 @@ function termAt(prev: EntryId, entries: readonly { readonly term: Term }[], inde
  * Corrects the hard state. An applied entry was committed in its term, even if the stored hard state is older. The
  * commit index is kept between the first and the last entry of the log.
  */
-function witnessed(hardState: HardState, applied: EntryId, base: EntryId, lastIndex: LogIndex): HardState {
+function reconciled(hardState: HardState, applied: EntryId, base: EntryId, lastIndex: LogIndex): HardState {
   const commitIndex = Math.max(Math.min(hardState.commitIndex, lastIndex), applied.index, base.index)
   if (hardState.term >= applied.term) return { ...hardState, commitIndex }
   return { term: applied.term, votedFor: undefined, commitIndex }

@@ -34,7 +34,7 @@ interface CatchUp {
 }
 
 /** How long the log is kept for a peer that makes no progress. */
-const CATCH_UP_PATIENCE_MS = 30_000
+const CATCH_UP_TIMEOUT_MS = 30_000
 
 /** A verified snapshot that is waiting for the Raft core to request its installation. */
 interface Incoming {
@@ -42,7 +42,7 @@ interface Incoming {
   readonly settled: Deferred<void>
 }
 
-export class Snapshots {
+export class SnapshotCoordinator {
   readonly #deps: SnapshotDeps
   readonly #raft: RaftNode
   readonly #port: SnapshotPort
@@ -77,7 +77,7 @@ export class Snapshots {
     if (index === undefined || index >= catchUp.target) return true
     if (index > catchUp.index) {
       catchUp.index = index
-      catchUp.giveUpAtMs = this.#deps.clock.now() + CATCH_UP_PATIENCE_MS
+      catchUp.giveUpAtMs = this.#deps.clock.now() + CATCH_UP_TIMEOUT_MS
     }
     return this.#deps.clock.now() >= catchUp.giveUpAtMs
   }
@@ -99,7 +99,7 @@ export class Snapshots {
         await snapshot.close()
       }
       const index = snapshot.meta.index
-      const giveUpAtMs = this.#deps.clock.now() + CATCH_UP_PATIENCE_MS
+      const giveUpAtMs = this.#deps.clock.now() + CATCH_UP_TIMEOUT_MS
       this.#catchingUp.set(peer, { index, target: this.#raft.lastIndex, giveUpAtMs })
       this.#deps.logger.info({ peer, index }, 'the peer has installed the snapshot')
       this.#port.reportSent(peer, 'installed')

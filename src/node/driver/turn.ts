@@ -2,7 +2,7 @@
 // therefore share one entry and one read index, and its messages are sent as one batch per peer.
 import type { Clock } from '../ports.ts'
 
-export class Turn {
+export class TurnScheduler {
   readonly #clock: Clock
   readonly #gather: () => void
   readonly #act: () => void

@@ -12,7 +12,7 @@ const ADVICE =
   'This is a fault of this release: every node that runs it stops here, also after a restart. No data is lost. Keep the data ' +
   'directories, install a release without the fault on each node, and report this message.'
 
-export function unapplied(entry: Entry | undefined, error: unknown): Error {
+export function applyError(entry: Entry | undefined, error: unknown): Error {
   const cause = error instanceof Error ? error : new Error(String(error))
   if (entry === undefined || !FAULTS.some((fault) => cause instanceof fault)) return cause
   const message = `Entry ${entry.index} of the log (${contentOf(entry)}) cannot be applied: ${cause.message}. ${ADVICE}`

@@ -4,10 +4,10 @@ import { QuorateError } from '../../api/errors.ts'
 import type { NodeId, RaftNode } from '../../raft/index.ts'
 import type { Roster } from '../members/roster.ts'
 import type { Clock, Logger, PeerHello, PeerTransport, StateStorage } from '../ports.ts'
-import type { Difference } from './comparison.ts'
+import type { StateMismatch } from './comparison.ts'
 
-const TELL_TIMEOUT_MS = 2_000
-const FAREWELL_MS = 100
+const REQUEST_TIMEOUT_MS = 2_000
+const STOP_DELAY_MS = 100
 
 /** The error code for corruption that the state store detected itself. */
 const DAMAGED = 'STATE_CORRUPTION'
@@ -47,11 +47,14 @@ export class Repair {
    * Handles a mismatch that the leader has found. Members are repaired one at a time, so this does nothing while one is
    * still waiting for its snapshot (`isWaiting`).
    */
-  async onWrong({ wrong, right, index }: Difference & { readonly kind: 'wrong' }, isWaiting: boolean): Promise<void> {
+  async onWrong(
+    { wrong, right, index }: StateMismatch & { readonly kind: 'wrong' },
+    isWaiting: boolean,
+  ): Promise<void> {
     const { roster, isAutomatic, logger } = this.#parts
     if (!isAutomatic || !this.isSameRelease || isWaiting) return
     const reason = `its digest after entry ${index} differs from that of ${right.map((id) => roster.nameOf(id)).join(', ')}`
-    if (wrong.includes(roster.self.id)) return this.#giveUpLeading(this.#mostComplete(right), reason)
+    if (wrong.includes(roster.self.id)) return this.#stepDownAndDiscard(this.#mostComplete(right), reason)
     await this.order(wrong[0]!, reason).catch((error: unknown) => logger.warn({}, String(error)))
   }
 
@@ -63,10 +66,10 @@ export class Repair {
     if (member === roster.self.id) {
       // Transfer first, which proves that another member has a state. This node might have the only one.
       await transferLeadership(undefined)
-      return this.#giveUp(reason)
+      return this.#discardState(reason)
     }
     try {
-      await transport.control(member, 'distrust', { reason }, TELL_TIMEOUT_MS)
+      await transport.control(member, 'distrust', { reason }, REQUEST_TIMEOUT_MS)
     } catch (error) {
       throw new QuorateError(
         'CONFLICT',
@@ -76,13 +79,13 @@ export class Repair {
   }
 
   /** Handles the leader's request to discard this node's state. */
-  onOrder(from: PeerHello, body: unknown): void {
+  onDistrust(from: PeerHello, body: unknown): void {
     const { reason } = (body ?? {}) as { readonly reason?: unknown }
     if (typeof reason !== 'string') throw new Error('a reason is needed')
     const { leaderId, standing } = this.#parts.raft
     if (from.id !== leaderId) throw new Error(`${from.name} does not lead`)
     // The request may be repeated while this node is already waiting for a snapshot.
-    if (standing !== 'stateless') this.#giveUp(reason)
+    if (standing !== 'stateless') this.#discardState(reason)
   }
 
   /** Called after the driver has stopped. Resolves with the error to report to the node's owner. */
@@ -101,19 +104,19 @@ export class Repair {
    * Snapshots come from the leader, so a healthy member must take over. If the transfer fails, the others hold an
    * election.
    */
-  async #giveUpLeading(to: NodeId | undefined, reason: string): Promise<void> {
+  async #stepDownAndDiscard(to: NodeId | undefined, reason: string): Promise<void> {
     const { roster, transferLeadership, logger } = this.#parts
     await transferLeadership(to && roster.nameOf(to)).catch((error: unknown) =>
       logger.warn({ error: String(error) }, 'a leader with a wrong state stops without handing leadership over'),
     )
-    this.#giveUp(reason)
+    this.#discardState(reason)
   }
 
   /** Stops serving from the state immediately, and stops the node once the response to the request has been sent. */
-  #giveUp(reason: string): void {
+  #discardState(reason: string): void {
     const { states, clock, fail } = this.#parts
     states.distrust(reason).catch(() => {}) // `afterFailure` calls it again and reports the error.
-    clock.after(FAREWELL_MS, () => fail(wrongState(reason)))
+    clock.after(STOP_DELAY_MS, () => fail(wrongState(reason)))
   }
 
   #mostComplete(members: readonly NodeId[]): NodeId | undefined {

@@ -12,7 +12,7 @@ export interface ScrubParts {
   readonly intervalMs: number
 }
 
-export class Scrubs {
+export class ScrubScheduler {
   readonly #parts: ScrubParts
   #nextMs: number
   #isRunning = false

@@ -6,9 +6,9 @@ import type { LogIndex, RaftNode } from '../../raft/index.ts'
 import { encodeConfiguration } from '../configuration-codec.ts'
 import type { ClusterConfiguration, StateStorage } from '../ports.ts'
 
-type Sum = readonly [index: LogIndex, sum: string]
+type IndexedDigest = readonly [index: LogIndex, sum: string]
 
-export interface StateSums {
+export interface StateDigests {
   /** Digests of different versions are not comparable. */
   readonly version: number
   /** The member has no state and is waiting for a snapshot. */
@@ -16,12 +16,12 @@ export interface StateSums {
   /** The index of the snapshot that this state is based on, or 0 if the member applied every entry itself. */
   readonly receivedIndex: LogIndex
   /** The digests at the most recent checkpoints and at the last applied entry. */
-  readonly states: readonly Sum[]
+  readonly states: readonly IndexedDigest[]
   /** The digest of the configuration at the last applied entry. */
-  readonly configuration: Sum
+  readonly configuration: IndexedDigest
 }
 
-export function stateSums({ current, receivedIndex }: StateStorage, raft: Pick<RaftNode, 'standing'>): StateSums {
+export function stateDigests({ current, receivedIndex }: StateStorage, raft: Pick<RaftNode, 'standing'>): StateDigests {
   const { meta, checkpoints, configuration } = current
   const isWaiting = raft.standing === 'stateless'
   const states = isWaiting ? [] : [...checkpoints.filter(({ index }) => index < meta.index), meta]
@@ -33,28 +33,28 @@ export function stateSums({ current, receivedIndex }: StateStorage, raft: Pick<R
     states: states
       .filter(({ index }) => index >= receivedIndex)
       .map(({ index, digest }) => [index, `${hashToHex(digest.live)}${hashToHex(digest.history)}`]),
-    configuration: [isWaiting ? 0 : meta.index, sumOf(configuration)],
+    configuration: [isWaiting ? 0 : meta.index, digestOf(configuration)],
   }
 }
 
 /** Excludes addresses, because each initial member takes them from its own settings. */
-function sumOf(configuration: ClusterConfiguration): string {
+function digestOf(configuration: ClusterConfiguration): string {
   const members = configuration.members.map(({ id, name }) => ({ id, name, peer: '' }))
   members.sort((a, b) => (a.id < b.id ? -1 : 1))
   return hashToHex(new Hasher64().bytes(encodeConfiguration({ ...configuration, members })).finish())
 }
 
 /** Validates a peer's response. Returns undefined if it is not comparable with this node's digests. */
-export function sumsIn(answer: unknown): StateSums | undefined {
-  const { version, isWaiting, receivedIndex, states, configuration } = (answer ?? {}) as Partial<StateSums>
+export function parseStateDigests(response: unknown): StateDigests | undefined {
+  const { version, isWaiting, receivedIndex, states, configuration } = (response ?? {}) as Partial<StateDigests>
   const isValid =
     version === DIGEST_VERSION &&
     typeof isWaiting === 'boolean' &&
     Number.isSafeInteger(receivedIndex) &&
     Array.isArray(states) &&
-    [...(states as readonly unknown[]), configuration].every(isSum)
-  return isValid ? (answer as StateSums) : undefined
+    [...(states as readonly unknown[]), configuration].every(isIndexedDigest)
+  return isValid ? (response as StateDigests) : undefined
 }
 
-const isSum = (value: unknown): value is Sum =>
+const isIndexedDigest = (value: unknown): value is IndexedDigest =>
   Array.isArray(value) && value.length === 2 && Number.isSafeInteger(value[0]) && typeof value[1] === 'string'

@@ -4,7 +4,7 @@
 import type { LogIndex, NodeId } from '../../raft/index.ts'
 
 /** The digests that one member reported. */
-export interface Statement {
+export interface DigestReport {
   readonly member: NodeId
   /**
    * False if the state came from a snapshot and has not matched all voters since. It may then share its sender's error.
@@ -32,11 +32,14 @@ export type Verdict =
  * A mismatch persists in all later digests, so the first index with a clear majority decides. `isMajority` counts only
  * voters. Learners are checked, but do not affect the majority.
  */
-export function judge(statements: readonly Statement[], isMajority: (members: readonly NodeId[]) => boolean): Verdict {
-  const indexes = new Set(statements.flatMap(({ sums }) => [...sums.keys()]))
+export function compareDigests(
+  reports: readonly DigestReport[],
+  isMajority: (members: readonly NodeId[]) => boolean,
+): Verdict {
+  const indexes = new Set(reports.flatMap(({ sums }) => [...sums.keys()]))
   let verdict: Verdict = { kind: 'unknown' }
   for (const index of [...indexes].sort((a, b) => a - b)) {
-    const present = statements.filter(({ sums }) => sums.has(index))
+    const present = reports.filter(({ sums }) => sums.has(index))
     if (!isMajority(idsOf(present))) continue
     const groups = [...new Set(present.map(({ sums }) => sums.get(index)!))].map((sum) =>
       present.filter(({ sums }) => sums.get(index) === sum),
@@ -53,4 +56,4 @@ export function judge(statements: readonly Statement[], isMajority: (members: re
   return verdict
 }
 
-const idsOf = (statements: readonly Statement[]): readonly NodeId[] => statements.map(({ member }) => member)
+const idsOf = (reports: readonly DigestReport[]): readonly NodeId[] => reports.map(({ member }) => member)

@@ -2,12 +2,12 @@
 import { QuorateError } from '../../api/errors.ts'
 import type { MemberInfo } from '../ports.ts'
 import { withLearner } from './changes.ts'
-import type { Managed } from './changes.ts'
-import type { Facts } from './roll-call.ts'
+import type { ManagedConfiguration } from './changes.ts'
+import type { Liveness } from './roll-call.ts'
 
 const MEMBERS_MAX = 32
 
-export interface Newcomer extends MemberInfo {
+export interface JoinRequest extends MemberInfo {
   /** It may replace a lost member of the same name without an operator's request. */
   readonly isRejoining: boolean
 }
@@ -16,21 +16,26 @@ export interface Newcomer extends MemberInfo {
  * Returns the configuration with the new learner, or the same configuration if it has already joined. A member counts
  * as lost after `lostMs` without a response.
  */
-export function admission(configuration: Managed, newcomer: Newcomer, facts: Facts, lostMs: number): Managed {
+export function planJoin(
+  configuration: ManagedConfiguration,
+  joiner: JoinRequest,
+  liveness: Liveness,
+  lostMs: number,
+): ManagedConfiguration {
   const { members, membership, confState } = configuration
-  const { id, name, peer, isRejoining } = newcomer
+  const { id, name, peer, isRejoining } = joiner
   if (members.some((member) => member.id === id)) return configuration
   if (membership.removed.some((gone) => gone.id === id))
     throw new QuorateError('CONFLICT', `${name} (${id}) was removed from the cluster.`)
-  const namesakes = members.filter((member) => member.name === name)
-  const superseded = namesakes.filter((member) => confState.learners.includes(member.id) && !facts.isAlive(member.id))
-  const voter = namesakes.find((member) => !superseded.includes(member))
+  const sameName = members.filter((member) => member.name === name)
+  const superseded = sameName.filter((member) => confState.learners.includes(member.id) && !liveness.isAlive(member.id))
+  const voter = sameName.find((member) => !superseded.includes(member))
   const isAwaited = membership.successions.some(({ successor }) => successor === name)
-  if (namesakes.some((member) => facts.isAlive(member.id)))
+  if (sameName.some((member) => liveness.isAlive(member.id)))
     throw new QuorateError('CONFLICT', `There is a member named ${name}, and it answers. Choose another name.`)
   if (voter !== undefined && !isAwaited) {
     // Keep the message the same on every attempt, because the joining node logs each distinct message.
-    if (!isRejoining || facts.silentMs(voter.id) < lostMs)
+    if (!isRejoining || liveness.silentMs(voter.id) < lostMs)
       throw new QuorateError(
         'CONFLICT',
         `There is a member named ${name}, which does not answer. ` +

@@ -2,38 +2,42 @@
 // takes two entries: the joint configuration and, once that is committed, `leaveJoint`.
 import { memberIds } from '../../raft/quorum.ts'
 import type { ConfState, NodeId } from '../../raft/index.ts'
-import type { ClusterConfiguration, MemberInfo, Membership } from '../ports.ts'
+import type { ClusterConfiguration, MemberInfo, MembershipState } from '../ports.ts'
 
 /** A configuration that supports membership changes. */
-export type Managed = ClusterConfiguration & { readonly membership: Membership }
+export type ManagedConfiguration = ClusterConfiguration & { readonly membership: MembershipState }
 
 /** The number of removed members to remember. */
 const REMOVED_MAX = 64
 
-export const isManaged = (configuration: ClusterConfiguration): configuration is Managed =>
+export const isManaged = (configuration: ClusterConfiguration): configuration is ManagedConfiguration =>
   configuration.membership !== undefined
 
 export const isJoint = ({ confState }: ClusterConfiguration): boolean => confState.votersOutgoing.length > 0
 
 /** Creates the first managed configuration. `life` is the cluster instance id, 16 random hex digits. */
-export const managed = (configuration: ClusterConfiguration, life: string): Managed => ({
+export const managed = (configuration: ClusterConfiguration, life: string): ManagedConfiguration => ({
   ...configuration,
   membership: { life, standbys: [], successions: [], removed: [] },
 })
 
 /** Adds a learner. `replaces` is the lost member that it will replace. `superseded` lists lost learners to remove. */
 export function withLearner(
-  configuration: Managed,
+  configuration: ManagedConfiguration,
   member: MemberInfo,
   { replaces, superseded = [] }: { readonly replaces?: NodeId | undefined; readonly superseded?: readonly NodeId[] },
-): Managed {
+): ManagedConfiguration {
   const { confState, members } = configuration
   const learners = [...confState.learners.filter((id) => !superseded.includes(id)), member.id].sort()
-  const next = settled({ ...configuration, members: [...members, member], confState: { ...confState, learners } })
-  return replaces === undefined ? next : withSuccession(next, replaces, member.name)
+  const next = pruned({ ...configuration, members: [...members, member], confState: { ...confState, learners } })
+  return replaces === undefined ? next : withReplacement(next, replaces, member.name)
 }
 
-export function withSuccession(configuration: Managed, member: NodeId, successor: string): Managed {
+export function withReplacement(
+  configuration: ManagedConfiguration,
+  member: NodeId,
+  successor: string,
+): ManagedConfiguration {
   const { membership } = configuration
   const successions = membership.successions.filter((known) => known.member !== member)
   return { ...configuration, membership: { ...membership, successions: [...successions, { member, successor }] } }
@@ -44,15 +48,18 @@ export function withSuccession(configuration: Managed, member: NodeId, successor
  * would get them replaced. If a replacement with the same name has already joined, the mark stays, because one of the
  * two must leave.
  */
-export function returned({ members, membership }: Managed, isBack: (id: NodeId) => boolean): readonly NodeId[] {
-  const hasRival = ({ id, name }: MemberInfo): boolean =>
+export function recoveredMembers(
+  { members, membership }: ManagedConfiguration,
+  isBack: (id: NodeId) => boolean,
+): readonly NodeId[] {
+  const hasDuplicate = ({ id, name }: MemberInfo): boolean =>
     members.some((other) => other.id !== id && other.name === name) &&
     membership.successions.some(({ member, successor }) => member === id && successor === name)
   const awaited = members.filter(({ id }) => membership.successions.some(({ member }) => member === id))
-  return awaited.filter((member) => isBack(member.id) && !hasRival(member)).map(({ id }) => id)
+  return awaited.filter((member) => isBack(member.id) && !hasDuplicate(member)).map(({ id }) => id)
 }
 
-export function withoutSuccessions(configuration: Managed, ids: readonly NodeId[]): Managed {
+export function withoutReplacements(configuration: ManagedConfiguration, ids: readonly NodeId[]): ManagedConfiguration {
   const { membership } = configuration
   const successions = membership.successions.filter(({ member }) => !ids.includes(member))
   return { ...configuration, membership: { ...membership, successions } }
@@ -65,7 +72,10 @@ export interface VoterChange {
   readonly demote?: readonly NodeId[]
 }
 
-export function changeVoters(configuration: Managed, { add = [], remove = [], demote = [] }: VoterChange): Managed {
+export function changeVoters(
+  configuration: ManagedConfiguration,
+  { add = [], remove = [], demote = [] }: VoterChange,
+): ManagedConfiguration {
   const { confState, membership } = configuration
   const { voters } = confState
   const isLeaving = (id: NodeId): boolean => remove.includes(id) || demote.includes(id)
@@ -80,7 +90,7 @@ export function changeVoters(configuration: Managed, { add = [], remove = [], de
     autoLeave: false,
   }
   const standbys = [...new Set([...membership.standbys.filter((id) => !add.includes(id)), ...demote])]
-  return settled({
+  return pruned({
     ...configuration,
     confState: isSame ? { ...confState, learners } : joint,
     membership: { ...membership, standbys },
@@ -88,7 +98,7 @@ export function changeVoters(configuration: Managed, { add = [], remove = [], de
 }
 
 /** Leaves the joint configuration, so that the new voters alone form the quorum. */
-export function leaveJoint(configuration: Managed): Managed {
+export function leaveJoint(configuration: ManagedConfiguration): ManagedConfiguration {
   const { voters, learners, learnersNext } = configuration.confState
   const confState = {
     voters,
@@ -97,16 +107,19 @@ export function leaveJoint(configuration: Managed): Managed {
     learnersNext: [],
     autoLeave: false,
   }
-  return settled({ ...configuration, confState })
+  return pruned({ ...configuration, confState })
 }
 
-export const moved = (configuration: Managed, addressOf: (id: NodeId) => string): Managed => ({
+export const withAddresses = (
+  configuration: ManagedConfiguration,
+  addressOf: (id: NodeId) => string,
+): ManagedConfiguration => ({
   ...configuration,
   members: configuration.members.map((member) => ({ ...member, peer: addressOf(member.id) })),
 })
 
 /** Drops the members that are neither voters nor learners, and all references to them. */
-function settled(configuration: Managed): Managed {
+function pruned(configuration: ManagedConfiguration): ManagedConfiguration {
   const { confState, members, membership } = configuration
   const ids = new Set(memberIds(confState))
   const gone = members.filter(({ id }) => !ids.has(id)).map(({ id, name }) => ({ id, name }))

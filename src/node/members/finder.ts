@@ -1,13 +1,13 @@
 // Finds members whose address has changed, by asking the reachable members and the configured seed addresses. One
 // address that leads to any member is enough, even if all members have moved.
 import type { Clock, PeerTransport } from '../ports.ts'
-import { introductionIn, isMember } from './introduction.ts'
+import { parseDiscoveryResponse, isMember } from './introduction.ts'
 import type { Roster } from './roster.ts'
 
 const SEARCH_EVERY_MS = 2_000
 const ASK_TIMEOUT_MS = 2_000
 
-export interface FinderParts {
+export interface MemberFinderParts {
   readonly clusterId: string
   readonly roster: Roster
   readonly transport: Pick<PeerTransport, 'hello' | 'control' | 'introduce'>
@@ -16,12 +16,12 @@ export interface FinderParts {
   readonly places: readonly string[]
 }
 
-export class Finder {
-  readonly #parts: FinderParts
+export class MemberFinder {
+  readonly #parts: MemberFinderParts
   #nextMs: number
   #isSearching = false
 
-  constructor(parts: FinderParts) {
+  constructor(parts: MemberFinderParts) {
     this.#parts = parts
     this.#nextMs = parts.clock.now() + SEARCH_EVERY_MS
   }
@@ -47,14 +47,14 @@ export class Finder {
     const connected = roster.others.filter(({ id }) => transport.hello(id) !== undefined)
     await Promise.allSettled([
       ...connected.map(async ({ id }) => this.#learn(await transport.control(id, 'addresses', {}, ASK_TIMEOUT_MS))),
-      ...places.map((address) => this.#visit(address)),
+      ...places.map((address) => this.#probe(address)),
     ])
   }
 
-  async #visit(address: string): Promise<void> {
+  async #probe(address: string): Promise<void> {
     const { transport, roster, clusterId, clock } = this.#parts
-    const answer = await transport.introduce(address, { name: roster.self.name }, ASK_TIMEOUT_MS)
-    const found = introductionIn(answer)
+    const response = await transport.introduce(address, { name: roster.self.name }, ASK_TIMEOUT_MS)
+    const found = parseDiscoveryResponse(response)
     if (found?.clusterId !== clusterId || found.id === roster.self.id) return
     const member = { id: found.id, name: found.name, peer: address }
     // A node that has not joined yet has an old member list, and all of those members may have been replaced.

@@ -14,7 +14,7 @@ export interface HealthLimits {
   readonly electionTimeoutMs: number
 }
 
-export class Health {
+export class PeerHealth {
   readonly #raft: RaftNode
   readonly #clock: Clock
   readonly #limits: HealthLimits
@@ -52,7 +52,7 @@ export class Health {
   }
 
   /** True during the first election timeout of this leadership, when it is not yet known which peers respond. */
-  get isYoung(): boolean {
+  get isNewLeader(): boolean {
     const first = this.#marks[0]
     return first === undefined || this.#clock.now() - first.atMs < this.#limits.electionTimeoutMs
   }

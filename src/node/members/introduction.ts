@@ -9,16 +9,16 @@ import type { LostCluster, MemberInfo } from '../ports.ts'
  * - `expected`: it belongs to an initial member that has not participated yet.
  * - `taken`: it belongs to an existing member.
  */
-export type Place = 'free' | 'awaited' | 'expected' | 'taken'
+export type NameStatus = 'free' | 'awaited' | 'expected' | 'taken'
 
-export interface Introduction {
+export interface DiscoveryResponse {
   readonly clusterId: string
   readonly id: string
   readonly name: string
   /** False while the cluster is bootstrapping, or while this node is joining it. */
   readonly isFormed: boolean
   readonly members: readonly MemberInfo[]
-  readonly place: Place
+  readonly place: NameStatus
   /** Whether a member with the caller's name is connected to this node. */
   readonly isPresent: boolean
   /** The lost clusters that this cluster replaces. Absent in release 0.2.0. */
@@ -28,7 +28,7 @@ export interface Introduction {
 }
 
 /** Returns undefined if the value is not a valid discovery response. */
-export function introductionIn(value: unknown): Introduction | undefined {
+export function parseDiscoveryResponse(value: unknown): DiscoveryResponse | undefined {
   const {
     clusterId,
     id,
@@ -38,7 +38,7 @@ export function introductionIn(value: unknown): Introduction | undefined {
     place,
     isPresent,
     lostClusters = [],
-  } = (value ?? {}) as Partial<Introduction>
+  } = (value ?? {}) as Partial<DiscoveryResponse>
   const isValid =
     [clusterId, id, name, place].every((text) => typeof text === 'string') &&
     [isFormed, isPresent].every((flag) => typeof flag === 'boolean') &&
@@ -46,7 +46,7 @@ export function introductionIn(value: unknown): Introduction | undefined {
     members.every(isMember) &&
     Array.isArray(lostClusters) &&
     lostClusters.every(isLostCluster)
-  return isValid ? (value as Introduction) : undefined
+  return isValid ? (value as DiscoveryResponse) : undefined
 }
 
 function isLostCluster(value: unknown): value is LostCluster {

@@ -7,7 +7,7 @@ import type { Roster } from './roster.ts'
 const ASK_EVERY_MS = 500
 const ASK_TIMEOUT_MS = 10_000
 
-export interface JoiningParts {
+export interface JoinerParts {
   readonly roster: Roster
   readonly raft: RaftNode
   readonly transport: Pick<PeerTransport, 'hello' | 'control'>
@@ -16,13 +16,13 @@ export interface JoiningParts {
   readonly isRejoining: boolean
 }
 
-export class Joining {
-  readonly #parts: JoiningParts
+export class Joiner {
+  readonly #parts: JoinerParts
   #timer: Timer | undefined
   #turn = 0
   #reason = 'it has not reached a member yet'
 
-  constructor(parts: JoiningParts) {
+  constructor(parts: JoinerParts) {
     this.#parts = parts
   }
 
@@ -57,7 +57,7 @@ export class Joining {
     if (member !== undefined) {
       const reason = await transport
         .control(member.id, 'join', { id, name, peer, isRejoining }, ASK_TIMEOUT_MS)
-        .then(refusalIn, (error: unknown) => (error instanceof Error ? error.message : String(error)))
+        .then(rejectionIn, (error: unknown) => (error instanceof Error ? error.message : String(error)))
       if (reason === undefined) this.#reason = 'it waits for the state of the leader'
       else if (reason !== this.#reason) {
         this.#reason = reason
@@ -71,7 +71,7 @@ export class Joining {
 }
 
 /** Extracts the error message from a control response, if it is an error. */
-function refusalIn(answer: unknown): string | undefined {
-  const { detail } = (answer ?? {}) as { readonly detail?: unknown }
+function rejectionIn(response: unknown): string | undefined {
+  const { detail } = (response ?? {}) as { readonly detail?: unknown }
   return typeof detail === 'string' ? detail : undefined
 }

@@ -3,7 +3,7 @@
 import { MEMBERSHIP_VERSION } from '../../api/cluster-version.ts'
 import { QuorateError } from '../../api/errors.ts'
 import type { MemberChange, MembersAnswer } from '../../api/documents/members.ts'
-import { REFUSALS } from '../../api/refusals.ts'
+import { REJECTIONS } from '../../api/refusals.ts'
 import type { LogIndex, NodeId, RaftNode } from '../../raft/index.ts'
 import type { Prng } from '../../lib/prng.ts'
 import { encodeConfiguration } from '../configuration-codec.ts'
@@ -16,23 +16,23 @@ import {
   isManaged,
   leaveJoint,
   managed,
-  moved,
-  returned,
-  withoutSuccessions,
+  withAddresses,
+  recoveredMembers,
+  withoutReplacements,
 } from './changes.ts'
-import type { Managed, VoterChange } from './changes.ts'
-import { admission } from './admission.ts'
-import type { Newcomer } from './admission.ts'
-import { Health } from './health.ts'
+import type { ManagedConfiguration, VoterChange } from './changes.ts'
+import { planJoin } from './admission.ts'
+import type { JoinRequest } from './admission.ts'
+import { PeerHealth } from './health.ts'
 import type { HealthLimits } from './health.ts'
-import { newsOf } from './news.ts'
-import { checked, planOrder, toleranceOf } from './orders.ts'
-import { missingFor, removedWith, withdrawal } from './pending-change.ts'
+import { describeChange } from './news.ts'
+import { checkQuorum, planChange, toleranceOf } from './orders.ts'
+import { blockingVoters, removedWith, withdrawal } from './pending-change.ts'
 import type { PendingChange } from './pending-change.ts'
-import { duePromotion, replacementOf, waitingOf } from './promotions.ts'
-import type { Waiting } from './promotions.ts'
-import { RollCall } from './roll-call.ts'
-import type { Facts } from './roll-call.ts'
+import { duePromotion, replacementOf, promotionStatusOf } from './promotions.ts'
+import type { PromotionStatus } from './promotions.ts'
+import { LivenessProbe } from './roll-call.ts'
+import type { Liveness } from './roll-call.ts'
 import type { Roster } from './roster.ts'
 
 export interface MembershipLimits extends HealthLimits, MembershipTimes {}
@@ -55,7 +55,7 @@ export interface MembershipParts {
 
 interface Task {
   /** Returns the next configuration, or the same one if there is nothing to do. Throws a QuorateError to reject. */
-  readonly plan: (configuration: Managed, facts: Facts) => Managed
+  readonly plan: (configuration: ManagedConfiguration, liveness: Liveness) => ManagedConfiguration
   readonly deadlineMs: number
   readonly done: (outcome: MembersAnswer | QuorateError) => void
   /** The index of the entry that makes the change. */
@@ -70,7 +70,7 @@ interface Task {
  * A test entry that learners must acknowledge before promotion, so that a hung disk is detected before it affects
  * quorum.
  */
-interface Trial {
+interface PromotionTrial {
   readonly ids: readonly NodeId[]
   readonly index: LogIndex
   readonly startedMs: number
@@ -79,29 +79,29 @@ interface Trial {
 const DIAL_BACK_MS = 3_000
 const DIAL_BACK_POLL_MS = 50
 
-export class Membership {
+export class MembershipManager {
   readonly #parts: MembershipParts
-  readonly #health: Health
-  readonly #rollCall: RollCall
+  readonly #health: PeerHealth
+  readonly #probe: LivenessProbe
   /**
    * A separate probe for automatic changes. Otherwise a request that is rejected repeatedly would consume every probe
    * result.
    */
-  readonly #unaskedRollCall: RollCall
+  readonly #automaticProbe: LivenessProbe
   #tasks: Task[] = []
-  #trial: Trial | undefined
+  #trial: PromotionTrial | undefined
   #pending: PendingChange | undefined
 
   constructor(parts: MembershipParts) {
     this.#parts = parts
-    this.#health = new Health(parts.raft, parts.clock, parts.limits)
-    this.#rollCall = new RollCall({ ...parts, health: this.#health })
-    this.#unaskedRollCall = new RollCall({ ...parts, health: this.#health })
+    this.#health = new PeerHealth(parts.raft, parts.clock, parts.limits)
+    this.#probe = new LivenessProbe({ ...parts, health: this.#health })
+    this.#automaticProbe = new LivenessProbe({ ...parts, health: this.#health })
   }
 
   /** Resolves when the change is complete. Call it only on the leader. */
   order(order: MemberChange, timeoutMs: number): Promise<MembersAnswer> {
-    return this.#run((configuration, facts) => planOrder(configuration, order, facts), timeoutMs)
+    return this.#run((configuration, liveness) => planChange(configuration, order, liveness), timeoutMs)
   }
 
   /**
@@ -120,19 +120,19 @@ export class Membership {
   }
 
   /** Rejects with the error that the request would currently fail with. Changes nothing. */
-  async rehearse(order: MemberChange, timeoutMs: number): Promise<void> {
-    const plan: Task['plan'] = (configuration, facts) => {
-      void planOrder(configuration, order, facts)
+  async dryRun(order: MemberChange, timeoutMs: number): Promise<void> {
+    const plan: Task['plan'] = (configuration, liveness) => {
+      void planChange(configuration, order, liveness)
       return configuration
     }
     await this.#run(plan, timeoutMs)
   }
 
   /** Handles a join request. Resolves when the new member is a learner. Call it only on the leader. */
-  async join(newcomer: Newcomer, timeoutMs: number): Promise<MembersAnswer> {
-    await this.#dialBack(newcomer)
+  async join(joiner: JoinRequest, timeoutMs: number): Promise<MembersAnswer> {
+    await this.#dialBack(joiner)
     const { lostMs } = this.#parts.limits
-    return this.#run((configuration, facts) => admission(configuration, newcomer, facts, lostMs), timeoutMs)
+    return this.#run((configuration, liveness) => planJoin(configuration, joiner, liveness, lostMs), timeoutMs)
   }
 
   /** Called periodically, also when this node is not the leader. */
@@ -148,20 +148,20 @@ export class Membership {
       else if (isJoint(configuration)) void this.#propose(leaveJoint(configuration))
       else if (!this.#runTask(configuration)) this.#maintain(configuration)
     }
-    this.#endOverdue()
+    this.#expireTasks()
   }
 
   /**
    * Explains why a learner is not a voter yet, or which member will replace a lost voter. Undefined for other members,
    * and on a node that is not the leader.
    */
-  waiting(id: NodeId): Waiting | undefined {
+  waiting(id: NodeId): PromotionStatus | undefined {
     const { raft, roster } = this.#parts
     const { configuration } = roster
     if (!raft.isLeader || !isManaged(configuration)) return undefined
     if (!configuration.confState.learners.includes(id))
       return this.#health.isAlive(id) ? undefined : replacementOf(configuration, id)
-    return waitingOf(configuration, id, {
+    return promotionStatusOf(configuration, id, {
       isAlive: this.#health.isAlive(id),
       lagEntries: this.#health.lagEntries(id),
       isStable: this.#isStable(id),
@@ -187,7 +187,7 @@ export class Membership {
     const { raft, clusterVersion, isVersionRising } = this.#parts
     if (!raft.isLeader) return Promise.reject(noLeader())
     if (clusterVersion() < MEMBERSHIP_VERSION && !isVersionRising())
-      return Promise.reject(new QuorateError('UPGRADE_PENDING', REFUSALS['upgrade-pending'].detail))
+      return Promise.reject(new QuorateError('UPGRADE_PENDING', REJECTIONS['upgrade-pending'].detail))
     return this.#enqueue({ plan, placedAt: undefined, failure: undefined }, timeoutMs, 'last')
   }
 
@@ -205,7 +205,7 @@ export class Membership {
   }
 
   /** Checks that the leader can reach the new member, so that a wrong address causes an error instead of an outage. */
-  async #dialBack({ id, name, peer }: Newcomer): Promise<void> {
+  async #dialBack({ id, name, peer }: JoinRequest): Promise<void> {
     const { clock, transport, roster } = this.#parts
     const endMs = clock.now() + DIAL_BACK_MS
     // The new member may have contacted another node and may not know this one, so connect to it.
@@ -224,23 +224,23 @@ export class Membership {
    * Advances the first task, and returns whether it proposed a configuration. Automatic changes can continue while a
    * task is waiting or being rejected.
    */
-  #runTask(configuration: Managed): boolean {
+  #runTask(configuration: ManagedConfiguration): boolean {
     const task = this.#tasks[0]
     if (task === undefined) return false
     if (task.placedAt !== undefined) {
-      this.#end(task, task.failure ?? this.#answer(configuration))
+      this.#end(task, task.failure ?? this.#responseFor(configuration))
     } else if (this.#parts.clock.now() >= task.deadlineMs) {
       this.#end(task, changeInProgress())
     } else {
-      const facts = this.#rollCall.facts()
-      if (facts === undefined) return false
+      const liveness = this.#probe.facts()
+      if (liveness === undefined) return false
       try {
-        const next = task.plan(configuration, facts)
-        if (next === configuration) this.#end(task, this.#answer(configuration))
+        const next = task.plan(configuration, liveness)
+        if (next === configuration) this.#end(task, this.#responseFor(configuration))
         else task.placedAt = this.#propose(next)
       } catch (error) {
         if (!(error instanceof QuorateError)) throw error
-        if (!this.#health.isYoung) this.#end(task, error)
+        if (!this.#health.isNewLeader) this.#end(task, error)
       }
     }
     return task.placedAt !== undefined
@@ -250,7 +250,7 @@ export class Membership {
    * Fails tasks that are past their deadline. A change can stall, because members with hung disks still answer
    * heartbeats.
    */
-  #endOverdue(): void {
+  #expireTasks(): void {
     const now = this.#parts.clock.now()
     for (const task of this.#tasks)
       if (now >= task.deadlineMs) this.#end(task, task.placedAt === undefined ? changeInProgress() : unfinished())
@@ -267,7 +267,7 @@ export class Membership {
     const { index, isCancelled } = pending
     const isStored = (id: NodeId): boolean =>
       (id === raft.id ? raft.persistedIndex : this.#health.matchIndex(id)) >= index
-    const missing = missingFor(pending, isStored, { ...limits, nowMs: clock.now() })
+    const missing = blockingVoters(pending, isStored, { ...limits, nowMs: clock.now() })
     if (!isCancelled && missing.length === 0) return
     const reason = isCancelled ? 'an operator has cancelled it' : `${missing.join(' and ')} did not store it in time`
     if (this.#propose(withdrawal(pending)) === undefined) return
@@ -287,7 +287,7 @@ export class Membership {
     task.done(outcome)
   }
 
-  #answer({ confState }: Managed): MembersAnswer {
+  #responseFor({ confState }: ManagedConfiguration): MembersAnswer {
     return { voters: confState.voters.length, tolerance: this.tolerance }
   }
 
@@ -300,13 +300,13 @@ export class Membership {
   }
 
   /** Makes the automatic changes: address updates, cancelled replacements and promotions. */
-  #maintain(configuration: Managed): void {
+  #maintain(configuration: ManagedConfiguration): void {
     const { roster } = this.#parts
     const addressOf = (id: NodeId): string => roster.find(id)!.peer
     if (configuration.members.some(({ id, peer }) => addressOf(id) !== peer))
-      return void this.#propose(moved(configuration, addressOf))
-    const back = returned(configuration, (id) => id === roster.self.id || this.#isStable(id))
-    if (back.length > 0) return void this.#propose(withoutSuccessions(configuration, back))
+      return void this.#propose(withAddresses(configuration, addressOf))
+    const back = recoveredMembers(configuration, (id) => id === roster.self.id || this.#isStable(id))
+    if (back.length > 0) return void this.#propose(withoutReplacements(configuration, back))
     const { electionTimeoutMs } = this.#parts.limits
     const change = this.#duePromotion(configuration)
     const ids = change?.add ?? []
@@ -318,16 +318,16 @@ export class Membership {
       const index = this.#propose(configuration)
       if (index !== undefined) this.#trial = { ids, index, startedMs: now }
     } else if (trial === undefined || ids.every((id) => this.#health.matchIndex(id) >= trial.index)) {
-      const facts = this.#unaskedRollCall.facts()
-      if (facts === undefined) return
+      const liveness = this.#automaticProbe.facts()
+      if (liveness === undefined) return
       this.#trial = undefined
-      this.#changeUnasked(changeVoters(configuration, change), facts)
+      this.#changeAutomatically(changeVoters(configuration, change), liveness)
     } else if (now - trial.startedMs > electionTimeoutMs) {
       this.#trial = undefined
     }
   }
 
-  #duePromotion(configuration: Managed): VoterChange | undefined {
+  #duePromotion(configuration: ManagedConfiguration): VoterChange | undefined {
     const isReady = (id: NodeId): boolean => this.#isStable(id) && this.#health.lagEntries(id) === 0
     return duePromotion(configuration, isReady, (id) => this.#health.isAlive(id))
   }
@@ -337,16 +337,16 @@ export class Membership {
   }
 
   /** Does nothing while too few voters respond, because a change needs both the old and the new majority. */
-  #changeUnasked(next: Managed, facts: Facts): void {
+  #changeAutomatically(next: ManagedConfiguration, liveness: Liveness): void {
     try {
-      void this.#propose(checked(next, facts, 'Promoting'))
+      void this.#propose(checkQuorum(next, liveness, 'Promoting'))
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error
       this.#parts.logger.debug({ reason: error.message }, 'members are not changed now')
     }
   }
 
-  #propose(next: Managed): LogIndex | undefined {
+  #propose(next: ManagedConfiguration): LogIndex | undefined {
     const { raft, appliedIndex, onProposed, logger, roster, clock } = this.#parts
     const outcome = raft.proposeConfiguration(encodeConfiguration(next), appliedIndex())
     if (outcome.kind === 'dropped') return undefined
@@ -355,8 +355,8 @@ export class Membership {
     const { index } = outcome.id
     if (isJoint(next) && isManaged(before))
       this.#pending = { before, joint: next, index, sinceMs: clock.now(), isCancelled: false }
-    const news = newsOf(before, next)
-    if (news !== undefined) logger.info({}, `changing the members: ${news}`)
+    const description = describeChange(before, next)
+    if (description !== undefined) logger.info({}, `changing the members: ${description}`)
     return index
   }
 

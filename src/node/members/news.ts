@@ -12,14 +12,14 @@ const awaitedIn = ({ membership }: ClusterConfiguration): readonly string[] =>
   membership?.successions.map(({ member }) => member) ?? []
 
 /** Returns undefined for an entry that only continues or completes a change, so that each change is logged once. */
-export function newsOf(before: ClusterConfiguration, next: ClusterConfiguration): string | undefined {
+export function describeChange(before: ClusterConfiguration, next: ClusterConfiguration): string | undefined {
   const [old, now] = [before.confState, next.confState]
   const all = [...next.members, ...before.members]
   const [oldIds, ids] = [idsOf(before), idsOf(next)]
   const moved = next.members.filter(({ id, peer }) =>
     before.members.some((known) => known.id === id && known.peer !== peer),
   )
-  const news: readonly (readonly [what: string, ids: readonly string[]])[] = [
+  const parts: readonly (readonly [what: string, ids: readonly string[]])[] = [
     ['new learners', without(ids, oldIds)],
     ['new voters', without(now.voters, old.voters)],
     ['former voters', without(old.voters, now.voters)],
@@ -32,12 +32,12 @@ export function newsOf(before: ClusterConfiguration, next: ClusterConfiguration)
     ],
   ]
   const nameOf = (id: string): string => all.find((member) => member.id === id)?.name ?? id
-  const lines = news.filter(([, who]) => who.length > 0).map(([what, who]) => `${what}: ${who.map(nameOf).join(', ')}`)
+  const lines = parts.filter(([, who]) => who.length > 0).map(([what, who]) => `${what}: ${who.map(nameOf).join(', ')}`)
   return lines.length === 0 ? undefined : lines.join('; ')
 }
 
 /** Describes the voter change in progress, as far as this node knows it. Returns an empty object if there is none. */
-export function changeUnderWay(raft: RaftNode, nameOf: (id: NodeId) => string): { readonly change?: string } {
+export function changeInProgress(raft: RaftNode, nameOf: (id: NodeId) => string): { readonly change?: string } {
   const { voters, votersOutgoing } = raft.confState
   if (votersOutgoing.length === 0) return {}
   const list = (ids: readonly NodeId[]): string => ids.map(nameOf).join(', ')

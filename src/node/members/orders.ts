@@ -5,47 +5,58 @@ import type { MemberChange } from '../../api/documents/members.ts'
 import { majority } from '../../raft/quorum.ts'
 import type { NodeId } from '../../raft/index.ts'
 import type { ClusterConfiguration, MemberInfo } from '../ports.ts'
-import { changeVoters, withSuccession } from './changes.ts'
-import type { Managed } from './changes.ts'
-import type { Facts } from './roll-call.ts'
+import { changeVoters, withReplacement } from './changes.ts'
+import type { ManagedConfiguration } from './changes.ts'
+import type { Liveness } from './roll-call.ts'
 
 /**
  * Returns the next configuration, or the same one if there is nothing to do. Throws a QuorateError to reject the
  * request.
  */
-export function planOrder(configuration: Managed, order: MemberChange, facts: Facts): Managed {
+export function planChange(
+  configuration: ManagedConfiguration,
+  request: MemberChange,
+  liveness: Liveness,
+): ManagedConfiguration {
   const { confState } = configuration
-  if (order.action === 'replace') return planReplacement(configuration, order.names[0], order.by, facts)
-  const members = order.names.flatMap((name) => named(configuration, name, order.action !== 'remove'))
+  if (request.action === 'replace') return planReplacement(configuration, request.names[0], request.by, liveness)
+  const members = request.names.flatMap((name) => named(configuration, name, request.action !== 'remove'))
   const ids = members.map(({ id }) => id)
-  const { action } = order
+  const { action } = request
   if (ids.length === 0) return configuration
   if (action === 'promote') {
     const add = ids.filter((id) => !confState.voters.includes(id))
-    for (const id of add) refuseLagging(configuration, id, facts)
+    for (const id of add) checkCaughtUp(configuration, id, liveness)
     const remove = predecessors(configuration, add)
-    return add.length === 0 ? configuration : checked(changeVoters(configuration, { add, remove }), facts, 'Promoting')
+    return add.length === 0
+      ? configuration
+      : checkQuorum(changeVoters(configuration, { add, remove }), liveness, 'Promoting')
   }
   if (confState.voters.every((id) => ids.includes(id))) {
-    const heir = configuration.members.find(({ id }) => confState.learners.includes(id) && !ids.includes(id))
+    const learner = configuration.members.find(({ id }) => confState.learners.includes(id) && !ids.includes(id))
     const advice =
-      heir === undefined ? 'To end the cluster, stop its nodes' : `First: quorate member promote ${heir.name}`
+      learner === undefined ? 'To end the cluster, stop its nodes' : `First: quorate member promote ${learner.name}`
     throw new QuorateError('CONFLICT', `At least one voter must stay. ${advice}.`)
   }
   const demoted = ids.filter((id) => !configuration.membership.standbys.includes(id))
   if (action === 'demote' && demoted.length === 0) return configuration
   const change = action === 'remove' ? { remove: ids } : { demote: demoted }
   const names = members.map(({ name }) => name).join(' and ')
-  return checked(
+  return checkQuorum(
     changeVoters(configuration, change),
-    facts,
+    liveness,
     `${action === 'remove' ? 'Removing' : 'Demoting'} ${names}`,
   )
 }
 
-function planReplacement(configuration: Managed, name: string, by: string, facts: Facts): Managed {
+function planReplacement(
+  configuration: ManagedConfiguration,
+  name: string,
+  by: string,
+  liveness: Liveness,
+): ManagedConfiguration {
   const { confState, members, membership } = configuration
-  const lost = named(configuration, name, true).find(({ id }) => !facts.isAlive(id))
+  const lost = named(configuration, name, true).find(({ id }) => !liveness.isAlive(id))
   if (lost === undefined)
     throw new QuorateError('CONFLICT', `${name} answers. Stop it first, or remove it: quorate member remove ${name}`)
   const isVoter = members.some((member) => member.name === by && confState.voters.includes(member.id))
@@ -55,11 +66,11 @@ function planReplacement(configuration: Managed, name: string, by: string, facts
       `${by} is a voter already, so it cannot take the place of ${name}. Name a new member, or do without: quorate member remove ${name}`,
     )
   const isKnown = membership.successions.some(({ member, successor }) => member === lost.id && successor === by)
-  return isKnown ? configuration : withSuccession(configuration, lost.id, by)
+  return isKnown ? configuration : withReplacement(configuration, lost.id, by)
 }
 
 /** The lost members that these members replace. */
-const predecessors = ({ members, membership }: Managed, ids: readonly NodeId[]): readonly NodeId[] =>
+const predecessors = ({ members, membership }: ManagedConfiguration, ids: readonly NodeId[]): readonly NodeId[] =>
   membership.successions
     .filter(({ member, successor }) =>
       members.some(({ id, name }) => ids.includes(id) && id !== member && name === successor),
@@ -73,11 +84,11 @@ function named({ members }: ClusterConfiguration, name: string, isRequired: bool
   return found
 }
 
-function refuseLagging({ members }: Managed, id: NodeId, facts: Facts): void {
+function checkCaughtUp({ members }: ManagedConfiguration, id: NodeId, liveness: Liveness): void {
   const name = members.find((member) => member.id === id)?.name ?? id
-  if (!facts.isAlive(id))
+  if (!liveness.isAlive(id))
     throw new QuorateError('NOT_CAUGHT_UP', `${name} does not answer, so it cannot count. Start it, and try again.`)
-  const lag = facts.lagEntries(id)
+  const lag = liveness.lagEntries(id)
   if (lag > 0)
     throw new QuorateError(
       'NOT_CAUGHT_UP',
@@ -88,16 +99,16 @@ function refuseLagging({ members }: Managed, id: NodeId, facts: Facts): void {
 const sinceText = (ms: number): string => (ms < 1_000 ? 'since just now' : `for ${Math.round(ms / 1_000)} s`)
 
 /** Rejects a configuration unless a majority of both the old and the new voters is responsive. */
-export function checked(next: Managed, facts: Facts, what: string): Managed {
+export function checkQuorum(next: ManagedConfiguration, liveness: Liveness, what: string): ManagedConfiguration {
   const { voters, votersOutgoing } = next.confState
   const nameOf = (id: NodeId): string => next.members.find((member) => member.id === id)?.name ?? id
   for (const group of [voters, votersOutgoing]) {
-    const silent = group.filter((id) => !facts.isAlive(id))
+    const silent = group.filter((id) => !liveness.isAlive(id))
     if (group.length === 0 || group.length - silent.length >= majority(group.length)) continue
-    const away = silent.map((id) => `${nameOf(id)} (silent ${sinceText(facts.silentMs(id))})`).join(', ')
+    const unresponsive = silent.map((id) => `${nameOf(id)} (silent ${sinceText(liveness.silentMs(id))})`).join(', ')
     throw new QuorateError(
       'WOULD_LOSE_QUORUM',
-      `${what} would leave the voters ${group.map(nameOf).join(', ')}, of which too few answer: not ${away}. ` +
+      `${what} would leave the voters ${group.map(nameOf).join(', ')}, of which too few answer: not ${unresponsive}. ` +
         `Start it, and try again; if its machine is lost: quorate member replace ${nameOf(silent[0]!)}`,
     )
   }

@@ -4,16 +4,16 @@
 import { majority } from '../../raft/quorum.ts'
 import type { LogIndex, NodeId } from '../../raft/index.ts'
 import { changeVoters } from './changes.ts'
-import type { Managed } from './changes.ts'
+import type { ManagedConfiguration } from './changes.ts'
 
 /**
  * The new voters must persist a change within this many election timeouts. Otherwise they are presumed hung or down.
  */
-const PATIENCE_TIMEOUTS = 2
+const WITHDRAW_AFTER_TIMEOUTS = 2
 
 export interface PendingChange {
-  readonly before: Managed
-  readonly joint: Managed
+  readonly before: ManagedConfiguration
+  readonly joint: ManagedConfiguration
   readonly index: LogIndex
   readonly sinceMs: number
   /** Set when an operator cancels the change. It is then withdrawn as soon as possible. */
@@ -28,20 +28,20 @@ export function removedWith({ before, joint }: PendingChange): readonly NodeId[]
 }
 
 /** The configuration that withdraws the change by restoring the old voters. */
-export function withdrawal(pending: PendingChange): Managed {
+export function withdrawal(pending: PendingChange): ManagedConfiguration {
   const gone = removedWith(pending)
   return gone.length === 0 ? pending.before : changeVoters(pending.before, { remove: gone })
 }
 
 /** The names of the new voters that have blocked the commit for too long. Empty while the change may still succeed. */
-export function missingFor(
+export function blockingVoters(
   { joint, sinceMs }: PendingChange,
   isStored: (id: NodeId) => boolean,
   { nowMs, electionTimeoutMs }: { readonly nowMs: number; readonly electionTimeoutMs: number },
 ): readonly string[] {
   const { voters } = joint.confState
   const missing = voters.filter((id) => !isStored(id))
-  if (nowMs - sinceMs < PATIENCE_TIMEOUTS * electionTimeoutMs) return []
+  if (nowMs - sinceMs < WITHDRAW_AFTER_TIMEOUTS * electionTimeoutMs) return []
   if (voters.length - missing.length >= majority(voters.length)) return []
   return joint.members.filter(({ id }) => missing.includes(id)).map(({ name }) => name)
 }

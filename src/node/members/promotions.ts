@@ -2,7 +2,7 @@
 // adds no failure tolerance but can itself fail. A single new member therefore stays a standby until another one joins
 // or a voter is replaced.
 import type { NodeId } from '../../raft/index.ts'
-import type { Managed, VoterChange } from './changes.ts'
+import type { ManagedConfiguration, VoterChange } from './changes.ts'
 
 /** Only an operator can add voters beyond this number. */
 export const AUTOMATIC_VOTERS_MAX = 5
@@ -12,7 +12,7 @@ export const AUTOMATIC_VOTERS_MAX = 5
  * in which case it is not replaced.
  */
 export function duePromotion(
-  configuration: Managed,
+  configuration: ManagedConfiguration,
   isReady: (id: NodeId) => boolean,
   isAlive: (id: NodeId) => boolean,
 ): VoterChange | undefined {
@@ -37,7 +37,7 @@ export function duePromotion(
   return undefined
 }
 
-export interface LearnerFacts {
+export interface LearnerState {
   readonly isAlive: boolean
   readonly lagEntries: number
   readonly isStable: boolean
@@ -46,28 +46,33 @@ export interface LearnerFacts {
 }
 
 /** Explains why a learner is not a voter yet. */
-export interface Waiting {
+export interface PromotionStatus {
   readonly reason: string
   /** The learner has caught up, and is promoted only when needed or on request. */
   readonly isStandby: boolean
 }
 
-const soon = (reason: string): Waiting => ({ reason, isStandby: false })
-const standby = (reason: string): Waiting => ({ reason, isStandby: true })
+const pending = (reason: string): PromotionStatus => ({ reason, isStandby: false })
+const standby = (reason: string): PromotionStatus => ({ reason, isStandby: true })
 
-export function waitingOf(configuration: Managed, id: NodeId, facts: LearnerFacts): Waiting {
+export function promotionStatusOf(
+  configuration: ManagedConfiguration,
+  id: NodeId,
+  liveness: LearnerState,
+): PromotionStatus {
   const { confState, members, membership } = configuration
   const name = members.find((member) => member.id === id)?.name
   const isSuccessor = membership.successions.some(({ successor }) => successor === name)
-  if (!facts.isAlive) return soon('it does not answer')
-  if (facts.lagEntries > 0) return soon(`it lacks ${facts.lagEntries} ${facts.lagEntries === 1 ? 'entry' : 'entries'}`)
-  if (membership.standbys.includes(id) && !facts.isDue) return standby('it is a standby by order')
-  if (!facts.isStable)
-    return soon(isSuccessor ? 'it has just come, and will take the place of a lost member' : 'it has just come')
-  if (facts.isDue) return soon('it is about to become a voter')
+  if (!liveness.isAlive) return pending('it does not answer')
+  if (liveness.lagEntries > 0)
+    return pending(`it lacks ${liveness.lagEntries} ${liveness.lagEntries === 1 ? 'entry' : 'entries'}`)
+  if (membership.standbys.includes(id) && !liveness.isDue) return standby('it is a standby by order')
+  if (!liveness.isStable)
+    return pending(isSuccessor ? 'it has just come, and will take the place of a lost member' : 'it has just come')
+  if (liveness.isDue) return pending('it is about to become a voter')
   const { length } = confState.voters
   // Another learner is promoted first.
-  if (length % 2 === 0) return soon('it is about to become a voter')
+  if (length % 2 === 0) return pending('it is about to become a voter')
   return standby(
     length >= AUTOMATIC_VOTERS_MAX
       ? `${length} voters are enough: promote it by order if you want more`
@@ -76,9 +81,9 @@ export function waitingOf(configuration: Managed, id: NodeId, facts: LearnerFact
 }
 
 /** Describes the planned replacement of an unresponsive voter. Undefined if none has been requested. */
-export function replacementOf({ members, membership }: Managed, id: NodeId): Waiting | undefined {
+export function replacementOf({ members, membership }: ManagedConfiguration, id: NodeId): PromotionStatus | undefined {
   const successor = membership.successions.find(({ member }) => member === id)?.successor
   if (successor === undefined) return undefined
   const isNamesake = members.some((member) => member.id === id && member.name === successor)
-  return soon(`${isNamesake ? `a new ${successor}` : successor} takes its place when it has all data`)
+  return pending(`${isNamesake ? `a new ${successor}` : successor} takes its place when it has all data`)
 }

@@ -4,16 +4,16 @@
 import { memberIds } from '../../raft/quorum.ts'
 import type { LogIndex, NodeId, RaftNode, Term } from '../../raft/index.ts'
 import type { Clock } from '../ports.ts'
-import type { Health, HealthLimits } from './health.ts'
+import type { PeerHealth, HealthLimits } from './health.ts'
 
 /** The liveness data against which membership changes are validated. */
-export type Facts = Pick<Health, 'isAlive' | 'silentMs' | 'lagEntries'>
+export type Liveness = Pick<PeerHealth, 'isAlive' | 'silentMs' | 'lagEntries'>
 
-export interface RollCallParts {
+export interface LivenessProbeParts {
   readonly raft: RaftNode
   readonly clock: Clock
   readonly limits: HealthLimits
-  readonly health: Health
+  readonly health: PeerHealth
   /** Tells the driver that the Raft core has new output. */
   readonly onProposed: () => void
 }
@@ -28,11 +28,11 @@ interface Round {
   readonly roundsLeft: number
 }
 
-export class RollCall {
-  readonly #parts: RollCallParts
+export class LivenessProbe {
+  readonly #parts: LivenessProbeParts
   #round: Round | undefined
 
-  constructor(parts: RollCallParts) {
+  constructor(parts: LivenessProbeParts) {
     this.#parts = parts
   }
 
@@ -40,13 +40,13 @@ export class RollCall {
    * Returns undefined while a probe is in progress; call it again on each sweep. The result is valid only at the time
    * it is returned, so the next call starts a new probe.
    */
-  facts(): Facts | undefined {
+  facts(): Liveness | undefined {
     const { raft, clock, health, limits } = this.#parts
     const round = this.#round
     if (round === undefined || round.term !== raft.term) return this.#ask(ROUNDS_MAX)
-    const answered = new Set<NodeId>([raft.id])
-    for (const { id, ackedRound } of raft.status().peers) if (ackedRound >= round.number) answered.add(id)
-    const isAwaited = (id: NodeId): boolean => !answered.has(id) && (health.isAlive(id) || health.isYoung)
+    const responded = new Set<NodeId>([raft.id])
+    for (const { id, ackedRound } of raft.status().peers) if (ackedRound >= round.number) responded.add(id)
+    const isAwaited = (id: NodeId): boolean => !responded.has(id) && (health.isAlive(id) || health.isNewLeader)
     if (memberIds(raft.confState).some(isAwaited)) return undefined
     // Repeat an old round. Either it waited for a member that has failed, so the other responses are outdated, or it is
     // left over from an abandoned request.
@@ -55,7 +55,7 @@ export class RollCall {
     if (ageMs > limits.electionTimeoutMs / 2 && round.roundsLeft > 0) return this.#ask(round.roundsLeft)
     this.#round = undefined
     return {
-      isAlive: (id) => answered.has(id),
+      isAlive: (id) => responded.has(id),
       silentMs: (id) => health.silentMs(id),
       lagEntries: (id) => health.lagEntries(id),
     }
@@ -63,7 +63,7 @@ export class RollCall {
 
   #ask(rounds: number): undefined {
     const { raft, clock, onProposed } = this.#parts
-    const number = raft.callRoll()
+    const number = raft.probeLiveness()
     if (number === undefined) return
     this.#round = { number, term: raft.term, askedMs: clock.now(), roundsLeft: rounds - 1 }
     onProposed()

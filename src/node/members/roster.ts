@@ -4,9 +4,9 @@ import type { NodeId } from '../../raft/index.ts'
 import type { ClusterConfiguration, MemberInfo, PeerHello } from '../ports.ts'
 
 /** How long an admitted peer that is not a member is dialed without success before it is forgotten. */
-const GUEST_MS = 60_000
+const PROVISIONAL_TTL_MS = 60_000
 
-interface Guest {
+interface ProvisionalPeer {
   readonly member: MemberInfo
   readonly untilMs: number
 }
@@ -16,14 +16,14 @@ export class Roster {
   readonly #onChange: () => void
   #configuration: ClusterConfiguration
   /** Addresses that members have advertised since the configuration was written, or that a previous run persisted. */
-  readonly #heard = new Map<NodeId, string>()
+  readonly #addresses = new Map<NodeId, string>()
   /** The client URLs that peers have advertised to this process. */
   readonly #urls = new Map<NodeId, string>()
   /**
    * Admitted peers that are not in the configuration: joining nodes, or members that this lagging node does not know
    * yet.
    */
-  readonly #guests = new Map<NodeId, Guest>()
+  readonly #provisional = new Map<NodeId, ProvisionalPeer>()
   /** The member list to use while this node has no configuration. */
   readonly #remembered: readonly MemberInfo[]
   #members: readonly MemberInfo[] = []
@@ -39,8 +39,8 @@ export class Roster {
     this.#configuration = configuration
     this.#remembered = remembered
     this.#onChange = onChange
-    for (const { id, peer } of remembered) this.#heard.set(id, peer)
-    this.#heard.set(self.id, self.peer)
+    for (const { id, peer } of remembered) this.#addresses.set(id, peer)
+    this.#addresses.set(self.id, self.peer)
     this.#update()
   }
 
@@ -64,11 +64,11 @@ export class Roster {
 
   /** The nodes to keep connections to. */
   get contacts(): readonly MemberInfo[] {
-    return [...this.#members, ...[...this.#guests.values()].map(({ member }) => member)]
+    return [...this.#members, ...[...this.#provisional.values()].map(({ member }) => member)]
   }
 
   find(id: NodeId): MemberInfo | undefined {
-    return this.#members.find((member) => member.id === id) ?? this.#guests.get(id)?.member
+    return this.#members.find((member) => member.id === id) ?? this.#provisional.get(id)?.member
   }
 
   /** The member's name for use in messages, or its id if the name is unknown. */
@@ -89,9 +89,9 @@ export class Roster {
   apply(configuration: ClusterConfiguration): void {
     const before = new Map(this.#configuration.members.map(({ id, peer }) => [id, peer]))
     for (const { id, peer } of configuration.members)
-      if (id !== this.self.id && before.get(id) !== peer) this.#heard.delete(id)
+      if (id !== this.self.id && before.get(id) !== peer) this.#addresses.delete(id)
     this.#configuration = configuration
-    for (const { id } of configuration.members) this.#guests.delete(id)
+    for (const { id } of configuration.members) this.#provisional.delete(id)
     this.#update()
     this.#onChange()
   }
@@ -105,8 +105,8 @@ export class Roster {
     if (url !== undefined) this.#urls.set(id, url)
     if (address === undefined) return
     if (this.#members.some((member) => member.id === id)) return this.learn(id, address)
-    const known = this.#guests.get(id)
-    this.#guests.set(id, { member: { id, name, peer: address }, untilMs: nowMs + GUEST_MS })
+    const known = this.#provisional.get(id)
+    this.#provisional.set(id, { member: { id, name, peer: address }, untilMs: nowMs + PROVISIONAL_TTL_MS })
     if (known?.member.peer !== address) this.#onChange()
   }
 
@@ -114,17 +114,17 @@ export class Roster {
   learn(id: NodeId, address: string): void {
     const known = this.#members.find((member) => member.id === id)
     if (known === undefined || known.peer === address) return
-    this.#heard.set(id, address)
+    this.#addresses.set(id, address)
     this.#update()
     this.#onChange()
   }
 
   /** Forgets provisional peers that have been unreachable for too long. */
   sweep(nowMs: number, isConnected: (id: NodeId) => boolean): void {
-    for (const [id, { member, untilMs }] of this.#guests) {
-      if (isConnected(id)) this.#guests.set(id, { member, untilMs: nowMs + GUEST_MS })
+    for (const [id, { member, untilMs }] of this.#provisional) {
+      if (isConnected(id)) this.#provisional.set(id, { member, untilMs: nowMs + PROVISIONAL_TTL_MS })
       else if (nowMs >= untilMs) {
-        this.#guests.delete(id)
+        this.#provisional.delete(id)
         this.#onChange()
       }
     }
@@ -136,6 +136,6 @@ export class Roster {
 
   #update(): void {
     const known = this.isWaiting ? this.#remembered : this.#configuration.members
-    this.#members = known.map(({ id, name, peer }) => ({ id, name, peer: this.#heard.get(id) ?? peer }))
+    this.#members = known.map(({ id, name, peer }) => ({ id, name, peer: this.#addresses.get(id) ?? peer }))
   }
 }

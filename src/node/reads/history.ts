@@ -4,7 +4,7 @@ import { isInRange } from '../../api/ranges.ts'
 import { writtenAtOrBefore } from '../../kv/revision-gaps.ts'
 import { compareIds } from '../../kv/skip-list.ts'
 import type { KeyRecord, Revision, RevisionId } from '../../kv/types.ts'
-import type { HistoryRequest, Moment, PastChange } from '../facade.ts'
+import type { HistoryRequest, RevisionAtTime, HistoryChange } from '../facade.ts'
 import { LIMITS } from '../limits.ts'
 import type { ChangesPage, StateStore, StateView } from '../ports.ts'
 import { compacted } from './revision-pin.ts'
@@ -19,7 +19,7 @@ const PROBED_MAX = 4_096
 const WINDOW = { first: 4, max: 1_024, growth: 4 }
 
 export interface HistoryPart {
-  readonly changes: readonly PastChange[]
+  readonly changes: readonly HistoryChange[]
   /** The `below` value for the next page. */
   readonly rest: RevisionId | undefined
 }
@@ -73,14 +73,14 @@ async function byRevision(
   budget = { records: SCANNED_MAX },
 ): Promise<HistoryPart> {
   const first = Math.max(store.meta.compactRevision, request.since, 1)
-  const changes: PastChange[] = []
+  const changes: HistoryChange[] = []
   let bytesLeft = LIMITS.pageBytesMax
   let end = below
   let size = WINDOW.first
   while (end.revision >= first && changes.length < request.limit && budget.records > 0) {
     const from = Math.max(first, writtenAtOrBefore(store.meta.advance, end.revision - size + 1))
     size = Math.min(WINDOW.max, size * WINDOW.growth)
-    const latest = new Latest(request.limit - changes.length, bytesLeft, changes.length === 0)
+    const latest = new LatestChanges(request.limit - changes.length, bytesLeft, changes.length === 0)
     const last = Math.min(end.revision, store.meta.revision)
     for (let next = from; next <= last;) {
       const page = await store.changesFrom(next, { recordsMax: last - next + 1, bytesMax: LIMITS.pageBytesMax })
@@ -103,8 +103,8 @@ async function byRevision(
 }
 
 /** Keeps as many of the most recently added changes as fit. With `needsOne`, the last one is kept whatever its size. */
-class Latest {
-  readonly changes: PastChange[] = []
+class LatestChanges {
+  readonly changes: HistoryChange[] = []
   bytes = 0
   /** True if some changes did not fit. */
   isCut = false
@@ -118,7 +118,7 @@ class Latest {
     this.#needsOne = needsOne
   }
 
-  add(change: PastChange): void {
+  add(change: HistoryChange): void {
     this.changes.push(change)
     this.bytes += sizeOf(change)
     const least = this.#needsOne ? 1 : 0
@@ -129,9 +129,9 @@ class Latest {
   }
 }
 
-const sizeOf = ({ key, value }: PastChange): number => key.length + (value?.length ?? 0)
+const sizeOf = ({ key, value }: HistoryChange): number => key.length + (value?.length ?? 0)
 
-function changeOf(record: KeyRecord, { wantsValues }: HistoryRequest, { purges }: StateStore): PastChange {
+function changeOf(record: KeyRecord, { wantsValues }: HistoryRequest, { purges }: StateStore): HistoryChange {
   const { at, key, value, contentType, createRevision, version, lease, origin } = record
   if (purges.of(record) !== undefined) {
     const erased = { isDeletion: false, isErased: true, bytes: 0, value: undefined }
@@ -149,7 +149,7 @@ const ONE = { recordsMax: 1, bytesMax: 1 }
 /**
  * Finds the last revision written at or before `atMs` (Unix milliseconds). Throws if no history reaches back that far.
  */
-export async function revisionAt(store: StateStore, atMs: number): Promise<Moment> {
+export async function revisionAt(store: StateStore, atMs: number): Promise<RevisionAtTime> {
   const { revision, compactRevision, past, advance } = store.meta
   const recordAt = async (from: Revision): Promise<KeyRecord | undefined> => {
     const page = await store.changesFrom(from, ONE)
@@ -162,7 +162,7 @@ export async function revisionAt(store: StateStore, atMs: number): Promise<Momen
   const foundMs = found === undefined || found.at.revision > low ? undefined : found.origin?.atMs
   if (foundMs !== undefined && foundMs <= atMs) return { revision: low, atMs: foundMs }
   if (compactRevision === 0 && low <= 1 && next?.origin !== undefined) return { revision: 1, atMs: undefined }
-  if (past.forgottenBelow < compactRevision) return await keptRevisionAt(store, atMs)
+  if (past.forgottenBelow < compactRevision) return await retainedRevisionAt(store, atMs)
   throw unknownTime(next, compactRevision)
 }
 
@@ -170,7 +170,7 @@ export async function revisionAt(store: StateStore, atMs: number): Promise<Momen
  * Searches below the compact revision, where only a few records remain. It returns the revision just before the next
  * remaining record, so the result includes every change that may have happened before `atMs`.
  */
-async function keptRevisionAt(store: StateStore, atMs: number): Promise<Moment> {
+async function retainedRevisionAt(store: StateStore, atMs: number): Promise<RevisionAtTime> {
   const { compactRevision, past } = store.meta
   const recordAt = (from: Revision): Promise<KeyRecord | undefined> => store.recordFrom(from)
   const high = await firstAfter(atMs, { low: past.forgottenBelow, high: compactRevision + 1 }, recordAt)

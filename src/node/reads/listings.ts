@@ -13,14 +13,14 @@ import type {
   ChangedKeysResult,
   EntryStream,
   Freshness,
-  HistoryAnswer,
+  NodeHistoryResult,
   HistoryRequest,
-  ListAnswer,
+  NodeListResult,
   ListedItem,
   ListRequest,
-  Moment,
-  ReadAnswer,
-  ReadOptions,
+  RevisionAtTime,
+  NodeReadResult,
+  NodeReadOptions,
 } from '../facade.ts'
 import { historyPage, revisionAt } from './history.ts'
 import { LIMITS } from '../limits.ts'
@@ -67,21 +67,21 @@ export class Listings {
     return this.#pending.size
   }
 
-  readPast(key: KeyString, revision: Revision, options: ReadOptions, done: Done<ReadAnswer>): void {
-    const orKept = (outcome: ReadAnswer | QuorateError): void => {
+  readAtRevision(key: KeyString, revision: Revision, options: NodeReadOptions, done: Done<NodeReadResult>): void {
+    const orRetained = (outcome: NodeReadResult | QuorateError): void => {
       const isCompacted = outcome instanceof QuorateError && outcome.code === 'COMPACTED'
-      const mayBeKept = isCompacted && outcome.details['purgedBelow'] === undefined
-      if (mayBeKept && options.honorsFloor !== true) this.#readKept(key, revision, options, done)
+      const mayBeRetained = isCompacted && outcome.details['purgedBelow'] === undefined
+      if (mayBeRetained && options.honorsFloor !== true) this.#readRetained(key, revision, options, done)
       else done(outcome)
     }
-    this.#begin(revision, options, orKept, async (state, freshness) => {
+    this.#begin(revision, options, orRetained, async (state, freshness) => {
       const record = await state.use(async (view) => unlessPurged(view.purges, await view.get(key, revision)))
       return { ...freshness, entry: toEntry(record) }
     })
   }
 
   /** Falls back to the key's retained versions when the revision has been compacted. */
-  #readKept(key: KeyString, revision: Revision, options: ReadOptions, done: Done<ReadAnswer>): void {
+  #readRetained(key: KeyString, revision: Revision, options: NodeReadOptions, done: Done<NodeReadResult>): void {
     this.#begin(undefined, options, done, async (state, freshness) => {
       const record = await state.use(async (view) => unlessPurged(view.purges, await view.kept(key, revision)))
       if (record === undefined) throw compacted(revision, this.#port.store.meta.compactRevision)
@@ -89,8 +89,8 @@ export class Listings {
     })
   }
 
-  list(request: ListRequest, options: ReadOptions, done: Done<ListAnswer>): void {
-    const read: ListingReader<ListAnswer> = async (state, freshness) => {
+  list(request: ListRequest, options: NodeReadOptions, done: Done<NodeListResult>): void {
+    const read: ListingReader<NodeListResult> = async (state, freshness) => {
       if (request.countOnly) {
         const count = await state.use((view) => countIn(view, request.range, state.revision))
         return { ...listedAt(state, freshness), items: [], count, rest: undefined }
@@ -102,7 +102,7 @@ export class Listings {
     this.#begin(request.revision, options, done, read, { readsValues: !request.countOnly })
   }
 
-  history(request: HistoryRequest, options: ReadOptions, done: Done<HistoryAnswer>): void {
+  history(request: HistoryRequest, options: NodeReadOptions, done: Done<NodeHistoryResult>): void {
     this.#begin(undefined, options, done, async (state, freshness) => {
       const { store } = this.#port
       const page = await state.use((view) => historyPage(view, store, request))
@@ -112,7 +112,7 @@ export class Listings {
     })
   }
 
-  changedKeys(query: ChangedKeysQuery, options: ReadOptions, done: Done<ChangedKeysResult>): void {
+  changedKeys(query: ChangedKeysQuery, options: NodeReadOptions, done: Done<ChangedKeysResult>): void {
     this.#begin(undefined, options, done, async (state, freshness) => {
       const page = await state.use((view) => view.changedKeys(query))
       // Read after the scan, because a compaction during it may have removed deletions.
@@ -122,14 +122,14 @@ export class Listings {
     })
   }
 
-  revisionAt(atMs: number, options: ReadOptions, done: Done<Freshness & Moment>): void {
+  revisionAt(atMs: number, options: NodeReadOptions, done: Done<Freshness & RevisionAtTime>): void {
     this.#begin(undefined, options, done, async (state, freshness) => ({
       ...freshness,
       ...(await state.use(() => revisionAt(this.#port.store, atMs))),
     }))
   }
 
-  stream(request: ListRequest, options: ReadOptions, done: Done<EntryStream>): void {
+  stream(request: ListRequest, options: NodeReadOptions, done: Done<EntryStream>): void {
     this.#reads.confirm(options, (outcome) => {
       if (outcome instanceof QuorateError) return done(outcome)
       // A stream's revision is sent before its first entry, so the pin must not move.
@@ -160,9 +160,9 @@ export class Listings {
 
   #begin<T>(
     revision: Revision | undefined,
-    options: ReadOptions,
+    options: NodeReadOptions,
     done: Done<T>,
-    look: ListingReader<T>,
+    callback: ListingReader<T>,
     { readsValues = true } = {},
   ): void {
     const deadlineMs = this.#clock.now() + options.timeoutMs
@@ -170,28 +170,28 @@ export class Listings {
       if (outcome instanceof QuorateError) return done(outcome)
       const state = this.#pin(revision, this.#floorFor(options), { isFloating: true })
       if (state instanceof QuorateError) return done(state)
-      const answer = (result: T | QuorateError): void => {
+      const response = (result: T | QuorateError): void => {
         if (this.#pending.delete(pending)) done(result)
       }
-      const pending: Pending = { deadlineMs, timeoutMs: options.timeoutMs, fail: answer }
+      const pending: Pending = { deadlineMs, timeoutMs: options.timeoutMs, fail: response }
       this.#pending.add(pending)
       // Skip the read if the listing timed out while it was queued.
       const read = () =>
-        this.#pending.has(pending) ? look(state, outcome) : Promise.reject(timedOut(options.timeoutMs))
-      void this.#run(state, readsValues ? () => this.#pageReads.run(read) : read, answer)
+        this.#pending.has(pending) ? callback(state, outcome) : Promise.reject(timedOut(options.timeoutMs))
+      void this.#run(state, readsValues ? () => this.#pageReads.run(read) : read, response)
     })
   }
 
-  async #run<T>(state: RevisionPin, look: () => Promise<T>, answer: Done<T>): Promise<void> {
+  async #run<T>(state: RevisionPin, callback: () => Promise<T>, response: Done<T>): Promise<void> {
     try {
-      answer(await look().catch((error: unknown) => this.#asError(error)))
+      response(await callback().catch((error: unknown) => this.#asError(error)))
     } finally {
       await state.end()
       this.#pinnedCount--
     }
   }
 
-  #floorFor({ honorsFloor = false }: ReadOptions): Revision {
+  #floorFor({ honorsFloor = false }: NodeReadOptions): Revision {
     return honorsFloor ? (this.#port.store.meta.advance?.floor ?? 0) : 0
   }
 
@@ -222,11 +222,11 @@ class Stream implements EntryStream {
   readonly revision: number
   readonly stalenessMs: number | undefined
   readonly listedRevision: number
-  readonly #pages: Pages
+  readonly #pages: RangePager
   readonly #state: RevisionPin
   readonly #pageReads: Semaphore
   readonly #onClosed: () => void
-  #reading: ReturnType<Pages['next']> | undefined
+  #reading: ReturnType<RangePager['next']> | undefined
   #isClosed = false
 
   constructor(
@@ -241,7 +241,7 @@ class Stream implements EntryStream {
     this.stalenessMs = freshness.stalenessMs
     this.listedRevision = state.revision
     this.#state = state
-    this.#pages = new Pages(state, request, STREAM_PAGE)
+    this.#pages = new RangePager(state, request, STREAM_PAGE)
     this.#onClosed = onClosed
   }
 
@@ -279,7 +279,7 @@ interface Bounds {
 const STREAM_PAGE: Bounds = { itemsMax: LIMITS.streamPageItemsMax, bytesMax: LIMITS.streamPageBytesMax }
 
 /** Reads a range in pages of bounded size. A page is empty only if `matches` has filtered out all of its keys. */
-export class Pages {
+export class RangePager {
   readonly #state: RevisionPin
   readonly #shape: Shape
   readonly #bounds: Bounds

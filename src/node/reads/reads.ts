@@ -8,16 +8,16 @@ import type { KeyEntry } from '../../api/command-results.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import { Histogram, REQUEST_BOUNDS_MS } from '../../lib/histogram.ts'
 import { TransientMap, TransientSet } from '../../lib/transient.ts'
-import type { Placed } from '../../lib/transient.ts'
+import type { SlotHolder } from '../../lib/transient.ts'
 import type { ConfirmedRead, LogIndex, ReadId } from '../../raft/index.ts'
-import type { Course, Stage } from '../course.ts'
-import type { Freshness, ReadAnswer, ReadOptions } from '../facade.ts'
+import type { RequestTiming, RequestPhase } from '../course.ts'
+import type { Freshness, NodeReadResult, NodeReadOptions } from '../facade.ts'
 import { LIMITS } from '../limits.ts'
 import { holdMs } from '../writes/pending-write.ts'
-import type { Clock, Found } from '../ports.ts'
+import type { Clock, LatestRecord } from '../ports.ts'
 import { noLeader, notReady, overloaded, shuttingDown, stateUnreadable } from '../refusals.ts'
 
-export type ReadCallback = (outcome: ReadAnswer | QuorateError, course?: Course) => void
+export type ReadCallback = (outcome: NodeReadResult | QuorateError, timing?: RequestTiming) => void
 
 /** The read path's dependencies on the rest of the node. */
 export interface ReadPort {
@@ -32,21 +32,21 @@ export interface ReadPort {
   /** The maximum age of a state that was current at `freshAtMs`, or undefined if unknown. */
   stalenessMs(freshAtMs: number | undefined): number | undefined
   /** Calls back once, possibly synchronously, with the latest record. */
-  find(key: KeyString, done: (outcome: Found | Error) => void): void
+  find(key: KeyString, done: (outcome: LatestRecord | Error) => void): void
   fail(error: unknown): void
 }
 
-interface PendingRead extends Placed {
+interface PendingRead extends SlotHolder {
   /** Undefined for `confirm`, which reads nothing itself. */
   readonly key: KeyString | undefined
   /** True for a freshness probe, which has no caller. */
   readonly isProbe: boolean
-  readonly options: ReadOptions
+  readonly options: NodeReadOptions
   readonly deadlineMs: number
   heldUntilMs: number
   isDone: boolean
   /** The timing of the read's round, set once the round is confirmed and applied. */
-  course: Course | undefined
+  timing: RequestTiming | undefined
   readonly done: ReadCallback
 }
 
@@ -63,7 +63,7 @@ interface ConfirmedRound {
 }
 
 /** The timing that all reads of one round share. */
-class ReadCourse implements Course {
+class ReadTiming implements RequestTiming {
   readonly index = undefined
   readonly isLeading = false
   readonly #confirmedAtMs: number
@@ -74,7 +74,7 @@ class ReadCourse implements Course {
     this.#appliedAtMs = appliedAtMs
   }
 
-  stages(): readonly Stage[] {
+  stages(): readonly RequestPhase[] {
     return [
       { name: 'confirm', untilMs: this.#confirmedAtMs },
       { name: 'apply', untilMs: this.#appliedAtMs },
@@ -132,7 +132,7 @@ export class Reads {
     return this.#freshAtMs
   }
 
-  read(key: KeyString, options: ReadOptions, done: ReadCallback): void {
+  read(key: KeyString, options: NodeReadOptions, done: ReadCallback): void {
     this.#begin(key, options, done)
   }
 
@@ -140,11 +140,11 @@ export class Reads {
    * Calls back, possibly synchronously, once the state satisfies these options. The callback must read the state
    * immediately.
    */
-  confirm(options: ReadOptions, done: (outcome: Freshness | QuorateError) => void): void {
+  confirm(options: NodeReadOptions, done: (outcome: Freshness | QuorateError) => void): void {
     this.#begin(undefined, options, done)
   }
 
-  #begin(key: KeyString | undefined, options: ReadOptions, done: ReadCallback): void {
+  #begin(key: KeyString | undefined, options: NodeReadOptions, done: ReadCallback): void {
     if (this.#isClosed) return done(shuttingDown())
     if (this.#waiting.size >= LIMITS.waitingReadsMax) {
       return done(overloaded('waiting reads'))
@@ -157,7 +157,7 @@ export class Reads {
       deadlineMs: now + options.timeoutMs,
       heldUntilMs: now + holdMs(options.timeoutMs),
       isDone: false,
-      course: undefined,
+      timing: undefined,
       place: -1,
       done,
     }
@@ -213,8 +213,8 @@ export class Reads {
         this.#confirmed = this.#confirmed.filter(({ index }) => index > applied)
         const now = this.#clock.now()
         for (const { reads, confirmedAtMs } of ready) {
-          const course = new ReadCourse(confirmedAtMs, now)
-          for (const read of reads) this.#serveConfirmed(read, course)
+          const timing = new ReadTiming(confirmedAtMs, now)
+          for (const read of reads) this.#serveConfirmed(read, timing)
         }
       }
     }
@@ -305,8 +305,8 @@ export class Reads {
   }
 
   /** A linearizable read may also require a revision beyond the confirmed index. */
-  #serveConfirmed(read: PendingRead, course: Course): void {
-    read.course = course
+  #serveConfirmed(read: PendingRead, timing: RequestTiming): void {
+    read.timing = timing
     if ((read.options.minRevision ?? 0) > this.#port.revision) this.#awaitingRevision.push(read)
     else this.#serve(read)
   }
@@ -355,12 +355,12 @@ export class Reads {
     this.#freshAtMs = Math.max(this.#freshAtMs ?? askedAtMs, askedAtMs)
   }
 
-  #resolve(read: PendingRead, outcome: ReadAnswer | QuorateError): void {
+  #resolve(read: PendingRead, outcome: NodeReadResult | QuorateError): void {
     if (read.isDone) return
     read.isDone = true
     this.#waiting.delete(read)
     if (this.#queued.size > 0) this.#queued.delete(read)
-    read.done(outcome, read.course)
+    read.done(outcome, read.timing)
   }
 }
 
@@ -368,7 +368,7 @@ const isReaderWaiting = (read: PendingRead): boolean => !read.isProbe && !read.i
 
 /** Creates a freshness probe. Its completion proves that the state was current at `askedAtMs`. */
 function freshnessProbe(askedAtMs: number, note: (askedAtMs: number) => void): PendingRead {
-  const options: ReadOptions = {
+  const options: NodeReadOptions = {
     consistency: 'linearizable',
     maxStaleMs: undefined,
     minRevision: undefined,
@@ -381,14 +381,14 @@ function freshnessProbe(askedAtMs: number, note: (askedAtMs: number) => void): P
     deadlineMs: Infinity,
     heldUntilMs: Infinity,
     isDone: false,
-    course: undefined,
+    timing: undefined,
     place: -1,
     done: () => note(askedAtMs),
   }
 }
 
 /** Converts a record to an entry. Returns undefined for a missing record or a tombstone. */
-export function toEntry(record: Found): KeyEntry | undefined {
+export function toEntry(record: LatestRecord): KeyEntry | undefined {
   if (record?.value === undefined) return undefined
   const { key, value, contentType, createRevision, version, lease, origin } = record
   return { key, value, contentType, createRevision, modRevision: record.at.revision, version, lease, origin }

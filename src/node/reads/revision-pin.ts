@@ -42,12 +42,12 @@ export class RevisionPin {
   }
 
   /** Runs `callback`, and repeats it if the state was replaced meanwhile. A failed read stops the node. */
-  async use<T>(look: (view: StateView) => Promise<T>): Promise<T> {
+  async use<T>(callback: (view: StateView) => Promise<T>): Promise<T> {
     for (;;) {
       const { store, view } = this.#pinned()
       try {
-        const seen = await look(view)
-        if (view.missesBuriedKeys && this.#revision < store.meta.compactRevision) {
+        const seen = await callback(view)
+        if (view.missesRecreatedKeys && this.#revision < store.meta.compactRevision) {
           await this.release()
           continue
         }

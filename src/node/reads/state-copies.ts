@@ -2,7 +2,7 @@
 // it was requested.
 import { QuorateError } from '../../api/errors.ts'
 import { hashToHex } from '../../lib/hash.ts'
-import type { LogCopy, StateCopy, StateFacts } from '../facade.ts'
+import type { LogCopy, StateCopy, StateSummary } from '../facade.ts'
 import type { KvMeta } from '../../kv/types.ts'
 import type { LogIndex } from '../../raft/index.ts'
 import type { MemberInfo, RaftStorage, StateStorage } from '../ports.ts'
@@ -33,7 +33,7 @@ export class StateCopies {
       const snapshot = await store.openSnapshot()
       let closing: Promise<void> | undefined
       return {
-        ...factsOf(snapshot.state, snapshot.members),
+        ...summaryOf(snapshot.state, snapshot.members),
         clusterTimeMs: clusterTimeMs(),
         chunks: () => snapshot.chunks(),
         close: () => (closing ??= snapshot.close().finally(() => void (this.#open -= 1))),
@@ -54,7 +54,7 @@ export class StateCopies {
     if (index >= meta.index) return undefined
     const slice = await log.read({ first: index + 1, last: meta.index, bytesMax: LOG_BYTES })
     if (slice === undefined) return 'compacted'
-    return { entries: slice.entries, state: factsOf(meta, configuration.members), clusterTimeMs }
+    return { entries: slice.entries, state: summaryOf(meta, configuration.members), clusterTimeMs }
   }
 
   #confirmed(timeoutMs: number): Promise<void> {
@@ -68,10 +68,10 @@ export class StateCopies {
   }
 }
 
-const factsOf = (
+const summaryOf = (
   { term, index, revision, digest, liveKeys, clusterVersion }: KvMeta,
   members: readonly MemberInfo[],
-): StateFacts => ({
+): StateSummary => ({
   term,
   index,
   revision,

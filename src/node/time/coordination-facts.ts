@@ -2,12 +2,12 @@
 // alone decide what expires.
 import type { LeaseId } from '../../api/commands.ts'
 import type { CoordinationState } from '../../kv/index.ts'
-import type { LeaseInfo, LeaseSummary, CoordinationFacts } from '../facade.ts'
+import type { NodeLeaseInfo, NodeLeaseSummary, CoordinationView } from '../facade.ts'
 
 type Lease = NonNullable<ReturnType<CoordinationState['lease']>>
 
 /** Omits the keys, because sorting those of every lease would block the event loop. */
-const summaryOf = ({ lease, account, ttlMs, expiresAtMs, keyCount }: Lease, timeMs: number): LeaseSummary => ({
+const summaryOf = ({ lease, account, ttlMs, expiresAtMs, keyCount }: Lease, timeMs: number): NodeLeaseSummary => ({
   lease,
   account,
   ttlMs,
@@ -15,7 +15,7 @@ const summaryOf = ({ lease, account, ttlMs, expiresAtMs, keyCount }: Lease, time
   keyCount,
 })
 
-const infoOf = ({ lease, account, ttlMs, expiresAtMs, keys }: Lease, timeMs: number): LeaseInfo => ({
+const infoOf = ({ lease, account, ttlMs, expiresAtMs, keys }: Lease, timeMs: number): NodeLeaseInfo => ({
   lease,
   account,
   ttlMs,
@@ -30,7 +30,7 @@ export function remainingOf(coordination: CoordinationState, lease: LeaseId, tim
   return found && remaining(found.expiresAtMs, timeMs)
 }
 
-export function coordinationFacts(coordination: CoordinationState, timeMs: number): CoordinationFacts {
+export function coordinationView(coordination: CoordinationState, timeMs: number): CoordinationView {
   return {
     leases: (after, max) => coordination.leases(after, max).map((lease) => summaryOf(lease, timeMs)),
     lease: (id) => {

@@ -3,7 +3,7 @@
 // or suspended leader cannot expire anything.
 import type { CoordinationState } from '../../kv/index.ts'
 import type { LogIndex } from '../../raft/index.ts'
-import type { ForwardAnswer } from '../ports.ts'
+import type { ForwardResponse } from '../ports.ts'
 import type { Proposer } from '../writes/proposer.ts'
 
 export interface ExpiryPort {
@@ -57,10 +57,10 @@ export class Expiry {
     const due = clusterTimeMs >= nextExpiryMs ? coordination.due(clusterTimeMs) : undefined
     if (due !== undefined) {
       this.#proposed = 'asked'
-      this.#proposer.addOwn(due, (answer) => this.#onAnswer(answer))
+      this.#proposer.addOwn(due, (response) => this.#onResponse(response))
     } else if (clusterTimeMs - appliedTimeMs >= stampFromMs) {
       this.#proposed = 'asked'
-      this.#proposer.stamp((answer) => this.#onAnswer(answer))
+      this.#proposer.stamp((response) => this.#onResponse(response))
     }
   }
 
@@ -71,7 +71,7 @@ export class Expiry {
   }
 
   /** A rejected proposal is retried on the next tick. */
-  #onAnswer(answer: ForwardAnswer): void {
-    this.#proposed = answer.kind === 'proposed' ? answer.id.index : undefined
+  #onResponse(response: ForwardResponse): void {
+    this.#proposed = response.kind === 'proposed' ? response.id.index : undefined
   }
 }

@@ -1,9 +1,9 @@
 // Tells the leader when to compact, so that the history stays within its limits. After a restart or a snapshot, this
 // node has history that it did not see being written, so it samples that history from disk.
 import { historyBytesOf, Retention } from '../../kv/index.ts'
-import type { PastSample, RetentionLimits } from '../../kv/index.ts'
+import type { HistorySample, RetentionLimits } from '../../kv/index.ts'
 import { addWritten, countWritten, writtenAtOrBefore } from '../../kv/revision-gaps.ts'
-import type { Change, KvMeta, Revision } from '../../kv/types.ts'
+import type { KeyChange, KvMeta, Revision } from '../../kv/types.ts'
 import type { StateStore } from '../ports.ts'
 
 /** The number of samples read after a start. A compaction is late by at most the history divided by this number. */
@@ -23,7 +23,7 @@ export class HistoryLimits {
     this.#retention = this.#begin(store)
   }
 
-  observe(meta: KvMeta, changes: readonly Change[]): void {
+  observe(meta: KvMeta, changes: readonly KeyChange[]): void {
     this.#retention.observe(meta, changes)
   }
 
@@ -61,7 +61,7 @@ interface Reading {
 export async function sampleHistory(
   store: Pick<StateStore, 'meta' | 'changesFrom'>,
   wallMs: number,
-): Promise<readonly PastSample[]> {
+): Promise<readonly HistorySample[]> {
   const { compactRevision, clusterTimeMs, advance } = store.meta
   const end = writtenAtOrBefore(advance, store.meta.revision)
   const first = Math.max(compactRevision, 1)
@@ -82,7 +82,7 @@ export async function sampleHistory(
   const latest = await store.changesFrom(end, BOUNDS)
   const endMs = Math.min(wallMs, latest?.records[0]?.origin?.atMs ?? 0)
   const ages = knownAges(found, endMs, clusterTimeMs)
-  const samples: PastSample[] = []
+  const samples: HistorySample[] = []
   let bytes = 0
   let ageMs = 0
   for (const [nth, reading] of [...found.entries()].reverse()) {

@@ -1,7 +1,7 @@
 // The wall-clock time that the leader stamps on entries as change metadata. It is never used for expiry.
 
 /** If the leader's clock is more than this behind the last stamp, that stamp is assumed to be wrong and is ignored. */
-const SET_BACK_MS = 10_000
+const SKEW_MS_MAX = 10_000
 
 export class WallClock {
   readonly #now: () => number
@@ -18,7 +18,7 @@ export class WallClock {
    */
   stamp(): number {
     const nowMs = Math.max(0, Math.floor(this.#now()))
-    if (nowMs >= this.#lastMs || this.#lastMs - nowMs > SET_BACK_MS) this.#lastMs = nowMs
+    if (nowMs >= this.#lastMs || this.#lastMs - nowMs > SKEW_MS_MAX) this.#lastMs = nowMs
     return this.#lastMs
   }
 

@@ -2,7 +2,7 @@
 import { EMPTY_BYTES } from '../../lib/bytes.ts'
 import type { KeyEntry } from '../../api/command-results.ts'
 import type { KeyRecord, Revision } from '../../kv/types.ts'
-import type { WatchEvent } from '../facade.ts'
+import type { NodeWatchEvent } from '../facade.ts'
 import type { StateStore } from '../ports.ts'
 import { readableFrom } from '../reads/purged.ts'
 import { toEntry } from '../reads/reads.ts'
@@ -10,11 +10,11 @@ import { toEntry } from '../reads/reads.ts'
 /** Approximate memory overhead of one event. */
 const EVENT_OVERHEAD_BYTES = 128
 /** The number of previous values that are read concurrently. */
-const PREVIOUS_AT_ONCE = 16
+const PREVIOUS_READS_MAX = 16
 
 export class RevisionEvents {
   readonly revision: Revision
-  readonly events: readonly WatchEvent[]
+  readonly events: readonly NodeWatchEvent[]
   readonly sizeBytes: number
   readonly #records: readonly KeyRecord[]
   /**
@@ -35,16 +35,16 @@ export class RevisionEvents {
    * values beyond `bytesMax` are marked as omitted.
    */
   async withPrevious(
-    wants: (event: WatchEvent) => boolean,
+    wants: (event: NodeWatchEvent) => boolean,
     store: StateStore,
     bytesMax: number,
-  ): Promise<readonly WatchEvent[]> {
+  ): Promise<readonly NodeWatchEvent[]> {
     const picked: number[] = []
     for (let at = 0; at < this.events.length; at++) if (wants(this.events[at]!)) picked.push(at)
-    const found: WatchEvent[] = []
+    const found: NodeWatchEvent[] = []
     let bytes = 0
-    for (let from = 0; from < picked.length; from += PREVIOUS_AT_ONCE) {
-      const some = picked.slice(from, from + PREVIOUS_AT_ONCE)
+    for (let from = 0; from < picked.length; from += PREVIOUS_READS_MAX) {
+      const some = picked.slice(from, from + PREVIOUS_READS_MAX)
       const isFull = bytes > bytesMax
       const values = isFull ? [] : await Promise.all(some.map((at) => this.#previousOf(at, store)))
       for (const [order, at] of some.entries()) {
@@ -62,7 +62,7 @@ export class RevisionEvents {
   }
 
   /** If a matching event has a purged value, returns the first revision from which its key can be watched. */
-  purgedBelow(wants: (event: WatchEvent) => boolean, { purges }: StateStore): Revision | undefined {
+  purgedBelow(wants: (event: NodeWatchEvent) => boolean, { purges }: StateStore): Revision | undefined {
     if (purges.lastIndex === 0) return undefined
     for (const [at, record] of this.#records.entries()) {
       const purge = purges.of(record)
@@ -101,7 +101,7 @@ export function byRevision(records: readonly KeyRecord[]): RevisionEvents[] {
 }
 
 /** Approximate size of these events. */
-export function sizeOf(events: readonly WatchEvent[]): number {
+export function sizeOf(events: readonly NodeWatchEvent[]): number {
   let bytes = 0
   for (const { entry } of events) bytes += EVENT_OVERHEAD_BYTES + entry.key.length + entry.value.length
   return bytes
@@ -118,7 +118,7 @@ export function ownRecord(record: KeyRecord): KeyRecord {
     : { ...record, value: new Uint8Array(value) }
 }
 
-function toEvent(record: KeyRecord): WatchEvent {
+function toEvent(record: KeyRecord): NodeWatchEvent {
   const entry = toEntry(record)
   if (entry !== undefined) return { kind: 'put', entry, previous: undefined }
   const { key, at } = record

@@ -3,8 +3,8 @@ import type { QuorateError } from '../../api/errors.ts'
 import { singleKeyOf } from '../../api/ranges.ts'
 import { Semaphore } from '../../lib/semaphore.ts'
 import type { CoordinationState, KvMeta, Revision } from '../../kv/types.ts'
-import type { Applied } from '../driver/applier.ts'
-import type { WatchHandle, WatchRequest, WatchSink } from '../facade.ts'
+import type { AppliedEntry } from '../driver/applier.ts'
+import type { WatchHandle, NodeWatchRequest, WatchSink } from '../facade.ts'
 import { LIMITS } from '../limits.ts'
 import type { WatchLimits } from '../node-options.ts'
 import type { PinPort } from '../reads/revision-pin.ts'
@@ -12,10 +12,10 @@ import type { Clock } from '../ports.ts'
 import type { Reads } from '../reads/reads.ts'
 import { overloaded, shuttingDown } from '../refusals.ts'
 import { byRevision, ownRecord } from './watch-events.ts'
-import { Deletions } from './watch-past.ts'
+import { RecentDeletions } from './watch-past.ts'
 import { WatchIndex } from './watch-index.ts'
 import { WatchWindow } from './watch-window.ts'
-import { Watcher, type WatchEnd, type WatchSource } from './watcher.ts'
+import { NodeWatcher, type WatchEnd, type WatchSource } from './watcher.ts'
 
 export interface WatchPort extends PinPort {
   /** Whether the state is usable. */
@@ -26,7 +26,7 @@ export interface WatchPort extends PinPort {
 /** An idle watch receives a progress notification this often. */
 export const PROGRESS_MS = 5_000
 /** The interval between two scans for idle watches. */
-const REMIND_MS = 1_000
+const IDLE_CHECK_MS = 1_000
 
 export class WatchHub {
   /** The number of watches that have ended, by reason. */
@@ -35,9 +35,9 @@ export class WatchHub {
   readonly #port: WatchPort
   readonly #reads: Pick<Reads, 'confirm'>
   readonly #index = new WatchIndex()
-  readonly #watchers = new Set<Watcher>()
+  readonly #watchers = new Set<NodeWatcher>()
   readonly #window: WatchWindow
-  readonly #deletions: Deletions
+  readonly #deletions: RecentDeletions
   readonly #lagBytesMax: number
   readonly #pageReads = new Semaphore(LIMITS.watchPagesMax)
   readonly #source: WatchSource
@@ -45,7 +45,7 @@ export class WatchHub {
   #compactRevision: Revision
   #floor: Revision = 0
   #nowMs: number
-  #remindedAtMs: number
+  #idleCheckedAtMs: number
   #isClosed = false
 
   constructor(clock: Clock, port: WatchPort, reads: Pick<Reads, 'confirm'>, limits: Partial<WatchLimits> = {}) {
@@ -55,10 +55,10 @@ export class WatchHub {
     this.#window = new WatchWindow(limits)
     this.#lagBytesMax = limits.watcherLagBytesMax ?? LIMITS.watcherLagBytesMax
     this.#revision = port.store.meta.revision
-    this.#deletions = new Deletions(this.#revision)
+    this.#deletions = new RecentDeletions(this.#revision)
     this.#compactRevision = port.store.meta.compactRevision
     this.#nowMs = clock.now()
-    this.#remindedAtMs = this.#nowMs
+    this.#idleCheckedAtMs = this.#nowMs
     this.#source = this.#makeSource()
   }
 
@@ -68,17 +68,17 @@ export class WatchHub {
   }
 
   /** Never calls the sink synchronously. */
-  watch(request: WatchRequest, sink: WatchSink): WatchHandle {
-    const refusal = this.#refusal(request)
-    if (refusal !== undefined) return this.#refuse(sink, refusal)
+  watch(request: NodeWatchRequest, sink: WatchSink): WatchHandle {
+    const rejection = this.#rejection(request)
+    if (rejection !== undefined) return this.#reject(sink, rejection)
     if (this.#watchers.size === 0) this.#window.reset(this.#revision)
-    const watcher = new Watcher(request, sink, this.#source, (member) => this.#index.join(request, member))
+    const watcher = new NodeWatcher(request, sink, this.#source, (member) => this.#index.join(request, member))
     this.#watchers.add(watcher)
     this.#clock.soon(() => watcher.start())
     return watcher
   }
 
-  onApplied({ changes, meta }: Applied): void {
+  onApplied({ changes, meta }: AppliedEntry): void {
     this.#raiseFloor(meta)
     this.#deletions.note(changes)
     if (this.#watchers.size > 0) {
@@ -112,8 +112,8 @@ export class WatchHub {
   /** Called periodically. */
   sweep(): void {
     this.#nowMs = this.#clock.now()
-    if (this.#nowMs - this.#remindedAtMs < REMIND_MS) return
-    this.#remindedAtMs = this.#nowMs
+    if (this.#nowMs - this.#idleCheckedAtMs < IDLE_CHECK_MS) return
+    this.#idleCheckedAtMs = this.#nowMs
     for (const watcher of this.#watchers) watcher.remind(this.#nowMs - PROGRESS_MS)
   }
 
@@ -123,7 +123,7 @@ export class WatchHub {
     for (const watcher of this.#watchers) watcher.shutDown(shuttingDown())
   }
 
-  #refusal(request: WatchRequest): QuorateError | undefined {
+  #rejection(request: NodeWatchRequest): QuorateError | undefined {
     if (this.#isClosed) return shuttingDown()
     if (this.#watchers.size < LIMITS.watchersMax) return undefined
     const hasReserve = this.#watchers.size < LIMITS.watchersMax + LIMITS.reservedWatchers
@@ -131,7 +131,7 @@ export class WatchHub {
   }
 
   /** etcd's client libraries wait for a lock by watching the key of their predecessor, which has a granted lease. */
-  #isForLock({ isForLock = false, range }: WatchRequest): boolean {
+  #isForLock({ isForLock = false, range }: NodeWatchRequest): boolean {
     const key = singleKeyOf(range)
     return isForLock || (key !== undefined && this.#port.coordination.hasGrantedLease(key))
   }
@@ -143,10 +143,10 @@ export class WatchHub {
     for (const watcher of this.#watchers) watcher.onFloor(advance.floor)
   }
 
-  #refuse(sink: WatchSink, refusal: QuorateError): WatchHandle {
+  #reject(sink: WatchSink, rejection: QuorateError): WatchHandle {
     let isCancelled = false
     this.#clock.soon(() => {
-      if (!isCancelled) sink.onFailure(refusal)
+      if (!isCancelled) sink.onFailure(rejection)
     })
     return { resume: () => {}, report: () => {}, cancel: () => void (isCancelled = true) }
   }

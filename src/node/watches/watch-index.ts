@@ -3,16 +3,16 @@
 import type { KeyRange } from '../../api/commands.ts'
 import { afterPrefix, isInRange, singleKeyOf } from '../../api/ranges.ts'
 import type { KeyString } from '../../lib/bytes.ts'
-import type { WatchEvent, WatchRequest } from '../facade.ts'
+import type { NodeWatchEvent, NodeWatchRequest } from '../facade.ts'
 import { type RevisionEvents, sizeOf } from './watch-events.ts'
 
 /** A watcher in a group. */
 export interface GroupMember {
   /** Called for an applied revision. `events` are those that match the group, and there is at least one. */
-  onApplied(revision: RevisionEvents, events: readonly WatchEvent[], sizeBytes: number): void
+  onApplied(revision: RevisionEvents, events: readonly NodeWatchEvent[], sizeBytes: number): void
 }
 
-type Asked = Pick<WatchRequest, 'range' | 'only' | 'wantsPrevious'>
+type WatchFilter = Pick<NodeWatchRequest, 'range' | 'only' | 'wantsPrevious'>
 
 export class WatchGroup {
   readonly range: KeyRange
@@ -20,27 +20,27 @@ export class WatchGroup {
   readonly wantsPrevious: boolean
   readonly members = new Set<GroupMember>()
 
-  constructor({ range, only, wantsPrevious }: Asked) {
+  constructor({ range, only, wantsPrevious }: WatchFilter) {
     this.range = range
     this.only = only
     this.wantsPrevious = wantsPrevious
   }
 
-  wants(event: WatchEvent): boolean {
+  wants(event: NodeWatchEvent): boolean {
     return isInRange(this.range, event.entry.key) && this.wantsKind(event)
   }
 
-  wantsKind(event: WatchEvent): boolean {
+  wantsKind(event: NodeWatchEvent): boolean {
     return this.only === undefined || this.only === event.kind
   }
 
   /** The matching events of a revision. Returns the shared array when all match. */
-  pick(revision: RevisionEvents): readonly WatchEvent[] {
+  pick(revision: RevisionEvents): readonly NodeWatchEvent[] {
     const { events } = revision
     return events.every((event) => this.wants(event)) ? events : events.filter((event) => this.wants(event))
   }
 
-  offer(revision: RevisionEvents, events: readonly WatchEvent[]): void {
+  offer(revision: RevisionEvents, events: readonly NodeWatchEvent[]): void {
     const sizeBytes = sizeOf(events)
     for (const member of this.members) member.onApplied(revision, events, sizeBytes)
   }
@@ -55,13 +55,13 @@ export class WatchIndex {
   readonly #byPrefix = new Map<number, Map<KeyString, Groups>>()
   readonly #others: Groups = new Set()
 
-  join(asked: Asked, member: GroupMember): WatchGroup {
-    const id = idOf(asked)
+  join(filter: WatchFilter, member: GroupMember): WatchGroup {
+    const id = idOf(filter)
     let group = this.#groups.get(id)
     if (group === undefined) {
-      group = new WatchGroup(asked)
+      group = new WatchGroup(filter)
       this.#groups.set(id, group)
-      this.#place(asked.range).add(group)
+      this.#bucketOf(filter.range).add(group)
     }
     group.members.add(member)
     return group
@@ -70,7 +70,7 @@ export class WatchIndex {
   leave(group: WatchGroup, member: GroupMember): void {
     if (!group.members.delete(member) || group.members.size > 0) return
     this.#groups.delete(idOf(group))
-    this.#displace(group)
+    this.#removeGroup(group)
   }
 
   /** Passes an applied revision to all matching groups. */
@@ -83,7 +83,7 @@ export class WatchIndex {
       })
       return
     }
-    const picked = new Map<WatchGroup, WatchEvent[]>()
+    const picked = new Map<WatchGroup, NodeWatchEvent[]>()
     for (const event of events) {
       this.#forEach(event.entry.key, (group) => {
         if (!group.wantsKind(event)) return
@@ -104,7 +104,7 @@ export class WatchIndex {
     for (const group of this.#others) if (isInRange(group.range, key)) visit(group)
   }
 
-  #place(range: KeyRange): Groups {
+  #bucketOf(range: KeyRange): Groups {
     const key = singleKeyOf(range)
     if (key !== undefined) return entryOf(this.#byKey, key, () => new Set())
     if (range.to !== afterPrefix(range.from)) return this.#others
@@ -112,9 +112,9 @@ export class WatchIndex {
     return entryOf(prefixes, range.from, () => new Set())
   }
 
-  #displace(group: WatchGroup): void {
+  #removeGroup(group: WatchGroup): void {
     const { range } = group
-    const groups = this.#place(range)
+    const groups = this.#bucketOf(range)
     groups.delete(group)
     if (groups.size > 0 || groups === this.#others) return
     const key = singleKeyOf(range)
@@ -125,7 +125,7 @@ export class WatchIndex {
   }
 }
 
-const idOf = ({ range, only, wantsPrevious }: Asked): string =>
+const idOf = ({ range, only, wantsPrevious }: WatchFilter): string =>
   JSON.stringify([range.from, range.to ?? null, only ?? null, wantsPrevious])
 
 function entryOf<K, V>(map: Map<K, V>, key: K, make: () => V): V {

@@ -4,8 +4,8 @@
 import type { KeyRange } from '../../api/commands.ts'
 import { isInRange } from '../../api/ranges.ts'
 import type { KeyString } from '../../lib/bytes.ts'
-import type { Change, Revision } from '../../kv/types.ts'
-import { Pages } from '../reads/listings.ts'
+import type { KeyChange, Revision } from '../../kv/types.ts'
+import { RangePager } from '../reads/listings.ts'
 import { type PinPort, RevisionPin } from '../reads/revision-pin.ts'
 
 const BOUNDS = {
@@ -24,7 +24,7 @@ interface Deletion {
 }
 
 /** The most recent deletions. The list is complete for all revisions after `#since`. */
-export class Deletions {
+export class RecentDeletions {
   #known: Deletion[] = []
   #bytes = 0
   #since: Revision
@@ -40,7 +40,7 @@ export class Deletions {
     this.#since = revision
   }
 
-  note(changes: readonly Change[]): void {
+  note(changes: readonly KeyChange[]): void {
     for (const { record } of changes) {
       if (record.value !== undefined) continue
       this.#known.push({ key: record.key, revision: record.at.revision })
@@ -64,16 +64,16 @@ export class Deletions {
   }
 }
 
-export interface PastSource extends PinPort {
-  readonly deletions: Deletions
+export interface HistorySource extends PinPort {
+  readonly deletions: RecentDeletions
 }
 
 /**
  * For a watch that resumes at the compacted revision `from`, returns the revision at which it can continue without
  * missing an event. Returns undefined if it may have missed one.
  */
-export async function behindCompacted(
-  source: PastSource,
+export async function resumeAfterCompaction(
+  source: HistorySource,
   range: KeyRange,
   from: Revision,
 ): Promise<Revision | undefined> {
@@ -86,13 +86,13 @@ export async function behindCompacted(
   return next
 }
 
-const markOf = ({ store }: PastSource): Revision => store.meta.compactRevision
+const markOf = ({ store }: HistorySource): Revision => store.meta.compactRevision
 
 /** Whether all keys that exist in the range at revision `at` were last changed before `from`. */
-async function isOlder(source: PastSource, range: KeyRange, from: Revision, at: Revision): Promise<boolean> {
+async function isOlder(source: HistorySource, range: KeyRange, from: Revision, at: Revision): Promise<boolean> {
   const state = new RevisionPin(source, at)
   try {
-    const pages = new Pages(state, { range, reverse: false, keysOnly: true, separator: undefined }, PAGE)
+    const pages = new RangePager(state, { range, reverse: false, keysOnly: true, separator: undefined }, PAGE)
     let keys = 0
     for (let items = await pages.next(); items !== undefined; items = await pages.next()) {
       keys += items.length

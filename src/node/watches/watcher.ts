@@ -5,23 +5,23 @@ import { assert } from '../../lib/assert.ts'
 import { type Deferred, deferred } from '../../lib/deferred.ts'
 import type { Semaphore } from '../../lib/semaphore.ts'
 import type { Revision } from '../../kv/types.ts'
-import type { WatchEvent, WatchHandle, WatchRequest, WatchSink } from '../facade.ts'
+import type { NodeWatchEvent, WatchHandle, NodeWatchRequest, WatchSink } from '../facade.ts'
 import { LIMITS } from '../limits.ts'
-import { Pages } from '../reads/listings.ts'
+import { RangePager } from '../reads/listings.ts'
 import { RevisionPin } from '../reads/revision-pin.ts'
 import type { ListItem } from '../ports.ts'
 import { type Reads, toEntry } from '../reads/reads.ts'
 import { notReady, stateUnreadable } from '../refusals.ts'
 import { byRevision, type RevisionEvents } from './watch-events.ts'
 import type { GroupMember, WatchGroup } from './watch-index.ts'
-import { behindCompacted, type PastSource } from './watch-past.ts'
+import { resumeAfterCompaction, type HistorySource } from './watch-past.ts'
 import type { WatchWindow } from './watch-window.ts'
 
 /** `client` means that the watch was cancelled or its connection closed. `failed` includes a node shutdown. */
 export type WatchEnd = 'client' | 'lagging' | 'compacted' | 'failed'
 
 /** A watcher's dependencies on the hub. */
-export interface WatchSource extends PastSource {
+export interface WatchSource extends HistorySource {
   /** All live watches have received everything up to this revision. */
   readonly revision: Revision
   readonly window: WatchWindow
@@ -33,7 +33,7 @@ export interface WatchSource extends PastSource {
   /** The time of the last sweep, which is precise enough to find idle watches. */
   readonly nowMs: number
   readonly reads: Pick<Reads, 'confirm'>
-  onEnded(watcher: Watcher, why: WatchEnd): void
+  onEnded(watcher: NodeWatcher, reason: WatchEnd): void
 }
 
 const INITIAL_PAGE = { itemsMax: LIMITS.watchInitialItemsMax, bytesMax: LIMITS.watchInitialBytesMax }
@@ -47,9 +47,9 @@ const INITIAL_PAGE = { itemsMax: LIMITS.watchInitialItemsMax, bytesMax: LIMITS.w
  */
 type Stage = 'starting' | 'listing' | 'catching-up' | 'live' | 'paused' | 'ended'
 
-export class Watcher implements WatchHandle, GroupMember {
+export class NodeWatcher implements WatchHandle, GroupMember {
   readonly group: WatchGroup
-  readonly #request: WatchRequest
+  readonly #request: NodeWatchRequest
   readonly #sink: WatchSink
   readonly #source: WatchSource
   #stage: Stage = 'starting'
@@ -76,7 +76,12 @@ export class Watcher implements WatchHandle, GroupMember {
   /** Set while the reader pauses between pages of initial entries. */
   #listingPause: Deferred<void> | undefined
 
-  constructor(request: WatchRequest, sink: WatchSink, source: WatchSource, join: (member: GroupMember) => WatchGroup) {
+  constructor(
+    request: NodeWatchRequest,
+    sink: WatchSink,
+    source: WatchSource,
+    join: (member: GroupMember) => WatchGroup,
+  ) {
     this.#request = request
     this.#sink = sink
     this.#source = source
@@ -118,7 +123,7 @@ export class Watcher implements WatchHandle, GroupMember {
     this.#end('failed', () => this.#sink.onFailure(error))
   }
 
-  onApplied({ revision }: RevisionEvents, events: readonly WatchEvent[], sizeBytes: number): void {
+  onApplied({ revision }: RevisionEvents, events: readonly NodeWatchEvent[], sizeBytes: number): void {
     if (revision <= this.#position) return
     if (this.#stage === 'live') {
       if (!this.group.wantsPrevious) return this.#send(revision, events)
@@ -183,14 +188,14 @@ export class Watcher implements WatchHandle, GroupMember {
   #startAt(fromRevision: Revision): void {
     const { canServe, store } = this.#source
     if (!canServe) return this.fail(notReady())
-    if (fromRevision < store.meta.compactRevision) return void this.#startBehind(fromRevision)
+    if (fromRevision < store.meta.compactRevision) return void this.#startCompacted(fromRevision)
     this.#begin(Math.max(0, fromRevision - 1))
   }
 
   /** Starts after the compacted part of the requested history, provided that it contained no matching event. */
-  async #startBehind(fromRevision: Revision): Promise<void> {
+  async #startCompacted(fromRevision: Revision): Promise<void> {
     try {
-      const next = await this.#source.pageReads.run(() => this.#behindCompacted(fromRevision))
+      const next = await this.#source.pageReads.run(() => this.#resumeAfterCompaction(fromRevision))
       if (this.#stage !== 'starting') return
       if (next === undefined) this.#endCompacted(this.#source.store.meta.compactRevision)
       else this.#begin(next - 1)
@@ -199,8 +204,8 @@ export class Watcher implements WatchHandle, GroupMember {
     }
   }
 
-  #behindCompacted(from: Revision): Promise<Revision | undefined> {
-    return this.#isEnded() ? Promise.resolve(undefined) : behindCompacted(this.#source, this.#request.range, from)
+  #resumeAfterCompaction(from: Revision): Promise<Revision | undefined> {
+    return this.#isEnded() ? Promise.resolve(undefined) : resumeAfterCompaction(this.#source, this.#request.range, from)
   }
 
   #begin(position: Revision): void {
@@ -218,7 +223,7 @@ export class Watcher implements WatchHandle, GroupMember {
       state = new RevisionPin(this.#source, undefined)
       this.#position = state.revision
       const shape = { range: this.#request.range, reverse: false, separator: undefined }
-      const pages = new Pages(state, shape, INITIAL_PAGE)
+      const pages = new RangePager(state, shape, INITIAL_PAGE)
       while (await this.#source.pageReads.run(() => this.#sendPage(pages))) await this.#whilePaused(state)
     } catch (error) {
       this.#failWith(error)
@@ -229,7 +234,7 @@ export class Watcher implements WatchHandle, GroupMember {
   }
 
   /** Returns false when the listing has ended. */
-  async #sendPage(pages: Pages): Promise<boolean> {
+  async #sendPage(pages: RangePager): Promise<boolean> {
     if (this.#stage !== 'listing') return false
     const items = await pages.next()
     if (this.#isEnded()) return false
@@ -310,7 +315,7 @@ export class Watcher implements WatchHandle, GroupMember {
   }
 
   async #skipCompacted(): Promise<void> {
-    const next = await this.#behindCompacted(this.#position + 1)
+    const next = await this.#resumeAfterCompaction(this.#position + 1)
     if (this.#stage !== 'catching-up') return
     if (next === undefined) this.#endCompacted(this.#source.store.meta.compactRevision)
     else this.#position = Math.max(this.#position, next - 1)
@@ -319,7 +324,7 @@ export class Watcher implements WatchHandle, GroupMember {
   async #sendWithPrevious(revision: RevisionEvents): Promise<void> {
     const { store } = this.#source
     const bytesMax = this.#request.previousBytesMax ?? LIMITS.watchPreviousBytesMax
-    const wants = (event: WatchEvent): boolean => this.group.wants(event)
+    const wants = (event: NodeWatchEvent): boolean => this.group.wants(event)
     const events = await this.#reading(store, () => revision.withPrevious(wants, store, bytesMax))
     if (events !== 'replaced' && this.#stage === 'catching-up') this.#send(revision.revision, events)
   }
@@ -334,7 +339,7 @@ export class Watcher implements WatchHandle, GroupMember {
     }
   }
 
-  #send(revision: Revision, events: readonly WatchEvent[]): void {
+  #send(revision: Revision, events: readonly NodeWatchEvent[]): void {
     this.#position = revision
     if (events.length === 0) return
     this.#sentAtMs = this.#source.nowMs
@@ -374,12 +379,12 @@ export class Watcher implements WatchHandle, GroupMember {
     this.fail(stateUnreadable(error))
   }
 
-  #end(why: WatchEnd, say: () => void): void {
+  #end(reason: WatchEnd, notify: () => void): void {
     if (this.#isEnded()) return
     this.#stage = 'ended'
     this.#listingPause?.resolve()
-    this.#source.onEnded(this, why)
-    say()
+    this.#source.onEnded(this, reason)
+    notify()
   }
 }
 

@@ -4,9 +4,9 @@ import type { EntryBatch } from '../../api/log-entries.ts'
 import type { LogIndex, NodeId } from '../../raft/index.ts'
 import type { EntryTimes } from '../driver/measures.ts'
 import type { Clock, EntryObserver } from '../ports.ts'
-import { WriteCourse } from './write-course.ts'
+import { WriteTiming } from './write-course.ts'
 
-export class EntryReports {
+export class SlowEntryReporter {
   readonly #clock: Clock
   readonly #self: NodeId
   readonly #observer: EntryObserver
@@ -26,8 +26,8 @@ export class EntryReports {
     if (endedAtMs - proposal.openedAtMs < this.#observer.slowMs) return
     const others = new Set(batch.groups.map(({ tag }) => tag.member).filter((member) => member !== this.#self))
     if (others.size === 0) return
-    const course = new WriteCourse(index, true, proposal.atMs, times, endedAtMs)
+    const timing = new WriteTiming(index, true, proposal.atMs, times, endedAtMs)
     const members = [...others].map(this.#nameOf)
-    this.#observer.reportEntry({ index, members, startedAtMs: proposal.openedAtMs, endedAtMs, stages: course.stages() })
+    this.#observer.reportEntry({ index, members, startedAtMs: proposal.openedAtMs, endedAtMs, stages: timing.stages() })
   }
 }

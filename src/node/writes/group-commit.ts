@@ -18,8 +18,8 @@ const WAITS_MIN_MS = 0.5
 /**
  * After an entry with fewer commands, the expected count decays by this fraction, but by at least `DECAY_MIN` commands.
  */
-const FORGETS_SHARE = 0.1
-const FORGETS_MIN = 0.5
+const DECAY_FRACTION = 0.1
+const DECAY_MIN = 0.5
 
 export class GroupCommit {
   /** Number of commands expected in the next entry. */
@@ -38,7 +38,7 @@ export class GroupCommit {
   }
 
   closed(commands: number, index: LogIndex, nowMs: number): void {
-    this.#expected = Math.max(commands, this.#expected - Math.max(FORGETS_MIN, FORGETS_SHARE * this.#expected))
+    this.#expected = Math.max(commands, this.#expected - Math.max(DECAY_MIN, DECAY_FRACTION * this.#expected))
     this.#closedAtMs = nowMs
     this.#measured ??= { index, closedAtMs: nowMs }
   }

@@ -2,22 +2,22 @@
 import { QuorateError } from '../../api/errors.ts'
 import type { ClientCommand } from '../../api/commands.ts'
 import type { CommandResult } from '../../api/command-results.ts'
-import type { Placed } from '../../lib/transient.ts'
+import type { SlotHolder } from '../../lib/transient.ts'
 import type { EntryId, Term } from '../../raft/index.ts'
-import type { Course } from '../course.ts'
+import type { RequestTiming } from '../course.ts'
 import { LIMITS } from '../limits.ts'
 
-export type WriteCallback = (outcome: CommandResult | QuorateError, course?: Course) => void
+export type WriteCallback = (outcome: CommandResult | QuorateError, timing?: RequestTiming) => void
 
 /** The client that issued a write. */
 export interface WriteAuthor {
   /** Empty for an anonymous client. */
   readonly account: string
   /** Returns an error if the permissions that this node currently knows deny the command. */
-  refusal(command: ClientCommand): QuorateError | undefined
+  rejection(command: ClientCommand): QuorateError | undefined
 }
 
-export interface PendingWrite extends Placed {
+export interface QueuedWrite extends SlotHolder {
   readonly command: ClientCommand
   readonly author: WriteAuthor
   /** The size of the encoded command. */
@@ -36,7 +36,7 @@ export interface PendingWrite extends Placed {
 /** The writes of one turn, submitted as one command group. `number` identifies the group within this boot. */
 export interface Submission {
   readonly number: number
-  readonly writes: readonly PendingWrite[]
+  readonly writes: readonly QueuedWrite[]
   /** The entry that contains the group, known once the leader has responded. */
   id: EntryId | undefined
   /**
@@ -67,14 +67,14 @@ export const graceMs = ({ term }: Submission): number => (term === undefined ? L
 export const holdMs = (timeoutMs: number): number => Math.min(LIMITS.leaderWaitMsMax, timeoutMs / 2)
 
 /** The timing of a write that ends without a result. */
-export const courseUntil = (nowMs: number, { isProposed }: PendingWrite): Course => ({
+export const timingUntil = (nowMs: number, { isProposed }: QueuedWrite): RequestTiming => ({
   index: undefined,
   isLeading: false,
   stages: () => [{ name: isProposed ? 'quorum' : 'wait', untilMs: nowMs }],
 })
 
 /** The error for a write that has timed out. Its outcome depends on whether it may have reached a log. */
-export function writeTimedOut(write: PendingWrite): QuorateError {
+export function writeTimedOut(write: QueuedWrite): QuorateError {
   return write.isProposed
     ? new QuorateError(
         'TIMEOUT',

@@ -14,10 +14,10 @@ import { ByteWriter } from '../../lib/bytes.ts'
 import type { Boot, LogIndex, NodeId, ProposeOutcome, Term } from '../../raft/index.ts'
 import { GroupCommit } from './group-commit.ts'
 import { LIMITS } from '../limits.ts'
-import type { Clock, ForwardAnswer, Timer } from '../ports.ts'
+import type { Clock, ForwardResponse, Timer } from '../ports.ts'
 
 /** Encoded commands that stay together in one entry. */
-export interface CommandGroup {
+export interface ProposalGroup {
   readonly body: Uint8Array
   readonly commands: number
   /** The apply cost of the commands, in units of one value read. */
@@ -26,9 +26,9 @@ export interface CommandGroup {
   readonly term?: Term | undefined
 }
 
-interface WaitingGroup extends CommandGroup {
+interface WaitingGroup extends ProposalGroup {
   readonly tag: GroupTag
-  readonly answer: (answer: ForwardAnswer) => void
+  readonly answer: (response: ForwardResponse) => void
 }
 
 /** The proposer's dependencies on the driver. */
@@ -69,29 +69,29 @@ export class Proposer {
   /** Adds a validated group to the open entry. */
   add(
     tag: GroupTag,
-    { body, commands, valueReads, term }: CommandGroup,
-    answer: (answer: ForwardAnswer) => void,
+    { body, commands, valueReads, term }: ProposalGroup,
+    response: (response: ForwardResponse) => void,
   ): void {
     if (this.#groups.length === 0) this.#openedAtMs = this.#clock.now()
-    this.#groups.push({ tag, body, commands, valueReads, term, answer })
+    this.#groups.push({ tag, body, commands, valueReads, term, answer: response })
     this.#waitingBytes += body.length
     this.#waitingCommands += commands
     this.#port.requestTurn()
   }
 
   /** Adds a command that the leader issues itself. Its result is discarded. */
-  addOwn(command: Command, answer: (answer: ForwardAnswer) => void): void {
+  addOwn(command: Command, response: (response: ForwardResponse) => void): void {
     const { id, boot } = this.#self
     const body = new ByteWriter()
     encodeCommand(body, command)
     const group = { body: body.finish(), commands: 1, valueReads: applyCostOf(command) }
-    this.add({ member: id, boot, number: 0 }, group, answer)
+    this.add({ member: id, boot, number: 0 }, group, response)
   }
 
   /** Proposes the waiting groups, followed by an empty entry that only replicates the cluster time. */
-  stamp(answer: (answer: ForwardAnswer) => void): void {
+  stamp(response: (response: ForwardResponse) => void): void {
     this.#proposeAll()
-    answer(this.#propose([]))
+    response(this.#propose([]))
     this.#port.requestTurn()
   }
 
@@ -132,13 +132,13 @@ export class Proposer {
   }
 
   /** Rejects a group from an earlier term. It may have been waiting while this node lost and regained leadership. */
-  #isInTerm({ term, answer }: WaitingGroup): boolean {
+  #isInTerm({ term, answer: response }: WaitingGroup): boolean {
     if (term === undefined || term === this.#port.term) return true
-    answer(NOT_LEADING)
+    response(NOT_LEADING)
     return false
   }
 
-  #propose(groups: readonly WaitingGroup[]): ForwardAnswer {
+  #propose(groups: readonly WaitingGroup[]): ForwardResponse {
     const { clusterTimeMs, wallMs } = this.#port
     const outcome = this.#port.propose(encodeEntry({ clusterTimeMs, wallMs, groups }))
     if (outcome.kind === 'accepted') {
@@ -148,9 +148,9 @@ export class Proposer {
       this.#groupCommit.closed(commands, index, atMs)
       if (groups.length > 0) this.#port.onProposed?.({ index, openedAtMs: this.#openedAtMs, atMs })
     }
-    const answer = answerOf(outcome)
-    for (const group of groups) group.answer(answer)
-    return answer
+    const response = responseOf(outcome)
+    for (const group of groups) group.answer(response)
+    return response
   }
 }
 
@@ -166,7 +166,7 @@ function endOfEntry(groups: readonly WaitingGroup[], from: number): number {
   return groups.length
 }
 
-function answerOf(outcome: ProposeOutcome): ForwardAnswer {
+function responseOf(outcome: ProposeOutcome): ForwardResponse {
   if (outcome.kind === 'accepted') return { kind: 'proposed', id: outcome.id }
   if (outcome.reason === 'overloaded') {
     return {
@@ -178,4 +178,4 @@ function answerOf(outcome: ProposeOutcome): ForwardAnswer {
   return NOT_LEADING
 }
 
-const NOT_LEADING: ForwardAnswer = { kind: 'not-proposed', code: 'NO_LEADER', detail: 'This node is not the leader.' }
+const NOT_LEADING: ForwardResponse = { kind: 'not-proposed', code: 'NO_LEADER', detail: 'This node is not the leader.' }

@@ -84,20 +84,20 @@ export class SpaceGuard {
 }
 
 /** The disk space of the members, as known to the leader. */
-export interface SpaceFacts {
+export interface SpaceStatus {
   /** The leader's own level. */
   readonly level: SpaceLevel
   /** True if less than a majority of the voters has enough space. */
   readonly isQuorumLow: boolean
   /** A member with enough space is about to take over. */
-  readonly isHandoverExpected: boolean
+  readonly isTransferExpected: boolean
   /** Names of the members whose free space is below the reserve. */
   readonly lowMembers: () => readonly string[]
 }
 
 /** Returns an error if the leader must reject this command. */
-export function spaceRefusal(command: ClientCommand, facts: SpaceFacts): QuorateError | undefined {
-  const { level, isQuorumLow, isHandoverExpected, lowMembers } = facts
+export function spaceRejection(command: ClientCommand, status: SpaceStatus): QuorateError | undefined {
+  const { level, isQuorumLow, isTransferExpected: isHandoverExpected, lowMembers } = status
   if (level === 'enough' && !isQuorumLow) return undefined
   const growth = growthOf(command)
   if (growth === 'keeps') return undefined

@@ -2,10 +2,10 @@
 import { Histogram, REQUEST_BOUNDS_MS } from '../../lib/histogram.ts'
 import type { LogIndex } from '../../raft/index.ts'
 import type { EntryTimes } from '../driver/measures.ts'
-import type { Course, Stage } from '../course.ts'
+import type { RequestTiming, RequestPhase } from '../course.ts'
 
 /** The timing that all writes of one group share. Only their start times differ. */
-export class WriteCourse implements Course {
+export class WriteTiming implements RequestTiming {
   readonly index: LogIndex
   readonly isLeading: boolean
   readonly proposedAtMs: number
@@ -26,9 +26,9 @@ export class WriteCourse implements Course {
     this.#times = times
   }
 
-  stages(): readonly Stage[] {
+  stages(): readonly RequestPhase[] {
     const { busyFromMs, busyUntilMs } = this.#times
-    const stages: Stage[] = []
+    const stages: RequestPhase[] = []
     // The leader closes an entry only after the previous log write has finished, so that wait counts as disk time.
     if (this.isLeading && busyUntilMs <= this.proposedAtMs)
       stages.push({ name: 'wait', untilMs: busyFromMs }, { name: 'log', untilMs: busyUntilMs })
@@ -39,16 +39,16 @@ export class WriteCourse implements Course {
 }
 
 /** Histograms of the phase durations of all writes that this node has completed. */
-export class WriteStages {
+export class WritePhaseHistograms {
   readonly wait = new Histogram(REQUEST_BOUNDS_MS)
   readonly log = new Histogram(REQUEST_BOUNDS_MS)
   readonly quorum = new Histogram(REQUEST_BOUNDS_MS)
   readonly apply = new Histogram(REQUEST_BOUNDS_MS)
 
   /** Records every phase except `wait`, which differs between the writes of a group. */
-  observe(course: WriteCourse, writes: number): void {
-    if (course.isLeading) this.log.observe(course.loggedAtMs - course.proposedAtMs, writes)
-    this.quorum.observe(course.committedAtMs - course.loggedAtMs, writes)
-    this.apply.observe(course.appliedAtMs - course.committedAtMs, writes)
+  observe(timing: WriteTiming, writes: number): void {
+    if (timing.isLeading) this.log.observe(timing.loggedAtMs - timing.proposedAtMs, writes)
+    this.quorum.observe(timing.committedAtMs - timing.loggedAtMs, writes)
+    this.apply.observe(timing.appliedAtMs - timing.committedAtMs, writes)
   }
 }

@@ -4,16 +4,16 @@ import type { ClientCommand } from '../../api/commands.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import type { Growth } from '../../api/operation.ts'
 import { applyCostOf, growthOf, largestValueOf, versionNeededBy } from '../../api/operations.ts'
-import type { Vouch } from '../../api/vouch.ts'
+import type { AuthStamp } from '../../api/vouch.ts'
 import { LIMITS } from '../limits.ts'
-import type { PendingWrite } from './pending-write.ts'
+import type { QueuedWrite } from './pending-write.ts'
 
 /** Takes as many writes, starting at `from`, as fit into one entry. An oversized write gets an entry of its own. */
 export function takeBatch(
-  queue: readonly PendingWrite[],
+  queue: readonly QueuedWrite[],
   from: number,
-): { writes: PendingWrite[]; next: number; valueReads: number } {
-  const writes: PendingWrite[] = []
+): { writes: QueuedWrite[]; next: number; valueReads: number } {
+  const writes: QueuedWrite[] = []
   let sizeBytes = 0
   let valueReads = 0
   let next = from
@@ -30,14 +30,14 @@ export function takeBatch(
   return { writes, next, valueReads }
 }
 
-export function vouchFor(writes: readonly PendingWrite[], authRevision: number): Vouch {
+export function authStampFor(writes: readonly QueuedWrite[], authRevision: number): AuthStamp {
   const accounts = [...new Set(writes.map(({ author }) => author.account))]
   const of = accounts.length === 1 ? [] : writes.map(({ author }) => accounts.indexOf(author.account))
   return { authRevision, accounts, of }
 }
 
 /** The writes that made the leader reject their whole group. The others can be sent again without them. */
-export function refusedFor(code: string, writes: readonly PendingWrite[]): readonly PendingWrite[] {
+export function rejectedWrites(code: string, writes: readonly QueuedWrite[]): readonly QueuedWrite[] {
   if (code === 'VALUE_TOO_LARGE')
     return writes.filter(({ command }) => largestValueOf(command) > WIRE_LIMITS.valueBytesMaxV5)
   if (code === 'UPGRADE_PENDING') {
@@ -56,7 +56,7 @@ export function refusedFor(code: string, writes: readonly PendingWrite[]): reado
  * Drops the client name, which older releases cannot decode. A command with a note is left unchanged, and is rejected.
  */
 export function withoutClient(command: ClientCommand): ClientCommand {
-  const remark = 'remark' in command ? command.remark : undefined
-  if (remark === undefined || remark.note !== '') return command
-  return { ...command, remark: undefined } as unknown as ClientCommand
+  const annotation = 'annotation' in command ? command.annotation : undefined
+  if (annotation === undefined || annotation.note !== '') return command
+  return { ...command, annotation: undefined } as unknown as ClientCommand
 }

@@ -10,7 +10,7 @@ import type { EntryBatch } from '../../api/log-entries.ts'
 import type { AuthState } from '../../kv/index.ts'
 import { encodeCommand, encodedCommandLength } from '../../api/command-codec.ts'
 import { isCoordination } from '../../api/operations.ts'
-import { encodeVouch } from '../../api/vouch.ts'
+import { encodeAuthStamp } from '../../api/vouch.ts'
 import { type ErrorCode, ERRORS, QuorateError } from '../../api/errors.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { assert } from '../../lib/assert.ts'
@@ -18,15 +18,15 @@ import { ByteWriter, DecodeError } from '../../lib/bytes.ts'
 import { TransientMap, TransientSet } from '../../lib/transient.ts'
 import type { Boot, EntryId, LogIndex, NodeId, Term } from '../../raft/index.ts'
 import { LIMITS } from '../limits.ts'
-import { courseUntil, graceMs, holdMs, LOST_GRACE_MS, writeTimedOut } from './pending-write.ts'
-import type { PendingWrite, Submission, WriteAuthor, WriteCallback } from './pending-write.ts'
+import { timingUntil, graceMs, holdMs, LOST_GRACE_MS, writeTimedOut } from './pending-write.ts'
+import type { QueuedWrite, Submission, WriteAuthor, WriteCallback } from './pending-write.ts'
 import { leadershipLost, noLeader, overloaded, shuttingDown, unauthenticated } from '../refusals.ts'
-import type { Course } from '../course.ts'
-import type { Clock, ForwardAnswer } from '../ports.ts'
+import type { RequestTiming } from '../course.ts'
+import type { Clock, ForwardResponse } from '../ports.ts'
 import type { EntryTimes } from '../driver/measures.ts'
-import { refusedFor, takeBatch, vouchFor, withoutClient } from './write-groups.ts'
+import { rejectedWrites, takeBatch, authStampFor, withoutClient } from './write-groups.ts'
 import type { Proposer } from './proposer.ts'
-import { WriteCourse, WriteStages } from './write-course.ts'
+import { WriteTiming, WritePhaseHistograms } from './write-course.ts'
 
 /** The write path's dependencies on the rest of the node. */
 export interface WritePort {
@@ -41,20 +41,26 @@ export interface WritePort {
   readonly term: Term
   /** Schedules `flush` for the end of this turn. */
   requestTurn(): void
-  forward(to: NodeId, number: number, body: Uint8Array, answer: (answer: ForwardAnswer) => void, term?: Term): void
+  forward(
+    to: NodeId,
+    number: number,
+    body: Uint8Array,
+    resolveGroup: (resolveGroup: ForwardResponse) => void,
+    term?: Term,
+  ): void
   /** Returns an error if this node must not propose the command now, for example because disk space is low. */
-  refusal(command: ClientCommand): QuorateError | undefined
+  rejection(command: ClientCommand): QuorateError | undefined
 }
 
 export class Writes {
   /** Phase durations of the writes that completed with a result. */
-  readonly stages = new WriteStages()
+  readonly stages = new WritePhaseHistograms()
   readonly #clock: Clock
   readonly #self: { readonly id: NodeId; readonly boot: Boot }
   readonly #port: WritePort
   readonly #proposer: Pick<Proposer, 'add'>
   /** Writes that have not been sent yet, in arrival order except for requeued ones. */
-  #queue: PendingWrite[] = []
+  #queue: QueuedWrite[] = []
   /**
    * Set by a new write or a new leader. Requeued writes alone do not trigger a flush, because they would bounce between
    * nodes.
@@ -69,7 +75,7 @@ export class Writes {
   #checkedChanges = -1
   #isClosed = false
   #nextNumber = 1
-  readonly #outstanding = new TransientSet<PendingWrite>()
+  readonly #outstanding = new TransientSet<QueuedWrite>()
   #outstandingBytes = 0
   readonly #submissions = new TransientMap<Submission>()
   /** Submissions by the log index of their entry. */
@@ -93,14 +99,14 @@ export class Writes {
    * The only entry point for client writes. It validates every command, because an invalid one in the log would stop
    * every node. The caller must have authorized `author`, which defaults to an anonymous client.
    */
-  submit(command: ClientCommand, timeoutMs: number, done: WriteCallback, author = this.#anyone): void {
+  submit(command: ClientCommand, timeoutMs: number, done: WriteCallback, author = this.#anonymous): void {
     const invalid = validationError(command)
     if (invalid !== undefined) return done(invalid)
     const sizeBytes = encodedCommandLength(command)
-    const refusal = this.#admission(command, sizeBytes)
-    if (refusal !== undefined) return done(refusal)
+    const rejection = this.#admission(command, sizeBytes)
+    if (rejection !== undefined) return done(rejection)
     const now = this.#clock.now()
-    const write: PendingWrite = {
+    const write: QueuedWrite = {
       command,
       author,
       sizeBytes,
@@ -142,7 +148,7 @@ export class Writes {
     batch?.groups.forEach((group, position) => {
       if (group.tag.member !== this.#self.id || group.tag.boot !== this.#self.boot) return
       const submission = this.#submissions.get(group.tag.number)
-      if (submission !== undefined) this.#answer(submission, results[position] ?? [], id.index, times)
+      if (submission !== undefined) this.#resolveGroup(submission, results[position] ?? [], id.index, times)
     })
     if (id.term > this.#appliedTerm) this.#onTerm(id.term)
     const placed = this.#byIndex.delete(id.index)
@@ -197,8 +203,8 @@ export class Writes {
   sweep(): void {
     const now = this.#clock.now()
     for (const write of this.#outstanding.values()) {
-      if (now >= write.deadlineMs) this.#resolve(write, writeTimedOut(write), courseUntil(now, write))
-      else if (!write.isProposed && now >= write.heldUntilMs) this.#resolve(write, noLeader(), courseUntil(now, write))
+      if (now >= write.deadlineMs) this.#resolve(write, writeTimedOut(write), timingUntil(now, write))
+      else if (!write.isProposed && now >= write.heldUntilMs) this.#resolve(write, noLeader(), timingUntil(now, write))
     }
     for (const submission of this.#submissions.values()) {
       if (now >= submission.giveUpAtMs) this.#fail(submission, leadershipLost())
@@ -228,7 +234,7 @@ export class Writes {
     const isLeaderless = !this.#port.isLeader && this.#port.leaderId === undefined
     if (isLeaderless && this.#queue.length >= LIMITS.heldRequestsMax) return noLeader()
     // The cluster version is about to change, so the write is checked when it leaves the queue.
-    return this.#port.isBootstrapping ? undefined : this.#port.refusal(command)
+    return this.#port.isBootstrapping ? undefined : this.#port.rejection(command)
   }
 
   #isFull(command: ClientCommand): boolean {
@@ -267,31 +273,31 @@ export class Writes {
   #admitAgain(): void {
     this.#isAdmissionDue = false
     for (const write of this.#queue) {
-      const refusal = write.isDone ? undefined : this.#port.refusal(write.command)
-      if (refusal !== undefined) this.#resolve(write, refusal)
+      const rejection = write.isDone ? undefined : this.#port.rejection(write.command)
+      if (rejection !== undefined) this.#resolve(write, rejection)
     }
   }
 
-  readonly #anyone: WriteAuthor = {
+  readonly #anonymous: WriteAuthor = {
     account: '',
-    refusal: () => (this.#port.auth.mode === 'enforce' ? unauthenticated() : undefined),
+    rejection: () => (this.#port.auth.mode === 'enforce' ? unauthenticated() : undefined),
   }
 
   /** Authorizes the queued writes again, because permissions have changed since they were queued. */
   #checkAgain(): void {
     this.#checkedChanges = this.#port.auth.changes
     for (const write of this.#queue) {
-      const refusal = write.isDone ? undefined : write.author.refusal(write.command)
-      if (refusal !== undefined) this.#resolve(write, refusal)
+      const rejection = write.isDone ? undefined : write.author.rejection(write.command)
+      if (rejection !== undefined) this.#resolve(write, rejection)
     }
   }
 
-  #send(writes: PendingWrite[], leader: NodeId | undefined, valueReads: number): void {
+  #send(writes: QueuedWrite[], leader: NodeId | undefined, valueReads: number): void {
     let sizeBytes = 0
     for (const write of writes) sizeBytes += write.sizeBytes
     const body = new ByteWriter(sizeBytes)
     const { mode, revision } = this.#port.auth
-    if (mode !== 'off') encodeVouch(body, vouchFor(writes, revision))
+    if (mode !== 'off') encodeAuthStamp(body, authStampFor(writes, revision))
     const hasAuthors = this.#port.clusterVersion >= HISTORY_VERSION
     for (const write of writes) {
       encodeCommand(body, hasAuthors ? write.command : withoutClient(write.command))
@@ -307,22 +313,22 @@ export class Writes {
       giveUpAtMs: Infinity,
     }
     this.#submissions.set(submission.number, submission)
-    const answer = (answer: ForwardAnswer): void => this.#onAnswer(submission, answer)
+    const resolveGroup = (resolveGroup: ForwardResponse): void => this.#onResponse(submission, resolveGroup)
     const group = { body: body.finish(), commands: writes.length, valueReads }
     const { number, term } = submission
     const { id, boot } = this.#self
-    if (this.#port.isLeader) this.#proposer.add({ member: id, boot, number }, group, answer)
-    else if (leader !== undefined) this.#port.forward(leader, number, group.body, answer, term)
+    if (this.#port.isLeader) this.#proposer.add({ member: id, boot, number }, group, resolveGroup)
+    else if (leader !== undefined) this.#port.forward(leader, number, group.body, resolveGroup, term)
   }
 
   /** Handles the leader's response. It can only prove `not-applied`; success is known only from this node's own log. */
-  #onAnswer(submission: Submission, answer: ForwardAnswer): void {
+  #onResponse(submission: Submission, resolveGroup: ForwardResponse): void {
     if (!this.#submissions.has(submission.number)) return
-    switch (answer.kind) {
+    switch (resolveGroup.kind) {
       case 'proposed':
-        return this.#onProposed(submission, answer.id)
+        return this.#onProposed(submission, resolveGroup.id)
       case 'not-proposed':
-        return this.#onRefused(submission, answer.code, answer.detail)
+        return this.#onRejected(submission, resolveGroup.code, resolveGroup.detail)
       case 'unsent':
         return this.#requeue(submission)
       case 'lost':
@@ -346,16 +352,16 @@ export class Writes {
     }
   }
 
-  #onRefused(submission: Submission, code: string, detail: string): void {
+  #onRejected(submission: Submission, code: string, detail: string): void {
     if (code === 'NO_LEADER') return this.#requeue(submission)
     const error = new QuorateError(isErrorCode(code) ? code : 'INTERNAL', detail, { outcome: 'not-applied' })
-    const refused = refusedFor(code, submission.writes)
-    if (refused.length === 0) return this.#fail(submission, error)
-    for (const write of refused) this.#resolve(write, error)
+    const rejected = rejectedWrites(code, submission.writes)
+    if (rejected.length === 0) return this.#fail(submission, error)
+    for (const write of rejected) this.#resolve(write, error)
     this.#requeue(submission)
   }
 
-  #answer(
+  #resolveGroup(
     submission: Submission,
     results: readonly CommandResult[],
     index: LogIndex,
@@ -366,12 +372,12 @@ export class Writes {
       `${results.length} results for ${submission.writes.length} writes`,
     )
     this.#forget(submission)
-    const course = times && this.#courseOf(submission, index, times)
+    const timing = times && this.#timingOf(submission, index, times)
     let isUnchecked = false
     for (let at = 0; at < results.length; at++) {
       const result = results[at]!
       if (result.kind === 'refused' && result.reason === 'unchecked') isUnchecked = true
-      else this.#resolve(submission.writes[at]!, result, course)
+      else this.#resolve(submission.writes[at]!, result, timing)
     }
     if (!isUnchecked) return
     // An earlier entry revoked permissions. This node has applied it by now, so it can authorize the writes again.
@@ -379,13 +385,13 @@ export class Writes {
     this.#requestFlush()
   }
 
-  #courseOf({ isProposedHere, proposedAtMs, writes }: Submission, index: LogIndex, times: EntryTimes): WriteCourse {
+  #timingOf({ isProposedHere, proposedAtMs, writes }: Submission, index: LogIndex, times: EntryTimes): WriteTiming {
     const nowMs = this.#clock.now()
-    const course = new WriteCourse(index, isProposedHere, Math.min(proposedAtMs, nowMs), times, nowMs)
-    this.stages.observe(course, writes.length)
+    const timing = new WriteTiming(index, isProposedHere, Math.min(proposedAtMs, nowMs), times, nowMs)
+    this.stages.observe(timing, writes.length)
     for (const { deadlineMs, timeoutMs } of writes)
-      this.stages.wait.observe(course.proposedAtMs - (deadlineMs - timeoutMs))
-    return course
+      this.stages.wait.observe(timing.proposedAtMs - (deadlineMs - timeoutMs))
+    return timing
   }
 
   /** Requeues writes that were certainly not applied. They wait for the next leader if they have time left. */
@@ -411,12 +417,12 @@ export class Writes {
     this.#submissions.delete(submission.number)
   }
 
-  #resolve(write: PendingWrite, outcome: CommandResult | QuorateError, course?: Course): void {
+  #resolve(write: QueuedWrite, outcome: CommandResult | QuorateError, timing?: RequestTiming): void {
     if (write.isDone) return
     write.isDone = true
     this.#outstanding.delete(write)
     this.#outstandingBytes -= write.sizeBytes
-    write.done(outcome, course)
+    write.done(outcome, timing)
   }
 }
 

@@ -13,7 +13,7 @@ import type { StateDbLimits } from './limits.ts'
 import { openStateDirectory } from './state-storage.ts'
 import { keepFilesUnmapped } from './disk/unmapped-files.ts'
 
-export { sharing, staggered } from './disk/leveldb-engine.ts'
+export { openFileShare, staggeredBufferSize } from './disk/leveldb-engine.ts'
 export { peekState } from './disk/peek.ts'
 export { SnapshotStreamError, StateCorruptionError, StateDirectoryError } from './format/errors.ts'
 
@@ -43,7 +43,7 @@ export interface OpenStateOptions extends Partial<StateDbLimits> {
    * Replace a corrupt state with an empty one and wait for a snapshot from the leader. By default, opening fails
    * instead.
    */
-  readonly mayWait?: boolean
+  readonly mayRepair?: boolean
   /** Called with the index of a purge when it finishes, to remove retired contents of the data directory. */
   readonly eraseRetired?: (index: number) => Promise<void>
   /** The file system for the pointer file. Defaults to the local one. */
@@ -91,7 +91,7 @@ export async function openStateStorage(options: OpenStateOptions): Promise<State
     clock,
     logger,
     limits,
-    mayWait: options.mayWait ?? false,
+    mayRepair: options.mayRepair ?? false,
     eraseRetired: options.eraseRetired,
   })
 }

@@ -9,11 +9,11 @@ import { equalHash, HashSum, hashToHex } from '../../lib/hash.ts'
 import type { Hash64 } from '../../lib/hash.ts'
 import type { Revision } from '../../kv/types.ts'
 import type { Clock } from '../../node/ports.ts'
-import { BackgroundWork } from '../background-work.ts'
+import { BackgroundThrottle } from '../background-work.ts'
 import { StateCorruptionError } from './format/errors.ts'
 import type { KeyFilter } from './cache/key-filter.ts'
 import { hashOf } from './cache/key-index.ts'
-import type { Survey } from './reads/key-counts.ts'
+import type { CountScan } from './reads/key-counts.ts'
 import type { ScannedKey } from './reads/key-scan.ts'
 import type { OpenViews } from './reads/open-views.ts'
 import type { PinnedState } from './reads/pinned-state.ts'
@@ -23,10 +23,10 @@ import type { StoredState } from './disk/stored-state.ts'
 /** A slice occupies the event loop for about half a millisecond. */
 const KEYS_PER_SLICE = 256
 /** This many keys are scanned without pauses before the state is used, which takes about 50 ms. */
-const KEYS_FIRST = 20_000
-const REST_FACTOR = 4
+const KEYS_BEFORE_READY = 20_000
+const PAUSE_FACTOR = 4
 
-export interface KeyCensusOptions {
+export interface StartupScanOptions {
   /** The state as of the time of opening. */
   readonly state: PinnedState
   readonly stored: StoredState
@@ -40,24 +40,24 @@ export interface KeyCensusOptions {
   readonly onFailure: (error: unknown) => void
 }
 
-export class KeyCensus {
-  readonly #options: KeyCensusOptions
+export class StartupScan {
+  readonly #options: StartupScanOptions
   readonly #running: Promise<void>
   #endFirst!: () => void
   /** Resolves when the first keys have been scanned, whether or not the scan succeeded. */
   readonly first = new Promise<void>((resolve) => void (this.#endFirst = resolve))
   readonly #live: HashSum
-  readonly #survey: Survey
+  readonly #countScan: CountScan
   #keys = 0
-  readonly #work: BackgroundWork
+  readonly #throttle: BackgroundThrottle
 
   /** Starts the scan. */
-  constructor(options: KeyCensusOptions) {
+  constructor(options: StartupScanOptions) {
     this.#options = options
-    this.#work = new BackgroundWork(options.clock, REST_FACTOR)
+    this.#throttle = new BackgroundThrottle(options.clock, PAUSE_FACTOR)
     const { stored, views } = options
     this.#live = new HashSum(stored.rowsDigest)
-    this.#survey = views.counts.survey()
+    this.#countScan = views.counts.countScan()
     // Register as a view, so that the history the scan may need is not removed.
     const { compactRevision } = stored.meta
     const view = { compactRevision, forgottenBelow: compactRevision, close: async (): Promise<void> => {} }
@@ -66,37 +66,37 @@ export class KeyCensus {
       .catch(options.onFailure)
       .finally(() => {
         this.#endFirst()
-        this.#survey.end()
+        this.#countScan.end()
         views.remove(view)
       })
   }
 
   /** Resolves when no further slice will run. */
   async stop(): Promise<void> {
-    this.#work.stop()
+    this.#throttle.stop()
     await this.#running
   }
 
   async #walk(): Promise<void> {
     const { clock, filter, state, views } = this.#options
     const scan = state.scan(ALL_KEYS, false)
-    for (let looked = 0; !this.#work.isStopped;) {
+    for (let scanned = 0; !this.#throttle.isStopped;) {
       const beganMs = clock.now()
       const keys = await scan.next(KEYS_PER_SLICE)
       if (keys.length === 0) {
         filter.complete()
-        this.#survey.finish(undefined)
+        this.#countScan.finish(undefined)
         return this.#compare()
       }
       for (const { key } of keys) filter.add(hashOf(key))
       const before = this.#keys
       await this.#add(keys)
-      if (views.buried.isFull) this.#survey.end()
-      this.#survey.pass(keys.at(-1)!.key, this.#keys - before)
-      looked += keys.length
-      if (looked < KEYS_FIRST) continue
+      if (views.shadowed.isFull) this.#countScan.end()
+      this.#countScan.pass(keys.at(-1)!.key, this.#keys - before)
+      scanned += keys.length
+      if (scanned < KEYS_BEFORE_READY) continue
       this.#endFirst()
-      await this.#work.restAfter(clock.now() - beganMs)
+      await this.#throttle.pauseAfter(clock.now() - beganMs)
     }
   }
 
@@ -109,8 +109,8 @@ export class KeyCensus {
       if (pointer.at.revision > meta.revision) changed.push(found)
       else if (!pointer.isTombstone) this.#count(pointer.digest)
     }
-    const places = await state.placesAt(changed, meta.revision)
-    const records = await state.records(places.filter((place) => place !== undefined))
+    const locations = await state.locationsAt(changed, meta.revision)
+    const records = await state.records(locations.filter((location) => location !== undefined))
     for (const record of records) this.#count(recordDigest(record))
   }
 
@@ -123,7 +123,7 @@ export class KeyCensus {
     const { stored, views, where, compactRevision } = this.#options
     const { meta } = stored
     // Compaction has hidden part of the state as of opening. The next start repeats the comparison.
-    if (views.buried.isFull && meta.revision < compactRevision()) return
+    if (views.shadowed.isFull && meta.revision < compactRevision()) return
     if (this.#keys === meta.liveKeys && equalHash(this.#live.value, meta.digest.live)) return
     throw new StateCorruptionError(
       where,

@@ -4,7 +4,7 @@
 import { singleKeyOf } from '../../api/ranges.ts'
 import { assert } from '../../lib/assert.ts'
 import type { KeyString } from '../../lib/bytes.ts'
-import type { Change, KeyPointer, KeyRecord, KvMeta, RangeRead, ReadSet, StateRow } from '../../kv/types.ts'
+import type { KeyChange, KeyPointer, KeyRecord, KvMeta, RangeRead, ReadSet, StateRow } from '../../kv/types.ts'
 import type { Cache } from './cache/cache.ts'
 import { EncodedChanges } from './table/encoded-changes.ts'
 import type { KeyReader } from './reads/key-reader.ts'
@@ -13,10 +13,10 @@ import { EMPTY_OVERLAY, overlayWith } from './table/overlay.ts'
 import type { Overlay } from './table/overlay.ts'
 import type { OpenViews } from './reads/open-views.ts'
 import type { PinnedState } from './reads/pinned-state.ts'
-import { isWhole } from './format/known-key.ts'
+import { isFullyLoaded } from './format/known-key.ts'
 import type { KnownKey } from './format/known-key.ts'
 import type { RowChange } from './disk/rows.ts'
-import type { EntryChanges, Table } from './table/table.ts'
+import type { EntryChanges, WriteBehindTable } from './table/table.ts'
 
 /** Buffers up to this size are reused for the next entry. */
 const KEPT_BYTES_MAX = 2 * 1024 * 1024
@@ -29,7 +29,7 @@ const ENCODED_VALUE_BYTES_MAX = 2 * 1024 * 1024
 const KEYS_PER_TURN = 512
 
 export interface StagingOptions {
-  readonly table: Table
+  readonly table: WriteBehindTable
   readonly cache: Cache
   readonly keys: KeyReader
   /** Pins the committed state with the staged changes layered over it. */
@@ -40,7 +40,7 @@ export interface StagingOptions {
 
 export class Staging implements EntryChanges {
   readonly #options: StagingOptions
-  changes: Change[] = []
+  changes: KeyChange[] = []
   readonly encoded = new EncodedChanges()
   rows: RowChange[] = []
   #valueBytes = 0
@@ -61,7 +61,7 @@ export class Staging implements EntryChanges {
 
   latestRecord(key: KeyString): KeyRecord | undefined {
     const known = this.#fetched(key)
-    assert(isWhole(known), 'apply asked for a record that was not fetched')
+    assert(isFullyLoaded(known), 'apply asked for a record that was not fetched')
     return known.record
   }
 
@@ -71,7 +71,7 @@ export class Staging implements EntryChanges {
     return keys
   }
 
-  put(change: Change): void {
+  put(change: KeyChange): void {
     const { pointer } = change
     const { at } = change.record
     // This runs for every put, so assertion messages are built only on failure.
@@ -97,7 +97,7 @@ export class Staging implements EntryChanges {
   commit(meta: KvMeta): void {
     const { table, cache, views } = this.#options
     const { changes, encoded } = this
-    const committed = table.gathering.changes
+    const committed = table.active.changes
     const first = committed.count
     table.commit(this, meta)
     for (let nth = 0; nth < changes.length; nth++) {
@@ -117,8 +117,8 @@ export class Staging implements EntryChanges {
   isKnown({ pointers, records, ranges }: ReadSet): boolean {
     return (
       pointers.every((key) => this.#hold(key, this.#inMemory(key))) &&
-      records.every((key) => this.#hold(key, this.#wholeInMemory(key))) &&
-      ranges.every((read) => this.#settleSingle(read))
+      records.every((key) => this.#hold(key, this.#loadedInMemory(key))) &&
+      ranges.every((read) => this.#resolveSingle(read))
     )
   }
 
@@ -135,14 +135,14 @@ export class Staging implements EntryChanges {
       table.release(mark)
       onReadEnded()
     }
-    for (const read of ranges) if (!this.#settleSingle(read)) await this.#fetchRange(read)
+    for (const read of ranges) if (!this.#resolveSingle(read)) await this.#fetchRange(read)
   }
 
   /** Resolves a single-key range without a scan if the key is in memory. */
-  #settleSingle(read: RangeRead): boolean {
+  #resolveSingle(read: RangeRead): boolean {
     const key = singleKeyOf(read.range)
     if (key === undefined) return false
-    const known = read.wantsRecords ? this.#wholeInMemory(key) : this.#inMemory(key)
+    const known = read.wantsRecords ? this.#loadedInMemory(key) : this.#inMemory(key)
     if (known === undefined) return false
     this.#hold(key, known)
     const isListed = read.keysMax > 0 && isLive(known)
@@ -165,15 +165,15 @@ export class Staging implements EntryChanges {
     while (found.size < keysMax) {
       const keys = await scan.next(Math.min(KEYS_PER_TURN, keysMax - found.size))
       if (keys.length === 0) break
-      for (const { key, known } of keys) if (isLive(known)) found.set(key, this.#wholeInMemory(key) ?? known)
+      for (const { key, known } of keys) if (isLive(known)) found.set(key, this.#loadedInMemory(key) ?? known)
     }
     return found
   }
 
   async #attachRecords(state: PinnedState, found: Map<KeyString, KnownKey>): Promise<void> {
-    const lacking = [...found].filter(([, known]) => !isWhole(known))
-    const places = lacking.map(([key, known]) => ({ key, at: known.pointer!.at, record: undefined }))
-    const records = await state.records(places)
+    const lacking = [...found].filter(([, known]) => !isFullyLoaded(known))
+    const locations = lacking.map(([key, known]) => ({ key, at: known.pointer!.at, record: undefined }))
+    const records = await state.records(locations)
     for (const [nth, [key, { pointer }]] of lacking.entries()) found.set(key, { pointer, record: records[nth] })
   }
 
@@ -200,7 +200,7 @@ export class Staging implements EntryChanges {
    */
   #pin(mark: number, key: KeyString, known: KnownKey): void {
     const held = this.#known.get(key)
-    if (held === undefined || !isWhole(held)) this.#known.set(key, this.#options.table.find(key, mark) ?? known)
+    if (held === undefined || !isFullyLoaded(held)) this.#known.set(key, this.#options.table.find(key, mark) ?? known)
   }
 
   /** Prefers the staged or held state, because nothing newer can have been committed since. */
@@ -208,10 +208,10 @@ export class Staging implements EntryChanges {
     return this.#known.get(key) ?? this.#options.keys.known(key, false)
   }
 
-  #wholeInMemory(key: KeyString): KnownKey | undefined {
+  #loadedInMemory(key: KeyString): KnownKey | undefined {
     const held = this.#known.get(key)
-    const known = held !== undefined && isWhole(held) ? held : this.#options.keys.known(key, true)
-    return known !== undefined && isWhole(known) ? known : undefined
+    const known = held !== undefined && isFullyLoaded(held) ? held : this.#options.keys.known(key, true)
+    return known !== undefined && isFullyLoaded(known) ? known : undefined
   }
 
   #fetched(key: KeyString): KnownKey {

@@ -5,7 +5,7 @@ import type { KeyString } from '../../lib/bytes.ts'
 import { PurgeIndex } from '../../kv/purges.ts'
 import type { Purges } from '../../kv/purges.ts'
 import type {
-  Change,
+  KeyChange,
   KeyPointer,
   KeyRecord,
   KvMeta,
@@ -20,7 +20,7 @@ import type {
   Clock,
   ClusterConfiguration,
   DigestCheckpoint,
-  Found,
+  LatestRecord,
   HistoryPage,
   Logger,
   StateSnapshot,
@@ -29,10 +29,10 @@ import type {
 } from '../../node/ports.ts'
 import type { EntryId } from '../../raft/types.ts'
 import { asError } from '../errors.ts'
-import { Bystanders } from './disk/bystanders.ts'
+import { ForegroundActivity } from './disk/bystanders.ts'
 import { Cache, KEY_BYTES } from './cache/cache.ts'
-import type { CallGate } from './disk/call-gate.ts'
-import { CallsUnderWay } from './disk/calls-under-way.ts'
+import type { EngineLimiter } from './disk/call-gate.ts'
+import { InFlightCalls } from './disk/calls-under-way.ts'
 import { ChangeReader } from './reads/change-reader.ts'
 import type { HistoryBounds } from './reads/change-reader.ts'
 import type { EngineRow, StateEngine } from './disk/engine.ts'
@@ -40,22 +40,22 @@ import { decodeStored } from './format/decode-stored.ts'
 import { withoutPurgedValue } from './format/erased-record.ts'
 import { StateClosedError, StateCorruptionError, StateFailedError } from './format/errors.ts'
 import { HistoryRemover } from './history/history-remover.ts'
-import { KeyCensus } from './key-census.ts'
+import { StartupScan } from './key-census.ts'
 import { KeyFilter } from './cache/key-filter.ts'
 import { KeyReader } from './reads/key-reader.ts'
 import { OpenViews } from './reads/open-views.ts'
 import type { Overlay } from './table/overlay.ts'
-import { Pace } from './reads/pace.ts'
+import { ScanThrottle } from './reads/pace.ts'
 import type { StateDbLimits } from './limits.ts'
 import { PinnedState } from './reads/pinned-state.ts'
 import { PointReader } from './disk/point-reader.ts'
 import { SizeMeter } from './cache/size-meter.ts'
 import type { DigestShares } from './snapshots/state-check.ts'
-import { Snapshots } from './snapshots/snapshot-sender.ts'
+import { OpenSnapshots } from './snapshots/snapshot-sender.ts'
 import type { CopiedState } from './snapshots/snapshot-sender.ts'
 import { Staging } from './staging.ts'
 import type { StoredState } from './disk/stored-state.ts'
-import { Table } from './table/table.ts'
+import { WriteBehindTable } from './table/table.ts'
 import type { Generation, HistoryRemoval } from './table/table.ts'
 import { PinnedView } from './reads/view.ts'
 import { WriteBehind } from './table/write-behind.ts'
@@ -64,7 +64,7 @@ import { WriteBehind } from './table/write-behind.ts'
 export const CHECKPOINT_INTERVAL = 1_024
 export const CHECKPOINTS_KEPT = 16
 /** While the store is busy, a rewrite pauses after each step for as long as the step took, up to this limit. */
-const REWRITE_REST_MS_MAX = 200
+const REWRITE_PAUSE_MS_MAX = 200
 /** The size of the key filter as a fraction of the cache limit. It does not count towards that limit. */
 const FILTER_SHARE = 1 / 16
 
@@ -73,7 +73,7 @@ export interface StateDbOptions extends DigestShares {
   readonly stored: StoredState
   /** The location of the state, for use in messages. */
   readonly where: string
-  readonly gate: CallGate
+  readonly limiter: EngineLimiter
   readonly clock: Clock
   readonly logger: Logger
   readonly limits: StateDbLimits
@@ -85,11 +85,11 @@ export class StateDb implements StateStore {
   readonly purges = new PurgeIndex()
   #configuration: ClusterConfiguration
   readonly #options: StateDbOptions
-  readonly #table = new Table()
+  readonly #table = new WriteBehindTable()
   readonly #filter: KeyFilter
-  readonly #census: KeyCensus
+  readonly #startupScan: StartupScan
   readonly #cache: Cache
-  readonly #pace: Pace
+  readonly #scanThrottle: ScanThrottle
   readonly #keys: KeyReader
   readonly #writeBehind: WriteBehind
   readonly #history: HistoryRemover
@@ -102,20 +102,20 @@ export class StateDb implements StateStore {
   #rows: ReadonlyMap<RowKey, Uint8Array> | undefined
   #failure: StateFailedError | undefined
   #closing: Promise<void> | undefined
-  readonly #snapshots: Snapshots
-  readonly #views = new OpenViews(() => this.#history.goOn())
+  readonly #snapshots: OpenSnapshots
+  readonly #views = new OpenViews(() => this.#history.resume())
   readonly #size: SizeMeter
   #changesMade = 0
   /** Counts key reads, change reads and opened views. */
-  #readsBegun = 0
+  #readsStarted = 0
   readonly #persistedCallbacks: ((persisted: EntryId) => void)[] = []
   readonly #failureCallbacks: ((error: Error) => void)[] = []
   /** The engine is closed only after these calls have finished. */
-  readonly #calls = new CallsUnderWay()
-  readonly #uses = (): number => this.#readsBegun + this.#meta.index
+  readonly #calls = new InFlightCalls()
+  readonly #operationCount = (): number => this.#readsStarted + this.#meta.index
 
   constructor(options: StateDbOptions) {
-    const { engine, stored, gate, clock, limits, where, logger } = options
+    const { engine, stored, limiter, clock, limits, where, logger } = options
     this.#options = options
     this.#configuration = stored.configuration
     this.#meta = stored.meta
@@ -125,22 +125,22 @@ export class StateDb implements StateStore {
     for (const [row, value] of stored.rows) this.purges.addRow(row, value)
     this.#filter = new KeyFilter(Math.max(1, limits.cacheBytesMax * FILTER_SHARE))
     this.#cache = new Cache(limits.cacheBytesMax, this.#filter)
-    const uses = this.#uses
-    this.#pace = new Pace(clock, uses)
+    const operationCount = this.#operationCount
+    this.#scanThrottle = new ScanThrottle(clock, operationCount)
     const table = this.#table
     const meta = (): KvMeta => this.#meta
-    const parts = { engine, where, gate, clock, table, limits, stored, meta }
+    const parts = { engine, where, limiter, clock, table, limits, stored, meta }
     this.#writeBehind = new WriteBehind({
       ...parts,
-      witnesses: stored.witnesses,
-      afterBatch: (generation) => this.#history.turnPartition(generation),
+      batchMarkers: stored.batchMarkers,
+      afterBatch: (generation) => this.#history.rotatePartition(generation),
       onWritten: (generation) => this.#written(generation),
       onFailure: (error) => this.#fail(error),
     })
-    const points = new PointReader(engine, gate)
+    const points = new PointReader(engine, limiter)
     const onReadEnded = (): void => this.#writeBehind.checkRoom()
     this.#keys = new KeyReader({ table, where, points, cache: this.#cache, onReadEnded })
-    const run = <T>(call: () => Promise<T>): Promise<T> => gate.run(call)
+    const run = <T>(call: () => Promise<T>): Promise<T> => limiter.run(call)
     this.#staging = new Staging({
       table,
       cache: this.#cache,
@@ -163,16 +163,16 @@ export class StateDb implements StateStore {
     const onFailure = (error: unknown): void => this.#fail(error)
     this.#size = new SizeMeter({ engine, clock, logger, cacheBytesMax: limits.cacheBytesMax, run, onFailure })
     this.#size.refresh(stored.meta.liveKeys)
-    this.#snapshots = new Snapshots({ ...options, run: (call) => this.#runGated(call), uses })
+    this.#snapshots = new OpenSnapshots({ ...options, run: (call) => this.#runGated(call), operationCount })
     const compactRevision = (): Revision => this.#meta.compactRevision
     const [state, views, filter] = [this.#pin(run), this.#views, this.#filter] as const
-    this.#census = new KeyCensus({ ...options, state, views, filter, compactRevision, onFailure })
+    this.#startupScan = new StartupScan({ ...options, state, views, filter, compactRevision, onFailure })
     this.#history.removeBelow(stored.meta.compactRevision)
   }
 
   /** Resolves when enough of the state has been verified to use it. */
   get opened(): Promise<void> {
-    return this.#census.first
+    return this.#startupScan.first
   }
 
   get configuration(): ClusterConfiguration {
@@ -211,7 +211,7 @@ export class StateDb implements StateStore {
     return this.#staging.keysOf(read)
   }
 
-  put(change: Change): void {
+  put(change: KeyChange): void {
     this.#staging.put(change)
   }
 
@@ -231,11 +231,11 @@ export class StateDb implements StateStore {
     this.#meta = meta
     if (configuration !== undefined) {
       this.#configuration = configuration
-      this.#table.gathering.configuration = configuration
+      this.#table.active.configuration = configuration
     }
     if (meta.index % CHECKPOINT_INTERVAL === 0) {
       this.#checkpoints = [...this.#checkpoints, { index: meta.index, digest: meta.digest }].slice(-CHECKPOINTS_KEPT)
-      this.#table.gathering.checkpoints = this.#checkpoints
+      this.#table.active.checkpoints = this.#checkpoints
     }
     this.#writeBehind.changed()
   }
@@ -250,10 +250,10 @@ export class StateDb implements StateStore {
 
   // ---------------------------------------------------------------------------------------------- for other readers
 
-  read(key: KeyString, done: (outcome: Found | Error) => void): void {
-    const refusal = this.#refusal
-    if (refusal !== undefined) return done(refusal)
-    this.#readsBegun++
+  read(key: KeyString, done: (outcome: LatestRecord | Error) => void): void {
+    const rejection = this.#rejection
+    if (rejection !== undefined) return done(rejection)
+    this.#readsStarted++
     this.#calls.begin()
     this.#keys.read(key, (outcome) => {
       this.#calls.end()
@@ -265,13 +265,13 @@ export class StateDb implements StateStore {
   openView(): StateView {
     this.#assertUsable()
     if (this.#closing !== undefined) throw new StateClosedError()
-    this.#readsBegun++
+    this.#readsStarted++
     const pinned = this.#pin((call) => this.#runGated(call))
-    return new PinnedView(pinned, this.#meta, this.#pace, this.#views, this.purges)
+    return new PinnedView(pinned, this.#meta, this.#scanThrottle, this.#views, this.purges)
   }
 
   changesFrom(from: Revision, bounds: HistoryBounds): Promise<HistoryPage | undefined> {
-    this.#readsBegun++
+    this.#readsStarted++
     return this.#run(() => this.#changes.changesFrom(from, bounds))
   }
 
@@ -284,8 +284,8 @@ export class StateDb implements StateStore {
   }
 
   async openSnapshot(): Promise<StateSnapshot> {
-    const refusal = this.#refusal
-    if (refusal !== undefined) throw refusal
+    const rejection = this.#rejection
+    if (rejection !== undefined) throw rejection
     this.#calls.begin()
     try {
       return await this.#snapshots.open()
@@ -331,18 +331,18 @@ export class StateDb implements StateStore {
     open: () => Promise<StateEngine>,
     commit: (fail: (error: unknown) => void) => Promise<void>,
   ): Promise<void> {
-    const { engine, gate, clock } = this.#options
+    const { engine, limiter, clock } = this.#options
     // Only these purges are durable before the copy starts. Values erased by a later purge may still be current on
     // disk, and replaying entries after a crash would need them.
     const purges = this.purges.copy()
-    const bystanders = new Bystanders(clock, this.#uses)
+    const foreground = new ForegroundActivity(clock, this.#operationCount)
     const step = async <T>(copy: () => Promise<T>): Promise<T> => {
-      const refusal = this.#refusal
-      if (refusal !== undefined) throw refusal
+      const rejection = this.#rejection
+      if (rejection !== undefined) throw rejection
       const startedMs = clock.now()
-      const result = await gate.run(copy)
-      const restMs = Math.min(clock.now() - startedMs, REWRITE_REST_MS_MAX)
-      if (bystanders.areThere()) await new Promise<void>((resolve) => void clock.after(restMs, resolve))
+      const result = await limiter.run(copy)
+      const pauseMs = Math.min(clock.now() - startedMs, REWRITE_PAUSE_MS_MAX)
+      if (foreground.isActive()) await new Promise<void>((resolve) => void clock.after(pauseMs, resolve))
       return result
     }
     this.#calls.begin()
@@ -386,7 +386,7 @@ export class StateDb implements StateStore {
 
   async #close(): Promise<void> {
     await this.#history.stop()
-    await this.#census.stop()
+    await this.#startupScan.stop()
     if (this.#failure === undefined) await this.#writeBehind.drain()
     await this.#calls.over()
     await this.#views.close()
@@ -418,18 +418,18 @@ export class StateDb implements StateStore {
   #pin(run: <T>(call: () => Promise<T>) => Promise<T>, staged?: Overlay): PinnedState {
     const { engine, where, clock } = this.#options
     const pause = (): Promise<void> => new Promise((resolve) => clock.soon(resolve))
-    const source = { engine, where, run, pause, buried: this.#views.buried, cache: this.#cache }
+    const source = { engine, where, run, pause, shadowed: this.#views.shadowed, cache: this.#cache }
     return new PinnedState(source, this.#table.freeze(), staged)
   }
 
   async #runGated<T>(call: () => Promise<T>): Promise<T> {
-    return await this.#run(() => this.#options.gate.run(call))
+    return await this.#run(() => this.#options.limiter.run(call))
   }
 
   /** Runs a call that may access the disk. Any error fails the store permanently. */
   async #run<T>(call: () => Promise<T>): Promise<T> {
-    const refusal = this.#refusal
-    if (refusal !== undefined) throw refusal
+    const rejection = this.#rejection
+    if (rejection !== undefined) throw rejection
     this.#calls.begin()
     try {
       return await call()
@@ -441,7 +441,7 @@ export class StateDb implements StateStore {
     }
   }
 
-  get #refusal(): Error | undefined {
+  get #rejection(): Error | undefined {
     return this.#failure ?? (this.#closing === undefined ? undefined : new StateClosedError())
   }
 
@@ -457,7 +457,7 @@ export class StateDb implements StateStore {
     this.#options.logger.error({ error: cause, where: this.#options.where }, 'the state database has failed')
     this.#writeBehind.fail(this.#failure)
     void this.#history.stop()
-    void this.#census.stop()
+    void this.#startupScan.stop()
     for (const callback of this.#failureCallbacks) callback(cause)
   }
 }

@@ -12,7 +12,7 @@ import type {
   ClusterConfiguration,
   Logger,
   ReceivedSnapshot,
-  SnapshotReceiver,
+  SnapshotSink,
   StateStorage,
   StateStore,
 } from '../../node/ports.ts'
@@ -20,12 +20,12 @@ import type { LogIndex, SnapshotMeta } from '../../raft/types.ts'
 import { DAMAGE_ADVICE, FileSystemError } from '../errors.ts'
 import type { FileSystem } from '../file-system.ts'
 import { OneAtATime } from '../one-at-a-time.ts'
-import { CallGate } from './disk/call-gate.ts'
+import { EngineLimiter } from './disk/call-gate.ts'
 import type { EngineStore, StateEngine } from './disk/engine.ts'
 import { StateCorruptionError, StateDirectoryError } from './format/errors.ts'
 import { META_KEY } from './format/keys.ts'
 import { readMeta } from './format/meta-codec.ts'
-import { distrusted, isRepeated, refuseRepeated, repeated } from './disk/distrust.ts'
+import { distrusted, isRepeated, checkNotRepeated, repeatedCorruptionError } from './disk/distrust.ts'
 import { PointerFile } from './disk/pointer-file.ts'
 import type { StatePointer } from './disk/pointer-file.ts'
 import type { RowDigest } from './disk/rows.ts'
@@ -52,41 +52,49 @@ export interface StateStorageOptions {
   readonly logger: Logger
   readonly limits: StateDbLimits
   /** Replace a corrupt state with an empty one and wait for a snapshot from the leader. Requires other members. */
-  readonly mayWait: boolean
+  readonly mayRepair: boolean
   /** Removes retired contents of the data directory that may hold values erased by a purge up to `index`. */
   readonly eraseRetired?: ((index: LogIndex) => Promise<void>) | undefined
 }
 
-interface Opening {
+interface OpenContext {
   readonly options: StateStorageOptions
   readonly pointerFile: PointerFile
-  readonly gate: CallGate
+  readonly limiter: EngineLimiter
 }
 
 export async function openStateDirectory(options: StateStorageOptions): Promise<StateStorage> {
-  const { fileSystem, directory, mayWait } = options
-  const opening: Opening = { options, pointerFile: new PointerFile(fileSystem, directory), gate: new CallGate() }
+  const { fileSystem, directory, mayRepair: mayWait } = options
+  const context: OpenContext = {
+    options,
+    pointerFile: new PointerFile(fileSystem, directory),
+    limiter: new EngineLimiter(),
+  }
   let pointer: StatePointer | undefined
   try {
-    pointer = await findPointer(opening)
-    if (!mayWait || pointer.distrusted?.state !== pointer.state) return await openAt(opening, pointer)
-    refuseRepeated(pointer.distrusted)
+    pointer = await findPointer(context)
+    if (!mayWait || pointer.distrusted?.state !== pointer.state) return await openAt(context, pointer)
+    checkNotRepeated(pointer.distrusted)
   } catch (error) {
-    if (!mayWait || !isDamage(error)) throw error
-    pointer = await giveUp(opening, pointer, error instanceof StateCorruptionError ? error.reason : error.message)
+    if (!mayWait || !isCorruption(error)) throw error
+    pointer = await markDistrusted(
+      context,
+      pointer,
+      error instanceof StateCorruptionError ? error.reason : error.message,
+    )
   }
-  return await openAt(opening, await replace(opening, pointer))
+  return await openAt(context, await replace(context, pointer))
 }
 
-const isDamage = (error: unknown): error is Error =>
+const isCorruption = (error: unknown): error is Error =>
   error instanceof StateCorruptionError ||
   (error instanceof StateDirectoryError && error.code === 'INCOMPLETE') ||
   (error instanceof FileSystemError && error.code === 'ENOENT')
 
-async function findPointer({ options, pointerFile }: Opening): Promise<StatePointer> {
+async function findPointer({ options, pointerFile }: OpenContext): Promise<StatePointer> {
   const found = await pointerFile.read()
   if (found !== undefined) return found
-  await refuseUnlessUnused(options, pointerFile.path)
+  await checkUnused(options, pointerFile.path)
   await createEmpty(options, 1)
   const first = { state: 1, pendingMarker: undefined, receivedIndex: 0 }
   await pointerFile.write(first)
@@ -94,8 +102,8 @@ async function findPointer({ options, pointerFile }: Opening): Promise<StatePoin
 }
 
 /** Records that the state cannot be opened. `pointer` is undefined if the pointer file is corrupt or missing. */
-async function giveUp(
-  { options, pointerFile }: Opening,
+async function markDistrusted(
+  { options, pointerFile }: OpenContext,
   pointer: StatePointer | undefined,
   reason: string,
 ): Promise<StatePointer> {
@@ -109,7 +117,7 @@ async function giveUp(
     erasedIndex: pointer?.erasedIndex,
   }
   await pointerFile.write(next)
-  refuseRepeated(found)
+  checkNotRepeated(found)
   return next
 }
 
@@ -117,7 +125,7 @@ async function giveUp(
  * Replaces a distrusted state with an empty one. A release that does not know `isWaiting` rebuilds it from the log or
  * requests a snapshot.
  */
-async function replace({ options, pointerFile }: Opening, given: StatePointer): Promise<StatePointer> {
+async function replace({ options, pointerFile }: OpenContext, given: StatePointer): Promise<StatePointer> {
   const state = given.state + 1
   if ((await options.store.list()).includes(state)) await options.store.remove(state)
   await createEmpty(options, state)
@@ -137,7 +145,7 @@ async function replace({ options, pointerFile }: Opening, given: StatePointer): 
   return next
 }
 
-async function openAt({ options, pointerFile, gate }: Opening, pointer: StatePointer): Promise<StateStorage> {
+async function openAt({ options, pointerFile, limiter }: OpenContext, pointer: StatePointer): Promise<StateStorage> {
   const { store } = options
   const { state } = pointer
   const numbers = await store.list()
@@ -152,9 +160,9 @@ async function openAt({ options, pointerFile, gate }: Opening, pointer: StatePoi
       await store.remove(number)
     }
   }
-  const made = new Numbers(state)
-  const current = await openState(options, gate, made, state)
-  return new StateDirectory(options, { gate, pointerFile, numbers: made, current, pointer })
+  const made = new StateNumbers(state)
+  const current = await openState(options, limiter, made, state)
+  return new StateDirectory(options, { limiter, pointerFile, numbers: made, current, pointer })
 }
 
 async function keepForAnalysis({ store, logger }: StateStorageOptions, number: number): Promise<void> {
@@ -164,7 +172,7 @@ async function keepForAnalysis({ store, logger }: StateStorageOptions, number: n
 }
 
 /** Without a pointer file, only the leftovers of an interrupted first start may be removed. */
-async function refuseUnlessUnused({ store, initial }: StateStorageOptions, path: string): Promise<void> {
+async function checkUnused({ store, initial }: StateStorageOptions, path: string): Promise<void> {
   for (const number of await store.list()) {
     if (number !== 1 || !(await isUnused(store, initial.meta.index))) {
       throw new StateDirectoryError(
@@ -199,7 +207,7 @@ async function createEmpty({ store, initial }: StateStorageOptions, number: numb
 }
 
 /** Assigns numbers to new states and copies. */
-class Numbers {
+class StateNumbers {
   #last: number
 
   constructor(last: number) {
@@ -223,17 +231,17 @@ interface OpenState {
 
 async function openState(
   options: StateStorageOptions,
-  gate: CallGate,
-  numbers: Numbers,
+  limiter: EngineLimiter,
+  numbers: StateNumbers,
   number: number,
 ): Promise<OpenState> {
   const { store, clock, logger, limits, rowDigest, recordDigest } = options
   const engine: StateEngine = await store.open(number, 'existing')
   const where = store.describe(number)
   try {
-    const stored = await openStoredState({ engine, gate, where, rowDigest, logger })
+    const stored = await openStoredState({ engine, limiter, where, rowDigest, logger })
     const copy = (): Promise<CopiedState> => copyState(store, engine, state, numbers.next())
-    const db = new StateDb({ engine, stored, where, gate, clock, logger, limits, recordDigest, rowDigest, copy })
+    const db = new StateDb({ engine, stored, where, limiter, clock, logger, limits, recordDigest, rowDigest, copy })
     const state: OpenState = { db, number }
     await db.opened
     return state
@@ -260,16 +268,16 @@ async function copyState(store: EngineStore, engine: StateEngine, from: OpenStat
 }
 
 interface Opened {
-  readonly gate: CallGate
+  readonly limiter: EngineLimiter
   readonly pointerFile: PointerFile
-  readonly numbers: Numbers
+  readonly numbers: StateNumbers
   readonly current: OpenState
   readonly pointer: StatePointer
 }
 
 class StateDirectory implements StateStorage {
   readonly #options: StateStorageOptions
-  readonly #gate: CallGate
+  readonly #limiter: EngineLimiter
   readonly #pointerFile: PointerFile
   #current: OpenState
   #pointer: StatePointer
@@ -279,12 +287,12 @@ class StateDirectory implements StateStorage {
   #previous: OpenState | undefined
   /** States up to this number, except the current one, predate the last rewrite or snapshot installation. */
   #outdatedNumber = 0
-  readonly #numbers: Numbers
+  readonly #numbers: StateNumbers
   readonly #receivers = new Set<StateReceiver>()
 
   constructor(options: StateStorageOptions, opened: Opened) {
     this.#options = options
-    this.#gate = opened.gate
+    this.#limiter = opened.limiter
     this.#pointerFile = opened.pointerFile
     this.#current = opened.current
     this.#pointer = opened.pointer
@@ -313,22 +321,22 @@ class StateDirectory implements StateStorage {
 
   async distrust(reason: string): Promise<void> {
     this.#isDistrusted = true
-    await this.#point(({ state, distrusted: earlier, ...rest }) => ({
+    await this.#updatePointer(({ state, distrusted: earlier, ...rest }) => ({
       ...rest,
       state,
       distrusted: earlier?.state === state ? earlier : distrusted(state, reason, earlier),
     }))
     const found = this.#pointer.distrusted!
-    if (isRepeated(found)) throw repeated(found)
+    if (isRepeated(found)) throw repeatedCorruptionError(found)
   }
 
-  async receive(): Promise<SnapshotReceiver> {
+  async receive(): Promise<SnapshotSink> {
     for (const receiver of this.#receivers) if (receiver.isOver) this.#receivers.delete(receiver)
     if (this.#receivers.size >= RECEIVERS_MAX) throw new Error(`already receiving ${RECEIVERS_MAX} states`)
     const { store, recordDigest, rowDigest } = this.#options
     const number = this.#numbers.next()
     const engine = await store.open(number, 'new')
-    const receiver = new StateReceiver({ store, number, gate: this.#gate, recordDigest, rowDigest }, engine)
+    const receiver = new StateReceiver({ store, number, limiter: this.#limiter, recordDigest, rowDigest }, engine)
     this.#receivers.add(receiver)
     return receiver
   }
@@ -337,12 +345,12 @@ class StateDirectory implements StateStorage {
     assert(received instanceof ReceivedState, 'install was called with a state that this storage did not receive')
     assert(this.#previous === undefined, 'install was called before finishInstall of the previous state')
     const { number, meta } = received
-    const next = await openState(this.#options, this.#gate, this.#numbers, number)
+    const next = await openState(this.#options, this.#limiter, this.#numbers, number)
     const previous = this.#current
     try {
       const { index, term } = next.db.meta
       assert(index === meta.index && term === meta.term, `state ${number} is at ${index}, not at ${meta.index}`)
-      await this.#point(({ distrusted: earlier, erasedIndex }) => ({
+      await this.#updatePointer(({ distrusted: earlier, erasedIndex }) => ({
         state: number,
         pendingMarker: meta,
         receivedIndex: index,
@@ -360,7 +368,8 @@ class StateDirectory implements StateStorage {
   }
 
   async finishInstall(): Promise<void> {
-    if (this.pendingMarker !== undefined) await this.#point((pointer) => ({ ...pointer, pendingMarker: undefined }))
+    if (this.pendingMarker !== undefined)
+      await this.#updatePointer((pointer) => ({ ...pointer, pendingMarker: undefined }))
     const previous = this.#previous
     if (previous === undefined) return
     this.#previous = undefined
@@ -381,7 +390,7 @@ class StateDirectory implements StateStorage {
     const commit = async (fail: (error: unknown) => void): Promise<void> => {
       await store.sync(to)
       try {
-        await this.#point((pointer) => {
+        await this.#updatePointer((pointer) => {
           if (pointer.state !== from || this.#isDistrusted) throw new Error('the state was replaced during its rewrite')
           mayBeCurrent = true
           return { ...pointer, state: to }
@@ -408,11 +417,11 @@ class StateDirectory implements StateStorage {
     if (numbers.some((number) => number <= this.#outdatedNumber && number !== this.#current.number)) return false
     await store.removeSetAside()
     await eraseRetired?.(index)
-    await this.#point((pointer) => ({ ...pointer, erasedIndex: index }))
+    await this.#updatePointer((pointer) => ({ ...pointer, erasedIndex: index }))
     return true
   }
 
-  #point(change: (pointer: StatePointer) => StatePointer): Promise<void> {
+  #updatePointer(change: (pointer: StatePointer) => StatePointer): Promise<void> {
     return this.#changes.run(async () => {
       const next = change(this.#pointer)
       await this.#pointerFile.write(next)

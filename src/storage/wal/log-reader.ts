@@ -30,14 +30,14 @@ export async function readEntries(positions: LogPositions, range: ReadRange): Pr
   const unpin = pin(extents)
   try {
     for (let at = 0; at < extents.length;) {
-      const neighbours = neighboursFrom(extents, at)
-      for (const entry of entriesIn(neighbours, await readFrames(neighbours))) {
+      const adjacent = adjacentFrom(extents, at)
+      for (const entry of entriesIn(adjacent, await readFrames(adjacent))) {
         if (entry.index < range.first || entry.index > range.last) continue
         bytes += entry.data.length
         if (entries.length > 0 && bytes > range.bytesMax) return { prev: { term: prevTerm, index: prevIndex }, entries }
         entries.push(entry)
       }
-      at += neighbours.length
+      at += adjacent.length
     }
   } finally {
     unpin()
@@ -54,7 +54,7 @@ function pin(extents: readonly Extent[]): () => void {
 }
 
 /** Returns the extent at `at` and those following it that fit into the same read. */
-function neighboursFrom(extents: readonly Extent[], at: number): readonly Extent[] {
+function adjacentFrom(extents: readonly Extent[], at: number): readonly Extent[] {
   const { segment, offset } = extents[at]!.frame!
   let end = at + 1
   for (; end < extents.length; end++) {
@@ -89,16 +89,16 @@ function entriesOf(extent: Extent, part: SegmentPart): readonly Entry[] {
   const frame = extent.frame!
   const at = frame.offset - part.offset + FRAME_HEADER_BYTES
   const body = part.bytes.subarray(at, at + frame.bodyBytes)
-  const place = { file: frame.segment.path, offset: frame.offset }
+  const location = { file: frame.segment.path, offset: frame.offset }
   if (body.length !== frame.bodyBytes || chainedChecksum(body, frame.chain) !== frame.bodyChecksum) {
-    throw new CorruptionError(place, 'a frame does not match its original checksum')
+    throw new CorruptionError(location, 'a frame does not match its original checksum')
   }
   for (const record of readRecordsOf(frame, body)) {
     if (record.kind === 'entries') {
       return record.entries.filter(({ index }) => index >= extent.first && index <= extent.last)
     }
   }
-  throw new CorruptionError(place, 'the frame does not contain the expected entries')
+  throw new CorruptionError(location, 'the frame does not contain the expected entries')
 }
 
 function readRecordsOf(frame: FrameLocation, body: Buffer): ReturnType<typeof readRecords> {

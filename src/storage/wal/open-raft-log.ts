@@ -6,7 +6,7 @@ import { CorruptionError } from '../errors.ts'
 import { directoryOf } from '../file-system.ts'
 import type { FileSystem } from '../file-system.ts'
 import { readTail } from './log-reader.ts'
-import { RaftLog } from './raft-log.ts'
+import { DiskRaftLog } from './raft-log.ts'
 import { recoverSegments } from './recovery.ts'
 import type { RecoveredFiles } from './recovery.ts'
 import { SegmentFiles, SPARES_MAX } from './segment-files.ts'
@@ -66,7 +66,7 @@ async function assemble(
   const isUsable = (spare: { sizeBytes: number }): boolean => spare.sizeBytes === segmentBytes
   const spares = files.spares.filter(isUsable).slice(0, SPARES_MAX + 1) // The extra file becomes the next segment.
   for (const { path } of files.spares.filter((spare) => !spares.includes(spare))) await fileSystem.remove(path)
-  const log: RaftLog = new RaftLog({
+  const log: DiskRaftLog = new DiskRaftLog({
     positions: files.positions,
     segments: files.segments,
     files: new SegmentFiles({
@@ -86,7 +86,7 @@ async function assemble(
   })
   const tail = await readTail(files.positions, { keepFrom, bytesMax: options.memoryBytesMax })
   log.recovered = { hardState, marker: files.positions.marker, tail }
-  await heal({ log, files, voteFile, hardState })
+  await repairVoteCopies({ log, files, voteFile, hardState })
   return log
 }
 
@@ -120,8 +120,8 @@ function reconcile(files: RecoveredFiles, voteFile: VoteFile, options: RaftLogOp
  * Makes both copies of term and vote equal after a crash between the two writes or corruption of one. Also writes the
  * first frame of a new log.
  */
-async function heal(opened: {
-  log: RaftLog
+async function repairVoteCopies(opened: {
+  log: DiskRaftLog
   files: RecoveredFiles
   voteFile: VoteFile
   hardState: HardState

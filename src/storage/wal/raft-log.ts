@@ -42,7 +42,7 @@ interface Placement {
   readonly position: number
 }
 
-export class RaftLog implements RaftStorage {
+export class DiskRaftLog implements RaftStorage {
   #recovered: RecoveredLog | undefined
   readonly #positions: LogPositions
   readonly #segments: Segment[]
@@ -234,8 +234,8 @@ export class RaftLog implements RaftStorage {
     const chain = isNew ? target.readUInt32LE(28) : this.#chain
     const offset = position + startBytes
     const format = records.some(changesMembers) ? FRAME_FORMAT.reconfiguring : FRAME_FORMAT.plain
-    const place = { epoch: segment.epoch, segmentOffset: offset, format }
-    const frame = { kind: 'write' as const, writeNumber, bodyBytes, chain, ...place }
+    const location = { epoch: segment.epoch, segmentOffset: offset, format }
+    const frame = { kind: 'write' as const, writeNumber, bodyBytes, chain, ...location }
     const bodyChecksum = sealFrame(target, startBytes, frame)
     const endBytes = startBytes + paddedFrameBytes(bodyBytes)
     await segment.handle.write(target.subarray(0, endBytes), position)
@@ -309,8 +309,8 @@ export class RaftLog implements RaftStorage {
     const bodyBytes = writer.offset - FRAME_HEADER_BYTES
     const { epoch } = segment
     const writeNumber = this.#writeNumber + 1
-    const place = { epoch, segmentOffset: 0, format: FRAME_FORMAT.plain }
-    sealFrame(target, 0, { kind: 'segment', writeNumber, bodyBytes, chain: 0, ...place })
+    const location = { epoch, segmentOffset: 0, format: FRAME_FORMAT.plain }
+    sealFrame(target, 0, { kind: 'segment', writeNumber, bodyBytes, chain: 0, ...location })
     return paddedFrameBytes(bodyBytes)
   }
 

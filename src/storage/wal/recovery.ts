@@ -104,7 +104,7 @@ class Replay {
     for (const [at, candidate] of live.entries()) await this.#replaySegment(candidate, live[at + 1])
     const others = paths.filter((path) => !live.some((candidate) => candidate.path === path))
     await this.#examineOthers(others)
-    this.#refuseMissing(directory, others)
+    this.#checkNoneMissing(directory, others)
     if (this.#lastWrite !== undefined) await this.#lastWrite.handle.write(this.#lastWrite.bytes, this.#lastWrite.offset)
     if (this.#tornTail !== undefined) await this.#cut(this.#tornTail)
     return {
@@ -119,7 +119,7 @@ class Replay {
   }
 
   /** Throws if the oldest segment refers to needed entries in an earlier segment. */
-  #refuseMissing(directory: string, others: readonly string[]): void {
+  #checkNoneMissing(directory: string, others: readonly string[]): void {
     const missing = this.#positions.missing()
     if (missing === undefined) return
     const sequence = this.#segments[0]!.sequence - 1
@@ -229,7 +229,7 @@ class Replay {
   #checkEnd(segment: Segment, content: Buffer, next: Candidate | undefined): void {
     const expected = this.#writeNumber + 1
     const highest = highestWrite(content, segment.usedBytes, segment.epoch)
-    if (highest > expected) throw damagedWrite(segment, expected, `write ${highest} follows in the same file`)
+    if (highest > expected) throw corruptWriteError(segment, expected, `write ${highest} follows in the same file`)
     if (next === undefined) {
       if (resemblesHeader(content, segment.usedBytes, { epoch: segment.epoch, writeNumber: expected })) {
         this.#tornTail = { file: segment.path, offset: segment.usedBytes, writeNumber: expected }
@@ -240,7 +240,7 @@ class Replay {
       throw new CorruptionError({ file: next.path, offset: 0 }, `it does not continue ${segment.path}`)
     }
     if (next.header.writeNumber !== expected || next.start.chain !== this.#chain) {
-      throw damagedWrite(segment, expected, `${next.path} continues after write ${next.header.writeNumber - 1}`)
+      throw corruptWriteError(segment, expected, `${next.path} continues after write ${next.header.writeNumber - 1}`)
     }
   }
 
@@ -339,7 +339,7 @@ function highestWrite(content: Buffer, from: number, epoch: Epoch): number {
   return highest
 }
 
-const damagedWrite = (segment: Segment, writeNumber: number, evidence: string): CorruptionError =>
+const corruptWriteError = (segment: Segment, writeNumber: number, evidence: string): CorruptionError =>
   new CorruptionError(
     { file: segment.path, offset: segment.usedBytes },
     `write ${writeNumber} was durable but is missing or damaged: ${evidence}`,

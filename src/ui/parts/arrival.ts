@@ -2,5 +2,5 @@
 const reveal = (element: HTMLElement | null): void => element?.scrollIntoView({ block: 'center' })
 
 /** Returns the props to spread into the element. */
-export const arrival = (isWanted: boolean): object =>
-  isWanted ? { ref: reveal, 'aria-current': 'true' } : { ref: undefined }
+export const highlightProps = (isHighlighted: boolean): object =>
+  isHighlighted ? { ref: reveal, 'aria-current': 'true' } : { ref: undefined }

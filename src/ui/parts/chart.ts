@@ -1,12 +1,12 @@
 // A line chart of the last ten minutes, drawn by uPlot in the colors of the current theme.
 import { useEffect, useRef } from 'preact/hooks'
 import uPlot from 'uplot'
-import type { Series, Unit } from '../pure/figures.ts'
+import type { ChartSeries, ChartUnit } from '../pure/figures.ts'
 import { html } from './html.ts'
 
 interface Props {
-  readonly series: Series
-  readonly unit: Unit
+  readonly series: ChartSeries
+  readonly unit: ChartUnit
   readonly format: (value: number) => string
 }
 
@@ -58,7 +58,7 @@ const clock = (time: number, distance: number): string =>
 function optionsFor(
   element: HTMLElement,
   names: readonly string[],
-  unit: Unit,
+  unit: ChartUnit,
   format: (value: number) => string,
 ): uPlot.Options {
   const style = getComputedStyle(element)

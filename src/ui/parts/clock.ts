@@ -1,14 +1,14 @@
 // A shared clock for components that display an age. It ticks every second, and immediately when a suspended tab
 // resumes.
-import type { Moment } from '../pure/moments.ts'
-import { Store } from './store.ts'
+import type { ClockReading } from '../pure/moments.ts'
+import { Observable } from './store.ts'
 
-const read = (): Moment => ({ wall: Date.now(), steady: performance.now() })
+const read = (): ClockReading => ({ wall: Date.now(), steady: performance.now() })
 
-export const clock = new Store(read())
+export const clock = new Observable(read())
 
 /** Returns the current time and notifies the clock's subscribers. */
-export function now(): Moment {
+export function now(): ClockReading {
   clock.set(read())
   return clock.value
 }

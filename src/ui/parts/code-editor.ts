@@ -39,14 +39,14 @@ StyleModule.mount = (_, modules) => {
 }
 
 /** The colors are CSS custom properties, so they follow the theme. */
-const colours = HighlightStyle.define([
+const highlightStyle = HighlightStyle.define([
   { tag: tags.propertyName, color: 'var(--code-name)' },
   { tag: tags.string, color: 'var(--code-string)' },
   { tag: tags.number, color: 'var(--code-number)' },
   { tag: [tags.bool, tags.null], color: 'var(--code-word)' },
 ])
 
-const look = EditorView.theme({
+const editorTheme = EditorView.theme({
   '&': { height: '100%', backgroundColor: 'transparent', color: 'var(--text)', fontSize: 'var(--code-size)' },
   '&.cm-focused': { outline: 'none' },
   '.cm-scroller': { fontFamily: 'var(--mono)', lineHeight: '1.55' },
@@ -174,7 +174,7 @@ function extensionsFor(options: EditorOptions): Extension[] {
     search({ top: true }),
     // Tab is left unbound, so that keyboard users can move the focus out of the editor.
     keymap.of([...defaultKeymap, ...historyKeymap, ...searchKeymap]),
-    ...(isJson ? [json(), bracketMatching(), syntaxHighlighting(colours)] : []),
+    ...(isJson ? [json(), bracketMatching(), syntaxHighlighting(highlightStyle)] : []),
     ...(original === undefined
       ? []
       : [
@@ -184,6 +184,6 @@ function extensionsFor(options: EditorOptions): Extension[] {
             collapseUnchanged: { margin: 3, minSize: 8 },
           }),
         ]),
-    look,
+    editorTheme,
   ]
 }

@@ -14,24 +14,26 @@ const FOCUSABLE = 'a[href], button:not(:disabled), summary, [tabindex="0"]'
 /** True if the element is in the document and neither it nor an ancestor is hidden. */
 export const isShown = (element: Element): boolean => element.getClientRects().length > 0
 
-const placeIn = (element: Element, kinds: readonly string[]): HTMLElement | undefined =>
+const findFocusTarget = (element: Element, kinds: readonly string[]): HTMLElement | undefined =>
   kinds
     .flatMap((kind) => [...element.querySelectorAll<HTMLElement>(kind)])
     .find((candidate) => candidate !== element && isShown(candidate))
 
 /** Focuses the preferred target of a newly opened view, unless something else has the focus. */
 export function focusHome(): void {
-  if (document.activeElement === document.body) placeIn(document.body, [HOME])?.focus({ preventScroll: true })
+  if (document.activeElement === document.body) findFocusTarget(document.body, [HOME])?.focus({ preventScroll: true })
 }
 
 const isNothingFocused = ({ activeElement }: Document): boolean =>
   activeElement === null || activeElement === document.body || !isShown(activeElement)
 
-function keep(): void {
+function restoreFocus(): void {
   if (path.length === 0 || isShown(path[0]!) || !isNothingFocused(document)) return
   const wasEditor = path.some((element) => element.matches(EDITOR))
   for (const element of path) {
-    const next = isShown(element) ? placeIn(element, [...(wasEditor ? [EDITOR] : []), HOME, FOCUSABLE]) : undefined
+    const next = isShown(element)
+      ? findFocusTarget(element, [...(wasEditor ? [EDITOR] : []), HOME, FOCUSABLE])
+      : undefined
     next?.focus({ preventScroll: true })
     // A view that is still loading has no focus target. A later mutation retries.
     if (next !== undefined || element.localName === 'main') return
@@ -48,4 +50,4 @@ addEventListener('focusout', () =>
     if (path[0] !== undefined && isShown(path[0]) && document.activeElement === document.body) path = []
   }),
 )
-new MutationObserver(keep).observe(document.body, { childList: true, subtree: true })
+new MutationObserver(restoreFocus).observe(document.body, { childList: true, subtree: true })

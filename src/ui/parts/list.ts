@@ -25,7 +25,7 @@ interface Props<T> {
 }
 
 /** Number of extra rows rendered above and below the viewport. */
-const SPARE = 12
+const OVERSCAN = 12
 
 /** Focuses the list in the current view. Returns false if the list is hidden. */
 export function focusList(): boolean {
@@ -37,12 +37,12 @@ export function focusList(): boolean {
 export function List<T>(props: Props<T>) {
   const { label, items, idOf, render, isSelected, onOpen, isFollowing, onLeave, onEnd, empty } = props
   const box = useRef<HTMLDivElement>(null)
-  const { view, measure } = useView(box)
+  const { view, measure } = useViewport(box)
   const { active, setActive } = useActive(props, box, view.row, measure)
-  const first = Math.max(0, Math.floor(view.top / view.row) - SPARE)
-  const last = Math.min(items.length, Math.ceil((view.top + view.height) / view.row) + SPARE)
+  const first = Math.max(0, Math.floor(view.top / view.row) - OVERSCAN)
+  const last = Math.min(items.length, Math.ceil((view.top + view.height) / view.row) + OVERSCAN)
   useEffect(() => {
-    if (last >= items.length - SPARE) onEnd?.()
+    if (last >= items.length - OVERSCAN) onEnd?.()
   }, [last, items])
 
   const onKeyDown = (event: KeyboardEvent): void => {
@@ -141,15 +141,15 @@ function positionOf<T>(items: readonly T[], idOf: (item: T) => string, id: strin
 }
 
 /** The visible part of the list, in pixels. */
-interface View {
+interface Viewport {
   readonly top: number
   readonly height: number
   /** The row height, which is set in the style sheet. */
   readonly row: number
 }
 
-function useView(box: RefObject<HTMLDivElement | null>): { view: View; measure: () => void } {
-  const [view, setView] = useState<View>({ top: 0, height: 600, row: 28 })
+function useViewport(box: RefObject<HTMLDivElement | null>): { view: Viewport; measure: () => void } {
+  const [view, setView] = useState<Viewport>({ top: 0, height: 600, row: 28 })
   const measure = (): void => {
     const { current } = box
     if (current === null) return
@@ -165,7 +165,7 @@ function useView(box: RefObject<HTMLDivElement | null>): { view: View; measure: 
 }
 
 /** Returns the number of rows by which a keystroke moves. */
-function stepOf(key: string, length: number, { height, row }: View): number {
+function stepOf(key: string, length: number, { height, row }: Viewport): number {
   const page = Math.max(1, Math.floor(height / row) - 1)
   const steps: Readonly<Record<string, number>> = {
     ArrowDown: 1,

@@ -2,74 +2,76 @@
 import { Dialog } from './dialog.ts'
 import { html } from './html.ts'
 import { IconButton } from './icons.ts'
-import { Store, useStore } from './store.ts'
+import { Observable, useObservable } from './store.ts'
 
-interface Notice {
+interface Toast {
   readonly text: string
   readonly isError: boolean
   readonly action: { readonly name: string; readonly run: () => void } | undefined
 }
 
-const notices = new Store<readonly Notice[]>([])
+const toasts = new Observable<readonly Toast[]>([])
 /** How long a toast is displayed. */
 const SHOWN_MS = { plain: 5_000, important: 20_000 }
 
-const remove = (notice: Notice): void => notices.set(notices.value.filter((other) => other !== notice))
+const remove = (toast: Toast): void => toasts.set(toasts.value.filter((other) => other !== toast))
 
-export function tell(text: string, { isError = false, action }: Partial<Omit<Notice, 'text'>> = {}): void {
-  const notice: Notice = { text, isError, action }
-  notices.set([...notices.value.slice(-2), notice])
-  setTimeout(() => remove(notice), isError || action !== undefined ? SHOWN_MS.important : SHOWN_MS.plain)
+export function notify(text: string, { isError = false, action }: Partial<Omit<Toast, 'text'>> = {}): void {
+  const toast: Toast = { text, isError, action }
+  toasts.set([...toasts.value.slice(-2), toast])
+  setTimeout(() => remove(toast), isError || action !== undefined ? SHOWN_MS.important : SHOWN_MS.plain)
 }
 
-export const Notices = () => html`
+export const Notifications = () => html`
   <div class="notices" role="status">
-    ${useStore(notices).map(
-      (notice) => html`
-        <div class=${notice.isError ? 'notice bad' : 'notice'}>
-          <span>${notice.text}</span>
+    ${useObservable(toasts).map(
+      (toast) => html`
+        <div class=${toast.isError ? 'notice bad' : 'notice'}>
+          <span>${toast.text}</span>
           ${
-            notice.action !== undefined &&
+            toast.action !== undefined &&
             html`<button
               type="button"
               onClick=${() => {
-                remove(notice)
-                notice.action?.run()
+                remove(toast)
+                toast.action?.run()
               }}
             >
-              ${notice.action.name}
+              ${toast.action.name}
             </button>`
           }
-          <${IconButton} icon="close" label="Close" onClick=${() => remove(notice)} />
+          <${IconButton} icon="close" label="Close" onClick=${() => remove(toast)} />
         </div>
       `,
     )}
   </div>
 `
 
-interface Question {
+interface Confirmation {
   readonly title: string
   readonly text: string
   readonly action: string
   readonly isDangerous?: boolean
 }
 
-const question = new Store<(Question & { readonly answer: (isYes: boolean) => void }) | undefined>(undefined)
+const confirmation = new Observable<(Confirmation & { readonly answer: (isYes: boolean) => void }) | undefined>(
+  undefined,
+)
 
 /** Shows a confirmation dialog. Resolves with true if the user confirms. */
-export const ask = (asked: Question): Promise<boolean> =>
+export const confirmAction = (pending: Confirmation): Promise<boolean> =>
   new Promise((resolve) => {
     const answer = (isYes: boolean): void => {
-      question.set(undefined)
+      confirmation.set(undefined)
       resolve(isYes)
     }
-    question.set({ ...asked, answer })
+    confirmation.set({ ...pending, answer })
   })
 
-export function Questions() {
-  const asked = useStore(question)
-  if (asked === undefined) return null
-  const { title, text, action, isDangerous, answer } = asked
+export function ConfirmationDialog() {
+  const pending = useObservable(confirmation)
+  if (pending === undefined) return null
+  const { title, text, action, isDangerous, answer } = pending
   return html`
     <${Dialog} title=${title} onCancel=${() => answer(false)}>
       <p>${text}</p>

@@ -1,29 +1,29 @@
 // The current view, folder and key. They are stored in the URL fragment, so that the back button and bookmarks work.
-import { addressOf, parseAddress } from '../pure/address.ts'
-import type { Place, View } from '../pure/address.ts'
-import { Store } from './store.ts'
+import { hashOf, parseRoute } from '../pure/address.ts'
+import type { UiRoute, ViewName } from '../pure/address.ts'
+import { Observable } from './store.ts'
 
-export const place = new Store<Place>(parseAddress(location.hash))
-addEventListener('hashchange', () => place.set(parseAddress(location.hash)))
+export const route = new Observable<UiRoute>(parseRoute(location.hash))
+addEventListener('hashchange', () => route.set(parseRoute(location.hash)))
 
 /** The most recent route of each view. */
-const lastPlaces = new Map<View, Place>()
-place.subscribe((next) => lastPlaces.set(next.view, next))
-lastPlaces.set(place.value.view, place.value)
+const lastRoutes = new Map<ViewName, UiRoute>()
+route.subscribe((next) => lastRoutes.set(next.view, next))
+lastRoutes.set(route.value.view, route.value)
 
 /** Returns the link to a view. Another view resumes at its last route; the current view is reset. */
-export const addressOfView = (view: View): string =>
-  addressOf(view === place.value.view ? { view } : (lastPlaces.get(view) ?? { view }))
+export const hashOfView = (view: ViewName): string =>
+  hashOf(view === route.value.view ? { view } : (lastRoutes.get(view) ?? { view }))
 
 /**
  * Navigates to a route. `isStep: false` replaces the current browser history entry, which suits updates on every
  * keystroke.
  */
-export function go(next: Partial<Place> & { readonly view: View }, { isStep = true } = {}): void {
-  const address = addressOf(next)
+export function navigate(next: Partial<UiRoute> & { readonly view: ViewName }, { isStep = true } = {}): void {
+  const address = hashOf(next)
   if (isStep) location.hash = address
   else {
     history.replaceState(null, '', address)
-    place.set(parseAddress(address))
+    route.set(parseRoute(address))
   }
 }

@@ -1,19 +1,19 @@
 // An input for the prefix of a view. Every keystroke updates the view without adding an entry to the browser history.
-import type { View } from '../pure/address.ts'
+import type { ViewName } from '../pure/address.ts'
 import { keyOfText, labelOf, textOfKey } from '../pure/names.ts'
-import type { KeyName } from '../pure/names.ts'
+import type { UiKey } from '../pure/names.ts'
 import { html } from './html.ts'
-import { go } from './place.ts'
+import { navigate } from './place.ts'
 
 interface PrefixInputProps {
-  readonly view: View
-  readonly prefix: KeyName
+  readonly view: ViewName
+  readonly prefix: UiKey
   readonly placeholder: string
   /** Called when the user presses Enter. */
-  readonly onEnter?: (typed: KeyName) => void
+  readonly onEnter?: (typed: UiKey) => void
 }
 
-const typed = (event: Event): KeyName => keyOfText((event.target as HTMLInputElement).value)
+const typed = (event: Event): UiKey => keyOfText((event.target as HTMLInputElement).value)
 
 export function PrefixInput({ view, prefix, placeholder, onEnter }: PrefixInputProps) {
   return html`
@@ -26,7 +26,7 @@ export function PrefixInput({ view, prefix, placeholder, onEnter }: PrefixInputP
       autocapitalize="off"
       autocomplete="off"
       spellcheck=${false}
-      onInput=${(event: InputEvent) => go({ view, prefix: typed(event) }, { isStep: false })}
+      onInput=${(event: InputEvent) => navigate({ view, prefix: typed(event) }, { isStep: false })}
       onKeyDown=${(event: KeyboardEvent) => {
         if (event.key === 'Enter' && !event.isComposing) onEnter?.(typed(event))
       }}

@@ -1,7 +1,7 @@
 // Observable values that are shared between components, and hooks for subscribing and polling.
 import { useEffect, useState } from 'preact/hooks'
 
-export class Store<T> {
+export class Observable<T> {
   #value: T
   readonly #listeners = new Set<(value: T) => void>()
 
@@ -27,7 +27,7 @@ export class Store<T> {
 }
 
 /** Returns the current value and re-renders the component when it changes. */
-export function useStore<T>(store: Store<T>): T {
+export function useObservable<T>(store: Observable<T>): T {
   const [, render] = useState(store.value)
   useEffect(() => {
     // The value may have changed between the render and this effect.
@@ -41,21 +41,21 @@ export function useStore<T>(store: Store<T>): T {
  * Polls while the component is mounted and the tab is visible. `work` runs immediately, and again `pauseMs` after each
  * run ends.
  */
-export function useRepeated(
+export function usePolling(
   work: (signal: AbortSignal) => Promise<void>,
   pauseMs: number,
   inputs: readonly unknown[],
 ): void {
-  useEffect(() => repeat(work, pauseMs), inputs)
+  useEffect(() => poll(work, pauseMs), inputs)
 }
 
 /**
  * Starts polling and returns a function that stops it. Polling pauses while the tab is hidden, and resumes immediately
  * when it becomes visible.
  */
-export function repeat(work: (signal: AbortSignal) => Promise<void>, pauseMs: number): () => void {
-  const ending = new AbortController()
-  const { signal } = ending
+export function poll(work: (signal: AbortSignal) => Promise<void>, pauseMs: number): () => void {
+  const controller = new AbortController()
+  const { signal } = controller
   let timer: ReturnType<typeof setTimeout> | undefined
   let isRunning = false
   const run = async (): Promise<void> => {
@@ -69,7 +69,7 @@ export function repeat(work: (signal: AbortSignal) => Promise<void>, pauseMs: nu
   document.addEventListener('visibilitychange', () => void run(), { signal })
   void run()
   return () => {
-    ending.abort()
+    controller.abort()
     clearTimeout(timer)
   }
 }

@@ -12,7 +12,7 @@ apply()
 dark.addEventListener('change', apply)
 
 /** Toggles between light and dark. If the result matches the system setting, the UI follows the system again. */
-export function nextTheme(): void {
+export function toggleTheme(): void {
   const next = document.documentElement.dataset['theme'] === 'dark' ? 'light' : 'dark'
   if (next === systemTheme()) localStorage.removeItem(NAME)
   else localStorage.setItem(NAME, next)

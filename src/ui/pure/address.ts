@@ -1,27 +1,27 @@
 // Parses and formats the URL fragment, which identifies the view, the prefix and the open key.
 import { decodeKey, encodeKey } from './names.ts'
-import type { KeyName } from './names.ts'
+import type { UiKey } from './names.ts'
 
 export const VIEWS = ['keys', 'live', 'cluster', 'locks', 'figures'] as const
-export type View = (typeof VIEWS)[number]
+export type ViewName = (typeof VIEWS)[number]
 
-export interface Place {
-  readonly view: View
+export interface UiRoute {
+  readonly view: ViewName
   /** The prefix of the keys that are listed or watched. */
-  readonly prefix: KeyName
+  readonly prefix: UiKey
   /** The open key. Undefined if no key is open, and in views other than Keys. */
-  readonly key: KeyName | undefined
+  readonly key: UiKey | undefined
   /** Whether the history is displayed: that of the open key or, if no key is open, that of the prefix. */
   readonly isPast?: boolean
 }
 
-const ADDRESS = /^#?\/?(\w*)\/?([^?]*)(?:\?key=(.*))?$/
-const PAST = /[?&]history$/
+const ROUTE = /^#?\/?(\w*)\/?([^?]*)(?:\?key=(.*))?$/
+const HISTORY = /[?&]history$/
 
 /** An unrecognized fragment opens the root of the Keys view. */
-export function parseAddress(hash: string): Place {
-  const isPast = PAST.test(hash)
-  const [, name = '', prefix = '', key] = ADDRESS.exec(hash.replace(PAST, '')) ?? []
+export function parseRoute(hash: string): UiRoute {
+  const isPast = HISTORY.test(hash)
+  const [, name = '', prefix = '', key] = ROUTE.exec(hash.replace(HISTORY, '')) ?? []
   const view = VIEWS.find((candidate) => candidate === name) ?? 'keys'
   return {
     view,
@@ -31,7 +31,7 @@ export function parseAddress(hash: string): Place {
   }
 }
 
-export function addressOf({ view, prefix = '', key, isPast }: Partial<Place> & Pick<Place, 'view'>): string {
+export function hashOf({ view, prefix = '', key, isPast }: Partial<UiRoute> & Pick<UiRoute, 'view'>): string {
   const parts = [...(key === undefined ? [] : [`key=${encodeKey(key)}`]), ...(isPast === true ? ['history'] : [])]
   return `#/${view}/${encodeKey(prefix)}${parts.length === 0 ? '' : `?${parts.join('&')}`}`
 }

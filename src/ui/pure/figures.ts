@@ -1,27 +1,27 @@
 // Defines the charts of the Metrics view, and how each data point is computed from two consecutive readings.
 import type { ClusterStatus, NodeStatus } from '../../api/documents/status.ts'
 import { quantile, rate } from './metrics.ts'
-import type { Metrics } from './metrics.ts'
+import type { ScrapedMetrics } from './metrics.ts'
 
 /** Everything that is read from the node in one poll. */
-export interface Reading {
+export interface MetricsReading {
   /** Unix time in seconds. */
   readonly at: number
   /** Undefined if the node does not serve /metrics or the token lacks permission to read it. */
-  readonly metrics: Metrics | undefined
+  readonly metrics: ScrapedMetrics | undefined
   readonly status: NodeStatus
   readonly cluster: ClusterStatus | undefined
 }
 
 type Line = readonly [name: string, value: number | null]
 
-export type Unit = 'per second' | 'seconds' | 'entries' | 'bytes'
+export type ChartUnit = 'per second' | 'seconds' | 'entries' | 'bytes'
 
-interface Figure {
+interface ChartSpec {
   readonly title: string
-  readonly unit: Unit
+  readonly unit: ChartUnit
   /** Computes one data point per line. Returns undefined if the node does not provide the data. */
-  readonly take: (now: Reading, before: Reading) => readonly Line[] | undefined
+  readonly take: (now: MetricsReading, before: MetricsReading) => readonly Line[] | undefined
 }
 
 type Labels = Readonly<Record<string, string>>
@@ -33,8 +33,8 @@ const isRead = ({ method, route = '' }: Labels): boolean =>
 const isWrite = (labels: Labels): boolean => !isBatch(labels) && !/^(?:GET|HEAD)$/.test(labels['method'] ?? '')
 
 /** Adapts a computation that needs the Prometheus metrics of both readings. */
-const measured =
-  (take: (span: Parameters<typeof rate>[0]) => readonly Line[]): Figure['take'] =>
+const fromMetrics =
+  (take: (span: Parameters<typeof rate>[0]) => readonly Line[]): ChartSpec['take'] =>
   (now, before) => {
     if (now.metrics === undefined || before.metrics === undefined) return undefined
     const lines = take({ before: before.metrics, now: now.metrics, seconds: now.at - before.at })
@@ -44,7 +44,7 @@ const measured =
 const DURATION = 'quorate_http_request_duration_seconds'
 const STAGE = 'quorate_write_stage_seconds'
 
-export const FIGURES: readonly Figure[] = [
+export const CHARTS: readonly ChartSpec[] = [
   {
     title: 'Changes of the store',
     unit: 'per second',
@@ -55,7 +55,7 @@ export const FIGURES: readonly Figure[] = [
   {
     title: 'Requests to this node',
     unit: 'per second',
-    take: measured((span) => [
+    take: fromMetrics((span) => [
       ['reads', rate(span, 'quorate_http_requests_total', isRead)],
       ['writes', rate(span, 'quorate_http_requests_total', isWrite)],
       ['batches', rate(span, 'quorate_http_requests_total', isBatch)],
@@ -64,7 +64,7 @@ export const FIGURES: readonly Figure[] = [
   {
     title: 'Time of the slowest 1 %',
     unit: 'seconds',
-    take: measured((span) => [
+    take: fromMetrics((span) => [
       ['reads', quantile(span, DURATION, 0.99, isRead)],
       ['writes', quantile(span, DURATION, 0.99, isWrite)],
       ['batches', quantile(span, DURATION, 0.99, isBatch)],
@@ -73,7 +73,7 @@ export const FIGURES: readonly Figure[] = [
   {
     title: 'Where writes spend it',
     unit: 'seconds',
-    take: measured((span) =>
+    take: fromMetrics((span) =>
       ['wait', 'log', 'quorum', 'apply'].map((stage): Line => {
         const isStage = (labels: Labels): boolean => labels['stage'] === stage
         return [stage, quantile(span, STAGE, 0.99, isStage)]
@@ -95,14 +95,14 @@ export const FIGURES: readonly Figure[] = [
   },
 ]
 
-export interface Series {
+export interface ChartSeries {
   readonly names: readonly string[]
   /** The timestamps, followed by one array of values per name. */
   readonly data: readonly (readonly (number | null)[])[]
 }
 
 /** Computes a chart's series over all readings. Returns undefined if there is no data. */
-export function seriesOf({ take }: Figure, readings: readonly Reading[]): Series | undefined {
+export function seriesOf({ take }: ChartSpec, readings: readonly MetricsReading[]): ChartSeries | undefined {
   const points = readings.slice(1).map((now, at) => ({ at: now.at, lines: new Map(take(now, readings[at]!)) }))
   const names = [...new Set(points.flatMap(({ lines }) => [...lines.keys()]))]
   if (points.every(({ lines }) => [...lines.values()].every((value) => value === null))) return undefined

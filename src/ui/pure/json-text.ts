@@ -15,7 +15,7 @@ const TOKENS =
 const tokensOf = (text: string): Token[] =>
   Array.from(text.matchAll(TOKENS), (match) => ({ text: match[0], at: match.index }))
 
-export interface Fault {
+export interface JsonSyntaxError {
   /** Offset in the text. */
   readonly at: number
   /** One-based line number. */
@@ -23,7 +23,7 @@ export interface Fault {
   readonly reason: string
 }
 
-const faultAt = (text: string, at: number, reason: string): Fault => ({
+const errorAt = (text: string, at: number, reason: string): JsonSyntaxError => ({
   at,
   line: text.slice(0, at).split('\n').length,
   reason,
@@ -32,15 +32,15 @@ const faultAt = (text: string, at: number, reason: string): Fault => ({
 type Expected = 'value' | 'value or ]' | 'name' | 'name or }' | ':' | 'end'
 
 /** Returns undefined if the text is exactly one valid JSON value. */
-export function findFault(text: string): Fault | undefined {
+export function findSyntaxError(text: string): JsonSyntaxError | undefined {
   const open: string[] = []
   let expected: Expected = 'value'
   for (const token of tokensOf(text)) {
     const next = follow(token.text, expected, open)
-    if (next === undefined) return faultAt(text, token.at, reasonFor(token.text, expected, open))
+    if (next === undefined) return errorAt(text, token.at, reasonFor(token.text, expected, open))
     expected = next
   }
-  return expected === 'end' && open.length === 0 ? undefined : faultAt(text, text.length, 'the text ends too early')
+  return expected === 'end' && open.length === 0 ? undefined : errorAt(text, text.length, 'the text ends too early')
 }
 
 /**
@@ -100,19 +100,19 @@ export function format(text: string): string {
   return result
 }
 
-const SPACE_BEHIND = /\s*$/
+const TRAILING_SPACE = /\s*$/
 
 /** Like `format`, but preserves the line endings and trailing whitespace. Invalid JSON is returned unchanged. */
-export function layOut(text: string): string {
-  if (findFault(text) !== undefined) return text
-  return format(text).replaceAll('\n', lineSeparatorOf(text)) + SPACE_BEHIND.exec(text)![0]
+export function prettyPrint(text: string): string {
+  if (findSyntaxError(text) !== undefined) return text
+  return format(text).replaceAll('\n', lineSeparatorOf(text)) + TRAILING_SPACE.exec(text)![0]
 }
 
 /** Removes the whitespace between tokens. The text must be valid JSON. */
 export const compact = (text: string): string =>
   tokensOf(text)
     .map((token) => token.text)
-    .join('') + SPACE_BEHIND.exec(text)![0]
+    .join('') + TRAILING_SPACE.exec(text)![0]
 
 /** True if the text already has indented lines. Such formatting is the author's choice and is preserved. */
 export const hasLayout = (text: string): boolean => /\n[ \t]+\S/.test(text)
@@ -121,7 +121,9 @@ export const hasLayout = (text: string): boolean => /\n[ \t]+\S/.test(text)
  * Prepares two texts for a diff. JSON is reformatted to hide whitespace changes, unless those are the only difference.
  */
 export function comparable(text: string, original: string): readonly [string, string] {
-  const [a, b] = [text, original].map((one) => (looksLikeJson(one) && findFault(one) === undefined ? format(one) : one))
+  const [a, b] = [text, original].map((one) =>
+    looksLikeJson(one) && findSyntaxError(one) === undefined ? format(one) : one,
+  )
   return a === b ? [text, original] : [a!, b!]
 }
 

@@ -5,12 +5,12 @@ interface Sample {
   readonly value: number
 }
 
-export type Metrics = ReadonlyMap<string, readonly Sample[]>
+export type ScrapedMetrics = ReadonlyMap<string, readonly Sample[]>
 
 const LINE = /^([a-zA-Z_:][\w:]*)(?:\{(.*)\})? (\S+)/
 const LABEL = /([a-zA-Z_]\w*)="((?:[^"\\]|\\.)*)"/g
 
-export function parseMetrics(text: string): Metrics {
+export function parseMetrics(text: string): ScrapedMetrics {
   const metrics = new Map<string, Sample[]>()
   for (const line of text.split('\n')) {
     const match = LINE.exec(line)
@@ -27,24 +27,24 @@ export function parseMetrics(text: string): Metrics {
   return metrics
 }
 
-type Choice = (labels: Sample['labels']) => boolean
-const ALL: Choice = () => true
+type LabelFilter = (labels: Sample['labels']) => boolean
+const ALL: LabelFilter = () => true
 
 /** Sums the matching samples. Returns undefined if the metric does not exist. */
-export function total(metrics: Metrics, name: string, choose: Choice = ALL): number | undefined {
-  return metrics.get(name)?.reduce((sum, { labels, value }) => (choose(labels) ? sum + value : sum), 0)
+export function total(metrics: ScrapedMetrics, name: string, filter: LabelFilter = ALL): number | undefined {
+  return metrics.get(name)?.reduce((sum, { labels, value }) => (filter(labels) ? sum + value : sum), 0)
 }
 
 /** Two scrapes of one node, and the number of seconds between them. */
 interface Span {
-  readonly before: Metrics
-  readonly now: Metrics
+  readonly before: ScrapedMetrics
+  readonly now: ScrapedMetrics
   readonly seconds: number
 }
 
 /** Returns the per-second increase of a counter, or null if it is unknown, for example after a node restart. */
-export function rate({ before, now, seconds }: Span, name: string, choose: Choice = ALL): number | null {
-  const [first, last] = [total(before, name, choose), total(now, name, choose)]
+export function rate({ before, now, seconds }: Span, name: string, filter: LabelFilter = ALL): number | null {
+  const [first, last] = [total(before, name, filter), total(now, name, filter)]
   return first === undefined || last === undefined || last < first ? null : (last - first) / seconds
 }
 
@@ -52,12 +52,12 @@ export function rate({ before, now, seconds }: Span, name: string, choose: Choic
  * Estimates a quantile of a histogram's observations in the span, interpolating linearly within a bucket. Returns null
  * if there were none.
  */
-export function quantile(span: Span, name: string, share: number, choose: Choice = ALL): number | null {
+export function quantile(span: Span, name: string, share: number, filter: LabelFilter = ALL): number | null {
   const growth = new Map<number, number>()
   for (const [metrics, sign] of [[span.now, 1] as const, [span.before, -1] as const])
     for (const { labels, value } of metrics.get(`${name}_bucket`) ?? []) {
       const bound = labels['le'] === '+Inf' ? Infinity : Number(labels['le'])
-      if (choose(labels)) growth.set(bound, (growth.get(bound) ?? 0) + sign * value)
+      if (filter(labels)) growth.set(bound, (growth.get(bound) ?? 0) + sign * value)
     }
   const buckets = [...growth].sort(([a], [b]) => a - b)
   const wanted = (buckets.at(-1)?.[1] ?? 0) * share

@@ -1,7 +1,7 @@
 // The actions that an operator can take on a member or on the cluster, each with its request and its confirmation text.
 import type { ClusterStatus, MemberStatus } from '../../api/documents/status.ts'
 
-export interface Order {
+export interface ClusterAction {
   readonly name: string
   readonly method: 'POST' | 'DELETE'
   readonly path: string
@@ -15,12 +15,12 @@ export interface Order {
  * Returns the actions that apply to a member. They are not checked for safety here, because the leader rejects unsafe
  * changes.
  */
-export function ordersFor(member: MemberStatus, { members }: ClusterStatus): Order[] {
+export function actionsFor(member: MemberStatus, { members }: ClusterStatus): ClusterAction[] {
   const { name, kind, role, reachable } = member
   const path = `/v1/members/${name}`
-  const orders: Order[] = []
-  const add = (order: Omit<Order, 'isDangerous' | 'method'> & Partial<Order>): void => {
-    orders.push({ method: 'POST', isDangerous: false, ...order })
+  const actions: ClusterAction[] = []
+  const add = (action: Omit<ClusterAction, 'isDangerous' | 'method'> & Partial<ClusterAction>): void => {
+    actions.push({ method: 'POST', isDangerous: false, ...action })
   }
   if (kind === 'voter' && role !== 'leader' && reachable !== false)
     add({
@@ -52,11 +52,11 @@ export function ordersFor(member: MemberStatus, { members }: ClusterStatus): Ord
       effect: `${name} leaves the cluster for good. Its data directory cannot come back.`,
       isDangerous: true,
     })
-  return orders
+  return actions
 }
 
 /** Returns undefined if no membership change is in progress, or if there is no leader to cancel it. */
-export function takeChangeBack({ change, tolerance }: ClusterStatus): Order | undefined {
+export function cancelChangeAction({ change, tolerance }: ClusterStatus): ClusterAction | undefined {
   if (change === undefined || tolerance === null) return undefined
   return {
     name: 'Take it back',
@@ -68,7 +68,7 @@ export function takeChangeBack({ change, tolerance }: ClusterStatus): Order | un
 }
 
 /** Returns undefined if no upgrade is pending, or if a member does not run the new release yet. */
-export function finishUpgrade({ members, clusterVersion }: ClusterStatus): Order | undefined {
+export function finishUpgradeAction({ members, clusterVersion }: ClusterStatus): ClusterAction | undefined {
   const supported = Math.min(...members.map(({ supports }) => supports ?? 0))
   if (supported <= clusterVersion) return undefined
   return {

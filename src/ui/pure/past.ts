@@ -1,9 +1,9 @@
 // Converts history records for display, and groups them into timeline steps.
 import { keyOfDocument } from './names.ts'
-import type { KeyName } from './names.ts'
+import type { UiKey } from './names.ts'
 
 /** The time, author and note of a change. */
-export interface Origin {
+export interface Attribution {
   /**
    * Unix time in milliseconds, by the leader's clock. Undefined for changes made before the store recorded timestamps.
    */
@@ -13,29 +13,29 @@ export interface Origin {
   readonly note: string
 }
 
-export interface OriginDocument {
+export interface AttributionJson {
   readonly modifiedAt?: string
   readonly account?: string
   readonly client?: string
   readonly note?: string
 }
 
-export const originOf = ({ modifiedAt, account, client, note }: OriginDocument): Origin => ({
+export const attributionOf = ({ modifiedAt, account, client, note }: AttributionJson): Attribution => ({
   atMs: modifiedAt === undefined ? undefined : Date.parse(modifiedAt),
   by: account ?? client ?? '',
   note: note ?? '',
 })
 
-export interface ValueDocument {
+export interface ValueJson {
   readonly value?: string
   readonly value64?: string
 }
 
 /** Returns a one-line preview of a value. */
-export const lineOf = ({ value, value64 }: ValueDocument): string =>
+export const previewOf = ({ value, value64 }: ValueJson): string =>
   value === undefined ? (value64 === undefined ? '' : 'binary') : value.replaceAll(/\s+/g, ' ').trim() || 'empty'
 
-export interface ChangeDocument extends OriginDocument, ValueDocument {
+export interface ChangeJson extends AttributionJson, ValueJson {
   readonly key?: string
   readonly key64?: string
   readonly type: 'put' | 'delete'
@@ -45,8 +45,8 @@ export interface ChangeDocument extends OriginDocument, ValueDocument {
   readonly erased?: true
 }
 
-export interface PastChange extends Origin {
-  readonly key: KeyName
+export interface TimelineChange extends Attribution {
+  readonly key: UiKey
   readonly isDeletion: boolean
   readonly revision: number
   readonly bytes: number
@@ -54,29 +54,29 @@ export interface PastChange extends Origin {
   readonly line: string
 }
 
-export function changeOf(document: ChangeDocument): PastChange {
+export function changeOf(document: ChangeJson): TimelineChange {
   const { key, key64, type, revision, bytes = 0, lease } = document
   const isDeletion = type === 'delete'
-  const value = document.erased === true ? 'purged' : lineOf(document)
+  const value = document.erased === true ? 'purged' : previewOf(document)
   const line = isDeletion ? (lease === undefined ? 'deleted' : 'deleted with its lease') : value
-  return { key: keyOfDocument(key, key64), isDeletion, revision, bytes, line, ...originOf(document) }
+  return { key: keyOfDocument(key, key64), isDeletion, revision, bytes, line, ...attributionOf(document) }
 }
 
 /** One row of a timeline: all changes in one revision. */
-export interface Step {
-  readonly newest: PastChange
+export interface TimelineStep {
+  readonly newest: TimelineChange
   /** The revision of the oldest change in the step. */
   readonly first: number
-  readonly keys: ReadonlySet<KeyName>
+  readonly keys: ReadonlySet<UiKey>
   readonly count: number
 }
 
 /** Groups changes by revision. `changes` must be sorted newest first. */
-export function stepsOf(changes: readonly PastChange[]): readonly Step[] {
-  const steps: Step[] = []
-  let newest: PastChange | undefined
-  let last: PastChange | undefined
-  let keys = new Set<KeyName>()
+export function stepsOf(changes: readonly TimelineChange[]): readonly TimelineStep[] {
+  const steps: TimelineStep[] = []
+  let newest: TimelineChange | undefined
+  let last: TimelineChange | undefined
+  let keys = new Set<UiKey>()
   let count = 0
   const end = (): void => {
     if (newest !== undefined && last !== undefined) steps.push({ newest, first: last.revision, keys, count })

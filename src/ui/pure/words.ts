@@ -38,10 +38,10 @@ export function duration(ms: number): string {
 /** Formats an age with its largest unit only, for table columns. */
 export const age = (ms: number): string => (ms < 60_000 ? 'now' : duration(ms).split(' ').slice(0, 2).join(' '))
 
-export type Health = 'good' | 'warning' | 'bad'
+export type HealthLevel = 'good' | 'warning' | 'bad'
 
 interface Summary {
-  readonly health: Health
+  readonly health: HealthLevel
   readonly text: string
 }
 
@@ -61,24 +61,24 @@ export function summarize({
       text: 'No leader',
       meaning: 'Nothing can be written until more than half of the voters run and reach each other.',
     }
-  const silent = members.filter(({ reachable }) => reachable === false)
-  const meaning = meaningOf(tolerance, members)
-  if (silent.length === 1) return { health: 'warning', text: `${silent[0]!.name} does not answer`, meaning }
-  if (silent.length > 1)
-    return { health: 'warning', text: `${silent.length} of ${members.length} members do not answer`, meaning }
+  const unreachable = members.filter(({ reachable }) => reachable === false)
+  const meaning = describeTolerance(tolerance, members)
+  if (unreachable.length === 1) return { health: 'warning', text: `${unreachable[0]!.name} does not answer`, meaning }
+  if (unreachable.length > 1)
+    return { health: 'warning', text: `${unreachable.length} of ${members.length} members do not answer`, meaning }
   if (change !== undefined) return { health: 'warning', text: 'The voters are changing', meaning }
   const all = ['The only member is', 'Both members are'][members.length - 1] ?? `All ${members.length} members are`
   return { health: 'good', text: `${all} up`, meaning }
 }
 
 /** Describes how many more voter failures the cluster can tolerate. */
-function meaningOf(tolerance: number, members: readonly MemberStatus[]): string {
+function describeTolerance(tolerance: number, members: readonly MemberStatus[]): string {
   if (members.length === 1) return 'If it fails, nothing works until it is back. With three voters, any one can fail.'
   const voters = members.filter(isVoter)
-  const isAnyAway = voters.some(({ reachable }) => reachable === false)
+  const isAnyUnreachable = voters.some(({ reachable }) => reachable === false)
   const among = voters.length === members.length ? 'of them' : 'of the voters'
-  if (tolerance > 1) return `If up to ${tolerance} ${isAnyAway ? 'more voters' : among} fail, the others go on.`
-  const next = isAnyAway ? 'one more voter' : voters.length === 1 ? 'the only voter' : `one ${among}`
+  if (tolerance > 1) return `If up to ${tolerance} ${isAnyUnreachable ? 'more voters' : among} fail, the others go on.`
+  const next = isAnyUnreachable ? 'one more voter' : voters.length === 1 ? 'the only voter' : `one ${among}`
   return `If ${next} fails, ${tolerance === 1 ? 'the others go on' : 'nothing can be written until it is back'}.`
 }
 

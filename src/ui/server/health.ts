@@ -2,15 +2,15 @@
 // also read through this file, which falls back to stale reads when there is no quorum.
 import type { ClusterStatus, NodeStatus } from '../../api/documents/status.ts'
 import { clock, now } from '../parts/clock.ts'
-import { repeat, Store, useStore } from '../parts/store.ts'
+import { poll, Observable, useObservable } from '../parts/store.ts'
 import { ageOf, CURRENT_MS } from '../pure/moments.ts'
-import type { Moment } from '../pure/moments.ts'
+import type { ClockReading } from '../pure/moments.ts'
 import { json, messageOf, parse, request, RequestError } from './request.ts'
-import type { RequestOptions } from './request.ts'
+import type { FetchOptions } from './request.ts'
 
-export interface Health {
+export interface PolledHealth {
   /** When the node last responded. */
-  readonly at: Moment
+  readonly at: ClockReading
   /** The error of the last poll. Undefined while the node responds. */
   readonly failure: string | undefined
   /** The last known status. Undefined before the first response, or if the token lacks permission. */
@@ -20,16 +20,16 @@ export interface Health {
 
 const UNKNOWN = { failure: undefined, status: undefined, cluster: undefined }
 
-export const health = new Store<Health>({ at: now(), ...UNKNOWN })
+export const health = new Observable<PolledHealth>({ at: now(), ...UNKNOWN })
 
 /** The staleness that the node last reported, and when. Undefined while reads are linearizable. */
-export const staleness = new Store<{ readonly at: Moment; readonly ageMs: number } | undefined>(undefined)
+export const staleness = new Observable<{ readonly at: ClockReading; readonly ageMs: number } | undefined>(undefined)
 
 /** Timeout for the status and cluster requests, which run concurrently. */
 const TIMEOUT_MS = 4_000
 
 /** Resolves with undefined if the request fails with 403. */
-const unlessRefused = <T>(reading: Promise<T>): Promise<T | undefined> =>
+const unlessForbidden = <T>(reading: Promise<T>): Promise<T | undefined> =>
   reading.catch((error: unknown) => {
     if (error instanceof RequestError && error.status === 403) return undefined
     throw error
@@ -39,8 +39,8 @@ export async function refreshHealth(signal?: AbortSignal): Promise<void> {
   const options = { signal, timeoutMs: TIMEOUT_MS }
   try {
     const [status, cluster] = await Promise.all([
-      unlessRefused(json<NodeStatus>('/v1/status', options)),
-      unlessRefused(json<ClusterStatus>('/v1/cluster', options)),
+      unlessForbidden(json<NodeStatus>('/v1/status', options)),
+      unlessForbidden(json<ClusterStatus>('/v1/cluster', options)),
     ])
     health.set({ at: now(), failure: undefined, status, cluster })
     if (status?.leader !== null && cluster?.tolerance !== null) staleness.set(undefined)
@@ -50,20 +50,20 @@ export async function refreshHealth(signal?: AbortSignal): Promise<void> {
 }
 
 /** Starts polling. The previous state is cleared, because it may have been read with another account. */
-export function followHealth(): () => void {
+export function pollHealth(): () => void {
   health.set({ at: now(), ...UNKNOWN })
-  return repeat(refreshHealth, 2_000)
+  return poll(refreshHealth, 2_000)
 }
 
 /** Returns the health and its age. It must not be presented as the current state unless `isCurrent` is true. */
-export function useHealth(): Health & { readonly isCurrent: boolean; readonly ageMs: number } {
-  const known = useStore(health)
-  const ageMs = ageOf(known.at, useStore(clock))
+export function useHealth(): PolledHealth & { readonly isCurrent: boolean; readonly ageMs: number } {
+  const known = useObservable(health)
+  const ageMs = ageOf(known.at, useObservable(clock))
   return { ...known, ageMs, isCurrent: known.failure === undefined && ageMs < CURRENT_MS }
 }
 
 /** Performs a linearizable read, and falls back to a stale read from this node if there is no quorum. */
-export async function read(path: string, options: RequestOptions = {}): Promise<Response> {
+export async function read(path: string, options: FetchOptions = {}): Promise<Response> {
   const separator = path.includes('?') ? '&' : '?'
   if (health.value.status?.leader !== null) {
     try {
@@ -80,5 +80,5 @@ export async function read(path: string, options: RequestOptions = {}): Promise<
   return response
 }
 
-export const readJson = async <T>(path: string, options?: RequestOptions): Promise<T> =>
+export const readJson = async <T>(path: string, options?: FetchOptions): Promise<T> =>
   parse<T>(await read(path, options), options?.signal)

@@ -1,18 +1,18 @@
 // API calls for single keys: reading current and earlier values with their metadata, saving and deleting.
 import { encodeKey, toBase64url } from '../pure/names.ts'
-import type { KeyName } from '../pure/names.ts'
-import type { Origin } from '../pure/past.ts'
-import { Store } from '../parts/store.ts'
+import type { UiKey } from '../pure/names.ts'
+import type { Attribution } from '../pure/past.ts'
+import { Observable } from '../parts/store.ts'
 import { read } from './health.ts'
-import { remark } from './remark.ts'
+import { changeMetadata } from './remark.ts'
 import { RequestError, write } from './request.ts'
 
 /** Incremented when the UI creates or deletes a key, so that lists reload. */
-export const listVersion = new Store(0)
+export const listVersion = new Observable(0)
 
 /** A key at one revision. */
-export interface Entry {
-  readonly key: KeyName
+export interface LoadedKey {
+  readonly key: UiKey
   readonly value: Uint8Array<ArrayBuffer>
   readonly revision: number
   readonly version: number
@@ -20,21 +20,21 @@ export interface Entry {
   readonly contentType: string
   readonly lease: string | undefined
   readonly ttlMs: number | undefined
-  readonly origin: Omit<Origin, 'note'>
+  readonly origin: Omit<Attribution, 'note'>
 }
 
-const pathOf = (key: KeyName): string => `/v1/kv64/${toBase64url(key)}`
+const pathOf = (key: UiKey): string => `/v1/kv64/${toBase64url(key)}`
 const DEFAULT_TYPE = 'application/octet-stream'
 
 /** Resolves with undefined if the key does not exist, or did not exist at revision `at`. */
 export async function readKey(
-  key: KeyName,
+  key: UiKey,
   options: { signal?: AbortSignal | undefined; at?: number } = {},
-): Promise<Entry | undefined> {
+): Promise<LoadedKey | undefined> {
   const query = options.at === undefined ? '' : `?revision=${options.at}`
   try {
     const response = await read(`${pathOf(key)}${query}`, { signal: options.signal })
-    return { key, value: new Uint8Array(await response.arrayBuffer()), ...factsOf(response.headers) }
+    return { key, value: new Uint8Array(await response.arrayBuffer()), ...metadataOf(response.headers) }
   } catch (error) {
     if (error instanceof RequestError && error.code === 'KEY_NOT_FOUND') return undefined
     throw error
@@ -43,7 +43,7 @@ export async function readKey(
 
 const revisionOf = (headers: Headers): number => Number(/"(\d+)"/.exec(headers.get('ETag') ?? '')?.[1] ?? 0)
 
-function factsOf(headers: Headers): Omit<Entry, 'key' | 'value'> {
+function metadataOf(headers: Headers): Omit<LoadedKey, 'key' | 'value'> {
   const type = headers.get('Content-Type') ?? DEFAULT_TYPE
   const ttl = headers.get('Quorate-Ttl-Ms')
   const modifiedAt = headers.get('Quorate-Modified-At')
@@ -61,16 +61,16 @@ function factsOf(headers: Headers): Omit<Entry, 'key' | 'value'> {
 }
 
 /** Reads a key's metadata without its value. The revision is 0 if the key does not exist. */
-export async function currentFacts(key: KeyName, signal?: AbortSignal): Promise<Pick<Entry, 'revision' | 'ttlMs'>> {
+export async function readMetadata(key: UiKey, signal?: AbortSignal): Promise<Pick<LoadedKey, 'revision' | 'ttlMs'>> {
   try {
-    return factsOf((await read(pathOf(key), { method: 'HEAD', signal })).headers)
+    return metadataOf((await read(pathOf(key), { method: 'HEAD', signal })).headers)
   } catch (error) {
     if (error instanceof RequestError && error.status === 404) return { revision: 0, ttlMs: undefined }
     throw error
   }
 }
 
-export interface Change {
+export interface KeyUpdate {
   readonly value: Uint8Array<ArrayBuffer>
   readonly contentType: string
   /** The revision that the key must have, or 0 if the key must not exist. */
@@ -85,27 +85,27 @@ type OnWait = (error: RequestError) => void
 
 /** Resolves with the new revision. Rejects with PRECONDITION_FAILED if another client has changed the key. */
 export async function saveKey(
-  key: KeyName,
-  { value, contentType, replaces, lease, note = '' }: Change,
+  key: UiKey,
+  { value, contentType, replaces, lease, note = '' }: KeyUpdate,
   onWait: OnWait,
 ): Promise<number> {
   const condition: Record<string, string> = replaces === 0 ? { 'If-None-Match': '*' } : { 'If-Match': `"${replaces}"` }
   const kept = replaces === 0 ? lease : 'keep'
-  const query = new URLSearchParams({ ...remark(note), ...(kept === undefined ? {} : { lease: kept }) })
+  const query = new URLSearchParams({ ...changeMetadata(note), ...(kept === undefined ? {} : { lease: kept }) })
   const headers = { ...condition, 'Content-Type': contentType === '' ? DEFAULT_TYPE : contentType }
   const response = await write(`${pathOf(key)}?${query}`, { method: 'PUT', headers, body: value }, onWait)
   if (replaces === 0) listVersion.set(listVersion.value + 1)
   return revisionOf(response.headers)
 }
 
-export async function deleteKey(key: KeyName, revision: number, onWait: OnWait): Promise<void> {
-  const query = new URLSearchParams(remark(''))
+export async function deleteKey(key: UiKey, revision: number, onWait: OnWait): Promise<void> {
+  const query = new URLSearchParams(changeMetadata(''))
   await write(`${pathOf(key)}?${query}`, { method: 'DELETE', headers: { 'If-Match': `"${revision}"` } }, onWait)
   listVersion.set(listVersion.value + 1)
 }
 
 /** Downloads the bytes as a file named after the key. */
-export function download(bytes: Uint8Array<ArrayBuffer>, key: KeyName): void {
+export function download(bytes: Uint8Array<ArrayBuffer>, key: UiKey): void {
   const link = document.createElement('a')
   link.href = URL.createObjectURL(new Blob([bytes], { type: DEFAULT_TYPE }))
   link.download = encodeKey(key.split('/').findLast((part) => part !== '') ?? 'value')

@@ -1,26 +1,26 @@
 // API calls for paginated key listings: the contents of a folder, and search results.
 import { fromBase64url, keyOfDocument, keyOfText, toBase64url } from '../pure/names.ts'
-import type { KeyName } from '../pure/names.ts'
-import { lineOf, originOf } from '../pure/past.ts'
-import type { Origin, OriginDocument, ValueDocument } from '../pure/past.ts'
+import type { UiKey } from '../pure/names.ts'
+import { previewOf, attributionOf } from '../pure/past.ts'
+import type { Attribution, AttributionJson, ValueJson } from '../pure/past.ts'
 import { readJson } from './health.ts'
 import { json } from './request.ts'
 
 /** A key or a folder. A folder's name ends with a slash and stands for all keys with that prefix. */
-export interface Row {
-  readonly name: KeyName
+export interface KeyListRow {
+  readonly name: UiKey
   /** Undefined for a folder. */
   readonly entry: ListedKey | undefined
 }
 
-interface ListedKey extends Origin {
+interface ListedKey extends Attribution {
   /** A preview of the value. */
   readonly line: string
   readonly bytes: number
   readonly hasLease: boolean
 }
 
-interface EntryDocument extends ValueDocument, OriginDocument {
+interface EntryDocument extends ValueJson, AttributionJson {
   readonly key?: string
   readonly key64?: string
   readonly bytes?: number
@@ -34,8 +34,8 @@ interface PageDocument {
   readonly prefixes64?: readonly string[]
 }
 
-export interface Page {
-  readonly rows: readonly Row[]
+export interface KeyListPage {
+  readonly rows: readonly KeyListRow[]
   /** The cursor for the next page, if there is one. */
   readonly cursor: string | undefined
 }
@@ -43,11 +43,11 @@ export interface Page {
 /** Number of bytes of each value to request for the preview. */
 const LINE_BYTES = 100
 
-const rowOf = (document: EntryDocument): Row => ({
+const rowOf = (document: EntryDocument): KeyListRow => ({
   name: keyOfDocument(document.key, document.key64),
   entry: {
-    ...originOf(document),
-    line: lineOf(document),
+    ...attributionOf(document),
+    line: previewOf(document),
     bytes: document.bytes ?? 0,
     hasLease: document.lease !== undefined,
   },
@@ -64,10 +64,10 @@ interface PageOptions {
 
 /** Reads one page of the keys and folders that start with the prefix, in byte order. */
 export async function listPage(
-  prefix: KeyName,
+  prefix: UiKey,
   signal: AbortSignal,
   { cursor, words, limit = 1_000 }: PageOptions = {},
-): Promise<Page> {
+): Promise<KeyListPage> {
   const next = cursor === undefined ? '' : `&cursor=${encodeURIComponent(cursor)}`
   const which = words === undefined ? 'separator=/' : `contains=${encodeURIComponent(words)}`
   const path = `/v1/kv?prefix64=${toBase64url(prefix)}&${which}&valueBytes=${LINE_BYTES}&limit=${limit}${next}`
@@ -76,7 +76,7 @@ export async function listPage(
     ? readJson<PageDocument>(path, { signal })
     : json<PageDocument>(`${path}&consistency=stale`, { signal }))
   const folders = [...(page.prefixes ?? []).map(keyOfText), ...(page.prefixes64 ?? []).map(fromBase64url)]
-  const rows = [...folders.map((name): Row => ({ name, entry: undefined })), ...page.entries.map(rowOf)]
+  const rows = [...folders.map((name): KeyListRow => ({ name, entry: undefined })), ...page.entries.map(rowOf)]
   if (folders.length > 0) rows.sort((a, b) => (a.name < b.name ? -1 : 1))
   return { rows, cursor: page.cursor }
 }
@@ -92,11 +92,11 @@ export function hasWords(text: string, words: string): boolean {
 
 /** Lazily yields pages of the keys under the prefix that contain every word. Some pages may be empty. */
 export async function* findKeys(
-  prefix: KeyName,
+  prefix: UiKey,
   words: string,
   limit: number,
   signal: AbortSignal,
-): AsyncGenerator<readonly Row[], void> {
+): AsyncGenerator<readonly KeyListRow[], void> {
   let cursor: string | undefined
   do {
     const page = await listPage(prefix, signal, { cursor, words, limit })

@@ -1,20 +1,20 @@
 // API calls for history, diff and revert.
-import { changeOf, lineOf } from '../pure/past.ts'
-import type { ChangeDocument, PastChange, ValueDocument } from '../pure/past.ts'
+import { changeOf, previewOf } from '../pure/past.ts'
+import type { ChangeJson, TimelineChange, ValueJson } from '../pure/past.ts'
 import { keyOfDocument, textOfKey, toBase64url } from '../pure/names.ts'
-import type { KeyName } from '../pure/names.ts'
+import type { UiKey } from '../pure/names.ts'
 import { readJson } from './health.ts'
 import { listVersion } from './keys.ts'
-import { remark } from './remark.ts'
+import { changeMetadata } from './remark.ts'
 import { request } from './request.ts'
 
 /** A single key, or all keys with a prefix. */
-export interface PastRange {
-  readonly name: KeyName
+export interface HistoryScope {
+  readonly name: UiKey
   readonly isKey: boolean
 }
 
-const queryOf = ({ name, isKey }: PastRange): string => `${isKey ? 'key64' : 'prefix64'}=${toBase64url(name)}`
+const queryOf = ({ name, isKey }: HistoryScope): string => `${isKey ? 'key64' : 'prefix64'}=${toBase64url(name)}`
 
 /** Number of bytes of each value to request for the preview. */
 const LINE_BYTES = 160
@@ -23,26 +23,26 @@ const PAGE = 200
 /** History requests can scan many keys, so their timeout is longer than the default. */
 const TIMEOUT_MS = 30_000
 
-export interface PastPage {
-  readonly changes: readonly PastChange[]
+export interface TimelinePage {
+  readonly changes: readonly TimelineChange[]
   readonly cursor: string | undefined
 }
 
 /** Reads one page of changes, newest first. A page can be empty even though more pages follow. */
 export async function readChanges(
-  range: PastRange,
+  range: HistoryScope,
   cursor: string | undefined,
   signal: AbortSignal,
-): Promise<PastPage> {
+): Promise<TimelinePage> {
   const next = cursor === undefined ? '' : `&cursor=${cursor}`
   const path = `/v1/history?${queryOf(range)}&limit=${PAGE}&valueBytes=${LINE_BYTES}${next}`
-  const page = await readJson<{ changes: ChangeDocument[]; cursor?: string }>(path, { signal, timeoutMs: TIMEOUT_MS })
+  const page = await readJson<{ changes: ChangeJson[]; cursor?: string }>(path, { signal, timeoutMs: TIMEOUT_MS })
   return { changes: page.changes.map(changeOf), cursor: page.cursor }
 }
 
 /** A key whose current value differs from its earlier value. */
-export interface Difference {
-  readonly key: KeyName
+export interface ChangedValue {
+  readonly key: UiKey
   /** Previews of the earlier and current values. Undefined if the key did not exist at that time. */
   readonly earlier: string | undefined
   readonly now: string | undefined
@@ -59,31 +59,31 @@ interface DiffDocument {
   readonly keys: readonly {
     readonly key?: string
     readonly key64?: string
-    readonly before: (ValueDocument & { lease?: string }) | null
-    readonly after: (ValueDocument & { lease?: string }) | null
+    readonly before: (ValueJson & { lease?: string }) | null
+    readonly after: (ValueJson & { lease?: string }) | null
   }[]
 }
 
-export interface Differences {
+export interface FolderDiff {
   /** The store revision at which the comparison was made. */
   readonly revision: number
-  readonly keys: readonly Difference[]
+  readonly keys: readonly ChangedValue[]
   /** More keys differ than are listed. */
   readonly isPartial: boolean
   /** Changed keys whose earlier value is no longer known. */
-  readonly unknown: readonly KeyName[]
+  readonly unknown: readonly UiKey[]
 }
 
 /** Compares the current state with the state at revision `at`. */
-export async function readDifferences(range: PastRange, at: number, signal: AbortSignal): Promise<Differences> {
+export async function readDifferences(range: HistoryScope, at: number, signal: AbortSignal): Promise<FolderDiff> {
   const path = `/v1/diff?${queryOf(range)}&since=r${at}&limit=1000&valueBytes=${LINE_BYTES}`
   const { to, keys, more, unknown = [] } = await readJson<DiffDocument>(path, { signal, timeoutMs: TIMEOUT_MS })
-  const found = keys.map(({ key: text, key64, before, after }): Difference => {
+  const found = keys.map(({ key: text, key64, before, after }): ChangedValue => {
     const key = keyOfDocument(text, key64)
     return {
       key,
-      earlier: before === null ? undefined : lineOf(before),
-      now: after === null ? undefined : lineOf(after),
+      earlier: before === null ? undefined : previewOf(before),
+      now: after === null ? undefined : previewOf(after),
       hasLease: before?.lease !== undefined || after?.lease !== undefined,
       isText: text !== undefined && !text.endsWith('/'),
     }
@@ -96,32 +96,32 @@ export async function readDifferences(range: PastRange, at: number, signal: Abor
   }
 }
 
-export interface Return {
-  readonly prefix: KeyName
+export interface FolderRevert {
+  readonly prefix: UiKey
   /** The revision to restore. */
   readonly to: number
   /** The revision at which the user reviewed the diff. */
   readonly seen: number
-  readonly except: readonly KeyName[]
+  readonly except: readonly UiKey[]
   readonly note: string
 }
 
 /** Restores the keys, in batches if necessary, and returns their number. Failed requests are not retried. */
-export async function goBack({ prefix, to, seen, except, note }: Return): Promise<number> {
-  const order = {
+export async function revertFolder({ prefix, to, seen, except, note }: FolderRevert): Promise<number> {
+  const body = {
     prefix64: toBase64url(prefix),
     to: `r${to}`,
     ifRevision: seen,
     batches: true,
     except: except.map((key) => textOfKey(key)),
-    ...remark(note),
+    ...changeMetadata(note),
   }
   let done = 0
   let cursor: string | undefined
   do {
     const response = await request('/v1/revert?timeout=30s', {
       method: 'POST',
-      body: JSON.stringify({ ...order, cursor }),
+      body: JSON.stringify({ ...body, cursor }),
       timeoutMs: TIMEOUT_MS + 5_000,
     })
     const page = (await response.json()) as { keys: unknown[]; cursor?: string }

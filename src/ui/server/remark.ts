@@ -2,20 +2,21 @@
 import { health } from './health.ts'
 
 /** The first cluster version that records the time, author and note of a change. */
-const TIMED_FROM = 5
+const METADATA_MIN_VERSION = 5
 
 /**
  * Whether the cluster records change metadata. If the version is unknown, assume that it does; the node rejects what it
  * does not support.
  */
-export const hasOrigins = (version: number | undefined): boolean => (version ?? TIMED_FROM) >= TIMED_FROM
+export const recordsMetadata = (version: number | undefined): boolean =>
+  (version ?? METADATA_MIN_VERSION) >= METADATA_MIN_VERSION
 
 /**
  * Returns the metadata parameters for a write. If the request is authenticated, the account is shown instead of
  * `client`.
  */
-export function remark(note: string): { readonly client?: string; readonly note?: string } {
-  if (!hasOrigins(health.value.cluster?.clusterVersion)) return {}
+export function changeMetadata(note: string): { readonly client?: string; readonly note?: string } {
+  if (!recordsMetadata(health.value.cluster?.clusterVersion)) return {}
   const reason = note.trim()
   return { client: 'web page', ...(reason === '' ? {} : { note: reason }) }
 }

@@ -1,13 +1,13 @@
 // The search behind the jump dialog, which finds keys, folders, locks, elections and nodes.
-import { addressOf } from '../pure/address.ts'
+import { hashOf } from '../pure/address.ts'
 import { keyOfDocument, keyOfText, labelOf, parentOf, spellingsOf } from '../pure/names.ts'
-import type { KeyName } from '../pure/names.ts'
+import type { UiKey } from '../pure/names.ts'
 import { holderOf } from '../pure/words.ts'
 import { health, readJson } from './health.ts'
 import { findKeys, hasWords, listPage } from './listing.ts'
-import type { Row } from './listing.ts'
+import type { KeyListRow } from './listing.ts'
 
-export interface Target {
+export interface JumpTarget {
   readonly kind: 'folder' | 'key' | 'locks' | 'cluster'
   readonly label: string
   /** Secondary text, such as a value preview, a lock holder or a role. */
@@ -16,26 +16,26 @@ export interface Target {
   readonly address: string
 }
 
-export const keyTarget = (name: KeyName, hint = ''): Target => ({
+export const keyTarget = (name: UiKey, hint = ''): JumpTarget => ({
   kind: 'key',
   label: labelOf(name),
   hint,
-  address: addressOf({ view: 'keys', prefix: parentOf(name), key: name }),
+  address: hashOf({ view: 'keys', prefix: parentOf(name), key: name }),
 })
 
-const rowTarget = ({ name, entry }: Row): Target =>
+const rowTarget = ({ name, entry }: KeyListRow): JumpTarget =>
   entry === undefined
-    ? { kind: 'folder', label: labelOf(name), hint: 'folder', address: addressOf({ view: 'keys', prefix: name }) }
+    ? { kind: 'folder', label: labelOf(name), hint: 'folder', address: hashOf({ view: 'keys', prefix: name }) }
     : keyTarget(name, entry.line)
 
-const nodesWith = (typed: string): readonly Target[] =>
+const nodesWith = (typed: string): readonly JumpTarget[] =>
   (health.value.cluster?.members ?? [])
     .filter(({ name }) => hasWords(name, typed))
     .map(({ name, role }) => ({
       kind: 'cluster',
       label: name,
       hint: role === 'leader' ? 'node, leads the cluster' : 'node',
-      address: addressOf({ view: 'cluster', prefix: keyOfText(name) }),
+      address: hashOf({ view: 'cluster', prefix: keyOfText(name) }),
     }))
 
 interface LockPage {
@@ -43,8 +43,8 @@ interface LockPage {
   readonly cursor?: string
 }
 
-async function locksWith(typed: string, signal: AbortSignal): Promise<readonly Target[]> {
-  const found: Target[] = []
+async function locksWith(typed: string, signal: AbortSignal): Promise<readonly JumpTarget[]> {
+  const found: JumpTarget[] = []
   let next = ''
   do {
     const { locks, cursor } = await readJson<LockPage>(`/v1/locks?limit=1000${next}`, { signal })
@@ -52,20 +52,20 @@ async function locksWith(typed: string, signal: AbortSignal): Promise<readonly T
       const key = keyOfDocument(name, name64)
       const hint = `${kind}, held by ${holderOf(holder.owner) || 'somebody'}`
       if (hasWords(labelOf(key), typed))
-        found.push({ kind: 'locks', label: labelOf(key), hint, address: addressOf({ view: 'locks', prefix: key }) })
+        found.push({ kind: 'locks', label: labelOf(key), hint, address: hashOf({ view: 'locks', prefix: key }) })
     }
     next = cursor === undefined ? '' : `&cursor=${encodeURIComponent(cursor)}`
-  } while (next !== '' && found.length < EACH)
-  return found.slice(0, EACH)
+  } while (next !== '' && found.length < PER_KIND_MAX)
+  return found.slice(0, PER_KIND_MAX)
 }
 
 /** Maximum number of prefix matches, and of locks. */
-const EACH = 8
+const PER_KIND_MAX = 8
 /** The search stops once it has more results than this. */
 export const FOUND_MAX = 100
 
-export interface Targets {
-  readonly found: readonly Target[]
+export interface JumpTargets {
+  readonly found: readonly JumpTarget[]
   readonly isComplete: boolean
 }
 
@@ -73,14 +73,14 @@ export interface Targets {
  * Yields the accumulated results as they arrive: first prefix matches and nodes, then locks and keys that contain the
  * text.
  */
-export async function* findTargets(typed: string, signal: AbortSignal): AsyncGenerator<Targets, void> {
+export async function* findTargets(typed: string, signal: AbortSignal): AsyncGenerator<JumpTargets, void> {
   const name = spellingsOf(keyOfText(typed)).at(-1) ?? ''
-  const found = new Map<string, Target>()
-  const add = (targets: readonly Target[]): void => {
+  const found = new Map<string, JumpTarget>()
+  const add = (targets: readonly JumpTarget[]): void => {
     for (const target of targets) if (!found.has(target.address)) found.set(target.address, target)
   }
-  const state = (isComplete: boolean): Targets => ({ found: [...found.values()], isComplete })
-  if (name !== '') add((await listPage(name, signal, { limit: EACH })).rows.map(rowTarget))
+  const state = (isComplete: boolean): JumpTargets => ({ found: [...found.values()], isComplete })
+  if (name !== '') add((await listPage(name, signal, { limit: PER_KIND_MAX })).rows.map(rowTarget))
   add(nodesWith(typed))
   yield state(false)
   // An account may have permission to read keys but not to list locks.

@@ -1,12 +1,12 @@
 // A watch that reconnects after an interruption and resumes from the last revision it received.
 import { keyOfDocument, toBase64url } from '../pure/names.ts'
-import type { KeyName } from '../pure/names.ts'
+import type { UiKey } from '../pure/names.ts'
 import { linesOf } from './lines.ts'
 import { messageOf, request, RequestError } from './request.ts'
 
-export interface Change {
+export interface LiveChange {
   readonly kind: 'put' | 'delete'
-  readonly key: KeyName
+  readonly key: UiKey
   readonly revision: number
   /** A preview of the value. */
   readonly value: string
@@ -25,7 +25,7 @@ interface WatchEvent {
 }
 
 interface Listener {
-  readonly onChanges: (changes: readonly Change[]) => void
+  readonly onChanges: (changes: readonly LiveChange[]) => void
   /** `failure` is empty if there is no error. */
   readonly onState: (isLive: boolean, failure: string) => void
 }
@@ -35,7 +35,7 @@ const VALUE_MAX = 200
 const PAUSE_MS = 1_000
 
 /** Watches the prefix until the signal is aborted. */
-export async function watch(prefix: KeyName, signal: AbortSignal, { onChanges, onState }: Listener): Promise<void> {
+export async function watch(prefix: UiKey, signal: AbortSignal, { onChanges, onState }: Listener): Promise<void> {
   let from: number | undefined
   const take = (events: readonly WatchEvent[]): void => {
     const at = Date.now()
@@ -63,7 +63,7 @@ export async function watch(prefix: KeyName, signal: AbortSignal, { onChanges, o
   }
 }
 
-function changeOf({ event, key, key64, value, value64, revision = 0 }: WatchEvent, at: number): Change {
+function changeOf({ event, key, key64, value, value64, revision = 0 }: WatchEvent, at: number): LiveChange {
   const text = value ?? (value64 === undefined ? '' : '(binary)')
   return {
     kind: event === 'delete' ? 'delete' : 'put',

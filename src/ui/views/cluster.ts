@@ -1,27 +1,27 @@
 // The Cluster view: overall health, the state of each member, and operator actions.
 import { useState } from 'preact/hooks'
 import type { ClusterStatus, HealthReport, MemberStatus, NodeStatus } from '../../api/documents/status.ts'
-import { arrival } from '../parts/arrival.ts'
+import { highlightProps } from '../parts/arrival.ts'
 import { html } from '../parts/html.ts'
 import { Command } from '../parts/command.ts'
 import { Menu } from '../parts/menu.ts'
-import { ask, tell } from '../parts/notices.ts'
+import { confirmAction, notify } from '../parts/notices.ts'
 import { Page } from '../parts/page.ts'
-import { place } from '../parts/place.ts'
-import { useRepeated, useStore } from '../parts/store.ts'
-import { finishUpgrade, ordersFor, takeChangeBack } from '../pure/orders.ts'
-import type { Order } from '../pure/orders.ts'
+import { route } from '../parts/place.ts'
+import { usePolling, useObservable } from '../parts/store.ts'
+import { finishUpgradeAction, actionsFor, cancelChangeAction } from '../pure/orders.ts'
+import type { ClusterAction } from '../pure/orders.ts'
 import { changeText, count, duration, size, stateOf, summarize } from '../pure/words.ts'
 import { refreshHealth, useHealth } from '../server/health.ts'
-import { messageOf, NODE, request, token } from '../server/request.ts'
+import { messageOf, BASE_URL, request, token } from '../server/request.ts'
 
-async function carryOut({ name, method, path, body, effect, isDangerous }: Order): Promise<void> {
-  if (!(await ask({ title: `${name}?`, text: effect, action: name, isDangerous }))) return
+async function runAction({ name, method, path, body, effect, isDangerous }: ClusterAction): Promise<void> {
+  if (!(await confirmAction({ title: `${name}?`, text: effect, action: name, isDangerous }))) return
   try {
     await request(path, { method, timeoutMs: 30_000, ...(body === undefined ? {} : { body: JSON.stringify(body) }) })
-    tell('Done')
+    notify('Done')
   } catch (error) {
-    tell(messageOf(error), { isError: true })
+    notify(messageOf(error), { isError: true })
   }
   await refreshHealth()
 }
@@ -29,13 +29,13 @@ async function carryOut({ name, method, path, body, effect, isDangerous }: Order
 export function Cluster() {
   const { isCurrent, failure, ageMs, cluster, status } = useHealth()
   if (isCurrent && cluster !== undefined && status !== undefined)
-    return html`<${Page} label="Cluster"><${State} cluster=${cluster} status=${status} /><//>`
-  const isRefused = isCurrent && status !== undefined
+    return html`<${Page} label="Cluster"><${Overview} cluster=${cluster} status=${status} /><//>`
+  const isForbidden = isCurrent && status !== undefined
   return html`
     <${Page} label="Cluster">
       <h1 class="sentence">
         <i class=${failure === undefined ? 'dot' : 'dot bad'}></i>
-        ${isRefused ? 'This account may not see the cluster' : failure === undefined ? 'Loading …' : `No answer for ${duration(ageMs)}`}
+        ${isForbidden ? 'This account may not see the cluster' : failure === undefined ? 'Loading …' : `No answer for ${duration(ageMs)}`}
       </h1>
       ${failure !== undefined && cluster !== undefined && html`<${LastMembers} cluster=${cluster} />`}
     <//>
@@ -57,10 +57,10 @@ const LastMembers = ({ cluster: { members } }: { cluster: ClusterStatus }) => ht
   </div>
 `
 
-function State({ cluster, status }: { cluster: ClusterStatus; status: NodeStatus }) {
+function Overview({ cluster, status }: { cluster: ClusterStatus; status: NodeStatus }) {
   const { health: state, text, meaning } = summarize(cluster)
   const { change } = cluster
-  const [upgrade, wayBack] = [finishUpgrade(cluster), takeChangeBack(cluster)]
+  const [upgrade, cancel] = [finishUpgradeAction(cluster), cancelChangeAction(cluster)]
   return html`
     <header>
       <h1 class="sentence"><i class=${`dot ${state}`}></i>${text}</h1>
@@ -70,21 +70,21 @@ function State({ cluster, status }: { cluster: ClusterStatus; status: NodeStatus
       change !== undefined &&
       html`<p class="strip warning" role="status">
         <span>${changeText(change)}</span>
-        ${wayBack !== undefined && html`<button type="button" onClick=${() => void carryOut(wayBack)}>${wayBack.name}</button>`}
+        ${cancel !== undefined && html`<button type="button" onClick=${() => void runAction(cancel)}>${cancel.name}</button>`}
       </p>`
     }
     ${
       upgrade !== undefined &&
       html`<p class="strip">
         <span>All members run the new release.</span>
-        <button type="button" onClick=${() => void carryOut(upgrade)}>${upgrade.name}</button>
+        <button type="button" onClick=${() => void runAction(upgrade)}>${upgrade.name}</button>
       </p>`
     }
     <div class="cards">
       ${cluster.members.map((member) => html`<${Member} key=${member.id} member=${member} cluster=${cluster} own=${status.name} />`)}
     </div>
     <div class="cards">
-      <${Addition} cluster=${cluster} />
+      <${AddMember} cluster=${cluster} />
       <${ThisNode} status=${status} />
       <${Backup} status=${status} />
     </div>
@@ -108,20 +108,20 @@ const lagOf = ({ lagEntries, role }: MemberStatus): string => {
 function Member({ member, cluster, own }: MemberProps) {
   const { name, url, kind, version, peer } = member
   const { health: state, text } = stateOf(member)
-  const orders = ordersFor(member, cluster)
-  const { prefix } = useStore(place)
+  const actions = actionsFor(member, cluster)
+  const { prefix } = useObservable(route)
   return html`
-    <article class="card" ...${arrival(prefix === name)}>
+    <article class="card" ...${highlightProps(prefix === name)}>
       <h2>
         <i class=${`dot ${state}`}></i>${name}
         <span class="hint">${kind === 'voter' ? '' : 'does not vote'}${name === own ? ' this node' : ''}</span>
       </h2>
       ${
-        orders.length > 0 &&
+        actions.length > 0 &&
         html`<${Menu}
           label=${`Orders for ${name}`}
-          items=${orders}
-          onChoose=${(order: Order) => void carryOut(order)}
+          items=${actions}
+          onChoose=${(action: ClusterAction) => void runAction(action)}
         />`
       }
       <p>${text}</p>
@@ -145,21 +145,21 @@ function freeName({ members }: ClusterStatus): string {
   return `n${number}`
 }
 
-const Addition = ({ cluster }: { cluster: ClusterStatus }) => html`
+const AddMember = ({ cluster }: { cluster: ClusterStatus }) => html`
   <article class="card">
     <h2>Add a member</h2>
     <p>This prints the command that starts the new node. It joins by itself.</p>
-    <${Command} text=${`quorate member add ${freeName(cluster)} --endpoints ${NODE}`} />
+    <${Command} text=${`quorate member add ${freeName(cluster)} --endpoints ${BASE_URL}`} />
   </article>
 `
 
 function ThisNode({ status }: { status: NodeStatus }) {
   const [checks, setChecks] = useState<HealthReport['checks']>()
-  useRepeated(
+  usePolling(
     async (signal) => {
       try {
         // A node that is not ready responds with 503 and the same document.
-        const response = await fetch(`${NODE}/readyz?verbose`, { signal })
+        const response = await fetch(`${BASE_URL}/readyz?verbose`, { signal })
         setChecks(((await response.json()) as HealthReport).checks)
       } catch {
         setChecks(undefined)
@@ -202,9 +202,11 @@ function Backup({ status: { backup } }: { status: NodeStatus }) {
         ${logged === null ? 'All keys in one file, for quorate restore.' : `Scheduled backups have all writes up to ${duration(logged)} ago.`}
       </p>
       ${
-        useStore(token) === ''
-          ? html`<p><a class="button" href=${`${NODE}/v1/backup`} download="quorate.backup">Download a backup</a></p>`
-          : html`<${Command} text=${`quorate backup quorate.backup --endpoints ${NODE}`} />`
+        useObservable(token) === ''
+          ? html`<p>
+              <a class="button" href=${`${BASE_URL}/v1/backup`} download="quorate.backup">Download a backup</a>
+            </p>`
+          : html`<${Command} text=${`quorate backup quorate.backup --endpoints ${BASE_URL}`} />`
       }
     </article>
   `

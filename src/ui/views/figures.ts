@@ -2,22 +2,22 @@
 import { Chart } from '../parts/chart.ts'
 import { html } from '../parts/html.ts'
 import { Page } from '../parts/page.ts'
-import { useStore } from '../parts/store.ts'
-import { FIGURES, seriesOf } from '../pure/figures.ts'
-import type { Unit } from '../pure/figures.ts'
+import { useObservable } from '../parts/store.ts'
+import { CHARTS, seriesOf } from '../pure/figures.ts'
+import type { ChartUnit } from '../pure/figures.ts'
 import { count, duration, size } from '../pure/words.ts'
 import { useHealth } from '../server/health.ts'
 import { readings } from '../server/readings.ts'
 
-const FORMATS: Readonly<Record<Unit, (value: number) => string>> = {
+const FORMATS: Readonly<Record<ChartUnit, (value: number) => string>> = {
   'per second': (value) => `${value < 10 && value > 0 ? value.toFixed(1) : count(Math.round(value))}/s`,
   seconds: (value) => (value === 0 ? '0' : value < 0.01 ? `${(value * 1_000).toFixed(1)} ms` : duration(value * 1_000)),
   entries: (value) => count(Math.round(value)),
   bytes: (value) => size(Math.round(value)),
 }
 
-export function Figures() {
-  const known = useStore(readings)
+export function Metrics() {
+  const known = useObservable(readings)
   const { isCurrent } = useHealth()
   if (known.length < 2)
     return html`<${Page} label="Figures"><p class="empty">The first figures come in a few seconds.</p><//>`
@@ -26,14 +26,14 @@ export function Figures() {
     <${Page} label="Figures">
       ${!hasMetrics && html`<p class="strip">This node gives no metrics to this page, so it shows what the status has.</p>`}
       <div class="charts">
-        ${FIGURES.map((figure) => {
-          const series = seriesOf(figure, known)
+        ${CHARTS.map((chart) => {
+          const series = seriesOf(chart, known)
           if (series === undefined) return null
-          const format = FORMATS[figure.unit]
+          const format = FORMATS[chart.unit]
           return html`
-            <figure key=${figure.title} class="card">
+            <figure key=${chart.title} class="card">
               <figcaption>
-                <b>${figure.title}</b>
+                <b>${chart.title}</b>
                 ${series.names.map((name, at) => {
                   const value = series.data[at + 1]!.at(-1)
                   return html`<span class="legend">
@@ -42,7 +42,7 @@ export function Figures() {
                   </span>`
                 })}
               </figcaption>
-              <${Chart} series=${series} unit=${figure.unit} format=${format} />
+              <${Chart} series=${series} unit=${chart.unit} format=${format} />
             </figure>
           `
         })}

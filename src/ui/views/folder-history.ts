@@ -3,32 +3,32 @@ import { useEffect, useMemo, useState } from 'preact/hooks'
 import { html } from '../parts/html.ts'
 import { IconButton } from '../parts/icons.ts'
 import { List } from '../parts/list.ts'
-import { tell } from '../parts/notices.ts'
-import { addressOf } from '../pure/address.ts'
+import { notify } from '../parts/notices.ts'
+import { hashOf } from '../pure/address.ts'
 import { decodeText } from '../pure/bytes.ts'
 import { folderOf, labelOf, parentOf } from '../pure/names.ts'
-import type { KeyName } from '../pure/names.ts'
+import type { UiKey } from '../pure/names.ts'
 import { stepsOf } from '../pure/past.ts'
-import type { Step } from '../pure/past.ts'
+import type { TimelineStep } from '../pure/past.ts'
 import { count, plural } from '../pure/words.ts'
-import { goBack, readDifferences } from '../server/past.ts'
-import type { Difference, Differences } from '../server/past.ts'
+import { revertFolder, readDifferences } from '../server/past.ts'
+import type { ChangedValue, FolderDiff } from '../server/past.ts'
 import { messageOf } from '../server/request.ts'
 import { Texts, useValueAt } from './key-history.ts'
-import { PastLine, Restore, Untimed, usePast } from './past.ts'
+import { TimelineRow, Restore, UpgradeNotice, useHistory } from './past.ts'
 
 interface Props {
   /** Empty for the whole store. */
-  readonly prefix: KeyName
+  readonly prefix: UiKey
   readonly onClose: () => void
 }
 
-const idOf = ({ newest: { revision, key } }: Step): string => `${revision} ${key}`
+const idOf = ({ newest: { revision, key } }: TimelineStep): string => `${revision} ${key}`
 
 export function FolderHistory({ prefix, onClose }: Props) {
   /** Incremented to reload the history. */
   const [version, setVersion] = useState(0)
-  const { changes, isLoading, failure, loadMore } = usePast({ name: prefix, isKey: false }, version)
+  const { changes, isLoading, failure, loadMore } = useHistory({ name: prefix, isKey: false }, version)
   const steps = useMemo(() => stepsOf(changes), [changes])
   const [id, choose] = useState<string>()
   const chosen = steps.find((step) => idOf(step) === id) ?? steps[0]
@@ -41,7 +41,7 @@ export function FolderHistory({ prefix, onClose }: Props) {
         <${IconButton} icon="again" label="Read the changes again" onClick=${() => setVersion(version + 1)} />
       </header>
       <p class="facts">Who changed what. Choose a change to see what was there before it.</p>
-      <${Untimed} />
+      <${UpgradeNotice} />
       <div class="history">
         <div class="timeline">
           <${List}
@@ -49,28 +49,36 @@ export function FolderHistory({ prefix, onClose }: Props) {
             subject=${prefix}
             items=${steps}
             idOf=${idOf}
-            isSelected=${(step: Step) => step === chosen}
+            isSelected=${(step: TimelineStep) => step === chosen}
             isFollowing=${true}
-            onOpen=${(step: Step) => choose(idOf(step))}
+            onOpen=${(step: TimelineStep) => choose(idOf(step))}
             onEnd=${loadMore}
-            render=${(step: Step) => html`<${StepLine} step=${step} folder=${folderOf(prefix)} isUndone=${step.first >= (chosen?.first ?? Infinity)} />`}
+            render=${(step: TimelineStep) => html`<${StepLine} step=${step} folder=${folderOf(prefix)} isUndone=${step.first >= (chosen?.first ?? Infinity)} />`}
             empty=${failure || (isLoading ? 'Loading …' : 'The store keeps no change of these keys.')}
           />
         </div>
-        ${chosen !== undefined && html`<${Before} prefix=${prefix} step=${chosen} version=${version} onChanged=${() => setVersion(version + 1)} />`}
+        ${chosen !== undefined && html`<${RevertPreview} prefix=${prefix} step=${chosen} version=${version} onChanged=${() => setVersion(version + 1)} />`}
       </div>
     </div>
   `
 }
 
 /** Joins the key names, relative to the folder. */
-const namesOf = (keys: Iterable<KeyName>, folder: KeyName): string =>
+const namesOf = (keys: Iterable<UiKey>, folder: UiKey): string =>
   Array.from(keys, (key) => labelOf(key.slice(folder.length))).join(', ')
 
-function StepLine({ step: { newest, keys }, folder, isUndone }: { step: Step; folder: KeyName; isUndone: boolean }) {
+function StepLine({
+  step: { newest, keys },
+  folder,
+  isUndone,
+}: {
+  step: TimelineStep
+  folder: UiKey
+  isUndone: boolean
+}) {
   const isOne = keys.size === 1
   return html`
-    <${PastLine} origin=${newest} isUndone=${isUndone}>
+    <${TimelineRow} origin=${newest} isUndone=${isUndone}>
       <span class="name">${isOne ? '' : `${count(keys.size)} keys: `}${namesOf([...keys].slice(0, 10), folder)}</span>
       ${isOne && html`<span class=${newest.isDeletion ? 'hint' : 'value'}>${newest.line}</span>`}
       <span class="hint number">r${newest.revision}</span>
@@ -78,19 +86,19 @@ function StepLine({ step: { newest, keys }, folder, isUndone }: { step: Step; fo
   `
 }
 
-interface BeforeProps {
-  readonly prefix: KeyName
-  readonly step: Step
+interface RevertPreviewProps {
+  readonly prefix: UiKey
+  readonly step: TimelineStep
   readonly version: number
   readonly onChanged: () => void
 }
 
 /** Shows the diff between the current state and the state before a change, with a button that reverts to it. */
-function Before({ prefix, step, version, onChanged }: BeforeProps) {
+function RevertPreview({ prefix, step, version, onChanged }: RevertPreviewProps) {
   const at = step.first - 1
   const { found, failure } = useDifferences(prefix, at, version)
-  const [left, setLeft] = useState<ReadonlySet<KeyName>>(new Set())
-  useEffect(() => setLeft(new Set()), [prefix, at])
+  const [excluded, setExcluded] = useState<ReadonlySet<UiKey>>(new Set())
+  useEffect(() => setExcluded(new Set()), [prefix, at])
   if (found === undefined) return html`<p class="empty">${failure || 'Loading …'}</p>`
   if (found.unknown.length > 0) {
     const names = namesOf(found.unknown.slice(0, 10), folderOf(prefix))
@@ -98,21 +106,21 @@ function Before({ prefix, step, version, onChanged }: BeforeProps) {
     return html`<p class="empty">${text}</p>`
   }
   if (found.keys.length === 0) return html`<p class="empty">All keys here are as they were before this change.</p>`
-  const wanted = found.keys.filter(({ key, hasLease }) => !hasLease && !left.has(key))
+  const wanted = found.keys.filter(({ key, hasLease }) => !hasLease && !excluded.has(key))
   const restore = async (note: string): Promise<void> => {
     try {
-      const done = await goBack({ prefix, to: at, seen: found.revision, except: [...left], note })
-      tell(`Reverted ${plural(done, 'key')}`)
+      const done = await revertFolder({ prefix, to: at, seen: found.revision, except: [...excluded], note })
+      notify(`Reverted ${plural(done, 'key')}`)
     } catch (error) {
-      tell(messageOf(error), { isError: true })
+      notify(messageOf(error), { isError: true })
     }
     // Reload even after a failure: another client may have changed the keys, or the response may have been lost.
     onChanged()
   }
-  const toggle = (key: KeyName): void => {
-    const next = new Set(left)
+  const toggle = (key: UiKey): void => {
+    const next = new Set(excluded)
     if (!next.delete(key)) next.add(key)
-    setLeft(next)
+    setExcluded(next)
   }
   return html`
     <div class="comparison">
@@ -133,7 +141,7 @@ function Before({ prefix, step, version, onChanged }: BeforeProps) {
             folder=${folderOf(prefix)}
             revisions=${[at, found.revision]}
             isAlone=${found.keys.length === 1}
-            isLeft=${left.has(key)}
+            isLeft=${excluded.has(key)}
             onToggle=${() => toggle(key)}
           />`
         })}
@@ -145,13 +153,13 @@ function Before({ prefix, step, version, onChanged }: BeforeProps) {
 /** Maximum number of keys that one transaction can write. */
 const ATOMIC_KEYS = 128
 
-const summaryOf = ({ isPartial }: Differences, wanted: readonly Difference[]): string =>
+const summaryOf = ({ isPartial }: FolderDiff, wanted: readonly ChangedValue[]): string =>
   isPartial || wanted.length > ATOMIC_KEYS
     ? `Current value → restored value. ${isPartial ? 'More keys differ than are listed. ' : ''}This revert runs in batches and is not atomic.`
     : 'Current value → restored value'
 
 /** Returns the label of the revert button, such as `Restore 2 keys, delete 1 key`. */
-function actionOf(wanted: readonly Difference[]): string {
+function actionOf(wanted: readonly ChangedValue[]): string {
   const deleted = wanted.filter(({ earlier }) => earlier === undefined).length
   const restore = `Restore ${plural(wanted.length - deleted, 'key')}`
   if (deleted === 0) return restore
@@ -159,7 +167,7 @@ function actionOf(wanted: readonly Difference[]): string {
 }
 
 /** Shows the full line diff of one key. */
-function ValueDiff({ name, revisions }: { name: KeyName; revisions: readonly [number, number] }) {
+function ValueDiff({ name, revisions }: { name: UiKey; revisions: readonly [number, number] }) {
   const reads = [useValueAt(name, revisions[0]), useValueAt(name, revisions[1])]
   if (reads.includes(undefined)) return html`<p class="empty">Loading …</p>`
   const failure = reads[0]!.failure || reads[1]!.failure
@@ -169,29 +177,29 @@ function ValueDiff({ name, revisions }: { name: KeyName; revisions: readonly [nu
 }
 
 function useDifferences(
-  prefix: KeyName,
+  prefix: UiKey,
   at: number,
   version: number,
-): { found: Differences | undefined; failure: string } {
-  const [read, setRead] = useState<{ id: string; found: Differences | undefined; failure: string }>()
+): { found: FolderDiff | undefined; failure: string } {
+  const [read, setRead] = useState<{ id: string; found: FolderDiff | undefined; failure: string }>()
   const id = `${at} ${version} ${prefix}`
   useEffect(() => {
-    const ending = new AbortController()
-    readDifferences({ name: prefix, isKey: false }, at, ending.signal)
+    const controller = new AbortController()
+    readDifferences({ name: prefix, isKey: false }, at, controller.signal)
       .then((found) => setRead({ id, found, failure: '' }))
       .catch((error: unknown) => {
-        if (!ending.signal.aborted) setRead({ id, found: undefined, failure: messageOf(error) })
+        if (!controller.signal.aborted) setRead({ id, found: undefined, failure: messageOf(error) })
       })
-    return () => ending.abort()
+    return () => controller.abort()
   }, [id])
   return read?.id === id ? read : { found: undefined, failure: '' }
 }
 
-const NOT_THERE = html`<span class="hint">absent</span>`
+const ABSENT = html`<span class="hint">absent</span>`
 
 interface LineProps {
-  readonly difference: Difference
-  readonly folder: KeyName
+  readonly difference: ChangedValue
+  readonly folder: UiKey
   /** The revert target and the current revision. */
   readonly revisions: readonly [number, number]
   /** True if this is the only key that differs. Its diff is then expanded initially. */
@@ -212,10 +220,10 @@ function Line({ difference, folder, revisions, isAlone, isLeft, onToggle }: Line
       disabled=${hasLease || !isText}
       onChange=${onToggle}
     />
-    <a class="name" href=${addressOf({ view: 'keys', prefix: parentOf(key), key, isPast: true })}>${label}</a>
-    ${now === undefined ? NOT_THERE : html`<del>${now}</del>`}
+    <a class="name" href=${hashOf({ view: 'keys', prefix: parentOf(key), key, isPast: true })}>${label}</a>
+    ${now === undefined ? ABSENT : html`<del>${now}</del>`}
     <span class="hint">→</span>
-    ${earlier === undefined ? NOT_THERE : html`<ins>${earlier}</ins>`}
+    ${earlier === undefined ? ABSENT : html`<ins>${earlier}</ins>`}
     ${hasLease && html`<span class="hint">stays, because it has a lease</span>`}
     <button type="button" aria-expanded=${isOpen} aria-label=${`Diff of ${label}`} onClick=${() => setOpen(!isOpen)}>
       Diff

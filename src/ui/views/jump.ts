@@ -3,17 +3,17 @@ import { useEffect, useRef, useState } from 'preact/hooks'
 import { Dialog } from '../parts/dialog.ts'
 import { html } from '../parts/html.ts'
 import { Icon } from '../parts/icons.ts'
-import { place } from '../parts/place.ts'
+import { route } from '../parts/place.ts'
 import { COMMAND_KEY } from '../parts/platform.ts'
-import type { KeyName } from '../pure/names.ts'
+import type { UiKey } from '../pure/names.ts'
 import { findTargets, FOUND_MAX, keyTarget } from '../server/targets.ts'
-import type { Target, Targets } from '../server/targets.ts'
+import type { JumpTarget, JumpTargets } from '../server/targets.ts'
 import { messageOf } from '../server/request.ts'
 
 /** Recently opened keys, most recent first. */
-const recent = new Set<KeyName>()
+const recent = new Set<UiKey>()
 const RECENT = 6
-place.subscribe(({ key }) => {
+route.subscribe(({ key }) => {
   if (key === undefined) return
   const others = [...recent].filter((other) => other !== key).slice(0, RECENT - 1)
   recent.clear()
@@ -24,12 +24,12 @@ place.subscribe(({ key }) => {
 const TYPING_MS = 120
 const NOTHING = { typed: '', found: [], isComplete: false }
 
-function useTargets(typed: string): Targets & { readonly isCurrent: boolean; readonly failure: string } {
-  const [targets, setTargets] = useState<Targets & { typed: string }>(NOTHING)
+function useTargets(typed: string): JumpTargets & { readonly isCurrent: boolean; readonly failure: string } {
+  const [targets, setTargets] = useState<JumpTargets & { typed: string }>(NOTHING)
   const [failure, setFailure] = useState('')
   useEffect(() => {
-    const ending = new AbortController()
-    const { signal } = ending
+    const controller = new AbortController()
+    const { signal } = controller
     const search = async (): Promise<void> => {
       try {
         for await (const next of findTargets(typed, signal)) {
@@ -45,7 +45,7 @@ function useTargets(typed: string): Targets & { readonly isCurrent: boolean; rea
     const timer = setTimeout(() => void search(), typed === '' ? 0 : TYPING_MS)
     return () => {
       clearTimeout(timer)
-      ending.abort()
+      controller.abort()
     }
   }, [typed])
   return { ...targets, isCurrent: targets.typed === typed, failure }
@@ -78,7 +78,7 @@ export function Jump({ onClose }: { onClose: () => void }) {
     0,
     found.findIndex(({ address }) => address === chosen),
   )
-  const open = (target: Target | undefined): void => {
+  const open = (target: JumpTarget | undefined): void => {
     if (target === undefined) return
     onClose()
     location.hash = target.address
@@ -126,10 +126,10 @@ export function Jump({ onClose }: { onClose: () => void }) {
 }
 
 interface RowProps {
-  readonly target: Target
+  readonly target: JumpTarget
   readonly index: number
   readonly isChosen: boolean
-  readonly onOpen: (target: Target) => void
+  readonly onOpen: (target: JumpTarget) => void
 }
 
 function TargetRow({ target, index, isChosen, onOpen }: RowProps) {

@@ -2,22 +2,22 @@
 import { useMemo } from 'preact/hooks'
 import { clock, now } from '../parts/clock.ts'
 import { html } from '../parts/html.ts'
-import { useStore } from '../parts/store.ts'
+import { useObservable } from '../parts/store.ts'
 import { ageOf } from '../pure/moments.ts'
 import { age, count, duration, size } from '../pure/words.ts'
 import { useHealth } from '../server/health.ts'
-import type { Entry } from '../server/keys.ts'
+import type { LoadedKey } from '../server/keys.ts'
 import { nodeNow } from '../server/request.ts'
 
 interface Props {
-  readonly entry: Entry | undefined
+  readonly entry: LoadedKey | undefined
   readonly ttlMs: number | undefined
   readonly isNew: boolean
   /** The status of a write in progress. Empty if there is none. */
   readonly waiting: string
 }
 
-export function KeyFacts({ entry, ttlMs, isNew, waiting }: Props) {
+export function KeyMetadata({ entry, ttlMs, isNew, waiting }: Props) {
   if (waiting !== '') return html`<p class="facts" role="status"><b>${waiting}</b></p>`
   if (entry === undefined)
     return html`<p class="facts">
@@ -36,7 +36,7 @@ export function KeyFacts({ entry, ttlMs, isNew, waiting }: Props) {
 
 /** Shows when the key was last changed, and by whom. */
 function Age({ atMs, by }: { atMs: number; by: string }) {
-  useStore(clock)
+  useObservable(clock)
   const past = age(nodeNow() - atMs)
   const when = past === 'now' ? 'changed just now' : `changed ${past} ago`
   return html`<span title=${new Date(atMs).toLocaleString()}>${by === '' ? when : `${when} by ${by}`}</span>`
@@ -45,7 +45,7 @@ function Age({ atMs, by }: { atMs: number; by: string }) {
 /** Counts down the remaining TTL of a lease. */
 export function TimeLeft({ ms }: { ms: number }) {
   const start = useMemo(now, [ms])
-  const left = Math.max(0, ms - ageOf(start, useStore(clock)))
+  const left = Math.max(0, ms - ageOf(start, useObservable(clock)))
   // Hide the countdown while the node is unreachable, because the lease may have been renewed.
   if (useHealth().failure !== undefined) return null
   return html`<span class="number">${left < 1_000 ? 'ends now' : `ends in ${duration(left)}`}</span>`

@@ -3,27 +3,27 @@ import { useEffect, useState } from 'preact/hooks'
 import { Editor } from '../parts/editor.ts'
 import { html } from '../parts/html.ts'
 import { List } from '../parts/list.ts'
-import { tell } from '../parts/notices.ts'
+import { notify } from '../parts/notices.ts'
 import { decodeText } from '../pure/bytes.ts'
 import { comparable } from '../pure/json-text.ts'
-import type { KeyName } from '../pure/names.ts'
-import type { PastChange } from '../pure/past.ts'
+import type { UiKey } from '../pure/names.ts'
+import type { TimelineChange } from '../pure/past.ts'
 import { shortSize } from '../pure/words.ts'
 import { readKey, saveKey } from '../server/keys.ts'
-import type { Entry } from '../server/keys.ts'
+import type { LoadedKey } from '../server/keys.ts'
 import { messageOf } from '../server/request.ts'
-import { PastLine, Restore, Untimed, usePast } from './past.ts'
+import { TimelineRow, Restore, UpgradeNotice, useHistory } from './past.ts'
 
 interface Props {
-  readonly name: KeyName
+  readonly name: UiKey
   /** Undefined if the key does not currently exist. */
-  readonly entry: Entry | undefined
+  readonly entry: LoadedKey | undefined
   readonly onRestored: () => void
 }
 
 export function KeyHistory({ name, entry, onRestored }: Props) {
   const now = entry?.revision ?? 0
-  const { changes, isLoading, failure, loadMore } = usePast({ name, isKey: true }, now)
+  const { changes, isLoading, failure, loadMore } = useHistory({ name, isKey: true }, now)
   const [revision, choose] = useState<number>()
   useEffect(() => choose(undefined), [now])
   // As in the history of a folder, selecting a change shows the state before it.
@@ -31,21 +31,21 @@ export function KeyHistory({ name, entry, onRestored }: Props) {
   // Retained versions can have gaps. Use the next older row, so that the version before a gap remains reachable.
   const previous = chosen && (changes[changes.indexOf(chosen) + 1]?.revision ?? chosen.revision - 1)
   return html`
-    <${Untimed} />
+    <${UpgradeNotice} />
     <div class="history">
       <div class="timeline">
         <${List}
           label="earlier values"
           subject=${name}
           items=${changes}
-          idOf=${(change: PastChange) => String(change.revision)}
+          idOf=${(change: TimelineChange) => String(change.revision)}
           start=${chosen && String(chosen.revision)}
-          isSelected=${(change: PastChange) => change === chosen}
+          isSelected=${(change: TimelineChange) => change === chosen}
           isFollowing=${true}
-          onOpen=${(change: PastChange) => choose(change.revision)}
+          onOpen=${(change: TimelineChange) => choose(change.revision)}
           onEnd=${loadMore}
-          render=${(change: PastChange) => html`
-            <${PastLine} origin=${change}>
+          render=${(change: TimelineChange) => html`
+            <${TimelineRow} origin=${change}>
               <span class=${change.isDeletion ? 'hint' : 'value'}>${change.line}</span>
               <span class="hint number"
                 >${change.revision === now ? 'now' : change.isDeletion ? '' : shortSize(change.bytes)}</span
@@ -70,16 +70,16 @@ interface ComparisonProps extends Props {
 }
 
 /** Loads a key at revision `at`. Returns undefined while loading. */
-export function useValueAt(name: KeyName, at: number): { earlier: Entry | undefined; failure: string } | undefined {
-  const [read, setRead] = useState<{ at: number; earlier: Entry | undefined; failure: string }>()
+export function useValueAt(name: UiKey, at: number): { earlier: LoadedKey | undefined; failure: string } | undefined {
+  const [read, setRead] = useState<{ at: number; earlier: LoadedKey | undefined; failure: string }>()
   useEffect(() => {
-    const ending = new AbortController()
-    readKey(name, { at, signal: ending.signal })
+    const controller = new AbortController()
+    readKey(name, { at, signal: controller.signal })
       .then((earlier) => setRead({ at, earlier, failure: '' }))
       .catch((error: unknown) => {
-        if (!ending.signal.aborted) setRead({ at, earlier: undefined, failure: messageOf(error) })
+        if (!controller.signal.aborted) setRead({ at, earlier: undefined, failure: messageOf(error) })
       })
-    return () => ending.abort()
+    return () => controller.abort()
   }, [name, at])
   return read?.at === at ? read : undefined
 }
@@ -93,10 +93,10 @@ function Comparison({ name, entry, revision, onRestored }: ComparisonProps) {
     const { value, contentType } = earlier
     try {
       await saveKey(name, { value, contentType, replaces: entry?.revision ?? 0, note }, () => {})
-      tell(`Restored the value of r${earlier.revision}`)
+      notify(`Restored the value of r${earlier.revision}`)
       onRestored()
     } catch (error) {
-      tell(messageOf(error), { isError: true })
+      notify(messageOf(error), { isError: true })
     }
   }
   const texts = [decodeText(earlier.value), decodeText(entry?.value ?? new Uint8Array(0))]

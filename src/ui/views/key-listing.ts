@@ -1,21 +1,21 @@
 // Loads the rows of the key list, either a folder's contents or search results, and reloads them when the store
 // changes.
 import { useEffect, useRef, useState } from 'preact/hooks'
-import { useStore } from '../parts/store.ts'
-import type { KeyName } from '../pure/names.ts'
+import { useObservable } from '../parts/store.ts'
+import type { UiKey } from '../pure/names.ts'
 import { count } from '../pure/words.ts'
 import { health } from '../server/health.ts'
 import { listVersion } from '../server/keys.ts'
 import { findKeys, listPage } from '../server/listing.ts'
-import type { Row } from '../server/listing.ts'
+import type { KeyListRow } from '../server/listing.ts'
 import { messageOf, RequestError } from '../server/request.ts'
 
-export interface Listing {
+export interface KeyListing {
   /** The prefix that all rows share. */
-  readonly prefix: KeyName
+  readonly prefix: UiKey
   /** The search text. Empty if no search is active. */
   readonly text: string
-  readonly rows: readonly Row[]
+  readonly rows: readonly KeyListRow[]
   /** The footer text of the list. */
   readonly note: string
   /** The error that prevented loading. Empty if there was none. */
@@ -25,13 +25,13 @@ export interface Listing {
   readonly isSearching?: boolean
 }
 
-type Show = (listing: Omit<Listing, 'prefix' | 'text'>) => void
+type Show = (listing: Omit<KeyListing, 'prefix' | 'text'>) => void
 
 /**
  * Loads at least `wanted` rows of the folder, if that many exist. More are loaded when the user scrolls near the end.
  */
-async function readFolder(prefix: KeyName, wanted: number, signal: AbortSignal, show: Show): Promise<void> {
-  const all: Row[] = []
+async function readFolder(prefix: UiKey, wanted: number, signal: AbortSignal, show: Show): Promise<void> {
+  const all: KeyListRow[] = []
   let cursor: string | undefined
   const load = async (least: number): Promise<void> => {
     do {
@@ -40,15 +40,15 @@ async function readFolder(prefix: KeyName, wanted: number, signal: AbortSignal, 
       cursor = page.cursor
     } while (cursor !== undefined && all.length < least)
     const isAll = cursor === undefined
-    const loadMore = isAll ? undefined : once(() => load(all.length + 1))
-    show({ rows: [...all], failure: '', note: noteOn(all.length, isAll), loadMore })
+    const loadMore = isAll ? undefined : dedup(() => load(all.length + 1))
+    show({ rows: [...all], failure: '', note: countLabel(all.length, isAll), loadMore })
   }
   await load(wanted)
 }
 
-const noteOn = (length: number, isAll: boolean): string => `${count(length)} here${isAll ? '' : ', and more'}`
+const countLabel = (length: number, isAll: boolean): string => `${count(length)} here${isAll ? '' : ', and more'}`
 
-function once(work: () => Promise<void>): () => void {
+function dedup(work: () => Promise<void>): () => void {
   let isDone = false
   return () => {
     if (isDone) return
@@ -65,10 +65,10 @@ function once(work: () => Promise<void>): () => void {
 const FOUND_STEP = 200
 
 /** Shows search results incrementally, page by page. */
-async function search(prefix: KeyName, text: string, signal: AbortSignal, show: Show): Promise<void> {
+async function search(prefix: UiKey, text: string, signal: AbortSignal, show: Show): Promise<void> {
   const pages = findKeys(prefix, text, FOUND_STEP, signal)
-  const rows: Row[] = []
-  const goOn = async (): Promise<void> => {
+  const rows: KeyListRow[] = []
+  const searchMore = async (): Promise<void> => {
     const wanted = rows.length + FOUND_STEP
     while (rows.length < wanted) {
       const page = await pages.next()
@@ -78,9 +78,9 @@ async function search(prefix: KeyName, text: string, signal: AbortSignal, show: 
       show({ rows: [...rows], failure: '', note, loadMore: undefined, isSearching })
       if (!isSearching) return
     }
-    show({ rows: [...rows], failure: '', note: `${count(rows.length)} found, and more`, loadMore: once(goOn) })
+    show({ rows: [...rows], failure: '', note: `${count(rows.length)} found, and more`, loadMore: dedup(searchMore) })
   }
-  await goOn()
+  await searchMore()
 }
 
 /** Lists up to this length are reloaded automatically when the store changes. */
@@ -94,16 +94,16 @@ const TYPING_MS = 150
  * Returns the listing for a prefix and search text. The previous listing is returned until the new one has loaded, and
  * undefined before the first.
  */
-export function useListing(prefix: KeyName, text: string): Listing | undefined {
-  const version = useStore(listVersion)
-  const revision = useStore(health).status?.revision
-  const [listing, setListing] = useState<Listing>()
-  const shown = useRef<Listing | undefined>(undefined)
+export function useListing(prefix: UiKey, text: string): KeyListing | undefined {
+  const version = useObservable(listVersion)
+  const revision = useObservable(health).status?.revision
+  const [listing, setListing] = useState<KeyListing>()
+  const shown = useRef<KeyListing | undefined>(undefined)
   /** A reload fetches as many rows as were displayed, so that the list does not jump. */
   const length = shown.current?.prefix === prefix && shown.current.text === text ? shown.current.rows.length : 0
   useEffect(() => {
-    const ending = new AbortController()
-    const { signal } = ending
+    const controller = new AbortController()
+    const { signal } = controller
     const show: Show = (next) => {
       shown.current = { prefix, text, ...next }
       setListing(shown.current)
@@ -121,7 +121,7 @@ export function useListing(prefix: KeyName, text: string): Listing | undefined {
     let timer = setTimeout(() => void read(), text === '' ? 0 : TYPING_MS)
     return () => {
       clearTimeout(timer)
-      ending.abort()
+      controller.abort()
     }
   }, [prefix, text, version, text === '' && length <= FOLLOWED_MAX ? revision : undefined])
   return listing

@@ -4,41 +4,41 @@ import { focusEditor } from '../parts/editor.ts'
 import { html } from '../parts/html.ts'
 import { Icon, IconButton } from '../parts/icons.ts'
 import { focusList } from '../parts/list.ts'
-import { tell } from '../parts/notices.ts'
-import { useRepeated, useStore } from '../parts/store.ts'
+import { notify } from '../parts/notices.ts'
+import { usePolling, useObservable } from '../parts/store.ts'
 import { keyOfText, labelOf, textOfKey } from '../pure/names.ts'
-import type { KeyName } from '../pure/names.ts'
+import type { UiKey } from '../pure/names.ts'
 import { count } from '../pure/words.ts'
 import { download } from '../server/keys.ts'
-import { KeyFacts } from './key-facts.ts'
+import { KeyMetadata } from './key-facts.ts'
 import { KeyHistory } from './key-history.ts'
 import { KeySession } from './key-session.ts'
-import type { Shown } from './key-session.ts'
+import type { EditorContent } from './key-session.ts'
 import { NoteInput } from './past.ts'
 import { ValueEditor } from './value-editor.ts'
 import type { ValueHandle } from './value-editor.ts'
 
 interface Props {
   /** Undefined for a new key. */
-  readonly name: KeyName | undefined
+  readonly name: UiKey | undefined
   /** The initial content of the name input for a new key. */
-  readonly firstName: KeyName
+  readonly firstName: UiKey
   readonly onClose: () => void
-  readonly onSaved: (name: KeyName) => void
+  readonly onSaved: (name: UiKey) => void
   readonly isPast: boolean
   readonly onPast: (isPast: boolean) => void
 }
 
 const EMPTY = new Uint8Array(0)
-const valueOf = ({ draft, entry }: Shown): Uint8Array<ArrayBuffer> => draft ?? entry?.value ?? EMPTY
+const valueOf = ({ draft, entry }: EditorContent): Uint8Array<ArrayBuffer> => draft ?? entry?.value ?? EMPTY
 
 const isSaveKey = ({ key, ctrlKey, metaKey }: KeyboardEvent): boolean =>
   key.toLowerCase() === 's' && (ctrlKey || metaKey)
 
 /** Returns false, and prompts for a name, if the input is empty or ends with a slash. */
-function isNamed(typed: KeyName): boolean {
+function isNamed(typed: UiKey): boolean {
   if (!/^$|\/$/.test(typed)) return true
-  tell('The new key needs a name first.', { isError: true })
+  notify('The new key needs a name first.', { isError: true })
   document.querySelector<HTMLElement>('.title .path')?.focus()
   return false
 }
@@ -47,8 +47,8 @@ export function KeyPanel({ name, firstName, onClose, onSaved, isPast, onPast }: 
   const [session] = useState(() => new KeySession(name))
   const [newName, setNewName] = useState(firstName)
   const [note, setNote] = useState('')
-  const { shown, isEdited, isNewer, ttlMs, waiting, failure } = useStore(session.state)
-  useRepeated((signal) => session.follow(signal), 2_000, [session])
+  const { shown, isEdited, isNewer, ttlMs, waiting, failure } = useObservable(session.state)
+  usePolling((signal) => session.follow(signal), 2_000, [session])
   useEffect(() => {
     session.open()
     return () => session.close()
@@ -77,7 +77,7 @@ export function KeyPanel({ name, firstName, onClose, onSaved, isPast, onPast }: 
         ${isEdited && !isPast && html`<${NoteInput} note=${note} onNote=${setNote} />`}
         <button class="primary" type="button" aria-disabled=${!session.canSave} onClick=${save}>Save</button>
       </header>
-      <${KeyFacts} entry=${shown.entry} ttlMs=${ttlMs} isNew=${name === undefined} waiting=${waiting} />
+      <${KeyMetadata} entry=${shown.entry} ttlMs=${ttlMs} isNew=${name === undefined} waiting=${waiting} />
       <${Warnings} session=${session} shown=${shown} isNewer=${isNewer} />
       ${
         isPast &&
@@ -98,7 +98,7 @@ export function KeyPanel({ name, firstName, onClose, onSaved, isPast, onPast }: 
   `
 }
 
-const Value = ({ session, shown }: { session: KeySession; shown: Shown }) => html`
+const Value = ({ session, shown }: { session: KeySession; shown: EditorContent }) => html`
   <${ValueEditor}
     id=${String(shown.id)}
     value=${valueOf(shown)}
@@ -111,7 +111,7 @@ const Value = ({ session, shown }: { session: KeySession; shown: Shown }) => htm
   />
 `
 
-function NameInput({ name, onName }: { name: KeyName; onName: (name: KeyName) => void }) {
+function NameInput({ name, onName }: { name: UiKey; onName: (name: UiKey) => void }) {
   const input = useRef<HTMLInputElement>(null)
   useEffect(() => input.current?.focus(), [])
   return html`
@@ -137,7 +137,7 @@ function NameInput({ name, onName }: { name: KeyName; onName: (name: KeyName) =>
 }
 
 /** Warns about concurrent changes and unsaved drafts. */
-function Warnings({ session, shown, isNewer }: { session: KeySession; shown: Shown; isNewer: boolean }) {
+function Warnings({ session, shown, isNewer }: { session: KeySession; shown: EditorContent; isNewer: boolean }) {
   const { entry, draft, isConflict } = shown
   if (isNewer)
     return html`<p class="strip warning" role="alert">
@@ -161,7 +161,7 @@ function Warnings({ session, shown, isNewer }: { session: KeySession; shown: Sho
 
 interface ActionsProps {
   readonly session: KeySession
-  readonly shown: Shown
+  readonly shown: EditorContent
   readonly isPast: boolean
   readonly onPast: (isPast: boolean) => void
   readonly onClose: () => void

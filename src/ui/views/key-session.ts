@@ -1,22 +1,22 @@
 // The editing state of one key. It loads, saves and deletes the key, detects concurrent changes, and preserves unsaved
 // edits.
-import { ask, tell } from '../parts/notices.ts'
-import { Store } from '../parts/store.ts'
-import type { Fault } from '../pure/json-text.ts'
+import { confirmAction, notify } from '../parts/notices.ts'
+import { Observable } from '../parts/store.ts'
+import type { JsonSyntaxError } from '../pure/json-text.ts'
 import { labelOf } from '../pure/names.ts'
-import type { KeyName } from '../pure/names.ts'
-import { currentFacts, deleteKey, readKey, saveKey } from '../server/keys.ts'
-import type { Entry } from '../server/keys.ts'
+import type { UiKey } from '../pure/names.ts'
+import { readMetadata, deleteKey, readKey, saveKey } from '../server/keys.ts'
+import type { LoadedKey } from '../server/keys.ts'
 import { messageOf, nodeNow, RequestError } from '../server/request.ts'
 import type { ValueHandle } from './value-editor.ts'
 
 type Bytes = Uint8Array<ArrayBuffer>
 
 /** The content of the editor. A new `id` creates a new editor. */
-export interface Shown {
+export interface EditorContent {
   readonly id: number
   /** The last known stored entry. Undefined if the key does not exist. */
-  readonly entry: Entry | undefined
+  readonly entry: LoadedKey | undefined
   /** An unsaved value, from an uploaded file, from earlier edits, or from a conflict. */
   readonly draft?: Bytes | undefined
   /** Another client saved `entry` while the user was editing. */
@@ -25,7 +25,7 @@ export interface Shown {
 
 interface KeyState {
   /** Undefined until the key is loaded. */
-  readonly shown: Shown | undefined
+  readonly shown: EditorContent | undefined
   readonly isEdited: boolean
   /** Another client has changed the key, but the change was not loaded because the user is editing. */
   readonly isNewer: boolean
@@ -45,7 +45,7 @@ interface Draft {
 
 const EMPTY = new Uint8Array(0)
 /** Unsaved edits of keys that are not open. The draft of a new key is stored under `NEW`, which is not a valid key. */
-const drafts = new Map<KeyName, Draft>()
+const drafts = new Map<UiKey, Draft>()
 const NEW = ''
 const open = new Set<KeySession>()
 
@@ -53,7 +53,7 @@ addEventListener('beforeunload', (event) => {
   if (drafts.size > 0 || [...open].some(({ state }) => state.value.isEdited)) event.preventDefault()
 })
 
-function takeDraft(key: KeyName): Draft | undefined {
+function takeDraft(key: UiKey): Draft | undefined {
   const draft = drafts.get(key)
   drafts.delete(key)
   return draft
@@ -70,18 +70,18 @@ const LOADING: KeyState = {
 
 export class KeySession {
   /** Undefined for a new key. */
-  readonly name: KeyName | undefined
-  readonly state: Store<KeyState>
+  readonly name: UiKey | undefined
+  readonly state: Observable<KeyState>
   /** The handle of the current editor. */
   handle: ValueHandle | undefined
 
-  constructor(name: KeyName | undefined) {
+  constructor(name: UiKey | undefined) {
     this.name = name
-    this.state = new Store<KeyState>(LOADING)
+    this.state = new Observable<KeyState>(LOADING)
     if (name === undefined) this.show({ entry: undefined, draft: takeDraft(NEW)?.value })
   }
 
-  get #entry(): Entry | undefined {
+  get #entry(): LoadedKey | undefined {
     return this.state.value.shown?.entry
   }
 
@@ -90,7 +90,7 @@ export class KeySession {
   }
 
   /** Shows a value in a new editor. */
-  show(next: Omit<Shown, 'id'>): void {
+  show(next: Omit<EditorContent, 'id'>): void {
     const id = (this.state.value.shown?.id ?? 0) + 1
     const isEdited = next.draft !== undefined
     this.#set({ shown: { ...next, id }, isEdited, isNewer: false, ttlMs: next.entry?.ttlMs, failure: '' })
@@ -118,7 +118,7 @@ export class KeySession {
     const { shown } = this.state.value
     if (this.name === undefined) return
     if (shown === undefined) return this.load(signal)
-    const { revision, ttlMs } = await currentFacts(this.name, signal)
+    const { revision, ttlMs } = await readMetadata(this.name, signal)
     // The user may have saved while the request was in flight.
     if (this.state.value.shown !== shown || this.state.value.waiting !== '') return
     const isNewer = revision !== (shown.entry?.revision ?? 0)
@@ -148,7 +148,7 @@ export class KeySession {
     try {
       this.show({ entry: await readKey(this.name), draft, isConflict: true })
     } catch (error) {
-      tell(messageOf(error), { isError: true })
+      notify(messageOf(error), { isError: true })
     }
   }
 
@@ -159,18 +159,18 @@ export class KeySession {
   }
 
   /** Resolves with true if the value was saved. `key` is passed in because the session of a new key has no name. */
-  async save(key: KeyName, note: string): Promise<boolean> {
+  async save(key: UiKey, note: string): Promise<boolean> {
     const { handle } = this
     if (handle === undefined || key === '' || !this.canSave) return false
     const fault = handle.fault()
-    if (fault !== undefined && !(await ask(questionFor(fault)))) return false
+    if (fault !== undefined && !(await confirmAction(confirmationFor(fault)))) return false
     return this.#write(async () => {
       const value = handle.bytes()
       const entry = this.#entry
       const change = { value, contentType: entry?.contentType ?? '', replaces: entry?.revision ?? 0, note }
       const revision = await saveKey(key, change, this.#onWait)
       await this.#saved(handle, value, revision)
-      tell(`Saved ${labelOf(key)}`)
+      notify(`Saved ${labelOf(key)}`)
     })
   }
 
@@ -197,7 +197,7 @@ export class KeySession {
     return this.#write(async () => {
       await deleteKey(entry.key, entry.revision, this.#onWait)
       this.#set({ isEdited: false })
-      tell(`Deleted ${labelOf(entry.key)}`, { action: { name: 'Undo', run: () => void bringBack(entry) } })
+      notify(`Deleted ${labelOf(entry.key)}`, { action: { name: 'Undo', run: () => void undoDelete(entry) } })
     })
   }
 
@@ -211,7 +211,7 @@ export class KeySession {
     } catch (error) {
       const isConflict = error instanceof RequestError && error.code === 'PRECONDITION_FAILED'
       if (isConflict && this.name !== undefined) await this.compare()
-      else tell(isConflict ? 'This key exists already.' : messageOf(error), { isError: true })
+      else notify(isConflict ? 'This key exists already.' : messageOf(error), { isError: true })
       return false
     } finally {
       this.#set({ waiting: '' })
@@ -219,22 +219,22 @@ export class KeySession {
   }
 }
 
-const questionFor = ({ line, reason }: Fault): Parameters<typeof ask>[0] => ({
+const confirmationFor = ({ line, reason }: JsonSyntaxError): Parameters<typeof confirmAction>[0] => ({
   title: 'This is not valid JSON',
   text: `Line ${line}: ${reason}. Save it all the same?`,
   action: 'Save',
 })
 
 /** Recreates a deleted key. If its lease has expired, the key is recreated without one. */
-async function bringBack({ key, value, contentType, lease }: Entry): Promise<void> {
+async function undoDelete({ key, value, contentType, lease }: LoadedKey): Promise<void> {
   const save = (kept: string | undefined) => saveKey(key, { value, contentType, replaces: 0, lease: kept }, () => {})
   try {
     await save(lease).catch((error: unknown) => {
       if (!(error instanceof RequestError) || error.code !== 'LEASE_NOT_FOUND') throw error
       return save(undefined)
     })
-    tell(`${labelOf(key)} is back`)
+    notify(`${labelOf(key)} is back`)
   } catch (error) {
-    tell(messageOf(error), { isError: true })
+    notify(messageOf(error), { isError: true })
   }
 }

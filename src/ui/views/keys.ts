@@ -6,49 +6,49 @@ import { clock } from '../parts/clock.ts'
 import { html } from '../parts/html.ts'
 import { Icon, IconButton } from '../parts/icons.ts'
 import { focusList, List } from '../parts/list.ts'
-import { tell } from '../parts/notices.ts'
-import { go, place } from '../parts/place.ts'
+import { notify } from '../parts/notices.ts'
+import { navigate, route } from '../parts/place.ts'
 import { COMMAND_KEY } from '../parts/platform.ts'
 import { PrefixInput } from '../parts/prefix-input.ts'
-import { useStore } from '../parts/store.ts'
-import { folderOf, labelOf, parentOf, spellingsOf, stepTo } from '../pure/names.ts'
-import type { KeyName } from '../pure/names.ts'
-import type { Origin } from '../pure/past.ts'
+import { useObservable } from '../parts/store.ts'
+import { folderOf, labelOf, parentOf, spellingsOf, childFolderOf } from '../pure/names.ts'
+import type { UiKey } from '../pure/names.ts'
+import type { Attribution } from '../pure/past.ts'
 import { age, shortSize } from '../pure/words.ts'
-import { currentFacts } from '../server/keys.ts'
-import type { Row } from '../server/listing.ts'
+import { readMetadata } from '../server/keys.ts'
+import type { KeyListRow } from '../server/listing.ts'
 import { messageOf, nodeNow } from '../server/request.ts'
 import { useListing } from './key-listing.ts'
-import type { Listing } from './key-listing.ts'
+import type { KeyListing } from './key-listing.ts'
 import { FolderHistory } from './folder-history.ts'
 import { KeyPanel } from './key-panel.ts'
 import { Welcome } from './welcome.ts'
 
 /** Opens the key with the typed name. Resolves with false if there is no such key. */
-async function openNamed(typed: KeyName): Promise<boolean> {
+async function openNamed(typed: UiKey): Promise<boolean> {
   for (const name of spellingsOf(typed)) {
-    const { revision } = await currentFacts(name)
+    const { revision } = await readMetadata(name)
     // The user has navigated elsewhere in the meantime.
-    if (place.value.prefix !== typed) return true
+    if (route.value.prefix !== typed) return true
     if (revision === 0) continue
-    go({ view: 'keys', prefix: parentOf(name), key: name }, { isStep: false })
+    navigate({ view: 'keys', prefix: parentOf(name), key: name }, { isStep: false })
     return true
   }
   return false
 }
 
 /** Handles Enter in the prefix input: opens the key if it exists, then focuses the list. */
-const jump = (typed: KeyName): void => {
+const jump = (typed: UiKey): void => {
   openNamed(typed)
     .then(() => focusList())
-    .catch((error: unknown) => tell(messageOf(error), { isError: true }))
+    .catch((error: unknown) => notify(messageOf(error), { isError: true }))
 }
 
 /** Opens the key when a link has a key name in the prefix position. */
 function useLinks(): void {
   useEffect(() => {
     const follow = (): void => {
-      const { view, prefix, key } = place.value
+      const { view, prefix, key } = route.value
       if (view === 'keys' && key === undefined && !/^$|\/$/.test(prefix)) openNamed(prefix).catch(() => {})
     }
     follow()
@@ -57,23 +57,23 @@ function useLinks(): void {
   }, [])
 }
 
-const isEmptyStore = ({ prefix, text, rows, failure }: Listing): boolean =>
+const isEmptyStore = ({ prefix, text, rows, failure }: KeyListing): boolean =>
   prefix === '' && text === '' && rows.length === 0 && failure === ''
 
 export function Keys() {
-  const { prefix, key, isPast = false } = useStore(place)
+  const { prefix, key, isPast = false } = useObservable(route)
   const [text, setText] = useState('')
   /** The initial name of the key being created. Undefined if no key is being created. */
-  const [created, create] = useState<KeyName>()
+  const [created, create] = useState<UiKey>()
   const listing = useListing(prefix, text)
   useLinks()
   useEffect(() => setText(''), [prefix])
   const folder = folderOf(prefix)
-  const show = (next: KeyName | undefined): void => {
+  const show = (next: UiKey | undefined): void => {
     create(undefined)
-    go({ view: 'keys', prefix, key: next })
+    navigate({ view: 'keys', prefix, key: next })
   }
-  const showPast = (next: boolean): void => go({ view: 'keys', prefix, key, isPast: next })
+  const showHistory = (next: boolean): void => navigate({ view: 'keys', prefix, key, isPast: next })
   const isNew = created !== undefined
   const isWelcome = listing !== undefined && isEmptyStore(listing)
   return html`
@@ -93,16 +93,16 @@ export function Keys() {
                 onClose=${() => show(undefined)}
                 onSaved=${show}
                 isPast=${isPast && !isNew}
-                onPast=${showPast}
+                onPast=${showHistory}
               />`
             : isPast
-              ? html`<${FolderHistory} key=${prefix} prefix=${prefix} onClose=${() => showPast(false)} />`
+              ? html`<${FolderHistory} key=${prefix} prefix=${prefix} onClose=${() => showHistory(false)} />`
               : isWelcome
                 ? html`<${Welcome} onCreate=${() => create('')} />`
                 : html`<div class="empty">
                     <${Icon} name="keys" />
                     <span>Open a key to see its value.</span>
-                    <button type="button" onClick=${() => showPast(true)}>Who changed what here?</button>
+                    <button type="button" onClick=${() => showHistory(true)}>Who changed what here?</button>
                     <span class="keyboard"
                       ><kbd>${COMMAND_KEY} K</kbd> jumps to any key, lock or node. <kbd>?</kbd> lists the others.</span
                     >
@@ -121,43 +121,43 @@ function usePrevious<T>(value: T): T {
 }
 
 interface KeyListProps {
-  readonly listing: Listing | undefined
+  readonly listing: KeyListing | undefined
   /** The open key. */
-  readonly open: KeyName | undefined
-  readonly onOpen: (name: KeyName) => void
-  readonly onCreate: (name: KeyName) => void
+  readonly open: UiKey | undefined
+  readonly onOpen: (name: UiKey) => void
+  readonly onCreate: (name: UiKey) => void
 }
 
-const NO_ROWS: readonly Row[] = []
+const NO_ROWS: readonly KeyListRow[] = []
 
 function KeyList({ listing, open, onOpen, onCreate }: KeyListProps) {
   const { prefix = '', text = '', rows = NO_ROWS, loadMore } = listing ?? {}
   const left = usePrevious(prefix)
-  const choose = ({ name, entry }: Row): void => {
-    if (entry === undefined) go({ view: 'keys', prefix: name })
+  const choose = ({ name, entry }: KeyListRow): void => {
+    if (entry === undefined) navigate({ view: 'keys', prefix: name })
     else if (name === open) focusEditor()
     else onOpen(name)
   }
   const leave = (): void => {
-    if (prefix !== '') go({ view: 'keys', prefix: parentOf(prefix) })
+    if (prefix !== '') navigate({ view: 'keys', prefix: parentOf(prefix) })
   }
   const folder = text === '' ? folderOf(prefix) : prefix
   return html`<${List}
     label="keys"
     subject=${`${prefix}\n${text}`}
     items=${rows}
-    idOf=${({ name }: Row) => name}
-    start=${open ?? stepTo(left, prefix)}
-    isSelected=${({ name }: Row) => name === open}
+    idOf=${({ name }: KeyListRow) => name}
+    start=${open ?? childFolderOf(left, prefix)}
+    isSelected=${({ name }: KeyListRow) => name === open}
     onOpen=${choose}
     onLeave=${leave}
     onEnd=${loadMore}
-    render=${(row: Row) => html`<${RowContent} row=${row} folder=${folder} />`}
+    render=${(row: KeyListRow) => html`<${RowContent} row=${row} folder=${folder} />`}
     empty=${emptyTextOf(listing, onCreate)}
   />`
 }
 
-function emptyTextOf(listing: Listing | undefined, onCreate: (name: KeyName) => void): ComponentChild {
+function emptyTextOf(listing: KeyListing | undefined, onCreate: (name: UiKey) => void): ComponentChild {
   if (listing === undefined) return 'Loading …'
   const { prefix, text, failure, isSearching } = listing
   if (failure !== '') return failure
@@ -170,7 +170,7 @@ function emptyTextOf(listing: Listing | undefined, onCreate: (name: KeyName) => 
   `
 }
 
-function RowContent({ row: { name, entry }, folder }: { row: Row; folder: KeyName }) {
+function RowContent({ row: { name, entry }, folder }: { row: KeyListRow; folder: UiKey }) {
   return html`
     <${Icon} name=${entry === undefined ? 'folder' : 'key'} />
     <span class="name" title=${labelOf(name)}>${labelOf(name.slice(folder.length)) || '(empty name)'}</span>
@@ -186,15 +186,15 @@ function RowContent({ row: { name, entry }, folder }: { row: Row; folder: KeyNam
   `
 }
 
-function Age({ origin: { atMs, by, note } }: { origin: Origin }) {
-  useStore(clock)
+function Age({ origin: { atMs, by, note } }: { origin: Attribution }) {
+  useObservable(clock)
   if (atMs === undefined) return null
   const title = [new Date(atMs).toLocaleString(), by, note].filter((part) => part !== '').join(', ')
   return html`<span class="hint number age" title=${title}>${age(nodeNow() - atMs)}</span>`
 }
 
 interface ToolsProps {
-  readonly prefix: KeyName
+  readonly prefix: UiKey
   readonly text: string
   readonly onText: (text: string) => void
   readonly onCreate: () => void
@@ -202,11 +202,15 @@ interface ToolsProps {
 
 /** The toolbar: the prefix input, the search box, and the history and create buttons. */
 function Tools({ prefix, text, onText, onCreate }: ToolsProps) {
-  const { key, isPast } = useStore(place)
+  const { key, isPast } = useObservable(route)
   const isOpen = isPast === true && key === undefined
   return html`
     <div class="tools">
-      <${IconButton} icon="up" label="Up one folder" onClick=${() => go({ view: 'keys', prefix: parentOf(prefix) })} />
+      <${IconButton}
+        icon="up"
+        label="Up one folder"
+        onClick=${() => navigate({ view: 'keys', prefix: parentOf(prefix) })}
+      />
       <${PrefixInput} view="keys" prefix=${prefix} placeholder="All keys; type a folder or key" onEnter=${jump} />
       <label class="find">
         <${Icon} name="search" />
@@ -227,7 +231,7 @@ function Tools({ prefix, text, onText, onCreate }: ToolsProps) {
         icon="clock"
         label="Who changed what here"
         isOn=${isOpen}
-        onClick=${() => go({ view: 'keys', prefix, isPast: !isOpen })}
+        onClick=${() => navigate({ view: 'keys', prefix, isPast: !isOpen })}
       />
       <${IconButton} icon="plus" label="New key" onClick=${onCreate} />
     </div>

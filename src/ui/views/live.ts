@@ -3,20 +3,20 @@ import { useEffect, useRef, useState } from 'preact/hooks'
 import { html } from '../parts/html.ts'
 import { IconButton } from '../parts/icons.ts'
 import { List } from '../parts/list.ts'
-import { go, place } from '../parts/place.ts'
+import { navigate, route } from '../parts/place.ts'
 import { PrefixInput } from '../parts/prefix-input.ts'
-import { useStore } from '../parts/store.ts'
+import { useObservable } from '../parts/store.ts'
 import { labelOf, parentOf } from '../pure/names.ts'
-import type { KeyName } from '../pure/names.ts'
+import type { UiKey } from '../pure/names.ts'
 import { count } from '../pure/words.ts'
 import { watch } from '../server/watch.ts'
-import type { Change } from '../server/watch.ts'
+import type { LiveChange } from '../server/watch.ts'
 
 /** Maximum number of changes kept in the list. */
-const KEPT = 5_000
+const CHANGES_MAX = 5_000
 
 export function Live() {
-  const { prefix } = useStore(place)
+  const { prefix } = useObservable(route)
   const [isPaused, setPaused] = useState(false)
   const { changes, seen, isLive, failure, clear } = useChanges(prefix, isPaused)
   return html`
@@ -36,9 +36,9 @@ export function Live() {
         label="changes"
         subject=${prefix}
         items=${changes}
-        idOf=${({ revision, key }: Change) => `${revision} ${key}`}
-        onOpen=${({ key }: Change) => go({ view: 'keys', prefix: parentOf(key), key })}
-        render=${(change: Change) => html`<${ChangeRow} change=${change} />`}
+        idOf=${({ revision, key }: LiveChange) => `${revision} ${key}`}
+        onOpen=${({ key }: LiveChange) => navigate({ view: 'keys', prefix: parentOf(key), key })}
+        render=${(change: LiveChange) => html`<${ChangeRow} change=${change} />`}
         empty=${failure || 'Changes appear here as they happen.'}
       />
       <footer class="note">
@@ -48,7 +48,7 @@ export function Live() {
   `
 }
 
-const ChangeRow = ({ change: { kind, key, revision, value, at } }: { change: Change }) => html`
+const ChangeRow = ({ change: { kind, key, revision, value, at } }: { change: LiveChange }) => html`
   <span class="hint number time">${new Date(at).toLocaleTimeString()}</span>
   <span class="hint number revision">${count(revision)}</span>
   <span class=${`kind ${kind}`}>${kind}</span>
@@ -57,10 +57,10 @@ const ChangeRow = ({ change: { kind, key, revision, value, at } }: { change: Cha
 `
 
 /** While the view is paused, changes are still collected, but the displayed list is not updated. */
-function useChanges(prefix: KeyName, isPaused: boolean) {
-  const [shown, setShown] = useState<{ changes: readonly Change[]; seen: number }>({ changes: [], seen: 0 })
+function useChanges(prefix: UiKey, isPaused: boolean) {
+  const [shown, setShown] = useState<{ changes: readonly LiveChange[]; seen: number }>({ changes: [], seen: 0 })
   const [state, setState] = useState({ isLive: false, failure: '' })
-  const newest = useRef<Change[]>([])
+  const newest = useRef<LiveChange[]>([])
   const seen = useRef(0)
   const clear = (): void => {
     newest.current = []
@@ -69,15 +69,15 @@ function useChanges(prefix: KeyName, isPaused: boolean) {
   }
   useEffect(() => {
     clear()
-    const ending = new AbortController()
-    void watch(prefix, ending.signal, {
+    const controller = new AbortController()
+    void watch(prefix, controller.signal, {
       onChanges: (changes) => {
         seen.current += changes.length
-        newest.current = [...changes.toReversed(), ...newest.current].slice(0, KEPT)
+        newest.current = [...changes.toReversed(), ...newest.current].slice(0, CHANGES_MAX)
       },
       onState: (isLive, failure) => setState({ isLive, failure }),
     })
-    return () => ending.abort()
+    return () => controller.abort()
   }, [prefix])
   useEffect(() => {
     if (isPaused) return undefined

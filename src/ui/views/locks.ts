@@ -1,20 +1,20 @@
 // The Locks view: locks, elections and leases, with their holders, waiters and remaining TTLs.
 import type { ComponentChild } from 'preact'
 import { useState } from 'preact/hooks'
-import { arrival } from '../parts/arrival.ts'
+import { highlightProps } from '../parts/arrival.ts'
 import { html } from '../parts/html.ts'
-import { ask, tell } from '../parts/notices.ts'
+import { confirmAction, notify } from '../parts/notices.ts'
 import { Page } from '../parts/page.ts'
-import { place } from '../parts/place.ts'
-import { useRepeated, useStore } from '../parts/store.ts'
+import { route } from '../parts/place.ts'
+import { usePolling, useObservable } from '../parts/store.ts'
 import { encodeKey, keyOfDocument, labelOf } from '../pure/names.ts'
-import type { KeyName } from '../pure/names.ts'
+import type { UiKey } from '../pure/names.ts'
 import { count, duration, holderOf, plural } from '../pure/words.ts'
 import { readJson, useHealth } from '../server/health.ts'
 import { messageOf, write } from '../server/request.ts'
 import { TimeLeft } from './key-facts.ts'
 
-interface Place {
+interface Contender {
   readonly token: number
   readonly lease: string
   readonly owner: string
@@ -24,7 +24,7 @@ interface HeldLock {
   readonly kind: 'lock' | 'election'
   readonly name?: string
   readonly name64?: string
-  readonly holder: Place
+  readonly holder: Contender
   readonly waiting: number
   readonly remainingMs: number
 }
@@ -48,7 +48,7 @@ const SHOWN = 500
 export function Locks() {
   const [found, setFound] = useState<Found>()
   const [failure, setFailure] = useState('')
-  useRepeated(
+  usePolling(
     async (signal) => {
       try {
         const { locks, more } = await readJson<{ locks: HeldLock[]; more: boolean }>(`/v1/locks?limit=${SHOWN}`, {
@@ -64,16 +64,16 @@ export function Locks() {
     2_000,
     [],
   )
-  const { prefix } = useStore(place)
+  const { prefix } = useObservable(route)
   // If the node is unreachable, the banner already reports it.
-  const isAnswering = useHealth().failure === undefined
+  const isReachable = useHealth().failure === undefined
   if (found === undefined) return html`<${Page} label="Locks"><p class="empty">${failure || 'Loading …'}</p><//>`
   const { locks, leases, isMore } = found
   // Hide leases without keys, because every lock holder and waiter has one.
   const ofKeys = leases.filter(({ keyCount }) => keyCount > 0)
   return html`
     <${Page} label="Locks">
-      ${failure !== '' && isAnswering && html`<p class="strip warning">${failure}</p>`}
+      ${failure !== '' && isReachable && html`<p class="strip warning">${failure}</p>`}
       <${Table}
         title="Locks and elections"
         columns=${['Name', 'Holder', 'Queue', 'Unless renewed', '']}
@@ -113,42 +113,42 @@ const Table = ({ title, columns, rows }: TableProps) => html`
   }
 `
 
-async function order(path: string, question: Parameters<typeof ask>[0]): Promise<void> {
-  if (!(await ask(question))) return
+async function confirmAndDelete(path: string, question: Parameters<typeof confirmAction>[0]): Promise<void> {
+  if (!(await confirmAction(question))) return
   try {
     await write(path, { method: 'DELETE' }, () => {})
-    tell('Done')
+    notify('Done')
   } catch (error) {
-    tell(messageOf(error), { isError: true })
+    notify(messageOf(error), { isError: true })
   }
 }
 
-const Holder = ({ place: { owner, token } }: { place: Place }) => html`
+const Holder = ({ place: { owner, token } }: { place: Contender }) => html`
   <span title=${owner}>${holderOf(owner) || html`<span class="hint">no name</span>`}</span>
   <span class="hint number">token ${count(token)}</span>
 `
 
 function LockRow({ lock, isWanted }: { lock: HeldLock; isWanted: boolean }) {
   const { kind, name, name64, holder, waiting, remainingMs } = lock
-  const [queue, setQueue] = useState<readonly Place[]>()
-  const key: KeyName = keyOfDocument(name, name64)
+  const [queue, setQueue] = useState<readonly Contender[]>()
+  const key: UiKey = keyOfDocument(name, name64)
   const path = `/v1/${kind}s/${encodeKey(key)}`
-  const look = (): void => {
+  const toggle = (): void => {
     if (queue !== undefined) setQueue(undefined)
     else
-      readJson<{ queue: Place[] }>(path)
+      readJson<{ queue: Contender[] }>(path)
         .then((lock) => setQueue(lock.queue))
-        .catch((error: unknown) => tell(messageOf(error), { isError: true }))
+        .catch((error: unknown) => notify(messageOf(error), { isError: true }))
   }
   const release = (): Promise<void> =>
-    order(`${path}?token=${holder.token}`, {
+    confirmAndDelete(`${path}?token=${holder.token}`, {
       title: `Release ${labelOf(key)}?`,
       text: `${holderOf(holder.owner) || 'The holder'} loses it at once, and the next one in the queue gets it. Writes with its fence are refused.`,
       action: 'Release',
       isDangerous: true,
     })
   return html`
-    <tr ...${arrival(isWanted)}>
+    <tr ...${highlightProps(isWanted)}>
       <td><b>${labelOf(key)}</b> ${kind === 'election' && html`<span class="hint">election</span>`}</td>
       <td><${Holder} place=${holder} /></td>
       <td>
@@ -157,7 +157,7 @@ function LockRow({ lock, isWanted }: { lock: HeldLock; isWanted: boolean }) {
             ? html`<span class="hint">nobody waits</span>`
             : kind === 'election'
               ? plural(waiting, 'candidate')
-              : html`<button type="button" aria-expanded=${queue !== undefined} onClick=${look}>
+              : html`<button type="button" aria-expanded=${queue !== undefined} onClick=${toggle}>
                   ${count(waiting)} waiting
                 </button>`
         }
@@ -170,8 +170,8 @@ function LockRow({ lock, isWanted }: { lock: HeldLock; isWanted: boolean }) {
 }
 
 function LeaseRow({ lease: { id, ttlMs, remainingMs, keyCount } }: { lease: Lease }) {
-  const [keys, setKeys] = useState<readonly KeyName[]>()
-  const look = (): void => {
+  const [keys, setKeys] = useState<readonly UiKey[]>()
+  const toggle = (): void => {
     if (keys !== undefined) setKeys(undefined)
     else
       readJson<{ keys: string[]; keys64?: string[] }>(`/v1/leases/${id}`)
@@ -181,10 +181,10 @@ function LeaseRow({ lease: { id, ttlMs, remainingMs, keyCount } }: { lease: Leas
             ...keys64.map((other) => keyOfDocument(undefined, other)),
           ]),
         )
-        .catch((error: unknown) => tell(messageOf(error), { isError: true }))
+        .catch((error: unknown) => notify(messageOf(error), { isError: true }))
   }
   const revoke = (): Promise<void> =>
-    order(`/v1/leases/${id}`, {
+    confirmAndDelete(`/v1/leases/${id}`, {
       title: 'Revoke this lease?',
       text: `It ends at once, and ${plural(keyCount, 'key')} are deleted with it.`.replace('1 key are', '1 key is'),
       action: 'Revoke',
@@ -194,7 +194,7 @@ function LeaseRow({ lease: { id, ttlMs, remainingMs, keyCount } }: { lease: Leas
     <tr>
       <td class="number">${id}</td>
       <td>
-        <button type="button" aria-expanded=${keys !== undefined} onClick=${look}>${plural(keyCount, 'key')}</button>
+        <button type="button" aria-expanded=${keys !== undefined} onClick=${toggle}>${plural(keyCount, 'key')}</button>
         ${keys?.slice(0, SHOWN).map((key) => html`<div><a href=${`#/keys/?key=${encodeKey(key)}`}>${labelOf(key)}</a></div>`)}
       </td>
       <td>for ${duration(ttlMs)}</td>

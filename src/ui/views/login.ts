@@ -1,7 +1,7 @@
 // The login form, for clusters that require a token, and the account button in the header.
 import { useEffect, useState } from 'preact/hooks'
 import { html } from '../parts/html.ts'
-import { useStore } from '../parts/store.ts'
+import { useObservable } from '../parts/store.ts'
 import { isLoginNeeded, json, messageOf, token } from '../server/request.ts'
 
 /** Returns the account that the token belongs to, or an empty string if the token is invalid. */
@@ -48,7 +48,7 @@ function logOut(): void {
 
 /** The logout button. Renders nothing if there is no token. */
 export function Account() {
-  const current = useStore(token)
+  const current = useObservable(token)
   const [name, setName] = useState('')
   useEffect(() => {
     if (current === '') return

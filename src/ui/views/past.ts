@@ -3,30 +3,30 @@ import type { ComponentChildren } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { html } from '../parts/html.ts'
 import { dateOf } from '../pure/past.ts'
-import type { Origin, PastChange } from '../pure/past.ts'
+import type { Attribution, TimelineChange } from '../pure/past.ts'
 import { useHealth } from '../server/health.ts'
 import { readChanges } from '../server/past.ts'
-import type { PastRange } from '../server/past.ts'
-import { hasOrigins } from '../server/remark.ts'
+import type { HistoryScope } from '../server/past.ts'
+import { recordsMetadata } from '../server/remark.ts'
 import { messageOf, nodeNow } from '../server/request.ts'
 
-interface Past {
+interface History {
   /** Newest first. */
-  readonly changes: readonly PastChange[]
+  readonly changes: readonly TimelineChange[]
   readonly isLoading: boolean
   readonly failure: string
   readonly loadMore: (() => void) | undefined
 }
 
-const LOADING: Past = { changes: [], isLoading: true, failure: '', loadMore: undefined }
+const LOADING: History = { changes: [], isLoading: true, failure: '', loadMore: undefined }
 
 /** Loads the history, and reloads it when `version` changes. The previous changes stay visible during a reload. */
-export function usePast({ name, isKey }: PastRange, version: number): Past {
-  const [past, setPast] = useState(LOADING)
+export function useHistory({ name, isKey }: HistoryScope, version: number): History {
+  const [history, setHistory] = useState(LOADING)
   useEffect(() => {
-    const ending = new AbortController()
-    const { signal } = ending
-    const changes: PastChange[] = []
+    const controller = new AbortController()
+    const { signal } = controller
+    const changes: TimelineChange[] = []
     const load = async (cursor?: string): Promise<void> => {
       try {
         const page = await readChanges({ name, isKey }, cursor, signal)
@@ -37,7 +37,7 @@ export function usePast({ name, isKey }: PastRange, version: number): Past {
           if (!isAsked) void load(next)
           isAsked = true
         }
-        setPast({
+        setHistory({
           changes: [...changes],
           isLoading: false,
           failure: '',
@@ -45,17 +45,17 @@ export function usePast({ name, isKey }: PastRange, version: number): Past {
         })
       } catch (error) {
         if (!signal.aborted)
-          setPast({ changes: [...changes], isLoading: false, failure: messageOf(error), loadMore: undefined })
+          setHistory({ changes: [...changes], isLoading: false, failure: messageOf(error), loadMore: undefined })
       }
     }
     void load()
-    return () => ending.abort()
+    return () => controller.abort()
   }, [name, isKey, version])
-  return past
+  return history
 }
 
 /** Shows the time, author and note of a change. */
-export function OriginLine({ origin: { atMs, by, note } }: { origin: Origin }) {
+export function AttributionLine({ origin: { atMs, by, note } }: { origin: Attribution }) {
   const when = atMs === undefined ? 'time unknown' : dateOf(atMs, nodeNow())
   return html`<span class="origin">
     <span title=${atMs === undefined ? undefined : new Date(atMs).toLocaleString()}>${when}</span>
@@ -64,24 +64,24 @@ export function OriginLine({ origin: { atMs, by, note } }: { origin: Origin }) {
 }
 
 interface LineProps {
-  readonly origin: Origin
+  readonly origin: Attribution
   /** Whether the selected revert would undo this change. */
   readonly isUndone?: boolean
   readonly children?: ComponentChildren
 }
 
 /** One row of a timeline. */
-export const PastLine = ({ origin, isUndone = false, children }: LineProps) => html`
+export const TimelineRow = ({ origin, isUndone = false, children }: LineProps) => html`
   <span class=${isUndone ? 'step undone' : 'step'}>
     <span class="what">${children}</span>
-    <${OriginLine} origin=${origin} />
+    <${AttributionLine} origin=${origin} />
   </span>
 `
 
 /** Explains that changes have no times or authors until the cluster upgrade is finished. */
-export function Untimed() {
+export function UpgradeNotice() {
   const { cluster } = useHealth()
-  if (hasOrigins(cluster?.clusterVersion)) return null
+  if (recordsMetadata(cluster?.clusterVersion)) return null
   return html`<p class="strip">
     <span>Changes get times, authors and notes when the upgrade of this cluster is finished.</span>
     <a class="button" href="#/cluster/">Cluster</a>
@@ -95,7 +95,7 @@ interface NoteProps {
 
 /** An input for the note of a write. It is hidden if the cluster cannot record notes. */
 export function NoteInput({ note, onNote }: NoteProps) {
-  if (!hasOrigins(useHealth().cluster?.clusterVersion)) return null
+  if (!recordsMetadata(useHealth().cluster?.clusterVersion)) return null
   return html`<input
     class="note-input"
     type="text"

@@ -2,7 +2,7 @@
 import { useEffect } from 'preact/hooks'
 import { Dialog } from '../parts/dialog.ts'
 import { html } from '../parts/html.ts'
-import { go } from '../parts/place.ts'
+import { navigate } from '../parts/place.ts'
 import { COMMAND_KEY, isCommand } from '../parts/platform.ts'
 import { VIEWS } from '../pure/address.ts'
 
@@ -22,25 +22,25 @@ const KEYS = [
 const isField = (element: HTMLElement): boolean =>
   element.isContentEditable || element.matches('input:not([type=file]), textarea, select')
 
-interface Orders {
+interface ShortcutHandlers {
   readonly onHelp: () => void
   readonly onJump: () => void
 }
 
-export function useShortcuts({ onHelp, onJump }: Orders): void {
+export function useShortcuts({ onHelp, onJump }: ShortcutHandlers): void {
   useEffect(() => {
     const onKeyDown = (event: KeyboardEvent): void => {
       const { key, ctrlKey, metaKey, altKey } = event
       // Shortcuts are disabled while a dialog is open.
-      const isAsked = document.querySelector('dialog[open]') !== null
+      const isDialogOpen = document.querySelector('dialog[open]') !== null
       if (isCommand(event) && key.toLowerCase() === 'k') {
         event.preventDefault()
-        if (!isAsked) onJump()
+        if (!isDialogOpen) onJump()
         return
       }
-      if (isAsked || ctrlKey || metaKey || altKey || isField(event.target as HTMLElement)) return
+      if (isDialogOpen || ctrlKey || metaKey || altKey || isField(event.target as HTMLElement)) return
       const view = VIEWS[Number(key) - 1]
-      if (view !== undefined) go({ view })
+      if (view !== undefined) navigate({ view })
       else if (key === '?') onHelp()
       else if (key === '/') document.querySelector<HTMLElement>('[data-find]')?.focus()
       else return

@@ -2,10 +2,10 @@
 import type { ComponentChildren } from 'preact'
 import { clock } from '../parts/clock.ts'
 import { html } from '../parts/html.ts'
-import { useStore } from '../parts/store.ts'
+import { useObservable } from '../parts/store.ts'
 import { ageOf } from '../pure/moments.ts'
 import { duration, summarize } from '../pure/words.ts'
-import type { Health } from '../pure/words.ts'
+import type { HealthLevel } from '../pure/words.ts'
 import { staleness, useHealth } from '../server/health.ts'
 
 /** Wraps the active view, and dims it while the node is unreachable. */
@@ -13,21 +13,21 @@ export const Main = ({ children }: { children?: ComponentChildren }) =>
   html`<main class=${useHealth().failure === undefined ? '' : 'old'}>${children}</main>`
 
 /** A short summary of the cluster's health that links to the Cluster view. */
-export function State() {
+export function ClusterBadge() {
   const { isCurrent, failure, ageMs, status, cluster } = useHealth()
-  if (failure !== undefined) return html`<${StateLink} health="bad" text=${`No answer for ${duration(ageMs)}`} />`
+  if (failure !== undefined) return html`<${BadgeLink} health="bad" text=${`No answer for ${duration(ageMs)}`} />`
   // There is no current data yet, because the page has just loaded or the tab was suspended.
   if (!isCurrent || status === undefined) return html`<span class="state"></span>`
   if (cluster === undefined)
-    return html`<${StateLink}
+    return html`<${BadgeLink}
       health=${status.leader === null ? 'bad' : 'good'}
       text=${status.leader === null ? 'No leader' : `${status.leader.name} leads`}
     />`
   const { health, text, meaning } = summarize(cluster)
-  return html`<${StateLink} health=${health} text=${text} title=${`${meaning} This page comes from ${status.name}.`} />`
+  return html`<${BadgeLink} health=${health} text=${text} title=${`${meaning} This page comes from ${status.name}.`} />`
 }
 
-const StateLink = ({ health, text, title = text }: { health: Health; text: string; title?: string }) => html`
+const BadgeLink = ({ health, text, title = text }: { health: HealthLevel; text: string; title?: string }) => html`
   <a class="state" href="#/cluster/" title=${title}><i class=${`dot ${health}`}></i><span>${text}</span></a>
 `
 
@@ -37,8 +37,8 @@ const StateLink = ({ health, text, title = text }: { health: Health; text: strin
  */
 export function Banner() {
   const { failure, ageMs, status, cluster } = useHealth()
-  const stale = useStore(staleness)
-  const now = useStore(clock)
+  const stale = useObservable(staleness)
+  const now = useObservable(clock)
   if (failure !== undefined) {
     const others = cluster?.members.filter(({ name, url }) => name !== status?.name && url !== null) ?? []
     return html`<p class="banner bad">

@@ -5,8 +5,8 @@ import type { CodeEditor } from '../parts/code-editor.ts'
 import { Editor } from '../parts/editor.ts'
 import { html } from '../parts/html.ts'
 import { decodeText, head, hexDump } from '../pure/bytes.ts'
-import { compact, findFault, hasLayout, layOut, looksLikeJson } from '../pure/json-text.ts'
-import type { Fault } from '../pure/json-text.ts'
+import { compact, findSyntaxError, hasLayout, prettyPrint, looksLikeJson } from '../pure/json-text.ts'
+import type { JsonSyntaxError } from '../pure/json-text.ts'
 import { size } from '../pure/words.ts'
 
 type Mode = 'Text' | 'JSON' | 'Hex'
@@ -20,7 +20,7 @@ const WHOLE_MAX = 131_072
 export interface ValueHandle {
   /** Returns the bytes to store. They are exactly the original bytes unless the user changed the text. */
   readonly bytes: () => Uint8Array<ArrayBuffer>
-  readonly fault: () => Fault | undefined
+  readonly fault: () => JsonSyntaxError | undefined
   readonly markSaved: () => void
 }
 
@@ -45,13 +45,13 @@ function useValue({ value, contentType, onEdited, onHandle }: Props) {
   const [text, setText] = useState(given)
   const [isWhole, setWhole] = useState(value.length <= WHOLE_MAX)
   const [mode, setMode] = useState<Mode>(() => modeOf(text, contentType, isWhole))
-  const [fault, setFault] = useState<Fault>()
+  const [fault, setFault] = useState<JsonSyntaxError>()
   const editor = useRef<CodeEditor | undefined>(undefined)
   const timer = useRef<ReturnType<typeof setTimeout> | undefined>(undefined)
   const isTyped = mode !== 'Hex' && isWhole
   /** JSON without its own indentation is pretty-printed for display. */
   const layOutFor = (one: string | undefined): string | undefined =>
-    one === undefined || mode !== 'JSON' || !isTyped || hasLayout(one) ? one : layOut(one)
+    one === undefined || mode !== 'JSON' || !isTyped || hasLayout(one) ? one : prettyPrint(one)
   const laidOut = useMemo(() => layOutFor(text), [text, mode, isTyped])
 
   /** Returns the current text. If it is unedited, returns the original rather than the pretty-printed form. */
@@ -59,7 +59,8 @@ function useValue({ value, contentType, onEdited, onHandle }: Props) {
     const now = isTyped ? editor.current?.text : undefined
     return now === undefined || now === laidOut ? text : now
   }
-  const findNow = (): Fault | undefined => (mode === 'JSON' && isTyped ? findFault(current() ?? '') : undefined)
+  const findNow = (): JsonSyntaxError | undefined =>
+    mode === 'JSON' && isTyped ? findSyntaxError(current() ?? '') : undefined
   const bytes = (): Uint8Array<ArrayBuffer> => {
     const now = current()
     return now === undefined || now === given ? value : new TextEncoder().encode(now)
@@ -146,11 +147,13 @@ const Modes = ({ mode, isText, onMode }: { mode: Mode; isText: boolean; onMode: 
 function modeOf(text: string | undefined, contentType: string, isWhole: boolean): Mode {
   if (text === undefined) return 'Hex'
   if (!isWhole) return 'Text'
-  return /[/+]json\b/i.test(contentType) || (looksLikeJson(text) && findFault(text) === undefined) ? 'JSON' : 'Text'
+  return /[/+]json\b/i.test(contentType) || (looksLikeJson(text) && findSyntaxError(text) === undefined)
+    ? 'JSON'
+    : 'Text'
 }
 
 interface JsonStateProps {
-  readonly fault: Fault | undefined
+  readonly fault: JsonSyntaxError | undefined
   readonly text: () => string
   readonly editor: () => CodeEditor | undefined
 }
@@ -159,7 +162,7 @@ interface JsonStateProps {
 function JsonState({ fault, text, editor }: JsonStateProps) {
   if (fault === undefined)
     return html`
-      <button type="button" onClick=${() => editor()?.replace(layOut(text()))}>Format</button>
+      <button type="button" onClick=${() => editor()?.replace(prettyPrint(text()))}>Format</button>
       <button type="button" onClick=${() => editor()?.replace(compact(text()))}>Compact</button>
     `
   return html`<button class="fault" type="button" onClick=${() => editor()?.select(fault.at)}>

@@ -1,7 +1,7 @@
 // The welcome screen of an empty store, which shows how to create the first key.
 import { Command } from '../parts/command.ts'
 import { html } from '../parts/html.ts'
-import { NODE } from '../server/request.ts'
+import { BASE_URL } from '../server/request.ts'
 
 export const Welcome = ({ onCreate }: { onCreate: () => void }) => html`
   <div class="welcome">
@@ -9,7 +9,7 @@ export const Welcome = ({ onCreate }: { onCreate: () => void }) => html`
     <h1>Welcome. This store is empty.</h1>
     <p>Create the first key here, or send it from a terminal. It appears at once.</p>
     <p><button class="primary" type="button" onClick=${onCreate}>Create the first key</button></p>
-    <${Command} text=${`curl -X PUT --data-binary hello ${NODE}/v1/kv/greeting`} />
-    <${Command} text=${`quorate put greeting hello --endpoints ${NODE}`} />
+    <${Command} text=${`curl -X PUT --data-binary hello ${BASE_URL}/v1/kv/greeting`} />
+    <${Command} text=${`quorate put greeting hello --endpoints ${BASE_URL}`} />
   </div>
 `

@@ -3,7 +3,7 @@
 import { outputOf } from '../history.ts'
 import type { ProposedOrder } from '../witness.ts'
 import type { QuorateOperation } from './quorate.ts'
-import { revisionMade } from './quorate-types.ts'
+import { revisionCreated } from './quorate-types.ts'
 import type { QuorateOutput, QuorateWrite } from './quorate-types.ts'
 
 /** What became of one key at one revision. */
@@ -60,7 +60,7 @@ function placesTold(
 }
 
 function placeOfAnswer(output: QuorateOutput): Place {
-  const made = revisionMade(output)
+  const made = revisionCreated(output)
   if (made !== undefined) return made * 2
   return output.revision === undefined ? NOWHERE : output.revision * 2 + 1
 }
@@ -109,7 +109,7 @@ function placeDeletions({ operations, timelines, places, floors }: Proposal): vo
   operations.forEach((operation, at) => {
     const { input, outcome } = operation
     if (input.op !== 'delete') return
-    const made = revisionMade(outputOf(operation))
+    const made = revisionCreated(outputOf(operation))
     if (made !== undefined) taken.add(`${input.key} ${made}`)
     if (outcome.kind !== 'unknown') return
     const list = open.get(input.key)

@@ -3,7 +3,7 @@
 import { completedAt, outputOf } from '../history.ts'
 import type { Operation } from '../history.ts'
 import type { Contradiction } from '../model.ts'
-import { entryShown, revisionMade } from './quorate-types.ts'
+import { entryReturned, revisionCreated } from './quorate-types.ts'
 import type { QuorateInput, QuorateOutput } from './quorate-types.ts'
 
 type QuorateOperation = Operation<QuorateInput, QuorateOutput>
@@ -41,12 +41,12 @@ export function checkRevisions(operations: readonly QuorateOperation[], options:
 
 /** The revision that an operation is known to have made. */
 const changeOf = ({ input, outcome }: QuorateOperation): number | undefined =>
-  outcome.kind === 'completed' ? revisionMade(outcome.output) : input.op === 'put' ? input.landedAt : undefined
+  outcome.kind === 'completed' ? revisionCreated(outcome.output) : input.op === 'put' ? input.landedAt : undefined
 
 /** The newest revision of its key that an answer proves to exist; 0 when it proves none. */
 function newestShown(output: QuorateOutput | undefined): number {
   if (output?.kind === 'precondition-failed') return output.currentRevision
-  return entryShown(output)?.modRevision ?? 0
+  return entryReturned(output)?.modRevision ?? 0
 }
 
 function place(operation: QuorateOperation): Placed | undefined {

@@ -3,7 +3,7 @@
 import type { Condition, KeyWrite } from '../../../src/api/commands.ts'
 import type { CommandResult, KeyEntry } from '../../../src/api/command-results.ts'
 import { Hasher64, hashToHex } from '../../../src/lib/hash.ts'
-import type { ReadAnswer } from '../../../src/node/facade.ts'
+import type { NodeReadResult } from '../../../src/node/facade.ts'
 
 export type QuorateInput =
   | { readonly op: 'get'; readonly key: string }
@@ -79,7 +79,7 @@ const previousOf = (previous: KeyEntry | undefined, isWanted: boolean): { previo
   isWanted ? { previous: previous === undefined ? null : entryOf(previous) } : {}
 
 /** Of a linearizable read: a stale one promises less, and has no place in a history. */
-export const outputOfRead = ({ entry, revision }: ReadAnswer): QuorateOutput => ({
+export const outputOfRead = ({ entry, revision }: NodeReadResult): QuorateOutput => ({
   kind: 'got',
   entry: entry && entryOf(entry),
   revision,
@@ -97,13 +97,13 @@ export function valueText(value: Uint8Array): string {
 }
 
 /** The revision that an answered write made, if it changed anything. */
-export function revisionMade(output: QuorateOutput | undefined): number | undefined {
+export function revisionCreated(output: QuorateOutput | undefined): number | undefined {
   if (output?.kind === 'put') return output.revision
   return output?.kind === 'deleted' && output.count > 0 ? output.revision : undefined
 }
 
 /** The entry that an answer shows, with its value. */
-export function entryShown(output: QuorateOutput | undefined): QuorateEntry | undefined {
+export function entryReturned(output: QuorateOutput | undefined): QuorateEntry | undefined {
   if (output === undefined || output.kind === 'precondition-failed') return undefined
   return (output.kind === 'got' ? output.entry : output.previous) ?? undefined
 }

@@ -3,7 +3,7 @@ import type { Condition } from '../../../src/api/commands.ts'
 import { unreachable } from '../../../src/lib/assert.ts'
 import { exists, isExact } from './quorate-state.ts'
 import type { KeyState } from './quorate-state.ts'
-import { entryShown, revisionMade } from './quorate-types.ts'
+import { entryReturned, revisionCreated } from './quorate-types.ts'
 import type { QuorateEntry, QuorateInput, QuorateOutput } from './quorate-types.ts'
 
 export function describe(input: QuorateInput, output: QuorateOutput | undefined): string {
@@ -65,7 +65,7 @@ export function describeState(state: KeyState): string {
 
 /** Names the anomaly where the revisions tell which it is. */
 export function objection(state: KeyState, input: QuorateInput, output: QuorateOutput): string | undefined {
-  const made = revisionMade(output)
+  const made = revisionCreated(output)
   if (made !== undefined && made <= state.floor) {
     return `revision ${made} cannot follow revision ${state.floor}`
   }
@@ -75,7 +75,7 @@ export function objection(state: KeyState, input: QuorateInput, output: QuorateO
     const lost = conditionObjection(state, named)
     if (lost !== undefined) return lost
   }
-  const shown = entryShown(output)
+  const shown = entryReturned(output)
   if (shown !== undefined) return entryObjection(state, shown)
   if (exists(state)) return 'the key exists by then, but the answer says absent: a stale read or a lost update'
   return 'the key is absent by then, but the answer says it exists'

@@ -6,7 +6,7 @@ import type { Model } from '../model.ts'
 import { checkRevisions } from './quorate-revisions.ts'
 import { absentKey, keyOfState, stepKey } from './quorate-state.ts'
 import type { KeyState } from './quorate-state.ts'
-import { entryShown, revisionMade } from './quorate-types.ts'
+import { entryReturned, revisionCreated } from './quorate-types.ts'
 import type { QuorateInput, QuorateOutput } from './quorate-types.ts'
 import { describe, describeState, objection } from './quorate-words.ts'
 
@@ -32,7 +32,7 @@ export function quorateModel({
     initial: () => absentKey(initialRevision),
     step: stepKey,
     stateKey: keyOfState,
-    isObservation: ({ op }, output) => op === 'get' || (output !== undefined && revisionMade(output) === undefined),
+    isObservation: ({ op }, output) => op === 'get' || (output !== undefined && revisionCreated(output) === undefined),
     partOf: ({ key }) => key,
     prepare: locateUnanswered,
     className: (input) => JSON.stringify(input),
@@ -53,7 +53,7 @@ export function quorateModel({
 function revisionsTaken(operations: readonly QuorateOperation[]): ReadonlySet<number> {
   const taken = new Set<number>()
   for (const { input, outcome } of locateUnanswered(operations)) {
-    const revision = outcome.kind === 'completed' ? revisionMade(outcome.output) : landed(input)
+    const revision = outcome.kind === 'completed' ? revisionCreated(outcome.output) : landed(input)
     if (revision !== undefined) taken.add(revision)
   }
   return taken
@@ -63,7 +63,7 @@ const landed = (input: QuorateInput): number | undefined => (input.op === 'put' 
 
 /** Doubled, so that what was answered from the state at a revision comes after that change and before the next. */
 function placeOf(input: QuorateInput, output: QuorateOutput | undefined): number | undefined {
-  const made = output === undefined ? landed(input) : revisionMade(output)
+  const made = output === undefined ? landed(input) : revisionCreated(output)
   if (made !== undefined) return made * 2
   return output?.revision === undefined ? undefined : output.revision * 2 + 1
 }
@@ -78,7 +78,7 @@ export function locateUnanswered(operations: readonly QuorateOperation[]): reado
   const seenAt = new Map<string, number>()
   for (const operation of operations) {
     const { input } = operation
-    const shown = entryShown(outputOf(operation))
+    const shown = entryReturned(outputOf(operation))
     if (shown !== undefined) {
       const seen = name(input.key, shown.value)
       seenAt.set(seen, Math.min(shown.modRevision, seenAt.get(seen) ?? Infinity))

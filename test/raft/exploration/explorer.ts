@@ -41,10 +41,10 @@ export interface Scope {
   readonly tuning: Tuning
   /** The voter sets that membership changes may target. */
   readonly voters?: readonly NodeId[]
-  readonly begin: (nodes: readonly Local[]) => Beginning
+  readonly begin: (nodes: readonly Local[]) => InitialState
 }
 
-export interface Beginning {
+export interface InitialState {
   /** The steps from three empty nodes to the initial state. */
   readonly steps: readonly Step[]
   /** The messages still in flight in the initial state. All other messages are lost. */
@@ -118,7 +118,7 @@ const encode = (numbers: readonly number[]): string => {
 
 export class Explorer {
   readonly #scope: Scope
-  readonly #beginning: Beginning
+  readonly #beginning: InitialState
   /** Elections in later terms happen within the search. */
   readonly #termFrom: Term
   readonly #locals = new Names<Local>()

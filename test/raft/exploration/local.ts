@@ -4,7 +4,7 @@ import type { Entry, EntryId, Message, NodeId, RaftConfig, Ready, Write } from '
 import { beginConfiguration, ORIGIN, RaftNode } from '../../../src/raft/index.ts'
 import type { Prng } from '../../../src/lib/prng.ts'
 import { Disk } from '../support/disk.ts'
-import { copyWhole, describeWhole } from './whole.ts'
+import { cloneGraph, describeGraph } from './whole.ts'
 
 export const IDS: readonly NodeId[] = ['n1', 'n2', 'n3']
 
@@ -126,9 +126,9 @@ const isFromEarlierLife = ({ start }: Local, message: Message): boolean =>
   message.term === start.term &&
   message.lastIndex < start.index
 
-export const copyLocal = (local: Local): Local => copyWhole(local, SHARED)
-export const describeLocal = (local: Local): string => describeWhole(local, SHARED)
-export const describeMessage = (message: Message): string => describeWhole(message, SHARED)
+export const copyLocal = (local: Local): Local => cloneGraph(local, SHARED)
+export const describeLocal = (local: Local): string => describeGraph(local, SHARED)
+export const describeMessage = (message: Message): string => describeGraph(message, SHARED)
 
 /** Returns false if the input is impossible or would change nothing. */
 export function isPossible(local: Local, input: Input): boolean {

@@ -2,7 +2,7 @@
 // Searches that start with a leader or with conflicting logs spend their states on replication, recovery and truncation
 // instead.
 import type { Message, NodeId } from '../../../src/raft/index.ts'
-import type { Beginning, Budget, Scope, Step } from './explorer.ts'
+import type { InitialState, Budget, Scope, Step } from './explorer.ts'
 import type { Input, Local } from './local.ts'
 import { IDS, perform } from './local.ts'
 
@@ -19,7 +19,7 @@ const NOTHING: Budget = {
 }
 
 /** Runs a schedule on three nodes and records its steps. */
-class Script implements Beginning {
+class Script implements InitialState {
   readonly steps: Step[] = []
   readonly sent: Message[] = []
   readonly #nodes: Local[]
@@ -67,7 +67,7 @@ class Script implements Beginning {
   }
 }
 
-const nothing = (nodes: readonly Local[]): Beginning => new Script(nodes)
+const nothing = (nodes: readonly Local[]): InitialState => new Script(nodes)
 
 /** One node leads, and the given nodes follow it. */
 const leader =

@@ -5,7 +5,7 @@ const isShared = (value: object, shared: ReadonlySet<object>): boolean =>
   shared.has(value) || value instanceof Uint8Array || Object.isFrozen(value)
 
 /** Returns a deep copy. Objects in `shared`, frozen objects and byte arrays are immutable and are not copied. */
-export function copyWhole<T extends object>(root: T, shared: ReadonlySet<object>): T {
+export function cloneGraph<T extends object>(root: T, shared: ReadonlySet<object>): T {
   const copies = new Map<object, object>()
   const copy = (value: unknown): unknown => {
     if (typeof value !== 'object' || value === null || isShared(value, shared)) return value
@@ -33,7 +33,7 @@ export function copyWhole<T extends object>(root: T, shared: ReadonlySet<object>
 }
 
 /** Returns a string that is equal for two graphs exactly if they are indistinguishable. */
-export function describeWhole(root: unknown, shared: ReadonlySet<object>): string {
+export function describeGraph(root: unknown, shared: ReadonlySet<object>): string {
   const seen = new Map<object, number>()
   let text = ''
   const describe = (value: unknown): void => {

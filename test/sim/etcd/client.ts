@@ -2,9 +2,9 @@
 // that revision must lie between the start and the end of the call. Together these make the calls linearizable in the
 // order of their revisions. Calls on single keys also enter the history that the register checker verifies.
 import { NO_CONDITION } from '../../../src/api/commands.ts'
-import type { Header, RequestOp } from '../../../src/etcd/messages.ts'
+import type { ResponseHeader, RequestOp } from '../../../src/etcd/messages.ts'
 import { ZERO_ID } from '../../../src/etcd/schema.ts'
-import { CODE, ETCD, Status } from '../../../src/etcd/status.ts'
+import { CODE, ETCD, GrpcError } from '../../../src/etcd/status.ts'
 import type { Prng } from '../../../src/lib/prng.ts'
 import { inputOfCommand, outputOfRead, outputOfResult } from '../../linearizability/models/quorate-types.ts'
 import type { QuorateInput, QuorateOutput } from '../../linearizability/models/quorate-types.ts'
@@ -24,11 +24,11 @@ const KINDS = [
 ] as const
 
 interface Response {
-  readonly header: Header
+  readonly header: ResponseHeader
 }
 
 /** Undefined: the node is down, or did not respond in time. */
-type Outcome = Response | Status | undefined
+type Outcome = Response | GrpcError | undefined
 
 /** What the etcd clients of a seed share. */
 export interface Shared {
@@ -81,7 +81,7 @@ export class EtcdClient {
     const input = registerInput(operation)
     const id = input && history.invoke(`${this.#name}.${++this.#calls}`, input)
     this.#call(method, operation[`request_${kind}`]!, (outcome, wasSent) => {
-      if (outcome === undefined || outcome instanceof Status) {
+      if (outcome === undefined || outcome instanceof GrpcError) {
         if (outcome !== undefined) this.#checkError(operation, outcome, floor)
         if (id !== undefined && wasSent) history.giveUp(id)
         else if (id !== undefined) history.refuse(id)
@@ -103,7 +103,7 @@ export class EtcdClient {
     endpoint.call(method, request, { timeoutMs, requiresLeader: this.#prng.chance(1, 3) }, (outcome) => {
       if (late.callback === undefined) return
       late.callback = undefined
-      const result = outcome instanceof Status ? outcome.message : (outcome as Response).header.revision
+      const result = outcome instanceof GrpcError ? outcome.message : (outcome as Response).header.revision
       world.note('etcd', this.#name, endpoint.name, method, result)
       done(outcome as Outcome, true)
     })
@@ -138,7 +138,7 @@ export class EtcdClient {
     return base
   }
 
-  #checkError(operation: RequestOp, { code, message }: Status, floor: number): void {
+  #checkError(operation: RequestOp, { code, message }: GrpcError, floor: number): void {
     const { compactRevision } = this.#cluster.observer.oracle.model
     const past = readsOf(operation).filter(({ revision }) => revision > 0)
     const isJustified =
@@ -189,7 +189,7 @@ export class EtcdClient {
     const { observer } = this.#cluster
     const floor = observer.revisionMax
     this.#call(method, request, (outcome) => {
-      if (outcome !== undefined && !(outcome instanceof Status)) {
+      if (outcome !== undefined && !(outcome instanceof GrpcError)) {
         const { revision } = outcome.header
         if (revision >= floor && revision <= observer.revisionMax) check(revision)
         else this.#violate(`gets revision ${revision} from ${method}, called at ${floor}`)

@@ -1,15 +1,15 @@
 // The etcd services of one simulated process. Messages pass through the production codec, handlers and error mapping;
 // only HTTP/2 is left out.
 import { MemoryBudget, Reservation } from '../../../src/budget/memory-budget.ts'
-import type { Inlet } from '../../../src/etcd/context.ts'
+import type { StreamHandler } from '../../../src/etcd/context.ts'
 import { METHODS } from '../../../src/etcd/methods.ts'
 import { decode, encode } from '../../../src/etcd/protobuf.ts'
-import type { Given, Message } from '../../../src/etcd/schema.ts'
+import type { Encodable, MessageType } from '../../../src/etcd/schema.ts'
 import { ETCD } from '../../../src/etcd/status.ts'
-import type { Status } from '../../../src/etcd/status.ts'
-import { Allowance, Store, WATCHES_MAX } from '../../../src/etcd/store.ts'
-import { asStatus, needLeader, Work } from '../../../src/etcd/work.ts'
-import type { Host as Server } from '../../../src/http/guest.ts'
+import type { GrpcError } from '../../../src/etcd/status.ts'
+import { WatchQuota, EtcdServer, WATCHES_MAX } from '../../../src/etcd/store.ts'
+import { asStatus, monitorLeader, CallState } from '../../../src/etcd/work.ts'
+import type { ProtocolHost as Server } from '../../../src/http/guest.ts'
 import { assert } from '../../../src/lib/assert.ts'
 import type { Prng } from '../../../src/lib/prng.ts'
 import type { NodeFacade } from '../../../src/node/facade.ts'
@@ -21,11 +21,11 @@ import type { World } from '../world.ts'
 export interface StreamEvents<A> {
   /** Returns false if the client reads too slowly. */
   onMessage(message: A): boolean
-  onEnd(status: Status | undefined): void
+  onEnd(status: GrpcError | undefined): void
 }
 
 export interface Stream<Q> {
-  send(request: Given<Q>): void
+  send(request: Encodable<Q>): void
   drained(): void
   close(): void
 }
@@ -40,7 +40,8 @@ export function anyEndpoint({ members, world }: SimulatedCluster, prng: Prng): E
   return ENDPOINTS.get(host)
 }
 
-const overWire = (message: Message<object>, value: Given<object>): object => decode(message, encode(message, value))
+const overWire = (message: MessageType<object>, value: Encodable<object>): object =>
+  decode(message, encode(message, value))
 
 /** Scales the node's default limit on previous values to the values of the simulation. etcd's watches set their own. */
 function withSmallDefaultLimit(node: NodeFacade): NodeFacade {
@@ -54,7 +55,7 @@ export class Endpoint {
   readonly host: Host
   readonly #world: World
   readonly #server: Server
-  readonly #store: Store
+  readonly #store: EtcdServer
 
   constructor(world: World, name: string, host: Host, node: QuorateNode) {
     this.name = name
@@ -67,15 +68,15 @@ export class Endpoint {
       measure: () => ({ isWaiting: false, code: 'OK', course: undefined, answered: () => {} }),
       report: (error) => world.violate(`${name} has an internal error: ${(error as Error).stack}`),
     }
-    this.#store = new Store(this.#server, host.clock)
+    this.#store = new EtcdServer(this.#server, host.clock)
   }
 
   /** Calls back at most once: a process that dies does not respond. */
   call(
     name: string,
-    request: Given<object>,
+    request: Encodable<object>,
     { timeoutMs, requiresLeader }: { readonly timeoutMs: number; readonly requiresLeader: boolean },
-    done: (outcome: object | Status) => void,
+    done: (outcome: object | GrpcError) => void,
   ): void {
     const method = METHODS.get(`/etcdserverpb.${name}`)
     assert(method !== undefined && 'answer' in method, `${name} is a unary method`)
@@ -117,8 +118,8 @@ export class Endpoint {
       close()
       events.onEnd(error === undefined ? undefined : this.#status(work, error))
     }
-    const stopLeaderCheck = requiresLeader ? needLeader(this.#store, () => end(ETCD.noLeader())) : undefined
-    const inlet: Inlet<object> = method.open({
+    const stopLeaderCheck = requiresLeader ? monitorLeader(this.#store, () => end(ETCD.noLeader())) : undefined
+    const inlet: StreamHandler<object> = method.open({
       context: () => work.context(),
       send: (message) => !isOver && this.host.isAlive && events.onMessage(overWire(method.response, message) as A),
       end,
@@ -134,12 +135,12 @@ export class Endpoint {
     }
   }
 
-  #work(name: string, requiresLeader: boolean): Work {
-    return new Work({
+  #work(name: string, requiresLeader: boolean): CallState {
+    return new CallState({
       host: this.#server,
       store: this.#store,
       memory: new Reservation(this.#server.budget, { disconnect: () => {} }),
-      watches: new Allowance(WATCHES_MAX),
+      watches: new WatchQuota(WATCHES_MAX),
       token: undefined,
       caller: {},
       localUrl: `http://${this.name}`,
@@ -148,7 +149,7 @@ export class Endpoint {
     })
   }
 
-  #status(work: Work, error: unknown): Status {
+  #status(work: CallState, error: unknown): GrpcError {
     const status = asStatus(work, error)
     if (!work.requiresLeader && status.message === ETCD.noLeader().message)
       this.#world.violate(`${this.name} sends "no leader" to a caller that does not require one`)

@@ -1,7 +1,14 @@
 // What etcd returns for a request on a given state: a second, simple implementation that shares no logic with src/etcd.
 // Results are strings, so that they are easy to compare and to print.
 import type { KeyEntry } from '../../../src/api/command-results.ts'
-import type { Compare, KeyValue, RangeRequest, RequestOp, ResponseOp, TxnRequest } from '../../../src/etcd/messages.ts'
+import type {
+  EtcdCompare,
+  KeyValue,
+  RangeRequest,
+  RequestOp,
+  ResponseOp,
+  TxnRequest,
+} from '../../../src/etcd/messages.ts'
 import { ZERO_ID } from '../../../src/etcd/schema.ts'
 
 export type State = ReadonlyMap<string, KeyEntry>
@@ -114,7 +121,7 @@ export class Execution {
   }
 }
 
-function holds(state: State, compare: Compare): boolean {
+function holds(state: State, compare: EtcdCompare): boolean {
   const entries = entriesIn(state, compare)
   const isTrue = (order: number): boolean => [order === 0, order > 0, order < 0, order !== 0][compare.result]!
   if (compare.target === 3)

@@ -1,5 +1,5 @@
 // Random requests of etcd's KV service, on the keys that the native clients use.
-import { Compare, DeleteRangeRequest, PutRequest, RangeRequest } from '../../../src/etcd/messages.ts'
+import { EtcdCompare, DeleteRangeRequest, PutRequest, RangeRequest } from '../../../src/etcd/messages.ts'
 import type { RequestOp } from '../../../src/etcd/messages.ts'
 import type { Prng } from '../../../src/lib/prng.ts'
 import type { SimulatedCluster } from '../cluster.ts'
@@ -19,7 +19,7 @@ export const rangeOp = (request: Keys & Partial<RangeRequest>): RequestOp => ({
   request_range: { ...RangeRequest.empty, ...request },
 })
 
-export const txnOp = (compare: Compare[], success: RequestOp[], failure: RequestOp[] = []): RequestOp => ({
+export const txnOp = (compare: EtcdCompare[], success: RequestOp[], failure: RequestOp[] = []): RequestOp => ({
   ...NO_OPERATION,
   request_txn: { compare, success, failure },
 })
@@ -115,7 +115,7 @@ export class Requests {
     return this.#several(0, 3, operation)
   }
 
-  #compare(): Compare {
+  #compare(): EtcdCompare {
     const prng = this.#prng
     const target = prng.below(4)
     const revision = prng.pick([0, -1, 2 ** 62, this.revision(), this.revision()])
@@ -126,6 +126,6 @@ export class Requests {
       { value: Buffer.from('f') },
     ]
     const which = prng.chance(1, 5) ? keys('k', 'l') : keys(this.#key())
-    return { ...Compare.empty, ...which, result: prng.below(4), target, ...operands[target] }
+    return { ...EtcdCompare.empty, ...which, result: prng.below(4), target, ...operands[target] }
   }
 }

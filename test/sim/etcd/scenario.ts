@@ -15,7 +15,7 @@ import { WatchClient } from './watch-client.ts'
 const MEND_EVERY_MS = 500
 const RECOVER_WITHIN_MS = 60_000
 
-export function aboutEtcd(swarm: Swarm, prng: Prng, nodes = Math.min(swarm.nodes, 3)): Swarm {
+export function etcdScenario(swarm: Swarm, prng: Prng, nodes = Math.min(swarm.nodes, 3)): Swarm {
   const { network, process, disk, node, load, members, upgrade } = swarm
   const sometimes = (low: number, high: number): number => (prng.chance(2, 3) ? prng.between(low, high) : NEVER)
   return {

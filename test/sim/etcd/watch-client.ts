@@ -1,7 +1,7 @@
 // A client with several watches on one stream. Like etcd's Go client, it matches confirmations by their order and
 // resumes each watch after the last revision that it was told, on any node. Events must be ordered, unique, complete
 // and atomic; progress must never go backwards; and a copy that lists and then watches must equal the store.
-import type { Event, TxnResponse, WatchRequest, WatchResponse } from '../../../src/etcd/messages.ts'
+import type { EtcdEvent, TxnResponse, EtcdWatchRequest, WatchResponse } from '../../../src/etcd/messages.ts'
 import { ETCD } from '../../../src/etcd/status.ts'
 import type { Prng } from '../../../src/lib/prng.ts'
 import type { ModelChange } from '../../kv/model-state.ts'
@@ -39,7 +39,7 @@ export class WatchClient {
   /** Ids of the create requests without a response, oldest first. */
   #unconfirmed: number[] = []
   #endpoint: Endpoint | undefined
-  #stream: Stream<WatchRequest> | undefined
+  #stream: Stream<EtcdWatchRequest> | undefined
   #lastId = 0
   #isListing = false
   #isPaused = false
@@ -90,7 +90,7 @@ export class WatchClient {
     this.#unconfirmed = []
     this.#isPaused = false
     this.#endpoint = anyEndpoint(this.#cluster, this.#prng)
-    this.#stream = this.#endpoint?.open<WatchRequest, WatchResponse>('Watch/Watch', this.#prng.chance(1, 4), {
+    this.#stream = this.#endpoint?.open<EtcdWatchRequest, WatchResponse>('Watch/Watch', this.#prng.chance(1, 4), {
       onMessage: (response) => {
         this.#receive(response)
         return this.#hasRoom()
@@ -199,7 +199,7 @@ export class WatchClient {
     subscription.position = revision
   }
 
-  #onEvents(subscription: Subscription, revision: number, events: readonly Event[]): void {
+  #onEvents(subscription: Subscription, revision: number, events: readonly EtcdEvent[]): void {
     const { situations, observer } = this.#cluster
     const { model } = observer.oracle
     situations.met('etcd-event')

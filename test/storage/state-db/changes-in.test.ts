@@ -3,13 +3,13 @@
 import { afterEach, describe, expect, it } from 'vitest'
 import { isInRange, rangeOfKey, rangeOfPrefix } from '../../../src/api/ranges.ts'
 import { Prng } from '../../../src/lib/prng.ts'
-import { HOMES, Writer, textOf } from './support.ts'
+import { FIXTURES, Writer, textOf } from './support.ts'
 
 const SEED = process.env['SEED'] ?? '4711'
 const homes = []
 
 afterEach(async () => {
-  for (const home of homes.splice(0)) await home.dispose()
+  for (const fixture of homes.splice(0)) await fixture.dispose()
 })
 
 const FIRST = { revision: Infinity, sub: 0 }
@@ -27,12 +27,12 @@ async function allChanges(view, query) {
   }
 }
 
-describe.each(HOMES)('the history of a range, %s', (_name, makeHome) => {
+describe.each(FIXTURES)('the history of a range, %s', (_name, makeFixture) => {
   it(`contains all its changes, seed ${SEED}`, async () => {
     const prng = new Prng(SEED)
-    const home = await makeHome()
-    homes.push(home)
-    const states = await home.open()
+    const fixture = await makeFixture()
+    homes.push(fixture)
+    const states = await fixture.open()
     const store = states.current
     const writer = new Writer(store)
     /** All changes, oldest first. */

@@ -3,20 +3,20 @@ import { afterEach, describe, expect, it } from 'vitest'
 import { Prng } from '../../../src/lib/prng.ts'
 import type { KeyRecord } from '../../../src/kv/types.ts'
 import type { StateStore } from '../../../src/node/ports.ts'
-import { HOMES, Writer, countRows, memoryHome, textOf, until } from './support.ts'
-import type { Home } from './support.ts'
+import { FIXTURES, Writer, countRows, memoryFixture, textOf, until } from './support.ts'
+import type { StateFixture } from './support.ts'
 
 const SEED = process.env['SEED'] ?? '20240607'
-const homes: Home[] = []
+const homes: StateFixture[] = []
 
 afterEach(async () => {
-  for (const home of homes.splice(0)) await home.dispose()
+  for (const fixture of homes.splice(0)) await fixture.dispose()
 })
 
-async function fresh(makeHome: () => Promise<Home>): Promise<Home> {
-  const home = await makeHome()
-  homes.push(home)
-  return home
+async function fresh(makeFixture: () => Promise<StateFixture>): Promise<StateFixture> {
+  const fixture = await makeFixture()
+  homes.push(fixture)
+  return fixture
 }
 
 const bytes = (text: string): Buffer => Buffer.from(text)
@@ -44,11 +44,11 @@ async function readAll(store: StateStore, from: number, bounds: typeof LARGE): P
   return all
 }
 
-describe.each(HOMES)('the changes over %s', (_name, makeHome) => {
+describe.each(FIXTURES)('the changes over %s', (_name, makeFixture) => {
   it(`are complete and ordered from any revision, across disk and table (SEED=${SEED})`, async () => {
     const prng = new Prng(`${SEED}/changes/${_name}`)
-    const home = await fresh(makeHome)
-    const { current: store } = await home.open({ batchBytes: 3_000, batchDelayMs: 1 })
+    const fixture = await fresh(makeFixture)
+    const { current: store } = await fixture.open({ batchBytes: 3_000, batchDelayMs: 1 })
     const writer = new Writer(store)
     const expected: { revision: number; text: string }[] = []
     for (let entry = 0; entry < 150; entry++) {
@@ -76,8 +76,8 @@ describe.each(HOMES)('the changes over %s', (_name, makeHome) => {
   })
 
   it('are unavailable below the compact revision, and complete from it onwards', async () => {
-    const home = await fresh(makeHome)
-    const { current: store } = await home.open({ batchDelayMs: 1 })
+    const fixture = await fresh(makeFixture)
+    const { current: store } = await fixture.open({ batchDelayMs: 1 })
     const writer = new Writer(store)
     for (let entry = 0; entry < 20; entry++) await writer.entry([['a', bytes(`${entry}`)]])
     writer.compact(10)
@@ -95,8 +95,8 @@ describe.each(HOMES)('the changes over %s', (_name, makeHome) => {
   })
 
   it('can be read one at a time, from the table and from disk', async () => {
-    const home = await fresh(makeHome)
-    const { current: store } = await home.open({ batchDelayMs: 3_600_000 })
+    const fixture = await fresh(makeFixture)
+    const { current: store } = await fixture.open({ batchDelayMs: 3_600_000 })
     await new Writer(store).entry([['a', bytes('1')]])
     expect(textOf(await store.recordAt({ revision: 2, sub: 0 }))).toBe('1')
     await store.drain()
@@ -110,12 +110,12 @@ describe.each(HOMES)('the changes over %s', (_name, makeHome) => {
 describe('a revision with many more changes than the page limit', () => {
   it('is read in large chunks', async () => {
     let reads = 0
-    const home = await memoryHome(async (kind, work) => {
+    const fixture = await memoryFixture(async (kind, work) => {
       if (kind === 'read') reads++
       await Promise.resolve()
       return work()
     })
-    const { current: store } = await home.open()
+    const { current: store } = await fixture.open()
     const writer = new Writer(store)
     await writer.txn(Array.from({ length: 3_000 }, (_, n) => [`k${n}`, bytes('x')]))
     await writer.entry([['a', bytes('y')]])
@@ -131,12 +131,12 @@ describe('a revision with many more changes than the page limit', () => {
 describe('changes that are compacted while they are read', () => {
   it('are reported as compacted rather than returned with a gap', async () => {
     let whileReading: (() => void) | undefined
-    const home = await memoryHome(async (kind, work) => {
+    const fixture = await memoryFixture(async (kind, work) => {
       await Promise.resolve()
       if (kind === 'read') whileReading?.()
       return work()
     })
-    const { current: store } = await home.open()
+    const { current: store } = await fixture.open()
     const writer = new Writer(store)
     for (let entry = 0; entry < 20; entry++) await writer.entry([['a', bytes(`${entry}`)]])
     await store.drain()

@@ -76,9 +76,9 @@ const record: fc.Arbitrary<KeyRecord> = fc.record({
   skip: fc.option(revisionId, { nil: undefined }),
 })
 
-const withStep = fc.record({ record, pastStep }).map(({ record, pastStep }) => {
+const withStep = fc.record({ record, retentionStep: pastStep }).map(({ record, retentionStep: pastStep }) => {
   const { revision, sub } = record.at
-  return Object.assign({}, record, { at: { revision: Math.max(300, revision), sub }, pastStep })
+  return Object.assign({}, record, { at: { revision: Math.max(300, revision), sub }, retentionStep: pastStep })
 })
 
 const id = (revision: number): RevisionId => ({ revision, sub: 0 })

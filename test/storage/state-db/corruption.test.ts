@@ -3,16 +3,22 @@ import { promises as fs } from 'node:fs'
 import { afterEach, describe, expect, it } from 'vitest'
 import { ByteWriter } from '../../../src/lib/bytes.ts'
 import { StateCorruptionError } from '../../../src/storage/state-db/index.ts'
-import { META_KEY, isRecordKey, pointerKey, recordKey, witnessKey } from '../../../src/storage/state-db/format/keys.ts'
+import {
+  META_KEY,
+  isRecordKey,
+  pointerKey,
+  recordKey,
+  batchMarkerKey,
+} from '../../../src/storage/state-db/format/keys.ts'
 import { STATE_FORMAT_MAX, STATE_FORMAT_MIN } from '../../../src/storage/state-db/format/meta-codec.ts'
 import { beginValue, sealValue } from '../../../src/storage/state-db/format/stored-value.ts'
-import { Writer, latestOf, levelHome, memoryHome, textOf } from './support.ts'
-import type { Home, MemoryHome } from './support.ts'
+import { Writer, latestOf, levelFixture, memoryFixture, textOf } from './support.ts'
+import type { StateFixture, MemoryFixture } from './support.ts'
 
-const homes: Home[] = []
+const homes: StateFixture[] = []
 
 afterEach(async () => {
-  for (const home of homes.splice(0)) await home.dispose()
+  for (const fixture of homes.splice(0)) await fixture.dispose()
 })
 
 const bytes = (text: string): Buffer => Buffer.from(text)
@@ -23,30 +29,30 @@ function flipped(value: Buffer): Buffer {
 }
 
 /** A closed state with several keys. */
-async function written(): Promise<MemoryHome> {
-  const home = await memoryHome()
-  const { current: store } = await home.open()
+async function written(): Promise<MemoryFixture> {
+  const fixture = await memoryFixture()
+  const { current: store } = await fixture.open()
   for (const key of ['a', 'b', 'c']) {
     await new Writer(store).entry([[key, bytes(`value of ${key}`)]])
     await store.drain()
   }
   await store.close()
-  return home
+  return fixture
 }
 
 describe('a corrupt state', () => {
   it('fails the store for any corrupt byte of a value, with an error that names the key and the remedy', async () => {
-    const home = await written()
+    const fixture = await written()
     const cells: { key: Buffer; length: number }[] = []
-    home.store.damage(1, (key, value) => {
+    fixture.store.damage(1, (key, value) => {
       if ('kz'.includes(key.toString('latin1', 0, 1))) cells.push({ key, length: value.length })
       return value
     })
     expect(cells).toHaveLength(6)
     for (const { key, length } of cells) {
       for (let at = 0; at < length; at++) {
-        const damaged = await home.crash()
-        const { store } = damaged as MemoryHome
+        const damaged = await fixture.crash()
+        const { store } = damaged as MemoryFixture
         store.damage(1, (found, value) => {
           if (found.equals(key)) value[at]! ^= 0x10
           return value
@@ -70,34 +76,34 @@ describe('a corrupt state', () => {
   })
 
   it('fails the store when a value is stored under the wrong key', async () => {
-    const home = await written()
+    const fixture = await written()
     let other: Buffer | undefined
-    home.store.damage(1, (key, value) => {
+    fixture.store.damage(1, (key, value) => {
       if (!isRecordKey(key)) return value
       const before = other
       other = value
       return before ?? value
     })
-    const { current } = await home.open()
+    const { current } = await fixture.open()
     const reads = await Promise.allSettled(['a', 'b', 'c'].map(async (key) => await latestOf(current, key)))
     expect(reads.at(-1)?.status).toBe('rejected')
     await current.close()
   })
 
   it('fails the store when a record is missing, or fails to open if it was the last of a batch', async () => {
-    const home = await memoryHome()
-    const { current: store } = await home.open()
+    const fixture = await memoryFixture()
+    const { current: store } = await fixture.open()
     await new Writer(store).entry(['a', 'b', 'c'].map((key) => [key, bytes(`value of ${key}`)]))
     await store.drain()
     await store.close()
     const lose = (revision: number): unknown =>
-      home.store.damage(1, (key, value) => (key.equals(recordKey({ revision, sub: 0 })) ? undefined : value))
+      fixture.store.damage(1, (key, value) => (key.equals(recordKey({ revision, sub: 0 })) ? undefined : value))
     lose(3)
-    const { current } = await home.open()
+    const { current } = await fixture.open()
     await expect(latestOf(current, 'b')).rejects.toThrow(/the record of the latest change of a key is missing/)
     await current.close()
     lose(4)
-    await expect(home.open()).rejects.toThrow(
+    await expect(fixture.open()).rejects.toThrow(
       /the records of batch 2 are missing, but the other part of the batch exists/,
     )
   })
@@ -106,11 +112,11 @@ describe('a corrupt state', () => {
     ['at the first damaged value', recordKey({ revision: 3, sub: 0 }), flipped],
     ['before its end if a key has vanished', pointerKey('b'), (): undefined => undefined],
   ])('is not propagated: a snapshot fails %s', async (_where, damaged, change) => {
-    const home = await memoryHome()
-    const { current } = await home.open()
+    const fixture = await memoryFixture()
+    const { current } = await fixture.open()
     for (const key of ['a', 'b', 'c']) await new Writer(current).entry([[key, bytes(`value of ${key}`)]])
     await current.drain()
-    home.store.damage(1, (key, value) => (key.equals(damaged) ? change(value) : value))
+    fixture.store.damage(1, (key, value) => (key.equals(damaged) ? change(value) : value))
     const snapshot = await current.openSnapshot()
     const drained = (async () => {
       for await (const chunk of snapshot.chunks()) expect(chunk.length).toBeGreaterThan(0)
@@ -122,18 +128,18 @@ describe('a corrupt state', () => {
   })
 
   it('fails to open if its metadata is corrupt or a batch in the middle is lost', async () => {
-    for (const [name, key] of [...Object.entries(META_KEY), ['batch 2', witnessKey(2)] as const]) {
+    for (const [name, key] of [...Object.entries(META_KEY), ['batch 2', batchMarkerKey(2)] as const]) {
       // These come later.
       if (name === 'digests' || name === 'swept') continue
       for (const isLost of [false, true]) {
-        const home = await written()
-        home.store.damage(1, (found, value) => {
+        const fixture = await written()
+        fixture.store.damage(1, (found, value) => {
           if (!found.equals(key)) return value
           if (isLost) return undefined
           value[1]! ^= 1
           return value
         })
-        await expect(home.open(), `${name}, lost: ${isLost}`).rejects.toThrow(/state in memory\/1 is damaged/)
+        await expect(fixture.open(), `${name}, lost: ${isLost}`).rejects.toThrow(/state in memory\/1 is damaged/)
       }
     }
   })
@@ -143,14 +149,14 @@ describe('a corrupt state', () => {
       [STATE_FORMAT_MAX + 1, /written by a newer release/],
       [STATE_FORMAT_MIN - 1, /written by an older release/],
     ] as const) {
-      const home = await written()
-      home.store.damage(1, (key, value) => {
+      const fixture = await written()
+      fixture.store.damage(1, (key, value) => {
         if (!key.equals(META_KEY.format)) return value
         const writer = new ByteWriter()
         beginValue(writer).varint(format)
         return Buffer.from(sealValue(writer, key))
       })
-      await expect(home.open()).rejects.toThrow(message)
+      await expect(fixture.open()).rejects.toThrow(message)
     }
     const sealed = await written()
     sealed.store.damage(1, (key, value) => {
@@ -164,14 +170,14 @@ describe('a corrupt state', () => {
     ['state/1/records/0-0', /the records of batch \d+ are missing, but the other part of the batch exists/],
     ['state/1', /batches \d+ to \d+ are missing, but later ones exist/],
   ])('is detected when LevelDB silently drops a batch in the middle of its log in %s', async (folder, message) => {
-    const home = await levelHome()
-    homes.push(home)
-    const { current: store } = await home.open()
+    const fixture = await levelFixture()
+    homes.push(fixture)
+    const { current: store } = await fixture.open()
     for (let entry = 0; entry < 40; entry++) {
       await new Writer(store).entry([[`key-${entry}`.padEnd(2_000), Buffer.alloc(2_000, entry)]])
       await store.drain()
     }
-    const crashed = (await home.crash()) as typeof home
+    const crashed = (await fixture.crash()) as typeof fixture
     await store.close()
     const directory = `${crashed.directory}/${folder}`
     const log = (await fs.readdir(directory)).find((name) => name.endsWith('.log'))!
@@ -182,10 +188,10 @@ describe('a corrupt state', () => {
   })
 
   it('is detected when LevelDB returns a flipped bit from an SSTable without an error', async () => {
-    const home = await levelHome()
-    homes.push(home)
+    const fixture = await levelFixture()
+    homes.push(fixture)
     const leveldb = { recordsBufferSize: 64 * 1024 }
-    const { current: store } = await home.open({ leveldb })
+    const { current: store } = await fixture.open({ leveldb })
     const marker = bytes('the-value-to-be-flipped')
     await new Writer(store).entry([['victim', marker]])
     for (let entry = 0; entry < 60; entry++) {
@@ -193,7 +199,7 @@ describe('a corrupt state', () => {
       await store.drain()
     }
     await store.close()
-    const directory = `${home.directory}/state/1/records/0-0`
+    const directory = `${fixture.directory}/state/1/records/0-0`
     let flipped = 0
     for (const name of await fs.readdir(directory)) {
       if (!name.endsWith('.ldb')) continue
@@ -205,7 +211,7 @@ describe('a corrupt state', () => {
       await fs.writeFile(`${directory}/${name}`, content)
     }
     expect(flipped).toBeGreaterThan(0)
-    const { current: again } = await home.open({ leveldb })
+    const { current: again } = await fixture.open({ leveldb })
     await expect(latestOf(again, 'victim')).rejects.toThrow(/fails its checksum/)
     await again.close()
   })
@@ -223,12 +229,12 @@ describe('a corrupt state', () => {
 describe('a failed write', () => {
   it('stops all later writes, rejects all waiters, and preserves durable data', async () => {
     let writes = 0
-    const home = await memoryHome(async (kind, work) => {
+    const fixture = await memoryFixture(async (kind, work) => {
       await Promise.resolve()
       if (kind === 'write' && ++writes > 4) throw new Error('EIO: i/o error, fdatasync')
       return work()
     })
-    const { current: store } = await home.open({ tableBytesMax: 1_000 })
+    const { current: store } = await fixture.open({ tableBytesMax: 1_000 })
     const failures: Error[] = []
     store.onFailure((error) => failures.push(error))
     const writer = new Writer(store)
@@ -245,21 +251,21 @@ describe('a failed write', () => {
     await expect(store.openSnapshot()).rejects.toThrow(/earlier failure/)
     expect(writes).toBe(5)
     await store.close()
-    const { current: again } = await (await home.crash()).open()
+    const { current: again } = await (await fixture.crash()).open()
     expect(textOf(await latestOf(again, 'a'))).toBe('1')
   })
 
   it('a failed read also fails the store permanently', async () => {
     let isBroken = false
-    const home = await memoryHome(async (kind, work) => {
+    const fixture = await memoryFixture(async (kind, work) => {
       await Promise.resolve()
       if (isBroken && kind === 'read') throw new Error('LEVEL_IO_ERROR')
       return work()
     })
-    const first = await home.open()
+    const first = await fixture.open()
     await new Writer(first.current).entry([['a', bytes('1')]])
     await first.current.close()
-    const { current: store } = await home.open()
+    const { current: store } = await fixture.open()
     isBroken = true
     const failures: Error[] = []
     store.onFailure((error) => failures.push(error))

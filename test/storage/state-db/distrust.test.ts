@@ -4,33 +4,33 @@ import { promises as fs } from 'node:fs'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { Prng } from '../../../src/lib/prng.ts'
 import { StateCorruptionError } from '../../../src/storage/state-db/index.ts'
-import { Writer, latestOf, levelHome, textOf, transfer } from './support.ts'
+import { Writer, latestOf, levelFixture, textOf, transfer } from './support.ts'
 
 const KEYS = 300
 const valueOf = (at) => `${at} ${'x'.repeat(at % 300)}`
 
-let home
+let fixture
 let open
 
 beforeEach(async () => {
-  home = await levelHome()
-  const { current } = await home.open()
+  fixture = await levelFixture()
+  const { current } = await fixture.open()
   const writer = new Writer(current)
   for (let at = 0; at < KEYS; at++) await writer.entry([[`key ${at}`, Buffer.from(valueOf(at))]])
   await current.drain()
   await current.close()
   // LevelDB converts its log to SSTables when it opens.
-  await (await home.open()).current.close()
+  await (await fixture.open()).current.close()
 })
 
 afterEach(async () => {
   vi.useRealTimers()
   await open?.current.close()
   open = undefined
-  await home.dispose()
+  await fixture.dispose()
 })
 
-const reopen = async () => (open = await home.open({ mayWait: true }))
+const reopen = async () => (open = await fixture.open({ mayRepair: true }))
 
 async function close() {
   await open.current.close()
@@ -57,17 +57,17 @@ const insideValues = (bytes) =>
 const X = 'x'.charCodeAt(0)
 
 async function flipBits(pattern, prng) {
-  const names = await fs.readdir(home.directory, { recursive: true })
+  const names = await fs.readdir(fixture.directory, { recursive: true })
   const found = names.filter((name) => pattern.test(name))
   expect(found).not.toHaveLength(0)
   for (const name of found) {
-    const bytes = await fs.readFile(`${home.directory}/${name}`)
+    const bytes = await fs.readFile(`${fixture.directory}/${name}`)
     const places = name.endsWith('.ldb') ? insideValues(bytes) : undefined
     for (let flip = 0; flip < 3 && bytes.length > 0; flip++) {
       const at = prng.below(places?.length ?? bytes.length)
       bytes[places?.[at] ?? at] ^= 1 << prng.below(8)
     }
-    await fs.writeFile(`${home.directory}/${name}`, bytes)
+    await fs.writeFile(`${fixture.directory}/${name}`, bytes)
   }
 }
 
@@ -79,8 +79,8 @@ describe('flipped bits', () => {
     ['logs', /^state\/1\/.*\.log$/],
   ])('in %s are detected or harmless', async (_what, pattern) => {
     for (let seed = 0; seed < 5; seed++) {
-      const kept = `${home.directory}-kept`
-      await fs.cp(home.directory, kept, { recursive: true })
+      const kept = `${fixture.directory}-kept`
+      await fs.cp(fixture.directory, kept, { recursive: true })
       await flipBits(pattern, new Prng(`${String(pattern)} ${seed}`))
       const failures = []
       const states = await reopen()
@@ -92,22 +92,22 @@ describe('flipped bits', () => {
         expect((await reopen()).isWaiting).toBe(true)
       }
       await close()
-      await fs.rm(home.directory, { recursive: true })
-      await fs.rename(kept, home.directory)
+      await fs.rm(fixture.directory, { recursive: true })
+      await fs.rename(kept, fixture.directory)
     }
   })
 })
 
 describe('a distrusted state', () => {
   it.each(['pointer', 'state', 'state/1/CURRENT', 'state/1/records'])('may be missing %s', async (name) => {
-    await fs.rm(`${home.directory}/${name}`, { recursive: true })
+    await fs.rm(`${fixture.directory}/${name}`, { recursive: true })
     const states = await reopen()
     expect(states.isWaiting).toBe(true)
     expect(states.current.meta.index).toBe(0)
   })
 
   it('is replaced by a snapshot and kept for analysis', async () => {
-    const source = await levelHome()
+    const source = await levelFixture()
     const other = await source.open()
     await new Writer(other.current).entry([['key', Buffer.from('right')]])
     await other.current.drain()
@@ -117,7 +117,7 @@ describe('a distrusted state', () => {
     await close()
     const states = await reopen()
     expect([states.isWaiting, states.isDistrusted]).toEqual([true, false])
-    expect(await fs.readdir(`${home.directory}/state-distrusted`)).toContain('CURRENT')
+    expect(await fs.readdir(`${fixture.directory}/state-distrusted`)).toContain('CURRENT')
     await states.install(await transfer(other.current, states))
     await states.finishInstall()
     await close()
@@ -139,7 +139,7 @@ describe('a distrusted state', () => {
   })
 
   it('fails to open if no other member can send a snapshot', async () => {
-    await fs.rm(`${home.directory}/state/1/CURRENT`)
-    await expect(home.open()).rejects.toThrow(/continue only from what .*or from a backup/)
+    await fs.rm(`${fixture.directory}/state/1/CURRENT`)
+    await expect(fixture.open()).rejects.toThrow(/continue only from what .*or from a backup/)
   })
 })

@@ -1,7 +1,7 @@
 // Tests that encoded changes decode to the same changes, in revision order.
 import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import type { Change } from '../../../src/kv/types.ts'
+import type { KeyChange } from '../../../src/kv/types.ts'
 import { EncodedChanges, recordsOf } from '../../../src/storage/state-db/table/encoded-changes.ts'
 import { pointerKey, recordKey } from '../../../src/storage/state-db/format/keys.ts'
 import { decodePointer, decodeRecord } from '../../../src/storage/state-db/format/record-codec.ts'
@@ -23,7 +23,7 @@ const written: fc.Arbitrary<Written> = fc.record({
   isSameRevision: fc.boolean(),
 })
 
-function changesOf(steps: readonly Written[]): Change[] {
+function changesOf(steps: readonly Written[]): KeyChange[] {
   let at = { revision: 2 ** 33, sub: 0 }
   return steps.map(({ key, value, step, isSameRevision }) => {
     at = isSameRevision ? { ...at, sub: at.sub + step } : { revision: at.revision + step, sub: 0 }
@@ -38,7 +38,7 @@ function changesOf(steps: readonly Written[]): Change[] {
 }
 
 /** Adds some changes individually and the others by appending a reused list. */
-function encoded(changes: readonly Change[], own: number): EncodedChanges {
+function encoded(changes: readonly KeyChange[], own: number): EncodedChanges {
   const all = new EncodedChanges()
   for (const change of changes.slice(0, own)) all.add(change)
   const others = new EncodedChanges()
@@ -83,7 +83,7 @@ describe('encoded changes', () => {
         const changes = changesOf(all)
         const list = encoded(changes, own)
         const at = { revision: 2 ** 33 + ahead, sub }
-        const isBelow = ({ record }: Change): boolean =>
+        const isBelow = ({ record }: KeyChange): boolean =>
           record.at.revision < at.revision || (record.at.revision === at.revision && record.at.sub < at.sub)
         expect(list.lowerBound(at)).toBe(changes.filter(isBelow).length)
         const there = changes.find(({ record }) => record.at.revision === at.revision && record.at.sub === at.sub)

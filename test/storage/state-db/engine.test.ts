@@ -3,11 +3,15 @@ import { promises as fs } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { afterEach, describe, expect, it } from 'vitest'
 import { nodeFileSystem } from '../../../src/storage/node-file-system.ts'
-import { CallGate } from '../../../src/storage/state-db/disk/call-gate.ts'
+import { EngineLimiter } from '../../../src/storage/state-db/disk/call-gate.ts'
 import { scanRows } from '../../../src/storage/state-db/disk/engine.ts'
 import type { Engine, EngineRow, EngineStore } from '../../../src/storage/state-db/disk/engine.ts'
 import { recordKey, recordsAfter, revisionOf } from '../../../src/storage/state-db/format/keys.ts'
-import { LEVELDB_DEFAULTS, LevelDbStore, staggered } from '../../../src/storage/state-db/disk/leveldb-engine.ts'
+import {
+  LEVELDB_DEFAULTS,
+  LevelDbStore,
+  staggeredBufferSize,
+} from '../../../src/storage/state-db/disk/leveldb-engine.ts'
 import { MemoryStore } from '../../../src/testing/memory-engine.ts'
 
 const directories: string[] = []
@@ -97,7 +101,7 @@ describe.each(STORES)('the engine %s', (_name, makeStore) => {
     const copy = await store.open(7, 'existing')
     expect(await all(copy, 'a', 'z')).toEqual(['a=1', 'b=1'])
     const copied: unknown[] = []
-    for await (const rows of scanRows(copy, new CallGate(), recordsAfter(0), 10))
+    for await (const rows of scanRows(copy, new EngineLimiter(), recordsAfter(0), 10))
       for (const [key, [value]] of rows) copied.push([revisionOf(key).revision, value])
     expect(copied).toEqual([
       [2, 2],
@@ -156,7 +160,7 @@ describe.each(STORES)('the engine %s', (_name, makeStore) => {
 })
 
 const tableSizes = (count: number): number[] =>
-  Array.from({ length: count }, (_, place) => staggered(place).mainBufferSize)
+  Array.from({ length: count }, (_, place) => staggeredBufferSize(place).mainBufferSize)
 
 describe('the memtable sizes of replicas', () => {
   it('differ, and none exceeds that of a single node', () => {

@@ -4,12 +4,12 @@ import { describe, expect, it } from 'vitest'
 import { deferred } from '../../../src/lib/deferred.ts'
 import type { StateStore } from '../../../src/node/ports.ts'
 import { ENGINE_CALLS_MAX } from '../../../src/storage/state-db/disk/call-gate.ts'
-import { Writer, censusOver, latestOf, memoryHome, textOf, until } from './support.ts'
+import { Writer, startupScanFinished, latestOf, memoryFixture, textOf, until } from './support.ts'
 import type { OpenStateOptions } from '../../../src/storage/state-db/index.ts'
-import type { MemoryHome } from './support.ts'
+import type { MemoryFixture } from './support.ts'
 
 interface Held {
-  readonly home: MemoryHome
+  readonly home: MemoryFixture
   /** Reads take their data immediately, but complete only when this is called. */
   release(): void
   hold(): void
@@ -19,7 +19,7 @@ interface Held {
 async function heldHome(): Promise<Held> {
   let isHeld = false
   let gates: (() => void)[] = []
-  const home = await memoryHome(async (kind, work) => {
+  const fixture = await memoryFixture(async (kind, work) => {
     await Promise.resolve()
     const result = work()
     if (kind === 'read' && isHeld) {
@@ -30,7 +30,7 @@ async function heldHome(): Promise<Held> {
     return result
   })
   return {
-    home,
+    home: fixture,
     hold: () => void (isHeld = true),
     release() {
       isHeld = false
@@ -45,15 +45,15 @@ const bytes = (text: string): Buffer => Buffer.from(text)
 
 /** A store with these keys on disk and none in memory. */
 async function storeOf(
-  { home }: Held,
+  { home: fixture }: Held,
   keys: readonly string[],
   options: Partial<OpenStateOptions> = {},
 ): Promise<StateStore> {
-  const first = await home.open()
+  const first = await fixture.open()
   await new Writer(first.current).entry(keys.map((key) => [key, bytes('old')]))
   await first.current.close()
-  const { current: store } = await home.open(options)
-  await censusOver(store)
+  const { current: store } = await fixture.open(options)
+  await startupScanFinished(store)
   return store
 }
 

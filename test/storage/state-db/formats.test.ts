@@ -3,11 +3,11 @@
 import { readFileSync } from 'node:fs'
 import { expect, it } from 'vitest'
 import { META_KEY } from '../../../src/storage/state-db/format/keys.ts'
-import { FrameReader } from '../../../src/storage/state-db/snapshots/snapshot-format.ts'
-import { Writer, latestOf, memoryHome, textOf } from './support.ts'
-import type { MemoryHome } from './support.ts'
+import { SnapshotFrameReader } from '../../../src/storage/state-db/snapshots/snapshot-format.ts'
+import { Writer, latestOf, memoryFixture, textOf } from './support.ts'
+import type { MemoryFixture } from './support.ts'
 
-const stored = ({ store }: MemoryHome): Buffer | undefined => {
+const stored = ({ store }: MemoryFixture): Buffer | undefined => {
   let found: Buffer | undefined
   store.damage(1, (key, value) => {
     if (!key.equals(META_KEY.format)) return value
@@ -20,23 +20,23 @@ const stored = ({ store }: MemoryHome): Buffer | undefined => {
 /** Groups payloads by frame kind, because the split of rows into frames is not significant. */
 function contentOf(stream: Buffer): readonly string[] {
   const content = ['', '', '']
-  for (const { kind, payload } of new FrameReader().push(stream))
+  for (const { kind, payload } of new SnapshotFrameReader().push(stream))
     content[kind] += payload.bytes(payload.remaining).toString('latin1')
   return content
 }
 
 it('is 8 for cluster version 1 and 9 for version 2, and both reopen', async () => {
-  const home = await memoryHome()
+  const fixture = await memoryFixture()
   for (const clusterVersion of [1, 2]) {
-    const { current: store } = await home.open()
+    const { current: store } = await fixture.open()
     await new Writer(store).entry([['a', Buffer.of(clusterVersion)]])
     const { meta } = store
     store.commitEntry({ ...meta, index: meta.index + 1, clusterVersion })
     await store.drain()
     await store.close()
     // A format byte, the number, and the checksum.
-    expect(stored(home)?.[1]).toBe(7 + clusterVersion)
-    const { current: again } = await home.open()
+    expect(stored(fixture)?.[1]).toBe(7 + clusterVersion)
+    const { current: again } = await fixture.open()
     expect(again.meta.clusterVersion).toBe(clusterVersion)
     await again.close()
   }
@@ -44,8 +44,8 @@ it('is 8 for cluster version 1 and 9 for version 2, and both reopen', async () =
 
 it('installs a snapshot from release 0.1.0 and streams the same content again', async () => {
   const stream = readFileSync(new URL('../../released/0.1.0/state.stream', import.meta.url))
-  const home = await memoryHome()
-  const states = await home.open()
+  const fixture = await memoryFixture()
+  const states = await fixture.open()
   const receiver = await states.receive()
   await receiver.write(stream)
   const installed = await states.install(await receiver.finish())
@@ -57,5 +57,5 @@ it('installs a snapshot from release 0.1.0 and streams the same content again', 
   for await (const chunk of snapshot.chunks()) chunks.push(Buffer.from(chunk))
   await snapshot.close()
   expect(contentOf(Buffer.concat(chunks))).toEqual(contentOf(stream))
-  await home.dispose()
+  await fixture.dispose()
 })

@@ -3,8 +3,8 @@ import { afterEach, describe, expect, it } from 'vitest'
 import { Prng } from '../../../src/lib/prng.ts'
 import type { StateStore } from '../../../src/node/ports.ts'
 import { Cache } from '../../../src/storage/state-db/cache/cache.ts'
-import { CallGate } from '../../../src/storage/state-db/disk/call-gate.ts'
-import { HistoryRemover, restMsMax } from '../../../src/storage/state-db/history/history-remover.ts'
+import { EngineLimiter } from '../../../src/storage/state-db/disk/call-gate.ts'
+import { HistoryRemover, maxPauseMs } from '../../../src/storage/state-db/history/history-remover.ts'
 import { KeyFilter } from '../../../src/storage/state-db/cache/key-filter.ts'
 import { KeyReader } from '../../../src/storage/state-db/reads/key-reader.ts'
 import { purgeListsFrom } from '../../../src/storage/state-db/format/keys.ts'
@@ -14,21 +14,31 @@ import type { PartitionLimits } from '../../../src/storage/state-db/history/part
 import { OpenViews } from '../../../src/storage/state-db/reads/open-views.ts'
 import { PointReader } from '../../../src/storage/state-db/disk/point-reader.ts'
 import { PurgeListWriter } from '../../../src/storage/state-db/disk/purge-list.ts'
-import { Table } from '../../../src/storage/state-db/table/table.ts'
+import { WriteBehindTable } from '../../../src/storage/state-db/table/table.ts'
 import { VirtualClock } from '../../support/virtual-clock.ts'
-import { HOMES, INITIAL_META, Writer, countRows, latestOf, memoryHome, textOf, transfer, until } from './support.ts'
-import type { Home } from './support.ts'
+import {
+  FIXTURES,
+  INITIAL_META,
+  Writer,
+  countRows,
+  latestOf,
+  memoryFixture,
+  textOf,
+  transfer,
+  until,
+} from './support.ts'
+import type { StateFixture } from './support.ts'
 
-const homes: Home[] = []
+const homes: StateFixture[] = []
 
 afterEach(async () => {
-  for (const home of homes.splice(0)) await home.dispose()
+  for (const fixture of homes.splice(0)) await fixture.dispose()
 })
 
-async function fresh(makeHome: () => Promise<Home>): Promise<Home> {
-  const home = await makeHome()
-  homes.push(home)
-  return home
+async function fresh(makeFixture: () => Promise<StateFixture>): Promise<StateFixture> {
+  const fixture = await makeFixture()
+  homes.push(fixture)
+  return fixture
 }
 
 const bytes = (text: string): Buffer => Buffer.from(text)
@@ -47,10 +57,10 @@ async function settled(store: StateStore, records: number): Promise<void> {
 /** Small limits, so that few revisions already count as a long history. */
 const partitions: PartitionLimits = { bytesMax: 1_000_000, revisionsMax: 100, historyMin: 5 }
 
-describe.each(HOMES)('history removal over %s', (_name, makeHome) => {
+describe.each(FIXTURES)('history removal over %s', (_name, makeFixture) => {
   it('leaves about one record per live key after heavy overwriting', async () => {
-    const home = await fresh(makeHome)
-    const { current: store } = await home.open({ batchBytes: 20_000, batchDelayMs: 1 })
+    const fixture = await fresh(makeFixture)
+    const { current: store } = await fixture.open({ batchBytes: 20_000, batchDelayMs: 1 })
     const writer = new Writer(store)
     const prng = new Prng('overwrite')
     for (let entry = 0; entry < 300; entry++) {
@@ -66,8 +76,8 @@ describe.each(HOMES)('history removal over %s', (_name, makeHome) => {
   })
 
   it('removes a tombstone below the compact revision with its pointer, and keeps one at or above it', async () => {
-    const home = await fresh(makeHome)
-    const { current: store } = await home.open({ batchDelayMs: 1 })
+    const fixture = await fresh(makeFixture)
+    const { current: store } = await fixture.open({ batchDelayMs: 1 })
     const writer = new Writer(store)
     await writer.entry([['old', bytes('1')]])
     await writer.entry([['old', undefined]])
@@ -78,15 +88,15 @@ describe.each(HOMES)('history removal over %s', (_name, makeHome) => {
     await settled(store, 2)
     expect(await countRows(store)).toMatchObject({ pointers: 1, records: 2 })
     await store.close()
-    const { current: again } = await home.open()
+    const { current: again } = await fixture.open()
     expect(await latestOf(again, 'old')).toBeUndefined()
     expect((await latestOf(again, 'at'))?.version).toBe(0)
     await again.close()
   })
 
   it('keeps the pointer of a key that is rewritten in the table before the removal', async () => {
-    const home = await fresh(makeHome)
-    const { current: store } = await home.open({ batchDelayMs: 1 })
+    const fixture = await fresh(makeFixture)
+    const { current: store } = await fixture.open({ batchDelayMs: 1 })
     const writer = new Writer(store)
     await writer.entry([['a', bytes('1')]])
     await writer.entry([['a', undefined]])
@@ -98,15 +108,15 @@ describe.each(HOMES)('history removal over %s', (_name, makeHome) => {
     await settled(store, 2)
     expect(textOf(await latestOf(store, 'a'))).toBe('2')
     await store.close()
-    const { current: again } = await home.open()
+    const { current: again } = await fixture.open()
     expect(textOf(await latestOf(again, 'a'))).toBe('2')
     expect((await latestOf(again, 'a'))?.predecessor).toBeUndefined()
     await again.close()
   })
 
   it('removes part of a batch, and the rest after a further compaction', async () => {
-    const home = await fresh(makeHome)
-    const { current: store } = await home.open({ batchDelayMs: 1_000 })
+    const fixture = await fresh(makeFixture)
+    const { current: store } = await fixture.open({ batchDelayMs: 1_000 })
     const writer = new Writer(store)
     for (let entry = 0; entry < 300; entry++) await writer.entry([['a', bytes('v')]])
     await writer.txn(Array.from({ length: 300 }, (_, n) => [`key-${n % 200}`, bytes(`${n}`)]))
@@ -124,7 +134,7 @@ describe.each(HOMES)('history removal over %s', (_name, makeHome) => {
     writer.compact(303)
     await settled(store, 202)
     await store.close()
-    const { current: again } = await home.open()
+    const { current: again } = await fixture.open()
     for (let key = 0; key < 200; key++) {
       expect(textOf(await latestOf(again, `key-${key}`))).toBe(`${key < 100 ? key + 200 : key}`)
     }
@@ -132,8 +142,8 @@ describe.each(HOMES)('history removal over %s', (_name, makeHome) => {
   })
 
   it('bounds disk usage with partitions, and keeps their live records', async () => {
-    const home = await fresh(makeHome)
-    const { current: store } = await home.open({ batchDelayMs: 1, partitions })
+    const fixture = await fresh(makeFixture)
+    const { current: store } = await fixture.open({ batchDelayMs: 1, partitions })
     const writer = new Writer(store)
     const write = async (count: number, key: (nth: number) => string): Promise<void> => {
       for (let nth = 0; nth < count; nth++) {
@@ -151,16 +161,16 @@ describe.each(HOMES)('history removal over %s', (_name, makeHome) => {
     await write(500, (nth) => `key-${nth % 20}`)
     await until(isSmall)
     await store.close()
-    const { current: again } = await home.open({ partitions })
+    const { current: again } = await fixture.open({ partitions })
     for (let key = 0; key < 20; key++) expect(textOf(await latestOf(again, `key-${key}`))).toBe(`${1481 + key}`)
     expect(textOf(await latestOf(again, 'one'))).toBe('1000')
     await again.close()
   })
 
   it('removes the history of a state received as a snapshot', async () => {
-    const home = await fresh(makeHome)
-    const { current: source } = await (await fresh(makeHome)).open({ batchDelayMs: 1 })
-    const target = await home.open({ batchDelayMs: 1 })
+    const fixture = await fresh(makeFixture)
+    const { current: source } = await (await fresh(makeFixture)).open({ batchDelayMs: 1 })
+    const target = await fixture.open({ batchDelayMs: 1 })
     const writer = new Writer(source)
     for (let entry = 0; entry < 1_000; entry++) await writer.entry([[`key-${entry % 5}`, bytes('v')]])
     await writer.entry([['key-0', undefined]])
@@ -176,13 +186,13 @@ describe.each(HOMES)('history removal over %s', (_name, makeHome) => {
   })
 
   it('resumes after a crash', async () => {
-    const home = await fresh(makeHome)
-    const { current: store } = await home.open({ batchDelayMs: 1 })
+    const fixture = await fresh(makeFixture)
+    const { current: store } = await fixture.open({ batchDelayMs: 1 })
     const writer = new Writer(store)
     for (let entry = 0; entry < 3_000; entry++) await writer.entry([[`key-${entry % 3}`, bytes('v')]])
     writer.compact(store.meta.revision)
     await store.drain()
-    const after = await home.crash()
+    const after = await fixture.crash()
     await store.close()
     const { current: again } = await after.open({ batchDelayMs: 1 })
     expect(again.meta.compactRevision).toBe(3_001)
@@ -191,8 +201,8 @@ describe.each(HOMES)('history removal over %s', (_name, makeHome) => {
   })
 
   it('rejects removal beyond the compact revision', async () => {
-    const home = await fresh(makeHome)
-    const { current: store } = await home.open()
+    const fixture = await fresh(makeFixture)
+    const { current: store } = await fixture.open()
     expect(() => store.removeHistory(1)).toThrow(/compacted to 0 only/)
     await store.close()
   })
@@ -201,10 +211,10 @@ describe.each(HOMES)('history removal over %s', (_name, makeHome) => {
 it('shortens its pauses to outpace the growth of history', () => {
   for (const changes of [1, 30, 512]) {
     for (const sliceMs of [1, 5, 20, 100]) {
-      expect(restMsMax(changes, sliceMs, 0)).toBe(Infinity)
+      expect(maxPauseMs(changes, sliceMs, 0)).toBe(Infinity)
       for (const changesPerMs of [0.01, 1, 7, 20, 100]) {
         // Negative if the slice alone took too long, in which case the minimum pause applies.
-        const restMs = restMsMax(changes, sliceMs, changesPerMs)
+        const restMs = maxPauseMs(changes, sliceMs, changesPerMs)
         expect(changes / (sliceMs + restMs)).toBeGreaterThan(changesPerMs)
       }
     }
@@ -212,11 +222,11 @@ it('shortens its pauses to outpace the growth of history', () => {
 })
 
 it('deletes the purge lists that it has processed', async () => {
-  const home = await memoryHome()
-  const { current: store } = await home.open({ batchDelayMs: 1 })
+  const fixture = await memoryFixture()
+  const { current: store } = await fixture.open({ batchDelayMs: 1 })
   const writer = new Writer(store)
   const lists = async (): Promise<number> => {
-    const engine = await home.store.open(1, 'existing')
+    const engine = await fixture.store.open(1, 'existing')
     return (await engine.rows(purgeListsFrom({ revision: 0, sub: 0 }), 10_000)).length
   }
   for (let entry = 0; entry < 2_000; entry++) await writer.entry([[`key-${entry % 3}`, bytes('v')]])
@@ -238,14 +248,14 @@ it('removes a small portion of a long history after a minute, and a large one im
   await batch.write()
   let removed = 0
   const portions: number[] = []
-  const gate = new CallGate()
-  const table = new Table()
+  const gate = new EngineLimiter()
+  const table = new WriteBehindTable()
   const cache = new Cache(0, new KeyFilter(1_024))
   const where = 'here'
   const remover = new HistoryRemover({
     engine,
     where,
-    gate,
+    limiter: gate,
     clock,
     table,
     keys: new KeyReader({ points: new PointReader(engine, gate), table, cache, where, onReadEnded: () => {} }),

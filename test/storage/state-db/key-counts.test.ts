@@ -5,7 +5,7 @@ import { ALL_KEYS, isInRange, rangeOfPrefix } from '../../../src/api/ranges.ts'
 import { Prng } from '../../../src/lib/prng.ts'
 import type { StateStore } from '../../../src/node/ports.ts'
 import { KeyCounts } from '../../../src/storage/state-db/reads/key-counts.ts'
-import { censusOver, memoryHome, Writer } from './support.ts'
+import { startupScanFinished, memoryFixture, Writer } from './support.ts'
 import type { Write } from './support.ts'
 
 const SEED = process.env['SEED'] ?? '20261222'
@@ -17,12 +17,12 @@ const keys = (from: number, to: number): Write[] =>
 /** Returns a store and a counter of its disk reads. */
 async function counted() {
   const calls = { reads: 0 }
-  const home = await memoryHome(async (kind, work) => {
+  const fixture = await memoryFixture(async (kind, work) => {
     await new Promise((resolve) => setImmediate(resolve))
     if (kind === 'read') calls.reads++
     return work()
   })
-  return { calls, open: async (): Promise<StateStore> => (await home.open({ batchDelayMs: 0 })).current }
+  return { calls, open: async (): Promise<StateStore> => (await fixture.open({ batchDelayMs: 0 })).current }
 }
 
 async function countOf(store: StateStore, range: KeyRange): Promise<number> {
@@ -61,7 +61,7 @@ describe('a key count', () => {
     await first.close()
     const store = await open()
     await new Writer(store).entry([...keys(2_990, 3_010), [nameOf(7), undefined]])
-    await censusOver(store)
+    await startupScanFinished(store)
     calls.reads = 0
     expect(await countOf(store, { from: '', to: 'z' })).toBe(3_009)
     expect(calls.reads).toBeLessThan(4)

@@ -18,20 +18,20 @@ describe('the key filter', () => {
     fc.assert(
       fc.property(fc.integer({ min: 1, max: 500 }), fc.array(fc.string(), { maxLength: 500 }), (bytes, keys) => {
         const filter = filterOf(bytes, keys)
-        expect(keys.filter((key) => !filter.mayHold(hashOf(key)))).toEqual([])
+        expect(keys.filter((key) => !filter.mayContain(hashOf(key)))).toEqual([])
       }),
     )
   })
 
   it('has a false positive rate of about 2% at ten bits per key', () => {
     const filter = filterOf(12_500, names('there'))
-    expect(names('elsewhere').filter((key) => filter.mayHold(hashOf(key))).length).toBeLessThan(200)
+    expect(names('elsewhere').filter((key) => filter.mayContain(hashOf(key))).length).toBeLessThan(200)
   })
 
   it('excludes nothing until it is complete', () => {
     const filter = new KeyFilter(1_000)
-    expect(filter.mayHold(hashOf('a'))).toBe(true)
+    expect(filter.mayContain(hashOf('a'))).toBe(true)
     filter.complete()
-    expect(filter.mayHold(hashOf('a'))).toBe(false)
+    expect(filter.mayContain(hashOf('a'))).toBe(false)
   })
 })

@@ -1,7 +1,7 @@
 // Tests that the cache index finds exactly the keys that were added and not deleted, despite hash collisions.
 import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { hashOf, hashOfBytes, KeyIndex, PLACE_GRAIN } from '../../../src/storage/state-db/cache/key-index.ts'
+import { hashOf, hashOfBytes, KeyIndex, ENTRY_ALIGNMENT } from '../../../src/storage/state-db/cache/key-index.ts'
 
 const SLOTS = 15
 const FULL = 12
@@ -26,7 +26,7 @@ class Shelf {
 const operation = fc.record({
   kind: fc.constantFrom('add', 'add', 'delete', 'move'),
   key: fc.constantFrom('', 'a1', 'a2', 'a3', 'b1', 'b2', 'c1', 'd1', '\u000f1', '\u000f2', 'p1', 'q1', 'q2'),
-  place: fc.nat({ max: 50 }).map((nth) => nth * PLACE_GRAIN),
+  place: fc.nat({ max: 50 }).map((nth) => nth * ENTRY_ALIGNMENT),
 })
 
 describe('the key index', () => {
@@ -77,11 +77,11 @@ describe('the key index', () => {
   it('keeps all entries when it grows', () => {
     const keys = Array.from({ length: 60_000 }, (_, nth) => `key-${nth}`)
     const index = new KeyIndex(100_000, {
-      hashAt: (place) => hashOf(keys[place / PLACE_GRAIN]!),
-      isKeyAt: (place, key) => keys[place / PLACE_GRAIN] === key,
+      hashAt: (place) => hashOf(keys[place / ENTRY_ALIGNMENT]!),
+      isKeyAt: (place, key) => keys[place / ENTRY_ALIGNMENT] === key,
     })
-    for (const [nth, key] of keys.entries()) index.add(nth * PLACE_GRAIN, hashOf(key))
-    expect(keys.findIndex((key, nth) => index.find(key, hashOf(key)) !== nth * PLACE_GRAIN)).toBe(-1)
+    for (const [nth, key] of keys.entries()) index.add(nth * ENTRY_ALIGNMENT, hashOf(key))
+    expect(keys.findIndex((key, nth) => index.find(key, hashOf(key)) !== nth * ENTRY_ALIGNMENT)).toBe(-1)
     expect(index.find('key-60000', hashOf('key-60000'))).toBeUndefined()
     expect(index.isFull).toBe(false)
   })

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest'
 import { rangeOfPrefix } from '../../../src/api/ranges.ts'
 import type { KeyRecord } from '../../../src/kv/types.ts'
-import { Writer, memoryHome } from './support.ts'
+import { Writer, memoryFixture } from './support.ts'
 
 /** The fields of a record, except for its value, change metadata and history links. */
 function shown({ key, at, createRevision, version, contentType, lease }: KeyRecord): object {
@@ -11,12 +11,12 @@ function shown({ key, at, createRevision, version, contentType, lease }: KeyReco
 
 it('a keys-only listing matches the records, and reads them only if the pointer is insufficient', async () => {
   let reads = 0
-  const home = await memoryHome(async (kind, work) => {
+  const fixture = await memoryFixture(async (kind, work) => {
     await Promise.resolve()
     if (kind === 'read') reads++
     return work()
   })
-  const { current: store } = await home.open({ cacheBytesMax: 1_000 })
+  const { current: store } = await fixture.open({ cacheBytesMax: 1_000 })
   const writer = new Writer(store)
   // Depending on the revision, the writer adds a content type or omits the change metadata.
   for (let nth = 0; nth < 1_800; nth++) {

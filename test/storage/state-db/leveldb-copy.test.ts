@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { afterEach, expect, it } from 'vitest'
 import { Prng } from '../../../src/lib/prng.ts'
 import { nodeFileSystem } from '../../../src/storage/node-file-system.ts'
-import { CallGate } from '../../../src/storage/state-db/disk/call-gate.ts'
+import { EngineLimiter } from '../../../src/storage/state-db/disk/call-gate.ts'
 import { scanRows } from '../../../src/storage/state-db/disk/engine.ts'
 import type { Engine } from '../../../src/storage/state-db/disk/engine.ts'
 import { copyDatabase } from '../../../src/storage/state-db/disk/leveldb-copy.ts'
@@ -33,7 +33,12 @@ const storeIn = (directory: string): LevelDbStore =>
 
 async function contentOf(engine: Engine): Promise<Map<string, string>> {
   const content = new Map<string, string>()
-  for await (const rows of scanRows(engine, new CallGate(), { gte: Buffer.from('k'), lt: Buffer.from('l') }, 1_000))
+  for await (const rows of scanRows(
+    engine,
+    new EngineLimiter(),
+    { gte: Buffer.from('k'), lt: Buffer.from('l') },
+    1_000,
+  ))
     for (const [key, value] of rows) content.set(key.toString(), value.toString('hex', 0, 8))
   return content
 }

@@ -3,17 +3,17 @@ import { expect, it } from 'vitest'
 import { ALL_KEYS } from '../../../src/api/ranges.ts'
 import { ZERO_HASH } from '../../../src/lib/hash.ts'
 import type { KeyPointer } from '../../../src/kv/types.ts'
-import { BURIED_MAX } from '../../../src/storage/state-db/reads/buried-histories.ts'
+import { SHADOWED_MAX } from '../../../src/storage/state-db/reads/buried-histories.ts'
 import { OpenViews } from '../../../src/storage/state-db/reads/open-views.ts'
-import { HOMES, Writer, memoryHome, textOf } from './support.ts'
+import { FIXTURES, Writer, memoryFixture, textOf } from './support.ts'
 
 const bytes = (text: string): Buffer => Buffer.from(text)
 
-it.each(HOMES)(
+it.each(FIXTURES)(
   'a view over %s keeps the value of a key that is repeatedly deleted, compacted and recreated',
-  async (_name, makeHome) => {
-    const home = await makeHome()
-    const { current: store } = await home.open({ cacheBytesMax: 0, batchDelayMs: 0 })
+  async (_name, makeFixture) => {
+    const fixture = await makeFixture()
+    const { current: store } = await fixture.open({ cacheBytesMax: 0, batchDelayMs: 0 })
     const writer = new Writer(store)
     await writer.entry([['a', bytes('first')]])
     await writer.entry([['a', bytes('second')]])
@@ -32,23 +32,23 @@ it.each(HOMES)(
     expect(textOf(await later.get('a', later.revision))).toBe('fourth')
     for (const open of [view, later]) await open.close()
     await store.close()
-    await home.dispose()
+    await fixture.dispose()
   },
 )
 
 it('a view reports when compaction has hidden more keys than can be preserved', async () => {
-  const home = await memoryHome()
-  const { current: store } = await home.open({ batchDelayMs: 0 })
+  const fixture = await memoryFixture()
+  const { current: store } = await fixture.open({ batchDelayMs: 0 })
   const writer = new Writer(store)
-  const keys = Array.from({ length: BURIED_MAX + 1 }, (_, nth) => `${nth}`)
+  const keys = Array.from({ length: SHADOWED_MAX + 1 }, (_, nth) => `${nth}`)
   await writer.entry(keys.map((key) => [key, bytes('1')]))
   const view = store.openView()
   await writer.entry(keys.map((key) => [key, undefined]))
   expect(await view.count(ALL_KEYS, view.revision)).toBe(keys.length)
-  expect(view.missesBuriedKeys).toBe(false)
+  expect(view.missesRecreatedKeys).toBe(false)
   writer.compact(store.meta.revision + 1)
   await writer.entry(keys.map((key) => [key, bytes('2')]))
-  expect(view.missesBuriedKeys).toBe(true)
+  expect(view.missesRecreatedKeys).toBe(true)
   await view.close()
   await store.close()
 })
@@ -69,17 +69,17 @@ it('shadowed histories are released with the last view that needs them', () => {
   for (let round = 0; round < 3; round++) {
     const [old, young] = [10, 20].map((compactRevision) => ({ compactRevision, close: async () => {} }))
     views.noteNewHistory({ revision: 30, sub: 0 }, tombstoneAt(15))
-    expect(views.buried.below({ revision: 30, sub: 0 })).toBeUndefined()
+    expect(views.shadowed.below({ revision: 30, sub: 0 })).toBeUndefined()
     for (const view of [old!, young!]) views.add(view)
     views.noteNewHistory({ revision: 30, sub: 0 }, tombstoneAt(15))
-    for (let sub = 0; sub < BURIED_MAX; sub++) views.noteNewHistory({ revision: 31, sub }, tombstoneAt(25))
-    expect(views.buried.isFull).toBe(true)
+    for (let sub = 0; sub < SHADOWED_MAX; sub++) views.noteNewHistory({ revision: 31, sub }, tombstoneAt(25))
+    expect(views.shadowed.isFull).toBe(true)
     expect(views.oldestRevision).toBe(10)
     views.remove(old!)
-    expect(views.buried.below({ revision: 30, sub: 0 })).toBeUndefined()
-    expect(views.buried.below({ revision: 31, sub: 0 })).toEqual(tombstoneAt(25))
+    expect(views.shadowed.below({ revision: 30, sub: 0 })).toBeUndefined()
+    expect(views.shadowed.below({ revision: 31, sub: 0 })).toEqual(tombstoneAt(25))
     views.remove(young!)
-    expect(views.buried.isFull).toBe(false)
+    expect(views.shadowed.isFull).toBe(false)
     expect(views.oldestRevision).toBe(Infinity)
   }
   expect(closed).toBe(6)

@@ -1,14 +1,14 @@
 // Tests scan throttling. Long scans together pause for about as long as they work. Short scans and scans of an idle
 // store never pause.
 import { describe, expect, it } from 'vitest'
-import { Pace, Walker } from '../../../src/storage/state-db/reads/pace.ts'
+import { ScanThrottle, ThrottledScan } from '../../../src/storage/state-db/reads/pace.ts'
 import { VirtualClock } from '../../support/virtual-clock.ts'
 
 interface Road {
   readonly clock: VirtualClock
-  readonly pace: Pace
+  readonly scanThrottle: ScanThrottle
   /** Starts a step of the given length; `ended` records its end. */
-  readonly turn: (walker: Walker, tookMs: number, ended?: string[], name?: string) => Promise<void>
+  readonly turn: (walker: ThrottledScan, tookMs: number, ended?: string[], name?: string) => Promise<void>
 }
 
 /** By default, the store is always busy. */
@@ -19,12 +19,12 @@ function road(uses?: () => number): Road {
     await walker.turn(async () => clock.stall(tookMs))
     ended.push(name)
   }
-  return { clock, pace: new Pace(clock, uses ?? (() => count++)), turn }
+  return { clock, scanThrottle: new ScanThrottle(clock, uses ?? (() => count++)), turn }
 }
 
 /** Returns a scan that has worked long enough to be throttled. */
-async function longWalker({ pace, turn }: Road): Promise<Walker> {
-  const walker = new Walker(pace)
+async function longWalker({ scanThrottle: pace, turn }: Road): Promise<ThrottledScan> {
+  const walker = new ThrottledScan(pace)
   for (let turns = 0; turns < 60; turns++) await turn(walker, 0.5)
   return walker
 }
@@ -56,7 +56,7 @@ describe('the scan throttle', () => {
 
   it('pauses all long scans together for their combined work, but no short scan', async () => {
     const way = road()
-    const [one, other, short] = [await longWalker(way), await longWalker(way), new Walker(way.pace)]
+    const [one, other, short] = [await longWalker(way), await longWalker(way), new ThrottledScan(way.scanThrottle)]
     await way.turn(one, 0.5)
     await way.turn(other, 0.5)
     const ended: string[] = []
@@ -75,7 +75,7 @@ describe('the scan throttle', () => {
     const walker = await longWalker(way)
     const restsAfterWork = async (): Promise<boolean> => {
       for (const _ of [1, 2]) await way.turn(walker, 0.5)
-      return way.pace.rest !== undefined
+      return way.scanThrottle.rest !== undefined
     }
     for (const _ of [1, 2]) {
       expect(await restsAfterWork()).toBe(false)

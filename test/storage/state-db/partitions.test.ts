@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { afterEach, describe, expect, it } from 'vitest'
 import type { Revision } from '../../../src/kv/types.ts'
 import { deferred } from '../../../src/lib/deferred.ts'
-import { CallGate } from '../../../src/storage/state-db/disk/call-gate.ts'
+import { EngineLimiter } from '../../../src/storage/state-db/disk/call-gate.ts'
 import { nodeFileSystem } from '../../../src/storage/node-file-system.ts'
 import type { EngineStore, StateEngine } from '../../../src/storage/state-db/disk/engine.ts'
 import { scanRows } from '../../../src/storage/state-db/disk/engine.ts'
@@ -67,7 +67,7 @@ async function found(engine: StateEngine): Promise<readonly Revision[]> {
 
 async function listed(engine: StateEngine, from: Revision): Promise<readonly Revision[]> {
   const revisions: Revision[] = []
-  for await (const rows of scanRows(engine, new CallGate(), recordsAfter(from - 1), 2))
+  for await (const rows of scanRows(engine, new EngineLimiter(), recordsAfter(from - 1), 2))
     for (const [key] of rows) revisions.push(revisionOf(key).revision)
   return revisions
 }

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import { ZERO_HASH } from '../../../src/lib/hash.ts'
 import { pointerKey } from '../../../src/storage/state-db/format/keys.ts'
-import { PassingCheck } from '../../../src/storage/state-db/snapshots/passing-check.ts'
+import { StreamCheck } from '../../../src/storage/state-db/snapshots/passing-check.ts'
 import { recordDigest } from './support.ts'
 
 const recordOf = (key, revision, { value = 'value', sub = 0 } = {}) => ({
@@ -22,7 +22,7 @@ const pointerTo = (record) => {
 }
 
 function hasMatched(pointers, records, slotsMax) {
-  const check = new PassingCheck(slotsMax)
+  const check = new StreamCheck(slotsMax)
   for (const [key, pointer] of pointers) check.addPointer(pointerKey(key), pointer)
   for (const record of records) check.addRecord(record, recordDigest)
   return check.hasMatched

@@ -6,10 +6,10 @@ import { afterEach, describe, expect, it } from 'vitest'
 import { CLUSTER_VERSION_MAX } from '../../../src/api/cluster-version.ts'
 import { rangeOfKey } from '../../../src/api/ranges.ts'
 import { Prng } from '../../../src/lib/prng.ts'
-import { initialMeta, KvStateMachine, recordShare, rowShare } from '../../../src/kv/index.ts'
-import { valuesOf } from '../../../src/kv/past.ts'
+import { initialMeta, KvStateMachine, recordHash, rowHash } from '../../../src/kv/index.ts'
+import { decodeVersions } from '../../../src/kv/past.ts'
 import { deletion, put } from '../../kv/replica.ts'
-import { CONFIGURATION, countRows, HOMES, latestOf, mergedFiles, textOf, transfer, until } from './support.ts'
+import { CONFIGURATION, countRows, FIXTURES, latestOf, mergedFiles, textOf, transfer, until } from './support.ts'
 
 const SEED = process.env['SEED'] ?? 'past'
 const KEYS = ['a', 'ab', 'b', 'c']
@@ -17,11 +17,11 @@ const TAG = { member: '00000000000000a1', boot: 1, number: 0 }
 const homes = []
 
 afterEach(async () => {
-  for (const home of homes.splice(0)) await home.dispose()
+  for (const fixture of homes.splice(0)) await fixture.dispose()
 })
 
-async function keep(makeHome) {
-  homes.push(await makeHome())
+async function keep(makeFixture) {
+  homes.push(await makeFixture())
   return homes.at(-1)
 }
 
@@ -33,14 +33,14 @@ async function filesWith(directory, text) {
 
 /** A state machine over a state on disk. */
 class Machine {
-  static async open(home, partitions) {
+  static async open(fixture, partitions) {
     const machine = new Machine()
-    machine.home = home
+    machine.home = fixture
     machine.options = {
       batchDelayMs: 1,
       batchBytes: 2_000,
-      recordDigest: recordShare,
-      rowDigest: rowShare,
+      recordDigest: recordHash,
+      rowDigest: rowHash,
       initial: { configuration: CONFIGURATION, meta: initialMeta() },
       ...(partitions === undefined ? {} : { partitions }),
     }
@@ -177,7 +177,10 @@ function randomLog(prng) {
   const compact = (back, sparesPasts) => {
     const revision = lives.revision - back
     if (revision <= (sparesPasts ? lives.compactRevision : lives.forgottenBelow)) return
-    log.push({ clusterTimeMs, commands: [{ op: 'compact', revision, ...(sparesPasts ? { sparesPasts } : {}) }] })
+    log.push({
+      clusterTimeMs,
+      commands: [{ op: 'compact', revision, ...(sparesPasts ? { keepsVersions: sparesPasts } : {}) }],
+    })
     lives.compactRevision = Math.max(lives.compactRevision, revision)
     if (!sparesPasts) lives.forgottenBelow = revision
   }
@@ -193,7 +196,7 @@ async function expectNothingElse(machine) {
   for (const key of [...KEYS, 'end']) {
     const pointer = store.pointer(key)
     if (pointer === undefined || (pointer.isTombstone && pointer.at.revision < forgottenBelow)) continue
-    expected += 1 + valuesOf(pointer.past).filter(({ end }) => end > forgottenBelow).length
+    expected += 1 + decodeVersions(pointer.past).filter(({ end }) => end > forgottenBelow).length
   }
   let records = 0
   await until(async () => {
@@ -206,15 +209,15 @@ async function expectNothingElse(machine) {
 
 const apart = { bytesMax: 1_000_000, revisionsMax: 60, historyMin: 5 }
 
-describe.each(HOMES)('retained versions over %s', (_name, makeHome) => {
+describe.each(FIXTURES)('retained versions over %s', (_name, makeFixture) => {
   it.each([
     ['one database', undefined],
     ['partitions', apart],
   ])(`stay identical and complete with %s through crashes and snapshots, seed ${SEED}`, async (_kind, partitions) => {
     const prng = new Prng(`${SEED} ${_kind}`)
     const { lives, log, write, compact } = randomLog(prng)
-    const steady = await Machine.open(await keep(makeHome), partitions)
-    const shaken = await Machine.open(await keep(makeHome), partitions)
+    const steady = await Machine.open(await keep(makeFixture), partitions)
+    const shaken = await Machine.open(await keep(makeFixture), partitions)
     for (let round = 0; round < 8; round++) {
       write(60)
       await steady.catchUp(log)
@@ -251,7 +254,7 @@ describe.each(HOMES)('retained versions over %s', (_name, makeHome) => {
 
   it('leave no trace of a value after an explicit compaction, with or without partitions', async () => {
     for (const partitions of [undefined, apart]) {
-      const machine = await Machine.open(await keep(makeHome), partitions)
+      const machine = await Machine.open(await keep(makeFixture), partitions)
       const { log, write } = randomLog(new Prng(SEED))
       write(50)
       log.push({ clusterTimeMs: 1e9, commands: [put('b', 'secret'), put('b', 'hidden')] })
@@ -259,7 +262,7 @@ describe.each(HOMES)('retained versions over %s', (_name, makeHome) => {
       const { revision } = machine.store.meta
       for (let count = 0; count < 200; count++)
         log.push({ clusterTimeMs: 1e9 + count * 20_000, commands: [put('a', `${count}`)] })
-      log.push({ clusterTimeMs: 2e9, commands: [{ op: 'compact', revision: revision + 190, sparesPasts: true }] })
+      log.push({ clusterTimeMs: 2e9, commands: [{ op: 'compact', revision: revision + 190, keepsVersions: true }] })
       await machine.catchUp(log)
       const secretAt = revision - 1
       const secret = async () => (await machine.store.recordFrom(secretAt)).at.revision === secretAt
@@ -284,7 +287,7 @@ describe.each(HOMES)('retained versions over %s', (_name, makeHome) => {
 
 it('a partition with skipped revisions is dropped without data loss, including after a restart', async () => {
   const { lives, log, write, compact } = randomLog(new Prng(`${SEED} gaps`))
-  const machine = await Machine.open(await keep(HOMES[0][1]), { ...apart, revisionsMax: 4_000 })
+  const machine = await Machine.open(await keep(FIXTURES[0][1]), { ...apart, revisionsMax: 4_000 })
   const writeRounds = async (rounds) => {
     for (let round = 0; round < rounds; round++) {
       write(20)

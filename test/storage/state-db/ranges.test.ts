@@ -3,20 +3,20 @@ import { afterEach, describe, expect, it } from 'vitest'
 import { ALL_KEYS, isInRange, rangeOfKey } from '../../../src/api/ranges.ts'
 import { Prng } from '../../../src/lib/prng.ts'
 import type { RangeRead } from '../../../src/kv/types.ts'
-import { HOMES, Writer, textOf } from './support.ts'
-import type { Home, Write } from './support.ts'
+import { FIXTURES, Writer, textOf } from './support.ts'
+import type { StateFixture, Write } from './support.ts'
 
 const SEED = process.env['SEED'] ?? '20240607'
-const homes: Home[] = []
+const homes: StateFixture[] = []
 
 afterEach(async () => {
-  for (const home of homes.splice(0)) await home.dispose()
+  for (const fixture of homes.splice(0)) await fixture.dispose()
 })
 
-async function fresh(makeHome: () => Promise<Home>): Promise<Home> {
-  const home = await makeHome()
-  homes.push(home)
-  return home
+async function fresh(makeFixture: () => Promise<StateFixture>): Promise<StateFixture> {
+  const fixture = await makeFixture()
+  homes.push(fixture)
+  return fixture
 }
 
 const bytes = (text: string): Buffer => Buffer.from(text)
@@ -25,11 +25,11 @@ const all: RangeRead = { range: ALL_KEYS, reverse: false, keysMax: 1_000, wantsR
 
 const wanted = (...ranges: RangeRead[]) => ({ pointers: [], records: [], ranges })
 
-describe.each(HOMES)('a range read during apply over %s', (_name, makeHome) => {
+describe.each(FIXTURES)('a range read during apply over %s', (_name, makeFixture) => {
   it(`includes keys on disk, in the table and in the current entry (SEED=${SEED})`, async () => {
     const prng = new Prng(`${SEED}/range/${_name}`)
-    const home = await fresh(makeHome)
-    const { current: store } = await home.open({ cacheBytesMax: 5_000, batchBytes: 5_000, batchDelayMs: 1 })
+    const fixture = await fresh(makeFixture)
+    const { current: store } = await fixture.open({ cacheBytesMax: 5_000, batchBytes: 5_000, batchDelayMs: 1 })
     const state = new Map<string, string>()
     const keyOf = (): string => prng.pick(['a', 'b', '\xff', '\0']) + String.fromCharCode(prng.below(40))
     for (let entry = 0; entry < 120; entry++) {
@@ -71,8 +71,8 @@ describe.each(HOMES)('a range read during apply over %s', (_name, makeHome) => {
   })
 
   it('is fetched only if it needs a scan, and is identified by the request object', async () => {
-    const home = await fresh(makeHome)
-    const { current: store } = await home.open()
+    const fixture = await fresh(makeFixture)
+    const { current: store } = await fixture.open()
     await new Writer(store).entry([['a', bytes('1')]])
     const one: RangeRead = { ...all, range: rangeOfKey('a'), wantsRecords: true }
     expect(store.prefetch(wanted(one))).toBeUndefined()
@@ -87,8 +87,8 @@ describe.each(HOMES)('a range read during apply over %s', (_name, makeHome) => {
   })
 
   it('holds everything it fetched until the commit, even with a tiny cache', async () => {
-    const home = await fresh(makeHome)
-    const { current: store } = await home.open({ cacheBytesMax: 1_000 })
+    const fixture = await fresh(makeFixture)
+    const { current: store } = await fixture.open({ cacheBytesMax: 1_000 })
     const writer = new Writer(store)
     await writer.entry(Array.from({ length: 2_000 }, (_, n) => [`key-${n}`, bytes(`value-${n}`)]))
     await store.drain()

@@ -5,7 +5,7 @@ import type { Deferred } from '../../../src/lib/deferred.ts'
 import { Prng } from '../../../src/lib/prng.ts'
 import { MemoryStore } from '../../../src/testing/memory-engine.ts'
 import { ReadFence } from '../../../src/storage/state-db/disk/read-fence.ts'
-import { Writer, latestOf, memoryHome } from './support.ts'
+import { Writer, latestOf, memoryFixture } from './support.ts'
 
 const SEED = process.env['SEED'] ?? '20261221'
 const turn = () => new Promise((resolve) => setImmediate(resolve))
@@ -84,11 +84,11 @@ it('the in-memory engine rejects access patterns that make LevelDB return old va
 it(`no read overlaps two batches during listings, snapshots, watches and history removal (SEED=${SEED})`, async () => {
   // The in-memory engine asserts this rule.
   const prng = new Prng(SEED)
-  const home = await memoryHome(async (_kind, work) => {
+  const fixture = await memoryFixture(async (_kind, work) => {
     for (let turns = prng.below(6); turns > 0; turns--) await turn()
     return work()
   })
-  const { current: store } = await home.open({ cacheBytesMax: 5_000, batchBytes: 2_000, batchDelayMs: 0 })
+  const { current: store } = await fixture.open({ cacheBytesMax: 5_000, batchBytes: 2_000, batchDelayMs: 0 })
   const failures: Error[] = []
   store.onFailure((error) => failures.push(error))
   const run = { isOver: false }

@@ -3,7 +3,7 @@
 import { expect, it } from 'vitest'
 import type { Logger } from '../../../src/node/ports.ts'
 import { NODE_KEY } from '../../../src/storage/state-db/format/keys.ts'
-import { HOMES, Writer, latestOf, memoryHome, quiet, textOf, transfer } from './support.ts'
+import { FIXTURES, Writer, latestOf, memoryFixture, quiet, textOf, transfer } from './support.ts'
 
 const KEYS = 3_000
 const bytes = (text: string): Buffer => Buffer.from(text)
@@ -14,16 +14,16 @@ function heard(): { readonly logger: Logger; readonly messages: string[] } {
 }
 
 it('a state from an older release is migrated once at startup, without data loss', async () => {
-  const home = await memoryHome()
-  const first = await home.open()
+  const fixture = await memoryFixture()
+  const first = await fixture.open()
   await new Writer(first.current).entry(Array.from({ length: KEYS }, (_, nth) => [`key/${nth}`, bytes(`${nth}`)]))
   new Writer(first.current).rows([['lrow', undefined, bytes('a row')]])
   await first.current.close()
   // The older release does not write this key.
-  home.store.damage(1, (key, value) => (key.equals(NODE_KEY.fenced) ? undefined : value))
+  fixture.store.damage(1, (key, value) => (key.equals(NODE_KEY.fenced) ? undefined : value))
   for (const isFirst of [true, false]) {
     const { logger, messages } = heard()
-    const { current: store } = await home.open({ logger })
+    const { current: store } = await fixture.open({ logger })
     expect(messages.filter((message) => message.startsWith('prepared the state'))).toHaveLength(isFirst ? 1 : 0)
     expect(store.takeRows().get('lrow')).toEqual(bytes('a row'))
     expect(textOf(await latestOf(store, `key/${KEYS - 1}`))).toBe(`${KEYS - 1}`)
@@ -34,8 +34,8 @@ it('a state from an older release is migrated once at startup, without data loss
   }
 })
 
-it.each(HOMES)('a state received as a snapshot needs no migration (%s)', async (_name, makeHome) => {
-  const [source, target] = [await makeHome(), await makeHome()]
+it.each(FIXTURES)('a state received as a snapshot needs no migration (%s)', async (_name, makeFixture) => {
+  const [source, target] = [await makeFixture(), await makeFixture()]
   const { current: store } = await source.open()
   await new Writer(store).entry([['a', bytes('1')]])
   await store.drain()
@@ -48,5 +48,5 @@ it.each(HOMES)('a state received as a snapshot needs no migration (%s)', async (
   expect(messages).toEqual([])
   expect(textOf(await latestOf(again, 'a'))).toBe('1')
   for (const open of [store, again]) await open.close()
-  for (const home of [source, target]) await home.dispose()
+  for (const fixture of [source, target]) await fixture.dispose()
 })

@@ -11,20 +11,20 @@ import { PointerFile } from '../../../src/storage/state-db/disk/pointer-file.ts'
 import { MemoryStore } from '../../../src/testing/memory-engine.ts'
 import { filesWith } from '../../support/find-in-files.ts'
 import { SEED } from '../../support/seed.ts'
-import { HOMES, latestOf, levelHome, memoryHome, quiet, textOf, transfer, until, Writer } from './support.ts'
+import { FIXTURES, latestOf, levelFixture, memoryFixture, quiet, textOf, transfer, until, Writer } from './support.ts'
 
 const SECRET = createHash('sha256').update('secret').digest('base64url')
 /** A partition for about every 40 revisions. */
 const PARTITIONED = { partitions: { bytesMax: 1e9, revisionsMax: 40, historyMin: 1 }, batchDelayMs: 1 }
 
-async function open(makeHome, options = {}) {
-  const home = await makeHome()
-  const storage = await home.open(options)
+async function open(makeFixture, options = {}) {
+  const fixture = await makeFixture()
+  const storage = await fixture.open(options)
   onTestFinished(async () => {
     await storage.current.close()
-    await home.dispose()
+    await fixture.dispose()
   })
-  return { home, storage, store: storage.current, writer: new Writer(storage.current) }
+  return { home: fixture, storage, store: storage.current, writer: new Writer(storage.current) }
 }
 
 const write = (writer, key, text) => writer.entry([[key, Buffer.from(text)]])
@@ -44,9 +44,9 @@ async function historyOf(store) {
   return records.map((record) => [record.at.revision, record.key, textOf(record)])
 }
 
-describe.each(HOMES)('a rewrite on %s', (_name, makeHome) => {
+describe.each(FIXTURES)('a rewrite on %s', (_name, makeFixture) => {
   it('keeps all other data while writes, partitioning and history removal continue', async () => {
-    const { home, storage, store, writer } = await open(makeHome, PARTITIONED)
+    const { home: fixture, storage, store, writer } = await open(makeFixture, PARTITIONED)
     const prng = new Prng(`rewrite ${SEED}`)
     const expected = []
     const latest = new Map()
@@ -63,9 +63,9 @@ describe.each(HOMES)('a rewrite on %s', (_name, makeHome) => {
     expected.push([store.meta.revision, 'secret', 'current'])
     latest.set('secret', 'current')
     const view = store.openView()
-    if (home.directory !== undefined) {
+    if (fixture.directory !== undefined) {
       await store.drain()
-      const partitions = filesWith(home.directory, SECRET).map((path) => path.split('/')[3])
+      const partitions = filesWith(fixture.directory, SECRET).map((path) => path.split('/')[3])
       expect(new Set(partitions).size).toBeGreaterThan(2)
     }
 
@@ -80,11 +80,11 @@ describe.each(HOMES)('a rewrite on %s', (_name, makeHome) => {
         await view.close()
       }
       expect(await storage.finishErasure(index)).toBe(true)
-      if (home.directory !== undefined) expect(filesWith(home.directory, SECRET)).toEqual([])
+      if (fixture.directory !== undefined) expect(filesWith(fixture.directory, SECRET)).toEqual([])
     }
 
     await store.close()
-    const reopened = await home.open(PARTITIONED)
+    const reopened = await fixture.open(PARTITIONED)
     const { current } = reopened
     expect(reopened.erasedIndex).toBe(index)
     expect(await historyOf(current)).toEqual(expected.filter(([revision]) => revision >= current.meta.compactRevision))
@@ -97,11 +97,11 @@ describe.each(HOMES)('a rewrite on %s', (_name, makeHome) => {
   })
 
   it("omits purged values from a snapshot, and waits for the snapshot's copy", async () => {
-    const { storage, store, writer } = await open(makeHome)
+    const { storage, store, writer } = await open(makeFixture)
     await write(writer, 'secret', SECRET)
     const index = await purge(writer)
     await store.drain()
-    const { storage: other } = await open(makeHome)
+    const { storage: other } = await open(makeFixture)
     const received = await transfer(store, other, (chunks) => {
       expect(Buffer.concat(chunks).includes(SECRET)).toBe(false)
       return chunks
@@ -119,50 +119,50 @@ describe.each(HOMES)('a rewrite on %s', (_name, makeHome) => {
   })
 
   it('is cancelled when the store closes', async () => {
-    const { home, storage, store, writer } = await open(makeHome)
+    const { home: fixture, storage, store, writer } = await open(makeFixture)
     await write(writer, 'secret', SECRET)
     await purge(writer)
     const cancelled = expect(storage.rewrite()).rejects.toThrow(/closed/)
     await store.close()
     await cancelled
-    const reopened = await home.open()
+    const reopened = await fixture.open()
     expect(textOf(await latestOf(reopened.current, 'secret'))).toBe('current')
     await reopened.current.close()
   })
 })
 
 it('removes values that LevelDB still holds for deleted records, and the state that was set aside', async () => {
-  const { home, storage, store, writer } = await open(levelHome)
+  const { home: fixture, storage, store, writer } = await open(levelFixture)
   const { revision } = await write(writer, 'secret', SECRET)
   await write(writer, 'secret', 'replaced')
   writer.compact((await write(writer, 'other', 'x')).revision)
   await until(async () => (await store.recordAt({ revision, sub: 0 })) === undefined)
-  mkdirSync(`${home.directory}/state-distrusted`)
-  writeFileSync(`${home.directory}/state-distrusted/000003.log`, SECRET)
-  expect(filesWith(home.directory, SECRET)).toHaveLength(2)
+  mkdirSync(`${fixture.directory}/state-distrusted`)
+  writeFileSync(`${fixture.directory}/state-distrusted/000003.log`, SECRET)
+  expect(filesWith(fixture.directory, SECRET)).toHaveLength(2)
   const index = await purge(writer)
   await storage.rewrite()
   expect(await storage.finishErasure(index)).toBe(true)
-  expect(filesWith(home.directory, SECRET)).toEqual([])
+  expect(filesWith(fixture.directory, SECRET)).toEqual([])
 })
 
 // Such a purge may not be durable at the switch. After a crash, its erased value would be current again.
 it('defers a purge that arrives during a rewrite to the next rewrite', async () => {
-  const { home, storage, store, writer } = await open(levelHome)
+  const { home: fixture, storage, store, writer } = await open(levelFixture)
   const later = createHash('sha256').update('later').digest('base64url')
   await write(writer, 'secret', SECRET)
   await purge(writer)
   await write(writer, 'secret', later)
   await store.drain()
   await Promise.all([storage.rewrite(), purge(writer)])
-  expect(filesWith(home.directory, SECRET)).toEqual([])
-  expect(filesWith(home.directory, later)).not.toEqual([])
+  expect(filesWith(fixture.directory, SECRET)).toEqual([])
+  expect(filesWith(fixture.directory, later)).not.toEqual([])
   await storage.rewrite()
-  expect(filesWith(home.directory, later)).toEqual([])
+  expect(filesWith(fixture.directory, later)).toEqual([])
 })
 
 it('makes a scrub release its copy', async () => {
-  const { home, storage, store, writer } = await open(levelHome)
+  const { home: fixture, storage, store, writer } = await open(levelFixture)
   await writer.entry(Array.from({ length: 3_000 }, (_, nth) => [`key ${nth}`, Buffer.from('x')]))
   await write(writer, 'secret', SECRET)
   const index = await purge(writer)
@@ -172,7 +172,7 @@ it('makes a scrub release its copy', async () => {
   await storage.rewrite()
   await until(() => storage.finishErasure(index))
   expect(isScrubbed).toBe(false)
-  expect(filesWith(home.directory, SECRET)).toEqual([])
+  expect(filesWith(fixture.directory, SECRET)).toEqual([])
   await scrubbing
 })
 
@@ -181,19 +181,19 @@ it('survives a crash, or a failed write to the new state, at every write', async
   for (let isReached = true; isReached; points++) {
     let writesLeft = Infinity
     let crashed
-    let home
+    let fixture
     const schedule = async (kind, work) => {
       await Promise.resolve()
       if (kind === 'write' && writesLeft-- === 0) {
         crashed = {
-          fileSystem: home.fileSystem.clone().crash({ keep: 'none' }),
-          store: new MemoryStore({ from: home.store }),
+          fileSystem: fixture.fileSystem.clone().crash({ keep: 'none' }),
+          store: new MemoryStore({ from: fixture.store }),
         }
         throw new Error('no space left')
       }
       return work()
     }
-    const opened = await open(async () => (home = await memoryHome(schedule)), PARTITIONED)
+    const opened = await open(async () => (fixture = await memoryFixture(schedule)), PARTITIONED)
     const { storage, store, writer } = opened
     for (let nth = 0; nth < 100; nth++) {
       await write(writer, 'secret', SECRET)
@@ -206,8 +206,8 @@ it('survives a crash, or a failed write to the new state, at every write', async
     isReached = crashed !== undefined
     writesLeft = Infinity
     expect(error?.message).toBe(isReached ? 'no space left' : undefined)
-    expect(await home.store.list()).toHaveLength(1)
-    const survivors = isReached ? [storage, await home.open({ ...PARTITIONED, ...crashed })] : [storage]
+    expect(await fixture.store.list()).toHaveLength(1)
+    const survivors = isReached ? [storage, await fixture.open({ ...PARTITIONED, ...crashed })] : [storage]
     for (const survivor of survivors) {
       await survivor.rewrite()
       expect(await survivor.finishErasure(index)).toBe(true)
@@ -219,20 +219,20 @@ it('survives a crash, or a failed write to the new state, at every write', async
 })
 
 it('does not undo a distrust decision', async () => {
-  const { home, storage, writer } = await open(memoryHome, { mayWait: true })
+  const { home: fixture, storage, writer } = await open(memoryFixture, { mayRepair: true })
   await purge(writer)
   const rejected = expect(storage.rewrite()).rejects.toThrow(/replaced/)
   await storage.distrust('a test')
   await rejected
-  const reopened = await (await home.crash()).open({ mayWait: true })
+  const reopened = await (await fixture.crash()).open({ mayRepair: true })
   expect(reopened.isWaiting).toBe(true)
   await reopened.current.close()
 })
 
 it('removes retired data unless it had completed the purge', async () => {
-  const home = await levelHome()
-  const { directory } = home
-  onTestFinished(() => home.dispose())
+  const fixture = await levelFixture()
+  const { directory } = fixture
+  onTestFinished(() => fixture.dispose())
   for (const [number, erasedIndex] of [undefined, 6, 7, 'damaged'].entries()) {
     const group = `${directory}/retired-${number}/groups/0`
     mkdirSync(group, { recursive: true })

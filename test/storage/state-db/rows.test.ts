@@ -4,19 +4,19 @@ import { RowChanges } from '../../../src/storage/state-db/disk/rows.ts'
 import type { StateRow } from '../../../src/kv/types.ts'
 import type { RowChange } from '../../../src/storage/state-db/disk/rows.ts'
 import { rowKeyBytes } from '../../../src/storage/state-db/format/keys.ts'
-import { HOMES, Writer, countRows, memoryHome, transfer, until } from './support.ts'
-import type { Home } from './support.ts'
+import { FIXTURES, Writer, countRows, memoryFixture, transfer, until } from './support.ts'
+import type { StateFixture } from './support.ts'
 
-const homes: Home[] = []
+const homes: StateFixture[] = []
 
 afterEach(async () => {
-  for (const home of homes.splice(0)) await home.dispose()
+  for (const fixture of homes.splice(0)) await fixture.dispose()
 })
 
-async function fresh(makeHome: () => Promise<Home>): Promise<Home> {
-  const home = await makeHome()
-  homes.push(home)
-  return home
+async function fresh(makeFixture: () => Promise<StateFixture>): Promise<StateFixture> {
+  const fixture = await makeFixture()
+  homes.push(fixture)
+  return fixture
 }
 
 const bytes = (text: string): Buffer => Buffer.from(text)
@@ -24,10 +24,10 @@ const bytes = (text: string): Buffer => Buffer.from(text)
 const shown = (rows: ReadonlyMap<string, Uint8Array>): Record<string, string> =>
   Object.fromEntries([...rows].map(([key, value]) => [key, Buffer.from(value).toString()]))
 
-describe.each(HOMES)('the rows over %s', (_name, makeHome) => {
+describe.each(FIXTURES)('the rows over %s', (_name, makeFixture) => {
   it('keep their latest value across a restart, for any bytes', async () => {
-    const home = await fresh(makeHome)
-    const { current: store } = await home.open()
+    const fixture = await fresh(makeFixture)
+    const { current: store } = await fixture.open()
     expect([...store.takeRows()]).toEqual([])
     const writer = new Writer(store)
     writer.rows([
@@ -47,7 +47,7 @@ describe.each(HOMES)('the rows over %s', (_name, makeHome) => {
       ['sbrief', bytes('y'), undefined],
     ])
     await store.close()
-    const { current: again } = await home.open()
+    const { current: again } = await fixture.open()
     const rows = again.takeRows()
     expect(shown(rows)).toEqual({ 'l\0\xff': 'lease', 'q\x80': 'new', s: '' })
     expect([...rows.keys()]).toEqual(['l\0\xff', 'q\x80', 's'])
@@ -57,8 +57,8 @@ describe.each(HOMES)('the rows over %s', (_name, makeHome) => {
   })
 
   it('survive a crash only together with the entry that wrote them', async () => {
-    const home = await fresh(makeHome)
-    const { current: store } = await home.open({ batchBytes: 1_000, batchDelayMs: 0 })
+    const fixture = await fresh(makeFixture)
+    const { current: store } = await fixture.open({ batchBytes: 1_000, batchDelayMs: 0 })
     const writer = new Writer(store)
     let before: Buffer | undefined
     for (let entry = 1; entry <= 60; entry++) {
@@ -71,7 +71,7 @@ describe.each(HOMES)('the rows over %s', (_name, makeHome) => {
       if (entry % 7 === 0) await new Promise((resolve) => setImmediate(resolve))
     }
     await until(() => store.persisted.index >= 20)
-    const { current: after } = await (await home.crash()).open()
+    const { current: after } = await (await fixture.crash()).open()
     const rows = after.takeRows()
     expect(rows.size).toBe(after.meta.index + 1)
     expect(shown(rows)['lcount']).toBe(`${after.meta.index}`)
@@ -80,8 +80,8 @@ describe.each(HOMES)('the rows over %s', (_name, makeHome) => {
   })
 
   it('are included in snapshots, counted, and checked against the digest', async () => {
-    const source = await (await fresh(makeHome)).open()
-    const target = await (await fresh(makeHome)).open()
+    const source = await (await fresh(makeFixture)).open()
+    const target = await (await fresh(makeFixture)).open()
     const writer = new Writer(source.current)
     await writer.entry([['a', bytes('1')]])
     writer.rows(Array.from({ length: 600 }, (_, n) => [`l${n}`, undefined, Buffer.alloc(2_000, n)]))
@@ -166,12 +166,12 @@ describe('coalesced row changes', () => {
 
 describe('corrupt rows', () => {
   it('are detected at opening, for any corrupt byte', async () => {
-    const home = await memoryHome()
-    const { current: store } = await home.open()
+    const fixture = await memoryFixture()
+    const { current: store } = await fixture.open()
     new Writer(store).rows([['lrow', undefined, bytes('value')]])
     await store.close()
     for (let at = 0; at < 'value'.length + 5; at++) {
-      const damaged = (await home.crash()) as typeof home
+      const damaged = (await fixture.crash()) as typeof fixture
       damaged.store.damage(1, (key, value) => {
         if (key.equals(rowKeyBytes('lrow'))) value[at]! ^= 4
         return value
@@ -182,14 +182,14 @@ describe('corrupt rows', () => {
 
   it('are rejected by a snapshot receiver if one is missing or does not match the digest', async () => {
     for (const rows of [[['lrow', bytes('value'), undefined]], [['lrow', undefined, bytes('other')]]] as const) {
-      const { current: store } = await (await memoryHome()).open()
+      const { current: store } = await (await memoryFixture()).open()
       const writer = new Writer(store)
       writer.rows([['lrow', undefined, bytes('value')]])
       for (const [key, , after] of rows) store.putRow({ key, notedAt: -1 }, after, false)
       // Simulates a change that the state machine's digest does not include.
       store.commitEntry({ ...store.meta, index: store.meta.index + 1 })
       await store.drain()
-      const target = await (await memoryHome()).open()
+      const target = await (await memoryFixture()).open()
       await expect(transfer(store, target)).rejects.toThrow(/should have 0 keys .* but has/)
       await store.close()
     }

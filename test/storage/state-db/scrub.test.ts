@@ -1,7 +1,7 @@
 // Tests that a scrub finds corruption that no request encounters.
 import { afterEach, describe, expect, it } from 'vitest'
 import { StateCorruptionError } from '../../../src/storage/state-db/index.ts'
-import { Writer, memoryHome, until } from './support.ts'
+import { Writer, memoryFixture, until } from './support.ts'
 
 const bytes = (text: string): Buffer => Buffer.from(text)
 
@@ -9,15 +9,15 @@ let store
 
 /** A running state with several keys, all on disk. */
 async function running() {
-  const home = await memoryHome()
-  store = (await home.open()).current
+  const fixture = await memoryFixture()
+  store = (await fixture.open()).current
   const failures = []
   store.onFailure((error) => failures.push(error))
   for (const key of ['a', 'b', 'c']) await new Writer(store).entry([[key, bytes(`value of ${key}`)]])
   await new Writer(store).entry([['b', undefined]])
   new Writer(store).rows([['l1', undefined, bytes('a lease')]])
   await store.drain()
-  return { home, failures }
+  return { home: fixture, failures }
 }
 
 afterEach(() => store?.close())
@@ -37,8 +37,8 @@ describe('a scrub', () => {
     ['a lease that vanished', 'l1', undefined],
     ['a flipped bit in a value', 'z', (value) => Buffer.concat([value.subarray(0, 5), bytes('x'), value.subarray(6)])],
   ])('finds %s', async (_what, prefix, change) => {
-    const { home, failures } = await running()
-    home.store.damage(1, (key, value) => (key.toString('latin1').startsWith(prefix) ? change?.(value) : value))
+    const { home: fixture, failures } = await running()
+    fixture.store.damage(1, (key, value) => (key.toString('latin1').startsWith(prefix) ? change?.(value) : value))
     await store.scrub()
     expect(failures).toEqual([expect.any(StateCorruptionError)])
   })

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest'
 import type { KeyRange } from '../../../src/api/commands.ts'
 import { ALL_KEYS } from '../../../src/api/ranges.ts'
 import type { StateView } from '../../../src/node/ports.ts'
-import { memoryHome, Writer } from './support.ts'
+import { memoryFixture, Writer } from './support.ts'
 
 const KEYS = 40_000
 const nameOf = (nth: number): string => `key/${String(nth).padStart(5, '0')}`
@@ -22,7 +22,7 @@ async function pagesOf(view: StateView, word: string, itemsMax: number, reverse 
 }
 
 it('finds all matching keys in both directions, with a bounded scan per page', async () => {
-  const { current: store } = await (await memoryHome()).open({ batchDelayMs: 0 })
+  const { current: store } = await (await memoryFixture()).open({ batchDelayMs: 0 })
   const writer = new Writer(store)
   const value = Buffer.from('x')
   for (let from = 0; from < KEYS; from += 2_000)

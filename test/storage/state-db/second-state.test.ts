@@ -1,13 +1,13 @@
 // Tests that a member remembers a distrusted state after it has been replaced, and stops on a second one within a day.
 import { expect, it } from 'vitest'
-import { memoryHome, transfer, Writer } from './support.ts'
+import { memoryFixture, transfer, Writer } from './support.ts'
 
 it('the member stops if the replacement for a distrusted state is distrusted too', async () => {
-  const other = (await (await memoryHome()).open()).current
+  const other = (await (await memoryFixture()).open()).current
   await new Writer(other).entry([['key', Buffer.from('right')]])
   await other.drain()
-  const home = await memoryHome()
-  const reopen = () => home.open({ mayWait: true })
+  const fixture = await memoryFixture()
+  const reopen = () => fixture.open({ mayRepair: true })
   const first = await reopen()
   await first.distrust('the first')
   await first.current.close()

@@ -3,28 +3,28 @@ import { afterEach, describe, expect, it } from 'vitest'
 import { Prng } from '../../../src/lib/prng.ts'
 import type { StateStorage, StateStore } from '../../../src/node/ports.ts'
 import { VirtualClock } from '../../support/virtual-clock.ts'
-import { HOMES, Writer, latestOf, memoryHome, textOf, transfer } from './support.ts'
-import type { Home } from './support.ts'
+import { FIXTURES, Writer, latestOf, memoryFixture, textOf, transfer } from './support.ts'
+import type { StateFixture } from './support.ts'
 
 const SEED = process.env['SEED'] ?? '7'
-const homes: Home[] = []
+const homes: StateFixture[] = []
 
 afterEach(async () => {
-  for (const home of homes.splice(0)) await home.dispose()
+  for (const fixture of homes.splice(0)) await fixture.dispose()
 })
 
-async function fresh(makeHome: () => Promise<Home>): Promise<Home> {
-  const home = await makeHome()
-  homes.push(home)
-  return home
+async function fresh(makeFixture: () => Promise<StateFixture>): Promise<StateFixture> {
+  const fixture = await makeFixture()
+  homes.push(fixture)
+  return fixture
 }
 
 const bytes = (text: string): Buffer => Buffer.from(text)
 
-describe.each(HOMES)('a snapshot over %s', (_name, makeHome) => {
+describe.each(FIXTURES)('a snapshot over %s', (_name, makeFixture) => {
   it('transfers 20,000 keys with their history, tombstones, metadata and configuration', async () => {
-    const source = await (await fresh(makeHome)).open()
-    const target = await (await fresh(makeHome)).open()
+    const source = await (await fresh(makeFixture)).open()
+    const target = await (await fresh(makeFixture)).open()
     const writer = new Writer(source.current)
     for (let key = 0; key < 20_000; key += 500) {
       await writer.entry(Array.from({ length: 500 }, (_, n) => [`key-${key + n}`, bytes(`value-${key + n}`)]))
@@ -54,8 +54,8 @@ describe.each(HOMES)('a snapshot over %s', (_name, makeHome) => {
   })
 
   it('excludes later commits, however slowly it is read', async () => {
-    const source = await (await fresh(makeHome)).open({ batchDelayMs: 0 })
-    const target = await (await fresh(makeHome)).open()
+    const source = await (await fresh(makeFixture)).open({ batchDelayMs: 0 })
+    const target = await (await fresh(makeFixture)).open()
     const store = source.current
     const writer = new Writer(store)
     for (let key = 0; key < 2_000; key++) await writer.entry([[`key-${key}`, bytes('before')]])
@@ -83,7 +83,7 @@ describe.each(HOMES)('a snapshot over %s', (_name, makeHome) => {
   })
 
   it('fails its readers when the store closes', async () => {
-    const source = await (await fresh(makeHome)).open()
+    const source = await (await fresh(makeFixture)).open()
     await new Writer(source.current).entry([['a', bytes('1')]])
     await source.current.drain()
     const snapshot = await source.current.openSnapshot()
@@ -99,7 +99,7 @@ describe.each(HOMES)('a snapshot over %s', (_name, makeHome) => {
 async function slowStream(readMs: number, onRead: (store: StateStore) => void) {
   const clock = new VirtualClock()
   const disk = { readMs: 0, reads: 0, hasEnded: false }
-  const home = await memoryHome(async (kind, work) => {
+  const fixture = await memoryFixture(async (kind, work) => {
     await Promise.resolve()
     if (kind === 'read') {
       disk.reads++
@@ -108,7 +108,7 @@ async function slowStream(readMs: number, onRead: (store: StateStore) => void) {
     }
     return work()
   })
-  const { current: store } = await home.open({ clock })
+  const { current: store } = await fixture.open({ clock })
   const running = async <T>(promise: Promise<T>): Promise<T> => {
     await clock.drain()
     return await promise
@@ -152,7 +152,7 @@ describe('the sender', () => {
 })
 
 async function smallSource(): Promise<StateStorage> {
-  const source = await (await memoryHome()).open()
+  const source = await (await memoryFixture()).open()
   const writer = new Writer(source.current)
   for (let key = 0; key < 12; key++) await writer.entry([[`key-${key}`, Buffer.alloc(40, key)]])
   await writer.entry([['key-3', undefined]])
@@ -163,7 +163,7 @@ async function smallSource(): Promise<StateStorage> {
 describe('a receiver', () => {
   it('accepts chunks of any size', async () => {
     const source = await smallSource()
-    const target = await (await memoryHome()).open()
+    const target = await (await memoryFixture()).open()
     const received = await transfer(source.current, target, (chunks) => {
       const all = Buffer.concat(chunks)
       return Array.from({ length: Math.ceil(all.length / 7) }, (_, nth) => all.subarray(nth * 7, nth * 7 + 7))
@@ -173,8 +173,8 @@ describe('a receiver', () => {
 
   it('rejects a stream with any flipped bit', async () => {
     const source = await smallSource()
-    const home = await memoryHome()
-    const target = await home.open()
+    const fixture = await memoryFixture()
+    const target = await fixture.open()
     let size = 0
     await (
       await transfer(source.current, target, (chunks) => {
@@ -191,13 +191,13 @@ describe('a receiver', () => {
       }
       await expect(transfer(source.current, target, flip), `byte ${at} of ${size}, SEED=${SEED}`).rejects.toThrow()
     }
-    expect(await home.store.list()).toEqual([1])
+    expect(await fixture.store.list()).toEqual([1])
   })
 
   it('rejects lost, duplicated, reordered and missing chunks, and two interleaved streams', async () => {
     const source = await smallSource()
-    const home = await memoryHome()
-    const target = await home.open()
+    const fixture = await memoryFixture()
+    const target = await fixture.open()
     const refused: ((chunks: Buffer[]) => Buffer[])[] = [
       (chunks) => chunks.toSpliced(1, 1),
       (chunks) => [chunks[0]!, chunks[1]!, ...chunks.slice(1)],
@@ -210,23 +210,23 @@ describe('a receiver', () => {
       () => [],
     ]
     for (const change of refused) await expect(transfer(source.current, target, change)).rejects.toThrow(/stream|frame/)
-    expect(await home.store.list()).toEqual([1])
+    expect(await fixture.store.list()).toEqual([1])
   })
 
   it('rejects a state whose records do not add up to the digest in the metadata', async () => {
-    const home = await memoryHome()
-    const source = await home.open()
+    const fixture = await memoryFixture()
+    const source = await fixture.open()
     await new Writer(source.current).entry([['a', bytes('1')]])
     const { meta } = source.current
     source.current.commitEntry({ ...meta, index: meta.index + 1, liveKeys: 2 })
     await source.current.drain()
-    const target = await (await memoryHome()).open()
+    const target = await (await memoryFixture()).open()
     await expect(transfer(source.current, target)).rejects.toThrow(/should have 2 keys .* but has 1 keys/)
   })
 
   it('accepts at most two concurrent streams', async () => {
-    const home = await memoryHome()
-    const target = await home.open()
+    const fixture = await memoryFixture()
+    const target = await fixture.open()
     const first = await target.receive()
     await target.receive()
     await expect(target.receive()).rejects.toThrow(/already/)

@@ -3,20 +3,20 @@ import { afterEach, describe, expect, it } from 'vitest'
 import { Prng } from '../../../src/lib/prng.ts'
 import type { StateStorage } from '../../../src/node/ports.ts'
 import type { StateDb } from '../../../src/storage/state-db/state-db.ts'
-import { HOMES, Writer, answersAtOnce, latestOf, textOf, until } from './support.ts'
-import type { Home } from './support.ts'
+import { FIXTURES, Writer, readsSynchronously, latestOf, textOf, until } from './support.ts'
+import type { StateFixture } from './support.ts'
 
 const SEED = process.env['SEED'] ?? '20240607'
-const homes: Home[] = []
+const homes: StateFixture[] = []
 
 afterEach(async () => {
-  for (const home of homes.splice(0)) await home.dispose()
+  for (const fixture of homes.splice(0)) await fixture.dispose()
 })
 
-async function fresh(makeHome: () => Promise<Home>): Promise<Home> {
-  const home = await makeHome()
-  homes.push(home)
-  return home
+async function fresh(makeFixture: () => Promise<StateFixture>): Promise<StateFixture> {
+  const fixture = await makeFixture()
+  homes.push(fixture)
+  return fixture
 }
 
 const bytes = (text: string): Buffer => Buffer.from(text)
@@ -27,10 +27,10 @@ const onlyFromMemory = (): never => expect.unreachable('the disk was read again'
 /** Unusual keys: non-ASCII bytes, and names of Object.prototype properties. */
 const keyOf = (n: number): string => (n % 7 === 0 ? `k\u00ff${n}` : `__proto__${n}`)
 
-describe.each(HOMES)('the state store over %s', (_name, makeHome) => {
+describe.each(FIXTURES)('the state store over %s', (_name, makeFixture) => {
   it('exposes an entry only after its commit', async () => {
-    const home = await fresh(makeHome)
-    const { current: store } = await home.open()
+    const fixture = await fresh(makeFixture)
+    const { current: store } = await fixture.open()
     const writer = new Writer(store)
     await writer.entry([['a', bytes('1')]])
     await store.prefetch({ pointers: [], records: ['a'], ranges: [] })
@@ -47,19 +47,19 @@ describe.each(HOMES)('the state store over %s', (_name, makeHome) => {
   })
 
   it('reads cached keys synchronously, and other keys from disk only once', async () => {
-    const home = await fresh(makeHome)
-    const first = await home.open()
+    const fixture = await fresh(makeFixture)
+    const first = await fixture.open()
     await new Writer(first.current).entry([
       ['b', bytes('2')],
       ['c', bytes('3')],
     ])
     await first.current.close()
-    const { current: store } = await home.open()
+    const { current: store } = await fixture.open()
     await new Writer(store).entry([['a', bytes('1')]])
-    expect(answersAtOnce(store, 'a')).toBe(true)
-    expect(answersAtOnce(store, 'b')).toBe(false)
+    expect(readsSynchronously(store, 'a')).toBe(true)
+    expect(readsSynchronously(store, 'b')).toBe(false)
     expect(textOf(await latestOf(store, 'b'))).toBe('2')
-    expect(answersAtOnce(store, 'b')).toBe(true)
+    expect(readsSynchronously(store, 'b')).toBe(true)
     expect(store.prefetch({ pointers: ['a', 'b'], records: ['a'], ranges: [] })).toBeUndefined()
     expect(store.prefetch({ pointers: ['c'], records: [], ranges: [] })).toBeInstanceOf(Promise)
     expect(() => store.pointer('d')).toThrow(/not fetched/)
@@ -67,8 +67,8 @@ describe.each(HOMES)('the state store over %s', (_name, makeHome) => {
   })
 
   it('copies values, and returns records that later entries do not modify', async () => {
-    const home = await fresh(makeHome)
-    const { current: store } = await home.open()
+    const fixture = await fresh(makeFixture)
+    const { current: store } = await fixture.open()
     const entry = bytes('xxxxvaluexxxx')
     await new Writer(store).entry([['a', entry.subarray(4, 9)]])
     entry.fill(0)
@@ -81,9 +81,9 @@ describe.each(HOMES)('the state store over %s', (_name, makeHome) => {
   })
 
   it('writes the index of the last entry in the same batch as its changes', async () => {
-    const home = await fresh(makeHome)
+    const fixture = await fresh(makeFixture)
     // Small batches, so that many are written while entries are applied.
-    const { current: store } = await home.open({ batchBytes: 2_000, batchDelayMs: 0 })
+    const { current: store } = await fixture.open({ batchBytes: 2_000, batchDelayMs: 0 })
     const writer = new Writer(store)
     for (let entry = 1; entry <= 60; entry++) {
       const value = bytes(String(entry).padEnd(60, '.'))
@@ -94,7 +94,7 @@ describe.each(HOMES)('the state store over %s', (_name, makeHome) => {
       ])
     }
     await until(() => store.persisted.index >= 20)
-    const { current: after } = await (await home.crash()).open()
+    const { current: after } = await (await fixture.crash()).open()
     const { index } = after.meta
     expect(index).toBeGreaterThanOrEqual(20)
     for (const key of ['a', `key-${index}`, 'z']) {
@@ -106,8 +106,8 @@ describe.each(HOMES)('the state store over %s', (_name, makeHome) => {
   })
 
   it('reports durability after each batch, and drains on demand', async () => {
-    const home = await fresh(makeHome)
-    const { current: store } = await home.open({ batchDelayMs: 3_600_000 })
+    const fixture = await fresh(makeFixture)
+    const { current: store } = await fixture.open({ batchDelayMs: 3_600_000 })
     const named: number[] = []
     store.onPersisted(({ index }) => named.push(index))
     expect(store.persisted).toEqual({ term: 0, index: 0 })
@@ -124,8 +124,8 @@ describe.each(HOMES)('the state store over %s', (_name, makeHome) => {
   })
 
   it('blocks apply while the table is full, and resumes it after a batch', async () => {
-    const home = await fresh(makeHome)
-    const { current: store } = await home.open({ tableBytesMax: 10_000, batchBytes: 5_000, batchDelayMs: 0 })
+    const fixture = await fresh(makeFixture)
+    const { current: store } = await fixture.open({ tableBytesMax: 10_000, batchBytes: 5_000, batchDelayMs: 0 })
     const writer = new Writer(store)
     expect(store.room()).toBeUndefined()
     await writer.entry([['big', Buffer.alloc(20_000)]])
@@ -138,21 +138,21 @@ describe.each(HOMES)('the state store over %s', (_name, makeHome) => {
   })
 
   it('keeps the last 16 digests, one per 1,024 entries, across a restart', async () => {
-    const home = await fresh(makeHome)
-    const storage = await home.open()
+    const fixture = await fresh(makeFixture)
+    const storage = await fixture.open()
     const writer = new Writer(storage.current)
     for (let entry = 1; entry <= 1_024 * 18; entry++) writer.entryNow([])
     const expected = Array.from({ length: 16 }, (_, nth) => (nth + 3) * 1_024)
     expect((storage.current as StateDb).checkpoints.map(({ index }) => index)).toEqual(expected)
     await storage.current.close()
-    const again = await home.open()
+    const again = await fixture.open()
     expect((again.current as StateDb).checkpoints.map(({ index }) => index)).toEqual(expected)
     await again.current.close()
   })
 
   it('stays within its cache limit, and reads evicted keys from disk', async () => {
-    const home = await fresh(makeHome)
-    const { current: store } = await home.open({ cacheBytesMax: 20_000 })
+    const fixture = await fresh(makeFixture)
+    const { current: store } = await fixture.open({ cacheBytesMax: 20_000 })
     const writer = new Writer(store)
     for (let key = 0; key < 200; key++) await writer.entry([[`key-${key}`, bytes(`value-${key}`)]])
     await store.drain()
@@ -167,14 +167,14 @@ describe.each(HOMES)('the state store over %s', (_name, makeHome) => {
   })
 
   it('prefetches the keys of later entries when it must read from disk anyway', async () => {
-    const home = await fresh(makeHome)
-    const first = await home.open()
+    const fixture = await fresh(makeFixture)
+    const first = await fixture.open()
     await new Writer(first.current).entry([
       ['a', bytes('1')],
       ['b', bytes('2')],
     ])
     await first.current.close()
-    const { current: store } = await home.open()
+    const { current: store } = await fixture.open()
     await store.prefetch({ pointers: ['a'], records: [], ranges: [] }, () => ['b'])
     expect(store.prefetch({ pointers: ['b'], records: [], ranges: [] }, onlyFromMemory)).toBeUndefined()
     expect(store.pointer('b')?.version).toBe(1)
@@ -182,8 +182,8 @@ describe.each(HOMES)('the state store over %s', (_name, makeHome) => {
   })
 
   it('keeps a record that one step of an entry fetched when a later step asks for the pointer alone', async () => {
-    const home = await fresh(makeHome)
-    const { current: store } = await home.open({ cacheBytesMax: 0 })
+    const fixture = await fresh(makeFixture)
+    const { current: store } = await fixture.open({ cacheBytesMax: 0 })
     await new Writer(store).entry([
       ['a', bytes('1')],
       ['b', bytes('2')],
@@ -197,11 +197,11 @@ describe.each(HOMES)('the state store over %s', (_name, makeHome) => {
   })
 
   it('finishes in-flight calls before closing, and rejects later ones', async () => {
-    const home = await fresh(makeHome)
-    const storage = await home.open()
+    const fixture = await fresh(makeFixture)
+    const storage = await fixture.open()
     await new Writer(storage.current).entry([['a', bytes('1')]])
     await storage.current.close()
-    const { current: store } = await home.open()
+    const { current: store } = await fixture.open()
     const [a, b] = [latestOf(store, 'a'), latestOf(store, 'b')]
     const fetched = store.prefetch({ pointers: ['c'], records: [], ranges: [] })
     const closed = store.close()
@@ -212,8 +212,8 @@ describe.each(HOMES)('the state store over %s', (_name, makeHome) => {
 
   it(`matches a naive model through writes, reads, reopenings, crashes and compactions (SEED=${SEED})`, async () => {
     const prng = new Prng(`${SEED}/${_name}`)
-    let home = await fresh(makeHome)
-    let storage: StateStorage = await home.open({ cacheBytesMax: 30_000, batchBytes: 3_000 })
+    let fixture = await fresh(makeFixture)
+    let storage: StateStorage = await fixture.open({ cacheBytesMax: 30_000, batchBytes: 3_000 })
     // The state after each entry, to compare with the state after a crash.
     const states = [new Map<string, string>()]
     for (let step = 0; step < 400; step++) {
@@ -240,13 +240,13 @@ describe.each(HOMES)('the state store over %s', (_name, makeHome) => {
         states.push(states.at(-1)!)
       } else if (roll < 97) {
         await store.close()
-        storage = await home.open({ cacheBytesMax: 30_000, batchBytes: 3_000 })
+        storage = await fixture.open({ cacheBytesMax: 30_000, batchBytes: 3_000 })
         expect(storage.current.meta.index).toBe(states.length - 1)
       } else {
-        const survivor = await home.crash()
+        const survivor = await fixture.crash()
         await storage.current.close()
-        home = survivor
-        storage = await home.open({ cacheBytesMax: 30_000, batchBytes: 3_000 })
+        fixture = survivor
+        storage = await fixture.open({ cacheBytesMax: 30_000, batchBytes: 3_000 })
         states.length = storage.current.meta.index + 1
         await checkAll(storage, states.at(-1)!)
       }

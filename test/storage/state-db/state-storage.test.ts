@@ -4,40 +4,40 @@ import { afterEach, describe, expect, it } from 'vitest'
 import type { StateStorage } from '../../../src/node/ports.ts'
 import { SimulatedFileSystem } from '../../../src/testing/simulated-file-system.ts'
 import { MemoryStore } from '../../../src/testing/memory-engine.ts'
-import { HOMES, Writer, latestOf, levelHome, memoryHome, textOf, transfer } from './support.ts'
-import type { Home } from './support.ts'
+import { FIXTURES, Writer, latestOf, levelFixture, memoryFixture, textOf, transfer } from './support.ts'
+import type { StateFixture } from './support.ts'
 
-const homes: Home[] = []
+const homes: StateFixture[] = []
 
 afterEach(async () => {
-  for (const home of homes.splice(0)) await home.dispose()
+  for (const fixture of homes.splice(0)) await fixture.dispose()
 })
 
-async function fresh<T extends Home>(makeHome: () => Promise<T>): Promise<T> {
-  const home = await makeHome()
-  homes.push(home)
-  return home
+async function fresh<T extends StateFixture>(makeFixture: () => Promise<T>): Promise<T> {
+  const fixture = await makeFixture()
+  homes.push(fixture)
+  return fixture
 }
 
 const bytes = (text: string): Buffer => Buffer.from(text)
 
 async function sourceState(): Promise<StateStorage> {
-  const source = await (await memoryHome()).open()
+  const source = await (await memoryFixture()).open()
   for (let entry = 0; entry < 10; entry++) await new Writer(source.current).entry([['a', bytes(`new-${entry}`)]])
   await source.current.drain()
   return source
 }
 
-describe.each(HOMES)('a crash during a swap over %s', (_name, makeHome) => {
+describe.each(FIXTURES)('a crash during a swap over %s', (_name, makeFixture) => {
   it('before the install keeps the old state and removes the received one', async () => {
-    const home = await fresh(makeHome)
-    const target = await home.open()
+    const fixture = await fresh(makeFixture)
+    const target = await fixture.open()
     await new Writer(target.current).entry([['a', bytes('old')]])
     await target.current.drain()
     const source = await sourceState()
     const receiver = await target.receive()
     await receiver.write(Buffer.alloc(3))
-    const halfway = await home.crash()
+    const halfway = await fixture.crash()
     await receiver.abort()
     await target.current.close()
     const again = await halfway.open()
@@ -52,8 +52,8 @@ describe.each(HOMES)('a crash during a swap over %s', (_name, makeHome) => {
   })
 
   it('between install and marker opens the new state with a pending marker', async () => {
-    const home = await fresh(makeHome)
-    const target = await home.open()
+    const fixture = await fresh(makeFixture)
+    const target = await fixture.open()
     await new Writer(target.current).entry([['a', bytes('old')]])
     const old = target.current
     const source = await sourceState()
@@ -61,7 +61,7 @@ describe.each(HOMES)('a crash during a swap over %s', (_name, makeHome) => {
     const installed = await target.install(received)
     expect(target.pendingMarker).toEqual(received.meta)
     expect(textOf(await latestOf(old, 'a'))).toBe('old')
-    const after = await home.crash()
+    const after = await fixture.crash()
     await installed.close()
     await old.close()
     const again = await after.open()
@@ -89,9 +89,9 @@ describe('a swap', () => {
       })
       await fileSystem.makeDirectory('/0')
       await fileSystem.syncDirectory('/')
-      const home = await memoryHome()
+      const fixture = await memoryFixture()
       const store = new MemoryStore()
-      const target = await home.open({ fileSystem, store })
+      const target = await fixture.open({ fileSystem, store })
       await new Writer(target.current).entry([['a', bytes('old')]])
       await target.current.drain()
       const received = await transfer(source.current, target)
@@ -108,7 +108,7 @@ describe('a swap', () => {
       ])
       isArmed = false
       for (const keep of ['all', 'none'] as const) {
-        const again = await home.open({
+        const again = await fixture.open({
           fileSystem: fileSystem.crash({ keep }),
           store: new MemoryStore({ from: store }),
         })
@@ -126,7 +126,7 @@ describe('a swap', () => {
   })
 
   it('never moves the applied index backwards', async () => {
-    const target = await (await memoryHome()).open()
+    const target = await (await memoryFixture()).open()
     await new Writer(target.current).entry([['a', bytes('old')]])
     expect(() => target.current.commitEntry({ ...target.current.meta })).toThrow(/was committed after entry 1/)
     const installed = await target.install(await transfer((await sourceState()).current, target))
@@ -135,15 +135,15 @@ describe('a swap', () => {
   })
 
   it('closes and removes the old state, even while a snapshot of it is open', async () => {
-    const home = await fresh(levelHome)
-    const target = await home.open()
+    const fixture = await fresh(levelFixture)
+    const target = await fixture.open()
     await new Writer(target.current).entry([['a', bytes('old')]])
     await target.current.drain()
     const old = target.current
     const snapshot = await old.openSnapshot()
     await target.install(await transfer((await sourceState()).current, target))
     await target.finishInstall()
-    expect(await fs.readdir(`${home.directory}/state`)).toEqual(['3'])
+    expect(await fs.readdir(`${fixture.directory}/state`)).toEqual(['3'])
     await expect(latestOf(old, 'b')).rejects.toThrow(/closed/)
     await snapshot.close()
     await target.current.close()
@@ -152,48 +152,48 @@ describe('a swap', () => {
 
 describe('opening', () => {
   it('recreates the first state if its creation was interrupted', async () => {
-    const home = await fresh(levelHome)
-    await fs.mkdir(`${home.directory}/state/1`, { recursive: true })
-    const first = await home.open()
+    const fixture = await fresh(levelFixture)
+    await fs.mkdir(`${fixture.directory}/state/1`, { recursive: true })
+    const first = await fixture.open()
     await first.current.close()
-    await fs.rm(`${home.directory}/pointer`)
-    await fs.writeFile(`${home.directory}/pointer.new`, 'torn')
-    const storage = await home.open()
+    await fs.rm(`${fixture.directory}/pointer`)
+    await fs.writeFile(`${fixture.directory}/pointer.new`, 'torn')
+    const storage = await fixture.open()
     expect(storage.current.meta.revision).toBe(1)
     await storage.current.close()
   })
 
   it('rejects a state without a pointer file instead of starting empty', async () => {
-    const home = await fresh(levelHome)
-    const storage = await home.open()
+    const fixture = await fresh(levelFixture)
+    const storage = await fixture.open()
     await new Writer(storage.current).entry([['a', bytes('1')]])
     await storage.current.close()
-    const pointer = await fs.readFile(`${home.directory}/pointer`)
-    await fs.rm(`${home.directory}/pointer`)
-    await expect(home.open()).rejects.toThrow(/pointer is missing, but .*state\/1 holds a state/)
-    await fs.writeFile(`${home.directory}/pointer`, pointer)
-    const again = await home.open()
+    const pointer = await fs.readFile(`${fixture.directory}/pointer`)
+    await fs.rm(`${fixture.directory}/pointer`)
+    await expect(fixture.open()).rejects.toThrow(/pointer is missing, but .*state\/1 holds a state/)
+    await fs.writeFile(`${fixture.directory}/pointer`, pointer)
+    const again = await fixture.open()
     expect(textOf(await latestOf(again.current, 'a'))).toBe('1')
     await again.current.close()
   })
 
   it('rejects a pointer file that is corrupt, newer, or names a missing state', async () => {
-    const home = await fresh(levelHome)
-    await (await home.open()).current.close()
-    const path = `${home.directory}/pointer`
+    const fixture = await fresh(levelFixture)
+    await (await fixture.open()).current.close()
+    const path = `${fixture.directory}/pointer`
     const whole = await fs.readFile(path, 'utf8')
     await fs.writeFile(path, whole.replace('"state":1', '"state":2'))
-    await expect(home.open()).rejects.toThrow(/pointer is damaged: its checksum/)
+    await expect(fixture.open()).rejects.toThrow(/pointer is damaged: its checksum/)
     await fs.writeFile(path, whole)
-    await fs.rename(`${home.directory}/state/1`, `${home.directory}/state/2`)
-    await expect(home.open()).rejects.toThrow(/state\/1 is damaged: it is missing/)
-    expect(await fs.readdir(`${home.directory}/state`)).toEqual(['2'])
+    await fs.rename(`${fixture.directory}/state/1`, `${fixture.directory}/state/2`)
+    await expect(fixture.open()).rejects.toThrow(/state\/1 is damaged: it is missing/)
+    expect(await fs.readdir(`${fixture.directory}/state`)).toEqual(['2'])
   })
 
   it('rejects a second process', async () => {
-    const home = await fresh(levelHome)
-    const storage = await home.open()
-    await expect(home.open()).rejects.toThrow(/in use by another process/)
+    const fixture = await fresh(levelFixture)
+    const storage = await fixture.open()
+    await expect(fixture.open()).rejects.toThrow(/in use by another process/)
     await storage.current.close()
   })
 })

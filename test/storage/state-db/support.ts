@@ -6,16 +6,27 @@ import { ClassicLevel } from 'classic-level'
 import { assert, present } from '../../../src/lib/assert.ts'
 import { Hasher64, ZERO_HASH, addHash, subtractHash } from '../../../src/lib/hash.ts'
 import type { Hash64 } from '../../../src/lib/hash.ts'
-import { marksWithoutPasts } from '../../../src/kv/past-marks.ts'
+import { marksWithoutVersions } from '../../../src/kv/past-marks.ts'
 import { nextSkips } from '../../../src/kv/skip-list.ts'
-import type { Change, KeyPointer, KeyRecord, KvMeta, RevisionId } from '../../../src/kv/types.ts'
-import type { Clock, ClusterConfiguration, Found, Logger, StateStorage, StateStore } from '../../../src/node/ports.ts'
+import type { KeyChange, KeyPointer, KeyRecord, KvMeta, RevisionId } from '../../../src/kv/types.ts'
+import type {
+  Clock,
+  ClusterConfiguration,
+  LatestRecord,
+  Logger,
+  StateStorage,
+  StateStore,
+} from '../../../src/node/ports.ts'
 import { SimulatedFileSystem } from '../../../src/testing/simulated-file-system.ts'
 import { openStateStorage } from '../../../src/storage/state-db/index.ts'
 import { MemoryStore } from '../../../src/testing/memory-engine.ts'
 import type { OpenStateOptions } from '../../../src/storage/state-db/index.ts'
 import type { ScheduleWork } from '../../../src/testing/memory-engine.ts'
-import { FRAME_KIND, FrameReader, decodeTrailer } from '../../../src/storage/state-db/snapshots/snapshot-format.ts'
+import {
+  FRAME_KIND,
+  SnapshotFrameReader,
+  decodeTrailer,
+} from '../../../src/storage/state-db/snapshots/snapshot-format.ts'
 import type { SnapshotTrailer } from '../../../src/storage/state-db/snapshots/snapshot-format.ts'
 
 export const realClock: Clock = {
@@ -50,7 +61,7 @@ export const INITIAL_META: KvMeta = {
   digest: { live: ZERO_HASH, history: ZERO_HASH },
   liveKeys: 0,
   lastToken: 0,
-  past: marksWithoutPasts(0),
+  past: marksWithoutVersions(0),
 }
 
 export function recordDigest(record: KeyRecord): Hash64 {
@@ -165,7 +176,12 @@ export class Writer {
   }
 }
 
-function changeOf(at: RevisionId, key: string, value: Uint8Array | undefined, before: KeyPointer | undefined): Change {
+function changeOf(
+  at: RevisionId,
+  key: string,
+  value: Uint8Array | undefined,
+  before: KeyPointer | undefined,
+): KeyChange {
   const isNew = before === undefined || before.isTombstone
   const isTombstone = value === undefined
   const version = isTombstone ? 0 : isNew ? 1 : before.version + 1
@@ -183,7 +199,7 @@ function changeOf(at: RevisionId, key: string, value: Uint8Array | undefined, be
     lease: '',
     skip: skips[0],
     origin: at.revision % 2 === 0 ? undefined : { atMs: 1e12 + at.revision, account: 'ädä', client: '', note: 'why' },
-    pastStep: undefined,
+    retentionStep: undefined,
   }
   const digest = isTombstone ? ZERO_HASH : recordDigest(record)
   const isPlain = !isTombstone && record.origin !== undefined && record.contentType === ''
@@ -197,11 +213,11 @@ function changeOf(at: RevisionId, key: string, value: Uint8Array | undefined, be
 const WITHOUT_PAST = { sinceS: undefined, weight: undefined, past: undefined }
 
 /** Storage for states that can be reopened after a crash. */
-export interface Home {
+export interface StateFixture {
   readonly name: string
   open(options?: Partial<OpenStateOptions>): Promise<StateStorage>
   /** Copies the current disk content, as a kill would leave it. */
-  crash(): Promise<Home>
+  crash(): Promise<StateFixture>
   dispose(): Promise<void>
 }
 
@@ -216,13 +232,13 @@ const baseOptions = (directory: string, options: Partial<OpenStateOptions>): Ope
   ...options,
 })
 
-export async function levelHome(): Promise<Home & { readonly directory: string }> {
+export async function levelFixture(): Promise<StateFixture & { readonly directory: string }> {
   const root = await fs.mkdtemp(`${tmpdir()}/quorate-state-`)
   await fs.mkdir(`${root}/0`)
   return levelHomeIn(root, `${root}/0`)
 }
 
-const levelHomeIn = (root: string, directory: string): Home & { readonly directory: string } => ({
+const levelHomeIn = (root: string, directory: string): StateFixture & { readonly directory: string } => ({
   name: 'LevelDB',
   directory,
   open: async (options = {}) => await openStateStorage(baseOptions(directory, options)),
@@ -283,19 +299,19 @@ function fingerprint(directory: string): string {
   return JSON.stringify([names, manifests.map((name) => statSync(`${directory}/${name}`).size)])
 }
 
-export interface MemoryHome extends Home {
+export interface MemoryFixture extends StateFixture {
   readonly store: MemoryStore
   readonly fileSystem: SimulatedFileSystem
 }
 
-export async function memoryHome(schedule?: ScheduleWork): Promise<MemoryHome> {
+export async function memoryFixture(schedule?: ScheduleWork): Promise<MemoryFixture> {
   const fileSystem = new SimulatedFileSystem()
   await fileSystem.makeDirectory('/0')
   await fileSystem.syncDirectory('/')
   return memoryHomeIn(fileSystem, new MemoryStore(schedule === undefined ? {} : { schedule }))
 }
 
-const memoryHomeIn = (fileSystem: SimulatedFileSystem, store: MemoryStore): MemoryHome => ({
+const memoryHomeIn = (fileSystem: SimulatedFileSystem, store: MemoryStore): MemoryFixture => ({
   name: 'memory',
   store,
   fileSystem,
@@ -304,9 +320,9 @@ const memoryHomeIn = (fileSystem: SimulatedFileSystem, store: MemoryStore): Memo
   dispose: async () => {},
 })
 
-export const HOMES: readonly (readonly [string, () => Promise<Home>])[] = [
-  ['LevelDB', levelHome],
-  ['memory', memoryHome],
+export const FIXTURES: readonly (readonly [string, () => Promise<StateFixture>])[] = [
+  ['LevelDB', levelFixture],
+  ['memory', memoryFixture],
 ]
 
 /** Transfers a state to another storage through a snapshot. */
@@ -334,22 +350,22 @@ export async function until(holds: () => boolean | Promise<boolean>): Promise<vo
 }
 
 /** Reads the latest record of a key. */
-export const latestOf = (store: StateStore, key: string): Promise<Found> =>
+export const latestOf = (store: StateStore, key: string): Promise<LatestRecord> =>
   new Promise((resolve, reject) => {
     store.read(key, (outcome) => (outcome instanceof Error ? reject(outcome) : resolve(outcome)))
   })
 
 /** True if the store reads the key synchronously. */
-export function answersAtOnce(store: StateStore, key: string): boolean {
+export function readsSynchronously(store: StateStore, key: string): boolean {
   let isAnswered = false
   store.read(key, () => void (isAnswered = true))
   return isAnswered
 }
 
 /** Waits for the startup scan to finish, after which missing keys need no disk read. */
-export async function censusOver(store: StateStore): Promise<void> {
+export async function startupScanFinished(store: StateStore): Promise<void> {
   let asked = 0
-  await until(() => answersAtOnce(store, `never/${asked++}`))
+  await until(() => readsSynchronously(store, `never/${asked++}`))
 }
 
 export const textOf = (record: KeyRecord | undefined): string | undefined =>
@@ -358,7 +374,7 @@ export const textOf = (record: KeyRecord | undefined): string | undefined =>
 /** Returns the row counts from the trailer of a snapshot of the state. */
 export async function countRows(store: StateStore): Promise<SnapshotTrailer> {
   const snapshot = await store.openSnapshot()
-  const frames = new FrameReader()
+  const frames = new SnapshotFrameReader()
   let trailer: SnapshotTrailer | undefined
   try {
     for await (const chunk of snapshot.chunks()) {

@@ -1,16 +1,16 @@
 // Tests the write-behind table: the content of its batches, and that readers keep an immutable copy.
 import { describe, expect, it } from 'vitest'
-import type { Change, KeyRecord, KvMeta } from '../../../src/kv/types.ts'
+import type { KeyChange, KeyRecord, KvMeta } from '../../../src/kv/types.ts'
 import { EncodedChanges, recordsOf } from '../../../src/storage/state-db/table/encoded-changes.ts'
 import { encodeGeneration } from '../../../src/storage/state-db/table/generation-encoder.ts'
 import { pointerKey, recordKey } from '../../../src/storage/state-db/format/keys.ts'
 import { decodePointer } from '../../../src/storage/state-db/format/record-codec.ts'
-import { Table } from '../../../src/storage/state-db/table/table.ts'
+import { WriteBehindTable } from '../../../src/storage/state-db/table/table.ts'
 import { INITIAL_META } from './support.ts'
 
 const at = (revision: number): { revision: number; sub: number } => ({ revision, sub: 0 })
 
-function changeOf(key: string, revision: number, predecessor?: number): Change {
+function changeOf(key: string, revision: number, predecessor?: number): KeyChange {
   const common = { at: at(revision), createRevision: predecessor ?? revision, version: 1 }
   const before = predecessor === undefined ? undefined : { ...at(predecessor), isTombstone: false }
   const rest = { contentType: '', lease: '', predecessor: before, skip: undefined }
@@ -20,7 +20,7 @@ function changeOf(key: string, revision: number, predecessor?: number): Change {
   }
 }
 
-function commit(table: Table, changes: readonly Change[]): void {
+function commit(table: WriteBehindTable, changes: readonly KeyChange[]): void {
   const encoded = new EncodedChanges()
   for (const change of changes) encoded.add(change)
   const meta: KvMeta = { ...INITIAL_META, index: changes.at(-1)!.record.at.revision }
@@ -28,7 +28,7 @@ function commit(table: Table, changes: readonly Change[]): void {
 }
 
 /** Writes the current generation and returns its batch by hex key. Undefined marks a deletion. */
-function write(table: Table): Map<string, Buffer | undefined> {
+function write(table: WriteBehindTable): Map<string, Buffer | undefined> {
   const written = new Map<string, Buffer | undefined>()
   const put = (key: Uint8Array, value?: Uint8Array): void => {
     const name = Buffer.from(key).toString('hex')
@@ -46,7 +46,7 @@ const values = (records: Iterable<KeyRecord>): string[] =>
 
 describe('the write-behind table', () => {
   it('writes every record, but only the last pointer of each key', () => {
-    const table = new Table()
+    const table = new WriteBehindTable()
     commit(table, [changeOf('a', 2), changeOf('b', 3), changeOf('a', 4, 2)])
     commit(table, [changeOf('a', 7, 4), changeOf('c', 9)])
     const batch = write(table)
@@ -66,7 +66,7 @@ describe('the write-behind table', () => {
   })
 
   it('writes the latest pointer last if a key was recreated after its history was removed', () => {
-    const table = new Table()
+    const table = new WriteBehindTable()
     commit(table, [changeOf('a', 2), changeOf('a', 3)])
     const pointers: number[] = []
     const put = (key: Uint8Array, value: Uint8Array): void => {
@@ -78,7 +78,7 @@ describe('the write-behind table', () => {
   })
 
   it('removes the pointer of a key unless the key has been rewritten', () => {
-    const table = new Table()
+    const table = new WriteBehindTable()
     const removal = { records: [at(1)], progress: 2 }
     commit(table, [changeOf('b', 2)])
     table.remove({ ...removal, keys: ['a', 'c'] })
@@ -93,7 +93,7 @@ describe('the write-behind table', () => {
   })
 
   it('does not modify data that it has returned, however many batches follow', () => {
-    const table = new Table()
+    const table = new WriteBehindTable()
     commit(table, [changeOf('a', 2), changeOf('b', 3)])
     const frozen = table.freeze()
     const known = table.find('a')!
@@ -113,7 +113,7 @@ describe('the write-behind table', () => {
   })
 
   it('finds changes since a mark even after they are written, and drops them on release', () => {
-    const table = new Table()
+    const table = new WriteBehindTable()
     const mark = table.mark()
     commit(table, [changeOf('a', 2)])
     write(table)

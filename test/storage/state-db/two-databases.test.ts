@@ -7,8 +7,8 @@ import { isRecordKey, pointerKey, recordKey } from '../../../src/storage/state-d
 import { MemoryStore } from '../../../src/testing/memory-engine.ts'
 import type { ScheduleWork } from '../../../src/testing/memory-engine.ts'
 import { VirtualClock } from '../../support/virtual-clock.ts'
-import { Writer, latestOf, memoryHome, realClock, textOf, transfer, until } from './support.ts'
-import type { MemoryHome } from './support.ts'
+import { Writer, latestOf, memoryFixture, realClock, textOf, transfer, until } from './support.ts'
+import type { MemoryFixture } from './support.ts'
 
 const bytes = (text: string): Buffer => Buffer.from(text)
 
@@ -29,9 +29,9 @@ class HaltingDisk {
   }
 }
 
-function stored(home: MemoryHome, isWanted: (key: Buffer) => boolean): Buffer[] {
+function stored(fixture: MemoryFixture, isWanted: (key: Buffer) => boolean): Buffer[] {
   const keys: Buffer[] = []
-  home.store.damage(1, (key, value) => {
+  fixture.store.damage(1, (key, value) => {
     if (isWanted(key)) keys.push(key)
     return value
   })
@@ -74,8 +74,8 @@ describe('a state in two databases', () => {
 
   it('rolls back a batch completely after a crash between its parts', async () => {
     const disk = new HaltingDisk()
-    const home = await memoryHome(disk.schedule)
-    const { current: store } = await home.open()
+    const fixture = await memoryFixture(disk.schedule)
+    const { current: store } = await fixture.open()
     const writer = new Writer(store)
     await writer.entry([['a', bytes('1')]])
     await store.drain()
@@ -87,8 +87,8 @@ describe('a state in two databases', () => {
     ])
     void store.drain()
     await until(async () => disk.writes === disk.writesMax + 1)
-    expect(stored(home, isRecordKey)).toHaveLength(4)
-    const crashed = (await home.crash()) as MemoryHome
+    expect(stored(fixture, isRecordKey)).toHaveLength(4)
+    const crashed = (await fixture.crash()) as MemoryFixture
     const { current: again } = await crashed.open()
     expect(stored(crashed, isRecordKey)).toEqual([recordAt(2)])
     expect(again.meta).toMatchObject({ index: store.meta.index - 1, revision: 2 })
@@ -107,8 +107,8 @@ describe('a state in two databases', () => {
   it('copies only complete batches for a snapshot, waiting for a half-written one', async () => {
     const halted = deferred<void>()
     const disk = new HaltingDisk(halted.promise)
-    const home = await memoryHome(disk.schedule)
-    const { current: store } = await home.open()
+    const fixture = await memoryFixture(disk.schedule)
+    const { current: store } = await fixture.open()
     const writer = new Writer(store)
     await writer.entry([['a', bytes('1')]])
     await store.drain()
@@ -116,7 +116,7 @@ describe('a state in two databases', () => {
     await writer.entry([['a', bytes('2')]])
     void store.drain()
     await until(async () => disk.writes === disk.writesMax + 1)
-    const target = await (await memoryHome()).open()
+    const target = await (await memoryFixture()).open()
     const transferring = transfer(store, target)
     await new Promise((resolve) => setImmediate(resolve))
     halted.resolve()
@@ -130,8 +130,8 @@ describe('a state in two databases', () => {
   it('removes every obsolete record, but only once nothing on disk refers to it, at any crash point', async () => {
     for (let writes = 0; ; writes++) {
       const disk = new HaltingDisk()
-      const home = await memoryHome(disk.schedule)
-      const { current: store } = await home.open()
+      const fixture = await memoryFixture(disk.schedule)
+      const { current: store } = await fixture.open()
       const writer = new Writer(store)
       await writer.entry([['gone', bytes('1')]])
       await writer.entry([['gone', undefined]])
@@ -141,9 +141,9 @@ describe('a state in two databases', () => {
       const start = disk.writes
       disk.writesMax = start + writes
       writer.compact(store.meta.revision + 1)
-      const isSettled = (of: MemoryHome): boolean => stored(of, isRecordKey).length === 1
-      await until(async () => disk.writes > disk.writesMax || isSettled(home))
-      const crashed = (await home.crash()) as MemoryHome
+      const isSettled = (of: MemoryFixture): boolean => stored(of, isRecordKey).length === 1
+      await until(async () => disk.writes > disk.writesMax || isSettled(fixture))
+      const crashed = (await fixture.crash()) as MemoryFixture
       const { current: again } = await crashed.open()
       expect((await latestOf(again, 'gone'))?.value).toBeUndefined()
       expect(textOf(await latestOf(again, 'kept'))).toBe('2')
@@ -170,18 +170,18 @@ describe('a state in two databases', () => {
           return holds()
         })
       const disk = new HaltingDisk()
-      const home = await memoryHome(disk.schedule)
-      const { current: store } = await home.open({ partitions, clock })
+      const fixture = await memoryFixture(disk.schedule)
+      const { current: store } = await fixture.open({ partitions, clock })
       for (const keys of batches) {
         for (const key of keys) await new Writer(store).entry([[key, bytes('v')]])
         await store.drain()
       }
       disk.writesMax = disk.writes + writes
       new Writer(store).compact(12)
-      const records = (of: MemoryHome): Buffer[] => stored(of, isRecordKey).sort((a, b) => Buffer.compare(a, b))
-      const isSettled = (of: MemoryHome): boolean => records(of).length <= left.length
-      await meanwhile(() => disk.writes > disk.writesMax || isSettled(home))
-      const crashed = (await home.crash()) as MemoryHome
+      const records = (of: MemoryFixture): Buffer[] => stored(of, isRecordKey).sort((a, b) => Buffer.compare(a, b))
+      const isSettled = (of: MemoryFixture): boolean => records(of).length <= left.length
+      await meanwhile(() => disk.writes > disk.writesMax || isSettled(fixture))
+      const crashed = (await fixture.crash()) as MemoryFixture
       const { current: again } = await crashed.open({ partitions, clock })
       expect(textOf(await latestOf(again, 'kept'))).toBe('v')
       if (again.meta.compactRevision === 0) new Writer(again).compact(12)
@@ -194,14 +194,14 @@ describe('a state in two databases', () => {
   })
 
   it('recovers when the latest partition starts after the entries that are replayed', async () => {
-    const home = await memoryHome()
-    await (await home.open()).current.close()
-    const engine = await home.store.open(1, 'existing')
+    const fixture = await memoryFixture()
+    await (await fixture.open()).current.close()
+    const engine = await fixture.store.open(1, 'existing')
     await engine.beginPartition(5, true)
     await engine.close()
     // The history is too short for another partition with its own database, so records should return to the first
     // database as soon as possible.
-    const { current: store } = await home.open({
+    const { current: store } = await fixture.open({
       partitions: { bytesMax: 1_000_000, revisionsMax: 16, historyMin: 1_000 },
     })
     for (let entry = 0; entry < 8; entry++) {
@@ -216,8 +216,8 @@ describe('a state in two databases', () => {
   it('starts no batch after closing, even if removals are pending', async () => {
     const time = new VirtualClock()
     const clock = steppedBy(time)
-    const home = await memoryHome()
-    const { current: store } = await home.open({ clock, batchDelayMs: 1_000_000 })
+    const fixture = await memoryFixture()
+    const { current: store } = await fixture.open({ clock, batchDelayMs: 1_000_000 })
     const failures: Error[] = []
     store.onFailure((error) => failures.push(error))
     const writer = new Writer(store)
@@ -231,11 +231,11 @@ describe('a state in two databases', () => {
       return store.stats().tableBytes > tableBytes
     })
     await store.close()
-    expect(stored(home, isRecordKey)).toEqual([recordAt(2), recordAt(3)])
+    expect(stored(fixture, isRecordKey)).toEqual([recordAt(2), recordAt(3)])
     expect(time.timerCount).toBe(0)
     expect(failures).toEqual([])
-    const { current: again } = await home.open()
-    await until(() => stored(home, isRecordKey).length === 1)
+    const { current: again } = await fixture.open()
+    await until(() => stored(fixture, isRecordKey).length === 1)
     expect(textOf(await latestOf(again, 'kept'))).toBe('2')
     await again.close()
   })

@@ -4,20 +4,20 @@ import type { KeyRange } from '../../../src/api/commands.ts'
 import { ALL_KEYS, isInRange, rangeOfPrefix } from '../../../src/api/ranges.ts'
 import { Prng } from '../../../src/lib/prng.ts'
 import type { ListItem, ListQuery, StateStorage, StateStore, StateView } from '../../../src/node/ports.ts'
-import { HOMES, Writer, latestOf, memoryHome, textOf, until } from './support.ts'
-import type { Home, Write } from './support.ts'
+import { FIXTURES, Writer, latestOf, memoryFixture, textOf, until } from './support.ts'
+import type { StateFixture, Write } from './support.ts'
 
 const SEED = process.env['SEED'] ?? '20240607'
-const homes: Home[] = []
+const homes: StateFixture[] = []
 
 afterEach(async () => {
-  for (const home of homes.splice(0)) await home.dispose()
+  for (const fixture of homes.splice(0)) await fixture.dispose()
 })
 
-async function fresh<T extends Home>(makeHome: () => Promise<T>): Promise<T> {
-  const home = await makeHome()
-  homes.push(home)
-  return home
+async function fresh<T extends StateFixture>(makeFixture: () => Promise<T>): Promise<T> {
+  const fixture = await makeFixture()
+  homes.push(fixture)
+  return fixture
 }
 
 const bytes = (text: string): Buffer => Buffer.from(text)
@@ -89,12 +89,12 @@ interface Open {
   readonly store: StateStore
 }
 
-describe.each(HOMES)('a view over %s', (_name, makeHome) => {
+describe.each(FIXTURES)('a view over %s', (_name, makeFixture) => {
   it(`matches a naive model through writes, batches, compactions and restarts (SEED=${SEED})`, async () => {
     const prng = new Prng(`${SEED}/view/${_name}`)
-    const home = await fresh(makeHome)
+    const fixture = await fresh(makeFixture)
     const options = { cacheBytesMax: 30_000, batchBytes: 4_000, batchDelayMs: 1 }
-    let storage: StateStorage = await home.open(options)
+    let storage: StateStorage = await fixture.open(options)
     // The state at each revision.
     const past: ReadonlyMap<string, string>[] = [new Map(), new Map()]
     let views: Open[] = []
@@ -132,7 +132,7 @@ describe.each(HOMES)('a view over %s', (_name, makeHome) => {
         for (const { view } of views) await view.close()
         views = []
         await store.close()
-        storage = await home.open(options)
+        storage = await fixture.open(options)
       }
     }
     for (const open of views) for (let again = 0; again < 10; again++) await check(open)
@@ -140,8 +140,8 @@ describe.each(HOMES)('a view over %s', (_name, makeHome) => {
   })
 
   it('is unaffected by 10,000 concurrent overwrites, deletions and compactions', async () => {
-    const home = await fresh(makeHome)
-    const { current: store } = await home.open({ batchBytes: 50_000, batchDelayMs: 1 })
+    const fixture = await fresh(makeFixture)
+    const { current: store } = await fixture.open({ batchBytes: 50_000, batchDelayMs: 1 })
     const writer = new Writer(store)
     for (let key = 0; key < 50; key++) await writer.entry([[`key-${key}`, bytes(`first-${key}`)]])
     const first = store.meta.revision
@@ -169,8 +169,8 @@ describe.each(HOMES)('a view over %s', (_name, makeHome) => {
   })
 
   it('still shows a key that was deleted, compacted and recreated before the next batch', async () => {
-    const home = await fresh(makeHome)
-    const { current: store } = await home.open({ batchDelayMs: 3_600_000 })
+    const fixture = await fresh(makeFixture)
+    const { current: store } = await fixture.open({ batchDelayMs: 3_600_000 })
     const writer = new Writer(store)
     await writer.entry([['on-disk', bytes('1')]])
     await store.drain()
@@ -192,8 +192,8 @@ describe.each(HOMES)('a view over %s', (_name, makeHome) => {
   })
 
   it('orders keys by bytes in both directions, and pages correctly at the bounds', async () => {
-    const home = await fresh(makeHome)
-    const { current: store } = await home.open()
+    const fixture = await fresh(makeFixture)
+    const { current: store } = await fixture.open()
     const keys = ['\0', '\0\0', '\x7f', '\x80', '\xff', '\xff\0', '\xff'.repeat(4_096), 'a', 'a\0', 'a\xff']
     for (const key of keys) await new Writer(store).entry([[key, bytes('v')]])
     await store.drain()
@@ -212,8 +212,8 @@ describe.each(HOMES)('a view over %s', (_name, makeHome) => {
   })
 
   it('limits a page by items and bytes, but always returns one item', async () => {
-    const home = await fresh(makeHome)
-    const { current: store } = await home.open()
+    const fixture = await fresh(makeFixture)
+    const { current: store } = await fixture.open()
     const writer = new Writer(store)
     for (const key of ['a', 'b', 'c']) await writer.entry([[key, Buffer.alloc(600_000, key)]])
     await store.drain()
@@ -233,8 +233,8 @@ describe.each(HOMES)('a view over %s', (_name, makeHome) => {
   })
 
   it('rejects revisions that it does not cover, and calls after closing', async () => {
-    const home = await fresh(makeHome)
-    const { current: store } = await home.open()
+    const fixture = await fresh(makeFixture)
+    const { current: store } = await fixture.open()
     const writer = new Writer(store)
     for (let entry = 0; entry < 5; entry++) await writer.entry([['a', bytes(`${entry}`)]])
     writer.compact(4)
@@ -252,8 +252,8 @@ describe.each(HOMES)('a view over %s', (_name, makeHome) => {
   })
 
   it('aborts its scans when it or the store closes, without failing the store', async () => {
-    const home = await fresh(makeHome)
-    const { current: store } = await home.open()
+    const fixture = await fresh(makeFixture)
+    const { current: store } = await fixture.open()
     const writer = new Writer(store)
     for (let from = 0; from < 3_000; from += 500) {
       await writer.entry(Array.from({ length: 500 }, (_, n) => [`key-${from + n}`, bytes('v')]))
@@ -271,7 +271,7 @@ describe.each(HOMES)('a view over %s', (_name, makeHome) => {
     await expect(listed).rejects.toThrow(/closed/)
     await closing
     expect(() => store.openView()).toThrow(/closed/)
-    const { current: again } = await home.open()
+    const { current: again } = await fixture.open()
     expect(again.meta.liveKeys).toBe(3_000)
     await again.close()
   })
@@ -290,9 +290,9 @@ function note(past: ReadonlyMap<string, string>[], meta: { readonly revision: nu
 }
 
 /** A fixture that counts disk reads. */
-async function countingHome(): Promise<{ readonly home: Home; reads: number }> {
-  const counted = { home: undefined as unknown as Home, reads: 0 }
-  counted.home = await memoryHome(async (kind, work) => {
+async function countingHome(): Promise<{ readonly home: StateFixture; reads: number }> {
+  const counted = { home: undefined as unknown as StateFixture, reads: 0 }
+  counted.home = await memoryFixture(async (kind, work) => {
     await Promise.resolve()
     if (kind === 'read') counted.reads++
     return work()
@@ -351,7 +351,7 @@ describe('a listing', () => {
 
   it('yields to the event loop even if all keys are in the table', async () => {
     const { current: store } = await (
-      await memoryHome()
+      await memoryFixture()
     ).open({ batchDelayMs: 3_600_000, batchBytes: 1e9, tableBytesMax: 1e9 })
     const writer = new Writer(store)
     await writer.entry(Array.from({ length: 20_000 }, (_, n) => [`key-${n}`, bytes('v')]))
@@ -370,15 +370,15 @@ describe('a listing', () => {
   })
 
   it('of a corrupt record fails the store', async () => {
-    const home = await memoryHome()
-    const first = await home.open()
+    const fixture = await memoryFixture()
+    const first = await fixture.open()
     for (const key of ['a', 'b', 'c']) await new Writer(first.current).entry([[key, bytes(`value of ${key}`)]])
     await first.current.close()
-    home.store.damage(1, (key, value) => {
+    fixture.store.damage(1, (key, value) => {
       if (key.toString('latin1', 0, 1) === 'z' && value.includes('value of b')) value[value.length - 6]! ^= 1
       return value
     })
-    const { current: store } = await home.open()
+    const { current: store } = await fixture.open()
     const failures: Error[] = []
     store.onFailure((error) => failures.push(error))
     const view = store.openView()

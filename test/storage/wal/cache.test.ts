@@ -8,7 +8,7 @@ import { SimulatedFileSystem } from '../../../src/testing/simulated-file-system.
 import { PointerFile } from '../../../src/storage/state-db/disk/pointer-file.ts'
 import { VoteFile } from '../../../src/storage/wal/vote-file.ts'
 import { contentOf, entries, marker, NODE_A, NODE_B, openOn, withLog, write } from '../support.ts'
-import { live, SEGMENT_BYTES } from './history.ts'
+import { runHistory, SEGMENT_BYTES } from './history.ts'
 
 /** Separate parent directories, so that a sync for one file does not make the other durable. */
 const options = { segmentBytes: SEGMENT_BYTES, at: { directory: '/a/log', votePath: '/b/vote' } }
@@ -37,7 +37,7 @@ async function* failedDisks(kind: FileOperationKind): AsyncGenerator<SimulatedFi
     const disk = await newDisk()
     const before = disk.count(kind)
     failNth(disk, kind, nth)
-    await withLog(disk, live, options).catch(() => {}) // The failure may occur during opening.
+    await withLog(disk, runHistory, options).catch(() => {}) // The failure may occur during opening.
     disk.configure({})
     if (disk.count(kind) - before < nth) return
     yield disk

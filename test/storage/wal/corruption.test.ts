@@ -7,7 +7,7 @@ import { SimulatedFileSystem } from '../../../src/testing/simulated-file-system.
 import { FRAME_HEADER_BYTES, paddedFrameBytes, readFrameHeader } from '../../../src/storage/wal/frame.ts'
 import { contentOf, entries, hardState, NODE_A, NODE_B, openOn, withLog, write } from '../support.ts'
 import type { Content } from '../support.ts'
-import { expectedContents, HISTORY, live, sameLog, sameVote, SEGMENT_BYTES } from './history.ts'
+import { expectedContents, HISTORY, runHistory, sameLog, sameVote, SEGMENT_BYTES } from './history.ts'
 
 const options = { segmentBytes: SEGMENT_BYTES }
 
@@ -55,7 +55,7 @@ let beforeLast: Content
 
 beforeAll(async () => {
   disk = new SimulatedFileSystem()
-  await withLog(disk, (log) => live(log), options)
+  await withLog(disk, (log) => runHistory(log), options)
   frames = framesOf(disk)
   const contents = await expectedContents()
   whole = contents.at(-1)!
@@ -149,7 +149,7 @@ describe('corruption of whole files', () => {
     expect((await outcomeOf(duplicated)).kind).toBe('refused')
 
     const needed = new SimulatedFileSystem()
-    await withLog(needed, (log) => live(log, HISTORY.slice(0, 7)), options)
+    await withLog(needed, (log) => runHistory(log, HISTORY.slice(0, 7)), options)
     const first = framesOf(needed)[0]!.path
     await needed.remove(first)
     const outcome = await outcomeOf(needed)
@@ -161,7 +161,7 @@ describe('corruption of whole files', () => {
 
   test('names the needed segment whose start frame is corrupt, not its successor', async () => {
     const needed = new SimulatedFileSystem()
-    await withLog(needed, (log) => live(log, HISTORY.slice(0, 7)), options)
+    await withLog(needed, (log) => runHistory(log, HISTORY.slice(0, 7)), options)
     const first = framesOf(needed)[0]!.path
     needed.flipBit(first, 3, 1)
     const outcome = await outcomeOf(needed)

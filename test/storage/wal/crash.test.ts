@@ -7,7 +7,7 @@ import { SimulatedFileSystem } from '../../../src/testing/simulated-file-system.
 import type { FileOperation, Survival } from '../../../src/testing/simulated-file-system.ts'
 import { contentOf, entries, openOn, withLog, write } from '../support.ts'
 import type { Content } from '../support.ts'
-import { expectedContents, HISTORY, live, sameLog, sameVote, SEGMENT_BYTES } from './history.ts'
+import { expectedContents, HISTORY, runHistory, sameLog, sameVote, SEGMENT_BYTES } from './history.ts'
 
 const seed = process.env['SEED'] ?? 'crash'
 const options = { segmentBytes: SEGMENT_BYTES, seed: 'epochs' }
@@ -23,7 +23,7 @@ async function crashAt(number: number): Promise<{ disk: SimulatedFileSystem; ack
     operation.number === number ? { kind: 'power-off' } : undefined
   const disk = new SimulatedFileSystem({ fault })
   try {
-    return { disk, acknowledged: await live(await openOn(disk, options)) }
+    return { disk, acknowledged: await runHistory(await openOn(disk, options)) }
   } catch {
     return { disk, acknowledged: 0 } // Power failed while the log was being opened.
   }
@@ -57,7 +57,7 @@ async function checkSurvivor(disk: SimulatedFileSystem, acknowledged: number, wh
 
 async function operationsOfHistory(): Promise<number> {
   const disk = new SimulatedFileSystem()
-  await withLog(disk, (log) => live(log), options)
+  await withLog(disk, (log) => runHistory(log), options)
   return disk.count()
 }
 
@@ -102,7 +102,7 @@ describe('the last write truncated at any byte', () => {
     async (_, at) => {
       const disk = new SimulatedFileSystem()
       const log = await openOn(disk, options)
-      await live(log, HISTORY.slice(0, at))
+      await runHistory(log, HISTORY.slice(0, at))
       await settled(disk)
       let isOff = false
       disk.configure({
@@ -112,7 +112,7 @@ describe('the last write truncated at any byte', () => {
           return { kind: 'power-off' }
         },
       })
-      await live(log, HISTORY.slice(at, at + 1))
+      await runHistory(log, HISTORY.slice(at, at + 1))
       expect(isOff).toBe(true)
       let wasAfter = false
       for (let bytes = 0; bytes <= 7168; bytes = bytes < 640 ? bytes + 1 : bytes + 97) {

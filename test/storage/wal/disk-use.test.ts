@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest'
 
 import { SimulatedFileSystem } from '../../../src/testing/simulated-file-system.ts'
-import type { Fault, FileOperation } from '../../../src/testing/simulated-file-system.ts'
+import type { DiskFault, FileOperation } from '../../../src/testing/simulated-file-system.ts'
 import { contentOf, describeEntry, entries, hardState, marker, NODE_A, openOn, withLog, write } from '../support.ts'
 
 const options = { segmentBytes: 8 * 1024 }
@@ -150,7 +150,7 @@ describe('segments', () => {
 })
 
 describe('a failing disk', () => {
-  const faults: readonly [string, Fault][] = [
+  const faults: readonly [string, DiskFault][] = [
     ['a failed write (EIO)', { kind: 'error', code: 'EIO' }],
     ['a full disk (ENOSPC)', { kind: 'error', code: 'ENOSPC' }],
     ['a short write', { kind: 'short', bytes: 100 }],

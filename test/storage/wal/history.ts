@@ -46,7 +46,7 @@ export const HISTORY: readonly Step[] = [
 export const SEGMENT_BYTES = 8 * 1024
 
 /** Runs the history until it ends or the disk fails. Returns the number of acknowledged steps. */
-export async function live(log: RaftStorage, steps: readonly Step[] = HISTORY): Promise<number> {
+export async function runHistory(log: RaftStorage, steps: readonly Step[] = HISTORY): Promise<number> {
   let acknowledged = 0
   for (const { compactTo, write } of steps) {
     try {
@@ -66,7 +66,7 @@ export async function expectedContents(): Promise<Content[]> {
   const contents = [await contentOf(openMemoryRaftLog({ disk }))]
   for (const step of HISTORY) {
     const log = openMemoryRaftLog({ disk })
-    await live(log, [step])
+    await runHistory(log, [step])
     contents.push(await contentOf(openMemoryRaftLog({ disk })))
   }
   return contents

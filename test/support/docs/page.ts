@@ -19,7 +19,7 @@ export interface Block {
 }
 
 /** What a page says that is printed, with its line. `…` stands for any text. */
-export interface Answer {
+export interface ExpectedOutput {
   readonly text: string
   readonly line: number
 }
@@ -76,12 +76,12 @@ function kindOf(key: string, note: string, language: string): BlockKind | undefi
 }
 
 /** In shell blocks what stands behind `# -> `; in programs the comment behind `console.log(…)`; else all of it. */
-export function answersOf({ kind, text, line }: Block): readonly Answer[] {
+export function expectedOutputOf({ kind, text, line }: Block): readonly ExpectedOutput[] {
   if (kind === 'output') return [{ text, line }]
   const pattern = kind === 'program' ? /^.*\bconsole\.log\(.*\) \/\/ (.+)$/ : /^.*# -> (.+)$/
   return text.split('\n').flatMap((row, at) => {
-    const answer = pattern.exec(row)?.[1]
-    return answer === undefined ? [] : [{ text: answer, line: line + at }]
+    const response = pattern.exec(row)?.[1]
+    return response === undefined ? [] : [{ text: response, line: line + at }]
   })
 }
 
@@ -89,7 +89,7 @@ export function answersOf({ kind, text, line }: Block): readonly Answer[] {
  * Where an answer ends in what was printed, looked for from an offset on; undefined when it is not there. White space is one blank,
  * because the columns of a table follow their contents.
  */
-export function findAnswer(printed: string, { text }: Answer, from: number): number | undefined {
+export function findOutput(printed: string, { text }: ExpectedOutput, from: number): number | undefined {
   const parts = text.trim().split('…')
   const pattern = parts
     .map((part) =>

@@ -3,10 +3,10 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { ROOT } from './clone.ts'
 import type { Clone } from './clone.ts'
-import { answersOf, blocksOf, findAnswer } from './page.ts'
-import type { Answer, Block } from './page.ts'
+import { expectedOutputOf, blocksOf, findOutput } from './page.ts'
+import type { ExpectedOutput, Block } from './page.ts'
 import type { Terminals } from './terminal.ts'
-import { checkUnrun } from './unrun.ts'
+import { checkStatically } from './unrun.ts'
 
 /** How long after the end of its command an answer may come, on a busy machine; and from one that goes on. */
 const ANSWER_MS = 1_000
@@ -49,11 +49,11 @@ export class Reader {
   }
 
   async #do(block: Block): Promise<void> {
-    if (block.kind === 'unrun') this.problems.push(...checkUnrun(block))
+    if (block.kind === 'unrun') this.problems.push(...checkStatically(block))
     else if (block.kind === 'file') writeFileSync(join(this.#clone.folder, block.note), block.text)
     else if (block.kind === 'program') this.#program.push(block)
     else if (block.kind === 'output') {
-      this.#offset = await this.#expect(answersOf(block), EVENT_MS)
+      this.#offset = await this.#expect(expectedOutputOf(block), EVENT_MS)
       // One node can say so while the others, which the next commands may ask, are still starting.
       if (block.text.includes('Quorate is ready')) await this.#clone.ready()
     } else {
@@ -64,11 +64,11 @@ export class Reader {
   }
 
   async #run(block: Block): Promise<void> {
-    const answers = answersOf(block)
+    const answers = expectedOutputOf(block)
     for (const line of await this.#terminals.run(block)) {
       // A page may show a refusal, if it shows it as one.
-      const answer = answers.find((candidate) => candidate.line >= line)?.text ?? ''
-      if (!/"status":[45]|^error: /.test(answer)) this.#report(line, 'the command fails')
+      const response = answers.find((candidate) => candidate.line >= line)?.text ?? ''
+      if (!/"status":[45]|^error: /.test(response)) this.#report(line, 'the command fails')
     }
     await this.#expect(answers)
   }
@@ -91,7 +91,7 @@ export class Reader {
       this.#report(line, 'the program fails')
       return
     }
-    await this.#expect(blocks.flatMap(answersOf))
+    await this.#expect(blocks.flatMap(expectedOutputOf))
   }
 
   /** For programs that are tests: as in a project that has no other ones. */
@@ -102,14 +102,14 @@ export class Reader {
   }
 
   /** In their order; what comes from a terminal that goes on may take a while. */
-  async #expect(answers: readonly Answer[], waitMs = ANSWER_MS): Promise<number> {
+  async #expect(answers: readonly ExpectedOutput[], waitMs = ANSWER_MS): Promise<number> {
     let offset = this.#offset
-    for (const answer of answers) {
+    for (const response of answers) {
       const endMs = Date.now() + waitMs
       let found: number | undefined
-      while ((found = findAnswer(this.#terminals.printed, answer, offset)) === undefined && Date.now() < endMs)
+      while ((found = findOutput(this.#terminals.printed, response, offset)) === undefined && Date.now() < endMs)
         await new Promise((resolve) => setTimeout(resolve, 20))
-      if (found === undefined) this.#report(answer.line, `${JSON.stringify(answer.text)} is not printed`)
+      if (found === undefined) this.#report(response.line, `${JSON.stringify(response.text)} is not printed`)
       else offset = found
     }
     return offset

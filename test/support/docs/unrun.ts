@@ -11,7 +11,7 @@ const read = (path: string): string => readFileSync(new URL(path, ROOT), 'utf8')
 const program = buildProgram()
 
 /** Commands as people write them: `\` goes on, a comment ends, several may stand on a line. */
-export function checkUnrun({ text, line, language }: Block): readonly string[] {
+export function checkStatically({ text, line, language }: Block): readonly string[] {
   const problems: string[] = []
   if (language === 'sh') {
     const { stderr, status } = spawnSync('bash', ['-n'], { input: text, encoding: 'utf8' })

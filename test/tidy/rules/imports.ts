@@ -194,12 +194,12 @@ function checkFile(file: SourceFile): Violation[] {
   if (allowed === undefined)
     return [{ path: file.path, line: 1, rule: 'imports', detail: `the folder ${folder} is not in the table` }]
   return importsOf(file).flatMap((found) => {
-    const detail = complaint(file, folder, allowed, found)
+    const detail = violationOf(file, folder, allowed, found)
     return detail === undefined ? [] : [{ path: file.path, line: found.line, rule: 'imports', detail }]
   })
 }
 
-function complaint(file: SourceFile, folder: string, allowed: Allowed, found: Import): string | undefined {
+function violationOf(file: SourceFile, folder: string, allowed: Allowed, found: Import): string | undefined {
   const { specifier, target, isTypeOnly } = found
   const where = folder === '' ? 'src' : folder
   if (target === undefined)

@@ -1,5 +1,5 @@
 // The tables that lead newcomers through the project name everything that there is: pages of the manual, folders of sources, their rooms.
-import { ROOMS } from './rooms.ts'
+import { LAYERS } from './rooms.ts'
 import type { Page } from './links.ts'
 import type { SourceFile, Violation } from './source.ts'
 
@@ -30,13 +30,13 @@ export function checkFolders(files: readonly SourceFile[], pages: readonly Page[
   const unnamed = [...folders].filter((folder) => !new RegExp(String.raw`[\[\`]${folder}[\]\`]`).test(layers))
   return [
     ...missing(FOR_DEVELOPERS, unnamed),
-    ...Object.entries(ROOMS).flatMap(([folder, floors]) => {
+    ...Object.entries(LAYERS).flatMap(([folder, layers]) => {
       const path = `src/${folder}/README.md`
-      const rooms = floors.flat().filter((room) => !room.includes('.'))
+      const names = layers.flat().filter((name) => !name.includes('.'))
       const tables = tablesOf(pages, path)
       return missing(
         path,
-        rooms.filter((room) => !tables.includes(`\`${room}/\``)),
+        names.filter((name) => !tables.includes(`\`${name}/\``)),
       )
     }),
   ]

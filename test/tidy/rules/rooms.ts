@@ -3,9 +3,9 @@ import { importsOf } from './imports.ts'
 import type { SourceFile, Violation } from './source.ts'
 
 /** Rooms side by side on one floor do not import each other. */
-type Floor = readonly string[]
+type Layer = readonly string[]
 
-export const ROOMS: Readonly<Record<string, readonly Floor[]>> = {
+export const LAYERS: Readonly<Record<string, readonly Layer[]>> = {
   'storage/state-db': [
     ['format'],
     ['disk'],
@@ -59,27 +59,27 @@ export const ROOMS: Readonly<Record<string, readonly Floor[]>> = {
   ],
 }
 
-export function checkRooms(files: readonly SourceFile[]): Violation[] {
-  return Object.entries(ROOMS).flatMap(([folder, floors]) => {
+export function checkLayers(files: readonly SourceFile[]): Violation[] {
+  return Object.entries(LAYERS).flatMap(([folder, layers]) => {
     const root = `src/${folder}/`
-    const roomOf = (path: string): string => path.slice(root.length).split('/')[0]!
-    const floorOf = (room: string): number => floors.findIndex((rooms) => rooms.includes(room))
+    const moduleOf = (path: string): string => path.slice(root.length).split('/')[0]!
+    const layerOf = (name: string): number => layers.findIndex((names) => names.includes(name))
     return files
       .filter(({ path }) => path.startsWith(root))
       .flatMap((file) => {
-        const room = roomOf(file.path)
-        const floor = floorOf(room)
+        const name = moduleOf(file.path)
+        const layer = layerOf(name)
         const violation = (line: number, detail: string): Violation => ({
           path: file.path,
           line,
           rule: 'rooms',
           detail,
         })
-        if (floor === -1) return [violation(1, `${room} is not in the list of rooms of ${folder}`)]
+        if (layer === -1) return [violation(1, `${name} is not in the list of rooms of ${folder}`)]
         return importsOf(file)
-          .filter(({ target }) => target?.startsWith(root) === true && roomOf(target) !== room)
-          .filter(({ target }) => floorOf(roomOf(target!)) >= floor)
-          .map(({ line, target }) => violation(line, `${room} may not import from ${roomOf(target!)}`))
+          .filter(({ target }) => target?.startsWith(root) === true && moduleOf(target) !== name)
+          .filter(({ target }) => layerOf(moduleOf(target!)) >= layer)
+          .map(({ line, target }) => violation(line, `${name} may not import from ${moduleOf(target!)}`))
       })
   })
 }

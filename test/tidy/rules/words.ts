@@ -63,7 +63,7 @@ export function checkBannedWords(files: readonly SourceFile[]): Violation[] {
 const LOOSE_END = /\b(?:T[O]DO|F[I]XME)\b/g
 
 /** In comments and pages too: decide, handle it, or assert with a reason. */
-export function checkLooseEnds(files: readonly Pick<SourceFile, 'path' | 'text'>[]): Violation[] {
+export function checkUnfinishedMarkers(files: readonly Pick<SourceFile, 'path' | 'text'>[]): Violation[] {
   return files.flatMap(({ path, text }) =>
     [...text.matchAll(LOOSE_END)].map((match) => ({
       path,
@@ -75,7 +75,7 @@ export function checkLooseEnds(files: readonly Pick<SourceFile, 'path' | 'text'>
 }
 
 /** A test alone is left over from debugging; one left out needs a comment, on its line or the one before, that says why. */
-export function checkLeftOutTests(files: readonly SourceFile[]): Violation[] {
+export function checkSkippedTests(files: readonly SourceFile[]): Violation[] {
   return files.flatMap(({ path, text, code }) => {
     const lines = text.split('\n')
     return [...code.matchAll(/\b(?:test|it|describe|suite)\b(?:\.\w+)*\.(only|skip|todo|fails)\b/g)].flatMap(

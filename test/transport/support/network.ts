@@ -1,8 +1,8 @@
 // Loopback transports for tests. Each node is reached through an in-process proxy, whose port is known before the node
 // starts and which can cut, hold and count traffic. The handlers record all calls.
 import { randomBytes } from 'node:crypto'
-import type { Clock, ForwardAnswer, Logger, MemberInfo, PeerHandlers, PeerHello } from '../../../src/node/ports.ts'
-import type { PeerRefusal } from '../../../src/node/ports.ts'
+import type { Clock, ForwardResponse, Logger, MemberInfo, PeerHandlers, PeerHello } from '../../../src/node/ports.ts'
+import type { PeerRejection } from '../../../src/node/ports.ts'
 import type { Message, NodeId } from '../../../src/raft/index.ts'
 import { TcpTransport } from '../../../src/transport/tcp-transport.ts'
 import type { TcpTransportOptions } from '../../../src/transport/tcp-transport.ts'
@@ -61,9 +61,9 @@ export class RecordingLogger implements Logger {
 }
 
 /** Polls the condition after each turn of the event loop. Rejects with `what` after twenty seconds. */
-export async function until(what: string, claim: () => boolean): Promise<void> {
+export async function until(what: string, condition: () => boolean): Promise<void> {
   const giveUpAt = performance.now() + 20_000
-  while (!claim()) {
+  while (!condition()) {
     if (performance.now() > giveUpAt) throw new Error(`not within twenty seconds: ${what}`)
     await new Promise((resolve) => {
       setTimeout(resolve, 1)
@@ -74,7 +74,7 @@ export async function until(what: string, claim: () => boolean): Promise<void> {
 /** A driver that only records calls. Individual handlers can be overridden. */
 export class RecordingHandlers implements PeerHandlers {
   readonly messages: Message[] = []
-  readonly refusals: { peer: NodeId; refusal: PeerRefusal; detail: string }[] = []
+  readonly refusals: { peer: NodeId; refusal: PeerRejection; detail: string }[] = []
   readonly connections: string[] = []
   readonly up = new Set<NodeId>()
   /** One element per report that a peer's process has exited. */
@@ -88,7 +88,7 @@ export class RecordingHandlers implements PeerHandlers {
     for await (const chunk of chunks) void chunk
   }
 
-  onRefused(peer: NodeId, refusal: PeerRefusal, detail: string): void {
+  onRejected(peer: NodeId, refusal: PeerRejection, detail: string): void {
     this.refusals.push({ peer, refusal, detail })
   }
 
@@ -186,7 +186,7 @@ export class TestCluster {
     for (const [at] of this.members.entries()) nodes.push(await this.start(at + 1, { ...options }))
     await until('all connections are up', () => nodes.every(({ handlers }) => handlers.up.size === nodes.length - 1))
     for (const node of nodes)
-      for (const peer of nodes) if (peer !== node) await askUntilAnswered(node.transport, peer.id)
+      for (const peer of nodes) if (peer !== node) await waitForControlChannel(node.transport, peer.id)
     return nodes
   }
 
@@ -197,7 +197,7 @@ export class TestCluster {
 }
 
 /** Waits until the forward connection is up, by retrying a control request. */
-export async function askUntilAnswered(transport: TcpTransport, to: NodeId): Promise<void> {
+export async function waitForControlChannel(transport: TcpTransport, to: NodeId): Promise<void> {
   let isAnswered = false
   await until('the forward connection is up', () => {
     transport.control(to, 'cluster', null, 1_000).then(
@@ -213,7 +213,7 @@ export function forward(
   to: NodeId,
   number: number,
   commands: Uint8Array,
-): Promise<ForwardAnswer> {
+): Promise<ForwardResponse> {
   return new Promise((resolve) => {
     transport.forward(to, number, commands, resolve)
   })

@@ -95,8 +95,8 @@ export const DATA_MODEL_BUGS: readonly Bug[] = [
       ),
       src(
         'kv/coordination-commands.ts',
-        '      if (lease.expiresAtMs > this.#nowMs) continue\n      yield* this.#end',
-        '      yield* this.#end',
+        '      if (lease.expiresAtMs > this.#nowMs) continue\n      yield* this.#removeLease',
+        '      yield* this.#removeLease',
       ),
     ],
     suites: ['test/kv/coordination.test.ts', 'test/kv/state-machine-model.test.ts'],
@@ -121,7 +121,7 @@ export const DATA_MODEL_BUGS: readonly Bug[] = [
     patches: [
       src(
         'storage/state-db/staging.ts',
-        'if (held === undefined || !isWhole(held)) this.#known.set',
+        'if (held === undefined || !isFullyLoaded(held)) this.#known.set',
         'if (held === undefined || held !== undefined) this.#known.set',
       ),
     ],

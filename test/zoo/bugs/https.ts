@@ -36,7 +36,7 @@ export const HTTPS_BUGS: readonly Bug[] = [
     patches: [
       {
         file: 'src/tls/certificates.ts',
-        find: ' || blocks.length !== text.match(BEGINNING)?.length',
+        find: ' || blocks.length !== text.match(BLOCK_START)?.length',
         replace: '',
       },
     ],

@@ -13,7 +13,7 @@ export const INTEGRITY_BUGS: readonly Bug[] = [
       src(
         'node/integrity/verdict.ts',
         'isMajority(idsOf(group.filter(({ isIndependent }) => isIndependent)))',
-        'group.includes(statements[0]!)',
+        'group.includes(reports[0]!)',
       ),
     ],
     suites: ['test/node/verdict.test.ts', 'test/node/integrity.test.ts'],

@@ -95,8 +95,8 @@ export const MEMBER_BUGS: readonly Bug[] = [
     patches: [
       node(
         'members/membership.ts',
-        'const facts = this.#rollCall.facts()\n      if (facts === undefined) return false',
-        'const facts = this.#health',
+        'const liveness = this.#probe.facts()\n      if (liveness === undefined) return false',
+        'const liveness = this.#health',
       ),
     ],
     suites: BAD_MOMENTS,
@@ -104,14 +104,18 @@ export const MEMBER_BUGS: readonly Bug[] = [
   {
     id: 'M33',
     what: 'a change that the new voters do not store is never withdrawn',
-    patches: [node('members/pending-change.ts', 'PATIENCE_TIMEOUTS * electionTimeoutMs', 'Infinity')],
+    patches: [node('members/pending-change.ts', 'WITHDRAW_AFTER_TIMEOUTS * electionTimeoutMs', 'Infinity')],
     suites: BAD_MOMENTS,
   },
   {
     id: 'M34',
     what: 'an order whose change was withdrawn is said to be carried out',
     patches: [
-      node('members/membership.ts', 'task.failure ?? this.#answer(configuration)', 'this.#answer(configuration)'),
+      node(
+        'members/membership.ts',
+        'task.failure ?? this.#responseFor(configuration)',
+        'this.#responseFor(configuration)',
+      ),
     ],
     suites: BAD_MOMENTS,
   },

@@ -56,12 +56,12 @@ export const NODE_BUGS: readonly Bug[] = [
     patches: [
       src(
         'transport/handshake.ts',
-        '      if (clusterId !== this.#context.clusterId) return clusterRefusal(this.#context, clusterId)\n',
+        '      if (clusterId !== this.#context.clusterId) return clusterRejection(this.#context, clusterId)\n',
         '',
       ),
       src(
         'transport/handshake.ts',
-        '    if (hello.clusterId !== clusterId) return clusterRefusal(this.#context, hello.clusterId)\n',
+        '    if (hello.clusterId !== clusterId) return clusterRejection(this.#context, hello.clusterId)\n',
         '',
       ),
     ],
@@ -76,7 +76,7 @@ export const NODE_BUGS: readonly Bug[] = [
       src(
         'transport/handshake.ts',
         'if (!isEqualProof(mac, expected))',
-        'if (refusal === undefined && !isEqualProof(mac, expected))',
+        'if (rejection === undefined && !isEqualProof(mac, expected))',
       ),
     ],
     suites: ['test/transport/handshake-machines.test.ts', 'test/transport/handshake-answers.test.ts'],
@@ -230,7 +230,7 @@ export const NODE_BUGS: readonly Bug[] = [
     id: 'D8c',
     what: 'a leader with a low disk keeps leading, and refuses the writes that others have room for',
     isStarred: true,
-    patches: [src('node/quorate-node.ts', '      if (this.#driver.isActive) this.#spaceHandover.check()\n', '')],
+    patches: [src('node/quorate-node.ts', '      if (this.#driver.isActive) this.#lowSpaceTransfer.check()\n', '')],
     suites: ['test/node/disk-space.test.ts'],
   },
 ]

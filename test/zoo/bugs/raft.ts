@@ -141,7 +141,7 @@ const ELECTIONS: readonly Bug[] = [
     patches: [
       core(
         'election.ts',
-        'if (!hasFollowing(core, leader, isHeard)) return becomeFollower(core, core.term, undefined)',
+        'if (!hasLeadershipQuorum(core, leader, isHeard)) return becomeFollower(core, core.term, undefined)',
         '',
       ),
     ],

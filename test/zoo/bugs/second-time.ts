@@ -3,7 +3,7 @@ import type { Bug, Patch } from '../bug.ts'
 
 const src = (file: string, find: string, replace: string): Patch => ({ file: `src/${file}`, find, replace })
 
-export const SECOND_TIME_BUGS: readonly Bug[] = [
+export const STALE_STATE_BUGS: readonly Bug[] = [
   {
     id: 'M37',
     what: 'who answered before one order counts as alive for the next, although it has died since',

@@ -85,8 +85,8 @@ export const STORAGE_BUGS: readonly Bug[] = [
     patches: [
       wal(
         'recovery.ts',
-        'if (highest > expected) throw damagedWrite',
-        'if (highest > expected + 1e9) throw damagedWrite',
+        'if (highest > expected) throw corruptWriteError',
+        'if (highest > expected + 1e9) throw corruptWriteError',
       ),
     ],
     suites: [CORRUPTION],
@@ -125,16 +125,8 @@ export const STORAGE_BUGS: readonly Bug[] = [
     patches: [
       state(
         'table/write-behind.ts',
-        'await gate.run(() => batch.write())\n',
-        `const apart = engine.batch()
-    if (generation.meta !== undefined) {
-      beginValue(this.#writer.reset())
-      writeMeta(this.#writer, generation.meta)
-      apart.put(META_KEY.applied, sealValue(this.#writer, META_KEY.applied))
-    }
-    await gate.run(() => apart.write())
-    await gate.run(() => batch.write())
-`,
+        'await limiter.run(() => batch.write())\n',
+        'const apart = engine.batch()\n    if (generation.meta !== undefined) {\n      beginValue(this.#writer.reset())\n      writeMeta(this.#writer, generation.meta)\n      apart.put(META_KEY.applied, sealValue(this.#writer, META_KEY.applied))\n    }\n    await limiter.run(() => apart.write())\n    await limiter.run(() => batch.write())\n',
       ),
     ],
     suites: ['test/storage/state-db/state-db.test.ts', SWEEP],

@@ -9,10 +9,10 @@ export interface Fault {
   /** Whether the fault needs proxies between the nodes. */
   readonly needsNetwork: boolean
   /** Resolves when the fault has happened, with a function that undoes it. */
-  inject(scene: Scene): Promise<() => Promise<void>>
+  inject(scene: FaultContext): Promise<() => Promise<void>>
 }
 
-export interface Scene {
+export interface FaultContext {
   readonly system: RunningSystem
   readonly dialect: Dialect
   readonly network: PeerNetwork
@@ -76,8 +76,8 @@ async function transferEtcd(from: RunningNode, to: RunningNode): Promise<unknown
 
 async function post(url: string, body: object): Promise<unknown> {
   const headers = { 'content-type': 'application/json' }
-  const answer = await request(url, { method: 'POST', headers, body: JSON.stringify(body) })
-  const text = await answer.body.text()
-  if (answer.statusCode >= 300) throw new Error(`${url} answered ${answer.statusCode}: ${text}`)
+  const response = await request(url, { method: 'POST', headers, body: JSON.stringify(body) })
+  const text = await response.body.text()
+  if (response.statusCode >= 300) throw new Error(`${url} answered ${response.statusCode}: ${text}`)
   return text === '' ? undefined : JSON.parse(text)
 }

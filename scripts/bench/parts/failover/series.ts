@@ -142,7 +142,7 @@ const loadOptions = ({ system, dialect }: Cluster): Omit<LoadOptions, 'rate' | '
  * Finds the highest rate at which a healthy cluster responds well within the timeout. Trials use a long timeout,
  * because abandoned requests would still load the store during the next trial.
  */
-export async function calmRate(cluster: Cluster): Promise<number> {
+export async function steadyRate(cluster: Cluster): Promise<number> {
   const trial = (rate: number): Promise<LoadResult> =>
     new Load({ ...loadOptions(cluster), rate, seconds: TRIAL_SECONDS, timeoutMs: TRIAL_TIMEOUT_MS }).run()
   // Warm-up, until V8 has compiled the hot paths.

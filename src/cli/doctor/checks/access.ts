@@ -1,10 +1,10 @@
 // Reports information that could not be retrieved, because the cluster cannot be declared healthy without it.
 import { nameOf, note, problem } from '../check.ts'
-import type { Finding, NodeFacts, Unseen, View } from '../check.ts'
+import type { Finding, NodeReport, MissingSection, DiagnosisInput } from '../check.ts'
 
-export const access = ({ nodes }: Pick<View, 'nodes'>): readonly Finding[] => [
-  ...nodes.flatMap(refused),
-  ...nodes.flatMap((node) => (node.unseen ?? []).map((unseen) => hidden(node, unseen))),
+export const access = ({ nodes }: Pick<DiagnosisInput, 'nodes'>): readonly Finding[] => [
+  ...nodes.flatMap(rejectedStatus),
+  ...nodes.flatMap((node) => (node.unseen ?? []).map((unseen) => missingSection(node, unseen))),
 ]
 
 const TOKEN = 'use a token whose account has the right status: --token-file, or QUORATE_TOKEN_FILE'
@@ -14,12 +14,12 @@ const REMEDIES: Readonly<Record<string, string>> = {
   UNEXPECTED_ANSWER: 'name the HTTP ports of the nodes with --endpoints',
 }
 
-const refused = ({ endpoint, failure = '', refusal }: NodeFacts): Finding[] =>
+const rejectedStatus = ({ endpoint, failure = '', refusal }: NodeReport): Finding[] =>
   refusal === undefined
     ? []
     : [problem(`${endpoint} runs, but does not say how it is`, failure, REMEDIES[refusal] ?? 'see the reason')]
 
-function hidden(node: NodeFacts, { what, code, reason }: Unseen): Finding {
+function missingSection(node: NodeReport, { what, code, reason }: MissingSection): Finding {
   if (code === 'NOT_FOUND') return note(`${nameOf(node)} has no ${what}`, 'its release is older', 'upgrade it')
   const remedy =
     code === 'PERMISSION_DENIED' || code === 'UNAUTHENTICATED' ? TOKEN : 'try again, and see the log of this node'

@@ -1,17 +1,17 @@
 // Detects missing, outdated or lagging scheduled backups.
 import type { ClusterStatus } from '../../../client/index.ts'
 import { note, problem } from '../check.ts'
-import type { Check, Finding, NodeFacts } from '../check.ts'
+import type { DoctorCheck, Finding, NodeReport } from '../check.ts'
 
-export const backups: Check = ({ nodes, answering, cluster, nowMs }) =>
-  ageOf(answering, nowMs).map((finding) => (isAnyAway(nodes, cluster) ? doubtful(finding) : finding))
+export const backups: DoctorCheck = ({ nodes, answering, cluster, nowMs }) =>
+  ageOf(answering, nowMs).map((finding) => (isAnyUnreachable(nodes, cluster) ? downgradeToNote(finding) : finding))
 
-const isAnyAway = (nodes: readonly NodeFacts[], cluster: ClusterStatus | undefined): boolean =>
+const isAnyUnreachable = (nodes: readonly NodeReport[], cluster: ClusterStatus | undefined): boolean =>
   nodes.some(({ status }) => status === undefined) ||
   cluster?.members.some(({ reachable }) => reachable === false) === true
 
 /** An unreachable node may have written the latest backup, and another node needs a minute to take over. */
-const doubtful = (finding: Finding): Finding =>
+const downgradeToNote = (finding: Finding): Finding =>
   finding.level === 'note'
     ? finding
     : { ...finding, level: 'note', why: `${finding.why}; or a node that does not answer knows of later ones` }
@@ -21,11 +21,11 @@ const FIRST_BACKUP_SECONDS = 600
 const LOG_LATE_SECONDS = 4_500
 
 /** The start time of the longest-running node, in Unix seconds. */
-const startOf = (nodes: readonly NodeFacts[]): number =>
+const startOf = (nodes: readonly NodeReport[]): number =>
   Math.min(...nodes.map(({ samples }) => samples?.one('process_start_time_seconds') ?? Infinity))
 
 /** A node that takes over the backups must first look up the latest one, so none may be known for a while. */
-function unknownBackup(nodes: readonly NodeFacts[], nowMs: number): Finding {
+function unknownBackup(nodes: readonly NodeReport[], nowMs: number): Finding {
   const startedAt = startOf(nodes)
   return nowMs / 1_000 - startedAt < FIRST_BACKUP_SECONDS
     ? note('there is no whole backup yet', 'the nodes have started a short while ago', 'ask again in ten minutes')
@@ -36,7 +36,7 @@ function unknownBackup(nodes: readonly NodeFacts[], nowMs: number): Finding {
       )
 }
 
-function ageOf(nodes: readonly NodeFacts[], nowMs: number): Finding[] {
+function ageOf(nodes: readonly NodeReport[], nowMs: number): Finding[] {
   const latest = (name: string): number => Math.max(0, ...nodes.map(({ samples }) => samples?.one(name) ?? 0))
   if (nodes.every(({ samples }) => samples === undefined)) return []
   const interval = latest('quorate_backup_interval_seconds')

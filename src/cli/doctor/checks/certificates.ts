@@ -1,12 +1,12 @@
 // Detects node certificates that have expired or expire soon.
 import { nameOf, problem } from '../check.ts'
-import type { Check, Finding, NodeFacts } from '../check.ts'
+import type { DoctorCheck, Finding, NodeReport } from '../check.ts'
 
-export const certificates: Check = ({ answering, nowMs }) => answering.flatMap((node) => expiry(node, nowMs))
+export const certificates: DoctorCheck = ({ answering, nowMs }) => answering.flatMap((node) => expiry(node, nowMs))
 
 const CERTIFICATE_DAYS = 14
 
-function expiry(node: NodeFacts, nowMs: number): Finding[] {
+function expiry(node: NodeReport, nowMs: number): Finding[] {
   const expiresAt = node.samples?.one('quorate_tls_certificate_expiry_timestamp_seconds')
   if (expiresAt === undefined) return []
   const days = Math.floor((expiresAt - nowMs / 1_000) / 86_400)

@@ -1,13 +1,13 @@
 // Detects an unfinished change of voters. Without a leader, every node's status is consulted, because some may have
 // missed the change.
 import { note, problem } from '../check.ts'
-import type { Check } from '../check.ts'
+import type { DoctorCheck } from '../check.ts'
 
-export const change: Check = ({ answering, cluster }) => {
-  const isLed = cluster !== undefined && cluster.tolerance !== null
-  const known = isLed ? cluster.change : answering.flatMap(({ status }) => status?.change ?? [])[0]
+export const voterChange: DoctorCheck = ({ answering, cluster }) => {
+  const hasLeader = cluster !== undefined && cluster.tolerance !== null
+  const known = hasLeader ? cluster.change : answering.flatMap(({ status }) => status?.change ?? [])[0]
   if (known === undefined) return []
-  return isLed
+  return hasLeader
     ? [note('the voters are changing', known, 'wait, or take the change back: quorate member cancel')]
     : [problem('a change of voters is not finished', known, 'start the members that it names')]
 }

@@ -1,22 +1,23 @@
 // Detects clock skew. Correctness does not depend on wall clocks, but log timestamps, certificates and `restore --at`
 // do.
 import { nameOf, problem } from '../check.ts'
-import type { Check } from '../check.ts'
+import type { DoctorCheck } from '../check.ts'
 
 /** Allows for the one-second resolution of the Date header and for response latency. */
-const APART_MS = 5_000
+const SKEW_MS_MAX = 5_000
 
 /** Reports each clock that deviates from the median. The local clock breaks the tie if the number of nodes is even. */
-export const clocks: Check = ({ answering }) => {
+export const clocks: DoctorCheck = ({ answering }) => {
   const nodes = answering.flatMap((node) =>
     node.aheadMs === undefined ? [] : [{ name: nameOf(node), aheadMs: node.aheadMs }],
   )
   const here = { name: 'this machine', aheadMs: 0 }
-  const judges = nodes.length % 2 === 0 ? [...nodes, here] : nodes
-  const median = judges.map(({ aheadMs }) => aheadMs).toSorted((a, b) => a - b)[Math.floor(judges.length / 2)] ?? 0
+  const references = nodes.length % 2 === 0 ? [...nodes, here] : nodes
+  const median =
+    references.map(({ aheadMs }) => aheadMs).toSorted((a, b) => a - b)[Math.floor(references.length / 2)] ?? 0
   return [...nodes, here].flatMap(({ name, aheadMs }) => {
     const offMs = aheadMs - median
-    if (Math.abs(offMs) < APART_MS) return []
+    if (Math.abs(offMs) < SKEW_MS_MAX) return []
     const off = `${durationText(Math.abs(offMs))} ${offMs < 0 ? 'behind' : 'ahead'}`
     return [
       problem(

@@ -1,9 +1,9 @@
 // Detects endpoints that belong to different clusters, for example when machines of a lost cluster come back after a
 // recovery.
 import { nameOf, problem } from '../check.ts'
-import type { Check } from '../check.ts'
+import type { DoctorCheck } from '../check.ts'
 
-export const clusters: Check = ({ answering }) => {
+export const clusters: DoctorCheck = ({ answering }) => {
   const names = new Map<string, string[]>()
   for (const node of answering) {
     const { clusterId } = node.status!

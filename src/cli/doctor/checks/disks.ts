@@ -1,10 +1,10 @@
 // Detects disks that are full, slow, or implausibly fast.
 import { nameOf, note, problem } from '../check.ts'
-import type { Check, Finding, NodeFacts } from '../check.ts'
+import type { DoctorCheck, Finding, NodeReport } from '../check.ts'
 
-export const disks: Check = ({ answering }) => [...answering.flatMap(space), ...speed(answering)]
+export const disks: DoctorCheck = ({ answering }) => [...answering.flatMap(space), ...speed(answering)]
 
-function space(node: NodeFacts): Finding[] {
+function space(node: NodeReport): Finding[] {
   const [free, reserve] = [
     node.samples?.one('quorate_disk_free_bytes'),
     node.samples?.one('quorate_disk_reserve_bytes'),
@@ -25,16 +25,16 @@ function space(node: NodeFacts): Finding[] {
 }
 
 const SLOW_SYNC_SECONDS = 0.02
-const QUICK_SYNC_SECONDS = 0.000_02
+const IMPLAUSIBLE_SYNC_SECONDS = 0.000_02
 
-function speed(nodes: readonly NodeFacts[]): Finding[] {
+function speed(nodes: readonly NodeReport[]): Finding[] {
   const means = nodes.flatMap((node) => {
     const mean = node.samples?.mean('quorate_log_sync_seconds')
     return mean === undefined ? [] : [{ name: nameOf(node), mean }]
   })
   const best = Math.min(...means.map(({ mean }) => mean))
   return means.flatMap(({ name, mean }) => {
-    if (mean < QUICK_SYNC_SECONDS)
+    if (mean < IMPLAUSIBLE_SYNC_SECONDS)
       return [
         note(
           `the disk of ${name} stores data suspiciously quickly`,

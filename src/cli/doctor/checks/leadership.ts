@@ -1,8 +1,8 @@
 // Detects nodes that know no leader.
 import { nameOf, problem } from '../check.ts'
-import type { Check } from '../check.ts'
+import type { DoctorCheck } from '../check.ts'
 
-export const leadership: Check = ({ answering: nodes }) => {
+export const leadership: DoctorCheck = ({ answering: nodes }) => {
   const without = nodes.filter(({ status }) => status!.leader === null)
   if (without.length === 0) return []
   if (without.length < nodes.length)

@@ -1,22 +1,22 @@
 // Detects nodes that are short of CPU time or cache memory.
 import { SETTINGS_SCHEMA } from '../../../config/settings.ts'
 import { nameOf, note, problem } from '../check.ts'
-import type { Check, Finding, NodeFacts } from '../check.ts'
+import type { DoctorCheck, Finding, NodeReport } from '../check.ts'
 
-export const load: Check = ({ answering }) => answering.flatMap(loadOf)
+export const load: DoctorCheck = ({ answering }) => answering.flatMap(loadOf)
 
-const LATE_SECONDS = 0.05
+const EVENT_LOOP_DELAY_SECONDS_MAX = 0.05
 const CACHE_BYTES_MAX = SETTINGS_SCHEMA.properties['cache-size'].maximum
 
-function loadOf(node: NodeFacts): Finding[] {
+function loadOf(node: NodeReport): Finding[] {
   const { samples } = node
-  const late = samples?.mean('quorate_event_loop_delay_seconds') ?? 0
+  const delay = samples?.mean('quorate_event_loop_delay_seconds') ?? 0
   const [cache, wanted] = [samples?.one('quorate_cache_limit_bytes'), samples?.one('quorate_cache_wanted_bytes')]
   const findings: Finding[] = []
-  if (late > LATE_SECONDS)
+  if (delay > EVENT_LOOP_DELAY_SECONDS_MAX)
     findings.push(
       problem(
-        `${nameOf(node)} is too busy: its timers are ${Math.round(late * 1_000)} ms late`,
+        `${nameOf(node)} is too busy: its timers are ${Math.round(delay * 1_000)} ms late`,
         'it may miss heartbeats, and requests wait',
         'give it more processor time, or move other programs away',
       ),

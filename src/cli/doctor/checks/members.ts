@@ -1,13 +1,13 @@
 // Detects unreachable voters, an unsuitable number of voters, and advertised URLs that clients cannot use.
 import { note, problem } from '../check.ts'
-import type { Check } from '../check.ts'
+import type { DoctorCheck } from '../check.ts'
 
-export const members: Check = ({ cluster }) => {
+export const members: DoctorCheck = ({ cluster }) => {
   if (cluster === undefined) return []
   const { members: all, tolerance } = cluster
   const voters = all.filter(({ kind }) => kind === 'voter')
-  const away = voters.filter(({ reachable }) => reachable === false).map(({ name }) => name)
-  const findings = away.map((name) =>
+  const unreachable = voters.filter(({ reachable }) => reachable === false).map(({ name }) => name)
+  const findings = unreachable.map((name) =>
     problem(
       `${name} is away`,
       tolerance === 0 ? 'if one more member fails, nothing can be written' : `${tolerance} more may fail`,
@@ -31,7 +31,7 @@ export const members: Check = ({ cluster }) => {
       url !== null &&
       url !== '' &&
       /\/\/(?:localhost|127\.|\[::1\])/.test(url) &&
-      all.some((other) => isElsewhere(other.url))
+      all.some((other) => isRemoteUrl(other.url))
     )
       findings.push(
         problem(
@@ -43,5 +43,5 @@ export const members: Check = ({ cluster }) => {
   return findings
 }
 
-const isElsewhere = (url: string | null): boolean =>
+const isRemoteUrl = (url: string | null): boolean =>
   url !== null && url !== '' && !/\/\/(?:localhost|127\.|\[::1\])/.test(url)

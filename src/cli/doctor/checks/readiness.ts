@@ -1,10 +1,10 @@
 // Detects nodes whose readiness checks fail.
 import { nameOf, problem } from '../check.ts'
-import type { Check, Finding, NodeFacts } from '../check.ts'
+import type { DoctorCheck, Finding, NodeReport } from '../check.ts'
 
-export const readiness: Check = ({ answering }) => answering.flatMap(unready)
+export const readiness: DoctorCheck = ({ answering }) => answering.flatMap(unready)
 
-const unready = (node: NodeFacts): Finding[] =>
+const unready = (node: NodeReport): Finding[] =>
   Object.entries(node.unready ?? {})
     // Other checks report these.
     .filter(([check]) => check !== 'leader' && check !== 'disk')

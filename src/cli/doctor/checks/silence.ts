@@ -1,16 +1,16 @@
 // Detects endpoints that are unreachable from this machine.
-import { isSamePlace, note, problem } from '../check.ts'
-import type { Check } from '../check.ts'
+import { isSameEndpoint, note, problem } from '../check.ts'
+import type { DoctorCheck } from '../check.ts'
 
 /** Skips members that the leader cannot reach either, because the `members` check reports them. */
-export const silence: Check = ({ nodes, cluster }) =>
+export const reachability: DoctorCheck = ({ nodes, cluster }) =>
   nodes
     .filter(({ status, refusal, endpoint }) => {
-      const member = cluster?.members.find(({ url }) => isSamePlace(url, endpoint))
+      const member = cluster?.members.find(({ url }) => isSameEndpoint(url, endpoint))
       return status === undefined && refusal === undefined && member?.reachable !== false
     })
     .map(({ endpoint, isAdvertised, failure = 'there was no answer in time' }) => {
-      const runs = cluster?.members.find(({ url, reachable }) => isSamePlace(url, endpoint) && reachable === true)
+      const runs = cluster?.members.find(({ url, reachable }) => isSameEndpoint(url, endpoint) && reachable === true)
       // This is normal for a node in a container or behind a proxy.
       if (isAdvertised === true && runs !== undefined)
         return note(

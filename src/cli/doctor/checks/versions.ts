@@ -1,8 +1,8 @@
 // Detects unfinished upgrades.
 import { note } from '../check.ts'
-import type { Check } from '../check.ts'
+import type { DoctorCheck } from '../check.ts'
 
-export const versions: Check = ({ cluster }) => {
+export const versions: DoctorCheck = ({ cluster }) => {
   if (cluster === undefined) return []
   const { members: all, clusterVersion } = cluster
   const releases = new Set(all.flatMap(({ version }) => version ?? []))

@@ -12,8 +12,8 @@ import { ByteReader, putLatin1 } from '../../../lib/bytes.ts'
 import type { KeyString } from '../../../lib/bytes.ts'
 import type { KeyRecord, RevisionId } from '../../../kv/types.ts'
 import type { KeyFilter } from './key-filter.ts'
-import { hashOf, hashOfBytes, type IndexedEntries, KeyIndex, PLACE_GRAIN } from './key-index.ts'
-import { readPointer, readPointerPlace, readRecord } from '../format/record-codec.ts'
+import { hashOf, hashOfBytes, type IndexedEntries, KeyIndex, ENTRY_ALIGNMENT } from './key-index.ts'
+import { readPointer, readPointerTarget, readRecord } from '../format/record-codec.ts'
 import { ABSENT, isSameChange } from '../format/known-key.ts'
 import type { KnownKey } from '../format/known-key.ts'
 import { payloadOf } from '../format/stored-value.ts'
@@ -29,21 +29,21 @@ const SLOTS_MIN = 4
 /** Maximum size of an entry as a fraction of the ring, so that one entry cannot evict all others. */
 const ENTRY_SHARE_MAX = 1 / 8
 /** Entry sizes are rounded up to this, so that an entry that grows by a byte can usually be updated in place. */
-const GRAIN_BYTES = PLACE_GRAIN
+const ALIGNMENT_BYTES = ENTRY_ALIGNMENT
 /**
  * Space reserved for a pointer even if the key does not exist, because a failed lookup is usually followed by a write.
  */
-const POINTER_ROOM_BYTES = 24
+const POINTER_BYTES_MIN = 24
 /** Maximum number of second chances per insertion, which bounds its cost. */
 const CHANCES_MAX = 8
 /** A full cache keeps only one in this many records loaded from disk. Frequently read records are soon sampled. */
-const RECORDS_PER_KEPT = 16
+const RECORD_SAMPLING_INTERVAL = 16
 
 // The header holds the entry size, with flags in its low bits, followed by the key length and the pointer length (two
 // bytes each). A record is prefixed with its length.
 const HEADER_BYTES = 8
 const LENGTH_BYTES = 4
-const FLAGS = GRAIN_BYTES - 1
+const FLAGS = ALIGNMENT_BYTES - 1
 const IS_USED = 1
 const HAS_RECORD = 2
 /** The record was read, not only the pointer. */
@@ -60,7 +60,7 @@ export interface KeyBytes {
 }
 
 /** Represents a key that does not exist. */
-const NOTHING: KeyBytes = { bytes: Buffer.alloc(0), pointerAt: 0, pointerEnd: 0, recordAt: 0, recordEnd: 0 }
+const NO_KEY_BYTES: KeyBytes = { bytes: Buffer.alloc(0), pointerAt: 0, pointerEnd: 0, recordAt: 0, recordEnd: 0 }
 
 export class Cache implements IndexedEntries {
   /** Every key that has a pointer is added to the filter. */
@@ -77,10 +77,10 @@ export class Cache implements IndexedEntries {
   /** Entries lie between tail and head. Once the ring has wrapped, they lie in [tail, wrapAt) and [0, head). */
   #tail = 0
   #head = 0
-  #lapEnd: number | undefined
+  #wrapAt: number | undefined
   /** True once the first entry has been evicted. */
-  #isShort = false
-  #recordsBrought = 0
+  #isFull = false
+  #recordsLoaded = 0
 
   constructor(bytesMax: number, filter: KeyFilter) {
     this.#filter = filter
@@ -92,22 +92,22 @@ export class Cache implements IndexedEntries {
 
   /** Until the cache is full, only the ring up to its head counts. */
   get sizeBytes(): number {
-    return (this.#isShort ? this.#ring.length : this.#head) + this.#index.sizeBytes
+    return (this.#isFull ? this.#ring.length : this.#head) + this.#index.sizeBytes
   }
 
   /** Returns a copy of the cached state of a key. The record is included if `wantsRecord` is set and it is cached. */
   get(key: KeyString, wantsRecord: boolean): KnownKey | undefined {
     const hash = hashOf(key)
     const at = this.#index.find(key, hash)
-    if (at === undefined) return this.#filter.mayHold(hash) ? undefined : ABSENT
+    if (at === undefined) return this.#filter.mayContain(hash) ? undefined : ABSENT
     const ring = this.#ring
-    const isWhole = wantsRecord && this.#has(at, HAS_RECORD)
-    this.#words[at / 4]! |= isWhole ? IS_USED | IS_READ : IS_USED
+    const hasRecord = wantsRecord && this.#has(at, HAS_RECORD)
+    this.#words[at / 4]! |= hasRecord ? IS_USED | IS_READ : IS_USED
     const pointerAt = this.#pointerAt(at)
     const pointerEnd = this.#pointerEnd(at)
     if (pointerEnd === pointerAt) return ABSENT
     const pointer = readPointer(new ByteReader(ring, pointerAt, pointerEnd))
-    if (!isWhole) return { pointer, record: undefined }
+    if (!hasRecord) return { pointer, record: undefined }
     return { pointer, record: this.#recordAfter(pointerEnd, pointer.at) }
   }
 
@@ -119,7 +119,7 @@ export class Cache implements IndexedEntries {
     const at = this.#index.find(key, hashOf(key))
     if (at === undefined || !this.#has(at, HAS_RECORD)) return undefined
     const pointerEnd = this.#pointerEnd(at)
-    if (!isSameChange(readPointerPlace(new ByteReader(this.#ring, this.#pointerAt(at), pointerEnd)), change))
+    if (!isSameChange(readPointerTarget(new ByteReader(this.#ring, this.#pointerAt(at), pointerEnd)), change))
       return undefined
     return this.#recordAfter(pointerEnd, change)
   }
@@ -136,13 +136,13 @@ export class Cache implements IndexedEntries {
    * Caches a key's pointer, and its record if the cache is not full or already holds the key's record. Omit `found` to
    * cache that the key does not exist.
    */
-  set(key: KeyString, found = NOTHING): void {
+  set(key: KeyString, found = NO_KEY_BYTES): void {
     const hash = hashOf(key)
     const before = this.#index.find(key, hash)
-    const isNews = before === undefined || this.#pointerEnd(before) === this.#pointerAt(before)
-    if (found !== NOTHING && isNews) this.#filter.add(hash)
-    const wantsRecord = !this.#isShort || (before !== undefined && this.#has(before, HAS_RECORD))
-    this.#keep(key, hash, before, found, wantsRecord)
+    const isNewKey = before === undefined || this.#pointerEnd(before) === this.#pointerAt(before)
+    if (found !== NO_KEY_BYTES && isNewKey) this.#filter.add(hash)
+    const wantsRecord = !this.#isFull || (before !== undefined && this.#has(before, HAS_RECORD))
+    this.#store(key, hash, before, found, wantsRecord)
   }
 
   /**
@@ -150,25 +150,25 @@ export class Cache implements IndexedEntries {
    * would otherwise evict pointers in favour of records that are never read again.
    */
   attach(key: KeyString, change: RevisionId, record: Buffer): void {
-    if (this.#isShort && ++this.#recordsBrought % RECORDS_PER_KEPT > 0) return
+    if (this.#isFull && ++this.#recordsLoaded % RECORD_SAMPLING_INTERVAL > 0) return
     const hash = hashOf(key)
     const at = this.#index.find(key, hash)
     if (at === undefined) return
     const [pointerAt, pointerEnd] = [this.#pointerAt(at), this.#pointerEnd(at)]
     if (pointerEnd === pointerAt || this.#has(at, HAS_RECORD)) return
-    if (!isSameChange(readPointerPlace(new ByteReader(this.#ring, pointerAt, pointerEnd)), change)) return
+    if (!isSameChange(readPointerTarget(new ByteReader(this.#ring, pointerAt, pointerEnd)), change)) return
     // Copied, because reserving space may move entries within the ring.
     const bytes = Buffer.concat([this.#ring.subarray(pointerAt, pointerEnd), record])
     const recordAt = pointerEnd - pointerAt
-    this.#keep(key, hash, at, { bytes, pointerAt: 0, pointerEnd: recordAt, recordAt, recordEnd: bytes.length }, true)
+    this.#store(key, hash, at, { bytes, pointerAt: 0, pointerEnd: recordAt, recordAt, recordEnd: bytes.length }, true)
   }
 
-  #keep(key: KeyString, hash: number, before: number | undefined, found: KeyBytes, wantsRecord: boolean): void {
+  #store(key: KeyString, hash: number, before: number | undefined, found: KeyBytes, wantsRecord: boolean): void {
     const sizeMax = this.#ring.length * ENTRY_SHARE_MAX
     const pointerBytes = found.pointerEnd - found.pointerAt
     const recordBytes = wantsRecord ? found.recordEnd - found.recordAt : 0
     const size = sizeOf(key.length, pointerBytes, recordBytes)
-    if (size > sizeMax && recordBytes > 0) return this.#keep(key, hash, before, found, false)
+    if (size > sizeMax && recordBytes > 0) return this.#store(key, hash, before, found, false)
     if (before !== undefined && size <= sizeMax && this.#sizeAt(before) >= size)
       return this.#write(before, this.#sizeAt(before), key, found, recordBytes)
     if (before !== undefined) this.#index.delete(this.#index.slotOf(before, hash)!)
@@ -227,32 +227,32 @@ export class Cache implements IndexedEntries {
   /** Reserves space at the head and a slot in the index, evicting entries if necessary. Returns the offset. */
   #reserve(bytes: number): number {
     for (let chances = CHANCES_MAX; ;) {
-      const isRoom = this.#head + bytes <= (this.#lapEnd === undefined ? this.#ring.length : this.#tail)
-      if (isRoom && !this.#index.isFull) {
+      const fits = this.#head + bytes <= (this.#wrapAt === undefined ? this.#ring.length : this.#tail)
+      if (fits && !this.#index.isFull) {
         this.#head += bytes
         return this.#head - bytes
       }
-      if (this.#lapEnd !== undefined) chances = this.#passTail(chances)
+      if (this.#wrapAt !== undefined) chances = this.#advanceTail(chances)
       else {
-        this.#lapEnd = this.#head
+        this.#wrapAt = this.#head
         this.#head = 0
       }
     }
   }
 
   /** Evicts the entry at the tail, or moves it to the head (second chance). Returns the number of chances left. */
-  #passTail(chances: number): number {
-    this.#isShort = true
+  #advanceTail(chances: number): number {
+    this.#isFull = true
     const at = this.#tail
     const size = this.#sizeAt(at)
     const slot = this.#index.slotOf(at)
-    const kept = chances > 0 && slot !== undefined ? this.#keptOf(at) : 0
+    const kept = chances > 0 && slot !== undefined ? this.#bytesToKeep(at) : 0
     if (slot !== undefined && kept > 0) this.#moveToHead(at, kept, slot)
     else if (slot !== undefined) this.#index.delete(slot)
     this.#tail += size
-    if (this.#tail === this.#lapEnd) {
+    if (this.#tail === this.#wrapAt) {
       this.#tail = 0
-      this.#lapEnd = undefined
+      this.#wrapAt = undefined
     }
     return kept > 0 ? chances - 1 : chances
   }
@@ -261,7 +261,7 @@ export class Cache implements IndexedEntries {
    * Returns how many bytes of the tail entry survive: all if its record was read, all but the record if it has a record
    * or was used, and otherwise none.
    */
-  #keptOf(at: number): number {
+  #bytesToKeep(at: number): number {
     if (this.#has(at, IS_READ)) return this.#sizeAt(at)
     if (this.#has(at, IS_USED | HAS_RECORD)) return roundUp(this.#pointerEnd(at) - at)
     return 0
@@ -277,9 +277,9 @@ export class Cache implements IndexedEntries {
   }
 }
 
-const roundUp = (bytes: number): number => Math.ceil(bytes / GRAIN_BYTES) * GRAIN_BYTES
+const roundUp = (bytes: number): number => Math.ceil(bytes / ALIGNMENT_BYTES) * ALIGNMENT_BYTES
 
 function sizeOf(keyBytes: number, pointerBytes: number, recordBytes: number): number {
   const record = recordBytes === 0 ? 0 : LENGTH_BYTES + recordBytes
-  return roundUp(HEADER_BYTES + keyBytes + Math.max(pointerBytes, POINTER_ROOM_BYTES) + record)
+  return roundUp(HEADER_BYTES + keyBytes + Math.max(pointerBytes, POINTER_BYTES_MIN) + record)
 }

@@ -31,7 +31,7 @@ export class KeyFilter {
     this.#isPartial = false
   }
 
-  mayHold(hash: number): boolean {
+  mayContain(hash: number): boolean {
     if (this.#isPartial) return true
     const words = this.#words
     const block = this.#blockOf(hash)
@@ -47,6 +47,6 @@ export class KeyFilter {
 
 /** Derives a second hash for the bits within a block, because the first hash selects the block. */
 function mixed(hash: number): number {
-  const once = Math.imul(hash ^ (hash >>> 15), 0x2c1b3c6d)
-  return once ^ (once >>> 12)
+  const dedup = Math.imul(hash ^ (hash >>> 15), 0x2c1b3c6d)
+  return dedup ^ (dedup >>> 12)
 }

@@ -5,16 +5,16 @@ import { scramble } from '../../../lib/hash.ts'
 
 /** The indexed entries, addressed by offset. An offset is a multiple of {@link ENTRY_ALIGNMENT} below 2^31 - 8. */
 export interface IndexedEntries {
-  hashAt(place: number): number
-  isKeyAt(place: number, key: KeyString): boolean
+  hashAt(offset: number): number
+  isKeyAt(offset: number, key: KeyString): boolean
 }
 
-export const PLACE_GRAIN = 8
+export const ENTRY_ALIGNMENT = 8
 /**
  * A slot holds the entry's offset plus the alignment, so that 0 means free. Its low bits hold the probe distance from
  * the home slot, saturating at this value.
  */
-const FAR = PLACE_GRAIN - 1
+const FAR = ENTRY_ALIGNMENT - 1
 
 /** Maximum load factor. Probing becomes slow above it. */
 const LOAD_MAX = 3 / 4
@@ -23,7 +23,7 @@ const LOAD_MAX = 3 / 4
  * Initial number of slots. A small table keeps the slots of a few keys in the CPU cache; spreading them over the final
  * size costs about 5% more CPU time per put. The index grows once, which takes milliseconds.
  */
-const SLOTS_FIRST = 64 * 1024
+const INITIAL_SLOTS = 64 * 1024
 
 /**
  * 32-bit MurmurHash3 (Appleby 2011), optimised because every read and write of a key calls it. The hash is never
@@ -66,7 +66,7 @@ export class KeyIndex {
 
   constructor(slotsMax: number, entries: IndexedEntries) {
     this.#slotsMax = slotsMax
-    this.#slots = new Int32Array(Math.min(slotsMax, SLOTS_FIRST))
+    this.#slots = new Int32Array(Math.min(slotsMax, INITIAL_SLOTS))
     this.#entries = entries
   }
 
@@ -85,18 +85,18 @@ export class KeyIndex {
       const word = this.#slots[slot]!
       if (word === 0) return undefined
       // An entry with another probe distance cannot be this key.
-      if ((word & FAR) === Math.min(distance, FAR) && this.#entries.isKeyAt(placeIn(word), key)) return placeIn(word)
+      if ((word & FAR) === Math.min(distance, FAR) && this.#entries.isKeyAt(offsetIn(word), key)) return offsetIn(word)
       slot = this.#next(slot)
     }
   }
 
   /** The key must not be in the index, and the index must not be full. */
-  add(place: number, hash: number): void {
+  add(offset: number, hash: number): void {
     if (this.#count >= this.#slots.length * LOAD_MAX && this.#slots.length < this.#slotsMax) this.#grow()
     let slot = this.#home(hash)
     let distance = 0
     for (; this.#slots[slot] !== 0; distance++) slot = this.#next(slot)
-    this.#slots[slot] = wordOf(place, distance)
+    this.#slots[slot] = wordOf(offset, distance)
     this.#count++
   }
 
@@ -104,12 +104,12 @@ export class KeyIndex {
    * Returns the slot of the entry at `offset`, or undefined if the index does not refer to it. The index may refer to a
    * newer entry with the same key.
    */
-  slotOf(place: number, hash = this.#entries.hashAt(place)): number | undefined {
+  slotOf(offset: number, hash = this.#entries.hashAt(offset)): number | undefined {
     let slot = this.#home(hash)
     for (;;) {
       const word = this.#slots[slot]!
       if (word === 0) return undefined
-      if (placeIn(word) === place) return slot
+      if (offsetIn(word) === offset) return slot
       slot = this.#next(slot)
     }
   }
@@ -127,10 +127,10 @@ export class KeyIndex {
     let hole = slot
     let next = this.#next(hole)
     for (let gap = 1; this.#slots[next] !== 0; gap++) {
-      const place = placeIn(this.#slots[next]!)
+      const offset = offsetIn(this.#slots[next]!)
       const distance = this.#distance(next)
       if (distance >= gap) {
-        this.#slots[hole] = wordOf(place, distance - gap)
+        this.#slots[hole] = wordOf(offset, distance - gap)
         hole = next
         gap = 0
       }
@@ -145,14 +145,14 @@ export class KeyIndex {
     const words = this.#slots
     this.#slots = new Int32Array(this.#slotsMax)
     this.#count = 0
-    for (const word of words) if (word !== 0) this.add(placeIn(word), this.#entries.hashAt(placeIn(word)))
+    for (const word of words) if (word !== 0) this.add(offsetIn(word), this.#entries.hashAt(offsetIn(word)))
   }
 
   /** The distance of the entry from its home slot. */
   #distance(slot: number): number {
     const word = this.#slots[slot]!
     if ((word & FAR) < FAR) return word & FAR
-    const home = this.#home(this.#entries.hashAt(placeIn(word)))
+    const home = this.#home(this.#entries.hashAt(offsetIn(word)))
     return slot >= home ? slot - home : slot - home + this.#slots.length
   }
 
@@ -166,6 +166,6 @@ export class KeyIndex {
   }
 }
 
-const placeIn = (word: number): number => (word & ~FAR) - PLACE_GRAIN
+const offsetIn = (word: number): number => (word & ~FAR) - ENTRY_ALIGNMENT
 
-const wordOf = (place: number, distance: number): number => (place + PLACE_GRAIN) | Math.min(distance, FAR)
+const wordOf = (offset: number, distance: number): number => (offset + ENTRY_ALIGNMENT) | Math.min(distance, FAR)

@@ -2,27 +2,27 @@
 import type { Clock } from '../../../node/ports.ts'
 
 /** The store counts as busy for this long after a foreground operation. */
-const BESIDE_MS = 1_000
+const BUSY_MS = 1_000
 
 /** Tracks the foreground operations since one scan started. */
-export class Bystanders {
+export class ForegroundActivity {
   readonly #clock: Clock
-  readonly #uses: () => number
-  #usesSeen: number
-  #untilMs = -Infinity
+  readonly #operationCount: () => number
+  #lastCount: number
+  #busyUntilMs = -Infinity
 
   /** `operationCount` increases with each applied entry, each key read and each new scan. */
-  constructor(clock: Clock, uses: () => number) {
+  constructor(clock: Clock, operationCount: () => number) {
     this.#clock = clock
-    this.#uses = uses
-    this.#usesSeen = uses()
+    this.#operationCount = operationCount
+    this.#lastCount = operationCount()
   }
 
   /** Call before each step of the scan. */
-  areThere(): boolean {
-    const [seen, nowMs] = [this.#uses(), this.#clock.now()]
-    if (seen !== this.#usesSeen) this.#untilMs = nowMs + BESIDE_MS
-    this.#usesSeen = seen
-    return nowMs < this.#untilMs
+  isActive(): boolean {
+    const [seen, nowMs] = [this.#operationCount(), this.#clock.now()]
+    if (seen !== this.#lastCount) this.#busyUntilMs = nowMs + BUSY_MS
+    this.#lastCount = seen
+    return nowMs < this.#busyUntilMs
   }
 }

@@ -5,9 +5,9 @@ import { Semaphore } from '../../../lib/semaphore.ts'
 export const ENGINE_CALLS_MAX = 3
 
 /** Runs engine calls. Implemented by the limiter and by wrappers that also throttle. */
-export type Gate = Pick<CallGate, 'run'>
+export type EngineCallRunner = Pick<EngineLimiter, 'run'>
 
-export class CallGate extends Semaphore {
+export class EngineLimiter extends Semaphore {
   constructor() {
     super(ENGINE_CALLS_MAX)
   }

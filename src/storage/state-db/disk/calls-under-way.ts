@@ -2,23 +2,23 @@
 import { deferred } from '../../../lib/deferred.ts'
 import type { Deferred } from '../../../lib/deferred.ts'
 
-export class CallsUnderWay {
+export class InFlightCalls {
   #count = 0
-  #over: Deferred<void> | undefined
+  #idle: Deferred<void> | undefined
 
   begin(): void {
     this.#count++
   }
 
   end(): void {
-    if (--this.#count === 0) this.#over?.resolve()
+    if (--this.#count === 0) this.#idle?.resolve()
   }
 
   /** Resolves when no call is in progress, including those that start while waiting. */
   async over(): Promise<void> {
     while (this.#count > 0) {
-      this.#over = deferred()
-      await this.#over.promise
+      this.#idle = deferred()
+      await this.#idle.promise
     }
   }
 }

@@ -1,9 +1,9 @@
 // One database of a state. It enforces the read fence, and can migrate to another engine while in use: writes go to
 // both engines while the existing rows are copied.
 import { present } from '../../../lib/assert.ts'
-import { CallsUnderWay } from './calls-under-way.ts'
+import { InFlightCalls } from './calls-under-way.ts'
 import { keyAfter } from './engine.ts'
-import type { Engine, EngineBatch, EngineRow, RangeOptions, RewriteTask } from './engine.ts'
+import type { Engine, EngineBatch, EngineRow, EngineRange, RewriteTask } from './engine.ts'
 import { ReadFence } from './read-fence.ts'
 
 /** Rows copied per migration step. Writes wait during a step. */
@@ -23,7 +23,7 @@ export class Database implements Omit<Engine, 'close'> {
   #engine: Engine
   #mirror: Mirror | undefined
   readonly #fence = new ReadFence()
-  readonly #uses = new CallsUnderWay()
+  readonly #users = new InFlightCalls()
 
   constructor(engine: Engine) {
     this.#engine = engine
@@ -37,7 +37,7 @@ export class Database implements Omit<Engine, 'close'> {
     return await this.#fence.read(() => this.#engine.getMany(keys))
   }
 
-  async rows(range: RangeOptions, rowsMax: number): Promise<readonly EngineRow[]> {
+  async rows(range: EngineRange, rowsMax: number): Promise<readonly EngineRow[]> {
     return await this.#fence.read(() => this.#engine.rows(range, rowsMax))
   }
 
@@ -61,16 +61,16 @@ export class Database implements Omit<Engine, 'close'> {
   }
 
   hold(): void {
-    this.#uses.begin()
+    this.#users.begin()
   }
 
   release(): void {
-    this.#uses.end()
+    this.#users.end()
   }
 
   /** The caller must not start new calls. */
   async close(): Promise<void> {
-    await this.#uses.over()
+    await this.#users.over()
     await this.#engine.close()
   }
 

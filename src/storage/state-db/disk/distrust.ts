@@ -4,7 +4,7 @@ import { StateDirectoryError } from '../format/errors.ts'
 
 const DAY_MS = 86_400_000
 
-export interface Distrusted {
+export interface DistrustRecord {
   /** The number of the state. If it is still current, the next start replaces it. */
   readonly state: number
   readonly reason: string
@@ -14,7 +14,7 @@ export interface Distrusted {
   readonly earlierAtMs?: number | undefined
 }
 
-export const distrusted = (state: number, reason: string, earlier: Distrusted | undefined): Distrusted => ({
+export const distrusted = (state: number, reason: string, earlier: DistrustRecord | undefined): DistrustRecord => ({
   state,
   reason,
   atMs: Date.now(),
@@ -22,15 +22,15 @@ export const distrusted = (state: number, reason: string, earlier: Distrusted | 
 })
 
 /** True for the second occurrence within a day. */
-export const isRepeated = ({ atMs, earlierAtMs }: Distrusted): boolean =>
+export const isRepeated = ({ atMs, earlierAtMs }: DistrustRecord): boolean =>
   earlierAtMs !== undefined && atMs - earlierAtMs < DAY_MS
 
 /** Throws for one day after a repeated occurrence. */
-export function refuseRepeated(found: Distrusted): void {
-  if (isRepeated(found) && Date.now() - found.atMs < DAY_MS) throw repeated(found)
+export function checkNotRepeated(found: DistrustRecord): void {
+  if (isRepeated(found) && Date.now() - found.atMs < DAY_MS) throw repeatedCorruptionError(found)
 }
 
-export const repeated = ({ reason, atMs }: Distrusted): StateDirectoryError =>
+export const repeatedCorruptionError = ({ reason, atMs }: DistrustRecord): StateDirectoryError =>
   new StateDirectoryError(
     'DISTRUSTED',
     `the state of this member was wrong twice within 24 hours, so its memory or its disk is probably at fault. The last time: ${reason}. ` +

@@ -5,7 +5,7 @@
 // - `StateEngine` combines the main database of a state with its record databases (partitioned-engine.ts).
 // - `EngineStore` holds numbered states.
 import type { Revision } from '../../../kv/types.ts'
-import type { Gate } from './call-gate.ts'
+import type { EngineCallRunner } from './call-gate.ts'
 
 /** An atomic group of writes. `put` copies the bytes. */
 export interface EngineBatch {
@@ -21,7 +21,7 @@ export interface EngineBatch {
 export type EngineRow = readonly [key: Buffer, value: Buffer]
 
 /** A key range. It lies either entirely in the records or entirely in the main database. */
-export interface RangeOptions {
+export interface EngineRange {
   readonly gte: Buffer
   readonly lt: Buffer
   /** Scan in descending order. */
@@ -43,7 +43,7 @@ export interface Engine {
   /**
    * Returns the first rows of a range: at most `rowsMax`, fewer if they are large, and none only if the range is empty.
    */
-  rows(range: RangeOptions, rowsMax: number): Promise<readonly EngineRow[]>
+  rows(range: EngineRange, rowsMax: number): Promise<readonly EngineRow[]>
   /** A cheap estimate of the bytes on disk. */
   approximateSize(): Promise<number>
   /** Frees the memtable of a database that will receive few further writes. */
@@ -134,12 +134,12 @@ export interface EngineStore {
 /** Reads all rows of a range in chunks. Each chunk is consistent, but different chunks may reflect different times. */
 export async function* scanRows(
   engine: Engine,
-  gate: Gate,
-  { gte, lt }: RangeOptions,
+  limiter: EngineCallRunner,
+  { gte, lt }: EngineRange,
   rowsMax: number,
 ): AsyncGenerator<readonly EngineRow[]> {
   for (let from = gte; ;) {
-    const rows = await gate.run(() => engine.rows({ gte: from, lt }, rowsMax))
+    const rows = await limiter.run(() => engine.rows({ gte: from, lt }, rowsMax))
     const last = rows.at(-1)
     if (last === undefined) return
     yield rows

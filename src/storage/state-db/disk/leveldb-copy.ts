@@ -25,17 +25,17 @@ async function copyOnce(from: string, to: string): Promise<boolean> {
   const logs = (await fs.readdir(from)).filter((name) => name.endsWith('.log'))
   await fs.writeFile(`${to}/${manifest}`, edits)
   await fs.writeFile(`${to}/CURRENT`, `${manifest}\n`)
-  let isWhole = true
+  let isComplete = true
   try {
     for (const name of tables.keys()) await link(`${from}/${name}`, `${to}/${name}`)
     for (const name of logs) await fs.copyFile(`${from}/${name}`, `${to}/${name}`, constants.COPYFILE_FICLONE)
   } catch (error) {
     // A file disappears only after LevelDB has written a version without it.
     if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error
-    isWhole = false
+    isComplete = false
   }
   const now = await readVersion(from)
-  if (isWhole && now.manifest === manifest && now.edits.length === edits.length) return true
+  if (isComplete && now.manifest === manifest && now.edits.length === edits.length) return true
   for (const name of [manifest, 'CURRENT', ...tables.keys(), ...logs]) await fs.rm(`${to}/${name}`, { force: true })
   return false
 }

@@ -7,14 +7,14 @@ import { readVersion } from './leveldb-manifest.ts'
 const MAGIC = Buffer.from('57fb808b247547db', 'hex')
 
 /** Converts a LevelDB corruption error into one that names the corrupt file. Returns other errors unchanged. */
-export async function explained(where: string, error: unknown): Promise<unknown> {
+export async function withCorruptFile(where: string, error: unknown): Promise<unknown> {
   const { code, message } = error as { code?: string; message?: string }
   if (code !== 'LEVEL_CORRUPTION') return error
-  const found = await damagedTable(where).catch(() => undefined)
+  const found = await findCorruptTable(where).catch(() => undefined)
   return new StateCorruptionError(where, found ?? message ?? 'LevelDB reports damage', error)
 }
 
-async function damagedTable(where: string): Promise<string | undefined> {
+async function findCorruptTable(where: string): Promise<string | undefined> {
   const { tables } = await readVersion(where)
   for (const [name, size] of tables) {
     const stat = await fs.stat(`${where}/${name}`).catch(() => undefined)

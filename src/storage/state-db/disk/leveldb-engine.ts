@@ -6,10 +6,10 @@ import { Level } from 'level'
 import { FileSystemError } from '../../errors.ts'
 import { directoryOf } from '../../file-system.ts'
 import type { FileSystem } from '../../file-system.ts'
-import type { Engine, EngineBatch, EngineRow, EngineStore, PartitionName, RangeOptions, StateEngine } from './engine.ts'
+import type { Engine, EngineBatch, EngineRow, EngineStore, PartitionName, EngineRange, StateEngine } from './engine.ts'
 import { StateCorruptionError, StateDirectoryError } from '../format/errors.ts'
 import { copyDatabase } from './leveldb-copy.ts'
-import { explained } from './leveldb-damage.ts'
+import { withCorruptFile } from './leveldb-damage.ts'
 import { FIRST_PARTITION, PartitionedEngine } from './partitioned-engine.ts'
 import type { PartitionStore } from './partitioned-engine.ts'
 
@@ -46,7 +46,7 @@ export const LEVELDB_DEFAULTS: LevelDbOptions = {
 }
 
 /** Maximum difference between the memtable sizes of replicas, as a fraction of the largest. */
-const TABLE_SPREAD = 0.35
+const BUFFER_SPREAD = 0.35
 const GOLDEN_RATIO = (1 + Math.sqrt(5)) / 2
 
 /**
@@ -55,8 +55,10 @@ const GOLDEN_RATIO = (1 + Math.sqrt(5)) / 2
  * regularly; multiples of the golden ratio avoid that (docs/decisions/staggered-merges.md). `memberIndex` is the node's
  * zero-based position among the members.
  */
-export const staggered = (place: number): Pick<LevelDbOptions, 'mainBufferSize'> => ({
-  mainBufferSize: Math.round(LEVELDB_DEFAULTS.mainBufferSize * (1 - TABLE_SPREAD * ((place * GOLDEN_RATIO) % 1))),
+export const staggeredBufferSize = (memberIndex: number): Pick<LevelDbOptions, 'mainBufferSize'> => ({
+  mainBufferSize: Math.round(
+    LEVELDB_DEFAULTS.mainBufferSize * (1 - BUFFER_SPREAD * ((memberIndex * GOLDEN_RATIO) % 1)),
+  ),
 })
 
 /**
@@ -66,7 +68,7 @@ export const staggered = (place: number): Pick<LevelDbOptions, 'mainBufferSize'>
 const DATABASES = 8
 
 /** Divides `filesMax`, the process-wide limit of open database files, among the databases. */
-export const sharing = (filesMax: number): Pick<LevelDbOptions, 'maxOpenFiles'> => ({
+export const openFileShare = (filesMax: number): Pick<LevelDbOptions, 'maxOpenFiles'> => ({
   maxOpenFiles: Math.min(LEVELDB_DEFAULTS.maxOpenFiles, Math.max(MAPPED_FILES_MAX, Math.floor(filesMax / DATABASES))),
 })
 
@@ -103,7 +105,7 @@ class LevelDbBatch implements EngineBatch {
     try {
       await this.#batch.write({ sync: true })
     } catch (error) {
-      throw await explained(this.#where, error)
+      throw await withCorruptFile(this.#where, error)
     }
   }
 }
@@ -121,7 +123,7 @@ class LevelDbEngine implements Engine {
     try {
       return await this.#db.getMany([...keys])
     } catch (error) {
-      throw await explained(this.#where, error)
+      throw await withCorruptFile(this.#where, error)
     }
   }
 
@@ -129,7 +131,7 @@ class LevelDbEngine implements Engine {
     return new LevelDbBatch(this.#db, this.#where)
   }
 
-  async rows({ gte, lt, isReverse = false }: RangeOptions, rowsMax: number): Promise<readonly EngineRow[]> {
+  async rows({ gte, lt, isReverse = false }: EngineRange, rowsMax: number): Promise<readonly EngineRow[]> {
     const iterator = this.#db.iterator({
       gte,
       lt,
@@ -140,7 +142,7 @@ class LevelDbEngine implements Engine {
     try {
       return await iterator.nextv(rowsMax)
     } catch (error) {
-      throw await explained(this.#where, error)
+      throw await withCorruptFile(this.#where, error)
     } finally {
       await iterator.close()
     }
@@ -286,9 +288,9 @@ export class LevelDbStore implements EngineStore {
 
   async open(number: number, mode: 'existing' | 'new'): Promise<StateEngine> {
     const where = this.describe(number)
-    const isThere = !(await this.isBlank(number))
-    if (isThere !== (mode === 'existing')) {
-      throw new StateDirectoryError('INCOMPLETE', `the state in ${where} ${isThere ? 'exists already' : 'is missing'}`)
+    const exists = !(await this.isBlank(number))
+    if (exists !== (mode === 'existing')) {
+      throw new StateDirectoryError('INCOMPLETE', `the state in ${where} ${exists ? 'exists already' : 'is missing'}`)
     }
     if (mode === 'new') {
       await this.#fileSystem.makeDirectory(this.#directory)
@@ -381,7 +383,7 @@ async function openError(where: string, error: unknown): Promise<unknown> {
   if (code === 'LEVEL_LOCKED') {
     return new StateDirectoryError('LOCKED', `the state in ${where} is in use by another process`, error)
   }
-  if (code === 'LEVEL_CORRUPTION') return await explained(where, cause)
+  if (code === 'LEVEL_CORRUPTION') return await withCorruptFile(where, cause)
   if (code === 'LEVEL_IO_ERROR' && message?.includes('No such file') === true)
     return new StateCorruptionError(where, `a file is missing (${message})`, error)
   return new StateDirectoryError('UNREADABLE', `the state in ${where} cannot be opened: ${message ?? code}`, error)

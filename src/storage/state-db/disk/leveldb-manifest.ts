@@ -4,7 +4,7 @@
 import { promises as fs } from 'node:fs'
 import { ByteReader } from '../../../lib/bytes.ts'
 
-export interface Version {
+export interface ManifestVersion {
   /** The manifest's file name. `edits` is its content. */
   readonly manifest: string
   readonly edits: Buffer
@@ -12,7 +12,7 @@ export interface Version {
   readonly tables: ReadonlyMap<string, number>
 }
 
-export async function readVersion(where: string): Promise<Version> {
+export async function readVersion(where: string): Promise<ManifestVersion> {
   const manifest = (await fs.readFile(`${where}/CURRENT`, 'latin1')).trim()
   const edits = await fs.readFile(`${where}/${manifest}`)
   return { manifest, edits, tables: tablesOf(edits) }
@@ -23,7 +23,7 @@ const tableName = (number: number): string => `${String(number).padStart(6, '0')
 const BLOCK_BYTES = 32 * 1024
 const HEADER_BYTES = 7
 /** Fragment types: a complete record, and the last fragment of a longer one. */
-const WHOLE = 1
+const FULL = 1
 const LAST = 4
 
 /** Reassembles log records from their fragments. Ignores an incomplete record at the end. */
@@ -39,7 +39,7 @@ function* logRecords(bytes: Buffer): Generator<Buffer> {
     if (end > bytes.length) return
     parts.push(bytes.subarray(at + HEADER_BYTES, end))
     const type = bytes[at + 6]
-    if (type === WHOLE || type === LAST) {
+    if (type === FULL || type === LAST) {
       yield Buffer.concat(parts)
       parts = []
     }

@@ -9,7 +9,7 @@ import { assert } from '../../../lib/assert.ts'
 import type { Revision } from '../../../kv/types.ts'
 import { Database } from './database.ts'
 import type { Engine, EngineBatch, EngineRow } from './engine.ts'
-import type { PartitionName, RangeOptions, RewriteTask, StateBatch, StateEngine } from './engine.ts'
+import type { PartitionName, EngineRange, RewriteTask, StateBatch, StateEngine } from './engine.ts'
 import { StateCorruptionError } from '../format/errors.ts'
 import { isRecordKey, recordKey, revisionOfKey } from '../format/keys.ts'
 
@@ -213,15 +213,15 @@ export class PartitionedEngine implements StateEngine {
   async getMany(keys: readonly Buffer[]): Promise<readonly (Buffer | undefined)[]> {
     const layout = this.#layout
     const databases = keys.map((key) => layout.of(key))
-    const asked = new Set(databases)
-    return await using(asked, async () => {
-      if (asked.size === 1) return await databases[0]!.getMany(keys)
+    const involved = new Set(databases)
+    return await using(involved, async () => {
+      if (involved.size === 1) return await databases[0]!.getMany(keys)
       const values = Array.from<Buffer | undefined>({ length: keys.length })
       // Sequential, so that one call occupies only one pool thread.
-      for (const database of asked) {
-        const places = [...databases.keys()].filter((nth) => databases[nth] === database)
-        const found = await database.getMany(places.map((nth) => keys[nth]!))
-        for (const [at, nth] of places.entries()) values[nth] = found[at]
+      for (const database of involved) {
+        const indexes = [...databases.keys()].filter((nth) => databases[nth] === database)
+        const found = await database.getMany(indexes.map((nth) => keys[nth]!))
+        for (const [at, nth] of indexes.entries()) values[nth] = found[at]
       }
       return values
     })
@@ -231,7 +231,7 @@ export class PartitionedEngine implements StateEngine {
     return new PartitionedBatch(this.#layout, (work) => this.withoutWrites(work))
   }
 
-  async rows(range: RangeOptions, rowsMax: number): Promise<readonly EngineRow[]> {
+  async rows(range: EngineRange, rowsMax: number): Promise<readonly EngineRow[]> {
     const { gte, lt, isReverse } = range
     if (!isRecordKey(gte)) return await this.#layout.main.rows(range, rowsMax)
     assert(isReverse !== true, 'records are read in their order')
@@ -334,7 +334,7 @@ export class PartitionedEngine implements StateEngine {
 /** Sorts the partitions and checks for gaps. Only the oldest ones after the first may be missing. */
 function inOrder(where: string, names: readonly PartitionName[]): readonly PartitionName[] {
   const [first, ...others] = names.toSorted((a, b) => a.number - b.number)
-  const isWhole = others.every(({ number }, nth) => number === others[0]!.number + nth)
-  if (first?.number === FIRST_PARTITION.number && isWhole) return [first, ...others]
+  const isContiguous = others.every(({ number }, nth) => number === others[0]!.number + nth)
+  if (first?.number === FIRST_PARTITION.number && isContiguous) return [first, ...others]
   throw new StateCorruptionError(where, 'a partition of its records is missing')
 }

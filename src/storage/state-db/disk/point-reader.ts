@@ -2,7 +2,7 @@
 // earlier calls are running share one `getMany`. An isolated read starts in the next microtask, without waiting for
 // others.
 import { asError } from '../../errors.ts'
-import type { CallGate } from './call-gate.ts'
+import type { EngineLimiter } from './call-gate.ts'
 import type { Engine } from './engine.ts'
 import { microtask } from '../../../lib/microtask.ts'
 
@@ -19,18 +19,18 @@ interface Request {
 
 export class PointReader {
   readonly #engine: Engine
-  readonly #gate: CallGate
+  readonly #limiter: EngineLimiter
   #queue: Request[] = []
   #isDispatching = false
 
-  constructor(engine: Engine, gate: CallGate) {
+  constructor(engine: Engine, limiter: EngineLimiter) {
     this.#engine = engine
-    this.#gate = gate
+    this.#limiter = limiter
   }
 
   /** Calls back once, asynchronously. A promise per read would cost as much as the lookup. */
   get(key: Buffer, done: (outcome: Buffer | Error | undefined) => void): void {
-    this.#ask({ keys: [key], done: (outcome, from) => done(outcome instanceof Error ? outcome : outcome[from]) })
+    this.#enqueue({ keys: [key], done: (outcome, from) => done(outcome instanceof Error ? outcome : outcome[from]) })
   }
 
   /** All values reflect the same point in time between the call and its result. */
@@ -40,11 +40,11 @@ export class PointReader {
         if (outcome instanceof Error) reject(outcome)
         else resolve(outcome.slice(from, from + keys.length))
       }
-      this.#ask({ keys, done })
+      this.#enqueue({ keys, done })
     })
   }
 
-  #ask(request: Request): void {
+  #enqueue(request: Request): void {
     this.#queue.push(request)
     if (this.#isDispatching) return
     this.#isDispatching = true
@@ -56,7 +56,7 @@ export class PointReader {
    * possible.
    */
   #dispatch(): void {
-    void this.#gate.run(async () => {
+    void this.#limiter.run(async () => {
       const requests = this.#take()
       if (this.#queue.length > 0) microtask(() => this.#dispatch())
       else this.#isDispatching = false

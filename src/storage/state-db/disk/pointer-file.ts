@@ -5,7 +5,7 @@ import { crc32 } from '../../../lib/checksum.ts'
 import type { ConfState, LogIndex, SnapshotMeta } from '../../../raft/types.ts'
 import { readWholeFile } from '../../file-system.ts'
 import type { FileSystem } from '../../file-system.ts'
-import type { Distrusted } from './distrust.ts'
+import type { DistrustRecord } from './distrust.ts'
 import { StateCorruptionError, StateDirectoryError } from '../format/errors.ts'
 
 const POINTER_FORMAT = 3
@@ -22,7 +22,7 @@ export interface StatePointer {
   /** True if the state is empty and the node is waiting for a snapshot from the leader. */
   readonly isWaiting?: boolean | undefined
   /** The most recently distrusted state. */
-  readonly distrusted?: Distrusted | undefined
+  readonly distrusted?: DistrustRecord | undefined
   /** No file on this node contains a value erased by a purge up to this index. Undefined before the first purge. */
   readonly erasedIndex?: LogIndex | undefined
 }
@@ -80,7 +80,7 @@ function parse(path: string, text: string): StatePointer {
     pendingMarker: SnapshotMeta | null
     receivedIndex?: number
     isWaiting?: boolean
-    distrusted?: Distrusted
+    distrusted?: DistrustRecord
     erasedIndex?: number
   }
   if (content.format !== POINTER_FORMAT) {

@@ -27,7 +27,7 @@ export interface PurgeItem {
 }
 
 export function purgeItemOf(record: KeyRecord): PurgeItem {
-  const { at, key, value, predecessor, pastStep } = record
+  const { at, key, value, predecessor, retentionStep: pastStep } = record
   const replaced = predecessor?.isTombstone === false && pastStep?.keepsReplaced !== true ? predecessor : undefined
   const left = pastStep === undefined || pastStep.left.length === 0 ? undefined : pastStep.left
   return { at, replaced, left, tombstoneOf: value === undefined && !isRetainedDeletion(record) ? key : undefined }
@@ -54,10 +54,10 @@ export class PurgeListWriter {
       .uint8(flags)
       .varint(at.revision - before)
       .varint(at.sub)
-    if (replaced !== undefined) this.#place(at, replaced)
+    if (replaced !== undefined) this.#writeId(at, replaced)
     if (left !== undefined) {
       this.#writer.varint(left.length)
-      for (const place of left) this.#place(at, place)
+      for (const writeId of left) this.#writeId(at, writeId)
     }
     if (tombstoneOf !== undefined) this.#writer.varint(tombstoneOf.length).latin1(tombstoneOf)
     this.#last = at
@@ -72,7 +72,7 @@ export class PurgeListWriter {
     return lists
   }
 
-  #place(at: RevisionId, { revision, sub }: RevisionId): void {
+  #writeId(at: RevisionId, { revision, sub }: RevisionId): void {
     this.#writer.varint(at.revision - revision).varint(sub)
   }
 
@@ -92,8 +92,8 @@ export function readPurgeList(reader: ByteReader): readonly PurgeItem[] {
     if ((flags & ~FLAGS_KNOWN) !== 0) throw new DecodeError(`unknown flags ${flags} in a purge list`)
     const at: RevisionId = { revision: (last?.revision ?? 0) + reader.varint(), sub: reader.varint() }
     if (last !== undefined && !isRevisionBefore(last, at)) throw new DecodeError('a purge list is out of order')
-    const replaced = (flags & FLAG.replaced) === 0 ? undefined : placeBefore(at, reader)
-    const left = (flags & FLAG.left) === 0 ? undefined : placesBefore(at, reader)
+    const replaced = (flags & FLAG.replaced) === 0 ? undefined : readIdBefore(at, reader)
+    const left = (flags & FLAG.left) === 0 ? undefined : readIdsBefore(at, reader)
     const tombstoneOf = (flags & FLAG.tombstone) === 0 ? undefined : reader.latin1(reader.varint())
     items.push({ at, replaced, left, tombstoneOf })
     last = at
@@ -101,14 +101,14 @@ export function readPurgeList(reader: ByteReader): readonly PurgeItem[] {
   return items
 }
 
-function placesBefore(at: RevisionId, reader: ByteReader): readonly RevisionId[] {
+function readIdsBefore(at: RevisionId, reader: ByteReader): readonly RevisionId[] {
   const count = reader.varint()
   if (count === 0 || count > reader.remaining) throw new DecodeError(`${count} records in ${reader.remaining} bytes`)
-  return Array.from({ length: count }, () => placeBefore(at, reader))
+  return Array.from({ length: count }, () => readIdBefore(at, reader))
 }
 
-function placeBefore(at: RevisionId, reader: ByteReader): RevisionId {
-  const place = { revision: at.revision - reader.varint(), sub: reader.varint() }
-  if (place.revision > 0 && isRevisionBefore(place, at)) return place
+function readIdBefore(at: RevisionId, reader: ByteReader): RevisionId {
+  const writeId = { revision: at.revision - reader.varint(), sub: reader.varint() }
+  if (writeId.revision > 0 && isRevisionBefore(writeId, at)) return writeId
   throw new DecodeError('a purge list names a record that is not before its own')
 }

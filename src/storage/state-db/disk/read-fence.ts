@@ -7,13 +7,13 @@
 // therefore older than every open snapshot, and only the latest version of each key survives a compaction. Reads never
 // wait.
 import { deferred } from '../../../lib/deferred.ts'
-import { CallsUnderWay } from './calls-under-way.ts'
+import { InFlightCalls } from './calls-under-way.ts'
 
 export class ReadFence {
   /** Reads that started before the last write ended. */
-  #older = new CallsUnderWay()
+  #older = new InFlightCalls()
   /** Reads that started later. */
-  #recent = new CallsUnderWay()
+  #recent = new InFlightCalls()
   #writing: Promise<void> = Promise.resolve()
 
   async read<T>(call: () => Promise<T>): Promise<T> {

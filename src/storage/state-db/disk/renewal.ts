@@ -4,7 +4,7 @@
 import { ByteWriter } from '../../../lib/bytes.ts'
 import type { LogIndex } from '../../../raft/types.ts'
 import type { Logger } from '../../../node/ports.ts'
-import type { CallGate } from './call-gate.ts'
+import type { EngineLimiter } from './call-gate.ts'
 import { scanRows } from './engine.ts'
 import type { EngineBatch, StateEngine } from './engine.ts'
 import { KEYSPACE, NODE_KEY } from '../format/keys.ts'
@@ -18,24 +18,27 @@ const ROWS_PER_MESSAGE = 1_000_000
  * Adds the index of the batch's last entry to the batch. If the stored index later differs from the applied index, an
  * older release has written to the state in between.
  */
-export function noteFenced(batch: EngineBatch, writer: ByteWriter, index: LogIndex): void {
+export function writeFencedIndex(batch: EngineBatch, writer: ByteWriter, index: LogIndex): void {
   beginValue(writer.reset()).varint(index)
   batch.put(NODE_KEY.fenced, sealValue(writer, NODE_KEY.fenced))
 }
 
-export interface RenewalOptions {
+export interface FenceMigrationOptions {
   readonly engine: StateEngine
-  readonly gate: CallGate
+  readonly limiter: EngineLimiter
   readonly where: string
   readonly logger: Logger
 }
 
-export async function renewRows({ engine, gate, where, logger }: RenewalOptions, index: LogIndex): Promise<void> {
+export async function migrateRows(
+  { engine, limiter, where, logger }: FenceMigrationOptions,
+  index: LogIndex,
+): Promise<void> {
   const all = { gte: Buffer.of(0), lt: Buffer.of(KEYSPACE.records) }
   let batch = engine.batch()
   let bytes = 0
   let count = 0
-  for await (const rows of scanRows(engine, gate, all, ROWS_PER_CALL)) {
+  for await (const rows of scanRows(engine, limiter, all, ROWS_PER_CALL)) {
     for (const [key, value] of rows) {
       batch.put(key, value)
       bytes += key.length + value.length
@@ -44,11 +47,11 @@ export async function renewRows({ engine, gate, where, logger }: RenewalOptions,
     if (count % ROWS_PER_MESSAGE === 0) logger.info({ where, keys: count }, 'preparing the state for this release')
     if (bytes < BATCH_BYTES) continue
     const full = batch
-    await gate.run(() => full.write())
+    await limiter.run(() => full.write())
     batch = engine.batch()
     bytes = 0
   }
-  noteFenced(batch, new ByteWriter(), index)
-  await gate.run(() => batch.write())
+  writeFencedIndex(batch, new ByteWriter(), index)
+  await limiter.run(() => batch.write())
   logger.info({ where, keys: count }, 'prepared the state for this release: rewrote its keys')
 }

@@ -3,7 +3,7 @@
 import type { ByteWriter } from '../../../lib/bytes.ts'
 import type { Hash64 } from '../../../lib/hash.ts'
 import type { RowKey, StateRow } from '../../../kv/types.ts'
-import type { Gate } from './call-gate.ts'
+import type { EngineCallRunner } from './call-gate.ts'
 import { decodeStored } from '../format/decode-stored.ts'
 import { scanRows } from './engine.ts'
 import type { Engine } from './engine.ts'
@@ -30,7 +30,7 @@ export interface RowChange {
  */
 export class RowChanges {
   /** In order. An element is undefined if a later change to the same row superseded it. */
-  readonly #noted: (RowChange | undefined)[] = []
+  readonly #changes: (RowChange | undefined)[] = []
   #sizeBytes = 0
 
   get sizeBytes(): number {
@@ -39,7 +39,7 @@ export class RowChanges {
 
   /** Yields the changes in the order in which they must be applied. */
   *all(): Generator<RowChange> {
-    for (const change of this.#noted) if (change !== undefined) yield change
+    for (const change of this.#changes) if (change !== undefined) yield change
   }
 
   add({ row, value, isNew }: RowChange): void {
@@ -47,16 +47,16 @@ export class RowChanges {
     const wasNew = before?.isNew ?? isNew
     if (value === undefined && wasNew) return
     const change = { row, value, isNew: wasNew }
-    row.notedAt = this.#noted.push(change) - 1
+    row.notedAt = this.#changes.push(change) - 1
     this.#sizeBytes += bytesOf(change)
   }
 
   #take(row: StateRow): RowChange | undefined {
     // Reading index -1 of an array is slow: V8 looks for a property with that name.
-    const change = row.notedAt < 0 ? undefined : this.#noted[row.notedAt]
+    const change = row.notedAt < 0 ? undefined : this.#changes[row.notedAt]
     // The position may be left over from an earlier batch, in which case it holds another row.
     if (change?.row !== row) return undefined
-    this.#noted[row.notedAt] = undefined
+    this.#changes[row.notedAt] = undefined
     this.#sizeBytes -= bytesOf(change)
     return change
   }
@@ -67,7 +67,7 @@ const bytesOf = ({ row, value }: RowChange): number => ROW_BYTES + row.key.lengt
 /** Computes a row's contribution to the digest. Defined by the state machine. */
 export type RowDigest = (key: RowKey, value: Uint8Array) => Hash64
 
-export type Row = readonly [key: RowKey, value: Uint8Array]
+export type StoredRow = readonly [key: RowKey, value: Uint8Array]
 
 export function encodeRow(writer: ByteWriter, key: Buffer, value: Uint8Array): Buffer {
   beginValue(writer.reset()).bytes(value)
@@ -81,9 +81,13 @@ export function decodeRow(key: Buffer, stored: Buffer): Uint8Array {
 }
 
 /** Reads all rows in chunks. */
-export async function* readRows(engine: Engine, gate: Gate, where: string): AsyncGenerator<readonly Row[]> {
+export async function* readRows(
+  engine: Engine,
+  limiter: EngineCallRunner,
+  where: string,
+): AsyncGenerator<readonly StoredRow[]> {
   for (const keyspace of ROW_KEYSPACES) {
-    for await (const rows of scanRows(engine, gate, keyspaceRange(keyspace), ROWS_PER_CALL))
+    for await (const rows of scanRows(engine, limiter, keyspaceRange(keyspace), ROWS_PER_CALL))
       yield rows.map(([key, stored]) => [rowKeyOf(key), decodeStored(where, key, stored, decodeRow)])
   }
 }

@@ -7,7 +7,7 @@ import type { KvMeta, Revision, RowKey } from '../../../kv/types.ts'
 import type { LogIndex } from '../../../raft/types.ts'
 import { readConfiguration, writeConfiguration } from '../../../node/configuration-codec.ts'
 import type { ClusterConfiguration, DigestCheckpoint } from '../../../node/ports.ts'
-import type { CallGate } from './call-gate.ts'
+import type { EngineLimiter } from './call-gate.ts'
 import { scanRows } from './engine.ts'
 import type { Engine, StateEngine } from './engine.ts'
 import { decodeStored } from '../format/decode-stored.ts'
@@ -21,13 +21,13 @@ import {
   stateFormatOf,
   writeMeta,
 } from '../format/meta-codec.ts'
-import { noteFenced, renewRows } from './renewal.ts'
-import type { RenewalOptions } from './renewal.ts'
+import { writeFencedIndex, migrateRows } from './renewal.ts'
+import type { FenceMigrationOptions } from './renewal.ts'
 import { readRows } from './rows.ts'
 import type { RowDigest } from './rows.ts'
 import { VALUE_FORMAT, beginValue, openValue, sealValue } from '../format/stored-value.ts'
-import { NO_WITNESSES, addWitness, readWitnesses } from './witness.ts'
-import type { Witnesses } from './witness.ts'
+import { NO_BATCH_MARKERS, addBatchMarker, readBatchMarkers } from './witness.ts'
+import type { BatchMarkers } from './witness.ts'
 
 const ROWS_PER_CALL = 256
 
@@ -44,7 +44,7 @@ export interface TrustedMeta extends StoredMeta {
   readonly sweptBelow: Revision
   /** The index of the last entry written with the read fence (fence-migration.ts). */
   readonly fencedIndex: LogIndex | undefined
-  readonly witnesses: Witnesses
+  readonly batchMarkers: BatchMarkers
 }
 
 export interface StoredState extends TrustedMeta {
@@ -68,12 +68,12 @@ export async function initialiseState(
   put(META_KEY.format, () => writer.varint(stateFormatOf(initial.meta.clusterVersion)))
   put(META_KEY.configuration, () => writeConfiguration(writer, initial.configuration))
   put(META_KEY.applied, () => writeMeta(writer, initial.meta))
-  noteFenced(batch, writer, initial.meta.index)
-  addWitness(batch, writer, NO_WITNESSES, undefined)
+  writeFencedIndex(batch, writer, initial.meta.index)
+  addBatchMarker(batch, writer, NO_BATCH_MARKERS, undefined)
   await batch.write()
 }
 
-export interface StoredStateOptions extends RenewalOptions {
+export interface StoredStateOptions extends FenceMigrationOptions {
   readonly rowDigest: RowDigest
 }
 
@@ -82,14 +82,14 @@ export interface StoredStateOptions extends RenewalOptions {
  * contains those entries or their replacements.
  */
 export async function openStoredState(options: StoredStateOptions): Promise<StoredState> {
-  const { engine, gate, where, rowDigest } = options
-  const trusted = await readTrustedMeta(engine, gate, where)
-  await removeRecordsAfter(engine, gate, trusted.meta.revision)
+  const { engine, limiter, where, rowDigest } = options
+  const trusted = await readTrustedMeta(engine, limiter, where)
+  await removeRecordsAfter(engine, limiter, trusted.meta.revision)
   await engine.dropPartitionsBelow(trusted.historyProgress)
-  if (trusted.fencedIndex !== trusted.meta.index) await renewRows(options, trusted.meta.index)
+  if (trusted.fencedIndex !== trusted.meta.index) await migrateRows(options, trusted.meta.index)
   const rows = new Map<RowKey, Uint8Array>()
   const digest = new HashSum()
-  for await (const piece of readRows(engine, gate, where)) {
+  for await (const piece of readRows(engine, limiter, where)) {
     for (const [key, value] of piece) {
       rows.set(key, value)
       digest.add(rowDigest(key, value))
@@ -98,23 +98,23 @@ export async function openStoredState(options: StoredStateOptions): Promise<Stor
   return { ...trusted, rows, rowsDigest: digest.value }
 }
 
-async function removeRecordsAfter(engine: Engine, gate: CallGate, revision: Revision): Promise<void> {
+async function removeRecordsAfter(engine: Engine, limiter: EngineLimiter, revision: Revision): Promise<void> {
   const batch = engine.batch()
-  for await (const rows of scanRows(engine, gate, recordsAfter(revision), ROWS_PER_CALL))
+  for await (const rows of scanRows(engine, limiter, recordsAfter(revision), ROWS_PER_CALL))
     for (const [key] of rows) batch.delete(key)
-  await gate.run(() => batch.write())
+  await limiter.run(() => batch.write())
 }
 
 /** Reads and verifies the metadata like {@link openStoredState}, but does not load the rows. */
-export async function readTrustedMeta(engine: Engine, gate: CallGate, where: string): Promise<TrustedMeta> {
+export async function readTrustedMeta(engine: Engine, limiter: EngineLimiter, where: string): Promise<TrustedMeta> {
   const stored = await readStoredMeta(engine, where)
-  const witnesses = await readWitnesses(engine, gate, where, stored.meta.compactRevision)
+  const batchMarkers = await readBatchMarkers(engine, limiter, where, stored.meta.compactRevision)
   const names = [NODE_KEY.history, NODE_KEY.fenced, META_KEY.swept]
   const notes = await engine.getMany(names)
   const [historyProgress = 0, fencedIndex, sweptBelow = 0] = names.map((key, nth) =>
     notes[nth] === undefined ? undefined : decode(where, key, notes[nth], (reader) => reader.varint()),
   )
-  return { ...stored, historyProgress, fencedIndex, sweptBelow, witnesses }
+  return { ...stored, historyProgress, fencedIndex, sweptBelow, batchMarkers }
 }
 
 /** Reads the replicated metadata. */

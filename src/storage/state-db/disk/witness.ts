@@ -12,22 +12,22 @@
 // the compact revision, where it may have been removed.
 import { ByteReader, ByteWriter, DecodeError } from '../../../lib/bytes.ts'
 import type { Revision, RevisionId } from '../../../kv/types.ts'
-import type { CallGate } from './call-gate.ts'
+import type { EngineLimiter } from './call-gate.ts'
 import { scanRows } from './engine.ts'
 import type { Engine, EngineBatch, EngineRow } from './engine.ts'
 import { StateCorruptionError } from '../format/errors.ts'
-import { recordKey, witnessKey, witnessRange } from '../format/keys.ts'
+import { recordKey, batchMarkerKey, batchMarkerRange } from '../format/keys.ts'
 import { readRevisionId, writeRevisionId } from '../format/meta-codec.ts'
 import { isSameChange } from '../format/known-key.ts'
 import { beginValue, openValue, sealValue } from '../format/stored-value.ts'
 
-export const WITNESSES_KEPT = 4_096
+export const BATCH_MARKERS_KEPT = 4_096
 const ROWS_PER_CALL = 2_048
 const RECORDS_PER_CALL = 64
 /** Twice the maximum size of LevelDB's logs for records. */
 const RECORD_BYTES_CHECKED = 32 * 1024 * 1024
 
-export interface Witnesses {
+export interface BatchMarkers {
   /** The number of the next batch. */
   readonly next: number
   /** The number of the oldest marker on disk. */
@@ -36,7 +36,7 @@ export interface Witnesses {
   readonly recordBytes: number
 }
 
-export const NO_WITNESSES: Witnesses = { next: 1, oldest: 1, recordBytes: 0 }
+export const NO_BATCH_MARKERS: BatchMarkers = { next: 1, oldest: 1, recordBytes: 0 }
 
 /** Summarises the records of a batch. */
 export interface BatchRecords {
@@ -44,7 +44,7 @@ export interface BatchRecords {
   readonly bytes: number
 }
 
-interface Witness {
+interface BatchMarker {
   readonly number: number
   readonly oldest: number
   /** Undefined if the batch has no records. */
@@ -54,17 +54,18 @@ interface Witness {
 }
 
 /** Adds a marker to the batch and deletes up to two old ones. Returns the counters as of after the batch. */
-export function addWitness(
+export function addBatchMarker(
   batch: EngineBatch,
   writer: ByteWriter,
-  witnesses: Witnesses,
+  batchMarkers: BatchMarkers,
   records: BatchRecords | undefined,
-): Witnesses {
-  const { next } = witnesses
-  let { oldest } = witnesses
-  for (let removed = 0; removed < 2 && oldest + WITNESSES_KEPT <= next; removed++) batch.delete(witnessKey(oldest++))
-  const key = witnessKey(next)
-  const recordBytes = witnesses.recordBytes + (records?.bytes ?? 0)
+): BatchMarkers {
+  const { next } = batchMarkers
+  let { oldest } = batchMarkers
+  for (let removed = 0; removed < 2 && oldest + BATCH_MARKERS_KEPT <= next; removed++)
+    batch.delete(batchMarkerKey(oldest++))
+  const key = batchMarkerKey(next)
+  const recordBytes = batchMarkers.recordBytes + (records?.bytes ?? 0)
   beginValue(writer.reset()).varint(next).varint(oldest).varint(recordBytes)
   writeRevisionId(writer, records?.last ?? NO_RECORD)
   batch.put(key, sealValue(writer, key))
@@ -72,42 +73,42 @@ export function addWitness(
 }
 
 /** Reads all markers. Throws if one is missing. */
-export async function readWitnesses(
+export async function readBatchMarkers(
   engine: Engine,
-  gate: CallGate,
+  limiter: EngineLimiter,
   where: string,
   compactRevision: Revision,
-): Promise<Witnesses> {
-  const witnesses: Witness[] = []
-  for await (const rows of scanRows(engine, gate, witnessRange(), ROWS_PER_CALL))
-    for (const row of rows) witnesses.push(decodeWitness(row, where))
-  const first = witnesses[0]
-  const last = witnesses.at(-1)
+): Promise<BatchMarkers> {
+  const batchMarkers: BatchMarker[] = []
+  for await (const rows of scanRows(engine, limiter, batchMarkerRange(), ROWS_PER_CALL))
+    for (const row of rows) batchMarkers.push(decodeBatchMarker(row, where))
+  const first = batchMarkers[0]
+  const last = batchMarkers.at(-1)
   if (first === undefined || last === undefined) {
     throw new StateCorruptionError(where, 'it has no witness of any batch')
   }
-  for (const [nth, { number }] of witnesses.entries()) {
-    if (number !== first.number + nth) throw hole(where, witnesses[nth - 1]!.number + 1, number)
+  for (const [nth, { number }] of batchMarkers.entries()) {
+    if (number !== first.number + nth) throw gapError(where, batchMarkers[nth - 1]!.number + 1, number)
   }
-  if (first.number > last.oldest) throw hole(where, last.oldest, first.number)
-  const mayBeInLog = witnesses.filter(({ recordBytes }) => last.recordBytes - recordBytes < RECORD_BYTES_CHECKED)
-  await checkRecords(engine, gate, where, mayBeInLog, compactRevision)
+  if (first.number > last.oldest) throw gapError(where, last.oldest, first.number)
+  const mayBeInLog = batchMarkers.filter(({ recordBytes }) => last.recordBytes - recordBytes < RECORD_BYTES_CHECKED)
+  await checkRecords(engine, limiter, where, mayBeInLog, compactRevision)
   return { next: last.number + 1, oldest: first.number, recordBytes: last.recordBytes }
 }
 
 async function checkRecords(
   engine: Engine,
-  gate: CallGate,
+  limiter: EngineLimiter,
   where: string,
-  witnesses: readonly Witness[],
+  batchMarkers: readonly BatchMarker[],
   compactRevision: Revision,
 ): Promise<void> {
-  const bringing = witnesses.flatMap(({ number, lastRecord }) =>
+  const expected = batchMarkers.flatMap(({ number, lastRecord }) =>
     lastRecord !== undefined && lastRecord.revision >= compactRevision ? [{ number, key: recordKey(lastRecord) }] : [],
   )
-  for (let from = 0; from < bringing.length; from += RECORDS_PER_CALL) {
-    const some = bringing.slice(from, from + RECORDS_PER_CALL)
-    const found = await gate.run(() => engine.getMany(some.map(({ key }) => key)))
+  for (let from = 0; from < expected.length; from += RECORDS_PER_CALL) {
+    const some = expected.slice(from, from + RECORDS_PER_CALL)
+    const found = await limiter.run(() => engine.getMany(some.map(({ key }) => key)))
     const lost = some.find((_batch, nth) => found[nth] === undefined)
     if (lost === undefined) continue
     throw new StateCorruptionError(
@@ -117,13 +118,13 @@ async function checkRecords(
   }
 }
 
-function decodeWitness([key, stored]: EngineRow, where: string): Witness {
+function decodeBatchMarker([key, stored]: EngineRow, where: string): BatchMarker {
   try {
     const reader: ByteReader = openValue(key, stored)
     const [number, oldest, recordBytes] = [reader.varint(), reader.varint(), reader.varint()]
     const lastRecord = readRevisionId(reader)
     reader.end()
-    if (!witnessKey(number).equals(key)) throw new DecodeError('a witness has the key of another one')
+    if (!batchMarkerKey(number).equals(key)) throw new DecodeError('a witness has the key of another one')
     return { number, oldest, recordBytes, lastRecord: isSameChange(lastRecord, NO_RECORD) ? undefined : lastRecord }
   } catch (error) {
     throw new StateCorruptionError(where, (error as Error).message, error)
@@ -132,5 +133,5 @@ function decodeWitness([key, stored]: EngineRow, where: string): Witness {
 
 const NO_RECORD: RevisionId = { revision: 0, sub: 0 }
 
-const hole = (where: string, from: number, to: number): StateCorruptionError =>
+const gapError = (where: string, from: number, to: number): StateCorruptionError =>
   new StateCorruptionError(where, `batches ${from} to ${to - 1} are missing, but later ones exist`)

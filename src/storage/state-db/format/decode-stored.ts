@@ -15,16 +15,16 @@ export function decodeStored<T>(
     return decode(key, stored)
   } catch (error) {
     if (!(error instanceof DecodeError)) throw error
-    throw damagedAt(where, key, error.message, error)
+    throw corruptionAt(where, key, error.message, error)
   }
 }
 
-export const damagedAt = (where: string, key: Buffer, what: string, cause?: unknown): StateCorruptionError =>
+export const corruptionAt = (where: string, key: Buffer, what: string, cause?: unknown): StateCorruptionError =>
   new StateCorruptionError(where, `${describeKey(key)}: ${what}`, cause)
 
 /** Checks that a record referenced by a key's history exists and belongs to that key. */
 export function checkRecord(where: string, key: KeyString, at: RevisionId, record: KeyRecord | undefined): KeyRecord {
-  if (record === undefined) throw damagedAt(where, recordKey(at), 'a record in the history of a key is missing')
-  if (record.key !== key) throw damagedAt(where, recordKey(at), 'the record belongs to another key')
+  if (record === undefined) throw corruptionAt(where, recordKey(at), 'a record in the history of a key is missing')
+  if (record.key !== key) throw corruptionAt(where, recordKey(at), 'the record belongs to another key')
   return record
 }

@@ -140,19 +140,19 @@ export const purgeListsFrom = (from: RevisionId): { gte: Buffer; lt: Buffer } =>
   lt: Buffer.from('npurge0', 'latin1'),
 })
 
-const WITNESS_PREFIX = 'nbatch/'
+const BATCH_MARKER_PREFIX = 'nbatch/'
 
 /** Returns the key of a batch marker (batch-markers.ts). The batch number is big-endian, so markers sort by number. */
-export function witnessKey(batch: number): Buffer {
-  const key = Buffer.allocUnsafe(WITNESS_PREFIX.length + 8)
-  key.write(WITNESS_PREFIX, 'latin1')
-  key.writeUInt32BE(Math.floor(batch / 2 ** 32), WITNESS_PREFIX.length)
-  key.writeUInt32BE(batch % 2 ** 32, WITNESS_PREFIX.length + 4)
+export function batchMarkerKey(batch: number): Buffer {
+  const key = Buffer.allocUnsafe(BATCH_MARKER_PREFIX.length + 8)
+  key.write(BATCH_MARKER_PREFIX, 'latin1')
+  key.writeUInt32BE(Math.floor(batch / 2 ** 32), BATCH_MARKER_PREFIX.length)
+  key.writeUInt32BE(batch % 2 ** 32, BATCH_MARKER_PREFIX.length + 4)
   return key
 }
 
-export const witnessRange = (): { gte: Buffer; lt: Buffer } => ({
-  gte: Buffer.from(WITNESS_PREFIX, 'latin1'),
+export const batchMarkerRange = (): { gte: Buffer; lt: Buffer } => ({
+  gte: Buffer.from(BATCH_MARKER_PREFIX, 'latin1'),
   lt: Buffer.from('nbatch0', 'latin1'),
 })
 

@@ -11,6 +11,6 @@ export interface KnownKey {
 export const ABSENT: KnownKey = { pointer: undefined, record: undefined }
 
 /** True if no disk read is needed: the record is in memory, or the key does not exist. */
-export const isWhole = ({ pointer, record }: KnownKey): boolean => pointer === undefined || record !== undefined
+export const isFullyLoaded = ({ pointer, record }: KnownKey): boolean => pointer === undefined || record !== undefined
 
 export const isSameChange = (a: RevisionId, b: RevisionId): boolean => a.revision === b.revision && a.sub === b.sub

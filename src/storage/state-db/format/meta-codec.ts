@@ -8,8 +8,8 @@ import {
 import { ByteReader, DecodeError } from '../../../lib/bytes.ts'
 import type { ByteWriter } from '../../../lib/bytes.ts'
 import type { Hash64 } from '../../../lib/hash.ts'
-import { marksWithoutPasts } from '../../../kv/past-marks.ts'
-import type { DeletionGroup, Digest, KvMeta, PastMarks, RevisionAdvance, RevisionId } from '../../../kv/types.ts'
+import { marksWithoutVersions } from '../../../kv/past-marks.ts'
+import type { DeletionGroup, Digest, KvMeta, RetentionMarks, RevisionAdvance, RevisionId } from '../../../kv/types.ts'
 import type { DigestCheckpoint } from '../../../node/ports.ts'
 import { readConfState, writeConfState } from '../../../raft/conf-state-codec.ts'
 import type { SnapshotMeta } from '../../../raft/types.ts'
@@ -50,13 +50,13 @@ export function readMeta(reader: ByteReader): KvMeta {
     ...meta,
     past:
       meta.clusterVersion < HISTORY_VERSION
-        ? marksWithoutPasts(meta.compactRevision)
+        ? marksWithoutVersions(meta.compactRevision)
         : readMarks(reader, meta.clusterVersion),
     advance: meta.clusterVersion < ADVANCE_VERSION ? undefined : readAdvance(reader),
   }
 }
 
-function readMarks(reader: ByteReader, clusterVersion: number): PastMarks {
+function readMarks(reader: ByteReader, clusterVersion: number): RetentionMarks {
   const marks = {
     forgottenBelow: reader.varint(),
     deletionsFrom: reader.varint(),

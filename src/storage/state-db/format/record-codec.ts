@@ -2,8 +2,8 @@
 // its key contains: the user key of a pointer, or the revision and sub of a record.
 import { type ByteReader, DecodeError } from '../../../lib/bytes.ts'
 import type { ByteWriter, KeyString } from '../../../lib/bytes.ts'
-import type { Origin } from '../../../api/origin.ts'
-import type { Past, PastStep } from '../../../kv/past.ts'
+import type { ChangeMetadata } from '../../../api/origin.ts'
+import type { RetainedVersions, RetentionStep } from '../../../kv/past.ts'
 import type { KeyPointer, KeyRecord, Revision, RevisionId } from '../../../kv/types.ts'
 import { openValue } from './stored-value.ts'
 import type { StoredPairs } from './stored-value.ts'
@@ -29,7 +29,7 @@ export function encodePointer(pairs: StoredPairs, key: KeyString, pointer: KeyPo
   for (const skip of pointer.skips) writer.varint(skip.revision).varint(skip.sub)
   const { sinceS, weight, past } = pointer
   if (sinceS !== undefined && weight !== undefined) writer.varint(sinceS).varint(weight)
-  if (past !== undefined) writePast(writer, past, pointer.at.revision)
+  if (past !== undefined) writeRetainedVersions(writer, past, pointer.at.revision)
   pairs.seal()
 }
 
@@ -55,7 +55,7 @@ export function readPointer(reader: ByteReader): KeyPointer {
   const isWeighed = (flags & POINTER_FLAG.weighed) !== 0
   const sinceS = isWeighed ? reader.varint() : undefined
   const weight = isWeighed ? reader.varint() : undefined
-  const past = (flags & POINTER_FLAG.past) === 0 ? undefined : readPast(reader, at.revision)
+  const past = (flags & POINTER_FLAG.past) === 0 ? undefined : readRetainedVersions(reader, at.revision)
   reader.end()
   const isTombstone = (flags & POINTER_FLAG.tombstone) !== 0
   const isPlain = (flags & POINTER_FLAG.plain) !== 0
@@ -63,7 +63,11 @@ export function readPointer(reader: ByteReader): KeyPointer {
 }
 
 /** Writes the retained versions, which end a pointer. `revision` is that of the pointer's change. */
-function writePast(writer: ByteWriter, { count, weight, from, end, bytes }: Past, revision: Revision): void {
+function writeRetainedVersions(
+  writer: ByteWriter,
+  { count, weight, from, end, bytes }: RetainedVersions,
+  revision: Revision,
+): void {
   writer
     .varint(count)
     .varint(weight)
@@ -72,7 +76,7 @@ function writePast(writer: ByteWriter, { count, weight, from, end, bytes }: Past
     .bytes(bytes)
 }
 
-function readPast(reader: ByteReader, revision: Revision): Past {
+function readRetainedVersions(reader: ByteReader, revision: Revision): RetainedVersions {
   const [count, weight, sinceEnd] = [reader.varint(), reader.varint(), reader.varint()]
   const end = revision - sinceEnd
   const from = end - reader.varint()
@@ -82,7 +86,7 @@ function readPast(reader: ByteReader, revision: Revision): Past {
 }
 
 /** Reads only the revision and sub that a pointer refers to. */
-export function readPointerPlace(reader: ByteReader): RevisionId {
+export function readPointerTarget(reader: ByteReader): RevisionId {
   reader.skip(1)
   return revisionId(reader)
 }
@@ -95,17 +99,17 @@ const RECORD_FLAG = {
   predecessorIsTombstone: 16,
   skip: 32,
   origin: 64,
-  pastStep: 128,
+  retentionStep: 128,
 } as const
 const RECORD_FLAGS_KNOWN = 255
 
 /** Flags for the optional strings in change metadata. */
-const ORIGIN_FLAG = { account: 1, client: 2, note: 4 } as const
-const ORIGIN_FLAGS_KNOWN = 7
+const METADATA_FLAG = { account: 1, client: 2, note: 4 } as const
+const METADATA_FLAGS_KNOWN = 7
 
 /** Writes a record with its key. */
 export function encodeRecord(pairs: StoredPairs, record: KeyRecord): void {
-  const { value, contentType, lease, predecessor, skip, origin, pastStep } = record
+  const { value, contentType, lease, predecessor, skip, origin, retentionStep: pastStep } = record
   writeRecordKey(pairs.begin(), record.at)
   const writer = pairs
     .beginValue()
@@ -116,8 +120,8 @@ export function encodeRecord(pairs: StoredPairs, record: KeyRecord): void {
     .latin1(record.key)
   if (predecessor !== undefined) writer.varint(predecessor.revision).varint(predecessor.sub)
   if (skip !== undefined) writer.varint(skip.revision).varint(skip.sub)
-  if (origin !== undefined) writeOrigin(writer, origin)
-  if (pastStep !== undefined) writePastStep(writer, pastStep, record.at.revision)
+  if (origin !== undefined) writeChangeMetadata(writer, origin)
+  if (pastStep !== undefined) writeRetentionStep(writer, pastStep, record.at.revision)
   if (contentType !== '') writeText(writer, contentType)
   if (lease !== '') writeText(writer, lease)
   if (value !== undefined) writer.bytes(value)
@@ -138,25 +142,37 @@ export function readRecord(reader: ByteReader, at: RevisionId): KeyRecord {
   const isTombstone = (flags & RECORD_FLAG.predecessorIsTombstone) !== 0
   const predecessor = hasPredecessor ? { revision: reader.varint(), sub: reader.varint(), isTombstone } : undefined
   const skip = (flags & RECORD_FLAG.skip) === 0 ? undefined : revisionId(reader)
-  const origin = (flags & RECORD_FLAG.origin) === 0 ? undefined : readOrigin(reader)
-  const pastStep = (flags & RECORD_FLAG.pastStep) === 0 ? undefined : readPastStep(reader, at.revision)
+  const origin = (flags & RECORD_FLAG.origin) === 0 ? undefined : readChangeMetadata(reader)
+  const pastStep = (flags & RECORD_FLAG.retentionStep) === 0 ? undefined : readRetentionStep(reader, at.revision)
   const contentType = (flags & RECORD_FLAG.contentType) === 0 ? '' : readText(reader)
   const lease = (flags & RECORD_FLAG.lease) === 0 ? '' : readText(reader)
   const value = (flags & RECORD_FLAG.value) === 0 ? undefined : reader.bytes(reader.remaining)
   reader.end()
-  return { at, key: userKey, value, contentType, createRevision, version, lease, predecessor, skip, origin, pastStep }
+  return {
+    at,
+    key: userKey,
+    value,
+    contentType,
+    createRevision,
+    version,
+    lease,
+    predecessor,
+    skip,
+    origin,
+    retentionStep: pastStep,
+  }
 }
 
 /**
  * Writes the number of evicted versions and whether the replaced value is retained, followed by the ids of the evicted
  * versions.
  */
-function writePastStep(writer: ByteWriter, { keepsReplaced, left }: PastStep, revision: Revision): void {
+function writeRetentionStep(writer: ByteWriter, { keepsReplaced, left }: RetentionStep, revision: Revision): void {
   writer.varint(left.length * 2 + (keepsReplaced ? 1 : 0))
   for (const value of left) writer.varint(revision - value.revision).varint(value.sub)
 }
 
-function readPastStep(reader: ByteReader, revision: Revision): PastStep {
+function readRetentionStep(reader: ByteReader, revision: Revision): RetentionStep {
   const head = reader.varint()
   const count = Math.floor(head / 2)
   if (count > reader.remaining) throw new DecodeError(`${count} values leave a past in ${reader.remaining} bytes`)
@@ -165,24 +181,24 @@ function readPastStep(reader: ByteReader, revision: Revision): PastStep {
   return { keepsReplaced: head % 2 === 1, left }
 }
 
-function writeOrigin(writer: ByteWriter, { atMs, account, client, note }: Origin): void {
+function writeChangeMetadata(writer: ByteWriter, { atMs, account, client, note }: ChangeMetadata): void {
   const flags =
-    (account === '' ? 0 : ORIGIN_FLAG.account) |
-    (client === '' ? 0 : ORIGIN_FLAG.client) |
-    (note === '' ? 0 : ORIGIN_FLAG.note)
+    (account === '' ? 0 : METADATA_FLAG.account) |
+    (client === '' ? 0 : METADATA_FLAG.client) |
+    (note === '' ? 0 : METADATA_FLAG.note)
   writer.varint(atMs).uint8(flags)
   for (const text of [account, client, note]) if (text !== '') writeText(writer, text)
 }
 
-function readOrigin(reader: ByteReader): Origin {
+function readChangeMetadata(reader: ByteReader): ChangeMetadata {
   const atMs = reader.varint()
-  const flags = flagsOf(reader, ORIGIN_FLAGS_KNOWN)
+  const flags = flagsOf(reader, METADATA_FLAGS_KNOWN)
   const textOf = (flag: number): string => ((flags & flag) === 0 ? '' : readText(reader))
   return {
     atMs,
-    account: textOf(ORIGIN_FLAG.account),
-    client: textOf(ORIGIN_FLAG.client),
-    note: textOf(ORIGIN_FLAG.note),
+    account: textOf(METADATA_FLAG.account),
+    client: textOf(METADATA_FLAG.client),
+    note: textOf(METADATA_FLAG.note),
   }
 }
 
@@ -195,7 +211,7 @@ function recordFlags(record: KeyRecord): number {
   if (record.predecessor?.isTombstone === true) flags |= RECORD_FLAG.predecessorIsTombstone
   if (record.skip !== undefined) flags |= RECORD_FLAG.skip
   if (record.origin !== undefined) flags |= RECORD_FLAG.origin
-  if (record.pastStep !== undefined) flags |= RECORD_FLAG.pastStep
+  if (record.retentionStep !== undefined) flags |= RECORD_FLAG.retentionStep
   return flags
 }
 

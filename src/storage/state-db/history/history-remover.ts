@@ -8,21 +8,21 @@
 // removed, so nodes may progress differently. The walk reads from disk and therefore stops before changes that are not
 // yet durable. It runs in small slices with longer pauses, and waits while the write-behind table is busy. Pauses
 // shrink if history would otherwise grow faster than it is removed.
-import { valuesIn } from '../../../kv/past.ts'
+import { estimateVersionCount } from '../../../kv/past.ts'
 import { countWritten } from '../../../kv/revision-gaps.ts'
 import type { Revision } from '../../../kv/types.ts'
 import type { Clock, Timer } from '../../../node/ports.ts'
-import { BackgroundWork } from '../../background-work.ts'
+import { BackgroundThrottle } from '../../background-work.ts'
 import { HistoryWalk } from './history-walk.ts'
 import type { WalkBounds, WalkOptions } from './history-walk.ts'
 import { PartitionMeter } from './partition-rule.ts'
 import type { PartitionLimits } from './partition-rule.ts'
 import type { TrustedMeta } from '../disk/stored-state.ts'
-import { PastSweep } from './past-sweep.ts'
+import { VersionSweep } from './past-sweep.ts'
 import type { SweepOptions } from './past-sweep.ts'
 import type { Generation } from '../table/table.ts'
 
-const REST_FACTOR = 4
+const PAUSE_FACTOR = 4
 /** Under write load, pauses shrink so that the walk visits at least this many changes per new change. */
 const VISITS_PER_CHANGE = 5
 /**
@@ -33,7 +33,7 @@ const PORTION_SHARE = 1 / 4
 /** Smaller portions are removed after this time. */
 const SMALL_PORTION_DELAY_MS = 60_000
 
-export interface HistoryOptions extends WalkOptions, SweepOptions {
+export interface HistoryRemoverOptions extends WalkOptions, SweepOptions {
   readonly clock: Clock
   /** No slice starts while the write-behind table is more than half full. */
   readonly limits: { readonly tableBytesMax: number; readonly partitions: PartitionLimits }
@@ -45,7 +45,7 @@ export interface HistoryOptions extends WalkOptions, SweepOptions {
 }
 
 export class HistoryRemover {
-  readonly #options: HistoryOptions
+  readonly #options: HistoryRemoverOptions
   #progress: Revision
   /** The durable progress. Partitions below it are dropped. */
   #dropped: Revision
@@ -56,16 +56,16 @@ export class HistoryRemover {
   /** Fires when a small portion has waited long enough. */
   #smallPortionTimer: Timer | undefined
   #isOverdue = false
-  readonly #work: BackgroundWork
+  readonly #throttle: BackgroundThrottle
   readonly #meter: PartitionMeter
-  readonly #sweep: PastSweep
+  readonly #sweep: VersionSweep
 
-  constructor(options: HistoryOptions) {
+  constructor(options: HistoryRemoverOptions) {
     this.#options = options
     this.#progress = options.stored.historyProgress
     this.#dropped = this.#progress
-    this.#sweep = new PastSweep(options, options.stored.sweptBelow)
-    this.#work = new BackgroundWork(options.clock, REST_FACTOR)
+    this.#sweep = new VersionSweep(options, options.stored.sweptBelow)
+    this.#throttle = new BackgroundThrottle(options.clock, PAUSE_FACTOR)
     this.#meter = new PartitionMeter(options.limits.partitions)
   }
 
@@ -75,7 +75,7 @@ export class HistoryRemover {
   }
 
   /** Starts a new partition if one is due. Called between batches. */
-  async turnPartition({ meta, changes }: Generation): Promise<void> {
+  async rotatePartition({ meta, changes }: Generation): Promise<void> {
     const { engine, onFailure } = this.#options
     if (meta === undefined || changes.records === undefined) return
     const latest = engine.partitions.at(-1)!
@@ -84,7 +84,7 @@ export class HistoryRemover {
     if (revision <= latest.from) return
     this.#meter.add(changes.count, changes.records.bytes)
     const history = countWritten(meta.advance, this.#target, revision)
-    const liveKeys = meta.liveKeys + valuesIn(meta.past)
+    const liveKeys = meta.liveKeys + estimateVersionCount(meta.past)
     const next = this.#meter.next({ latest, revision, liveKeys, history })
     if (next === undefined) return
     await engine.beginPartition(revision, next === 'apart')
@@ -92,7 +92,7 @@ export class HistoryRemover {
   }
 
   /** Called when a view closes, which may make more history removable. */
-  goOn(): void {
+  resume(): void {
     this.#wake()
   }
 
@@ -107,22 +107,22 @@ export class HistoryRemover {
   }
 
   #wake(): void {
-    if (this.#work.isStopped || this.#running !== undefined) return
-    if (this.#next !== undefined || this.#isSweepDue) this.#running = this.#walkOn()
+    if (this.#throttle.isStopped || this.#running !== undefined) return
+    if (this.#next !== undefined || this.#isSweepDue) this.#running = this.#run()
     else if (this.#isWaiting)
       this.#smallPortionTimer ??= this.#options.clock.after(SMALL_PORTION_DELAY_MS, () => this.#removeSmallPortion())
   }
 
-  async #walkOn(): Promise<void> {
+  async #run(): Promise<void> {
     try {
-      while (!this.#work.isStopped) {
+      while (!this.#throttle.isStopped) {
         const next = this.#next
         if (next !== undefined) await this.#walk(next)
-        else if (this.#isSweepDue) await this.#sweepPasts()
+        else if (this.#isSweepDue) await this.#sweepVersions()
         else break
       }
     } catch (error) {
-      this.#work.stop()
+      this.#throttle.stop()
       this.#options.onFailure(error)
     }
     this.#running = undefined
@@ -130,7 +130,7 @@ export class HistoryRemover {
 
   /** Resolves when no further slice will run. */
   async stop(): Promise<void> {
-    this.#work.stop()
+    this.#throttle.stop()
     this.#smallPortionTimer?.cancel()
     await this.#running
   }
@@ -184,45 +184,46 @@ export class HistoryRemover {
     this.#smallPortionTimer?.cancel()
     this.#smallPortionTimer = undefined
     this.#isOverdue = false
-    const moment = (): Moment => ({ atMs: clock.now(), changes: changesMade() })
-    let began = moment()
+    const sample = (): RateSample => ({ atMs: clock.now(), changes: changesMade() })
+    let began = sample()
     let changesPerMs = 0
     for await (const changes of new HistoryWalk(this.#options, bounds).slices()) {
-      await this.#rest(changes, clock.now() - began.atMs, changesPerMs)
-      if (this.#work.isStopped) return
-      const next = moment()
+      await this.#pause(changes, clock.now() - began.atMs, changesPerMs)
+      if (this.#throttle.isStopped) return
+      const next = sample()
       changesPerMs = ratePerMs(began, next)
       began = next
     }
     this.#progress = bounds.end
   }
 
-  async #sweepPasts(): Promise<void> {
+  async #sweepVersions(): Promise<void> {
     const { clock } = this.#options
     let beganMs = clock.now()
     this.#isSweeping = true
     for await (const _slice of this.#sweep.slices()) {
-      await this.#rest(0, clock.now() - beganMs, 0)
-      if (this.#work.isStopped) return
+      await this.#pause(0, clock.now() - beganMs, 0)
+      if (this.#throttle.isStopped) return
       beganMs = clock.now()
     }
   }
 
-  async #rest(changes: number, sliceMs: number, changesPerMs: number): Promise<void> {
+  async #pause(changes: number, sliceMs: number, changesPerMs: number): Promise<void> {
     const { table, limits } = this.#options
-    do await this.#work.restAfter(sliceMs, 1, restMsMax(changes, sliceMs, changesPerMs))
-    while (!this.#work.isStopped && table.sizeBytes > limits.tableBytesMax / 2)
+    do await this.#throttle.pauseAfter(sliceMs, 1, maxPauseMs(changes, sliceMs, changesPerMs))
+    while (!this.#throttle.isStopped && table.sizeBytes > limits.tableBytesMax / 2)
   }
 }
 
-interface Moment {
+interface RateSample {
   readonly atMs: number
   readonly changes: number
 }
 
-const ratePerMs = (from: Moment, to: Moment): number => (to.changes - from.changes) / Math.max(1, to.atMs - from.atMs)
+const ratePerMs = (from: RateSample, to: RateSample): number =>
+  (to.changes - from.changes) / Math.max(1, to.atMs - from.atMs)
 
 /** Returns the longest pause after a slice of `changes` that still lets the walk outpace the growth of history. */
-export function restMsMax(changes: number, sliceMs: number, changesPerMs: number): number {
+export function maxPauseMs(changes: number, sliceMs: number, changesPerMs: number): number {
   return changesPerMs === 0 ? Infinity : changes / (VISITS_PER_CHANGE * changesPerMs) - sliceMs
 }

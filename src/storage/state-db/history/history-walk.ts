@@ -10,9 +10,9 @@
 import type { KeyString } from '../../../lib/bytes.ts'
 import { writtenAtOrAfter } from '../../../kv/revision-gaps.ts'
 import type { KvMeta, Revision, RevisionId } from '../../../kv/types.ts'
-import type { CallGate } from '../disk/call-gate.ts'
+import type { EngineLimiter } from '../disk/call-gate.ts'
 import { ChangeOrder } from '../table/change-order.ts'
-import { damagedAt } from '../format/decode-stored.ts'
+import { corruptionAt } from '../format/decode-stored.ts'
 import type { EngineRow, StateEngine } from '../disk/engine.ts'
 import type { KeyReader } from '../reads/key-reader.ts'
 import { purgeListKey, purgeListsFrom, recordKey, revisionOfKey } from '../format/keys.ts'
@@ -20,7 +20,7 @@ import { readPurgeList } from '../disk/purge-list.ts'
 import type { PurgeItem } from '../disk/purge-list.ts'
 import { isSameChange } from '../format/known-key.ts'
 import { decode } from '../disk/stored-state.ts'
-import type { HistoryRemoval, Table } from '../table/table.ts'
+import type { HistoryRemoval, WriteBehindTable } from '../table/table.ts'
 
 /** Each list has up to 128 changes, usually of one batch. */
 const LISTS_PER_SLICE = 4
@@ -33,8 +33,8 @@ export interface WalkOptions {
   readonly engine: StateEngine
   /** The location of the state, for use in messages. */
   readonly where: string
-  readonly gate: CallGate
-  readonly table: Table
+  readonly limiter: EngineLimiter
+  readonly table: WriteBehindTable
   readonly keys: KeyReader
   readonly remove: (removal: HistoryRemoval) => void
   /** Returns the metadata as of the last committed entry. */
@@ -107,8 +107,8 @@ export class HistoryWalk {
 
   /** Reads the next purge lists. */
   async #lists(): Promise<readonly (readonly PurgeItem[])[]> {
-    const { engine, gate, where } = this.#options
-    const rows = await gate.run(() => engine.rows(purgeListsFrom(this.#at), LISTS_PER_SLICE))
+    const { engine, limiter, where } = this.#options
+    const rows = await limiter.run(() => engine.rows(purgeListsFrom(this.#at), LISTS_PER_SLICE))
     return rows.map(([key, stored]) => decode(where, key, stored, readPurgeList))
   }
 
@@ -118,7 +118,7 @@ export class HistoryWalk {
       this.#dropped.add(at)
     }
     if (replaced !== undefined) this.#removeRecord(replaced)
-    for (const place of left) this.#removeRecord(place)
+    for (const id of left) this.#removeRecord(id)
     if (tombstoneOf === undefined) return
     this.#removeRecord(at)
     tombstones.push({ key: tombstoneOf, at })
@@ -133,14 +133,14 @@ export class HistoryWalk {
   #checkRevision(revision: Revision): void {
     if (revision > this.#expected && revision > writtenAtOrAfter(this.#options.meta().advance, this.#expected)) {
       const key = purgeListKey({ revision: this.#expected, sub: 0 })
-      throw damagedAt(this.#options.where, key, `the purge lists up to revision ${revision} are missing`)
+      throw corruptionAt(this.#options.where, key, `the purge lists up to revision ${revision} are missing`)
     }
     this.#expected = revision + 1
   }
 
   /** Copies the records that were not replaced into the first database. */
   async *#keep(): AsyncGenerator<number> {
-    const { engine, gate, where, remove, meta } = this.#options
+    const { engine, limiter, where, remove, meta } = this.#options
     const { weighedFrom, forgottenBelow } = meta().past
     // Below this revision, an explicit compaction may have removed records (version-sweep.ts).
     const sweptBelow = weighedFrom === 0 ? 0 : forgottenBelow
@@ -153,11 +153,11 @@ export class HistoryWalk {
       const keys: Buffer[] = []
       for (; next < dropped.count && keys.length < RECORDS_PER_SLICE; next++)
         if (!dropped.isReplaced(next)) keys.push(recordKey(dropped.at(next)))
-      const stored = await gate.run(() => engine.getMany(keys))
+      const stored = await limiter.run(() => engine.getMany(keys))
       for (const [nth, key] of keys.entries()) {
         const value = stored[nth]
         if (value === undefined && revisionOfKey(key) < sweptBelow) continue
-        if (value === undefined) throw damagedAt(where, key, 'a record that is not replaced is missing')
+        if (value === undefined) throw corruptionAt(where, key, 'a record that is not replaced is missing')
         kept.push([key, value])
         bytes += key.length + value.length
       }

@@ -20,9 +20,9 @@ export const PARTITION_LIMITS: PartitionLimits = { bytesMax: 128 * MiB, revision
 /** Minimum number of changes per key in a partition. */
 const CHANGES_PER_KEY = 4
 /** Once partitioning has started, it continues down to this fraction of the thresholds, to avoid flapping. */
-const TO_GO_ON = 1 / 2
+const HYSTERESIS = 1 / 2
 /** How often per partition the rule is evaluated. */
-const LOOKS_PER_PARTITION = 16
+const CHECKS_PER_PARTITION = 16
 
 export interface PartitionUse {
   readonly latest: PartitionName
@@ -47,10 +47,10 @@ export interface PartitionUse {
 export function nextPartition(use: PartitionUse, limits: PartitionLimits): 'apart' | 'first' | undefined {
   const { latest, revision, bytes, liveKeys, growth, history, recordBytes } = use
   const changes = Math.min(limits.revisionsMax, limits.bytesMax / recordBytes)
-  const keysThen = liveKeys + Math.max(0, growth) * changes
-  const isWorth = (share: number): boolean =>
-    history >= limits.historyMin * share && changes >= keysThen * CHANGES_PER_KEY * share
-  if (!isWorth(latest.hasOwnDatabase ? TO_GO_ON : 1)) return latest.hasOwnDatabase ? 'first' : undefined
+  const projectedKeys = liveKeys + Math.max(0, growth) * changes
+  const isWorthwhile = (share: number): boolean =>
+    history >= limits.historyMin * share && changes >= projectedKeys * CHANGES_PER_KEY * share
+  if (!isWorthwhile(latest.hasOwnDatabase ? HYSTERESIS : 1)) return latest.hasOwnDatabase ? 'first' : undefined
   // Wait until the latest partition is full, because a fluctuating key count would otherwise create many small
   // databases.
   const isFull = revision - latest.from >= limits.revisionsMax || bytes >= limits.bytesMax
@@ -78,7 +78,7 @@ export class PartitionMeter {
   next(use: Omit<PartitionUse, 'bytes' | 'growth' | 'recordBytes'>): 'apart' | 'first' | undefined {
     const { changes, bytes } = this.#recent
     const { revisionsMax, bytesMax } = this.#limits
-    if (Math.max(changes / revisionsMax, bytes / bytesMax) < 1 / LOOKS_PER_PARTITION) return undefined
+    if (Math.max(changes / revisionsMax, bytes / bytesMax) < 1 / CHECKS_PER_PARTITION) return undefined
     const growth = (use.liveKeys - (this.#liveKeys ?? use.liveKeys)) / changes
     this.#recent = { changes: 0, bytes: 0 }
     this.#liveKeys = use.liveKeys

@@ -2,13 +2,13 @@
 // arbitrarily old, so the sweep scans all records below the compaction's revision and deletes those that no read can
 // need. It does not rely on references to a record, so it also finds a version that was just evicted. Repeating it
 // after a crash deletes the same records.
-import { isRetainedDeletion, valuesOf } from '../../../kv/past.ts'
+import { isRetainedDeletion, decodeVersions } from '../../../kv/past.ts'
 import { compareIds } from '../../../kv/skip-list.ts'
 import type { KeyString } from '../../../lib/bytes.ts'
 import type { KeyRecord, KvMeta, Revision, RevisionId } from '../../../kv/types.ts'
 import { scanRows } from '../disk/engine.ts'
 import type { StateEngine } from '../disk/engine.ts'
-import type { CallGate } from '../disk/call-gate.ts'
+import type { EngineLimiter } from '../disk/call-gate.ts'
 import { decodeStored } from '../format/decode-stored.ts'
 import { recordKey } from '../format/keys.ts'
 import { decodeRecord } from '../format/record-codec.ts'
@@ -24,7 +24,7 @@ const RECORDS_PER_PORTION = 4_096
 
 export interface SweepOptions extends Pick<WalkOptions, 'table' | 'keys'> {
   readonly engine: StateEngine
-  readonly gate: CallGate
+  readonly limiter: EngineLimiter
   readonly where: string
   readonly views: OpenViews
   /** Returns the metadata as of the last committed entry. */
@@ -36,7 +36,7 @@ export interface SweepOptions extends Pick<WalkOptions, 'table' | 'keys'> {
   readonly remove: (removal: HistoryRemoval) => void
 }
 
-export class PastSweep {
+export class VersionSweep {
   readonly #options: SweepOptions
   /** The revision of the last explicit compaction that has been swept. */
   #sweptBelow: Revision
@@ -50,8 +50,8 @@ export class PastSweep {
   get isDue(): boolean {
     const { meta, views, persistedRevision } = this.#options
     const { weighedFrom, forgottenBelow } = meta().past
-    const isOrdered = weighedFrom > 0 && forgottenBelow > this.#sweptBelow
-    return isOrdered && persistedRevision() >= forgottenBelow && views.oldestPast >= forgottenBelow
+    const isRequested = weighedFrom > 0 && forgottenBelow > this.#sweptBelow
+    return isRequested && persistedRevision() >= forgottenBelow && views.oldestRetained >= forgottenBelow
   }
 
   /**
@@ -59,12 +59,12 @@ export class PastSweep {
    * to find the value that was current at the compact revision.
    */
   async *slices(): AsyncGenerator<void> {
-    const { engine, gate, where, meta, remove } = this.#options
+    const { engine, limiter, where, meta, remove } = this.#options
     const { compactRevision, past } = meta()
     const { forgottenBelow } = past
     const range = { gte: recordKey({ revision: 0, sub: 0 }), lt: recordKey({ revision: forgottenBelow, sub: 0 }) }
     let forgotten: RevisionId[] = []
-    for await (const rows of scanRows(engine, gate, range, RECORDS_PER_SLICE)) {
+    for await (const rows of scanRows(engine, limiter, range, RECORDS_PER_SLICE)) {
       const records = rows.map(([key, stored]) => decodeStored(where, key, stored, decodeRecord))
       await removePointers(this.#options, records.filter(isRetainedDeletion))
       for (const at of await this.#forgottenOf(records, compactRevision, forgottenBelow)) forgotten.push(at)
@@ -89,12 +89,13 @@ export class PastSweep {
     const known = await state.findAll(values.map(({ key }) => key))
     const scanned = values.flatMap(({ key }, nth) => (known[nth] === undefined ? [] : [{ key, known: known[nth] }]))
     const current = new Map<KeyString, RevisionId>()
-    for (const place of await state.placesAt(scanned, compactRevision))
-      if (place !== undefined) current.set(place.key, place.at)
+    for (const location of await state.locationsAt(scanned, compactRevision))
+      if (location !== undefined) current.set(location.key, location.at)
     const forgotten: RevisionId[] = []
     for (const [nth, { key, at }] of values.entries()) {
-      const isHere = (place: RevisionId | undefined): boolean => place !== undefined && compareIds(place, at) === 0
-      const past = valuesOf(known[nth]?.pointer?.past)
+      const isHere = (location: RevisionId | undefined): boolean =>
+        location !== undefined && compareIds(location, at) === 0
+      const past = decodeVersions(known[nth]?.pointer?.past)
       const isKept = past.some((value) => value.end > forgottenBelow && isHere(value.at))
       if (!isKept && !isHere(current.get(key))) forgotten.push(at)
     }

@@ -5,9 +5,9 @@
 import type { KeyPointer, Revision, RevisionId } from '../../../kv/types.ts'
 
 /** Each pointer takes about 200 bytes. */
-export const BURIED_MAX = 50_000
+export const SHADOWED_MAX = 50_000
 
-export class BuriedHistories {
+export class ShadowedHistories {
   /** Keyed by the change that replaced the pointer. */
   readonly #pointers = new Map<string, KeyPointer>()
   #isFull = false
@@ -18,8 +18,8 @@ export class BuriedHistories {
   }
 
   /** Records that the change `at` starts a new history for a key whose previous pointer was `tombstone`. */
-  bury(at: RevisionId, tombstone: KeyPointer): void {
-    if (this.#pointers.size >= BURIED_MAX) this.#isFull = true
+  add(at: RevisionId, tombstone: KeyPointer): void {
+    if (this.#pointers.size >= SHADOWED_MAX) this.#isFull = true
     else this.#pointers.set(nameOf(at), tombstone)
   }
 

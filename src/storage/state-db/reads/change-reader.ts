@@ -3,27 +3,27 @@
 import { assert } from '../../../lib/assert.ts'
 import type { KeyRecord, KvMeta, Revision, RevisionId } from '../../../kv/types.ts'
 import type { HistoryPage } from '../../../node/ports.ts'
-import { damagedAt, decodeStored } from '../format/decode-stored.ts'
+import { corruptionAt, decodeStored } from '../format/decode-stored.ts'
 import { recordsOf } from '../table/encoded-changes.ts'
 import type { ChangesPart } from '../table/encoded-changes.ts'
-import type { CallGate } from '../disk/call-gate.ts'
+import type { EngineLimiter } from '../disk/call-gate.ts'
 import { keyAfter } from '../disk/engine.ts'
 import type { Engine } from '../disk/engine.ts'
 import { recordKey } from '../format/keys.ts'
 import type { PointReader } from '../disk/point-reader.ts'
 import { decodeRecord } from '../format/record-codec.ts'
-import type { Table } from '../table/table.ts'
+import type { WriteBehindTable } from '../table/table.ts'
 
 const ROWS_PER_CALL = 256
 
 export interface ChangeReaderOptions {
   readonly engine: Engine
   readonly points: PointReader
-  readonly table: Table
+  readonly table: WriteBehindTable
   readonly where: string
   /** Returns the metadata as of the last committed entry. */
   readonly meta: () => KvMeta
-  readonly gate: CallGate
+  readonly limiter: EngineLimiter
 }
 
 export interface HistoryBounds {
@@ -42,7 +42,7 @@ export class ChangeReader {
     const { table, meta } = this.#options
     const { revision, compactRevision } = meta()
     if (from < compactRevision) return undefined
-    const page = new PageOfChanges(bounds)
+    const page = new PageBuilder(bounds)
     // Taken before the disk read, because these changes may leave the table during it.
     const recent = table.recordsFrom(from)
     const recentFrom = firstOf(recent)?.revision ?? revision + 1
@@ -61,27 +61,27 @@ export class ChangeReader {
     const [stored] = await points.getMany([key])
     if (stored !== undefined) return decodeStored(where, key, stored, decodeRecord)
     if (at.revision >= meta().compactRevision)
-      throw damagedAt(where, key, 'a record at or above the compact revision is missing')
+      throw corruptionAt(where, key, 'a record at or above the compact revision is missing')
     return undefined
   }
 
   async recordFrom(from: Revision): Promise<KeyRecord | undefined> {
-    const { table, engine, gate, where } = this.#options
+    const { table, engine, limiter, where } = this.#options
     const recent = table.recordsFrom(from)
     const gte = recordKey({ revision: from, sub: 0 })
     const lt = recordKey(firstOf(recent) ?? { revision: Number.MAX_SAFE_INTEGER, sub: 0 })
-    const [row] = Buffer.compare(gte, lt) < 0 ? await gate.run(() => engine.rows({ gte, lt }, 1)) : []
+    const [row] = Buffer.compare(gte, lt) < 0 ? await limiter.run(() => engine.rows({ gte, lt }, 1)) : []
     if (row !== undefined) return decodeStored(where, row[0], row[1], decodeRecord)
     for (const record of recordsOf(recent)) return record
     return undefined
   }
 
   /** Reads the revisions in [from, to), all of which are on disk. */
-  async #fromDisk(from: Revision, to: Revision, page: PageOfChanges): Promise<void> {
-    const { engine, gate, where } = this.#options
+  async #fromDisk(from: Revision, to: Revision, page: PageBuilder): Promise<void> {
+    const { engine, limiter, where } = this.#options
     const lt = recordKey({ revision: to, sub: 0 })
     for (let gte = recordKey({ revision: from, sub: 0 }); ;) {
-      const rows = await gate.run(() => engine.rows({ gte, lt }, Math.min(ROWS_PER_CALL, page.room)))
+      const rows = await limiter.run(() => engine.rows({ gte, lt }, Math.min(ROWS_PER_CALL, page.room)))
       const last = rows.at(-1)
       if (last === undefined) return
       for (const [key, stored] of rows) if (!page.add(decodeStored(where, key, stored, decodeRecord))) return
@@ -96,12 +96,12 @@ function firstOf(parts: readonly ChangesPart[]): RevisionId | undefined {
 }
 
 /** Collects complete revisions up to the bounds, but always at least one. */
-class PageOfChanges {
+class PageBuilder {
   readonly #bounds: HistoryBounds
   readonly #records: KeyRecord[] = []
   #bytes = 0
   /** Position of the first record of the current revision. */
-  #wholeUpTo = 0
+  #revisionStart = 0
   #isFull = false
 
   constructor(bounds: HistoryBounds) {
@@ -120,12 +120,12 @@ class PageOfChanges {
   /** Returns false if the page is full and the record was not added. */
   add(record: KeyRecord): boolean {
     if (this.#isFull) return false
-    if (this.#records.at(-1)?.at.revision !== record.at.revision) this.#wholeUpTo = this.#records.length
+    if (this.#records.at(-1)?.at.revision !== record.at.revision) this.#revisionStart = this.#records.length
     const { recordsMax, bytesMax } = this.#bounds
     this.#bytes += record.key.length + (record.value?.length ?? 0)
     const isOver = this.#records.length >= recordsMax || this.#bytes > bytesMax
-    if (isOver && this.#wholeUpTo > 0) {
-      this.#records.length = this.#wholeUpTo
+    if (isOver && this.#revisionStart > 0) {
+      this.#records.length = this.#revisionStart
       this.#isFull = true
       return false
     }

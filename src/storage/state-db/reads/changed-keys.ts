@@ -2,7 +2,7 @@
 // cost depends neither on the size of the values nor on how often a key was changed.
 import type { ChangedKey, ChangedKeysPage, ChangedKeysQuery } from '../../../node/ports.ts'
 import { lowerBound } from '../table/overlay.ts'
-import type { Walker } from './pace.ts'
+import type { ThrottledScan } from './pace.ts'
 import type { PinnedState } from './pinned-state.ts'
 
 const KEYS_PER_TURN = 256
@@ -12,12 +12,12 @@ const SCANNED_MAX = 16_384
 export async function changedKeys(
   state: PinnedState,
   { range, after, limit }: ChangedKeysQuery,
-  walker: Walker,
+  throttledScan: ThrottledScan,
 ): Promise<ChangedKeysPage> {
   const scan = state.scan(range, false)
   const keys: ChangedKey[] = []
   for (let scanned = 0; ;) {
-    const found = await walker.turn(() => scan.next(KEYS_PER_TURN))
+    const found = await throttledScan.turn(() => scan.next(KEYS_PER_TURN))
     if (found.length === 0) return { keys, rest: undefined }
     const names = found.map(({ key }) => key)
     for (const { key, known } of found) {

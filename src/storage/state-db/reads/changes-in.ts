@@ -3,15 +3,15 @@
 // versions listed in the pointer. The cost therefore depends on the keys in the range, not on unrelated writes. Only
 // the first page scans the range; later pages continue from a saved cursor (history-cursors.ts).
 import { compareIds } from '../../../kv/skip-list.ts'
-import type { Past } from '../../../kv/past.ts'
+import type { RetainedVersions } from '../../../kv/past.ts'
 import type { KeyString } from '../../../lib/bytes.ts'
 import type { KeyRecord, RevisionId } from '../../../kv/types.ts'
 import type { ChangesPage, ChangesQuery } from '../../../node/ports.ts'
 import type { HistoryCursors, KeyPosition } from './history-cursors.ts'
 import { isRetainedTombstone, valueBefore } from './kept-values.ts'
-import type { Reach } from './kept-values.ts'
+import type { RetentionBounds } from './kept-values.ts'
 import type { ScannedKey } from './key-scan.ts'
-import type { Walker } from './pace.ts'
+import type { ThrottledScan } from './pace.ts'
 import type { LatestChange, PinnedState } from './pinned-state.ts'
 
 /** Scanning this many keys takes 0.3 s of CPU time. */
@@ -23,18 +23,18 @@ const RECORDS_PER_TURN = 32
 interface Head {
   readonly key: KeyString
   readonly at: RevisionId
-  readonly past: Past | undefined
+  readonly past: RetainedVersions | undefined
 }
 
 export interface HistorySource {
   readonly state: PinnedState
-  readonly reach: Reach
-  readonly walker: Walker
+  readonly reach: RetentionBounds
+  readonly throttledScan: ThrottledScan
   readonly cursors: HistoryCursors
 }
 
 /** Returns undefined if the range has too many keys. */
-export async function changesIn(source: HistorySource, query: ChangesQuery): Promise<ChangesPage | undefined> {
+export async function rangeHistory(source: HistorySource, query: ChangesQuery): Promise<ChangesPage | undefined> {
   const { cursors } = source
   const saved = cursors.take(query)
   const heads = saved === undefined ? await scanHeads(source, query) : []
@@ -46,7 +46,7 @@ export async function changesIn(source: HistorySource, query: ChangesQuery): Pro
 }
 
 async function readPage(
-  { state, reach, walker }: HistorySource,
+  { state, reach, throttledScan }: HistorySource,
   { below, since, recordsMax, bytesMax }: ChangesQuery,
   queue: HeadQueue,
 ): Promise<ChangesPage> {
@@ -60,11 +60,11 @@ async function readPage(
     if (head === undefined) return { records, isMore: false }
     if (!known.has(head)) {
       const next = heads.slice(-RECORDS_PER_TURN).reverse()
-      const places = next
+      const locations = next
         .filter((other) => !known.has(other))
         .map((other) => ({ key: other.key, at: other.at, record: undefined, head: other }))
-      const found = await walker.turn(() => state.someRecords(places, 0))
-      for (const [nth, record] of found.entries()) known.set(places[nth]!.head, record)
+      const found = await throttledScan.turn(() => state.nextRecords(locations, 0))
+      for (const [nth, record] of found.entries()) known.set(locations[nth]!.head, record)
     }
     const record = known.get(head)!
     if (compareIds(record.at, below) < 0) {
@@ -106,9 +106,9 @@ class HeadQueue {
   }
 
   async resolve(): Promise<void> {
-    const { state, walker } = this.#source
+    const { state, throttledScan } = this.#source
     const names = this.#unresolved.splice(-RECORDS_PER_TURN).map(({ key }) => key)
-    const found = await walker.turn(() => state.findAll(names))
+    const found = await throttledScan.turn(() => state.findAll(names))
     const keys = found.flatMap((known, nth) => (known?.pointer === undefined ? [] : [{ key: names[nth]!, known }]))
     for (const head of await headsOf(this.#source, this.#query, keys)) insert(this.heads, head)
   }
@@ -124,13 +124,13 @@ class HeadQueue {
 
 /** Returns the heads of all keys in the range, newest last, or undefined if there are too many keys. */
 async function scanHeads(source: HistorySource, query: ChangesQuery): Promise<Head[] | undefined> {
-  const { state, walker, cursors } = source
+  const { state, throttledScan, cursors } = source
   const { range, keysMax = KEYS_MAX } = query
   if (cursors.isTooLarge(query)) return undefined
   const heads: Head[] = []
   const scan = state.scan(range, false)
   for (let count = 0; ;) {
-    const keys = await walker.turn(() => scan.next(KEYS_PER_TURN))
+    const keys = await throttledScan.turn(() => scan.next(KEYS_PER_TURN))
     if (keys.length === 0) return heads.sort((a, b) => compareIds(a.at, b.at))
     count += keys.length
     if (count > KEYS_MAX) cursors.markTooLarge(query)
@@ -161,9 +161,9 @@ async function headsOf(
  */
 function startOf(
   change: LatestChange | undefined,
-  past: Past | undefined,
+  past: RetainedVersions | undefined,
   below: RevisionId,
-  reach: Reach,
+  reach: RetentionBounds,
 ): RevisionId | undefined {
   const { compactRevision } = reach
   if (change === undefined) return undefined
@@ -178,7 +178,11 @@ function startOf(
  * Returns the change that precedes a record if it is still readable: it is in the history, was current at the compact
  * revision, or is a retained version.
  */
-function before({ at, predecessor }: KeyRecord, past: Past | undefined, reach: Reach): RevisionId | undefined {
+function before(
+  { at, predecessor }: KeyRecord,
+  past: RetainedVersions | undefined,
+  reach: RetentionBounds,
+): RevisionId | undefined {
   const { compactRevision } = reach
   if (predecessor === undefined) return undefined
   const { revision, isTombstone } = predecessor

@@ -1,14 +1,14 @@
 // Reads values from before the compact revision. For each key, these are the value that was current at the compact
 // revision and the retained versions listed in its pointer.
-import { valuesOf } from '../../../kv/past.ts'
-import type { Past } from '../../../kv/past.ts'
+import { decodeVersions } from '../../../kv/past.ts'
+import type { RetainedVersions } from '../../../kv/past.ts'
 import { compareIds } from '../../../kv/skip-list.ts'
 import type { KeyString } from '../../../lib/bytes.ts'
 import type { KeyRecord, Revision, RevisionId } from '../../../kv/types.ts'
 import type { PinnedState } from './pinned-state.ts'
 
 /** How far back a view can read. */
-export interface Reach {
+export interface RetentionBounds {
   readonly compactRevision: Revision
   /** Versions replaced at or before this revision are no longer readable. */
   readonly forgottenBelow: Revision
@@ -18,9 +18,9 @@ export interface Reach {
  * Returns the record that was current at a revision below the compact revision. Undefined means unknown: the key may
  * have had another value, or none.
  */
-export async function keptRecord(
+export async function retainedRecord(
   state: PinnedState,
-  reach: Reach,
+  reach: RetentionBounds,
   key: KeyString,
   revision: Revision,
 ): Promise<KeyRecord | undefined> {
@@ -38,16 +38,19 @@ export async function keptRecord(
 }
 
 /** True if the tombstone at `at` is the latest change of its key and is retained according to the key's pointer. */
-export const isRetainedTombstone = (past: Past | undefined, at: RevisionId, { forgottenBelow }: Reach): boolean =>
-  past?.end === at.revision && at.revision >= forgottenBelow
+export const isRetainedTombstone = (
+  past: RetainedVersions | undefined,
+  at: RevisionId,
+  { forgottenBelow }: RetentionBounds,
+): boolean => past?.end === at.revision && at.revision >= forgottenBelow
 
-const valueAt = (past: Past | undefined, revision: Revision): RevisionId | undefined =>
-  valuesOf(past).find(({ at, end }) => at.revision <= revision && revision < end)?.at
+const valueAt = (past: RetainedVersions | undefined, revision: Revision): RevisionId | undefined =>
+  decodeVersions(past).find(({ at, end }) => at.revision <= revision && revision < end)?.at
 
 /** Returns the newest retained version before the given change. */
 export const valueBefore = (
-  past: Past | undefined,
-  place: RevisionId,
-  { forgottenBelow }: Reach,
+  past: RetainedVersions | undefined,
+  id: RevisionId,
+  { forgottenBelow }: RetentionBounds,
 ): RevisionId | undefined =>
-  valuesOf(past).findLast(({ at, end }) => compareIds(at, place) < 0 && end > forgottenBelow)?.at
+  decodeVersions(past).findLast(({ at, end }) => compareIds(at, id) < 0 && end > forgottenBelow)?.at

@@ -16,7 +16,7 @@ const GROUP_BYTES = 48
 const AHEAD_MAX = 4_096
 
 /** The part of a range count that is known without a scan. */
-export interface Tally {
+export interface PartialCount {
   /** The number of keys in groups of known size. */
   readonly known: number
   /** The subranges that must be scanned, in order. */
@@ -30,7 +30,7 @@ export class KeyCounts {
   #sizes: number[] = [NaN]
   #bytes = 0
   #version = 0
-  readonly #surveys = new Set<Survey>()
+  readonly #scans = new Set<CountScan>()
 
   /** Changes whenever a key is created or deleted. */
   get version(): number {
@@ -43,10 +43,10 @@ export class KeyCounts {
     const by = version === 1 ? 1 : -1
     this.#version++
     this.#sizes[this.#groupOf(key)]! += by
-    for (const survey of this.#surveys) survey.note(key, by)
+    for (const survey of this.#scans) survey.note(key, by)
   }
 
-  of(range: KeyRange): Tally {
+  of(range: KeyRange): PartialCount {
     const { from, to } = range
     let known = 0
     const gaps: KeyRange[] = []
@@ -67,9 +67,9 @@ export class KeyCounts {
   }
 
   /** Starts recording group sizes from a scan of the current state. Call `end` on the result afterwards. */
-  survey(): Survey {
-    const survey = new Survey(this, () => this.#surveys.delete(survey))
-    this.#surveys.add(survey)
+  countScan(): CountScan {
+    const survey = new CountScan(this, () => this.#scans.delete(survey))
+    this.#scans.add(survey)
     return survey
   }
 
@@ -120,7 +120,7 @@ interface Change {
 }
 
 /** Derives group sizes from a scan in key order. The scan sees the state as of this object's creation. */
-export class Survey {
+export class CountScan {
   readonly #counts: KeyCounts
   readonly #onEnd: () => void
   /** The first key of the next group. */
@@ -128,7 +128,7 @@ export class Survey {
   #size = 0
   /** Keys at or after `#from` that have been created or deleted since the scan started. */
   #ahead: Change[] = []
-  #isOver = false
+  #isFinished = false
 
   constructor(counts: KeyCounts, onEnd: () => void) {
     this.#counts = counts
@@ -163,13 +163,13 @@ export class Survey {
   }
 
   end(): void {
-    this.#isOver = true
+    this.#isFinished = true
     this.#ahead = []
     this.#onEnd()
   }
 
   #learn(to: KeyString | undefined): void {
-    if (this.#isOver || this.#from === to) return
+    if (this.#isFinished || this.#from === to) return
     let size = this.#size
     const ahead: Change[] = []
     for (const change of this.#ahead) {

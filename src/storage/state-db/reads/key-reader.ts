@@ -4,18 +4,18 @@ import type { KeyString } from '../../../lib/bytes.ts'
 import type { KeyPointer, KeyRecord } from '../../../kv/types.ts'
 import { asError } from '../../errors.ts'
 import type { Cache, KeyBytes } from '../cache/cache.ts'
-import { checkRecord, damagedAt, decodeStored } from '../format/decode-stored.ts'
+import { checkRecord, corruptionAt, decodeStored } from '../format/decode-stored.ts'
 import { pointerKey, recordKey } from '../format/keys.ts'
 import type { PointReader } from '../disk/point-reader.ts'
 import { decodePointer, decodeRecord } from '../format/record-codec.ts'
-import { isSameChange, isWhole } from '../format/known-key.ts'
+import { isSameChange, isFullyLoaded } from '../format/known-key.ts'
 import type { KnownKey } from '../format/known-key.ts'
 import { payloadAt, payloadEnd } from '../format/stored-value.ts'
-import type { Table } from '../table/table.ts'
+import type { WriteBehindTable } from '../table/table.ts'
 
 export interface KeyReaderOptions {
   readonly points: PointReader
-  readonly table: Table
+  readonly table: WriteBehindTable
   readonly cache: Cache
   /** The location of the state, for use in messages. */
   readonly where: string
@@ -38,7 +38,7 @@ export class KeyReader {
     const { table, cache } = this.#options
     const cached = cache.get(key, wantsRecord)
     if (cached === undefined) return table.find(key, mark)
-    if (!wantsRecord || isWhole(cached)) return cached
+    if (!wantsRecord || isFullyLoaded(cached)) return cached
     // A full cache keeps few records. Records that are not yet on disk are in the table.
     return { pointer: cached.pointer, record: table.recordAt(cached.pointer!.at) }
   }
@@ -62,7 +62,7 @@ export class KeyReader {
   async whole(keys: readonly KeyString[]): Promise<readonly KnownKey[]> {
     if (keys.length === 0) return []
     const known = await this.lookUp(keys, true)
-    return await Promise.all(known.map((found, nth) => this.#completed(keys[nth]!, found)))
+    return await Promise.all(known.map((found, nth) => this.#withRecord(keys[nth]!, found)))
   }
 
   /**
@@ -71,15 +71,15 @@ export class KeyReader {
    */
   read(key: KeyString, done: (outcome: KeyRecord | Error | undefined) => void): void {
     const known = this.known(key, true)
-    if (known !== undefined && isWhole(known)) return done(known.record)
+    if (known !== undefined && isFullyLoaded(known)) return done(known.record)
     if (known === undefined) return void this.#readInSteps(key, done)
     const pointer = known.pointer!
-    const place = recordKey(pointer.at)
-    this.#options.points.get(place, (stored) => {
+    const engineKey = recordKey(pointer.at)
+    this.#options.points.get(engineKey, (stored) => {
       if (stored instanceof Error) return done(stored)
       // Either history removal deleted the record in the meantime, or the state is corrupt.
       if (stored === undefined) return void this.#readInSteps(key, done)
-      done(outcomeOf(() => this.#attach(key, pointer, this.decodeRecord(place, stored), stored).record))
+      done(outcomeOf(() => this.#attach(key, pointer, this.decodeRecord(engineKey, stored), stored).record))
     })
   }
 
@@ -88,14 +88,14 @@ export class KeyReader {
   }
 
   /** Loads the record from disk unless it is already in memory. */
-  async #completed(key: KeyString, known: KnownKey): Promise<KnownKey> {
+  async #withRecord(key: KeyString, known: KnownKey): Promise<KnownKey> {
     for (let found = known; ;) {
-      if (isWhole(found)) return found
+      if (isFullyLoaded(found)) return found
       const pointer = found.pointer!
-      const place = recordKey(pointer.at)
-      const [stored] = await this.#options.points.getMany([place])
-      if (stored !== undefined) return this.#attach(key, pointer, this.decodeRecord(place, stored), stored)
-      found = await this.#movedOn(key, pointer)
+      const engineKey = recordKey(pointer.at)
+      const [stored] = await this.#options.points.getMany([engineKey])
+      if (stored !== undefined) return this.#attach(key, pointer, this.decodeRecord(engineKey, stored), stored)
+      found = await this.#reload(key, pointer)
     }
   }
 
@@ -133,10 +133,14 @@ export class KeyReader {
    * Reloads a key whose record was not found. If history removal deleted the record, the pointer must have changed.
    * Otherwise the state is corrupt.
    */
-  async #movedOn(key: KeyString, pointer: KeyPointer): Promise<KnownKey> {
+  async #reload(key: KeyString, pointer: KeyPointer): Promise<KnownKey> {
     const [again] = await this.#load([key], true)
     if (again?.pointer !== undefined && isSameChange(again.pointer.at, pointer.at)) {
-      throw damagedAt(this.#options.where, recordKey(pointer.at), 'the record of the latest change of a key is missing')
+      throw corruptionAt(
+        this.#options.where,
+        recordKey(pointer.at),
+        'the record of the latest change of a key is missing',
+      )
     }
     return again!
   }

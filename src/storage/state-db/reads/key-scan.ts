@@ -16,7 +16,7 @@ import type { KnownKey } from '../format/known-key.ts'
 /** Maximum number of rows per engine call. Reading and decoding them takes almost a millisecond. */
 const ROWS_MAX = 256
 /** The first call after a seek reads fewer rows, because the next prefix may be skipped as well. */
-const ROWS_AFTER_LEAP = 32
+const ROWS_AFTER_SEEK = 32
 
 export interface ScanSource {
   readonly engine: Engine
@@ -37,7 +37,7 @@ export interface ScannedKey {
 }
 
 /** The result of one step of a search. */
-export interface Searched {
+export interface SearchStep {
   readonly found: readonly ScannedKey[]
   /** The number of keys examined. It is 0 only at the end of the range. */
   readonly count: number
@@ -68,11 +68,11 @@ export class KeyScan {
   async next(keysMax: number): Promise<readonly ScannedKey[]> {
     const found = this.#unread.splice(0, keysMax)
     const rowsWanted = this.#isLong ? ROWS_MAX : keysMax
-    if (this.#disk.isDry) await this.#disk.fetch(rowsWanted)
+    if (this.#disk.needsFetch) await this.#disk.fetch(rowsWanted)
     else await this.#source.pause()
     while (found.length < keysMax) {
       // The merge cannot continue without the next key from disk.
-      if (this.#disk.isDry) {
+      if (this.#disk.needsFetch) {
         if (found.length > 0) break
         await this.#disk.fetch(rowsWanted)
         continue
@@ -91,13 +91,13 @@ export class KeyScan {
   }
 
   /** Examines up to `keysMax` keys and returns those that match. The pointers of other keys are not decoded. */
-  async search(keysMax: number, matches: (key: KeyString) => boolean): Promise<Searched> {
-    if (this.#disk.isDry) await this.#disk.fetch(keysMax)
+  async search(keysMax: number, matches: (key: KeyString) => boolean): Promise<SearchStep> {
+    if (this.#disk.needsFetch) await this.#disk.fetch(keysMax)
     else await this.#source.pause()
     const found: ScannedKey[] = []
     let count = 0
     let last = ''
-    for (; count < keysMax && !this.#disk.isDry; count++) {
+    for (; count < keysMax && !this.#disk.needsFetch; count++) {
       const key = this.#first()
       if (key === undefined) break
       const isFound = matches(key)
@@ -109,8 +109,8 @@ export class KeyScan {
   }
 
   /** Skips all remaining keys below `bound`; in a reverse scan, those at or above it. */
-  leap(bound: KeyString): void {
-    for (const cursor of this.#cursors) cursor.leap(bound)
+  seek(bound: KeyString): void {
+    for (const cursor of this.#cursors) cursor.seek(bound)
   }
 
   #first(): KeyString | undefined {
@@ -138,7 +138,7 @@ interface Cursor {
   readonly head: KeyString | undefined
   known(): KnownKey
   advance(): void
-  leap(bound: KeyString): void
+  seek(bound: KeyString): void
 }
 
 class LayerCursor implements Cursor {
@@ -167,7 +167,7 @@ class LayerCursor implements Cursor {
     this.head = this.#head()
   }
 
-  leap(bound: KeyString): void {
+  seek(bound: KeyString): void {
     const at = lowerBound(this.#layer.keys, bound)
     if (this.#isReverse) this.#high = Math.min(this.#high, at)
     else this.#low = Math.max(this.#low, at)
@@ -190,7 +190,7 @@ class DiskCursor implements Cursor {
   #rest: { readonly gte: Buffer; readonly lt: Buffer }
   #rows: readonly EngineRow[] = []
   #at = 0
-  #isOver: boolean
+  #isAtEnd: boolean
   #rowsMax = ROWS_MAX
   head: KeyString | undefined
 
@@ -198,11 +198,11 @@ class DiskCursor implements Cursor {
     this.#source = source
     this.#rest = pointerRange(range)
     this.#isReverse = isReverse
-    this.#isOver = isEmptyRange(range)
+    this.#isAtEnd = isEmptyRange(range)
   }
 
-  get isDry(): boolean {
-    return this.head === undefined && !this.#isOver
+  get needsFetch(): boolean {
+    return this.head === undefined && !this.#isAtEnd
   }
 
   known(): KnownKey {
@@ -215,13 +215,13 @@ class DiskCursor implements Cursor {
     this.#settle()
   }
 
-  leap(bound: KeyString): void {
+  seek(bound: KeyString): void {
     while (this.head !== undefined && (this.#isReverse ? this.head >= bound : this.head < bound)) this.advance()
-    if (!this.isDry) return
+    if (!this.needsFetch) return
     const { gte, lt } = this.#rest
     this.#rest = this.#isReverse ? { gte, lt: pointerKey(bound) } : { gte: pointerKey(bound), lt }
-    this.#isOver = Buffer.compare(this.#rest.gte, this.#rest.lt) >= 0
-    this.#rowsMax = ROWS_AFTER_LEAP
+    this.#isAtEnd = Buffer.compare(this.#rest.gte, this.#rest.lt) >= 0
+    this.#rowsMax = ROWS_AFTER_SEEK
   }
 
   /** Fetches no more than `rowsWanted`, because the scan may end with the current page. */
@@ -232,7 +232,7 @@ class DiskCursor implements Cursor {
     this.#rowsMax = Math.min(this.#rowsMax * 2, ROWS_MAX)
     this.#at = 0
     const last = this.#rows.at(-1)?.[0]
-    this.#isOver = last === undefined
+    this.#isAtEnd = last === undefined
     if (last !== undefined) {
       const { gte, lt } = this.#rest
       this.#rest = this.#isReverse ? { gte, lt: last } : { gte: keyAfter(last), lt }

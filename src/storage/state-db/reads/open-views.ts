@@ -2,7 +2,7 @@
 // history is removed only up to the oldest view, and histories that compaction would hide are kept
 // (shadowed-histories.ts). Views also share range counts (key-counts.ts) and history cursors.
 import type { KeyPointer, Revision, RevisionId } from '../../../kv/types.ts'
-import { BuriedHistories } from './buried-histories.ts'
+import { ShadowedHistories } from './buried-histories.ts'
 import { HistoryCursors } from './history-cursors.ts'
 import { KeyCounts } from './key-counts.ts'
 
@@ -14,7 +14,7 @@ export interface OpenView {
 }
 
 export class OpenViews {
-  readonly buried = new BuriedHistories()
+  readonly shadowed = new ShadowedHistories()
   readonly counts = new KeyCounts()
   readonly cursors = new HistoryCursors()
   readonly #views = new Set<OpenView>()
@@ -33,7 +33,7 @@ export class OpenViews {
   }
 
   /** No open view reads versions replaced at or before this revision. Infinity if none is open. */
-  get oldestPast(): Revision {
+  get oldestRetained(): Revision {
     let oldest = Infinity
     for (const { forgottenBelow } of this.#views) oldest = Math.min(oldest, forgottenBelow)
     return oldest
@@ -45,13 +45,13 @@ export class OpenViews {
 
   remove(view: OpenView): void {
     if (!this.#views.delete(view)) return
-    this.buried.forget(this.oldestRevision)
+    this.shadowed.forget(this.oldestRevision)
     this.#onClosed()
   }
 
   /** Records that the change `at` starts a new history for a key. `before` is the key's previous pointer, if any. */
   noteNewHistory(at: RevisionId, before: KeyPointer | undefined): void {
-    if (this.#views.size > 0 && before !== undefined) this.buried.bury(at, before)
+    if (this.#views.size > 0 && before !== undefined) this.shadowed.add(at, before)
   }
 
   async close(): Promise<void> {

@@ -2,31 +2,31 @@
 // about as long as they work. Their steps are short, but without pauses every request would wait for several of them.
 // Short scans are not throttled, and neither are scans of an otherwise idle store.
 import type { Clock } from '../../../node/ports.ts'
-import { Bystanders } from '../disk/bystanders.ts'
+import { ForegroundActivity } from '../disk/bystanders.ts'
 
 /** A scan counts as long after working for this time, which covers several pages of a thousand keys. */
-const SHORT_WALK_MS = 30
+const SHORT_SCAN_MS = 30
 /** Maximum time charged per step. Longer steps are waiting for the disk and do not block the event loop. */
 const TURN_MS_MAX = 0.5
 /** The minimum pause, which is the timer resolution. */
-const REST_MS = 1
+const PAUSE_MS = 1
 
 /** Shared by all scans of one state. */
-export class Pace {
+export class ScanThrottle {
   readonly #clock: Clock
-  readonly #uses: () => number
+  readonly #operationCount: () => number
   #owedMs = 0
-  #rest: Promise<void> | undefined
+  #pause: Promise<void> | undefined
 
   /** See {@link ForegroundActivity} for `operationCount`. */
-  constructor(clock: Clock, uses: () => number) {
+  constructor(clock: Clock, operationCount: () => number) {
     this.#clock = clock
-    this.#uses = uses
+    this.#operationCount = operationCount
   }
 
   /** Creates an activity tracker for a scan that starts now. */
-  bystanders(): Bystanders {
-    return new Bystanders(this.#clock, this.#uses)
+  foreground(): ForegroundActivity {
+    return new ForegroundActivity(this.#clock, this.#operationCount)
   }
 
   get nowMs(): number {
@@ -35,17 +35,17 @@ export class Pace {
 
   /** Pending while long scans must pause. */
   get rest(): Promise<void> | undefined {
-    return this.#rest
+    return this.#pause
   }
 
   worked(tookMs: number): void {
     this.#owedMs += Math.min(tookMs, TURN_MS_MAX)
-    if (this.#owedMs < REST_MS || this.#rest !== undefined) return
-    const restMs = this.#owedMs
+    if (this.#owedMs < PAUSE_MS || this.#pause !== undefined) return
+    const pauseMs = this.#owedMs
     this.#owedMs = 0
-    this.#rest = new Promise((resolve) => {
-      this.#clock.after(restMs, () => {
-        this.#rest = undefined
+    this.#pause = new Promise((resolve) => {
+      this.#clock.after(pauseMs, () => {
+        this.#pause = undefined
         resolve()
       })
     })
@@ -53,26 +53,26 @@ export class Pace {
 }
 
 /** Runs the steps of one scan, or of consecutive scans in the same view. */
-export class Walker {
-  readonly #pace: Pace
-  readonly #bystanders: Bystanders
+export class ThrottledScan {
+  readonly #scanThrottle: ScanThrottle
+  readonly #foreground: ForegroundActivity
   #workedMs = 0
 
-  constructor(pace: Pace) {
-    this.#pace = pace
-    this.#bystanders = pace.bystanders()
+  constructor(scanThrottle: ScanThrottle) {
+    this.#scanThrottle = scanThrottle
+    this.#foreground = scanThrottle.foreground()
   }
 
   /** Runs one step. A long scan first waits for any current pause. */
   async turn<T>(work: () => Promise<T>): Promise<T> {
-    const pace = this.#pace
-    const isPaced = this.#workedMs >= SHORT_WALK_MS && this.#bystanders.areThere()
-    if (isPaced) await pace.rest
-    const startMs = pace.nowMs
+    const scanThrottle = this.#scanThrottle
+    const isThrottled = this.#workedMs >= SHORT_SCAN_MS && this.#foreground.isActive()
+    if (isThrottled) await scanThrottle.rest
+    const startMs = scanThrottle.nowMs
     const result = await work()
-    const tookMs = pace.nowMs - startMs
+    const tookMs = scanThrottle.nowMs - startMs
     this.#workedMs += tookMs
-    if (isPaced) pace.worked(tookMs)
+    if (isThrottled) scanThrottle.worked(tookMs)
     return result
   }
 }

@@ -11,7 +11,7 @@ import type { SeekStep } from '../../../kv/skip-list.ts'
 import type { KeyPointer, KeyRecord, Revision, RevisionId } from '../../../kv/types.ts'
 import type { Cache } from '../cache/cache.ts'
 import { checkRecord, decodeStored } from '../format/decode-stored.ts'
-import type { BuriedHistories } from './buried-histories.ts'
+import type { ShadowedHistories } from './buried-histories.ts'
 import type { Engine } from '../disk/engine.ts'
 import { KeyScan } from './key-scan.ts'
 import type { ScannedKey } from './key-scan.ts'
@@ -37,12 +37,12 @@ export interface PinnedSource {
   readonly run: <T>(call: () => Promise<T>) => Promise<T>
   /** Yields to the event loop. */
   readonly pause: () => Promise<void>
-  readonly buried: BuriedHistories
+  readonly shadowed: ShadowedHistories
   readonly cache: Pick<Cache, 'recordOf'>
 }
 
 /** The location of a record, with the record itself if it is in memory. */
-export interface RecordPlace {
+export interface RecordLocation {
   readonly key: KeyString
   readonly at: RevisionId
   readonly record: KeyRecord | undefined
@@ -111,13 +111,13 @@ export class PinnedState {
    * `keysOnly`, a record that its pointer describes sufficiently is replaced by a stub without value and change
    * metadata.
    */
-  async placesAt(
+  async locationsAt(
     keys: readonly ScannedKey[],
     revision: Revision,
     keysOnly = false,
-  ): Promise<readonly (RecordPlace | undefined)[]> {
+  ): Promise<readonly (RecordLocation | undefined)[]> {
     const steps = await this.#stepsTo(keys, revision)
-    return steps.map((step, nth) => placeOf(keys[nth]!, step, keysOnly))
+    return steps.map((step, nth) => locationOf(keys[nth]!, step, keysOnly))
   }
 
   /** Returns each key's latest change up to `revision`, which may be a deletion, or undefined if there was none. */
@@ -152,17 +152,17 @@ export class PinnedState {
 
   /** A record without a predecessor starts a key's history, unless it shadows an older history. */
   #stepBack(record: KeyRecord, revision: Revision): SeekStep {
-    const older = record.predecessor === undefined ? this.#source.buried.below(record.at) : undefined
+    const older = record.predecessor === undefined ? this.#source.shadowed.below(record.at) : undefined
     return older === undefined ? seekFromRecord(record, revision) : seekFromPointer(older, revision)
   }
 
   /**
    * Reads records, all of which must exist. The caller must limit their number. Each engine call reads about 256 KiB.
    */
-  async records(places: readonly RecordPlace[]): Promise<readonly KeyRecord[]> {
+  async records(locations: readonly RecordLocation[]): Promise<readonly KeyRecord[]> {
     const records: KeyRecord[] = []
-    for (let from = 0; from < places.length;) {
-      const some = await this.someRecords(places, from)
+    for (let from = 0; from < locations.length;) {
+      const some = await this.nextRecords(locations, from)
       records.push(...some)
       from += some.length
     }
@@ -170,29 +170,29 @@ export class PinnedState {
   }
 
   /** Reads records starting at position `from`: at least one, and as many as one engine call returns. */
-  async someRecords(places: readonly RecordPlace[], from: number): Promise<readonly KeyRecord[]> {
+  async nextRecords(locations: readonly RecordLocation[], from: number): Promise<readonly KeyRecord[]> {
     const { where } = this.#source
     const found: (KeyRecord | undefined)[] = []
     const missing: RevisionId[] = []
-    const end = Math.min(places.length, from + RECORDS_MAX)
+    const end = Math.min(locations.length, from + RECORDS_MAX)
     let bytes = 0
     for (let at = from; at < end && missing.length < this.#recordsPerCall && bytes < CALL_BYTES; at++) {
-      const place = places[at]!
-      const record = place.record ?? this.#inMemory(place)
+      const location = locations[at]!
+      const record = location.record ?? this.#inMemory(location)
       found.push(record)
-      if (record === undefined) missing.push(place.at)
+      if (record === undefined) missing.push(location.at)
       else bytes += record.value?.length ?? 0
     }
     if (missing.length === 0) await this.#source.pause()
     const fetched = missing.length === 0 ? [] : await this.#fetch(missing)
     let next = 0
     return found.map((record, nth) => {
-      const { key, at: place } = places[from + nth]!
-      return checkRecord(where, key, place, record ?? fetched[next++])
+      const { key, at: location } = locations[from + nth]!
+      return checkRecord(where, key, location, record ?? fetched[next++])
     })
   }
 
-  #inMemory({ key, at }: RecordPlace): KeyRecord | undefined {
+  #inMemory({ key, at }: RecordLocation): KeyRecord | undefined {
     const cached = this.#source.cache.recordOf(key, at)
     if (cached !== undefined) return cached
     for (const changes of this.#changes) {
@@ -230,17 +230,17 @@ type LastStep = Exclude<SeekStep, { kind: 'read' }>
 
 const ABSENT: LastStep = { kind: 'absent' }
 
-function placeOf({ key, known }: ScannedKey, step: LastStep, keysOnly: boolean): RecordPlace | undefined {
+function locationOf({ key, known }: ScannedKey, step: LastStep, keysOnly: boolean): RecordLocation | undefined {
   if (step.kind !== 'found') return undefined
   const { pointer } = known
   const isLatest = pointer !== undefined && pointer.at.revision === step.at.revision
   assert(!isLatest || pointer.at.sub === step.at.sub, 'a key was found at a revision that its pointer does not contain')
   if (!isLatest) return { key, at: step.at, record: undefined }
-  return { key, at: step.at, record: keysOnly && pointer.isPlain ? headOf(key, pointer) : known.record }
+  return { key, at: step.at, record: keysOnly && pointer.isPlain ? recordStubOf(key, pointer) : known.record }
 }
 
 /** Builds a record without a value from the fields of its pointer. */
-const headOf = (key: KeyString, { at, createRevision, version }: KeyPointer): KeyRecord => ({
+const recordStubOf = (key: KeyString, { at, createRevision, version }: KeyPointer): KeyRecord => ({
   at,
   key,
   value: EMPTY_BYTES,
@@ -251,5 +251,5 @@ const headOf = (key: KeyString, { at, createRevision, version }: KeyPointer): Ke
   predecessor: undefined,
   skip: undefined,
   origin: undefined,
-  pastStep: undefined,
+  retentionStep: undefined,
 })

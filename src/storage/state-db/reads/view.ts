@@ -19,13 +19,13 @@ import type {
 } from '../../../node/ports.ts'
 import { StateClosedError } from '../format/errors.ts'
 import { changedKeys } from './changed-keys.ts'
-import { changesIn } from './changes-in.ts'
-import type { Survey } from './key-counts.ts'
+import { rangeHistory } from './changes-in.ts'
+import type { CountScan } from './key-counts.ts'
 import type { KeyScan, ScannedKey } from './key-scan.ts'
-import { keptRecord } from './kept-values.ts'
+import { retainedRecord } from './kept-values.ts'
 import type { OpenViews } from './open-views.ts'
-import { type Pace, Walker } from './pace.ts'
-import type { PinnedState, RecordPlace } from './pinned-state.ts'
+import { type ScanThrottle, ThrottledScan } from './pace.ts'
+import type { PinnedState, RecordLocation } from './pinned-state.ts'
 
 /** Keys scanned per step of a listing. */
 const KEYS_PER_TURN = 128
@@ -37,8 +37,8 @@ const KEYS_SPARE = 16
 /** A search page examines at most this many keys, which takes about 30 ms. */
 const KEYS_SEARCHED = 16_384
 
-type Place =
-  | ({ readonly kind: 'record' } & RecordPlace)
+type PageSlot =
+  | ({ readonly kind: 'record' } & RecordLocation)
   | { readonly kind: 'prefix'; readonly prefix: KeyString }
   /** The search reached its limit after this key. */
   | { readonly kind: 'end'; readonly key: KeyString }
@@ -53,13 +53,13 @@ export class PinnedView implements StateView {
   readonly #countsVersion: number
   readonly #state: PinnedState
   readonly #views: OpenViews
-  readonly #walker: Walker
+  readonly #throttledScan: ThrottledScan
   /** The scan of the previous page, which the next page can resume. */
   #last: { readonly rest: KeyRange; readonly reverse: boolean; readonly scan: KeyScan } | undefined
   readonly #calls = new Set<Promise<unknown>>()
   #closing: Promise<void> | undefined
 
-  constructor(state: PinnedState, meta: KvMeta, pace: Pace, views: OpenViews, purges: Purges) {
+  constructor(state: PinnedState, meta: KvMeta, scanThrottle: ScanThrottle, views: OpenViews, purges: Purges) {
     this.purges = purges
     this.#state = state
     this.#views = views
@@ -68,27 +68,27 @@ export class PinnedView implements StateView {
     this.forgottenBelow = meta.past.forgottenBelow
     this.#liveKeys = meta.liveKeys
     this.#countsVersion = views.counts.version
-    this.#walker = new Walker(pace)
+    this.#throttledScan = new ThrottledScan(scanThrottle)
     views.add(this)
   }
 
-  get missesBuriedKeys(): boolean {
-    return this.#views.buried.isFull
+  get missesRecreatedKeys(): boolean {
+    return this.#views.shadowed.isFull
   }
 
   get(key: KeyString, revision: Revision): Promise<KeyRecord | undefined> {
     return this.#call(revision, async () => {
       const known = await this.#state.find(key)
       if (known === undefined) return undefined
-      const [place] = await this.#state.placesAt([{ key, known }], revision)
-      if (place === undefined) return undefined
-      const [record] = await this.#state.records([place])
+      const [slot] = await this.#state.locationsAt([{ key, known }], revision)
+      if (slot === undefined) return undefined
+      const [record] = await this.#state.records([slot])
       return record
     })
   }
 
   kept(key: KeyString, revision: Revision): Promise<KeyRecord | undefined> {
-    return this.#call(this.revision, () => keptRecord(this.#state, this, key, revision))
+    return this.#call(this.revision, () => retainedRecord(this.#state, this, key, revision))
   }
 
   list(query: ListQuery): Promise<ListPage> {
@@ -103,7 +103,7 @@ export class PinnedView implements StateView {
       const isNext = last?.rest === range && last.reverse === reverse && separator === undefined
       const scan = isNext ? last.scan : this.#state.scan(range, reverse)
       const seen: ScannedKey[] = []
-      const page = await this.#pageOf(query, await this.#places(query, scan, seen))
+      const page = await this.#pageOf(query, await this.#slots(query, scan, seen))
       const { rest } = page
       if (rest !== undefined && separator === undefined) {
         scan.unread(seen.filter(({ key }) => isInRange(rest, key)))
@@ -121,7 +121,7 @@ export class PinnedView implements StateView {
       if (revision !== this.revision || counts.version !== this.#countsVersion)
         return await this.#scanned(range, revision)
       const { known, gaps } = counts.of(range)
-      const survey = counts.survey()
+      const survey = counts.countScan()
       try {
         let count = known
         for (const gap of gaps) count += await this.#scanned(gap, revision, survey)
@@ -133,12 +133,12 @@ export class PinnedView implements StateView {
   }
 
   changes(query: ChangesQuery): Promise<ChangesPage | undefined> {
-    const source = { state: this.#state, reach: this, walker: this.#walker, cursors: this.#views.cursors }
-    return this.#call(this.revision, () => changesIn(source, query))
+    const source = { state: this.#state, reach: this, throttledScan: this.#throttledScan, cursors: this.#views.cursors }
+    return this.#call(this.revision, () => rangeHistory(source, query))
   }
 
   changedKeys(query: ChangedKeysQuery): Promise<ChangedKeysPage> {
-    return this.#call(this.revision, () => changedKeys(this.#state, query, this.#walker))
+    return this.#call(this.revision, () => changedKeys(this.#state, query, this.#throttledScan))
   }
 
   /** Waits for in-flight calls, then releases the history that the view holds. */
@@ -156,31 +156,31 @@ export class PinnedView implements StateView {
    * Returns the page's items in order, plus the first item of the next page, if any. Appends all scanned keys to
    * `seen`.
    */
-  async #places(query: ListQuery, scan: KeyScan, seen: ScannedKey[]): Promise<readonly Place[]> {
+  async #slots(query: ListQuery, scan: KeyScan, seen: ScannedKey[]): Promise<readonly PageSlot[]> {
     const { itemsMax, revision, reverse, keysOnly, separator } = query
-    const places: Place[] = []
+    const slots: PageSlot[] = []
     let rolledUp: KeyString | undefined
-    while (places.length <= itemsMax) {
-      const keysWanted = Math.min(KEYS_PER_TURN, itemsMax + KEYS_SPARE - places.length)
-      const keys = await this.#walker.turn(() => scan.next(keysWanted))
+    while (slots.length <= itemsMax) {
+      const keysWanted = Math.min(KEYS_PER_TURN, itemsMax + KEYS_SPARE - slots.length)
+      const keys = await this.#throttledScan.turn(() => scan.next(keysWanted))
       if (keys.length === 0) break
       seen.push(...keys)
-      for (const place of await this.#placesAt(keys, revision, keysOnly)) {
-        if (place === undefined || (rolledUp !== undefined && place.key.startsWith(rolledUp))) continue
-        const prefix = separator && prefixOf(place.key, separator)
+      for (const slot of await this.#locationsAt(keys, revision, keysOnly)) {
+        if (slot === undefined || (rolledUp !== undefined && slot.key.startsWith(rolledUp))) continue
+        const prefix = separator && prefixOf(slot.key, separator)
         // The fields are listed explicitly, because a spread is slow.
-        if (prefix === undefined) places.push({ kind: 'record', key: place.key, at: place.at, record: place.record })
-        else places.push({ kind: 'prefix', prefix })
+        if (prefix === undefined) slots.push({ kind: 'record', key: slot.key, at: slot.at, record: slot.record })
+        else slots.push({ kind: 'prefix', prefix })
         rolledUp = prefix
-        if (places.length > itemsMax) return places
+        if (slots.length > itemsMax) return slots
       }
       // Seek past a rolled-up prefix if it covers at least half of this step's keys. A shorter run ends soon anyway.
       if (rolledUp === undefined || !isHalfBelow(keys, rolledUp)) continue
       const bound = reverse ? rolledUp : afterPrefix(rolledUp)
       if (bound === undefined) break
-      scan.leap(bound)
+      scan.seek(bound)
     }
-    return places
+    return slots
   }
 
   /** Like `#slots`, but returns only keys that match. */
@@ -188,56 +188,56 @@ export class PinnedView implements StateView {
     { itemsMax, revision, keysOnly, separator }: ListQuery,
     matches: (key: KeyString) => boolean,
     scan: KeyScan,
-  ): Promise<readonly Place[]> {
+  ): Promise<readonly PageSlot[]> {
     assert(separator === undefined, 'a search that rolls up keys')
-    const places: Place[] = []
+    const slots: PageSlot[] = []
     for (let searched = 0; ;) {
-      const { found, count, last } = await this.#walker.turn(() => scan.search(KEYS_PER_COUNT, matches))
-      if (count === 0) return places
-      for (const place of await this.#placesAt(found, revision, keysOnly))
-        if (place !== undefined) places.push({ kind: 'record', ...place })
+      const { found, count, last } = await this.#throttledScan.turn(() => scan.search(KEYS_PER_COUNT, matches))
+      if (count === 0) return slots
+      for (const slot of await this.#locationsAt(found, revision, keysOnly))
+        if (slot !== undefined) slots.push({ kind: 'record', ...slot })
       searched += count
-      if (places.length > itemsMax) return places
-      if (searched >= KEYS_SEARCHED) return [...places, { kind: 'end', key: last }]
+      if (slots.length > itemsMax) return slots
+      if (searched >= KEYS_SEARCHED) return [...slots, { kind: 'end', key: last }]
     }
   }
 
   /** Builds a page from the items that fit, and loads their records. */
-  async #pageOf({ range, reverse, itemsMax, bytesMax }: ListQuery, places: readonly Place[]): Promise<ListPage> {
-    const wanted = places.slice(0, itemsMax).filter((place) => place.kind === 'record')
+  async #pageOf({ range, reverse, itemsMax, bytesMax }: ListQuery, slots: readonly PageSlot[]): Promise<ListPage> {
+    const wanted = slots.slice(0, itemsMax).filter((slot) => slot.kind === 'record')
     const items: ListItem[] = []
     let records: readonly KeyRecord[] = []
     let recordsBefore = 0
     let nth = 0
     let bytes = 0
-    for (const place of places) {
-      if (items.length === itemsMax || place.kind === 'end') return { items, rest: restFrom(place, range, reverse) }
+    for (const slot of slots) {
+      if (items.length === itemsMax || slot.kind === 'end') return { items, rest: restFrom(slot, range, reverse) }
       let item: ListItem
-      if (place.kind === 'prefix') item = place
+      if (slot.kind === 'prefix') item = slot
       else {
         if (nth === recordsBefore + records.length) {
           this.#assertOpen()
           const from = nth
-          records = await this.#walker.turn(() => this.#state.someRecords(wanted, from))
+          records = await this.#throttledScan.turn(() => this.#state.nextRecords(wanted, from))
           recordsBefore = from
         }
         item = { kind: 'record', record: records[nth++ - recordsBefore]! }
       }
       bytes += sizeOf(item)
-      if (items.length > 0 && bytes > bytesMax) return { items, rest: restFrom(place, range, reverse) }
+      if (items.length > 0 && bytes > bytesMax) return { items, rest: restFrom(slot, range, reverse) }
       items.push(item)
     }
     return { items, rest: undefined }
   }
 
   /** Counts the keys of a range by scanning them, and reports its progress to `countScan`. */
-  async #scanned(range: KeyRange, revision: Revision, survey?: Survey): Promise<number> {
+  async #scanned(range: KeyRange, revision: Revision, survey?: CountScan): Promise<number> {
     const scan = this.#state.scan(range, false)
     survey?.begin(range.from)
     for (let count = 0; ;) {
       const keys = await scan.next(KEYS_PER_COUNT)
       const found = await this.#countAt(keys, revision)
-      if (this.missesBuriedKeys) survey?.end()
+      if (this.missesRecreatedKeys) survey?.end()
       const last = keys.at(-1)
       if (last === undefined) {
         survey?.finish(range.to)
@@ -259,17 +259,17 @@ export class PinnedView implements StateView {
       else if (!pointer.isTombstone) count++
     }
     if (changed.length === 0) return count
-    const places = await this.#placesAt(changed, revision)
-    return count + places.filter((place) => place !== undefined).length
+    const slots = await this.#locationsAt(changed, revision)
+    return count + slots.filter((slot) => slot !== undefined).length
   }
 
-  async #placesAt(
+  async #locationsAt(
     keys: readonly ScannedKey[],
     revision: Revision,
     keysOnly = false,
-  ): Promise<readonly (RecordPlace | undefined)[]> {
+  ): Promise<readonly (RecordLocation | undefined)[]> {
     this.#assertOpen()
-    return await this.#state.placesAt(keys, revision, keysOnly)
+    return await this.#state.locationsAt(keys, revision, keysOnly)
   }
 
   async #call<T>(revision: Revision, work: () => Promise<T>): Promise<T> {
@@ -301,10 +301,10 @@ const isHalfBelow = (keys: readonly ScannedKey[], prefix: KeyString): boolean =>
   keys.at(-1)!.key.startsWith(prefix) && keys[keys.length >>> 1]!.key.startsWith(prefix)
 
 /** Returns the range that remains when `slot` is the next item. */
-function restFrom(place: Place, { from, to }: KeyRange, reverse: boolean): KeyRange {
-  if (place.kind === 'end') return reverse ? { from, to: place.key } : { from: `${place.key}\0`, to }
-  if (place.kind === 'record') return reverse ? { from, to: `${place.key}\0` } : { from: place.key, to }
-  const { prefix } = place
+function restFrom(slot: PageSlot, { from, to }: KeyRange, reverse: boolean): KeyRange {
+  if (slot.kind === 'end') return reverse ? { from, to: slot.key } : { from: `${slot.key}\0`, to }
+  if (slot.kind === 'record') return reverse ? { from, to: `${slot.key}\0` } : { from: slot.key, to }
+  const { prefix } = slot
   if (!reverse) return { from: prefix > from ? prefix : from, to }
   const end = afterPrefix(prefix)
   return { from, to: end === undefined || (to !== undefined && to < end) ? to : end }

@@ -10,18 +10,18 @@ const SLOTS_MIN = 1 << 12
 const SLOTS_MAX = 1 << 23
 const FILL_MAX = 0.75
 
-export class PassingCheck {
+export class StreamCheck {
   readonly #pointers = new HashSum()
   readonly #records = new HashSum()
-  readonly #places: PlaceSet
+  readonly #referenced: RevisionIdSet
 
   constructor(slotsMax = SLOTS_MAX) {
-    this.#places = new PlaceSet(slotsMax)
+    this.#referenced = new RevisionIdSet(slotsMax)
   }
 
   /** `key` includes the keyspace prefix. All pointers must be added before the first record. */
   addPointer(key: Buffer, { at, isTombstone, digest }: KeyPointer): void {
-    this.#places.add(at)
+    this.#referenced.add(at)
     this.#pointers.add(
       hasherOf(at, isTombstone ? ZERO_HASH : digest)
         .bytes(key, 1)
@@ -31,7 +31,7 @@ export class PassingCheck {
 
   /** `share` computes the record's contribution to the digest. */
   addRecord(record: KeyRecord, share: (record: KeyRecord) => Hash64): void {
-    if (this.#places.isFull || !this.#places.has(record.at)) return
+    if (this.#referenced.isFull || !this.#referenced.has(record.at)) return
     const digest = record.value === undefined ? ZERO_HASH : share(record)
     this.#records.add(hasherOf(record.at, digest).latin1(record.key).finish())
   }
@@ -41,7 +41,7 @@ export class PassingCheck {
    * replaced record's fingerprint may have collided with a referenced one.
    */
   get hasMatched(): boolean {
-    return !this.#places.isFull && equalHash(this.#pointers.value, this.#records.value)
+    return !this.#referenced.isFull && equalHash(this.#pointers.value, this.#records.value)
   }
 }
 
@@ -52,7 +52,7 @@ const hasherOf = ({ revision, sub }: RevisionId, { hi, lo }: Hash64): Hasher64 =
  * A set of 32-bit fingerprints of revision ids, with open addressing. Collisions are rare, and do not occur among 2^32
  * consecutive revisions with the same sub.
  */
-class PlaceSet {
+class RevisionIdSet {
   readonly #slotsMax: number
   #slots = new Int32Array(SLOTS_MIN)
   #count = 0
@@ -66,20 +66,20 @@ class PlaceSet {
   add(at: RevisionId): void {
     if (this.isFull) return
     if (this.#count >= FILL_MAX * this.#slots.length && !this.#grow()) return
-    this.#slots[this.#slotOf(markOf(at))] = markOf(at)
+    this.#slots[this.#slotOf(fingerprintOf(at))] = fingerprintOf(at)
     this.#count++
   }
 
   has(at: RevisionId): boolean {
-    return this.#slots[this.#slotOf(markOf(at))] !== 0
+    return this.#slots[this.#slotOf(fingerprintOf(at))] !== 0
   }
 
   /** Returns the slot that holds a fingerprint, or the free slot where it belongs. */
-  #slotOf(mark: number): number {
+  #slotOf(fingerprint: number): number {
     const slots = this.#slots
     const last = slots.length - 1
-    let slot = mark & last
-    while (slots[slot] !== 0 && slots[slot] !== mark) slot = (slot + 1) & last
+    let slot = fingerprint & last
+    while (slots[slot] !== 0 && slots[slot] !== fingerprint) slot = (slot + 1) & last
     return slot
   }
 
@@ -88,13 +88,13 @@ class PlaceSet {
     this.isFull = before.length >= this.#slotsMax
     if (this.isFull) return false
     this.#slots = new Int32Array(2 * before.length)
-    for (const mark of before) if (mark !== 0) this.#slots[this.#slotOf(mark)] = mark
+    for (const fingerprint of before) if (fingerprint !== 0) this.#slots[this.#slotOf(fingerprint)] = fingerprint
     return true
   }
 }
 
 /** Never returns 0, which marks a free slot. */
-function markOf({ revision, sub }: RevisionId): number {
+function fingerprintOf({ revision, sub }: RevisionId): number {
   const rest = scramble(Math.floor(revision / 2 ** 32) ^ Math.imul(sub, 0x9e3779b9))
   return scramble((revision | 0) ^ rest) || 1
 }

@@ -1,25 +1,25 @@
 // Slowly reads a copy of the whole state to find corruption that no request has encountered. LevelDB's own checksums
 // are not enough, because a background compaction can rewrite corrupt data with a valid checksum.
 import { DecodeError } from '../../../lib/bytes.ts'
-import { BackgroundWork } from '../../background-work.ts'
+import { BackgroundThrottle } from '../../background-work.ts'
 import { StateClosedError, StateCorruptionError } from '../format/errors.ts'
 import { readStoredMeta } from '../disk/stored-state.ts'
 import type { SnapshotSource } from './snapshot-sender.ts'
 import { checkState } from './state-check.ts'
 
-const REST_FACTOR = 4
+const PAUSE_FACTOR = 4
 /** Each call reads about 256 KiB, so this pause limits a scrub to 5 MiB per second. */
-const REST_MS_MIN = 50
+const PAUSE_MS_MIN = 50
 
 export class Scrub {
   readonly #source: SnapshotSource
-  readonly #work: BackgroundWork
+  readonly #throttle: BackgroundThrottle
   #running: Promise<void> | undefined
   #mustRestart = false
 
   constructor(source: SnapshotSource) {
     this.#source = source
-    this.#work = new BackgroundWork(source.clock, REST_FACTOR)
+    this.#throttle = new BackgroundThrottle(source.clock, PAUSE_FACTOR)
   }
 
   /** Resolves when the whole state has been read, or after `stop`. Corruption fails the store, as it does in a read. */
@@ -34,7 +34,7 @@ export class Scrub {
   }
 
   async stop(): Promise<void> {
-    this.#work.stop()
+    this.#throttle.stop()
     await this.#running
   }
 
@@ -42,25 +42,25 @@ export class Scrub {
     do {
       this.#mustRestart = false
       await this.#run()
-    } while (this.#mustRestart && !this.#work.isStopped)
+    } while (this.#mustRestart && !this.#throttle.isStopped)
   }
 
   async #run(): Promise<void> {
     const { copy, run, clock, where } = this.#source
     const copied = await copy()
     const { engine } = copied
-    const paced = async <T>(call: () => Promise<T>): Promise<T> => {
-      if (this.#work.isStopped || this.#mustRestart) throw new StateClosedError()
+    const throttled = async <T>(call: () => Promise<T>): Promise<T> => {
+      if (this.#throttle.isStopped || this.#mustRestart) throw new StateClosedError()
       const startedMs = clock.now()
       const result = await run(call)
-      await this.#work.restAfter(clock.now() - startedMs, REST_MS_MIN)
+      await this.#throttle.pauseAfter(clock.now() - startedMs, PAUSE_MS_MIN)
       return result
     }
     try {
-      const { meta } = await paced(() => readStoredMeta(engine, where))
-      await checkState({ ...this.#source, engine, gate: { run: paced } }, meta)
+      const { meta } = await throttled(() => readStoredMeta(engine, where))
+      await checkState({ ...this.#source, engine, limiter: { run: throttled } }, meta)
     } catch (error) {
-      if (error instanceof StateClosedError || this.#work.isStopped) return
+      if (error instanceof StateClosedError || this.#throttle.isStopped) return
       const found = error instanceof DecodeError ? new StateCorruptionError(where, error.message, error) : error
       await run(() => Promise.reject(found)).catch(() => {})
     } finally {

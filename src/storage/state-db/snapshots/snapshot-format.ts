@@ -20,7 +20,7 @@ import { KEYSPACE } from '../format/keys.ts'
 import { readMeta, writeMeta } from '../format/meta-codec.ts'
 
 export const FRAME_KIND = { header: 0, rows: 1, trailer: 2 } as const
-export type FrameKind = (typeof FRAME_KIND)[keyof typeof FRAME_KIND]
+export type SnapshotFrameKind = (typeof FRAME_KIND)[keyof typeof FRAME_KIND]
 
 /** Frames are filled up to about this size. */
 export const FRAME_BYTES = 256 * 1024
@@ -56,12 +56,12 @@ export interface SnapshotTrailer {
   readonly live: Hash64
 }
 
-export interface Frame {
-  readonly kind: FrameKind
+export interface SnapshotFrame {
+  readonly kind: SnapshotFrameKind
   readonly payload: ByteReader
 }
 
-export function encodeFrame(kind: FrameKind, number: number, payload: Uint8Array): Buffer {
+export function encodeFrame(kind: SnapshotFrameKind, number: number, payload: Uint8Array): Buffer {
   const writer = new ByteWriter(payload.length + LENGTH_BYTES + OVERHEAD_BYTES)
   writer
     .uint32(payload.length + OVERHEAD_BYTES)
@@ -73,7 +73,7 @@ export function encodeFrame(kind: FrameKind, number: number, payload: Uint8Array
 }
 
 /** Splits a stream into frames and verifies each. */
-export class FrameReader {
+export class SnapshotFrameReader {
   #pending: Buffer = Buffer.alloc(0)
   #number = 0
 
@@ -83,7 +83,7 @@ export class FrameReader {
   }
 
   /** Yields the frames that `chunk` completes. Their payloads do not reference `chunk`. */
-  *push(chunk: Uint8Array): Generator<Frame> {
+  *push(chunk: Uint8Array): Generator<SnapshotFrame> {
     const pending = this.#pending.length === 0 ? Buffer.from(chunk) : Buffer.concat([this.#pending, chunk])
     let at = 0
     while (pending.length - at >= LENGTH_BYTES) {
@@ -99,7 +99,7 @@ export class FrameReader {
     this.#pending = pending.subarray(at)
   }
 
-  #frame(bytes: Buffer): Frame {
+  #frame(bytes: Buffer): SnapshotFrame {
     const end = bytes.length - 4
     const number = this.#number++
     if (crc32(bytes.subarray(0, end)) !== bytes.readUInt32LE(end)) {
@@ -112,7 +112,7 @@ export class FrameReader {
     if (kind > FRAME_KIND.trailer) throw new SnapshotStreamError(`frame ${number} is of the unknown kind ${kind}`)
     const claimed = reader.uint32()
     if (claimed !== number) throw new SnapshotStreamError(`frame ${claimed} arrived where frame ${number} belongs`)
-    return { kind: kind as FrameKind, payload: reader }
+    return { kind: kind as SnapshotFrameKind, payload: reader }
   }
 }
 

@@ -4,33 +4,33 @@
 import { ByteWriter, DecodeError } from '../../../lib/bytes.ts'
 import type { ByteReader } from '../../../lib/bytes.ts'
 import type { KvMeta } from '../../../kv/types.ts'
-import type { ReceivedSnapshot, SnapshotReceiver } from '../../../node/ports.ts'
+import type { ReceivedSnapshot, SnapshotSink } from '../../../node/ports.ts'
 import type { SnapshotMeta } from '../../../raft/types.ts'
 import { asError } from '../../errors.ts'
-import type { CallGate } from '../disk/call-gate.ts'
+import type { EngineLimiter } from '../disk/call-gate.ts'
 import type { Engine, EngineBatch, EngineStore } from '../disk/engine.ts'
 import { SnapshotStreamError } from '../format/errors.ts'
 import { KEYSPACE, META_KEY, ROW_KEYSPACES, isRecordKey, isRevisionBefore, rowKeyOf } from '../format/keys.ts'
 import { purgeItemOf, PurgeListWriter } from '../disk/purge-list.ts'
 import { decodePointer, decodeRecord } from '../format/record-codec.ts'
-import { noteFenced } from '../disk/renewal.ts'
+import { writeFencedIndex } from '../disk/renewal.ts'
 import { decodeRow } from '../disk/rows.ts'
 import type { RowDigest } from '../disk/rows.ts'
 import {
   FRAME_KIND,
-  FrameReader,
+  SnapshotFrameReader,
   STREAMED_KEYSPACES,
   compareTrailers,
   decodeHeader,
   decodeTrailer,
 } from './snapshot-format.ts'
-import type { Frame, SnapshotHeader, SnapshotTrailer } from './snapshot-format.ts'
+import type { SnapshotFrame, SnapshotHeader, SnapshotTrailer } from './snapshot-format.ts'
 import { LiveSum, checkState } from './state-check.ts'
 import type { RecordDigest } from './state-check.ts'
 import { openValue } from '../format/stored-value.ts'
 import { readTrustedMeta } from '../disk/stored-state.ts'
-import { PassingCheck } from './passing-check.ts'
-import { NO_WITNESSES, addWitness } from '../disk/witness.ts'
+import { StreamCheck } from './passing-check.ts'
+import { NO_BATCH_MARKERS, addBatchMarker } from '../disk/witness.ts'
 import type { BatchRecords } from '../disk/witness.ts'
 
 const NO_KEY: Buffer = Buffer.alloc(0)
@@ -41,7 +41,7 @@ const BATCH_BYTES = 4 * 1024 * 1024
 export interface ReceiverOptions {
   readonly store: EngineStore
   readonly number: number
-  readonly gate: CallGate
+  readonly limiter: EngineLimiter
   readonly recordDigest: RecordDigest
   readonly rowDigest: RowDigest
 }
@@ -63,10 +63,10 @@ export class ReceivedState implements ReceivedSnapshot {
   }
 }
 
-export class StateReceiver implements SnapshotReceiver {
+export class StateReceiver implements SnapshotSink {
   readonly #options: ReceiverOptions
   readonly #engine: Engine
-  readonly #frames = new FrameReader()
+  readonly #frames = new SnapshotFrameReader()
   readonly #writer = new ByteWriter()
   #header: SnapshotHeader | undefined
   #trailer: SnapshotTrailer | undefined
@@ -80,9 +80,9 @@ export class StateReceiver implements SnapshotReceiver {
   #batchRecords: BatchRecords | undefined
   /** The write of the previous batch, which overlaps with filling the next one. */
   #writing: Promise<void> = Promise.resolve()
-  readonly #passing = new PassingCheck()
+  readonly #streamCheck = new StreamCheck()
   readonly #live = new LiveSum()
-  #witnesses = NO_WITNESSES
+  #batchMarkers = NO_BATCH_MARKERS
   #status: 'receiving' | 'finished' | 'aborted' = 'receiving'
   #busy: Promise<unknown> = Promise.resolve()
 
@@ -110,7 +110,7 @@ export class StateReceiver implements SnapshotReceiver {
     try {
       return await this.#exclusively(async () => {
         const { meta, configuration } = this.#checkComplete()
-        noteFenced(this.#batch, this.#writer, meta.index)
+        writeFencedIndex(this.#batch, this.#writer, meta.index)
         await this.#writeBatch()
         await this.#writing
         await this.#verify(meta)
@@ -146,7 +146,7 @@ export class StateReceiver implements SnapshotReceiver {
     }
   }
 
-  #accept({ kind, payload }: Frame): void {
+  #accept({ kind, payload }: SnapshotFrame): void {
     if (this.#trailer !== undefined) throw new SnapshotStreamError('the stream continues after its trailer')
     if ((kind === FRAME_KIND.header) !== (this.#header === undefined)) {
       throw new SnapshotStreamError('the header of the stream is missing or repeated')
@@ -175,7 +175,7 @@ export class StateReceiver implements SnapshotReceiver {
     const { at, predecessor } = record
     if (predecessor !== undefined && !isRevisionBefore(predecessor, at))
       throw new SnapshotStreamError('a record names a predecessor that is not before it')
-    this.#passing.addRecord(record, this.#options.recordDigest)
+    this.#streamCheck.addRecord(record, this.#options.recordDigest)
     this.#purgeLists.add(purgeItemOf(record))
     this.#batchRecords = { last: at, bytes: (this.#batchRecords?.bytes ?? 0) + key.length + stored.length }
   }
@@ -184,7 +184,7 @@ export class StateReceiver implements SnapshotReceiver {
   #acceptValue(key: Buffer, stored: Buffer): void {
     if (key[0] === KEYSPACE.pointers) {
       const pointer = decodePointer(key, stored)
-      this.#passing.addPointer(key, pointer)
+      this.#streamCheck.addPointer(key, pointer)
       if (!pointer.isTombstone) this.#live.addKey(pointer.digest)
     } else if (ROW_KEYSPACES.includes(key[0]!)) {
       this.#live.addRow(this.#options.rowDigest(rowKeyOf(key), decodeRow(key, stored)))
@@ -210,11 +210,11 @@ export class StateReceiver implements SnapshotReceiver {
     await this.#writing
     const batch = this.#batch
     for (const [key, list] of this.#purgeLists.take()) batch.put(key, list)
-    this.#witnesses = addWitness(batch, this.#writer, this.#witnesses, this.#batchRecords)
+    this.#batchMarkers = addBatchMarker(batch, this.#writer, this.#batchMarkers, this.#batchRecords)
     this.#batchRecords = undefined
     this.#batch = this.#engine.batch()
     this.#batchBytes = 0
-    this.#writing = this.#options.gate.run(() => batch.write())
+    this.#writing = this.#options.limiter.run(() => batch.write())
     // The next `#writeBatch` or `finish` reports a failure.
     this.#writing.catch(() => {})
   }
@@ -233,12 +233,12 @@ export class StateReceiver implements SnapshotReceiver {
 
   /** Reads the metadata back with the checks used for opening, and verifies the digest. */
   async #verify(meta: KvMeta): Promise<void> {
-    const { store, number, gate } = this.#options
-    const stored = await readTrustedMeta(this.#engine, gate, store.describe(number))
+    const { store, number, limiter } = this.#options
+    const stored = await readTrustedMeta(this.#engine, limiter, store.describe(number))
     if (stored.meta.index !== meta.index || stored.meta.term !== meta.term) {
       throw new SnapshotStreamError(`the header names entry ${meta.index}, the state itself entry ${stored.meta.index}`)
     }
-    if (this.#passing.hasMatched) this.#live.confirm(stored.meta)
+    if (this.#streamCheck.hasMatched) this.#live.confirm(stored.meta)
     else await checkState({ ...this.#options, engine: this.#engine, where: store.describe(number) }, stored.meta)
   }
 }

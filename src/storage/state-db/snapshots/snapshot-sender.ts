@@ -10,8 +10,8 @@ import { PURGE_ROW_PREFIX, PurgeIndex } from '../../../kv/purges.ts'
 import type { KvMeta } from '../../../kv/types.ts'
 import type { Clock, MemberInfo, StateSnapshot } from '../../../node/ports.ts'
 import type { SnapshotMeta } from '../../../raft/types.ts'
-import { BackgroundWork } from '../../background-work.ts'
-import { Bystanders } from '../disk/bystanders.ts'
+import { BackgroundThrottle } from '../../background-work.ts'
+import { ForegroundActivity } from '../disk/bystanders.ts'
 import { keyAfter, scanRows } from '../disk/engine.ts'
 import type { Engine, EngineRow } from '../disk/engine.ts'
 import { decodeStored } from '../format/decode-stored.ts'
@@ -37,9 +37,9 @@ import type { StoredMeta } from '../disk/stored-state.ts'
 
 /** Doubling this saves calls but uses 70 MiB more memory. It also sets the size of the receiver's chunks. */
 const ROWS_PER_CALL = 512
-const REST_FACTOR = 2
+const PAUSE_FACTOR = 2
 /** Caps the pause, which after a stalled disk read could otherwise exceed the transfer timeout. */
-const REST_MS_MAX = 1_000
+const PAUSE_MS_MAX = 1_000
 
 /** An immutable copy of a state. */
 export interface CopiedState {
@@ -58,12 +58,12 @@ export interface SnapshotSource extends DigestShares {
   /** Runs an engine call. Any error fails the store. */
   readonly run: <T>(call: () => Promise<T>) => Promise<T>
   /** See {@link ForegroundActivity}. */
-  readonly uses: () => number
+  readonly operationCount: () => number
   readonly clock: Clock
 }
 
 /** The open snapshots of one state. */
-export class Snapshots {
+export class OpenSnapshots {
   readonly #source: SnapshotSource
   readonly #open = new Set<StateSnapshot>()
 
@@ -88,7 +88,7 @@ export class Snapshots {
     try {
       const stored = await this.#source.run(() => readStoredMeta(copy.engine, copy.where))
       const purges = await readPurges(copy, this.#source.run)
-      const snapshot = new SnapshotSender(
+      const snapshot = new StreamedSnapshot(
         this.#source,
         copy,
         { ...stored, purges },
@@ -120,14 +120,14 @@ async function readPurges({ engine, where }: CopiedState, run: SnapshotSource['r
   return purges
 }
 
-class SnapshotSender implements StateSnapshot {
+class StreamedSnapshot implements StateSnapshot {
   readonly meta: SnapshotMeta
   readonly #source: SnapshotSource
   readonly #copy: CopiedState
   readonly #onClosed: () => void
   readonly #stored: CopyContent
-  readonly #work: BackgroundWork
-  readonly #bystanders: Bystanders
+  readonly #throttle: BackgroundThrottle
+  readonly #foreground: ForegroundActivity
   #closing: Promise<void> | undefined
   /** The read in progress, which must finish before the copy is closed. */
   #reading: Promise<unknown> | undefined
@@ -137,8 +137,8 @@ class SnapshotSender implements StateSnapshot {
     this.#onClosed = onClosed
     this.#copy = copy
     this.#stored = stored
-    this.#work = new BackgroundWork(source.clock, REST_FACTOR)
-    this.#bystanders = new Bystanders(source.clock, source.uses)
+    this.#throttle = new BackgroundThrottle(source.clock, PAUSE_FACTOR)
+    this.#foreground = new ForegroundActivity(source.clock, source.operationCount)
     const { term, index } = stored.meta
     this.meta = { term, index, confState: stored.configuration.confState }
   }
@@ -185,17 +185,17 @@ class SnapshotSender implements StateSnapshot {
     const { gte, lt } = keyspaceRange(prefix)
     let next: Promise<readonly EngineRow[]> | undefined
     for (let from = gte; ;) {
-      const isBeside = this.#bystanders.areThere()
+      const isBusy = this.#foreground.isActive()
       const startedMs = clock.now()
       const rows = await (next ?? this.#read(from, lt))
       const last = rows.at(-1)
       if (last === undefined) return
       from = keyAfter(last[0])
-      next = isBeside ? undefined : this.#read(from, lt)
+      next = isBusy ? undefined : this.#read(from, lt)
       await this.#verify(rows, live)
       const tookMs = clock.now() - startedMs
       yield rows
-      if (isBeside) await this.#work.restAfter(tookMs, 0, REST_MS_MAX)
+      if (isBusy) await this.#throttle.pauseAfter(tookMs, 0, PAUSE_MS_MAX)
     }
   }
 
@@ -214,7 +214,7 @@ class SnapshotSender implements StateSnapshot {
       try {
         this.#add(key, stored, live)
       } catch (error) {
-        await this.#source.run(() => Promise.reject(this.#damageIn(error, `${describeKey(key)}: `)))
+        await this.#source.run(() => Promise.reject(this.#asCorruption(error, `${describeKey(key)}: `)))
       }
     }
   }
@@ -233,13 +233,13 @@ class SnapshotSender implements StateSnapshot {
     try {
       live.confirm(this.#stored.meta)
     } catch (error) {
-      await this.#source.run(() => Promise.reject(this.#damageIn(error)))
+      await this.#source.run(() => Promise.reject(this.#asCorruption(error)))
     }
   }
 
-  #damageIn(error: unknown, place = ''): unknown {
+  #asCorruption(error: unknown, location = ''): unknown {
     if (!(error instanceof DecodeError)) return error
-    return new StateCorruptionError(this.#copy.where, place + error.message, error)
+    return new StateCorruptionError(this.#copy.where, location + error.message, error)
   }
 }
 

@@ -4,7 +4,7 @@ import { DecodeError } from '../../../lib/bytes.ts'
 import { HashSum, equalHash, hashToHex } from '../../../lib/hash.ts'
 import type { Hash64 } from '../../../lib/hash.ts'
 import type { KeyRecord, KvMeta } from '../../../kv/types.ts'
-import type { Gate } from '../disk/call-gate.ts'
+import type { EngineCallRunner } from '../disk/call-gate.ts'
 import { scanRows } from '../disk/engine.ts'
 import type { Engine, EngineRow } from '../disk/engine.ts'
 import { KEYSPACE, keyspaceRange, recordKey, userKeyOf } from '../format/keys.ts'
@@ -26,7 +26,7 @@ export interface DigestShares {
 export interface CheckedState extends DigestShares {
   readonly engine: Engine
   /** Runs each engine call. */
-  readonly gate: Gate
+  readonly limiter: EngineCallRunner
   /** The location of the state, for use in messages. */
   readonly where: string
 }
@@ -57,24 +57,24 @@ export class LiveSum {
 
 /** Throws if the state does not match its metadata. */
 export async function checkState(state: CheckedState, meta: KvMeta): Promise<void> {
-  const { engine, gate, where, rowDigest } = state
+  const { engine, limiter, where, rowDigest } = state
   const live = new LiveSum()
-  for await (const rows of scanRows(engine, gate, keyspaceRange(KEYSPACE.pointers), ROWS_PER_CALL)) {
+  for await (const rows of scanRows(engine, limiter, keyspaceRange(KEYSPACE.pointers), ROWS_PER_CALL)) {
     for (const share of await sharesOf(state, rows)) live.addKey(share)
   }
-  for await (const rows of readRows(engine, gate, where))
+  for await (const rows of readRows(engine, limiter, where))
     for (const [key, value] of rows) live.addRow(rowDigest(key, value))
   live.confirm(meta)
 }
 
 /** Verifies the pointers against their records, and returns the digest contributions of the live keys. */
 async function sharesOf(
-  { engine, gate, recordDigest }: CheckedState,
+  { engine, limiter, recordDigest }: CheckedState,
   rows: readonly EngineRow[],
 ): Promise<readonly Hash64[]> {
   const pointers = rows.map(([key, stored]) => decodePointer(key, stored))
   const recordKeys = pointers.map((pointer) => recordKey(pointer.at))
-  const stored = await gate.run(() => engine.getMany(recordKeys))
+  const stored = await limiter.run(() => engine.getMany(recordKeys))
   const shares: Hash64[] = []
   for (const [index, pointer] of pointers.entries()) {
     const key = userKeyOf(rows[index]![0])

@@ -4,8 +4,8 @@ import { assert } from '../../../lib/assert.ts'
 import type { RevisionId } from '../../../kv/types.ts'
 
 /** Bytes per change. */
-const PLACE_BYTES = Float64Array.BYTES_PER_ELEMENT + Uint32Array.BYTES_PER_ELEMENT + 1
-const PLACES_MIN = 16
+const SLOT_BYTES = Float64Array.BYTES_PER_ELEMENT + Uint32Array.BYTES_PER_ELEMENT + 1
+const SLOTS_MIN = 16
 
 export class ChangeOrder {
   #revisions: Float64Array
@@ -24,19 +24,19 @@ export class ChangeOrder {
   }
 
   get sizeBytes(): number {
-    return this.#count * PLACE_BYTES
+    return this.#count * SLOT_BYTES
   }
 
   /** Changes are numbered from 0. */
   add({ revision, sub }: RevisionId): void {
-    const nth = this.#room(1)
+    const nth = this.#reserve(1)
     this.#revisions[nth] = revision
     this.#subs[nth] = sub
   }
 
   append(others: ChangeOrder): void {
     const count = others.#count
-    const from = this.#room(count)
+    const from = this.#reserve(count)
     this.#revisions.set(others.#revisions.subarray(0, count), from)
     this.#subs.set(others.#subs.subarray(0, count), from)
     this.#isReplaced.set(others.#isReplaced.subarray(0, count), from)
@@ -98,20 +98,20 @@ export class ChangeOrder {
   }
 
   /** Reserves slots for more changes. Returns the position of the first. */
-  #room(changes: number): number {
+  #reserve(changes: number): number {
     const from = this.#count
     this.#count += changes
-    if (this.#count > this.#subs.length) this.#grow(Math.max(this.#count, this.#subs.length * 2, PLACES_MIN))
+    if (this.#count > this.#subs.length) this.#grow(Math.max(this.#count, this.#subs.length * 2, SLOTS_MIN))
     return from
   }
 
-  #grow(places: number): void {
+  #grow(slots: number): void {
     const [revisions, subs, isReplaced] = [this.#revisions, this.#subs, this.#isReplaced]
-    this.#revisions = new Float64Array(places)
+    this.#revisions = new Float64Array(slots)
     this.#revisions.set(revisions)
-    this.#subs = new Uint32Array(places)
+    this.#subs = new Uint32Array(slots)
     this.#subs.set(subs)
-    this.#isReplaced = new Uint8Array(places)
+    this.#isReplaced = new Uint8Array(slots)
     this.#isReplaced.set(isReplaced)
   }
 }

@@ -2,7 +2,7 @@
 // the JavaScript heap. Each change is therefore encoded only once for the table, the batch and the cache, and pending
 // changes add no garbage collection work (docs/decisions/encoded-bytes.md).
 import type { KeyString } from '../../../lib/bytes.ts'
-import type { Change, KeyPointer, KeyRecord, RevisionId } from '../../../kv/types.ts'
+import type { KeyChange, KeyPointer, KeyRecord, RevisionId } from '../../../kv/types.ts'
 import type { KeyBytes } from '../cache/cache.ts'
 import { ChangeOrder } from './change-order.ts'
 import { userKeyOf } from '../format/keys.ts'
@@ -12,8 +12,8 @@ import { payloadAt, payloadEnd, payloadOf, StoredPairs } from '../format/stored-
 import type { BatchRecords } from '../disk/witness.ts'
 
 /** Each change has four offsets: record key, stored record, pointer key and stored pointer. */
-const MARKS = 4
-const MARKS_BYTES = MARKS * Uint32Array.BYTES_PER_ELEMENT
+const OFFSETS = 4
+const OFFSETS_BYTES = OFFSETS * Uint32Array.BYTES_PER_ELEMENT
 /** Extra capacity relative to a similar list, so that a slightly larger one need not grow. */
 const EXPECTED_GROWTH = 1.25
 const EXPECTED_BYTES_MIN = 4_096
@@ -22,12 +22,12 @@ const EXPECTED_BYTES_MAX = 8 * 1024 * 1024
 /** Typical upper bound of an encoded change without its key and value. */
 const CHANGE_BYTES = 512
 
-const bytesOf = ({ record }: Change): number => 2 * record.key.length + (record.value?.length ?? 0) + CHANGE_BYTES
+const bytesOf = ({ record }: KeyChange): number => 2 * record.key.length + (record.value?.length ?? 0) + CHANGE_BYTES
 
 export class EncodedChanges {
   #pairs: StoredPairs
   /** Four offsets per change. The first offset of the next change is the end of the stored pointer. */
-  #marks: Uint32Array
+  #offsets: Uint32Array
   #order: ChangeOrder
   #recordBytes = 0
 
@@ -36,7 +36,7 @@ export class EncodedChanges {
     const bytes = Math.ceil((similar?.encodedBytes ?? 0) * EXPECTED_GROWTH)
     this.#pairs = new StoredPairs(Math.min(Math.max(bytes, EXPECTED_BYTES_MIN), EXPECTED_BYTES_MAX))
     const count = Math.ceil((similar?.count ?? 0) * EXPECTED_GROWTH)
-    this.#marks = new Uint32Array(marksOf(count))
+    this.#offsets = new Uint32Array(offsetCountOf(count))
     this.#order = new ChangeOrder(count)
   }
 
@@ -54,26 +54,26 @@ export class EncodedChanges {
   }
 
   get sizeBytes(): number {
-    return this.#pairs.length + this.count * MARKS_BYTES + this.#order.sizeBytes
+    return this.#pairs.length + this.count * OFFSETS_BYTES + this.#order.sizeBytes
   }
 
   /** Changes are numbered from 0. */
-  add({ pointer, record }: Change): void {
+  add({ pointer, record }: KeyChange): void {
     const pairs = this.#pairs
     const start = pairs.length
-    let at = this.#room(1)
+    let at = this.#reserve(1)
     this.#order.add(record.at)
     encodeRecord(pairs, record)
-    this.#marks[at++] = pairs.valueAt
-    this.#marks[at++] = pairs.length
+    this.#offsets[at++] = pairs.valueAt
+    this.#offsets[at++] = pairs.length
     this.#recordBytes += pairs.length - start
     encodePointer(pairs, record.key, pointer)
-    this.#marks[at++] = pairs.valueAt
-    this.#marks[at] = pairs.length
+    this.#offsets[at++] = pairs.valueAt
+    this.#offsets[at] = pairs.length
   }
 
   /** Adds changes with large values. Allocates once, because repeated doubling would double the garbage. */
-  addAll(changes: readonly Change[]): void {
+  addAll(changes: readonly KeyChange[]): void {
     this.#pairs.reserve(changes.reduce((sum, change) => sum + bytesOf(change), 0))
     for (const change of changes) this.add(change)
   }
@@ -81,10 +81,10 @@ export class EncodedChanges {
   /** Appends copies of all changes in `others`. */
   append(others: EncodedChanges): void {
     const start = this.#pairs.append(others.#pairs)
-    const at = this.#room(others.count)
+    const at = this.#reserve(others.count)
     this.#order.append(others.#order)
-    const marks = others.count * MARKS
-    for (let nth = 0; nth < marks; nth++) this.#marks[at + nth] = start + others.#marks[nth + 1]!
+    const offsets = others.count * OFFSETS
+    for (let nth = 0; nth < offsets; nth++) this.#offsets[at + nth] = start + others.#offsets[nth + 1]!
     this.#recordBytes += others.#recordBytes
   }
 
@@ -93,7 +93,7 @@ export class EncodedChanges {
     if (this.#pairs.bytes.length <= keptBytesMax) this.#pairs.clear()
     else {
       this.#pairs = new StoredPairs()
-      this.#marks = new Uint32Array(marksOf(0))
+      this.#offsets = new Uint32Array(offsetCountOf(0))
       this.#order = new ChangeOrder()
     }
     this.#order.clear()
@@ -124,14 +124,14 @@ export class EncodedChanges {
 
   /** Returns the bytes that the cache stores for a change. */
   keyBytes(change: number): KeyBytes {
-    const at = change * MARKS
-    const marks = this.#marks
+    const at = change * OFFSETS
+    const offsets = this.#offsets
     return {
       bytes: this.#pairs.bytes,
-      pointerAt: payloadAt(marks[at + 3]!),
-      pointerEnd: payloadEnd(marks[at + 4]!),
-      recordAt: marks[at + 1]!,
-      recordEnd: marks[at + 2]!,
+      pointerAt: payloadAt(offsets[at + 3]!),
+      pointerEnd: payloadEnd(offsets[at + 4]!),
+      recordAt: offsets[at + 1]!,
+      recordEnd: offsets[at + 2]!,
     }
   }
 
@@ -141,8 +141,8 @@ export class EncodedChanges {
   }
 
   pointer(change: number): KeyPointer {
-    const at = change * MARKS + 3
-    return readPointer(payloadOf(this.#pairs.bytes, this.#marks[at]!, this.#marks[at + 1]!))
+    const at = change * OFFSETS + 3
+    return readPointer(payloadOf(this.#pairs.bytes, this.#offsets[at]!, this.#offsets[at + 1]!))
   }
 
   /** Copies the value, because a view would keep the whole buffer alive. */
@@ -179,23 +179,23 @@ export class EncodedChanges {
   }
 
   /** Reserves space for the offsets of more changes. Returns the position of the first. */
-  #room(changes: number): number {
-    const needed = marksOf(this.count + changes)
-    if (needed > this.#marks.length) {
-      const larger = new Uint32Array(Math.max(needed, this.#marks.length * 2))
-      larger.set(this.#marks)
-      this.#marks = larger
+  #reserve(changes: number): number {
+    const needed = offsetCountOf(this.count + changes)
+    if (needed > this.#offsets.length) {
+      const larger = new Uint32Array(Math.max(needed, this.#offsets.length * 2))
+      larger.set(this.#offsets)
+      this.#offsets = larger
     }
-    return marksOf(this.count)
+    return offsetCountOf(this.count)
   }
 
   #part(change: number, part: number): Buffer {
-    const at = change * MARKS + part
-    return this.#pairs.bytes.subarray(this.#marks[at], this.#marks[at + 1])
+    const at = change * OFFSETS + part
+    return this.#pairs.bytes.subarray(this.#offsets[at], this.#offsets[at + 1])
   }
 }
 
-const marksOf = (changes: number): number => changes * MARKS + 1
+const offsetCountOf = (changes: number): number => changes * OFFSETS + 1
 
 class EncodedKey implements KnownKey {
   readonly #changes: EncodedChanges

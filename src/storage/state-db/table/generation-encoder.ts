@@ -4,7 +4,7 @@ import { writeConfiguration } from '../../../node/configuration-codec.ts'
 import type { EngineBatch, StateBatch } from '../disk/engine.ts'
 import { META_KEY, NODE_KEY, pointerKey, purgeListKey, recordKey, rowKeyBytes } from '../format/keys.ts'
 import { stateFormatOf, writeCheckpoints, writeMeta } from '../format/meta-codec.ts'
-import { noteFenced } from '../disk/renewal.ts'
+import { writeFencedIndex } from '../disk/renewal.ts'
 import { encodeRow } from '../disk/rows.ts'
 import { beginValue, sealValue } from '../format/stored-value.ts'
 import type { Generation } from './table.ts'
@@ -65,7 +65,7 @@ function encodeNotes(generation: Generation, batch: EngineBatch, writer: ByteWri
   if (progress !== undefined) put(NODE_KEY.history, (into) => into.varint(progress))
   if (sweptBelow !== undefined) put(META_KEY.swept, (into) => into.varint(sweptBelow))
   if (meta === undefined) return
-  noteFenced(batch, writer, meta.index)
+  writeFencedIndex(batch, writer, meta.index)
   put(META_KEY.applied, (into) => writeMeta(into, meta))
   // The format of cluster version 1 was written when the state was created.
   if (meta.clusterVersion > 1) put(META_KEY.format, (into) => into.varint(stateFormatOf(meta.clusterVersion)))

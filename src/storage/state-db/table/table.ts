@@ -7,7 +7,7 @@
 import { assert } from '../../../lib/assert.ts'
 import type { KeyString } from '../../../lib/bytes.ts'
 import type { ClusterConfiguration, DigestCheckpoint } from '../../../node/ports.ts'
-import type { Change, KeyRecord, KvMeta, Revision, RevisionId } from '../../../kv/types.ts'
+import type { KeyChange, KeyRecord, KvMeta, Revision, RevisionId } from '../../../kv/types.ts'
 import { EncodedChanges } from './encoded-changes.ts'
 import type { ChangesPart } from './encoded-changes.ts'
 import type { EngineRow } from '../disk/engine.ts'
@@ -161,7 +161,7 @@ export interface FrozenTable {
 /** The changes of one entry. */
 export interface EntryChanges {
   /** In order. */
-  readonly changes: readonly Change[]
+  readonly changes: readonly KeyChange[]
   /** The encoding of a prefix of `changes`, usually all of them. */
   readonly encoded: EncodedChanges
   /** In order. */
@@ -186,8 +186,8 @@ export interface HistoryRemoval {
   readonly sweptBelow?: Revision
 }
 
-export class Table {
-  #gathering = new Generation(1, nothingRemoved(), new EncodedChanges())
+export class WriteBehindTable {
+  #active = new Generation(1, nothingRemoved(), new EncodedChanges())
   #writing: Generation | undefined
   /** Buffer of a written generation, reused by the next one. */
   #spare: EncodedChanges | undefined
@@ -196,8 +196,8 @@ export class Table {
   /** Counts in-flight reads by the oldest generation that was not on disk when they started. */
   readonly #marks = new Map<number, number>()
 
-  get gathering(): Generation {
-    return this.#gathering
+  get active(): Generation {
+    return this.#active
   }
 
   get writing(): Generation | undefined {
@@ -205,7 +205,7 @@ export class Table {
   }
 
   get sizeBytes(): number {
-    let size = this.#gathering.sizeBytes + (this.#writing?.sizeBytes ?? 0)
+    let size = this.#active.sizeBytes + (this.#writing?.sizeBytes ?? 0)
     for (const generation of this.#retained) size += generation.sizeBytes
     return size
   }
@@ -215,7 +215,7 @@ export class Table {
    * after the mark was taken, because they are newer than the result of that read.
    */
   find(key: KeyString, since = Infinity): KnownKey | undefined {
-    const live = this.#gathering.find(key) ?? this.#writing?.find(key)
+    const live = this.#active.find(key) ?? this.#writing?.find(key)
     if (live !== undefined) return live
     for (let at = this.#retained.length - 1; at >= 0; at--) {
       const generation = this.#retained[at]!
@@ -234,7 +234,7 @@ export class Table {
 
   /** Returns the record of a change, unless it is known to be on disk. */
   recordAt(at: RevisionId): KeyRecord | undefined {
-    return this.#gathering.changes.find(at) ?? this.#writing?.changes.find(at)
+    return this.#active.changes.find(at) ?? this.#writing?.changes.find(at)
   }
 
   /** Returns the changes from revision `from` onwards that are not known to be on disk, in order. */
@@ -247,23 +247,19 @@ export class Table {
 
   /** Adds one entry. */
   commit(entry: EntryChanges, meta: KvMeta): void {
-    this.#gathering.add(entry, meta)
+    this.#active.add(entry, meta)
   }
 
   remove(removal: HistoryRemoval): void {
-    this.#gathering.remove(removal)
+    this.#active.remove(removal)
   }
 
   /** Closes the current generation, which becomes the next batch, and starts a new one. */
   cut(): Generation {
     assert(this.#writing === undefined, 'a second generation was cut while one is being written')
-    const generation = this.#gathering
+    const generation = this.#active
     this.#writing = generation
-    this.#gathering = new Generation(
-      generation.number + 1,
-      generation.nextRemoval,
-      this.#changesLike(generation.changes),
-    )
+    this.#active = new Generation(generation.number + 1, generation.nextRemoval, this.#changesLike(generation.changes))
     return generation
   }
 
@@ -278,7 +274,7 @@ export class Table {
 
   /** Call at the start of a disk read. All later commits are retained until {@link release}. */
   mark(): number {
-    const mark = (this.#writing ?? this.#gathering).number
+    const mark = (this.#writing ?? this.#active).number
     this.#marks.set(mark, (this.#marks.get(mark) ?? 0) + 1)
     return mark
   }
@@ -295,7 +291,7 @@ export class Table {
 
   /** Returns the generations not known to be on disk. */
   #newestFirst(): Generation[] {
-    return this.#writing === undefined ? [this.#gathering] : [this.#gathering, this.#writing]
+    return this.#writing === undefined ? [this.#active] : [this.#active, this.#writing]
   }
 
   #forget(generation: Generation): void {

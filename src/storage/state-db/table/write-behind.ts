@@ -9,20 +9,20 @@ import { ByteWriter } from '../../../lib/bytes.ts'
 import { deferred } from '../../../lib/deferred.ts'
 import type { Deferred } from '../../../lib/deferred.ts'
 import type { Clock, Timer } from '../../../node/ports.ts'
-import type { CallGate } from '../disk/call-gate.ts'
+import type { EngineLimiter } from '../disk/call-gate.ts'
 import type { StateEngine } from '../disk/engine.ts'
 import { encodeGeneration } from './generation-encoder.ts'
-import type { Generation, Table } from './table.ts'
-import { addWitness } from '../disk/witness.ts'
-import type { Witnesses } from '../disk/witness.ts'
+import type { Generation, WriteBehindTable } from './table.ts'
+import { addBatchMarker } from '../disk/witness.ts'
+import type { BatchMarkers } from '../disk/witness.ts'
 
 export interface WriteBehindOptions {
   readonly engine: StateEngine
-  readonly gate: CallGate
+  readonly limiter: EngineLimiter
   readonly clock: Clock
-  readonly table: Table
+  readonly table: WriteBehindTable
   readonly limits: { readonly batchBytes: number; readonly batchDelayMs: number; readonly tableBytesMax: number }
-  readonly witnesses: Witnesses
+  readonly batchMarkers: BatchMarkers
   /** Called after each batch, before the next one starts. */
   readonly afterBatch: (generation: Generation) => Promise<void>
   readonly onWritten: (generation: Generation) => void
@@ -32,7 +32,7 @@ export interface WriteBehindOptions {
 export class WriteBehind {
   readonly #options: WriteBehindOptions
   readonly #writer = new ByteWriter(4_096)
-  #witnesses: Witnesses
+  #batchMarkers: BatchMarkers
   #isWriting = false
   #running: Promise<void> | undefined
   #hasFailed = false
@@ -47,7 +47,7 @@ export class WriteBehind {
 
   constructor(options: WriteBehindOptions) {
     this.#options = options
-    this.#witnesses = options.witnesses
+    this.#batchMarkers = options.batchMarkers
   }
 
   /** Call after adding to the current generation. */
@@ -72,7 +72,7 @@ export class WriteBehind {
 
   /** Resolves when all changes so far are on disk. */
   async drain(): Promise<void> {
-    const { gathering, writing } = this.#options.table
+    const { active: gathering, writing } = this.#options.table
     const to = gathering.isEmpty ? writing?.number : gathering.number
     if (to === undefined) return
     const done = deferred<void>()
@@ -108,12 +108,11 @@ export class WriteBehind {
   /** Starts the next batch if it is due; otherwise sets a timer. */
   #maybeStart(): void {
     const { table, clock, limits } = this.#options
-    if (this.#hasFailed || this.#isClosed || table.gathering.isEmpty) return
+    if (this.#hasFailed || this.#isClosed || table.active.isEmpty) return
     this.#dirtySinceMs ??= clock.now()
     if (this.#isWriting) return
     const waitMs = this.#dirtySinceMs + limits.batchDelayMs - clock.now()
-    const isDue =
-      table.gathering.sizeBytes >= limits.batchBytes || table.gathering.number <= this.#drainTo || waitMs <= 0
+    const isDue = table.active.sizeBytes >= limits.batchBytes || table.active.number <= this.#drainTo || waitMs <= 0
     if (isDue) this.#start()
     else this.#timer ??= clock.after(waitMs, () => this.#timerFired())
   }
@@ -139,15 +138,15 @@ export class WriteBehind {
   }
 
   async #write(generation: Generation): Promise<void> {
-    const { engine, gate, clock } = this.#options
+    const { engine, limiter, clock } = this.#options
     const batch = engine.batch()
     for (const _turn of encodeGeneration(generation, batch)) {
       await new Promise<void>((resolve) => clock.soon(resolve))
     }
-    const witnesses = addWitness(batch, this.#writer, this.#witnesses, generation.changes.records)
-    await gate.run(() => batch.write())
+    const batchMarkers = addBatchMarker(batch, this.#writer, this.#batchMarkers, generation.changes.records)
+    await limiter.run(() => batch.write())
     await this.#options.afterBatch(generation)
-    this.#witnesses = witnesses
+    this.#batchMarkers = batchMarkers
   }
 
   #written(generation: Generation): void {
