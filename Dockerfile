@@ -6,11 +6,11 @@ FROM ${NODE_IMAGE} AS build
 ARG NPM_CONFIG_REGISTRY
 WORKDIR /build
 COPY package.json package-lock.json .npmrc ./
-COPY scripts/prepare.mjs scripts/build-common.mjs scripts/build-page.mjs scripts/build-program.mjs scripts/build-library.mjs scripts/licences.mjs scripts/
+COPY scripts/build scripts/build
 RUN npm ci --no-audit --no-fund --loglevel=error
 COPY tsconfig.json tsconfig.build.json ./
 COPY src src
-RUN node scripts/prepare.mjs --force && npm prune --omit=dev --omit=peer --no-audit --no-fund --loglevel=error \
+RUN node scripts/build/prepare.mjs --force && npm prune --omit=dev --omit=peer --no-audit --no-fund --loglevel=error \
  && rm -f dist/.tsbuildinfo dist/.built && find dist -name '*.map' -not -path 'dist/cli/*' -delete
 
 FROM ${NODE_IMAGE}

@@ -3,14 +3,14 @@
 // vitest keeps one core back, which is half of a small machine. Of the clusters, two files run side by side: they mostly wait, for
 // elections and time-outs, and more of them would make each other's elections late.
 // `npm test` has the mode `quick`. `rest` is what it leaves out, and any other mode has all.
-// QUORATE_ZOO=id plants that bug into the sources first (test/zoo), and QUORATE_RESULTS=file notes what became of each test.
+// QUORATE_ZOO=id plants that bug into the sources first (test/system/mutation), and QUORATE_RESULTS=file notes what became of each test.
 import { availableParallelism } from 'node:os'
 import { argv, env as given } from 'node:process'
 import { defineConfig } from 'vitest/config'
-import { Results } from './scripts/test-results.ts'
+import { Results } from './scripts/ci/test-results.ts'
 import { LongFirst } from './test/support/long-first.ts'
 import { openPrivates } from './test/support/open-privates.ts'
-import { injectBug } from './test/zoo/plant.ts'
+import { injectBug } from './test/system/mutation/inject.ts'
 
 const CORES = availableParallelism()
 const RESULTS = given['QUORATE_RESULTS']
@@ -22,30 +22,30 @@ const RESULTS = given['QUORATE_RESULTS']
 const APART =
   given['QUORATE_ZOO'] === undefined
     ? [
-        ...['archive', 'cli', 'embed', 'etcd', 'sim', 'sweep', 'testing'].map(
+        ...['backup/schedule', 'cli', 'server/embed', 'server/etcd', 'system/simulation', 'system/crash-sweep', 'testing'].map(
           (folder) => `test/${folder}/**/*.test.ts`,
         ),
         // They replace or look at what is once in each process.
-        'test/http/over-tls.test.ts',
-        'test/observability/metrics.test.ts',
+        'test/server/http/over-tls.test.ts',
+        'test/server/observability/metrics.test.ts',
         'test/storage/state-db/unmapped-files.test.ts',
         // It waits for calls that come every five seconds.
-        'test/restore/switched-on-again.test.ts',
+        'test/server/restore/returning-members.test.ts',
       ]
     : []
 
 /** What a cluster has to survive before anybody commits. */
-const QUICK_CLUSTERS = ['test/cluster/failover.test.ts', 'test/cluster/faults.test.ts']
+const QUICK_CLUSTERS = ['test/system/cluster/failover.test.ts', 'test/system/cluster/faults.test.ts']
 /** Too slow for `npm test`. */
 const SLOW_UNITS = [
-  'test/archive/restore.test.ts',
+  'test/backup/schedule/restore.test.ts',
   'test/cli/dev-process.test.ts',
-  'test/cli/held-command.test.ts',
-  'test/restore/switched-on-again.test.ts',
-  'test/sim/determinism.test.ts',
+  'test/cli/locked-command.test.ts',
+  'test/server/restore/returning-members.test.ts',
+  'test/system/simulation/determinism.test.ts',
 ]
 /** Each mode has some of their cases (test/support/cases.ts). */
-const SHARED_UNITS = ['test/sim/seeds.test.ts', 'test/sim/etcd/seeds.test.ts', 'test/sweep/sweep.test.ts']
+const SHARED_UNITS = ['test/system/simulation/seeds.test.ts', 'test/system/simulation/etcd/seeds.test.ts', 'test/system/crash-sweep/sweep.test.ts']
 
 export default defineConfig(({ mode }) => {
   // A file that is named on the command line runs, whatever the mode.
@@ -56,7 +56,7 @@ export default defineConfig(({ mode }) => {
     test: {
       name: 'unit',
       include: ['test/**/*.test.ts'],
-      exclude: ['test/cluster/**', 'test/raft/exploration/**', 'test/zoo/hunts.test.ts', ...APART],
+      exclude: ['test/system/cluster/**', 'test/raft/exploration/**', 'test/system/mutation/detection.test.ts', ...APART],
       setupFiles: ['test/support/fast-check.setup.ts'],
       isolate: false,
       maxWorkers: CORES,
@@ -89,7 +89,7 @@ export default defineConfig(({ mode }) => {
   const hunts = {
     test: {
       name: 'zoo',
-      include: ['test/zoo/hunts.test.ts'],
+      include: ['test/system/mutation/detection.test.ts'],
       maxConcurrency: CORES,
       sequence: { groupOrder: 1 },
     },
@@ -97,7 +97,7 @@ export default defineConfig(({ mode }) => {
   const clusters = {
     test: {
       name: 'cluster',
-      include: isQuick ? QUICK_CLUSTERS : ['test/cluster/**/*.test.ts'],
+      include: isQuick ? QUICK_CLUSTERS : ['test/system/cluster/**/*.test.ts'],
       exclude: isRest ? QUICK_CLUSTERS : [],
       maxWorkers: 2,
       // What is compiled need not be transformed.

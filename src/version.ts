@@ -1,6 +1,6 @@
 // The version from package.json, as shown in responses, handshakes and `--version`.
 import { readFileSync } from 'node:fs'
-import { packageFile } from './package-folder.ts'
+import { packageFile } from './package-root.ts'
 
 /** Defined by the build, so that the number is also correct inside an application's bundle. */
 declare const QUORATE_BUILD_VERSION: string | undefined

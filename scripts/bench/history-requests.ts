@@ -1,7 +1,7 @@
 // Sends one read or write over HTTP, using each store's API, and records its outcome in the history.
 import type { Pool } from 'undici'
-import type { HistoryRecorder } from '../../test/linearizability/history.ts'
-import type { RegisterInput, RegisterOutput } from '../../test/linearizability/models/register.ts'
+import type { HistoryRecorder } from '../../test/system/linearizability/history.ts'
+import type { RegisterInput, RegisterOutput } from '../../test/system/linearizability/models/register.ts'
 import { base64 } from './load/requests.ts'
 import type { Dialect } from './load/requests.ts'
 

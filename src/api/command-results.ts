@@ -1,7 +1,7 @@
 // Types of command results. Every node computes the same result for a command, including rejections.
 import type { LeaseId, SessionId } from './commands.ts'
-import type { ChangeMetadata } from './origin.ts'
-import type { RejectionReason } from './refusals.ts'
+import type { ChangeMetadata } from './change-metadata.ts'
+import type { RejectionReason } from './rejections.ts'
 import type { KeyString } from '../lib/bytes.ts'
 
 /** A key with its value and metadata, as returned to clients. */

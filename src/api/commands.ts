@@ -1,8 +1,8 @@
 // Types of the commands that the state machine executes. They are shared by the HTTP server, the node, the state
-// machine and the client, and encoded by command-codec.ts.
+// machine and the client, and encoded by codec/command-codec.ts.
 import type { KeyString } from '../lib/bytes.ts'
 import type { AuthChange } from './auth.ts'
-import type { ChangeAnnotation } from './origin.ts'
+import type { ChangeAnnotation } from './change-metadata.ts'
 
 /** A positive int64 as 16 lower-case hexadecimal digits. The empty string means no lease. */
 export type LeaseId = string

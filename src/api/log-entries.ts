@@ -1,7 +1,7 @@
 // Types of log entry payloads. An entry holds the commands from one turn of the leader's event loop, grouped by the
 // process that submitted them.
 import type { Command } from './commands.ts'
-import type { AuthStamp } from './vouch.ts'
+import type { AuthStamp } from './auth-stamp.ts'
 
 /** Identifies the process that submitted a group, so that the process recognizes its own group during apply. */
 export interface GroupTag {

@@ -19,7 +19,7 @@ import {
   registerTransferLeader,
   registerUpgrade,
 } from './cluster/cluster-commands.ts'
-import { registerExport, registerImport } from './transfer/export-commands.ts'
+import { registerExport, registerImport } from './import-export/import-export-commands.ts'
 import { registerMember } from './cluster/member-commands.ts'
 import { registerAuth } from './auth/auth-commands.ts'
 import { registerDoctor } from './doctor/doctor-commands.ts'

@@ -9,7 +9,7 @@ import { withPathParsers } from './shared/data-options.ts'
 import { exitWithNpmShell } from './npm-shell.ts'
 import { registerMapReduce } from './mapreduce/mapreduce-commands.ts'
 import { registerServe } from './serve/serve.ts'
-import { enableSourceMaps } from './source-names.ts'
+import { enableSourceMaps } from './source-maps.ts'
 import { VERSION } from '../version.ts'
 
 /** Exit code for invalid usage. shared/output.ts defines the others. */

@@ -12,7 +12,7 @@ import { SessionWriter } from './batches/session-writer.ts'
 import { withToken } from './network/token.ts'
 import { SYSTEM_CLOCK } from './network/transport.ts'
 import type { ClientClock, Transport } from './network/transport.ts'
-import { LazyTransport } from './network/late-transport.ts'
+import { LazyTransport } from './network/lazy-transport.ts'
 import { memoryPorts } from './network/memory-endpoints.ts'
 
 /** Overrides for the network, clock, random number generator and process name, for tests and simulations. */

@@ -20,7 +20,7 @@ export const KV_LIMITS = {
   attachedBytesMax: 128 * 1_048_576,
   leasesMax: 100_000,
   /**
-   * From cluster version 6, each lease class (lease-quota.ts) may have this many leases and this many keys, even when
+   * From cluster version 6, each lease class (tables/lease-quota.ts) may have this many leases and this many keys, even when
    * other classes have exhausted the shared limits.
    */
   reservedLeases: 10_000,

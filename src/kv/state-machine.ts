@@ -3,9 +3,9 @@
 import type { EntryBatch } from '../api/log-entries.ts'
 import { assert } from '../lib/assert.ts'
 import { ZERO_DIGEST } from './digest.ts'
-import { EntryExecution } from './entry-execution.ts'
-import { CoordinationTables } from './coordination-tables.ts'
-import { marksWithoutVersions } from './past-marks.ts'
+import { EntryExecution } from './execution/entry-execution.ts'
+import { CoordinationTables } from './tables/coordination-tables.ts'
+import { marksWithoutVersions } from './history/retention-marks.ts'
 import type { AppliedId, Execution, KvMeta, KvState, RowKey, CoordinationState } from './types.ts'
 
 /** The metadata before the first entry. It is the same on all initial members. */

@@ -3,11 +3,11 @@
 import type { Account, AuthMode, Role, TokenRecord } from '../api/auth.ts'
 import type { ExpireCommand, KeyRange, LeaseId, LockKind, SessionId } from '../api/commands.ts'
 import type { CommandResult } from '../api/command-results.ts'
-import type { ChangeMetadata } from '../api/origin.ts'
-import type { PermissionSet } from '../api/rights.ts'
+import type { ChangeMetadata } from '../api/change-metadata.ts'
+import type { PermissionSet } from '../api/permission-set.ts'
 import type { KeyString } from '../lib/bytes.ts'
 import type { Hash64 } from '../lib/hash.ts'
-import type { RetainedVersions, RetentionStep } from './past.ts'
+import type { RetainedVersions, RetentionStep } from './history/retained-versions.ts'
 
 /** The store's revision. It starts at 1 and increases by one with each write. */
 export type Revision = number
@@ -33,7 +33,7 @@ export interface KeyPointer {
    * version 5.
    */
   readonly isPlain: boolean
-  /** The skip list targets of this change v, newest first, starting with `v & (v - 1)`. See skip-list.ts. */
+  /** The skip list targets of this change v, newest first, starting with `v & (v - 1)`. See history/skip-list.ts. */
   readonly skips: readonly RevisionId[]
   /**
    * The record's hash, which the next change subtracts from the digest without reading the value. Zero for a tombstone.
@@ -99,7 +99,7 @@ export interface KvMeta {
   readonly advance?: RevisionAdvance | undefined
 }
 
-/** The combined effect of all `advance-revision` commands. See revision-gaps.ts. */
+/** The combined effect of all `advance-revision` commands. See history/revision-gaps.ts. */
 export interface RevisionAdvance {
   /** Lower revisions may have been issued by another store, so the etcd API reports them as compacted. */
   readonly floor: Revision
@@ -126,7 +126,7 @@ export interface RetentionMarks {
   readonly deletions?: readonly DeletionGroup[] | undefined
 }
 
-/** The deletions of all keys with one prefix. See deletion-index.ts. */
+/** The deletions of all keys with one prefix. See history/deletion-index.ts. */
 export interface DeletionGroup {
   readonly prefix: KeyString
   /** Total weight of the retained deletions. */

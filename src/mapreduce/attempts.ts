@@ -1,6 +1,6 @@
 // Runs a worker's task attempts in threads and records their outcomes in the store.
-import { taskIoOf } from './orders.ts'
-import type { TaskIo, WorkerContext } from './orders.ts'
+import { taskIoOf } from './task-io.ts'
+import type { TaskIo, WorkerContext } from './task-io.ts'
 import { AttemptReporter } from './reports.ts'
 import type { TaskAttempt } from './reports.ts'
 import { failureOf, TaskThread } from './task-thread.ts'

@@ -1,6 +1,6 @@
 // Joins a process to a pool: it mirrors the pool's state, runs tasks, and campaigns to be master.
 import { hostname } from 'node:os'
-import { ChangeNotifier } from './bell.ts'
+import { ChangeNotifier } from './notifier.ts'
 import { LocalOutputs, prepareLocalDirectory } from './local-outputs.ts'
 import { campaign } from './master.ts'
 import type { OutputListenAddress } from './output-server.ts'

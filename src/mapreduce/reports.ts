@@ -2,7 +2,7 @@
 // to this worker.
 import { op, when } from '../client/index.ts'
 import type { Compare } from '../client/index.ts'
-import { retryUntilDone } from './persist.ts'
+import { retryUntilDone } from './retry.ts'
 import { namesOf } from './pool.ts'
 import type { DoneRecord, FailureRecord, WorkerPool } from './pool.ts'
 import type { TaskAssignment, JobState, TaskState } from './pool-state.ts'

@@ -2,9 +2,9 @@
 // this worker when it completes.
 import type { Client, Lease, Mirror } from '../client/index.ts'
 import { AttemptRunner } from './attempts.ts'
-import type { ChangeNotifier } from './bell.ts'
+import type { ChangeNotifier } from './notifier.ts'
 import type { LocalOutputs } from './local-outputs.ts'
-import { retryUntilDone } from './persist.ts'
+import { retryUntilDone } from './retry.ts'
 import { namesOf } from './pool.ts'
 import type { WorkerPool, WorkerRecord } from './pool.ts'
 import type { JobState, PoolState } from './pool-state.ts'

@@ -9,7 +9,7 @@ import type { LockChange, CoordinationState } from '../kv/index.ts'
 import type { LockQueueEntry } from './facade.ts'
 import { LIMITS } from './limits.ts'
 import type { Clock, Timer } from './ports.ts'
-import { overloaded, shuttingDown } from './refusals.ts'
+import { overloaded, shuttingDown } from './errors.ts'
 import type { WriteAuthor, WriteCallback } from './writes/pending-write.ts'
 import type { Writes } from './writes/writes.ts'
 

@@ -1,7 +1,7 @@
 // Ports are the interfaces through which the node uses disks, networks, clocks and loggers. Storage and transport
 // implement them for production. The simulator and the tests implement them in memory.
 import type { MemberInfo } from './configuration.ts'
-import type { RequestPhase } from './course.ts'
+import type { RequestPhase } from './request-timing.ts'
 import type { StateSnapshot } from './state-ports.ts'
 import type {
   Boot,

@@ -1,7 +1,7 @@
 // Ports to the state on disk: the state machine's database, and the directory that holds the states.
 import type { KeyString } from '../lib/bytes.ts'
 import type { KeyRange } from '../api/commands.ts'
-import type { Purges } from '../kv/purges.ts'
+import type { Purges } from '../kv/history/purges.ts'
 import type {
   KeyChange,
   Digest,

@@ -1,5 +1,5 @@
 // Builds the status of this node from local information.
-import type { NodeStatus } from '../api/documents/status.ts'
+import type { NodeStatus } from '../api/json/status.ts'
 import type { NodeDriver } from './driver/node-driver.ts'
 import type { NodeOptions, NodePorts } from './node-options.ts'
 

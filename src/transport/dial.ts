@@ -11,8 +11,8 @@ import type { TransportEnvironment } from './environment.ts'
 import type { Channel } from './handshake-codec.ts'
 import { isFatalRejection, isPeerRejection } from './handshake-codec.ts'
 import { CallerHandshake, SAME_SECRET_ADVICE } from './handshake.ts'
-import { initialDialOptions, optionsAfterRejection, plaintextFallback } from './ways.ts'
-import type { DialOptions } from './ways.ts'
+import { initialDialOptions, optionsAfterRejection, plaintextFallback } from './dial-options.ts'
+import type { DialOptions } from './dial-options.ts'
 
 export interface DialEvents {
   onAccepted(connection: PeerConnection, peer: PeerHello): FrameHandler

@@ -7,9 +7,9 @@ import {
   decodeBatchResponse,
   encodeBatchRequest,
   encodeBatchResponse,
-} from '../../src/api/batch-codec.ts'
-import type { BatchItemResponse, BatchItem } from '../../src/api/batch-codec.ts'
-import { decodeCommands } from '../../src/api/command-codec.ts'
+} from '../../src/api/codec/batch-codec.ts'
+import type { BatchItemResponse, BatchItem } from '../../src/api/codec/batch-codec.ts'
+import { decodeCommands } from '../../src/api/codec/command-codec.ts'
 import { DecodeError } from '../../src/lib/bytes.ts'
 
 const hex = (text: string): Buffer => Buffer.from(text.replaceAll(/\s/g, ''), 'hex')

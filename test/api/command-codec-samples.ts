@@ -1,12 +1,12 @@
 // What the codec's tests share: arbitrary commands and batches, and the plain way from a batch to its bytes.
 import * as fc from 'fast-check'
-import { encodeCommand, encodeEntry } from '../../src/api/command-codec.ts'
+import { encodeCommand, encodeEntry } from '../../src/api/codec/command-codec.ts'
 import { NO_CONDITION } from '../../src/api/commands.ts'
 import type { ClientCommand, Command, Compare, Condition, KeyRange, DedupId } from '../../src/api/commands.ts'
 import type { EntryBatch, GroupTag } from '../../src/api/log-entries.ts'
-import { OPERATIONS } from '../../src/api/operations.ts'
+import { OPERATIONS } from '../../src/api/operations/table.ts'
 import { ByteWriter, keyFromBytes } from '../../src/lib/bytes.ts'
-import { commandArbitraries, mixOf } from './commands-of-table.ts'
+import { commandArbitraries, mixOf } from './command-arbitraries.ts'
 
 const latin1 = (size: { minLength: number; maxLength: number }): fc.Arbitrary<string> =>
   fc.uint8Array(size).map((bytes) => keyFromBytes(bytes))

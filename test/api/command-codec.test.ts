@@ -8,7 +8,7 @@ import {
   decodeEntry,
   encodeEntry,
   encodedCommandLength,
-} from '../../src/api/command-codec.ts'
+} from '../../src/api/codec/command-codec.ts'
 import { NO_CONDITION } from '../../src/api/commands.ts'
 import type { DeleteCommand, PutCommand } from '../../src/api/commands.ts'
 import type { EntryBatch } from '../../src/api/log-entries.ts'

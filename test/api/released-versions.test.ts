@@ -3,7 +3,7 @@
 // CONTRIBUTING.md describes how to open a new one.
 import { expect, test } from 'vitest'
 import { CLUSTER_VERSION_MAX } from '../../src/api/cluster-version.ts'
-import { OPERATIONS } from '../../src/api/operations.ts'
+import { OPERATIONS } from '../../src/api/operations/table.ts'
 import { KV_LIMITS } from '../../src/kv/limits.ts'
 
 /** By the version that introduced them: number, name, place, and the fields with their flag bits. */

@@ -7,12 +7,12 @@ import {
   decodeBatchResponse,
   encodeBatchRequest,
   encodeBatchResponse,
-} from '../../src/api/batch-codec.ts'
-import type { BatchItemResponse } from '../../src/api/batch-codec.ts'
+} from '../../src/api/codec/batch-codec.ts'
+import type { BatchItemResponse } from '../../src/api/codec/batch-codec.ts'
 import { NO_CONDITION } from '../../src/api/commands.ts'
 import type { ClientCommand } from '../../src/api/commands.ts'
 import type { CommandResult, KeyEntry, TxnOperationResult } from '../../src/api/command-results.ts'
-import { decodeResult, encodeResult } from '../../src/api/result-codec.ts'
+import { decodeResult, encodeResult } from '../../src/api/codec/result-codec.ts'
 import { DecodeError } from '../../src/lib/bytes.ts'
 
 const hex = (text: string): Buffer => Buffer.from(text.replaceAll(' ', ''), 'hex')

@@ -4,19 +4,19 @@
 import { readFileSync } from 'node:fs'
 import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { DELETE_LAYOUT, KEY_OPERATIONS, PUT_LAYOUT } from '../../src/api/key-operations.ts'
-import { READ_NUMBER, ANNOTATION_NUMBER, AUTH_STAMP_NUMBER } from '../../src/api/operation.ts'
-import { OPERATIONS } from '../../src/api/operations.ts'
-import { REJECTIONS } from '../../src/api/refusals.ts'
-import { RESULTS } from '../../src/api/results.ts'
+import { DELETE_LAYOUT, KEY_OPERATIONS, PUT_LAYOUT } from '../../src/api/operations/key-operations.ts'
+import { READ_NUMBER, ANNOTATION_NUMBER, AUTH_STAMP_NUMBER } from '../../src/api/operations/types.ts'
+import { OPERATIONS } from '../../src/api/operations/table.ts'
+import { REJECTIONS } from '../../src/api/rejections.ts'
+import { RESULTS } from '../../src/api/codec/result-table.ts'
 import { CLUSTER_VERSION_MAX } from '../../src/api/cluster-version.ts'
 import { buildProgram } from '../../src/cli/main.ts'
 import { Client, op } from '../../src/client/index.ts'
-import { openApiText } from '../../src/http/openapi/openapi.ts'
+import { openApiText } from '../../src/server/http/openapi/openapi.ts'
 import { ByteReader, ByteWriter } from '../../src/lib/bytes.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import { anyCommand } from '../kv/command-samples.ts'
-import { CommandMix } from '../sim/command-mix.ts'
+import { CommandMix } from '../system/simulation/command-mix.ts'
 import { command, singleCommand } from './command-codec-samples.ts'
 
 const read = (path) => readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8')
@@ -120,7 +120,7 @@ describe('each operation on keys', () => {
   })
   for (let count = 0; count < 2_000; count++) for (const { op } of withInner(mix.next().command)) sent.add(op)
 
-  test.each(names)('%s: the simulation sends it (test/sim/command-mix.ts)', (name) => {
+  test.each(names)('%s: the simulation sends it (test/system/simulation/command-mix.ts)', (name) => {
     expect(sent).toContain(name)
   })
 

@@ -2,8 +2,8 @@
 import { expect, test } from 'vitest'
 import { NO_CONDITION } from '../../src/api/commands.ts'
 import type { ClientCommand, Command, TxnOperation } from '../../src/api/commands.ts'
-import { applyCostOf } from '../../src/api/operations.ts'
-import { valuesReadBy } from '../../src/api/operations.ts'
+import { applyCostOf } from '../../src/api/operations/table.ts'
+import { valuesReadBy } from '../../src/api/operations/table.ts'
 
 const remove = { op: 'delete', key: 'k', condition: NO_CONDITION, wantsPrevious: false } as const
 const get = { op: 'get', range: { from: '', to: undefined }, limit: 1, reverse: false, keysOnly: false } as const

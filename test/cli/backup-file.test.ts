@@ -2,9 +2,9 @@
 import { existsSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
-import { writeBackup } from '../../src/backup/frames.ts'
-import { preambleOf } from '../../src/backup/preamble.ts'
-import { temporaryDirectory } from '../archive/written-state.ts'
+import { writeBackup } from '../../src/backup/format/frames.ts'
+import { preambleOf } from '../../src/backup/format/preamble.ts'
+import { temporaryDirectory } from '../backup/schedule/test-source.ts'
 import { ScriptedCluster } from '../support/scripted-node.ts'
 import { run } from './data-harness.ts'
 

@@ -3,10 +3,10 @@ import { spawn } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { afterEach, expect, test, vi } from 'vitest'
-import { processGroup, processTree } from '../../src/cli/held/command-processes.ts'
-import type { CommandProcesses } from '../../src/cli/held/command-processes.ts'
-import { listProcesses, processesOfPs, treeOf } from '../../src/cli/held/process-table.ts'
-import { Terminator } from '../../src/cli/held/stopper.ts'
+import { processGroup, processTree } from '../../src/cli/locks/command-processes.ts'
+import type { CommandProcesses } from '../../src/cli/locks/command-processes.ts'
+import { listProcesses, processesOfPs, treeOf } from '../../src/cli/locks/process-table.ts'
+import { Terminator } from '../../src/cli/locks/terminator.ts'
 
 let shell: ChildProcess | undefined
 afterEach(() => {

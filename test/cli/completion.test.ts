@@ -8,7 +8,7 @@ import { candidates } from '../../src/cli/completion/candidates.ts'
 import { SCRIPTS } from '../../src/cli/completion/scripts.ts'
 import { shellQuote } from '../../src/cli/dev/dev-plan.ts'
 import { buildProgram } from '../../src/cli/main.ts'
-import { commandLine } from './support-process.ts'
+import { commandLine } from './process-harness.ts'
 
 const complete = (...words) => candidates(buildProgram(), words).map(({ word }) => word)
 

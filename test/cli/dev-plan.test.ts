@@ -9,11 +9,11 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { prepareCertificates } from '../../src/cli/dev/dev-certificates.ts'
 import { checkUnused, prepareDirectory } from '../../src/cli/dev/dev-directory.ts'
 import { DevError, checkPorts, childEnvironment, planNodes, shellQuote } from '../../src/cli/dev/dev-plan.ts'
-import { loadConfig } from '../../src/config/index.ts'
+import { loadConfig } from '../../src/server/config/index.ts'
 import { lockDirectory } from '../../src/storage/directory-lock.ts'
 import { nodeFileSystem } from '../../src/storage/node-file-system.ts'
 import { replaceSmallFile } from '../../src/storage/small-file.ts'
-import { CertificateAuthority } from '../../src/tls/issue.ts'
+import { CertificateAuthority } from '../../src/server/tls/issue.ts'
 
 const OPTIONS = { nodes: 3, dataDir: './data', basePort: 7700, logLevel: 'info' }
 

@@ -5,8 +5,8 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
-import { commandLine, freeBasePort, isAlive, quorate } from './support-process.ts'
-import type { RunningCli } from './support-process.ts'
+import { commandLine, freeBasePort, isAlive, quorate } from './process-harness.ts'
+import type { RunningCli } from './process-harness.ts'
 
 let directory = ''
 let running: RunningCli | undefined

@@ -1,7 +1,7 @@
 // Unit tests for the etcd import: parsing endpoints, and reassembling revisions from watch responses.
 import { describe, expect, test } from 'vitest'
 import { etcdEndpoints } from '../../src/cli/from-etcd/etcd-options.ts'
-import { RevisionReader } from '../../src/cli/from-etcd/revisions.ts'
+import { RevisionReader } from '../../src/cli/from-etcd/revision-reader.ts'
 
 test.each([
   ['http://10.0.0.1:2379', ['http://10.0.0.1:2379']],

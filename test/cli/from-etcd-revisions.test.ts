@@ -1,7 +1,7 @@
 // Tests the revisions that etcd clients and native clients observe after `quorate import --from-etcd`.
 import { expect, test } from 'vitest'
 import { Client } from '../../src/client/index.ts'
-import { bytes, openNode } from '../etcd/harness.ts'
+import { bytes, openNode } from '../server/etcd/harness.ts'
 import { run } from './data-harness.ts'
 
 test(

@@ -3,7 +3,7 @@ import { CommanderError } from 'commander'
 import type { Command } from 'commander'
 import { describe, expect, it } from 'vitest'
 import { buildProgram, reportAsJson } from '../../src/cli/main.ts'
-import { SETTING_NAMES } from '../../src/config/settings.ts'
+import { SETTING_NAMES } from '../../src/server/config/settings.ts'
 
 interface Run {
   readonly output: string

@@ -1,6 +1,6 @@
 // How `quorate import` recognizes and reads hand-written files, in chunks of any size.
 import { describe, expect, test } from 'vitest'
-import { InputReader } from '../../src/cli/transfer/import-input.ts'
+import { InputReader } from '../../src/cli/import-export/import-input.ts'
 
 const line = (key, value, more = {}) => JSON.stringify({ key, value, ...more })
 const EXPORTED = line('a', '1', { modRevision: 2 })

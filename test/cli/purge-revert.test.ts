@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import pino from 'pino'
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { loadConfig } from '../../src/config/index.ts'
-import { startNode } from '../../src/start-node.ts'
+import { loadConfig } from '../../src/server/config/index.ts'
+import { startNode } from '../../src/server/start-node.ts'
 import { run } from './data-harness.ts'
 
 let directory, node

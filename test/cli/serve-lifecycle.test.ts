@@ -7,7 +7,7 @@ import type { HostProcess, StoppableNode } from '../../src/cli/serve/serve-lifec
 import { SAME_SIGNAL_MS } from '../../src/cli/shared/signals.ts'
 import { deferred } from '../../src/lib/deferred.ts'
 import type { Deferred } from '../../src/lib/deferred.ts'
-import { createLogger } from '../../src/observability/logger.ts'
+import { createLogger } from '../../src/server/observability/logger.ts'
 
 class FakeProcess extends EventEmitter {
   readonly pid = 4711

@@ -8,8 +8,8 @@ import type { Socket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
-import { quorate } from './support-process.ts'
-import type { RunningCli } from './support-process.ts'
+import { quorate } from './process-harness.ts'
+import type { RunningCli } from './process-harness.ts'
 
 interface Served {
   readonly running: RunningCli

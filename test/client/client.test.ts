@@ -1,7 +1,7 @@
 // Tests the public methods over real sockets: requests, results and argument validation.
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import { Client, ClientError } from '../../src/client/index.ts'
-import { BATCH_TYPE, foundEverywhere, readsOf } from '../support/batch-answers.ts'
+import { BATCH_TYPE, foundEverywhere, readsOf } from '../support/batch-responses.ts'
 import { json, ok, problem, ScriptedCluster } from '../support/scripted-node.ts'
 import type { Step } from '../support/scripted-node.ts'
 

@@ -7,7 +7,7 @@ import type { Leader, TransportRequest } from '../../src/client/index.ts'
 import { FakeTransport, neverResponds } from '../support/fake-transport.ts'
 import type { FakeEndpoint } from '../support/fake-transport.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
-import { decodeBatchRequest, encodeBatchResponse } from '../../src/api/batch-codec.ts'
+import { decodeBatchRequest, encodeBatchResponse } from '../../src/api/codec/batch-codec.ts'
 import { ModelCluster } from './model-cluster.ts'
 
 let cluster: ModelCluster

@@ -4,8 +4,8 @@ import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import pino from 'pino'
 import { QuorateError } from '../../src/api/errors.ts'
 import { Client } from '../../src/client/index.ts'
-import { buildApp } from '../../src/http/app.ts'
-import type { HttpApp } from '../../src/http/app.ts'
+import { buildApp } from '../../src/server/http/app.ts'
+import type { HttpApp } from '../../src/server/http/app.ts'
 import { MemoryNode } from '../support/memory-node.ts'
 
 let node: MemoryNode

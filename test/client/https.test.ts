@@ -5,8 +5,8 @@ import { join } from 'node:path'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { Client } from '../../src/client/index.ts'
 import type { TlsClientOptions } from '../../src/client/index.ts'
-import { CertificateAuthority, DAY_MS } from '../../src/tls/issue.ts'
-import { listenApp } from '../http/harness.ts'
+import { CertificateAuthority, DAY_MS } from '../../src/server/tls/issue.ts'
+import { listenApp } from '../server/http/harness.ts'
 
 const authority = new CertificateAuthority('Servers')
 const clients = new CertificateAuthority('Clients')

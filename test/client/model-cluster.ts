@@ -12,8 +12,8 @@ import type {
   TransportStream,
 } from '../../src/client/index.ts'
 import { UndiciTransport } from '../../src/client/network/undici-transport.ts'
-import { buildApp } from '../../src/http/app.ts'
-import type { HttpApp } from '../../src/http/app.ts'
+import { buildApp } from '../../src/server/http/app.ts'
+import type { HttpApp } from '../../src/server/http/app.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import { ModelNode } from './model-node.ts'
 

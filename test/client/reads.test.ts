@@ -1,15 +1,15 @@
 // Tests that reads made in one turn of the event loop share a request, get separate results, and do not delay each
 // other.
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
-import { encodeBatchResponse } from '../../src/api/batch-codec.ts'
+import { encodeBatchResponse } from '../../src/api/codec/batch-codec.ts'
 import { QuorateError } from '../../src/api/errors.ts'
 import { WIRE_LIMITS } from '../../src/api/limits.ts'
 import { Deadlines } from '../../src/client/network/deadlines.ts'
 import { Client, TransportError } from '../../src/client/index.ts'
-import { BatchLimiter } from '../../src/client/batches/gate.ts'
+import { BatchLimiter } from '../../src/client/batches/batch-limiter.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
-import { BATCH_TYPE, readsOf } from '../support/batch-answers.ts'
+import { BATCH_TYPE, readsOf } from '../support/batch-responses.ts'
 import { FakeTransport } from '../support/fake-transport.ts'
 import type { FakeEndpoint } from '../support/fake-transport.ts'
 import { ModelCluster } from './model-cluster.ts'

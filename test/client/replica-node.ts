@@ -1,13 +1,13 @@
 // A node that executes batches with the real state machine, over a connection that tests can break.
-import { decodeBatchRequest, encodeBatchResponse } from '../../src/api/batch-codec.ts'
-import type { BatchItemResponse, BatchItem } from '../../src/api/batch-codec.ts'
+import { decodeBatchRequest, encodeBatchResponse } from '../../src/api/codec/batch-codec.ts'
+import type { BatchItemResponse, BatchItem } from '../../src/api/codec/batch-codec.ts'
 import type { Command } from '../../src/api/commands.ts'
 import { Client, TransportError } from '../../src/client/index.ts'
 import type { ClientOptions } from '../../src/client/index.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import { toEntry } from '../../src/node/reads/reads.ts'
 import { Replica } from '../kv/replica.ts'
-import { BATCH_TYPE } from '../support/batch-answers.ts'
+import { BATCH_TYPE } from '../support/batch-responses.ts'
 import { FakeTransport } from '../support/fake-transport.ts'
 import type { RequestOutcome } from './model-cluster.ts'
 

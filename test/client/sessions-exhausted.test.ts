@@ -1,9 +1,9 @@
 // Locks, elections and semaphores keep working when other clients have used up the store's sessions.
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { encodeBatchRequest } from '../../src/api/batch-codec.ts'
+import { encodeBatchRequest } from '../../src/api/codec/batch-codec.ts'
 import { KV_LIMITS } from '../../src/kv/limits.ts'
 import { Client } from '../../src/client/index.ts'
-import { openNode } from '../etcd/harness.ts'
+import { openNode } from '../server/etcd/harness.ts'
 
 let client: Client
 beforeAll(async () => {

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest'
 import { NO_CONDITION } from '../../src/api/commands.ts'
 import { ALL_KEYS } from '../../src/api/ranges.ts'
-import { encodeResult, isResultLongerThan } from '../../src/api/result-codec.ts'
+import { encodeResult, isResultLongerThan } from '../../src/api/codec/result-codec.ts'
 import { KV_LIMITS } from '../../src/kv/limits.ts'
 import { put, Replica } from './replica.ts'
 

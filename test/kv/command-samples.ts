@@ -4,7 +4,7 @@ import { CLUSTER_VERSION_MAX } from '../../src/api/cluster-version.ts'
 import { NO_CONDITION } from '../../src/api/commands.ts'
 import type { Command, Compare, Condition, KeyRange, DedupId } from '../../src/api/commands.ts'
 import { rangeOfKey, rangeOfPrefix } from '../../src/api/ranges.ts'
-import { commandArbitraries, mixOf } from '../api/commands-of-table.ts'
+import { commandArbitraries, mixOf } from '../api/command-arbitraries.ts'
 
 export const KEYS = ['a', 'ab', 'b', 'c', '__proto__', '\xff'] as const
 export const SESSIONS = ['00000000000000a1', 'ffffffffffffffff'] as const

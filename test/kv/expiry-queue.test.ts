@@ -1,7 +1,7 @@
 // The expiry queue stays ordered under all changes, and its size stays proportional to the living items.
 import { describe, expect, test } from 'vitest'
-import { ExpiryQueue } from '../../src/kv/expiry-queue.ts'
-import type { Expiring } from '../../src/kv/expiry-queue.ts'
+import { ExpiryQueue } from '../../src/kv/tables/expiry-queue.ts'
+import type { Expiring } from '../../src/kv/tables/expiry-queue.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import { SEED } from '../support/seed.ts'
 

@@ -9,10 +9,10 @@ import type {
   TxnOperation,
 } from '../../src/api/commands.ts'
 import type { CommandResult, KeyEntry } from '../../src/api/command-results.ts'
-import { OPERATIONS } from '../../src/api/operations.ts'
+import { OPERATIONS } from '../../src/api/operations/table.ts'
 import { isInRange } from '../../src/api/ranges.ts'
 import { unreachable } from '../../src/lib/assert.ts'
-import type { RejectionReason } from '../../src/api/refusals.ts'
+import type { RejectionReason } from '../../src/api/rejections.ts'
 
 export type Entries = ReadonlyMap<string, KeyEntry>
 

@@ -1,7 +1,7 @@
 // The purge command: what it records, and which stored results become tombstones.
 import { beforeEach, expect, it } from 'vitest'
 import { rangeOfPrefix } from '../../src/api/ranges.ts'
-import { PurgeIndex } from '../../src/kv/purges.ts'
+import { PurgeIndex } from '../../src/kv/history/purges.ts'
 import { deletion, put, Replica } from './replica.ts'
 
 const SESSION = '00000000000000a1'

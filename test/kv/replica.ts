@@ -1,5 +1,5 @@
 // A replica for tests: a state machine over a MapState. It gets encoded entries, as from the applier of a node.
-import { decodeEntry } from '../../src/api/command-codec.ts'
+import { decodeEntry } from '../../src/api/codec/command-codec.ts'
 import { NO_CONDITION } from '../../src/api/commands.ts'
 import type { Command, DeleteCommand, PutCommand } from '../../src/api/commands.ts'
 import type { CommandResult } from '../../src/api/command-results.ts'

@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest'
 import { LIMITS_VERSION } from '../../src/api/cluster-version.ts'
 import type { Command, LockCommand, LockKind } from '../../src/api/commands.ts'
-import { LeaseQuota } from '../../src/kv/lease-quota.ts'
+import { LeaseQuota } from '../../src/kv/tables/lease-quota.ts'
 import { KV_LIMITS } from '../../src/kv/limits.ts'
 import { deletion, put, Replica } from './replica.ts'
 

@@ -1,9 +1,9 @@
 // Deletions that outlive compaction: their bound, and the prefixes in which some were lost.
 import { describe, expect, test } from 'vitest'
 import { ALL_KEYS, rangeOfKey, rangeOfPrefix } from '../../src/api/ranges.ts'
-import { DeletionIndex, deletionsKnownFrom } from '../../src/kv/deletion-index.ts'
+import { DeletionIndex, deletionsKnownFrom } from '../../src/kv/history/deletion-index.ts'
 import { KV_LIMITS } from '../../src/kv/limits.ts'
-import { UNIT_BYTES, decodeVersions } from '../../src/kv/past.ts'
+import { UNIT_BYTES, decodeVersions } from '../../src/kv/history/retained-versions.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import { deletion, put, Replica } from './replica.ts'
 

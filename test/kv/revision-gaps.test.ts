@@ -1,7 +1,13 @@
 // Arithmetic on revisions with gaps, compared with a list of the revisions that were written.
 import { expect, test } from 'vitest'
-import { DEFAULT_RETENTION, Retention } from '../../src/kv/retention.ts'
-import { addWritten, advanceTo, countWritten, writtenAtOrAfter, writtenAtOrBefore } from '../../src/kv/revision-gaps.ts'
+import { DEFAULT_RETENTION, Retention } from '../../src/kv/history/retention.ts'
+import {
+  addWritten,
+  advanceTo,
+  countWritten,
+  writtenAtOrAfter,
+  writtenAtOrBefore,
+} from '../../src/kv/history/revision-gaps.ts'
 import { initialMeta } from '../../src/kv/state-machine.ts'
 
 test('counts and finds written revisions across gaps', () => {

@@ -1,7 +1,7 @@
 // The skip list: its chain matches the definition for every length, and any past change is found with O(log² n) reads.
 import { describe, expect, test } from 'vitest'
-import { nextSkips, seekFromPointer, seekFromRecord } from '../../src/kv/skip-list.ts'
-import type { SeekStep } from '../../src/kv/skip-list.ts'
+import { nextSkips, seekFromPointer, seekFromRecord } from '../../src/kv/history/skip-list.ts'
+import type { SeekStep } from '../../src/kv/history/skip-list.ts'
 import type { KeyPointer, KeyRecord } from '../../src/kv/types.ts'
 import { ZERO_HASH } from '../../src/lib/hash.ts'
 

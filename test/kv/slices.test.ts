@@ -2,7 +2,7 @@
 // the same as without slices.
 import { describe, expect, test } from 'vitest'
 import type { Command, Compare, SessionId } from '../../src/api/commands.ts'
-import { KEYS_PER_SLICE } from '../../src/kv/slices.ts'
+import { KEYS_PER_SLICE } from '../../src/kv/execution/slices.ts'
 import { put, Replica } from './replica.ts'
 
 const LEASE = '00000000000000a1'

@@ -4,7 +4,7 @@
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { directoryWith } from './folder.ts'
+import { directoryWith } from './temp-directory.ts'
 
 const COMPILED = new URL('../../dist/mapreduce/attempts.js', import.meta.url).href
 const never = new AbortController().signal

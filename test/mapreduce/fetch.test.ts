@@ -7,12 +7,12 @@ import { expect, onTestFinished, test } from 'vitest'
 import { fetchOutputs } from '../../src/mapreduce/fetch-outputs.ts'
 import { LocalOutputs, prepareLocalDirectory } from '../../src/mapreduce/local-outputs.ts'
 import { mergeRuns } from '../../src/mapreduce/merge.ts'
-import { taskIoOf } from '../../src/mapreduce/orders.ts'
+import { taskIoOf } from '../../src/mapreduce/task-io.ts'
 import { ownAddress, serveOutputs } from '../../src/mapreduce/output-server.ts'
 import { namesOf } from '../../src/mapreduce/pool.ts'
 import { PoolState } from '../../src/mapreduce/pool-state.ts'
 import { RunFileWriter, runsOf } from '../../src/mapreduce/run-file.ts'
-import { directoryWith } from './folder.ts'
+import { directoryWith } from './temp-directory.ts'
 
 const TOKEN = 'a'.repeat(32)
 const LOOPBACK = { host: '127.0.0.1', port: 0 }

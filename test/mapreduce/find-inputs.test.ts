@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { findInputs } from '../../src/cli/mapreduce/inputs.ts'
 import { runMap } from '../../src/mapreduce/map-task.ts'
-import { directoryWith } from './folder.ts'
+import { directoryWith } from './temp-directory.ts'
 
 /** Paths outside the shared directory `files/jobs` are shown relative to `top`. */
 async function found(top, ...inputs) {

@@ -7,7 +7,7 @@ import { decoded } from '../../src/mapreduce/encoding.ts'
 import { LIMITS } from '../../src/mapreduce/limits.ts'
 import { lineNumberAt, readPiece } from '../../src/mapreduce/read-piece.ts'
 import { splitInputs } from '../../src/mapreduce/splits.ts'
-import { directoryWith } from './folder.ts'
+import { directoryWith } from './temp-directory.ts'
 
 const textsOf = (folder, size, splitBytes) =>
   splitInputs([{ path: 'file', size }], splitBytes).flatMap((pieces) =>

@@ -10,7 +10,7 @@ import { joinRuns, mergeRuns } from '../../src/mapreduce/merge.ts'
 import { runReduce } from '../../src/mapreduce/reduce-task.ts'
 import { RunFileWriter, runsOf } from '../../src/mapreduce/run-file.ts'
 import { splitInputs } from '../../src/mapreduce/splits.ts'
-import { directoryWith } from './folder.ts'
+import { directoryWith } from './temp-directory.ts'
 
 const words = {
   *map(_, text) {

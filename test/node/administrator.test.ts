@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import { rescue } from '../../src/node/auth/administrator.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
-import { WriteFixture } from './write-bench.ts'
+import { WriteFixture } from './write-fixture.ts'
 
 const HASH = 'a'.repeat(64)
 const credentials = { tokenId: HASH.slice(0, 16), hash: HASH }

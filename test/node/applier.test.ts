@@ -1,6 +1,6 @@
 // The applier alone, over a store that answers when the test says so: order, pauses, and entries that fail.
 import { describe, expect, it } from 'vitest'
-import { encodeCommand, encodeEntry } from '../../src/api/command-codec.ts'
+import { encodeCommand, encodeEntry } from '../../src/api/codec/command-codec.ts'
 import { NO_CONDITION } from '../../src/api/commands.ts'
 import { ByteWriter, type KeyString } from '../../src/lib/bytes.ts'
 import { type Deferred, deferred } from '../../src/lib/deferred.ts'

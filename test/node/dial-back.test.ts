@@ -1,6 +1,6 @@
 // A new member asks any member, which passes its request on. The leader calls it before it becomes a learner.
 import { expect, it } from 'vitest'
-import { MembershipManager } from '../../src/node/members/membership.ts'
+import { MembershipManager } from '../../src/node/members/membership-manager.ts'
 import { Roster } from '../../src/node/members/roster.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
 

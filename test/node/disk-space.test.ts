@@ -3,7 +3,7 @@ import { afterEach, describe, expect, it } from 'vitest'
 import { QuorateError } from '../../src/api/errors.ts'
 import type { RaftStatus } from '../../src/raft/index.ts'
 import type { SpaceLevel } from '../../src/node/writes/space-guard.ts'
-import { memberWithSpace, LowSpaceTransfer } from '../../src/node/cluster/space-handover.ts'
+import { memberWithSpace, LowSpaceTransfer } from '../../src/node/cluster/low-space-transfer.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
 

@@ -1,11 +1,11 @@
 // Transactions of etcd's clients in a cluster whose upgrade is not finished: the store does not know the newer operations yet.
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { MemoryBudget, Reservation } from '../../src/budget/memory-budget.ts'
-import { EtcdServer } from '../../src/etcd/store.ts'
-import { TxnRequest } from '../../src/etcd/messages.ts'
-import { decode, encode } from '../../src/etcd/protobuf.ts'
-import { txn } from '../../src/etcd/txn.ts'
-import { systemClock } from '../../src/start-node.ts'
+import { MemoryBudget, Reservation } from '../../src/server/budget/memory-budget.ts'
+import { EtcdServer } from '../../src/server/etcd/server.ts'
+import { TxnRequest } from '../../src/server/etcd/messages.ts'
+import { decode, encode } from '../../src/server/etcd/protobuf.ts'
+import { txn } from '../../src/server/etcd/txn.ts'
+import { systemClock } from '../../src/server/start-node.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
 
 let cluster

@@ -1,5 +1,5 @@
 // A state in memory for tests of listings and watches: records by revision, views, history, compaction. No consensus, no disk.
-import { PurgeIndex } from '../../src/kv/purges.ts'
+import { PurgeIndex } from '../../src/kv/history/purges.ts'
 import { isInRange } from '../../src/api/ranges.ts'
 import { initialMeta } from '../../src/kv/index.ts'
 import { ZERO_HASH } from '../../src/lib/hash.ts'

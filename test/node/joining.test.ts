@@ -1,7 +1,7 @@
 // A new member asks until it is one, with a log and members that are only facts.
 import { expect, it } from 'vitest'
-import { MemberFinder } from '../../src/node/members/finder.ts'
-import { Joiner } from '../../src/node/members/joining.ts'
+import { MemberFinder } from '../../src/node/members/member-finder.ts'
+import { Joiner } from '../../src/node/members/joiner.ts'
 import { Roster } from '../../src/node/members/roster.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
 

@@ -1,6 +1,6 @@
 // Requests of operators that a node passes on to the leader.
 import { expect, it } from 'vitest'
-import { ControlPlane } from '../../src/node/cluster/control.ts'
+import { ControlPlane } from '../../src/node/cluster/control-plane.ts'
 
 const order = { action: 'demote', names: ['n1'] }
 

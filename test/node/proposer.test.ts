@@ -1,12 +1,12 @@
 // The proposer alone: which groups become one entry, and what each group is told.
 import { describe, expect, it } from 'vitest'
-import { decodeEntry, encodeCommand } from '../../src/api/command-codec.ts'
+import { decodeEntry, encodeCommand } from '../../src/api/codec/command-codec.ts'
 import { NO_CONDITION } from '../../src/api/commands.ts'
 import { ByteWriter } from '../../src/lib/bytes.ts'
 import { LIMITS } from '../../src/node/limits.ts'
 import type { ForwardResponse } from '../../src/node/ports.ts'
 import { Proposer, type ProposerPort } from '../../src/node/writes/proposer.ts'
-import { TurnScheduler } from '../../src/node/driver/turn.ts'
+import { TurnScheduler } from '../../src/node/driver/turn-scheduler.ts'
 import type { ProposeOutcome, Term } from '../../src/raft/index.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
 

@@ -7,7 +7,7 @@ import type { NodeReadResult, NodeReadOptions } from '../../src/node/facade.ts'
 import { LIMITS } from '../../src/node/limits.ts'
 import type { LatestRecord } from '../../src/node/ports.ts'
 import { type ReadPort, Reads } from '../../src/node/reads/reads.ts'
-import { TurnScheduler } from '../../src/node/driver/turn.ts'
+import { TurnScheduler } from '../../src/node/driver/turn-scheduler.ts'
 import type { ReadId } from '../../src/raft/index.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
 

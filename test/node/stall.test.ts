@@ -1,7 +1,7 @@
 // A suspended process that wakes up as an event loop does: late timers first, then sockets, then deferred callbacks.
 // Messages received meanwhile count before the time that passed.
 import { afterEach, describe, expect, it, vi } from 'vitest'
-import type { NodeStatus } from '../../src/api/documents/status.ts'
+import type { NodeStatus } from '../../src/api/json/status.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
 
 let cluster: MemoryCluster

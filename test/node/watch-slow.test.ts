@@ -3,7 +3,7 @@ import { beforeEach, describe, expect, it } from 'vitest'
 import { rangeOfKey, rangeOfPrefix } from '../../src/api/ranges.ts'
 import { LIMITS } from '../../src/node/limits.ts'
 import { FakeHistory } from './fake-history.ts'
-import { WatchFixture } from './watch-bench.ts'
+import { WatchFixture } from './watch-fixture.ts'
 
 describe('a slow reader', () => {
   let fixture: WatchFixture

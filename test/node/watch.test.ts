@@ -4,7 +4,7 @@ import { QuorateError } from '../../src/api/errors.ts'
 import { ALL_KEYS, rangeOfKey, rangeOfPrefix } from '../../src/api/ranges.ts'
 import { LIMITS } from '../../src/node/limits.ts'
 import type { Reader } from '../support/watch-reader.ts'
-import { WatchFixture } from './watch-bench.ts'
+import { WatchFixture } from './watch-fixture.ts'
 
 describe('a watch', () => {
   let fixture: WatchFixture

@@ -2,7 +2,7 @@
 import { beforeEach, expect, test } from 'vitest'
 import { NO_CONDITION } from '../../src/api/commands.ts'
 import { WIRE_LIMITS } from '../../src/api/limits.ts'
-import { WriteFixture } from './write-bench.ts'
+import { WriteFixture } from './write-fixture.ts'
 
 const put = (fields) => ({
   op: 'put',

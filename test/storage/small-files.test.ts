@@ -3,7 +3,7 @@
 import { describe, expect, test } from 'vitest'
 
 import { Prng } from '../../src/lib/prng.ts'
-import { openAmnesiaFlag } from '../../src/storage/amnesia-note.ts'
+import { openAmnesiaFlag } from '../../src/storage/amnesia-flag.ts'
 import { createIncarnations, openIncarnations } from '../../src/storage/incarnation-registry.ts'
 import { SimulatedFileSystem } from '../../src/testing/simulated-file-system.ts'
 import { readSmallFile, replaceSmallFile } from '../../src/storage/small-file.ts'

@@ -1,7 +1,7 @@
 // A transport in memory: each endpoint is a function from request to answer. For what real sockets cannot show exactly.
 import { TransportError } from '../../src/client/index.ts'
 import type { Transport, TransportRequest, TransportResponse } from '../../src/client/index.ts'
-import { BATCH_TYPE, foundEverywhere } from './batch-answers.ts'
+import { BATCH_TYPE, foundEverywhere } from './batch-responses.ts'
 
 export type FakeEndpoint = (request: TransportRequest) => TransportResponse | Promise<TransportResponse>
 

@@ -1,4 +1,4 @@
-// One of many processes that pass a lock around, for test/cluster/locking.test.ts: queues, writes with the lock's token as its fence
+// One of many processes that pass a lock around, for test/system/cluster/locking.test.ts: queues, writes with the lock's token as its fence
 // until it has done its share or is refused, releases, queues again. It ignores on purpose what the client says of a lock that may be
 // lost: the store alone has to stop it. Plain JavaScript over the built client, because it is started, and killed, often.
 import { Client } from '../../dist/client/index.js'

@@ -1,8 +1,8 @@
 // What the node in memory tells operators, and what they order: status, health, members, versions, leadership.
 import { QuorateError } from '../../src/api/errors.ts'
-import type { MemberRequest, MembersAnswer } from '../../src/api/documents/members.ts'
-import type { PurgeStatus } from '../../src/api/documents/purge.ts'
-import type { ClusterStatus, HealthReport, NodeStatus } from '../../src/api/documents/status.ts'
+import type { MemberRequest, MembersAnswer } from '../../src/api/json/members.ts'
+import type { PurgeStatus } from '../../src/api/json/purge.ts'
+import type { ClusterStatus, HealthReport, NodeStatus } from '../../src/api/json/status.ts'
 import type { ServingIdentity } from '../../src/node/facade.ts'
 
 export class MemoryAdmin {

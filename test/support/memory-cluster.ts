@@ -18,12 +18,12 @@ import { openStateStorage } from '../../src/storage/state-db/index.ts'
 import { openMemoryRaftLog } from '../../src/testing/memory-raft-log.ts'
 import { type Delivery, MemoryNetwork } from '../../src/testing/memory-network.ts'
 import { MemberDisk, ProcessClock, WALL_MS } from '../../src/testing/memory-member.ts'
-import { ClosedNodes } from './given-back.ts'
-import { CapturedResult } from './heard.ts'
+import { ClosedNodes } from './leak-check.ts'
+import { CapturedResult } from './captured-result.ts'
 import { VirtualClock } from './virtual-clock.ts'
 import { Reader } from './watch-reader.ts'
 
-export { CapturedResult } from './heard.ts'
+export { CapturedResult } from './captured-result.ts'
 
 /** Each start allocates a part of this. */
 const CACHE_BYTES = 4 * 1024 * 1024

@@ -8,9 +8,9 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { request } from 'undici'
 import { assert } from '../../src/lib/assert.ts'
-import type { NodeStatus } from '../../src/api/documents/status.ts'
+import type { NodeStatus } from '../../src/api/json/status.ts'
 import { childEnvironment } from '../../src/cli/dev/dev-plan.ts'
-import { openPorts } from './given-back.ts'
+import { openPorts } from './leak-check.ts'
 import { type Running, startLocally } from './local-node.ts'
 
 /** The executable of this checkout. */

@@ -1,4 +1,4 @@
-// Earlier releases as test/released keeps them: a package that runs, data directories, and what that release found in them.
+// Earlier releases as test/system/compatibility keeps them: a package that runs, data directories, and what that release found in them.
 import { execFile } from 'node:child_process'
 import { mkdir, readFile, readdir, symlink } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -8,7 +8,7 @@ import type { ClusterOptions, RealNode } from './real-cluster.ts'
 
 export const run = promisify(execFile)
 export const ROOT = fileURLToPath(new URL('../..', import.meta.url))
-const pathOf = (release: string, file: string): string => join(ROOT, 'test', 'released', release, file)
+const pathOf = (release: string, file: string): string => join(ROOT, 'test', 'system', 'compatibility', release, file)
 
 /**
  * Settings of the nodes that wrote the directories, for those that open them. The token lets a member move to another address, and no

@@ -4,7 +4,7 @@ import type { IncomingHttpHeaders, IncomingMessage, Server, ServerResponse } fro
 import type { AddressInfo, Socket } from 'node:net'
 import { ERRORS } from '../../src/api/errors.ts'
 import type { ErrorCode } from '../../src/api/errors.ts'
-import { BATCH_TYPE, foundEverywhere } from './batch-answers.ts'
+import { BATCH_TYPE, foundEverywhere } from './batch-responses.ts'
 
 export interface SeenRequest {
   readonly node: string

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { decodeChallenge, decodeHello, encodeChallenge, encodeHello } from '../../src/transport/handshake-codec.ts'
 
-const file = new URL('../released/0.1.0/handshake.json', import.meta.url)
+const file = new URL('../system/compatibility/0.1.0/handshake.json', import.meta.url)
 const kept: { hello: string; challenge: string } = JSON.parse(readFileSync(file, 'utf8'))
 const [hello, challenge] = [kept.hello, kept.challenge].map((hex) => Buffer.from(hex, 'hex'))
 

@@ -1,7 +1,7 @@
 // A running node can increment its start number. Peers that were unavailable learn the new number from its hello, and
 // can then reject an older copy.
 import { afterEach, expect, it } from 'vitest'
-import { peerHelloOf } from '../../src/start-node.ts'
+import { peerHelloOf } from '../../src/server/start-node.ts'
 import { openStarts } from '../../src/storage/start-registry.ts'
 import { SimulatedFileSystem } from '../../src/testing/simulated-file-system.ts'
 import { TcpTransport } from '../../src/transport/tcp-transport.ts'

@@ -1,8 +1,8 @@
 // Values in the web UI: validating and formatting JSON as text, line endings, and binary data.
 import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { decodeText, head, hexDump, lineSeparatorOf } from '../../src/ui/pure/bytes.ts'
-import { compact, findSyntaxError, format, prettyPrint } from '../../src/ui/pure/json-text.ts'
+import { decodeText, head, hexDump, lineSeparatorOf } from '../../src/ui/model/bytes.ts'
+import { compact, findSyntaxError, format, prettyPrint } from '../../src/ui/model/json-text.ts'
 
 const isJson = (text) => {
   try {

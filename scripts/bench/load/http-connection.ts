@@ -4,7 +4,7 @@ import { connect } from 'node:net'
 import type { Socket } from 'node:net'
 import { connect as connectTls, createSecureContext } from 'node:tls'
 import type { SecureContext } from 'node:tls'
-import { ResponseParser } from './http-answer.ts'
+import { ResponseParser } from './response-parser.ts'
 
 /** Shared by all sockets. Each read is processed before the next begins, so connections need no separate buffers. */
 const readBuffer = Buffer.allocUnsafe(256 * 1024)

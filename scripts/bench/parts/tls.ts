@@ -2,7 +2,7 @@
 // so ratios within a round remain valid even if the machine's speed drifts.
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { CertificateAuthority } from '../../../src/tls/issue.ts'
+import { CertificateAuthority } from '../../../src/server/tls/issue.ts'
 import { removeFolder, temporaryFolder } from '../cleanup.ts'
 import { spread } from '../goals.ts'
 import { runClientLoad } from '../load/client-run.ts'

@@ -14,7 +14,7 @@ const AREAS: readonly (readonly [pattern: RegExp, area: string])[] = [
   [/\/node_modules\/undici\//, 'undici'],
   [/\/(?:dist|src)\/storage\/wal\//, 'log'],
   [/\/(?:dist|src)\/(?:storage|kv)\//, 'apply and state'],
-  [/\/(?:dist|src)\/(http|raft|transport|client)\//, '$1'],
+  [/\/(?:dist|src)\/(?:server\/)?(http|etcd|raft|transport|client)\//, '$1'],
   [/\/(?:dist|src)\/node\//, 'driver (node)'],
   [/\/(?:dist|src)\/(?:api|lib)\//, 'codec and helpers (api, lib)'],
   [/\/scripts\/bench\//, 'the generator'],

@@ -2,7 +2,7 @@
 // process.
 import { setTimeout as pause } from 'node:timers/promises'
 import { request, WebSocket } from 'undici'
-import { sourceOf } from '../../../src/cli/source-names.ts'
+import { sourceOf } from '../../../src/cli/source-maps.ts'
 import { cpuMicros, mainThreadMicros } from '../measure.ts'
 
 export interface CallFrame {

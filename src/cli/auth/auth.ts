@@ -17,7 +17,7 @@ import { CommandFailure, EXIT, writeJson } from '../shared/output.ts'
 import { runCommand } from '../shared/run-command.ts'
 import { tableText } from '../shared/table.ts'
 import { restrictToOwner, isEmptyFile, SecretFile } from './secret-file.ts'
-import { backUpToken, restoreToken } from './token-copy.ts'
+import { backUpToken, restoreToken } from './token-backup.ts'
 
 export interface TokenOptions extends CommonOptions {
   readonly output?: string

@@ -1,21 +1,21 @@
 // Commands for scheduled backups: `quorate backup list`, `quorate backup verify`, and restoring from a directory or
 // bucket.
 import { promises as fs } from 'node:fs'
-import { chainFrom } from '../../archive/archive.ts'
-import type { Archive, BaseBackup } from '../../archive/archive.ts'
-import { isBucket, openArchive } from '../../archive/open-archive.ts'
-import { ArchiveError, isBackupDamage } from '../../archive/place.ts'
-import { planRestore, restoreArchive } from '../../restore/from-archive.ts'
-import type { RecoveryTarget, RestorePlan, RecoveryPoint } from '../../restore/from-archive.ts'
-import { dryRunRestore } from '../../restore/rehearsal.ts'
-import type { RestoreResult, RestoreDestination } from '../../restore/workshop.ts'
+import { chainFrom } from '../../backup/schedule/archive.ts'
+import type { Archive, BaseBackup } from '../../backup/schedule/archive.ts'
+import { isBucket, openArchive } from '../../backup/schedule/open-archive.ts'
+import { ArchiveError, isBackupDamage } from '../../backup/schedule/backend.ts'
+import { planRestore, restoreArchive } from '../../server/restore/from-archive.ts'
+import type { RecoveryTarget, RestorePlan, RecoveryPoint } from '../../server/restore/from-archive.ts'
+import { dryRunRestore } from '../../server/restore/dry-run.ts'
+import type { RestoreResult, RestoreDestination } from '../../server/restore/staging-directory.ts'
 import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import { CommandFailure, EXIT, printable, writeJson } from '../shared/output.ts'
 import { sizeText } from '../cluster/status.ts'
 import { tableText } from '../shared/table.ts'
-import { parseTimestamp } from './moment.ts'
-import { gapWarning, restoreWarnings, timeText } from './remarks.ts'
+import { parseTimestamp } from './parse-timestamp.ts'
+import { gapWarning, restoreWarnings, timeText } from './restore-warnings.ts'
 
 export interface ArchiveCommandOptions {
   readonly keyFile?: string

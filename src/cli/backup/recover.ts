@@ -1,9 +1,9 @@
 // `quorate recover`: after a permanent loss of quorum, compares the surviving data directories and prints the command
 // that restores the most recent one.
-import { createLogger } from '../../observability/logger.ts'
-import { checkMembersUnreachable } from '../../restore/lost-members.ts'
-import { mostUpToDate, readSurvivorState } from '../../restore/survivors.ts'
-import type { SurvivorState } from '../../restore/survivors.ts'
+import { createLogger } from '../../server/observability/logger.ts'
+import { checkMembersUnreachable } from '../../server/restore/lost-members.ts'
+import { mostUpToDate, readSurvivorState } from '../../server/restore/survivors.ts'
+import type { SurvivorState } from '../../server/restore/survivors.ts'
 import { DAMAGE_ADVICE } from '../../storage/errors.ts'
 import { reportFileError } from './backup.ts'
 import { write } from '../shared/data-io.ts'

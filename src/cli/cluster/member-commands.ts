@@ -1,7 +1,7 @@
 // Arguments, options and help of `quorate member`. The implementation is loaded on demand.
 import { InvalidArgumentError } from 'commander'
 import type { Command } from 'commander'
-import { MEMBER_NAME } from '../../api/documents/members.ts'
+import { MEMBER_NAME } from '../../api/json/members.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import { withCommonOptions } from '../shared/data-options.ts'
 import type { CommonOptions } from '../shared/data-options.ts'

@@ -1,6 +1,6 @@
 // `quorate upgrade status` and `quorate upgrade finish`.
 import { CLUSTER_VERSION_FEATURES } from '../../api/cluster-version.ts'
-import type { ClusterStatus, MemberStatus } from '../../api/documents/status.ts'
+import type { ClusterStatus, MemberStatus } from '../../api/json/status.ts'
 import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import { splitNames } from '../shared/data-options.ts'

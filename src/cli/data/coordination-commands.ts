@@ -105,7 +105,7 @@ export function registerLock(program: Command, io: DataIo): void {
   withLockOptions(command)
     .addHelpText('after', LOCK_HELP)
     .action(async (name: string, words: string[], options: LockCommandOptions) => {
-      const { lock } = await import('../held/lock.ts')
+      const { lock } = await import('../locks/lock.ts')
       await lock(io, name, words, options)
     })
 }
@@ -122,7 +122,7 @@ export function registerElect(program: Command, io: DataIo): void {
   withLockOptions(command)
     .addHelpText('after', ELECT_HELP)
     .action(async (name: string, words: string[], options: ElectCommandOptions) => {
-      const { elect } = await import('../held/lock.ts')
+      const { elect } = await import('../locks/lock.ts')
       await elect(io, name, words, options)
     })
 }

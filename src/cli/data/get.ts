@@ -1,7 +1,7 @@
 // `quorate get`: reads a key or lists a range. A single value is written to stdout unmodified, and its metadata to
 // stderr.
 import type { Entry, GetResult, Key, ReadOptions } from '../../client/index.ts'
-import { localTime, resolvedText } from '../history/moments.ts'
+import { localTime, resolvedText } from '../history/point-in-time.ts'
 import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import { flagOf, keysOf } from '../shared/data-options.ts'

@@ -2,7 +2,7 @@
 // loaded on demand.
 import { InvalidArgumentError, Option } from 'commander'
 import type { Command } from 'commander'
-import { pointInTimeArgument } from '../history/moments.ts'
+import { pointInTimeArgument } from '../history/point-in-time.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import {
   fenceOption,

@@ -1,7 +1,7 @@
 // `quorate add`, `append`, `txn` and `compact`.
 import { readFile } from 'node:fs/promises'
 import { WIRE_LIMITS } from '../../api/limits.ts'
-import { decodeFileText, FileTextError } from '../../config/file-text.ts'
+import { decodeFileText, FileTextError } from '../../server/config/file-text.ts'
 import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import type { AddCommandOptions, CommonOptions, NoteCommandOptions } from '../shared/data-options.ts'

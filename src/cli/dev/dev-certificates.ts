@@ -4,7 +4,7 @@ import { X509Certificate } from 'node:crypto'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { makeDirectories } from '../../storage/make-directories.ts'
-import { CertificateAuthority, DAY_MS } from '../../tls/issue.ts'
+import { CertificateAuthority, DAY_MS } from '../../server/tls/issue.ts'
 import { DevError } from './dev-plan.ts'
 
 export interface DevCertificates {

@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { ClusterStatus } from '../../api/documents/status.ts'
+import type { ClusterStatus } from '../../api/json/status.ts'
 import { retireDirectory } from '../../storage/directory-state.ts'
 import type { DevNode } from './dev-plan.ts'
 import type { DevSupervisor } from './dev-supervisor.ts'

@@ -1,7 +1,7 @@
 // Arguments, options and help of `quorate dev`.
 import { InvalidArgumentError, Option } from 'commander'
 import type { Command } from 'commander'
-import { SETTINGS_SCHEMA } from '../../config/settings.ts'
+import { SETTINGS_SCHEMA } from '../../server/config/settings.ts'
 import { withVariable } from '../shared/data-options.ts'
 import { NODES_MAX } from './dev-plan.ts'
 import type { DevCommandOptions } from './run-dev.ts'

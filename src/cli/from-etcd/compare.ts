@@ -1,11 +1,11 @@
 // Compares all etcd keys at one revision with the keys in this store, and writes the differences. The initial copy is a
 // comparison against an empty destination.
 import type { KeyString } from '../../lib/bytes.ts'
-import { ImportBatch } from './bundle.ts'
-import type { LocalKey, ImportDestination } from './place.ts'
+import { ImportBatch } from './write-batch.ts'
+import type { LocalKey, ImportDestination } from './destination.ts'
 import type { EtcdSource, EtcdPosition } from './source.ts'
-import { desiredKeyOf } from './wanted.ts'
-import type { KeyMapping, DesiredKey } from './wanted.ts'
+import { desiredKeyOf } from './desired-key.ts'
+import type { KeyMapping, DesiredKey } from './desired-key.ts'
 
 /** Maximum number of concurrent transactions. */
 const INFLIGHT = 8

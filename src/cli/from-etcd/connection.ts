@@ -2,12 +2,12 @@
 import { connect } from 'node:http2'
 import type { ClientHttp2Session } from 'node:http2'
 import { setTimeout as pause } from 'node:timers/promises'
-import type { Encodable } from '../../etcd/schema.ts'
-import { CODE, ETCD, GrpcError } from '../../etcd/status.ts'
-import { describeConnectionError } from './access.ts'
-import type { EtcdConnectionConfig, EtcdUser } from './access.ts'
-import { unaryCall, streamingCall, AUTHENTICATE } from './call.ts'
-import type { GrpcMetadata, GrpcMethod } from './call.ts'
+import type { Encodable } from '../../server/etcd/schema.ts'
+import { CODE, ETCD, GrpcError } from '../../server/etcd/status.ts'
+import { describeConnectionError } from './connection-config.ts'
+import type { EtcdConnectionConfig, EtcdUser } from './connection-config.ts'
+import { unaryCall, streamingCall, AUTHENTICATE } from './grpc-call.ts'
+import type { GrpcMetadata, GrpcMethod } from './grpc-call.ts'
 
 /** Connect timeout and retry delay, in milliseconds. */
 const TIMES = { connect: 5_000, between: 250 } as const

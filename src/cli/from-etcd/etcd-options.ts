@@ -1,7 +1,7 @@
 // The options of `quorate import --from-etcd`. Every CLI invocation loads this file, so keep its imports small.
 import { InvalidArgumentError, Option } from 'commander'
 import type { Command } from 'commander'
-import { unquoted } from '../../config/typed-values.ts'
+import { unquoted } from '../../server/config/raw-values.ts'
 import { withVariable } from '../shared/data-options.ts'
 
 export interface EtcdOptions {

@@ -3,7 +3,7 @@
 // would miss the keys that etcd deleted after its revision.
 import { ClientError } from '../../client/index.ts'
 import type { CallOptions, Client } from '../../client/index.ts'
-import type { KeyMapping } from './wanted.ts'
+import type { KeyMapping } from './desired-key.ts'
 
 const STEP = 1e9
 

@@ -4,11 +4,11 @@ import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import { entryJson, EXIT, keyJson, changeMetadataJson, displayBytes, writeJson } from '../shared/output.ts'
 import { runCommand } from '../shared/run-command.ts'
-import { differenceText, paintFor } from './difference-text.ts'
-import { resolvedText } from './moments.ts'
-import type { PointInTimeArgument } from './moments.ts'
-import { historyTarget } from './past-keys.ts'
-import type { HistoryTargetOptions } from './past-keys.ts'
+import { differenceText, paintFor } from './format-diff.ts'
+import { resolvedText } from './point-in-time.ts'
+import type { PointInTimeArgument } from './point-in-time.ts'
+import { historyTarget } from './history-target.ts'
+import type { HistoryTargetOptions } from './history-target.ts'
 
 export interface DiffCommandOptions extends HistoryTargetOptions {
   readonly since: PointInTimeArgument

@@ -5,7 +5,7 @@ import type { DataIo } from '../shared/data-io.ts'
 import { noteOption, wholeNumber, withKeyOptions } from '../shared/data-options.ts'
 import type { DiffCommandOptions } from './diff.ts'
 import type { LogOptions } from './log.ts'
-import { pointInTimeArgument } from './moments.ts'
+import { pointInTimeArgument } from './point-in-time.ts'
 import type { RevertCommandOptions } from './revert.ts'
 
 const POINT_IN_TIME_HELP = `

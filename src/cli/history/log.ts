@@ -5,10 +5,10 @@ import type { DataIo } from '../shared/data-io.ts'
 import { bytesJson, EXIT, keyJson, printable, displayBytes } from '../shared/output.ts'
 import { runCommand } from '../shared/run-command.ts'
 import type { CommandContext } from '../shared/run-command.ts'
-import { localTime } from './moments.ts'
-import type { PointInTimeArgument } from './moments.ts'
-import { historyTarget } from './past-keys.ts'
-import type { HistoryTargetOptions, HistoryCommandTarget } from './past-keys.ts'
+import { localTime } from './point-in-time.ts'
+import type { PointInTimeArgument } from './point-in-time.ts'
+import { historyTarget } from './history-target.ts'
+import type { HistoryTargetOptions, HistoryCommandTarget } from './history-target.ts'
 
 export interface LogOptions extends HistoryTargetOptions {
   readonly values?: true

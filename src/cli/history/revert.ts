@@ -9,12 +9,12 @@ import { CommandFailure, EXIT, keyJson, printable, displayBytes, writeJson } fro
 import { ProgressLine } from '../shared/progress.ts'
 import { runCommand } from '../shared/run-command.ts'
 import type { CommandContext } from '../shared/run-command.ts'
-import { differenceText, paintFor } from './difference-text.ts'
+import { differenceText, paintFor } from './format-diff.ts'
 import { momentJson } from './diff.ts'
-import { resolvedText } from './moments.ts'
-import type { PointInTimeArgument } from './moments.ts'
-import { historyTarget } from './past-keys.ts'
-import type { HistoryTargetOptions, HistoryCommandTarget } from './past-keys.ts'
+import { resolvedText } from './point-in-time.ts'
+import type { PointInTimeArgument } from './point-in-time.ts'
+import { historyTarget } from './history-target.ts'
+import type { HistoryTargetOptions, HistoryCommandTarget } from './history-target.ts'
 
 export interface RevertCommandOptions extends HistoryTargetOptions {
   readonly to: PointInTimeArgument

@@ -1,8 +1,8 @@
 // Options of `mapreduce` and `worker` for keeping map outputs on the local machine.
 import { InvalidArgumentError, Option } from 'commander'
 import type { Command } from 'commander'
-import { AddressError, isWildcard, parseAddress, parseBaseUrl } from '../../config/addresses.ts'
-import type { Address } from '../../config/addresses.ts'
+import { AddressError, isWildcard, parseAddress, parseBaseUrl } from '../../server/config/addresses.ts'
+import type { Address } from '../../server/config/addresses.ts'
 import type { LocalOutputOptions } from '../../mapreduce/member.ts'
 import { CommandFailure, EXIT } from '../shared/output.ts'
 

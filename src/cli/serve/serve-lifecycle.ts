@@ -1,8 +1,8 @@
 // Starts and stops the node of a `serve` process. The first signal shuts it down within a deadline, and a second signal
 // exits immediately. An uncaught exception is logged and ends the process, whose state may be corrupt.
-import type { Address, NodeConfig } from '../../config/index.ts'
-import { formatAddress } from '../../config/addresses.ts'
-import type { NodeLog } from '../../observability/logger.ts'
+import type { Address, NodeConfig } from '../../server/config/index.ts'
+import { formatAddress } from '../../server/config/addresses.ts'
+import type { NodeLog } from '../../server/observability/logger.ts'
 import { SAME_SIGNAL_MS } from '../shared/signals.ts'
 
 /** The subset of `RunningNode` that this module uses. */

@@ -1,9 +1,9 @@
 // `quorate serve`: runs one node in this process.
 import { Option } from 'commander'
 import type { Command } from 'commander'
-import { SETTING_NAMES, settingOf, variableOf } from '../../config/settings.ts'
-import type { Setting } from '../../config/settings.ts'
-import { showQuantity } from '../../config/units.ts'
+import { SETTING_NAMES, settingOf, variableOf } from '../../server/config/settings.ts'
+import type { Setting } from '../../server/config/settings.ts'
+import { showQuantity } from '../../server/config/units.ts'
 import { superviseNode } from './serve-lifecycle.ts'
 import { VERSION } from '../../version.ts'
 
@@ -79,7 +79,7 @@ function flagsOf(command: Command): Record<string, string> {
 }
 
 async function serve(flags: Readonly<Record<string, string>>): Promise<void> {
-  const { ConfigError, loadConfig } = await import('../../config/index.ts')
+  const { ConfigError, loadConfig } = await import('../../server/config/index.ts')
   let loaded
   try {
     loaded = loadConfig({ flags, env: process.env })
@@ -91,7 +91,7 @@ async function serve(flags: Readonly<Record<string, string>>): Promise<void> {
     return
   }
   const { config, warnings } = loaded
-  const { createLogger } = await import('../../observability/logger.ts')
+  const { createLogger } = await import('../../server/observability/logger.ts')
   const isTerminal = process.stderr.isTTY
   const nodeLog = createLogger({
     level: config.logLevel,
@@ -106,7 +106,7 @@ async function serve(flags: Readonly<Record<string, string>>): Promise<void> {
     version: VERSION,
     config,
     start: async () => {
-      const { startNode } = await import('../../start-node.ts')
+      const { startNode } = await import('../../server/start-node.ts')
       return startNode(config, nodeLog.log)
     },
   })

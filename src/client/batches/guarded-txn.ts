@@ -3,8 +3,8 @@
 // are merged into the result of the original transaction.
 import type { Compare, KeyRange, TxnCommand, TxnGet, TxnOperation } from '../../api/commands.ts'
 import type { RangeResult, TxnOperationResult, TxnResult } from '../../api/command-results.ts'
-import type { KeyAccess } from '../../api/operation.ts'
-import { visitKeys } from '../../api/operations.ts'
+import type { KeyAccess } from '../../api/operations/types.ts'
+import { visitKeys } from '../../api/operations/table.ts'
 import { isEmptyRange, rangeOfKey, singleKeyOf } from '../../api/ranges.ts'
 import { assert } from '../../lib/assert.ts'
 import type { KeyString } from '../../lib/bytes.ts'

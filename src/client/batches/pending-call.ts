@@ -1,6 +1,6 @@
 // A call that is part of a batch, with its own promise, deadline, signal and failure state.
 import type { Outcome } from '../../api/errors.ts'
-import type { AttemptFailure } from '../network/answers.ts'
+import type { AttemptFailure } from '../network/responses.ts'
 import type { CallContext } from '../network/call.ts'
 import { ClientError, isRetryableClientCode } from '../values/client-error.ts'
 import type { RequestKind } from '../network/retry-policy.ts'

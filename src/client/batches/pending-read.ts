@@ -1,10 +1,10 @@
 // A single-key read in a batch.
-import type { BatchRead, BatchReadResponse } from '../../api/batch-reads.ts'
+import type { BatchRead, BatchReadResponse } from '../../api/codec/batch-reads.ts'
 import { asBuffer } from '../../lib/bytes.ts'
 import type { CallContext } from '../network/call.ts'
 import { GetResult, OCTET_STREAM } from '../values/entry.ts'
-import { keyString } from '../values/key-path.ts'
-import type { Key } from '../values/key-path.ts'
+import { keyString } from '../values/keys.ts'
+import type { Key } from '../values/keys.ts'
 import { checkFreshness } from '../values/option-checks.ts'
 import type { GetOptions } from '../values/options.ts'
 import { PendingCall } from './pending-call.ts'

@@ -1,9 +1,9 @@
 // A write in a session, with its sequence number and its outcome so far.
 import type { ClientCommand, PutCommand } from '../../api/commands.ts'
 import type { CommandResult } from '../../api/command-results.ts'
-import { isCoordination } from '../../api/operations.ts'
+import { isCoordination } from '../../api/operations/table.ts'
 import type { Outcome } from '../../api/errors.ts'
-import type { AttemptFailure } from '../network/answers.ts'
+import type { AttemptFailure } from '../network/responses.ts'
 import type { CallContext } from '../network/call.ts'
 import { ClientError } from '../values/client-error.ts'
 import { PendingCall } from './pending-call.ts'

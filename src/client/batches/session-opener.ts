@@ -1,17 +1,17 @@
 // Opens the client's session on the first write, replaces it before it can expire, and closes it with the client.
 // Writes keep the session alive; an idle client lets it expire and opens a new one on its next write.
-import { encodeBatchRequest } from '../../api/batch-codec.ts'
+import { encodeBatchRequest } from '../../api/codec/batch-codec.ts'
 import type { ClientCommand } from '../../api/commands.ts'
 import type { CommandResult } from '../../api/command-results.ts'
 import { ERRORS } from '../../api/errors.ts'
-import { ResponseError, unexpected } from '../network/answers.ts'
+import { ResponseError, unexpected } from '../network/responses.ts'
 import { Call } from '../network/call.ts'
 import { ClientError } from '../values/client-error.ts'
 import { batchRequest, parseCommandOutcomes, failureOfItem } from './batch-request.ts'
 import type { CallHost } from '../network/call-host.ts'
 import { randomId } from '../values/random-id.ts'
 import type { ClientRequest } from '../network/requests.ts'
-import { rejectionError } from '../values/refusals.ts'
+import { rejectionError } from '../values/result-errors.ts'
 import { ClientSession, SESSION } from './session.ts'
 import type { TransportResponse } from '../network/transport.ts'
 

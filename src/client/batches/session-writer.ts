@@ -3,12 +3,12 @@
 //
 // If the session has expired in the store, its unacknowledged writes fail as `unknown`. They are never resent in a new
 // session, because that could apply them twice.
-import { encodeBatchRequest } from '../../api/batch-codec.ts'
+import { encodeBatchRequest } from '../../api/codec/batch-codec.ts'
 import type { ClientCommand } from '../../api/commands.ts'
 import type { CommandResult } from '../../api/command-results.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
-import { ResponseError } from '../network/answers.ts'
-import type { AttemptFailure } from '../network/answers.ts'
+import { ResponseError } from '../network/responses.ts'
+import type { AttemptFailure } from '../network/responses.ts'
 import {
   BATCH_BYTES_MAX,
   batchRequest,
@@ -22,7 +22,7 @@ import { Call } from '../network/call.ts'
 import { ClientError } from '../values/client-error.ts'
 import type { CallHost, WriteCallOptions } from '../network/call-host.ts'
 import { Deadlines } from '../network/deadlines.ts'
-import { BatchLimiter } from './gate.ts'
+import { BatchLimiter } from './batch-limiter.ts'
 import type { ClientRequest } from '../network/requests.ts'
 import { isWaiting } from './pending-call.ts'
 import type { Batcher } from './pending-call.ts'

@@ -1,7 +1,7 @@
 // Streams a backup from one node. An interrupted backup cannot resume on another node, because each node produces
 // different bytes.
-import { problem, ResponseError } from '../network/answers.ts'
-import type { AttemptFailure } from '../network/answers.ts'
+import { problem, ResponseError } from '../network/responses.ts'
+import type { AttemptFailure } from '../network/responses.ts'
 import { failureOf, recordResponseHeaders } from '../network/call.ts'
 import type { ClientCore } from '../core.ts'
 import type { Endpoint } from '../network/endpoints.ts'

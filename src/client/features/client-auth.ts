@@ -1,6 +1,6 @@
 // `client.auth`: manages accounts, roles and tokens. The store validates the request bodies.
 import type { Account, AuthMode, ClusterRight, Grant, Role } from '../../api/auth.ts'
-import { successfulJson } from '../network/answers.ts'
+import { successfulJson } from '../network/responses.ts'
 import type { ClientCore } from '../core.ts'
 import type { ClientRequest } from '../network/requests.ts'
 import { ALLOWED, checkOptions } from '../values/option-checks.ts'

@@ -1,8 +1,8 @@
 // Leader elections. Candidates wait in a queue; the first one is the leader and publishes a value to observers.
 import { valueBytes } from '../values/commands.ts'
 import type { ClientCore } from '../core.ts'
-import { keyString, nameTarget } from '../values/key-path.ts'
-import type { Key } from '../values/key-path.ts'
+import { keyString, nameTarget } from '../values/keys.ts'
+import type { Key } from '../values/keys.ts'
 import { acquire, leaderOf, leaderRequest, leaveQueue } from './lock.ts'
 import type { HeldLock, Leader, LockOptions } from './lock.ts'
 import { ALLOWED, checkOptions } from '../values/option-checks.ts'

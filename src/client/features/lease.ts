@@ -2,7 +2,7 @@
 // successful request was sent, so the lease's signal is aborted before the store can expire it.
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { ClientError, argumentError } from '../values/client-error.ts'
-import { unexpectedResultError } from '../values/refusals.ts'
+import { unexpectedResultError } from '../values/result-errors.ts'
 import type { AcceptedResult, ClientCore } from '../core.ts'
 import type { ClientClock } from '../network/transport.ts'
 import { ALLOWED, checkOptions } from '../values/option-checks.ts'

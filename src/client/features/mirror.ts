@@ -1,7 +1,7 @@
 // An in-memory copy of a prefix, updated by a watch. If the watch fails with COMPACTED, the mirror lists the prefix
 // again and reports the differences to its listeners.
-import { boundString, keyString } from '../values/key-path.ts'
-import type { Key } from '../values/key-path.ts'
+import { boundString, keyString } from '../values/keys.ts'
+import type { Key } from '../values/keys.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import { ClientError } from '../values/client-error.ts'
 import type { ClientCore } from '../core.ts'

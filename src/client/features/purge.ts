@@ -1,17 +1,17 @@
 // Purges the earlier values of a key, and waits until the members have erased them from their files.
-import { isErasing, PURGE_STATES } from '../../api/documents/purge.ts'
-import type { MemberPurgeStatus, PurgeStatus } from '../../api/documents/purge.ts'
+import { isErasing, PURGE_STATES } from '../../api/json/purge.ts'
+import type { MemberPurgeStatus, PurgeStatus } from '../../api/json/purge.ts'
 import type { ClientCore } from '../core.ts'
-import { successfulJson, unexpected } from '../network/answers.ts'
+import { successfulJson, unexpected } from '../network/responses.ts'
 import { pause } from '../network/pause.ts'
 import { readRequest } from '../network/requests.ts'
 import type { TransportResponse } from '../network/transport.ts'
 import { ClientError } from '../values/client-error.ts'
-import { keyString } from '../values/key-path.ts'
+import { keyString } from '../values/keys.ts'
 import { isObject } from '../values/json.ts'
-import type { Key } from '../values/key-path.ts'
+import type { Key } from '../values/keys.ts'
 import type { CallOptions } from '../values/options.ts'
-import { unexpectedResultError } from '../values/refusals.ts'
+import { unexpectedResultError } from '../values/result-errors.ts'
 
 const POLL_MS = { first: 50, max: 1_000 }
 

@@ -1,10 +1,10 @@
 // Converts command results into the results of client calls.
 import type { CommandResult, RangeResult, TxnOperationResult } from '../../api/command-results.ts'
-import type { DeleteResult, PutResult } from '../network/answers.ts'
-import { unexpectedResultError } from '../values/refusals.ts'
+import type { DeleteResult, PutResult } from '../network/responses.ts'
+import { unexpectedResultError } from '../values/result-errors.ts'
 import { entryOfResult } from '../values/entry.ts'
 import type { Entry } from '../values/entry.ts'
-import type { Key } from '../values/key-path.ts'
+import type { Key } from '../values/keys.ts'
 
 export interface DeleteRangeResult {
   /** Number of deleted keys. */

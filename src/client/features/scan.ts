@@ -1,13 +1,13 @@
 // Streams a whole range over one connection. The node pins one revision for the scan, so compaction does not affect it.
 // If the connection breaks, the scan resumes at the same revision, provided that it has not been compacted.
 import { keyToBytes } from '../../lib/bytes.ts'
-import { storeRevision } from '../network/answers.ts'
+import { storeRevision } from '../network/responses.ts'
 import { ClientError, isRetryableClientCode } from '../values/client-error.ts'
 import { rangeOf } from '../values/commands.ts'
 import type { ClientCore } from '../core.ts'
 import type { Entry } from '../values/entry.ts'
 import { entryOfJson } from '../values/json.ts'
-import { keyString } from '../values/key-path.ts'
+import { keyString } from '../values/keys.ts'
 import { keyParameter, rangeQuery } from './listing.ts'
 import { ALLOWED, checkOptions } from '../values/option-checks.ts'
 import type { ScanOptions } from '../values/options.ts'

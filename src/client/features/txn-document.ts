@@ -1,5 +1,5 @@
 // Sends transactions written in the JSON format of the HTTP API, as the CLI accepts them.
-import { successfulJson } from '../network/answers.ts'
+import { successfulJson } from '../network/responses.ts'
 import type { JsonObject } from '../values/json.ts'
 import type { ClientRequest } from '../network/requests.ts'
 

@@ -4,7 +4,7 @@ import { WIRE_LIMITS } from '../../api/limits.ts'
 import type { Compare, CompareOperator, KeyRange, TxnOperation } from '../../api/commands.ts'
 import type { TxnOperationResult } from '../../api/command-results.ts'
 import { rangeOfKey } from '../../api/ranges.ts'
-import type { DeleteResult, PutResult } from '../network/answers.ts'
+import type { DeleteResult, PutResult } from '../network/responses.ts'
 import { argumentError } from '../values/client-error.ts'
 import {
   addCommand,
@@ -15,11 +15,11 @@ import {
   rangeOf,
   valueBytes,
 } from '../values/commands.ts'
-import { unexpectedResultError } from '../values/refusals.ts'
+import { unexpectedResultError } from '../values/result-errors.ts'
 import type { Entry } from '../values/entry.ts'
 import { entryOfResult } from '../values/entry.ts'
-import { keyString } from '../values/key-path.ts'
-import type { Key } from '../values/key-path.ts'
+import { keyString } from '../values/keys.ts'
+import type { Key } from '../values/keys.ts'
 import { checkOptions, leaseIdOf } from '../values/option-checks.ts'
 import type { Lifetime, PutOptions, RangeOptions } from '../values/options.ts'
 import { addResult, deleteRangeResult, deleteResult, putResult, rangeResult } from './results.ts'

@@ -1,10 +1,10 @@
 // Writes to keys, ranges and leases. Client returns these promises directly, because an extra promise would slow small
 // writes.
-import type { DeleteResult, PutResult } from '../network/answers.ts'
+import type { DeleteResult, PutResult } from '../network/responses.ts'
 import type { ClientCore } from '../core.ts'
 import { deleteRequest, putRequest } from '../network/requests.ts'
 import { addCommand, appendCommand, deleteCommand, deleteRangeCommand, putCommand } from '../values/commands.ts'
-import type { Key } from '../values/key-path.ts'
+import type { Key } from '../values/keys.ts'
 import type {
   AddOptions,
   CallOptions,
@@ -14,7 +14,7 @@ import type {
   PutOptions,
 } from '../values/options.ts'
 import { ALLOWED, checkOptions } from '../values/option-checks.ts'
-import { unexpectedResultError } from '../values/refusals.ts'
+import { unexpectedResultError } from '../values/result-errors.ts'
 import { addResult, deleteRangeResult, deleteResult, putResult } from './results.ts'
 import type { AddResult, DeleteRangeResult } from './results.ts'
 

@@ -3,8 +3,8 @@
 //
 // An advertised address is used only while the expected node responds there. It may not resolve outside a container
 // network, and the address of a lost machine may have been reassigned to another cluster.
-import type { ClusterStatus, MemberStatus } from '../../api/documents/status.ts'
-import { parseJson } from './answers.ts'
+import type { ClusterStatus, MemberStatus } from '../../api/json/status.ts'
+import { parseJson } from './responses.ts'
 import { Call } from './call.ts'
 import type { CallContext } from './call.ts'
 import { endpointUrl } from './endpoint-address.ts'

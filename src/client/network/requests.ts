@@ -1,8 +1,8 @@
 // Describes the client's HTTP requests as plain data: path, headers, body and response parser.
-import type { MemberRequest, MembersAnswer } from '../../api/documents/members.ts'
-import type { ClusterStatus, NodeStatus } from '../../api/documents/status.ts'
-import { parseDelete, parseGet, parsePut, parseText } from './answers.ts'
-import type { DeleteResult, AttemptFailure, PutResult } from './answers.ts'
+import type { MemberRequest, MembersAnswer } from '../../api/json/members.ts'
+import type { ClusterStatus, NodeStatus } from '../../api/json/status.ts'
+import { parseDelete, parseGet, parsePut, parseText } from './responses.ts'
+import type { DeleteResult, AttemptFailure, PutResult } from './responses.ts'
 import {
   parseCluster,
   parseMembers,
@@ -10,13 +10,13 @@ import {
   parseStatus,
   parseTransfer,
   parseVersion,
-} from './admin-answers.ts'
-import type { VersionInfo } from './admin-answers.ts'
+} from './admin-responses.ts'
+import type { VersionInfo } from './admin-responses.ts'
 import { argumentError } from '../values/client-error.ts'
 import { valueBytes } from '../values/commands.ts'
 import type { GetResult } from '../values/entry.ts'
-import { keyPath, nameTarget } from '../values/key-path.ts'
-import type { Key } from '../values/key-path.ts'
+import { keyPath, nameTarget } from '../values/keys.ts'
+import type { Key } from '../values/keys.ts'
 import { momentText } from '../values/moment.ts'
 import { checkConditions, checkFreshness, checkLifetime, leaseIdOf } from '../values/option-checks.ts'
 import type { DeleteOptions, FenceOption, GetOptions, PutOptions, ReadOptions } from '../values/options.ts'

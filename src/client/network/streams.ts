@@ -1,7 +1,7 @@
 // Reads newline-delimited JSON streams for watches, observers and scans. Reconnects to another node when a stream ends,
 // breaks or goes silent. Callers interpret the lines and use `query` to set where the next connection resumes.
-import { problem, ResponseError, header, parseJson, unexpected } from './answers.ts'
-import type { AttemptFailure } from './answers.ts'
+import { problem, ResponseError, header, parseJson, unexpected } from './responses.ts'
+import type { AttemptFailure } from './responses.ts'
 import { failureOf, recordResponseHeaders } from './call.ts'
 import { ClientError, isRetryableClientCode } from '../values/client-error.ts'
 import type { CallHost } from './call-host.ts'

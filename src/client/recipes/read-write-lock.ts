@@ -1,7 +1,7 @@
 // A fair read-write lock: readers do not overtake a waiting writer.
 import type { ClientCore } from '../core.ts'
-import { waitInQueue } from './line.ts'
-import type { Hold, LineOptions } from './line.ts'
+import { waitInQueue } from './wait-queue.ts'
+import type { Hold, LineOptions } from './wait-queue.ts'
 
 /** A lock that admits many readers or one writer, in FIFO order. Its keys are stored under `<name>/`. */
 export class ReadWriteLock {

@@ -1,8 +1,8 @@
 // A distributed counting semaphore.
 import { argumentError } from '../values/client-error.ts'
 import type { ClientCore } from '../core.ts'
-import { waitInQueue } from './line.ts'
-import type { Hold, LineOptions } from './line.ts'
+import { waitInQueue } from './wait-queue.ts'
+import type { Hold, LineOptions } from './wait-queue.ts'
 
 /** A semaphore with a fixed number of permits, granted in FIFO order. Its keys are stored under `<name>/`. */
 export class Semaphore {

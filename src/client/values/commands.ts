@@ -13,8 +13,8 @@ import type {
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { rangeOfPrefix } from '../../api/ranges.ts'
 import { argumentError } from './client-error.ts'
-import { boundString, keyString, LONE_SURROGATE } from './key-path.ts'
-import type { Key } from './key-path.ts'
+import { boundString, keyString, LONE_SURROGATE } from './keys.ts'
+import type { Key } from './keys.ts'
 import { checkConditions, checkLifetime, leaseIdOf } from './option-checks.ts'
 import type {
   AddOptions,

@@ -1,7 +1,7 @@
 // The entries that reads return: a key with its value and metadata.
 import type { KeyEntry } from '../../api/command-results.ts'
-import { keyOfString } from './key-path.ts'
-import type { Key } from './key-path.ts'
+import { keyOfString } from './keys.ts'
+import type { Key } from './keys.ts'
 
 export interface EntryFacts {
   readonly key: Key

@@ -3,7 +3,7 @@
 import { fromBase64url } from '../../lib/bytes.ts'
 import { Entry, OCTET_STREAM } from './entry.ts'
 import type { EntryFacts } from './entry.ts'
-import type { Key } from './key-path.ts'
+import type { Key } from './keys.ts'
 
 export type JsonObject = Readonly<Record<string, unknown>>
 

@@ -1,7 +1,7 @@
 // Validates options before anything is sent. Unknown options are rejected, so that a misspelled `ifRevision` cannot
 // turn into an unconditional write.
 import { WIRE_LIMITS } from '../../api/limits.ts'
-import { MEMBER_NAME } from '../../api/documents/members.ts'
+import { MEMBER_NAME } from '../../api/json/members.ts'
 import { argumentError } from './client-error.ts'
 import type { Lifetime, ReadOptions, WriteConditions } from './options.ts'
 

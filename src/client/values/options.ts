@@ -1,6 +1,6 @@
 // Option types and defaults for the client and its calls. Validation is in option-checks.ts.
 import { WIRE_LIMITS } from '../../api/limits.ts'
-import type { Key } from './key-path.ts'
+import type { Key } from './keys.ts'
 import type { Moment } from './moment.ts'
 
 export interface CallOptions {

@@ -2,12 +2,12 @@
 // this node denies. It never delays a request. If the sink falls behind, it records how many lines it dropped.
 import type { ClientCommand } from '../../api/commands.ts'
 import type { CommandResult } from '../../api/command-results.ts'
-import { requiredPermissions } from '../../api/needs.ts'
+import { requiredPermissions } from '../../api/required-permissions.ts'
 import { rangeOfKey } from '../../api/ranges.ts'
-import { accountOf } from '../../api/vouch.ts'
+import { accountOf } from '../../api/auth-stamp.ts'
 import type { AppliedEntry } from '../driver/applier.ts'
 import type { AuditSink, Clock } from '../ports.ts'
-import { describePermission, describeRange } from './describe-need.ts'
+import { describePermission, describeRange } from './describe-permission.ts'
 
 /**
  * Denied requests that are logged per second. Without a limit, anyone could flood the file and rotate earlier lines

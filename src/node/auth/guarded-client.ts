@@ -2,14 +2,14 @@
 // takes effect as soon as this node has applied it.
 import type { ClientCommand } from '../../api/commands.ts'
 import { QuorateError } from '../../api/errors.ts'
-import { requiredPermissions } from '../../api/needs.ts'
-import type { RequiredPermission } from '../../api/needs.ts'
+import { requiredPermissions } from '../../api/required-permissions.ts'
+import type { RequiredPermission } from '../../api/required-permissions.ts'
 import type { Caller, TokenCredentials, SelfReport } from '../facade.ts'
-import { awaitingAdministrator, unauthenticated } from '../refusals.ts'
+import { awaitingAdministrator, unauthenticated } from '../errors.ts'
 import type { WriteAuthor } from '../writes/pending-write.ts'
-import type { AuthContext } from './gate.ts'
-import { describePermission } from './describe-need.ts'
-import type { MissingPermissions } from './missing.ts'
+import type { AuthContext } from './access-control.ts'
+import { describePermission } from './describe-permission.ts'
+import type { MissingPermissions } from './missing-permissions.ts'
 
 /** A token, or the common name of a verified client certificate. */
 export type ClientCredentials = TokenCredentials | { readonly commonName: string }

@@ -2,7 +2,7 @@
 import type { ClientCommand, DedupId } from '../../api/commands.ts'
 import type { CommandResult } from '../../api/command-results.ts'
 import { QuorateError } from '../../api/errors.ts'
-import { reading } from '../../api/needs.ts'
+import { reading } from '../../api/required-permissions.ts'
 import { rangeOfKey } from '../../api/ranges.ts'
 import { Hasher64, hashToHex } from '../../lib/hash.ts'
 import type { GuardedClient } from './guarded-client.ts'

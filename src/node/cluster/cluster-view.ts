@@ -1,12 +1,12 @@
 // Builds the cluster status. Only the leader has complete information; other nodes report what they know.
 import { CLUSTER_VERSION_MAX } from '../../api/cluster-version.ts'
-import type { ClusterStatus, MemberStatus } from '../../api/documents/status.ts'
+import type { ClusterStatus, MemberStatus } from '../../api/json/status.ts'
 import { unreachable } from '../../lib/assert.ts'
 import { isVoter } from '../../raft/quorum.ts'
-import { describeMismatch } from '../integrity/comparison.ts'
-import type { ConsistencyReport } from '../integrity/comparison.ts'
-import type { MembershipManager } from '../members/membership.ts'
-import { changeInProgress } from '../members/news.ts'
+import { describeMismatch } from '../integrity/consistency-check.ts'
+import type { ConsistencyReport } from '../integrity/consistency-check.ts'
+import type { MembershipManager } from '../members/membership-manager.ts'
+import { changeInProgress } from '../members/describe-change.ts'
 import type { MemberInfo, PeerTransport } from '../ports.ts'
 import type { NodeId, PeerStatus, RaftNode, RoleChange } from '../../raft/index.ts'
 

@@ -1,16 +1,16 @@
 // Handles membership requests from operators and from other nodes. Any node accepts them, and the leader decides.
 import { QuorateError } from '../../api/errors.ts'
-import type { MemberChange, MemberRequest, MembersAnswer } from '../../api/documents/members.ts'
+import type { MemberChange, MemberRequest, MembersAnswer } from '../../api/json/members.ts'
 import type { RaftNode } from '../../raft/index.ts'
 import { bySuccession } from '../../raft/transfer.ts'
 import type { JoinRequest } from '../members/admission.ts'
 import type { Repair } from '../integrity/repair.ts'
-import { isMember } from '../members/introduction.ts'
-import type { DiscoveryResponse, NameStatus } from '../members/introduction.ts'
-import type { MembershipManager } from '../members/membership.ts'
+import { isMember } from '../members/discovery.ts'
+import type { DiscoveryResponse, NameStatus } from '../members/discovery.ts'
+import type { MembershipManager } from '../members/membership-manager.ts'
 import type { Roster } from '../members/roster.ts'
 import type { Clock, ControlKind, IncarnationRegistry, LostCluster, MemberInfo, PeerTransport } from '../ports.ts'
-import { noLeader } from '../refusals.ts'
+import { noLeader } from '../errors.ts'
 
 /** Time limit for adding a new member as a learner. */
 const JOIN_TIMEOUT_MS = 5_000

@@ -1,10 +1,10 @@
 // Handles requests from peers: Raft messages, forwarded writes, control requests and snapshots.
 import { SECURITY_VERSION } from '../../api/cluster-version.ts'
-import { applyCostOf } from '../../api/operations.ts'
-import { decodeClientCommands } from '../../api/command-codec.ts'
+import { applyCostOf } from '../../api/operations/table.ts'
+import { decodeClientCommands } from '../../api/codec/command-codec.ts'
 import type { ClientCommand } from '../../api/commands.ts'
 import type { QuorateError } from '../../api/errors.ts'
-import type { ControlPlane } from './control.ts'
+import type { ControlPlane } from './control-plane.ts'
 import type { NodeDriver } from '../driver/node-driver.ts'
 import type { NodeId } from '../../raft/index.ts'
 import type { Roster } from '../members/roster.ts'

@@ -4,13 +4,13 @@ import { CLUSTER_VERSION_MAX, LIMITS_VERSION, MEMBERSHIP_VERSION } from '../../a
 import type { ClientCommand, Command } from '../../api/commands.ts'
 import { QuorateError } from '../../api/errors.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
-import { largestValueOf, versionNeededBy } from '../../api/operations.ts'
-import { REJECTIONS } from '../../api/refusals.ts'
+import { largestValueOf, versionNeededBy } from '../../api/operations/table.ts'
+import { REJECTIONS } from '../../api/rejections.ts'
 import type { NodeId, RaftNode } from '../../raft/index.ts'
 import type { Roster } from '../members/roster.ts'
 import type { Clock, ForwardResponse, Logger, PeerHello, PeerTransport, StateStorage } from '../ports.ts'
 import type { UpgradeOptions } from '../node-options.ts'
-import { noLeader } from '../refusals.ts'
+import { noLeader } from '../errors.ts'
 
 /** After this time, the caller is told that the outcome of the raise is unknown. */
 const RAISE_TIMEOUT_MS = 5_000

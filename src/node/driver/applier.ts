@@ -3,7 +3,7 @@
 // Otherwise it waits for the state store and resumes the same entry.
 import type { CommandResult } from '../../api/command-results.ts'
 import type { EntryBatch } from '../../api/log-entries.ts'
-import { decodeEntry } from '../../api/command-codec.ts'
+import { decodeEntry } from '../../api/codec/command-codec.ts'
 import { assert } from '../../lib/assert.ts'
 import { type Deferred, deferred } from '../../lib/deferred.ts'
 import {
@@ -18,7 +18,7 @@ import type { KeyChange, KvMeta } from '../../kv/types.ts'
 import type { Entry, EntryId, LogIndex } from '../../raft/index.ts'
 import { decodeConfiguration } from '../configuration-codec.ts'
 import type { Clock, ClusterConfiguration, StateStore } from '../ports.ts'
-import { applyError } from './unapplied.ts'
+import { applyError } from './apply-error.ts'
 
 /** The effects of one entry, reported right after it was applied. */
 export interface AppliedEntry {

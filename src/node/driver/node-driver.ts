@@ -32,8 +32,8 @@ import type {
   Timer,
 } from '../ports.ts'
 import { type SnapshotPort, SnapshotCoordinator } from './snapshots.ts'
-import { DriverMetrics } from './measures.ts'
-import { TurnScheduler } from './turn.ts'
+import { DriverMetrics } from './driver-metrics.ts'
+import { TurnScheduler } from './turn-scheduler.ts'
 
 /** The interval between Raft ticks. */
 export const TICK_MS = 10

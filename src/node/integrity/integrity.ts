@@ -3,11 +3,11 @@
 import type { Roster } from '../members/roster.ts'
 import type { NodeOptions, NodePorts } from '../node-options.ts'
 import type { RaftNode } from '../../raft/index.ts'
-import { ConsistencyCheck } from './comparison.ts'
-import type { ConsistencyReport } from './comparison.ts'
+import { ConsistencyCheck } from './consistency-check.ts'
+import type { ConsistencyReport } from './consistency-check.ts'
 import { Repair } from './repair.ts'
 import type { RepairParts } from './repair.ts'
-import { ScrubScheduler } from './scrubs.ts'
+import { ScrubScheduler } from './scrub-scheduler.ts'
 import type { Verdict } from './verdict.ts'
 
 /** Two checks, because a member that missed the first one may break the tie in the second. */

@@ -4,7 +4,7 @@ import { QuorateError } from '../../api/errors.ts'
 import type { NodeId, RaftNode } from '../../raft/index.ts'
 import type { Roster } from '../members/roster.ts'
 import type { Clock, Logger, PeerHello, PeerTransport, StateStorage } from '../ports.ts'
-import type { StateMismatch } from './comparison.ts'
+import type { StateMismatch } from './consistency-check.ts'
 
 const REQUEST_TIMEOUT_MS = 2_000
 const STOP_DELAY_MS = 100

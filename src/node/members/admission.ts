@@ -3,7 +3,7 @@ import { QuorateError } from '../../api/errors.ts'
 import type { MemberInfo } from '../ports.ts'
 import { withLearner } from './changes.ts'
 import type { ManagedConfiguration } from './changes.ts'
-import type { Liveness } from './roll-call.ts'
+import type { Liveness } from './liveness-probe.ts'
 
 const MEMBERS_MAX = 32
 

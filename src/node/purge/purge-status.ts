@@ -1,6 +1,6 @@
 // Collects the progress of erasing purged values from all members.
-import { isErasing } from '../../api/documents/purge.ts'
-import type { MemberPurgeStatus, PurgeStatus } from '../../api/documents/purge.ts'
+import { isErasing } from '../../api/json/purge.ts'
+import type { MemberPurgeStatus, PurgeStatus } from '../../api/json/purge.ts'
 import { QuorateError } from '../../api/errors.ts'
 import type { LogIndex } from '../../raft/index.ts'
 import type { PurgeStatusRequest } from '../facade.ts'

@@ -1,8 +1,8 @@
 // Reads the changes of a range, newest first, and finds the revision that was current at a wall-clock time.
 import { QuorateError } from '../../api/errors.ts'
 import { isInRange } from '../../api/ranges.ts'
-import { writtenAtOrBefore } from '../../kv/revision-gaps.ts'
-import { compareIds } from '../../kv/skip-list.ts'
+import { writtenAtOrBefore } from '../../kv/history/revision-gaps.ts'
+import { compareIds } from '../../kv/history/skip-list.ts'
 import type { KeyRecord, Revision, RevisionId } from '../../kv/types.ts'
 import type { HistoryRequest, RevisionAtTime, HistoryChange } from '../facade.ts'
 import { LIMITS } from '../limits.ts'

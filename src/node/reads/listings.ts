@@ -6,7 +6,7 @@ import type { KeyRange } from '../../api/commands.ts'
 import { present } from '../../lib/assert.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import { Semaphore } from '../../lib/semaphore.ts'
-import { deletionsKnownFrom } from '../../kv/deletion-index.ts'
+import { deletionsKnownFrom } from '../../kv/history/deletion-index.ts'
 import type { Revision } from '../../kv/types.ts'
 import type {
   ChangedKeysQuery,
@@ -27,7 +27,7 @@ import { LIMITS } from '../limits.ts'
 import { unlessPurged, withoutPurged } from './purged.ts'
 import { compacted, type PinPort, RevisionPin } from './revision-pin.ts'
 import type { Clock, ListItem, ListPage, StateView } from '../ports.ts'
-import { overloaded, shuttingDown, stateUnreadable } from '../refusals.ts'
+import { overloaded, shuttingDown, stateUnreadable } from '../errors.ts'
 import { type Reads, toEntry } from './reads.ts'
 
 type Done<T> = (outcome: T | QuorateError) => void

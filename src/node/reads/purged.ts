@@ -1,7 +1,7 @@
 // Keeps purged values out of reads at past revisions. Check a record after reading it, because a purge may be applied
 // during the read.
 import { QuorateError } from '../../api/errors.ts'
-import type { Purge, Purges } from '../../kv/purges.ts'
+import type { Purge, Purges } from '../../kv/history/purges.ts'
 import type { KeyRecord, Revision } from '../../kv/types.ts'
 import { EMPTY_BYTES } from '../../lib/bytes.ts'
 import type { ListItem, ListPage } from '../ports.ts'

@@ -10,12 +10,12 @@ import { Histogram, REQUEST_BOUNDS_MS } from '../../lib/histogram.ts'
 import { TransientMap, TransientSet } from '../../lib/transient.ts'
 import type { SlotHolder } from '../../lib/transient.ts'
 import type { ConfirmedRead, LogIndex, ReadId } from '../../raft/index.ts'
-import type { RequestTiming, RequestPhase } from '../course.ts'
+import type { RequestTiming, RequestPhase } from '../request-timing.ts'
 import type { Freshness, NodeReadResult, NodeReadOptions } from '../facade.ts'
 import { LIMITS } from '../limits.ts'
 import { holdMs } from '../writes/pending-write.ts'
 import type { Clock, LatestRecord } from '../ports.ts'
-import { noLeader, notReady, overloaded, shuttingDown, stateUnreadable } from '../refusals.ts'
+import { noLeader, notReady, overloaded, shuttingDown, stateUnreadable } from '../errors.ts'
 
 export type ReadCallback = (outcome: NodeReadResult | QuorateError, timing?: RequestTiming) => void
 

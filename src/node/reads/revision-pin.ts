@@ -4,7 +4,7 @@
 import { QuorateError } from '../../api/errors.ts'
 import type { Revision } from '../../kv/types.ts'
 import type { StateStore, StateView } from '../ports.ts'
-import { stateUnreadable } from '../refusals.ts'
+import { stateUnreadable } from '../errors.ts'
 
 export interface PinPort {
   /** The current state. */

@@ -6,7 +6,7 @@ import type { LogCopy, StateCopy, StateSummary } from '../facade.ts'
 import type { KvMeta } from '../../kv/types.ts'
 import type { LogIndex } from '../../raft/index.ts'
 import type { MemberInfo, RaftStorage, StateStorage } from '../ports.ts'
-import { overloaded } from '../refusals.ts'
+import { overloaded } from '../errors.ts'
 import type { Reads } from './reads.ts'
 
 /** Each open copy prevents disk space from being reclaimed. */

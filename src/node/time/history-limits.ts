@@ -2,7 +2,7 @@
 // node has history that it did not see being written, so it samples that history from disk.
 import { historyBytesOf, Retention } from '../../kv/index.ts'
 import type { HistorySample, RetentionLimits } from '../../kv/index.ts'
-import { addWritten, countWritten, writtenAtOrBefore } from '../../kv/revision-gaps.ts'
+import { addWritten, countWritten, writtenAtOrBefore } from '../../kv/history/revision-gaps.ts'
 import type { KeyChange, KvMeta, Revision } from '../../kv/types.ts'
 import type { StateStore } from '../ports.ts'
 

@@ -11,10 +11,10 @@ import { RangePager } from '../reads/listings.ts'
 import { RevisionPin } from '../reads/revision-pin.ts'
 import type { ListItem } from '../ports.ts'
 import { type Reads, toEntry } from '../reads/reads.ts'
-import { notReady, stateUnreadable } from '../refusals.ts'
+import { notReady, stateUnreadable } from '../errors.ts'
 import { byRevision, type RevisionEvents } from './watch-events.ts'
 import type { GroupMember, WatchGroup } from './watch-index.ts'
-import { resumeAfterCompaction, type HistorySource } from './watch-past.ts'
+import { resumeAfterCompaction, type HistorySource } from './compacted-history.ts'
 import type { WatchWindow } from './watch-window.ts'
 
 /** `client` means that the watch was cancelled or its connection closed. `failed` includes a node shutdown. */

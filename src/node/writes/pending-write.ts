@@ -4,7 +4,7 @@ import type { ClientCommand } from '../../api/commands.ts'
 import type { CommandResult } from '../../api/command-results.ts'
 import type { SlotHolder } from '../../lib/transient.ts'
 import type { EntryId, Term } from '../../raft/index.ts'
-import type { RequestTiming } from '../course.ts'
+import type { RequestTiming } from '../request-timing.ts'
 import { LIMITS } from '../limits.ts'
 
 export type WriteCallback = (outcome: CommandResult | QuorateError, timing?: RequestTiming) => void

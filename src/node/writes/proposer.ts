@@ -6,8 +6,8 @@
 //
 // An entry holds at most LIMITS.batchBytesMax and reads at most LIMITS.batchValueReadsMax values. A group is never
 // split.
-import { applyCostOf } from '../../api/operations.ts'
-import { encodeCommand, encodeEntry } from '../../api/command-codec.ts'
+import { applyCostOf } from '../../api/operations/table.ts'
+import { encodeCommand, encodeEntry } from '../../api/codec/command-codec.ts'
 import type { Command } from '../../api/commands.ts'
 import type { GroupTag } from '../../api/log-entries.ts'
 import { ByteWriter } from '../../lib/bytes.ts'

@@ -6,7 +6,7 @@
 // never makes keys expire.
 import type { ClientCommand } from '../../api/commands.ts'
 import { QuorateError } from '../../api/errors.ts'
-import { growthOf } from '../../api/operations.ts'
+import { growthOf } from '../../api/operations/table.ts'
 import type { NodeId } from '../../raft/index.ts'
 import type { Clock, DiskSpace, Logger, MemberInfo, Timer } from '../ports.ts'
 

@@ -2,9 +2,9 @@
 // that caused a group to be rejected.
 import type { ClientCommand } from '../../api/commands.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
-import type { Growth } from '../../api/operation.ts'
-import { applyCostOf, growthOf, largestValueOf, versionNeededBy } from '../../api/operations.ts'
-import type { AuthStamp } from '../../api/vouch.ts'
+import type { Growth } from '../../api/operations/types.ts'
+import { applyCostOf, growthOf, largestValueOf, versionNeededBy } from '../../api/operations/table.ts'
+import type { AuthStamp } from '../../api/auth-stamp.ts'
 import { LIMITS } from '../limits.ts'
 import type { QueuedWrite } from './pending-write.ts'
 

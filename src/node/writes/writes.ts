@@ -2,15 +2,15 @@
 // node forwards to the leader. Each caller gets its result when this node has applied the group.
 //
 // A write fails as `not-applied` only when that is certain. If it has time left, it is retried instead.
-import { checkClientCommand } from '../../api/client-command.ts'
+import { checkClientCommand } from '../../api/command-validation.ts'
 import { HISTORY_VERSION } from '../../api/cluster-version.ts'
 import type { ClientCommand } from '../../api/commands.ts'
 import type { CommandResult } from '../../api/command-results.ts'
 import type { EntryBatch } from '../../api/log-entries.ts'
 import type { AuthState } from '../../kv/index.ts'
-import { encodeCommand, encodedCommandLength } from '../../api/command-codec.ts'
-import { isCoordination } from '../../api/operations.ts'
-import { encodeAuthStamp } from '../../api/vouch.ts'
+import { encodeCommand, encodedCommandLength } from '../../api/codec/command-codec.ts'
+import { isCoordination } from '../../api/operations/table.ts'
+import { encodeAuthStamp } from '../../api/auth-stamp.ts'
 import { type ErrorCode, ERRORS, QuorateError } from '../../api/errors.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { assert } from '../../lib/assert.ts'
@@ -20,13 +20,13 @@ import type { Boot, EntryId, LogIndex, NodeId, Term } from '../../raft/index.ts'
 import { LIMITS } from '../limits.ts'
 import { timingUntil, graceMs, holdMs, LOST_GRACE_MS, writeTimedOut } from './pending-write.ts'
 import type { QueuedWrite, Submission, WriteAuthor, WriteCallback } from './pending-write.ts'
-import { leadershipLost, noLeader, overloaded, shuttingDown, unauthenticated } from '../refusals.ts'
-import type { RequestTiming } from '../course.ts'
+import { leadershipLost, noLeader, overloaded, shuttingDown, unauthenticated } from '../errors.ts'
+import type { RequestTiming } from '../request-timing.ts'
 import type { Clock, ForwardResponse } from '../ports.ts'
-import type { EntryTimes } from '../driver/measures.ts'
+import type { EntryTimes } from '../driver/driver-metrics.ts'
 import { rejectedWrites, takeBatch, authStampFor, withoutClient } from './write-groups.ts'
 import type { Proposer } from './proposer.ts'
-import { WriteTiming, WritePhaseHistograms } from './write-course.ts'
+import { WriteTiming, WritePhaseHistograms } from './write-timing.ts'
 
 /** The write path's dependencies on the rest of the node. */
 export interface WritePort {

@@ -1,14 +1,14 @@
 // The jump dialog, which finds any key, lock or node by part of its name.
 import { useEffect, useRef, useState } from 'preact/hooks'
-import { Dialog } from '../parts/dialog.ts'
-import { html } from '../parts/html.ts'
-import { Icon } from '../parts/icons.ts'
-import { route } from '../parts/place.ts'
-import { COMMAND_KEY } from '../parts/platform.ts'
-import type { UiKey } from '../pure/names.ts'
-import { findTargets, FOUND_MAX, keyTarget } from '../server/targets.ts'
-import type { JumpTarget, JumpTargets } from '../server/targets.ts'
-import { messageOf } from '../server/request.ts'
+import { Dialog } from '../components/dialog.ts'
+import { html } from '../components/html.ts'
+import { Icon } from '../components/icons.ts'
+import { route } from '../components/router.ts'
+import { COMMAND_KEY } from '../components/platform.ts'
+import type { UiKey } from '../model/key-names.ts'
+import { findTargets, FOUND_MAX, keyTarget } from '../api-client/search.ts'
+import type { JumpTarget, JumpTargets } from '../api-client/search.ts'
+import { messageOf } from '../api-client/request.ts'
 
 /** Recently opened keys, most recent first. */
 const recent = new Set<UiKey>()

@@ -1,14 +1,14 @@
 // Loads the rows of the key list, either a folder's contents or search results, and reloads them when the store
 // changes.
 import { useEffect, useRef, useState } from 'preact/hooks'
-import { useObservable } from '../parts/store.ts'
-import type { UiKey } from '../pure/names.ts'
-import { count } from '../pure/words.ts'
-import { health } from '../server/health.ts'
-import { listVersion } from '../server/keys.ts'
-import { findKeys, listPage } from '../server/listing.ts'
-import type { KeyListRow } from '../server/listing.ts'
-import { messageOf, RequestError } from '../server/request.ts'
+import { useObservable } from '../components/store.ts'
+import type { UiKey } from '../model/key-names.ts'
+import { count } from '../model/format.ts'
+import { health } from '../api-client/health.ts'
+import { listVersion } from '../api-client/keys.ts'
+import { findKeys, listPage } from '../api-client/listing.ts'
+import type { KeyListRow } from '../api-client/listing.ts'
+import { messageOf, RequestError } from '../api-client/request.ts'
 
 export interface KeyListing {
   /** The prefix that all rows share. */

@@ -1,13 +1,13 @@
 // The editing state of one key. It loads, saves and deletes the key, detects concurrent changes, and preserves unsaved
 // edits.
-import { confirmAction, notify } from '../parts/notices.ts'
-import { Observable } from '../parts/store.ts'
-import type { JsonSyntaxError } from '../pure/json-text.ts'
-import { labelOf } from '../pure/names.ts'
-import type { UiKey } from '../pure/names.ts'
-import { readMetadata, deleteKey, readKey, saveKey } from '../server/keys.ts'
-import type { LoadedKey } from '../server/keys.ts'
-import { messageOf, nodeNow, RequestError } from '../server/request.ts'
+import { confirmAction, notify } from '../components/notifications.ts'
+import { Observable } from '../components/store.ts'
+import type { JsonSyntaxError } from '../model/json-text.ts'
+import { labelOf } from '../model/key-names.ts'
+import type { UiKey } from '../model/key-names.ts'
+import { readMetadata, deleteKey, readKey, saveKey } from '../api-client/keys.ts'
+import type { LoadedKey } from '../api-client/keys.ts'
+import { messageOf, nodeNow, RequestError } from '../api-client/request.ts'
 import type { ValueHandle } from './value-editor.ts'
 
 type Bytes = Uint8Array<ArrayBuffer>

@@ -1,16 +1,16 @@
 // The Live view: a pausable watch on a prefix.
 import { useEffect, useRef, useState } from 'preact/hooks'
-import { html } from '../parts/html.ts'
-import { IconButton } from '../parts/icons.ts'
-import { List } from '../parts/list.ts'
-import { navigate, route } from '../parts/place.ts'
-import { PrefixInput } from '../parts/prefix-input.ts'
-import { useObservable } from '../parts/store.ts'
-import { labelOf, parentOf } from '../pure/names.ts'
-import type { UiKey } from '../pure/names.ts'
-import { count } from '../pure/words.ts'
-import { watch } from '../server/watch.ts'
-import type { LiveChange } from '../server/watch.ts'
+import { html } from '../components/html.ts'
+import { IconButton } from '../components/icons.ts'
+import { List } from '../components/list.ts'
+import { navigate, route } from '../components/router.ts'
+import { PrefixInput } from '../components/prefix-input.ts'
+import { useObservable } from '../components/store.ts'
+import { labelOf, parentOf } from '../model/key-names.ts'
+import type { UiKey } from '../model/key-names.ts'
+import { count } from '../model/format.ts'
+import { watch } from '../api-client/watch.ts'
+import type { LiveChange } from '../api-client/watch.ts'
 
 /** Maximum number of changes kept in the list. */
 const CHANGES_MAX = 5_000

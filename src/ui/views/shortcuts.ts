@@ -1,10 +1,10 @@
 // Global keyboard shortcuts, and the dialog that lists all shortcuts.
 import { useEffect } from 'preact/hooks'
-import { Dialog } from '../parts/dialog.ts'
-import { html } from '../parts/html.ts'
-import { navigate } from '../parts/place.ts'
-import { COMMAND_KEY, isCommand } from '../parts/platform.ts'
-import { VIEWS } from '../pure/address.ts'
+import { Dialog } from '../components/dialog.ts'
+import { html } from '../components/html.ts'
+import { navigate } from '../components/router.ts'
+import { COMMAND_KEY, isCommand } from '../components/platform.ts'
+import { VIEWS } from '../model/route.ts'
 
 const KEYS = [
   [`${COMMAND_KEY} K`, 'Jump to any key, lock or node'],

@@ -1,13 +1,13 @@
 // Displays and edits a value as text, JSON or hexadecimal. A large value is truncated until the user asks for all of
 // it.
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
-import type { CodeEditor } from '../parts/code-editor.ts'
-import { Editor } from '../parts/editor.ts'
-import { html } from '../parts/html.ts'
-import { decodeText, head, hexDump } from '../pure/bytes.ts'
-import { compact, findSyntaxError, hasLayout, prettyPrint, looksLikeJson } from '../pure/json-text.ts'
-import type { JsonSyntaxError } from '../pure/json-text.ts'
-import { size } from '../pure/words.ts'
+import type { CodeEditor } from '../components/code-editor.ts'
+import { Editor } from '../components/editor.ts'
+import { html } from '../components/html.ts'
+import { decodeText, head, hexDump } from '../model/bytes.ts'
+import { compact, findSyntaxError, hasLayout, prettyPrint, looksLikeJson } from '../model/json-text.ts'
+import type { JsonSyntaxError } from '../model/json-text.ts'
+import { size } from '../model/format.ts'
 
 type Mode = 'Text' | 'JSON' | 'Hex'
 

@@ -1,7 +1,7 @@
 // The welcome screen of an empty store, which shows how to create the first key.
-import { Command } from '../parts/command.ts'
-import { html } from '../parts/html.ts'
-import { BASE_URL } from '../server/request.ts'
+import { Command } from '../components/command.ts'
+import { html } from '../components/html.ts'
+import { BASE_URL } from '../api-client/request.ts'
 
 export const Welcome = ({ onCreate }: { onCreate: () => void }) => html`
   <div class="welcome">

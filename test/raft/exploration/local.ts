@@ -4,7 +4,7 @@ import type { Entry, EntryId, Message, NodeId, RaftConfig, Ready, Write } from '
 import { beginConfiguration, ORIGIN, RaftNode } from '../../../src/raft/index.ts'
 import type { Prng } from '../../../src/lib/prng.ts'
 import { Disk } from '../support/disk.ts'
-import { cloneGraph, describeGraph } from './whole.ts'
+import { cloneGraph, describeGraph } from './object-graph.ts'
 
 export const IDS: readonly NodeId[] = ['n1', 'n2', 'n3']
 

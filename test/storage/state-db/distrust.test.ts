@@ -49,7 +49,7 @@ async function isWhole(store) {
 
 /**
  * A corrupt length elsewhere in an SSTable can abort the process with a LevelDB assertion.
- * test/cluster/corruption.test.ts corrupts whole files in processes that can be restarted.
+ * test/system/cluster/corruption.test.ts corrupts whole files in processes that can be restarted.
  */
 const insideValues = (bytes) =>
   [...bytes.keys()].filter((at) => at > 0 && bytes[at - 1] === X && bytes[at] === X && bytes[at + 1] === X)

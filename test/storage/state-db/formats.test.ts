@@ -43,7 +43,7 @@ it('is 8 for cluster version 1 and 9 for version 2, and both reopen', async () =
 })
 
 it('installs a snapshot from release 0.1.0 and streams the same content again', async () => {
-  const stream = readFileSync(new URL('../../released/0.1.0/state.stream', import.meta.url))
+  const stream = readFileSync(new URL('../../system/compatibility/0.1.0/state.stream', import.meta.url))
   const fixture = await memoryFixture()
   const states = await fixture.open()
   const receiver = await states.receive()

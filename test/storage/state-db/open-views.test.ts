@@ -3,7 +3,7 @@ import { expect, it } from 'vitest'
 import { ALL_KEYS } from '../../../src/api/ranges.ts'
 import { ZERO_HASH } from '../../../src/lib/hash.ts'
 import type { KeyPointer } from '../../../src/kv/types.ts'
-import { SHADOWED_MAX } from '../../../src/storage/state-db/reads/buried-histories.ts'
+import { SHADOWED_MAX } from '../../../src/storage/state-db/reads/shadowed-histories.ts'
 import { OpenViews } from '../../../src/storage/state-db/reads/open-views.ts'
 import { FIXTURES, Writer, memoryFixture, textOf } from './support.ts'
 

@@ -3,7 +3,7 @@
 import { createHash } from 'node:crypto'
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs'
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { encodePurge, purgeRow } from '../../../src/kv/purges.ts'
+import { encodePurge, purgeRow } from '../../../src/kv/history/purges.ts'
 import { Prng } from '../../../src/lib/prng.ts'
 import { eraseRetired } from '../../../src/storage/erase-retired.ts'
 import { nodeFileSystem } from '../../../src/storage/node-file-system.ts'

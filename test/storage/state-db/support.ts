@@ -6,8 +6,8 @@ import { ClassicLevel } from 'classic-level'
 import { assert, present } from '../../../src/lib/assert.ts'
 import { Hasher64, ZERO_HASH, addHash, subtractHash } from '../../../src/lib/hash.ts'
 import type { Hash64 } from '../../../src/lib/hash.ts'
-import { marksWithoutVersions } from '../../../src/kv/past-marks.ts'
-import { nextSkips } from '../../../src/kv/skip-list.ts'
+import { marksWithoutVersions } from '../../../src/kv/history/retention-marks.ts'
+import { nextSkips } from '../../../src/kv/history/skip-list.ts'
 import type { KeyChange, KeyPointer, KeyRecord, KvMeta, RevisionId } from '../../../src/kv/types.ts'
 import type {
   Clock,

@@ -16,7 +16,7 @@ import { delimiter, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { request } from 'undici'
 import { CLUSTER_VERSION_MAX } from '../../../src/api/cluster-version.ts'
-import type { ClusterStatus } from '../../../src/api/documents/status.ts'
+import type { ClusterStatus } from '../../../src/api/json/status.ts'
 import { until } from '../real-cluster.ts'
 import { Terminals } from './terminal.ts'
 
@@ -30,7 +30,7 @@ const { scripts } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))
  * its first half: that may install and build, while other tests use what is there.
  */
 const TOOLS = {
-  npm: `[ "$*" = start ] && ${scripts.start.replace('node scripts/prepare.mjs && ', '')}`,
+  npm: `[ "$*" = start ] && ${scripts.start.replace('node scripts/build/prepare.mjs && ', '')}`,
   curl: 'PATH="${PATH#*:}" exec curl --silent --show-error --fail-with-body "$@"',
   quorate: `exec '${process.execPath}' '${join(ROOT, 'dist', 'cli', 'quorate.cjs')}' "$@"`,
 }

@@ -6,7 +6,7 @@ import type { Clone } from './clone.ts'
 import { expectedOutputOf, blocksOf, findOutput } from './page.ts'
 import type { ExpectedOutput, Block } from './page.ts'
 import type { Terminals } from './terminal.ts'
-import { checkStatically } from './unrun.ts'
+import { checkStatically } from './static-checks.ts'
 
 /** How long after the end of its command an answer may come, on a busy machine; and from one that goes on. */
 const ANSWER_MS = 1_000

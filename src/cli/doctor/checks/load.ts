@@ -1,5 +1,5 @@
 // Detects nodes that are short of CPU time or cache memory.
-import { SETTINGS_SCHEMA } from '../../../config/settings.ts'
+import { SETTINGS_SCHEMA } from '../../../server/config/settings.ts'
 import { nameOf, note, problem } from '../check.ts'
 import type { DoctorCheck, Finding, NodeReport } from '../check.ts'
 

@@ -1,7 +1,7 @@
 // One database of a state. It enforces the read fence, and can migrate to another engine while in use: writes go to
 // both engines while the existing rows are copied.
 import { present } from '../../../lib/assert.ts'
-import { InFlightCalls } from './calls-under-way.ts'
+import { InFlightCalls } from './in-flight-calls.ts'
 import { keyAfter } from './engine.ts'
 import type { Engine, EngineBatch, EngineRow, EngineRange, RewriteTask } from './engine.ts'
 import { ReadFence } from './read-fence.ts'

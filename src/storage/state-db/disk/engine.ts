@@ -5,7 +5,7 @@
 // - `StateEngine` combines the main database of a state with its record databases (partitioned-engine.ts).
 // - `EngineStore` holds numbered states.
 import type { Revision } from '../../../kv/types.ts'
-import type { EngineCallRunner } from './call-gate.ts'
+import type { EngineCallRunner } from './engine-limiter.ts'
 
 /** An atomic group of writes. `put` copies the bytes. */
 export interface EngineBatch {

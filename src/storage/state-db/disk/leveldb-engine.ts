@@ -9,7 +9,7 @@ import type { FileSystem } from '../../file-system.ts'
 import type { Engine, EngineBatch, EngineRow, EngineStore, PartitionName, EngineRange, StateEngine } from './engine.ts'
 import { StateCorruptionError, StateDirectoryError } from '../format/errors.ts'
 import { copyDatabase } from './leveldb-copy.ts'
-import { withCorruptFile } from './leveldb-damage.ts'
+import { withCorruptFile } from './leveldb-corruption.ts'
 import { FIRST_PARTITION, PartitionedEngine } from './partitioned-engine.ts'
 import type { PartitionStore } from './partitioned-engine.ts'
 

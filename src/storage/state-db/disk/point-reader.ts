@@ -2,7 +2,7 @@
 // earlier calls are running share one `getMany`. An isolated read starts in the next microtask, without waiting for
 // others.
 import { asError } from '../../errors.ts'
-import type { EngineLimiter } from './call-gate.ts'
+import type { EngineLimiter } from './engine-limiter.ts'
 import type { Engine } from './engine.ts'
 import { microtask } from '../../../lib/microtask.ts'
 

@@ -3,7 +3,7 @@
 // covers consecutive changes and is keyed by the last one, so a seek to any revision finds the list that contains it.
 import { type ByteReader, ByteWriter, DecodeError } from '../../../lib/bytes.ts'
 import type { KeyString } from '../../../lib/bytes.ts'
-import { isRetainedDeletion } from '../../../kv/past.ts'
+import { isRetainedDeletion } from '../../../kv/history/retained-versions.ts'
 import type { KeyRecord, RevisionId } from '../../../kv/types.ts'
 import type { EngineRow } from './engine.ts'
 import { isRevisionBefore, purgeListKey } from '../format/keys.ts'

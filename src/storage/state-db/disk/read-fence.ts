@@ -7,7 +7,7 @@
 // therefore older than every open snapshot, and only the latest version of each key survives a compaction. Reads never
 // wait.
 import { deferred } from '../../../lib/deferred.ts'
-import { InFlightCalls } from './calls-under-way.ts'
+import { InFlightCalls } from './in-flight-calls.ts'
 
 export class ReadFence {
   /** Reads that started before the last write ended. */

@@ -3,7 +3,7 @@
 import type { ByteWriter } from '../../../lib/bytes.ts'
 import type { Hash64 } from '../../../lib/hash.ts'
 import type { RowKey, StateRow } from '../../../kv/types.ts'
-import type { EngineCallRunner } from './call-gate.ts'
+import type { EngineCallRunner } from './engine-limiter.ts'
 import { decodeStored } from '../format/decode-stored.ts'
 import { scanRows } from './engine.ts'
 import type { Engine } from './engine.ts'

@@ -7,7 +7,7 @@ import type { KvMeta, Revision, RowKey } from '../../../kv/types.ts'
 import type { LogIndex } from '../../../raft/types.ts'
 import { readConfiguration, writeConfiguration } from '../../../node/configuration-codec.ts'
 import type { ClusterConfiguration, DigestCheckpoint } from '../../../node/ports.ts'
-import type { EngineLimiter } from './call-gate.ts'
+import type { EngineLimiter } from './engine-limiter.ts'
 import { scanRows } from './engine.ts'
 import type { Engine, StateEngine } from './engine.ts'
 import { decodeStored } from '../format/decode-stored.ts'
@@ -21,13 +21,13 @@ import {
   stateFormatOf,
   writeMeta,
 } from '../format/meta-codec.ts'
-import { writeFencedIndex, migrateRows } from './renewal.ts'
-import type { FenceMigrationOptions } from './renewal.ts'
+import { writeFencedIndex, migrateRows } from './fence-migration.ts'
+import type { FenceMigrationOptions } from './fence-migration.ts'
 import { readRows } from './rows.ts'
 import type { RowDigest } from './rows.ts'
 import { VALUE_FORMAT, beginValue, openValue, sealValue } from '../format/stored-value.ts'
-import { NO_BATCH_MARKERS, addBatchMarker, readBatchMarkers } from './witness.ts'
-import type { BatchMarkers } from './witness.ts'
+import { NO_BATCH_MARKERS, addBatchMarker, readBatchMarkers } from './batch-markers.ts'
+import type { BatchMarkers } from './batch-markers.ts'
 
 const ROWS_PER_CALL = 256
 

@@ -2,7 +2,7 @@
 // through it. Its value becomes empty, and only the state's purge index distinguishes it from a value that was empty
 // before.
 import { EMPTY_BYTES } from '../../../lib/bytes.ts'
-import type { Purges } from '../../../kv/purges.ts'
+import type { Purges } from '../../../kv/history/purges.ts'
 import { isRecordKey } from './keys.ts'
 import { decodeRecord, encodeRecord } from './record-codec.ts'
 import { StoredPairs } from './stored-value.ts'

@@ -8,7 +8,7 @@ import {
 import { ByteReader, DecodeError } from '../../../lib/bytes.ts'
 import type { ByteWriter } from '../../../lib/bytes.ts'
 import type { Hash64 } from '../../../lib/hash.ts'
-import { marksWithoutVersions } from '../../../kv/past-marks.ts'
+import { marksWithoutVersions } from '../../../kv/history/retention-marks.ts'
 import type { DeletionGroup, Digest, KvMeta, RetentionMarks, RevisionAdvance, RevisionId } from '../../../kv/types.ts'
 import type { DigestCheckpoint } from '../../../node/ports.ts'
 import { readConfState, writeConfState } from '../../../raft/conf-state-codec.ts'

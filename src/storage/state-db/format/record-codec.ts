@@ -2,8 +2,8 @@
 // its key contains: the user key of a pointer, or the revision and sub of a record.
 import { type ByteReader, DecodeError } from '../../../lib/bytes.ts'
 import type { ByteWriter, KeyString } from '../../../lib/bytes.ts'
-import type { ChangeMetadata } from '../../../api/origin.ts'
-import type { RetainedVersions, RetentionStep } from '../../../kv/past.ts'
+import type { ChangeMetadata } from '../../../api/change-metadata.ts'
+import type { RetainedVersions, RetentionStep } from '../../../kv/history/retained-versions.ts'
 import type { KeyPointer, KeyRecord, Revision, RevisionId } from '../../../kv/types.ts'
 import { openValue } from './stored-value.ts'
 import type { StoredPairs } from './stored-value.ts'

@@ -8,18 +8,18 @@
 // removed, so nodes may progress differently. The walk reads from disk and therefore stops before changes that are not
 // yet durable. It runs in small slices with longer pauses, and waits while the write-behind table is busy. Pauses
 // shrink if history would otherwise grow faster than it is removed.
-import { estimateVersionCount } from '../../../kv/past.ts'
-import { countWritten } from '../../../kv/revision-gaps.ts'
+import { estimateVersionCount } from '../../../kv/history/retained-versions.ts'
+import { countWritten } from '../../../kv/history/revision-gaps.ts'
 import type { Revision } from '../../../kv/types.ts'
 import type { Clock, Timer } from '../../../node/ports.ts'
-import { BackgroundThrottle } from '../../background-work.ts'
+import { BackgroundThrottle } from '../../background-throttle.ts'
 import { HistoryWalk } from './history-walk.ts'
 import type { WalkBounds, WalkOptions } from './history-walk.ts'
 import { PartitionMeter } from './partition-rule.ts'
 import type { PartitionLimits } from './partition-rule.ts'
 import type { TrustedMeta } from '../disk/stored-state.ts'
-import { VersionSweep } from './past-sweep.ts'
-import type { SweepOptions } from './past-sweep.ts'
+import { VersionSweep } from './version-sweep.ts'
+import type { SweepOptions } from './version-sweep.ts'
 import type { Generation } from '../table/table.ts'
 
 const PAUSE_FACTOR = 4

@@ -8,9 +8,9 @@
 // result. Removals are grouped into few batches, because LevelDB compacts a file that contains a few deletions with all
 // the data between them.
 import type { KeyString } from '../../../lib/bytes.ts'
-import { writtenAtOrAfter } from '../../../kv/revision-gaps.ts'
+import { writtenAtOrAfter } from '../../../kv/history/revision-gaps.ts'
 import type { KvMeta, Revision, RevisionId } from '../../../kv/types.ts'
-import type { EngineLimiter } from '../disk/call-gate.ts'
+import type { EngineLimiter } from '../disk/engine-limiter.ts'
 import { ChangeOrder } from '../table/change-order.ts'
 import { corruptionAt } from '../format/decode-stored.ts'
 import type { EngineRow, StateEngine } from '../disk/engine.ts'

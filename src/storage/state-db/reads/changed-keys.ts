@@ -2,7 +2,7 @@
 // cost depends neither on the size of the values nor on how often a key was changed.
 import type { ChangedKey, ChangedKeysPage, ChangedKeysQuery } from '../../../node/ports.ts'
 import { lowerBound } from '../table/overlay.ts'
-import type { ThrottledScan } from './pace.ts'
+import type { ThrottledScan } from './scan-throttle.ts'
 import type { PinnedState } from './pinned-state.ts'
 
 const KEYS_PER_TURN = 256

@@ -2,7 +2,7 @@
 // history is removed only up to the oldest view, and histories that compaction would hide are kept
 // (shadowed-histories.ts). Views also share range counts (key-counts.ts) and history cursors.
 import type { KeyPointer, Revision, RevisionId } from '../../../kv/types.ts'
-import { ShadowedHistories } from './buried-histories.ts'
+import { ShadowedHistories } from './shadowed-histories.ts'
 import { HistoryCursors } from './history-cursors.ts'
 import { KeyCounts } from './key-counts.ts'
 

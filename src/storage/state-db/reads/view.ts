@@ -5,7 +5,7 @@ import { ALL_KEYS, afterPrefix, isInRange } from '../../../api/ranges.ts'
 import type { KeyRange } from '../../../api/commands.ts'
 import { assert } from '../../../lib/assert.ts'
 import type { KeyString } from '../../../lib/bytes.ts'
-import type { Purges } from '../../../kv/purges.ts'
+import type { Purges } from '../../../kv/history/purges.ts'
 import type { KeyRecord, KvMeta, Revision } from '../../../kv/types.ts'
 import type {
   ChangedKeysPage,
@@ -19,12 +19,12 @@ import type {
 } from '../../../node/ports.ts'
 import { StateClosedError } from '../format/errors.ts'
 import { changedKeys } from './changed-keys.ts'
-import { rangeHistory } from './changes-in.ts'
+import { rangeHistory } from './range-history.ts'
 import type { CountScan } from './key-counts.ts'
 import type { KeyScan, ScannedKey } from './key-scan.ts'
-import { retainedRecord } from './kept-values.ts'
+import { retainedRecord } from './retained-versions.ts'
 import type { OpenViews } from './open-views.ts'
-import { type ScanThrottle, ThrottledScan } from './pace.ts'
+import { type ScanThrottle, ThrottledScan } from './scan-throttle.ts'
 import type { PinnedState, RecordLocation } from './pinned-state.ts'
 
 /** Keys scanned per step of a listing. */

@@ -1,7 +1,7 @@
 // Slowly reads a copy of the whole state to find corruption that no request has encountered. LevelDB's own checksums
 // are not enough, because a background compaction can rewrite corrupt data with a valid checksum.
 import { DecodeError } from '../../../lib/bytes.ts'
-import { BackgroundThrottle } from '../../background-work.ts'
+import { BackgroundThrottle } from '../../background-throttle.ts'
 import { StateClosedError, StateCorruptionError } from '../format/errors.ts'
 import { readStoredMeta } from '../disk/stored-state.ts'
 import type { SnapshotSource } from './snapshot-sender.ts'

@@ -9,7 +9,7 @@ import { userKeyOf } from '../format/keys.ts'
 import { encodePointer, encodeRecord, readPointer, readRecord } from '../format/record-codec.ts'
 import type { KnownKey } from '../format/known-key.ts'
 import { payloadAt, payloadEnd, payloadOf, StoredPairs } from '../format/stored-value.ts'
-import type { BatchRecords } from '../disk/witness.ts'
+import type { BatchRecords } from '../disk/batch-markers.ts'
 
 /** Each change has four offsets: record key, stored record, pointer key and stored pointer. */
 const OFFSETS = 4

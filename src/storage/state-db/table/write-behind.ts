@@ -9,12 +9,12 @@ import { ByteWriter } from '../../../lib/bytes.ts'
 import { deferred } from '../../../lib/deferred.ts'
 import type { Deferred } from '../../../lib/deferred.ts'
 import type { Clock, Timer } from '../../../node/ports.ts'
-import type { EngineLimiter } from '../disk/call-gate.ts'
+import type { EngineLimiter } from '../disk/engine-limiter.ts'
 import type { StateEngine } from '../disk/engine.ts'
 import { encodeGeneration } from './generation-encoder.ts'
 import type { Generation, WriteBehindTable } from './table.ts'
-import { addBatchMarker } from '../disk/witness.ts'
-import type { BatchMarkers } from '../disk/witness.ts'
+import { addBatchMarker } from '../disk/batch-markers.ts'
+import type { BatchMarkers } from '../disk/batch-markers.ts'
 
 export interface WriteBehindOptions {
   readonly engine: StateEngine

@@ -1,0 +1,104 @@
+// Packs `quorate` and `quorate-client`, and prints the paths of the two tarballs. Needs an up-to-date dist/.
+// `quorate-client` is assembled in a temporary directory from the same sources. It has no dependencies.
+//
+//   npm run pack:all [-- DIRECTORY]
+import { execFileSync } from 'node:child_process'
+import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { isBuiltin } from 'node:module'
+import { tmpdir } from 'node:os'
+import { dirname, join, relative, resolve } from 'node:path'
+import { bundleCommonJs, bundleModules, CLIENT_ENTRY_POINTS, manifest } from './common.mjs'
+
+const README = `# quorate-client
+
+The TypeScript client of Quorate, a replicated key-value store. It has no dependencies and no native code.
+
+\`\`\`js
+import { Client } from 'quorate-client'
+
+const client = new Client({ endpoints: 'http://127.0.0.1:7700' })
+await client.put('greeting', 'hello')
+console.log((await client.get('greeting'))?.text()) // hello
+await client.close()
+\`\`\`
+
+| Import | Same API as |
+|---|---|
+| \`quorate-client\` | \`quorate/client\` |
+| \`quorate-client/keyv\` | \`quorate/keyv\` |
+| \`quorate-client/unstorage\` | \`quorate/unstorage\` |
+
+TypeScript projects also need \`@types/node\`. The server, the CLI, the test cluster (\`quorate/testing\`) and the manual
+(\`docs/client.md\`) are in the \`quorate\` package.
+`
+
+const clientManifest = {
+  name: 'quorate-client',
+  version: manifest.version,
+  description: 'The client of the Quorate key-value store, without the server.',
+  keywords: ['quorate', 'client', 'key-value'],
+  license: manifest.license,
+  type: 'module',
+  engines: manifest.engines,
+  // For tools that do not read `exports`.
+  main: manifest.exports['./client'].require.default,
+  types: manifest.exports['./client'].default.types,
+  exports: {
+    '.': manifest.exports['./client'],
+    './keyv': manifest.exports['./keyv'],
+    './unstorage': manifest.exports['./unstorage'],
+    './package.json': './package.json',
+  },
+  // Optional, because npm would otherwise install it in production, and it is larger than the client.
+  peerDependencies: manifest.peerDependencies,
+  peerDependenciesMeta: { '@types/node': { optional: true } },
+}
+
+const destination = resolve(process.argv[2] ?? '.')
+mkdirSync(destination, { recursive: true })
+const staging = mkdtempSync(join(tmpdir(), 'quorate-client-'))
+try {
+  await assembleClient(staging)
+  for (const directory of ['.', staging]) console.log(pack(directory))
+} finally {
+  rmSync(staging, { recursive: true, force: true })
+}
+
+async function assembleClient(directory) {
+  writeFileSync(join(directory, 'package.json'), `${JSON.stringify(clientManifest, undefined, 2)}\n`)
+  writeFileSync(join(directory, 'README.md'), README)
+  copyFileSync('LICENSE', join(directory, 'LICENSE'))
+
+  const options = { entryPoints: CLIENT_ENTRY_POINTS, outdir: join(directory, 'dist/bundle') }
+  const { outputs } = await bundleModules(options)
+  const dependency = Object.values(outputs)
+    .flatMap(({ imports }) => imports)
+    .find(({ path, external }) => external && !isBuiltin(path))
+  if (dependency !== undefined) throw new Error(`The client must have no dependencies, but imports ${dependency.path}.`)
+  await bundleCommonJs({ ...options, declarations: join(directory, 'dist') })
+
+  for (const file of reachableDeclarations(Object.values(CLIENT_ENTRY_POINTS))) {
+    mkdirSync(dirname(join(directory, file)), { recursive: true })
+    copyFileSync(file, join(directory, file))
+  }
+}
+
+/** Returns the declaration files in dist/ of these sources and of everything that they import. */
+function reachableDeclarations(sources) {
+  const files = new Set(sources.map((source) => declarationOf(join('dist', relative('src', source)))))
+  for (const file of files) {
+    for (const [, specifier] of readFileSync(file, 'utf8').matchAll(/(?:from |import\(|import )["'](\.[^"']+)["']/g))
+      files.add(declarationOf(join(dirname(file), specifier)))
+  }
+  return files
+}
+
+function declarationOf(path) {
+  return path.replace(/\.[jt]s$/, '.d.ts')
+}
+
+function pack(directory) {
+  const args = ['pack', '--ignore-scripts', '--json', '--pack-destination', destination]
+  const [{ filename }] = Object.values(JSON.parse(execFileSync('npm', args, { cwd: directory, encoding: 'utf8' })))
+  return join(destination, filename)
+}

@@ -1,0 +1,97 @@
+// Saves a release as a fixture for upgrade tests: its package, data directories that it wrote, and their contents as it
+// reads them.
+import { mkdir, mkdtemp, readFile, readdir, rm, stat, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join, resolve } from 'node:path'
+import { argv } from 'node:process'
+import { Client, op } from '../../src/client/index.ts'
+import { RealCluster, until } from '../../test/support/real-cluster.ts'
+import { FIXTURE_FLAGS, ROOT, contentOf, run } from '../../test/support/releases.ts'
+import { WriteLoad } from '../../test/support/write-load.ts'
+
+const HELP = `npx tsx scripts/release/save-fixtures.ts CHECKOUT
+
+Writes test/system/compatibility/VERSION with the built release in the folder CHECKOUT.
+`
+const [checkout] = argv.slice(2)
+if (checkout === undefined || checkout.startsWith('-')) {
+  process.stdout.write(HELP)
+  process.exit(checkout === undefined ? 2 : 0)
+}
+const release = resolve(checkout)
+const { version } = JSON.parse(await readFile(join(release, 'package.json'), 'utf8')) as { version: string }
+const target = join(ROOT, 'test', 'system', 'compatibility', version)
+const bin = join(release, 'dist', 'cli', 'quorate.cjs')
+const scratch = await mkdtemp(join(tmpdir(), 'quorate-release-'))
+
+async function pack(name: string, folder: string, ...members: string[]): Promise<void> {
+  const file = join(target, `${name}.tgz`)
+  await run('tar', ['--sort=name', '--owner=0', '--group=0', '-I', 'gzip -9n', '-cf', file, '-C', folder, ...members])
+  console.log(`${file}: ${(await stat(file)).size} bytes`)
+}
+
+async function keepPackage(): Promise<void> {
+  const options = ['--ignore-scripts', '--pack-destination', scratch]
+  await run('npm', ['pack', ...options], { cwd: release })
+  // The server needs neither documentation, the web UI nor type declarations.
+  const unneeded = ['--exclude=*.d.ts', '--exclude=*.md', '--exclude=docs', '--exclude=dist/ui', '--exclude=*.map']
+  await run('tar', ['-xzf', join(scratch, `quorate-${version}.tgz`), '-C', scratch, ...unneeded])
+  await pack('package', scratch, 'package')
+}
+
+/** Writes keys with history, a deleted key, leases, a lock, an election and a client session. */
+async function fill(endpoints: string[]): Promise<void> {
+  await using client = new Client({ endpoints, timeoutMs: 60_000 })
+  for (let at = 0; at < 60; at++) await client.put(`key/${at % 20}`, `value ${at}`)
+  await client.put('text', 'hello', { contentType: 'text/plain' })
+  await client.put('bytes', Uint8Array.of(0, 255, 128))
+  await client.put('empty', '')
+  await client.delete('key/7')
+  await client.txn().then(op.put('txn', 'x'), op.add('counter', 7)).commit()
+  const post = async (path: string, body: object): Promise<Record<string, unknown>> => {
+    const response = await fetch(`${endpoints[0]}${path}`, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify(body),
+    })
+    if (!response.ok) throw new Error(`${path}: ${response.status} ${await response.text()}`)
+    return (await response.json()) as Record<string, unknown>
+  }
+  const lease = await post('/v1/leases', { ttl: '365d' })
+  await post('/v1/leases', { ttl: '730d' })
+  await client.put('leased', 'x', { lease: String(lease['id']) })
+  await post('/v1/locks/jobs', { ttl: '365d', owner: 'first' })
+  await post('/v1/elections/boss', { ttl: '365d', value: '10.0.0.7:80', owner: 'first' })
+}
+
+/** `one-killed` is killed under write load. `three-stopped` is stopped cleanly after all members have converged. */
+async function keepData(name: 'one-killed' | 'three-stopped', nodes: number): Promise<void> {
+  const folder = join(scratch, name)
+  const dataDir = (node: string): string => join(folder, node)
+  const cluster = await RealCluster.start({ bin, nodes, dataDir, flags: FIXTURE_FLAGS })
+  try {
+    await fill(cluster.urls)
+    const load = new WriteLoad(cluster.urls, 2)
+    await until('the load runs', () => load.acknowledgedCount > 100)
+    if (name === 'one-killed') {
+      await cluster.nodes[0]!.stop('SIGKILL')
+      await load.stop()
+    } else {
+      await load.stop()
+      await cluster.converged()
+      await Promise.all(cluster.nodes.map((node) => node.stop('SIGTERM')))
+    }
+    await pack(name, folder, ...(await readdir(folder)))
+    await cluster.whole()
+    await writeFile(join(target, `${name}.json`), `${JSON.stringify(await contentOf(cluster.nodes[0]!))}\n`)
+  } finally {
+    await cluster.close()
+  }
+}
+
+await rm(target, { recursive: true, force: true })
+await mkdir(target, { recursive: true })
+await keepPackage()
+await keepData('one-killed', 1)
+await keepData('three-stopped', 3)
+await rm(scratch, { recursive: true })

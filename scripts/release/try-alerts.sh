@@ -1,0 +1,156 @@
+#!/usr/bin/env bash
+# Tests the alerts in scripts/observability/alerts.yaml with Prometheus and real nodes. Needs root, ports 18700 to 18799,
+# prometheus (or $PROMETHEUS), strace and openssl.
+#
+#   scripts/release/try-alerts.sh           injects the cause of each alert and expects it to fire. Durations in the rules are
+#                                   divided by ten, so this takes eight minutes
+#   scripts/release/try-alerts.sh rules     runs the unit tests in alerts-test.yaml. Needs only promtool (or $PROMTOOL)
+#   scripts/release/try-alerts.sh life 60   runs under load for an hour with a rolling restart every ten minutes; no alert may fire
+set -euo pipefail
+cd "$(dirname "$0")/../.."
+if [[ ${1:-} == rules ]]; then exec "${PROMTOOL:-promtool}" test rules scripts/observability/alerts-test.yaml; fi
+node scripts/build/prepare.mjs
+root=$PWD
+work=$(mktemp -d)
+cleanup() {
+  jobs -p | xargs -r kill -KILL 2>/dev/null || true
+  wait 2>/dev/null || true
+  mountpoint -q "$work/small" && umount "$work/small"
+  rm -rf "$work"
+}
+trap cleanup EXIT
+cd "$work"
+# Kills a node and suppresses bash's job message.
+end() { kill -KILL "$1" && wait "$1" 2>/dev/null || true; }
+say() { echo "$(date +%T) $*"; }
+fail() { echo "FAILED: $*" >&2; exit 1; }
+
+# serve DIRECTORY PORT MEMBERS OPTIONS...: starts a node named after its directory, and sets `pid`.
+serve() {
+  local directory=$1 port=$2 members=$3
+  shift 3
+  node "${dist:-$root/dist}/cli/quorate.cjs" serve --name "${directory##*/}" --data-dir "$directory" --initial-cluster "$members" \
+    --listen "127.0.0.1:$port" --peer-listen "127.0.0.1:$((port + 1))" --ballast-size 0 "$@" >>"${directory//\//-}.log" 2>&1 &
+  pid=$!
+}
+ready() { until curl -skf -m 2 "$1/readyz" >/dev/null; do sleep 0.2; done; }
+
+cat >load.mjs <<END
+import { Client } from '$root/dist/client/index.js'
+const endpoints = [0, 10, 20].map((step) => 'http://127.0.0.1:' + (Number(process.argv[2]) + step))
+const client = new Client({ endpoints })
+for (let at = 0; ; at++) {
+  const key = 'key/' + (at % 500)
+  client.put(key, 'x').catch(() => {})
+  fetch(endpoints[at % 3] + '/v1/kv/' + key, { method: 'PUT', body: 'y' }).then((answer) => answer.text()).catch(() => {})
+  await new Promise((resolve) => setTimeout(resolve, 60))
+}
+END
+
+watch() {
+  "${PROMETHEUS:-prometheus}" --config.file=prometheus.yaml --storage.tsdb.path=series --web.listen-address=127.0.0.1:18799 \
+    >prometheus.log 2>&1 &
+}
+# Lists the alerts that have fired.
+raised() {
+  curl -s http://127.0.0.1:18799/api/v1/query \
+    --data-urlencode 'query=count by (alertname) (count_over_time(ALERTS{alertstate="firing"}[2h]))' |
+    grep -o '"alertname":"[^"]*' | cut -d'"' -f4 | sort
+}
+
+# -------------------------------------------------------------------------------------------------------------- normal operation
+
+if [[ ${1:-} == life ]]; then
+  cp "$root/scripts/observability/alerts.yaml" .
+  cat >prometheus.yaml <<END
+global: { scrape_interval: 15s, evaluation_interval: 15s }
+rule_files: [alerts.yaml]
+scrape_configs:
+  - { job_name: quorate, static_configs: [{ targets: ['127.0.0.1:18700', '127.0.0.1:18710', '127.0.0.1:18720'] }] }
+END
+  members=n1=127.0.0.1:18701,n2=127.0.0.1:18711,n3=127.0.0.1:18721
+  mkdir calm
+  declare -A running
+  for n in 1 2 3; do serve calm/n$n $((18690 + 10 * n)) $members; running[$n]=$pid; done
+  for n in 1 2 3; do ready "http://127.0.0.1:$((18690 + 10 * n))"; done
+  watch
+  node load.mjs 18700 &
+  end_s=$((SECONDS + 60 * ${2:-60}))
+  while ((SECONDS < end_s)); do
+    for n in 1 2 3; do
+      kill -TERM "${running[$n]}" && wait "${running[$n]}"
+      serve calm/n$n $((18690 + 10 * n)) $members; running[$n]=$pid
+      ready "http://127.0.0.1:$((18690 + 10 * n))"
+    done
+    say "all nodes were restarted"
+    sleep $((end_s - SECONDS < 600 ? (end_s > SECONDS ? end_s - SECONDS : 0) : 600))
+  done
+  curl -sf http://127.0.0.1:18799/-/ready >/dev/null || fail "Prometheus does not run: $(tail -1 prometheus.log)"
+  alerts=$(raised) || true
+  [[ -z $alerts ]] || fail "normal operation raised $alerts"
+  say "no alert was raised"
+  exit
+fi
+
+# --------------------------------------------------------------------------------------------------------------- the rules
+
+tenth='s/(for: |\[)(\d+)([mhd])/$1 . $2 * {m => 6, h => 360, d => 8640}->{$3} . "s"/ge'
+perl -pe "$tenth; s/for: 60480s/for: 30s/; s/> 3600/> 60/" "$root/scripts/observability/alerts.yaml" >alerts.yaml
+cat >prometheus.yaml <<END
+global: { scrape_interval: 5s, evaluation_interval: 5s }
+rule_files: [alerts.yaml]
+scrape_configs:
+  - { job_name: troubled, static_configs: [{ targets: ['127.0.0.1:18730', '127.0.0.1:18740', '127.0.0.1:18750'] }] }
+  - { job_name: old, static_configs: [{ targets: ['127.0.0.1:18760'] }] }
+  - job_name: certificate
+    scheme: https
+    tls_config: { insecure_skip_verify: true }
+    static_configs: [{ targets: ['127.0.0.1:18770'] }]
+END
+
+# --------------------------------------------------------------------------------------------------------------- the nodes
+
+mkdir backups small
+# A disk that fills up, a backup directory that disappears, and a member that computes wrong digests.
+mount -t tmpfs -o size=700m tmpfs small
+cp -r "$root/dist" wrong
+ln -s "$root/node_modules" node_modules
+cp "$root/package.json" .
+sed -i 's/RECORD_TAG = 114/RECORD_TAG = 115/' wrong/cli/main.js wrong/cli/program/*.js
+grep -q 'RECORD_TAG = 115' wrong/cli/main.js wrong/cli/program/*.js || fail "the digest is computed in another way: adapt this script"
+troubled=n1=127.0.0.1:18731,n2=127.0.0.1:18741,n3=127.0.0.1:18751
+options=(--space-reserve 50MiB --backup-to "$work/backups" --backup-every 1m)
+serve small/n1 18730 $troubled "${options[@]}"; first=$pid
+serve n2 18740 $troubled "${options[@]}"; second=$pid
+dist=$work/wrong serve n3 18750 $troubled "${options[@]}"; third=$pid
+
+# Data from an older release, and a certificate that expires in five days.
+mkdir old && tar -xzf "$root/test/system/compatibility/0.1.0/one-killed.tgz" -C old
+serve old/n1 18760 n1=127.0.0.1:18761 --cluster-token released --history-age 8760h --log-segment-size 4MiB
+openssl req -x509 -newkey rsa:2048 -nodes -days 5 -subj /CN=localhost -keyout key.pem -out cert.pem 2>/dev/null
+serve certificate 18770 certificate=127.0.0.1:18771 --tls-cert cert.pem --tls-key key.pem
+
+for port in 18730 18740; do ready "http://127.0.0.1:$port"; done
+watch
+node load.mjs 18730 &
+
+# ---------------------------------------------------------------------------------------------------------------- the causes
+
+say "a disk fills, and one member differs"
+for _ in {1..110}; do head -c 3000000 /dev/zero >>small/fill; sleep 4; done 2>/dev/null &
+sleep 70
+say "the backup directory disappears"
+mv backups away
+sleep 30
+say "a member is killed"
+end $third
+sleep 90
+say "disks are slow"
+for pid in $first $second; do timeout 130 strace -qq -f -e trace=pwrite64 -e inject=pwrite64:delay_exit=700000 -o /dev/null -p "$pid" & done
+sleep 135
+say "the majority is gone"
+end $second
+sleep 75
+
+diff <(raised) <(grep -o 'alert: .*' alerts.yaml | cut -d' ' -f2 | sort) || fail "not all alerts were raised (>)"
+say "each alert was raised by its cause"

@@ -1,0 +1,73 @@
+// Tests rollback to an older release at random times: a member runs this release briefly, is stopped or killed, and
+// restarts as the older one. It must always start, and no acknowledged write may be lost.
+import { mkdtemp, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { Prng } from '../../src/lib/prng.ts'
+import { BIN, RealCluster } from '../../test/support/real-cluster.ts'
+import { unpackRelease } from '../../test/support/releases.ts'
+import { pauseFor } from '../../test/support/scale.ts'
+import { WriteLoad } from '../../test/support/write-load.ts'
+import { parseCommandLine } from '../command-line.ts'
+
+const HELP = `npx tsx scripts/release/try-rollback.ts [--moments 50] [--seed 1] [--release 0.1.0]
+
+Goes back to the older release at random moments under load. Exits with 1 when a member does not start or a write is lost.
+`
+const values = parseCommandLine(HELP, {
+  options: {
+    moments: { type: 'string', default: '50' },
+    seed: { type: 'string', default: '1' },
+    release: { type: 'string', default: '0.1.0' },
+    help: { type: 'boolean', default: false },
+  },
+})
+/** About the time from the start of a process until it has caught up. */
+const MOMENT_MS_MAX = 4_000
+
+const prng = new Prng(values.seed)
+const isHeads = (): boolean => prng.below(2) === 0
+const folder = await mkdtemp(join(tmpdir(), 'quorate-trial-'))
+const oldBin = await unpackRelease(values.release, folder)
+const flags = ['--log-segment-size', '4MiB', '--log-retain-size', '4MiB', '--log-retain-entries', '200']
+const cluster = await RealCluster.create({ bin: oldBin, flags })
+
+async function trial(): Promise<string[]> {
+  await cluster.whole()
+  const load = new WriteLoad(cluster.urls, 2)
+  for (let moment = 1; moment <= Number(values.moments); moment++) {
+    const node = cluster.nodes[prng.below(cluster.nodes.length)]!
+    const [first, second] = [isHeads(), isHeads()].map((isKilled) => (isKilled ? 'SIGKILL' : 'SIGTERM'))
+    const isNewAfterwards = isHeads()
+    const ms = prng.below(MOMENT_MS_MAX)
+    console.log(`${moment}: ${node.name} ends by ${first}, is new for ${ms} ms, ends by ${second}, and is old`)
+    await node.stop(first)
+    node.bin = BIN
+    node.start()
+    await pauseFor(ms)
+    await node.stop(second)
+    node.bin = oldBin
+    await node.start().ready()
+    if (!isNewAfterwards) continue
+    // Leave a mix of both releases in the cluster.
+    await node.stop('SIGTERM')
+    node.bin = BIN
+    await node.start().ready()
+  }
+  await load.stop()
+  await cluster.converged()
+  const lost = (await Promise.all(cluster.urls.map((url) => load.contradictions([url])))).flat()
+  const { acknowledgedCount, refusedCount, unknownCount, slowestMs } = load
+  console.log(JSON.stringify({ acknowledgedCount, refusedCount, unknownCount, slowestMs: Math.round(slowestMs) }))
+  return lost
+}
+
+try {
+  const lost = await trial()
+  for (const line of lost) console.error(line)
+  process.exitCode = lost.length === 0 ? 0 : 1
+} finally {
+  if (process.exitCode !== 0) console.error(`repeat it with --seed ${values.seed}`)
+  await cluster.close()
+  await rm(folder, { recursive: true })
+}

@@ -1,0 +1,89 @@
+// Steps that edit values and restore earlier ones.
+import assert from 'node:assert/strict'
+import { until } from '../../../test/support/real-cluster.ts'
+import { MIXED, ODD_JSON } from './content.ts'
+import type { Steps } from './visit.ts'
+
+export const EDITING: Steps = {
+  async 'changes no byte that nobody typed'(session) {
+    await session.open('#/keys/values/?key=values/mixed')
+    await session.type('!')
+    await session.page.keyboard.press('Control+s')
+    await session.hasValue('values/mixed', `!${MIXED}`)
+  },
+
+  async 'opens JSON formatted, and saves it as it is left, with its numbers and its lease'(session) {
+    await session.open('#/keys/values/?key=values/json')
+    await session.page.locator('.cm-line', { hasText: /^ {2}"n": 12345678901234567890\.10,$/ }).waitFor()
+    // Nothing has been edited yet.
+    await session.page.locator('button[aria-disabled=true]', { hasText: 'Save' }).waitFor()
+    await session.type(' ')
+    await session.button('Save').click()
+    await session.hasValue('values/json', ' {\n  "n": 12345678901234567890.10,\n  "n": -0\n}')
+    assert((await session.client.get('values/json'))?.lease !== undefined, 'the lease is gone')
+    await session.sees(/^ends in/)
+  },
+
+  async 'compares and restores earlier values, with a note'(session) {
+    await session.button('History').click()
+    await session.page.getByLabel('Note').fill('as it was')
+    await session.button('Restore this value').click()
+    await session.hasValue('values/json', ODD_JSON)
+    await session.sees(/^changed .* by web page$/)
+    await session.button('History').click()
+    await session.page.getByRole('option', { name: 'as it was' }).waitFor()
+  },
+
+  async 'shows who changed a folder, and puts it back except for one key'(session) {
+    const { client, page } = session
+    await Promise.all(['color', 'count', 'size'].map((name) => client.put(`folder/${name}`, 'good')))
+    for (const name of ['color', 'count', 'size']) await client.put(`folder/${name}`, 'bad')
+    await client.put('folder/new', 'bad')
+    await session.open('#/keys/folder/')
+    await session.button('Who changed what here').click()
+    const changes = page.getByRole('listbox', { name: 'changes of the folder' })
+    await changes.getByRole('option', { name: 'color bad' }).click()
+    await page.getByRole('checkbox', { name: 'Restore count' }).uncheck()
+    await session.button('Restore 2 keys, delete 1 key').click()
+    await session.hasValue('folder/color', 'good')
+    assert.deepEqual(
+      [await session.value('folder/size'), await session.value('folder/count'), await session.value('folder/new')],
+      ['good', 'bad', undefined],
+    )
+    // The latest change is now the restore itself.
+    await changes.getByRole('option', { name: '3 keys: ' }).waitFor()
+  },
+
+  async 'shows a large value in part'(session) {
+    await session.open('#/keys/values/?key=values/large')
+    await session.sees('The first 64 KiB of 1 MiB.')
+    await session.button('Edit all').click()
+    await session.type('!')
+    await session.page.keyboard.press('Backspace')
+    const downloading = session.page.waitForEvent('download')
+    await session.button('Download the value').click()
+    assert.equal((await downloading).suggestedFilename(), 'large')
+  },
+
+  async 'shows both versions of a conflict'(session) {
+    await session.client.put('values/shared', 'one\ntwo\n')
+    await session.open('#/keys/values/?key=values/shared')
+    await session.type('mine ')
+    await session.client.put('values/shared', 'one\ntheirs\n')
+    await session.button('Save').click()
+    await session.sees(/while you were editing. Green is yours/)
+    await session.sees('theirs')
+    assert.equal(await session.value('values/shared'), 'one\ntheirs\n')
+    await session.button('Save').click()
+    await session.hasValue('values/shared', 'mine one\ntwo\n')
+  },
+
+  async 'brings a deleted key back'(session) {
+    await session.client.put('values/gone', 'text')
+    await session.open('#/keys/values/?key=values/gone')
+    await session.button('Delete the key').click()
+    await until('the key is gone', async () => (await session.value('values/gone')) === undefined)
+    await session.button('Undo').click()
+    await session.hasValue('values/gone', 'text')
+  },
+}

@@ -1,0 +1,68 @@
+// Steps that inspect the cluster while members fail.
+import assert from 'node:assert/strict'
+import { until } from '../../../test/support/real-cluster.ts'
+import type { Steps } from './visit.ts'
+
+export const OUTAGES: Steps = {
+  async 'saves once while the leader is killed'(session) {
+    await session.client.put('values/edited', 'text')
+    await session.open('#/keys/values/?key=values/edited')
+    await session.type('new ')
+    const leader = await session.cluster.leader()
+    leader.signal('SIGKILL')
+    await session.button('Save').click()
+    await session.hasValue('values/edited', 'new text')
+    assert.equal((await session.client.get('values/edited'))?.version, 2)
+    await session.open('#/cluster/')
+    await session.sees(`${leader.name} does not answer`)
+    await session.sees('If one more voter fails, nothing can be written until it is back.')
+    leader.start()
+    await session.sees('All 3 members are up')
+  },
+
+  async 'shows changes, and pauses'(session) {
+    await session.open('#/live/load/')
+    await session.page
+      .getByRole('option', { name: /load\// })
+      .first()
+      .waitFor()
+    await session.button('Pause').click()
+    const note = session.page.locator('.note')
+    const before = await note.textContent()
+    await session.page.waitForTimeout(500)
+    assert.equal(await note.textContent(), before)
+    await session.button('Go on').click()
+    await until('the list moves on', async () => (await note.textContent()) !== before)
+  },
+
+  async 'shows who holds a lock, and figures'(session) {
+    await session.open('#/locks/')
+    await session.sees(/^worker/)
+    await session.open('#/figures/')
+    await session.page.locator('figure canvas').nth(3).waitFor()
+  },
+
+  async 'works without a quorum, and says so'(session) {
+    const others = session.cluster.nodes.slice(1)
+    for (const node of others) node.signal('SIGKILL')
+    await session.open('#/keys/values/?key=values/mixed')
+    await session.sees(/This is what n1 has/)
+    await session.sees(/^revision/)
+    await Promise.all(others.map((node) => node.exit()))
+    for (const node of others) node.start()
+    await session.page.getByText(/There is no quorum/).waitFor({ state: 'detached', timeout: 60_000 })
+  },
+
+  async 'says nothing good about a cluster that is gone'(session) {
+    await session.open('#/cluster/')
+    await session.sees('leads the cluster')
+    const { nodes } = session.cluster
+    for (const node of nodes) node.signal('SIGKILL')
+    await session.sees(/^No answer for \d+ s/)
+    assert.equal(await session.page.locator('.dot.good').count(), 0)
+    assert.doesNotMatch(await session.page.locator('body').innerText(), /leads the cluster|are up|the others go on/)
+    await Promise.all(nodes.map((node) => node.exit()))
+    for (const node of nodes) node.start()
+    await session.sees('All 3 members are up')
+  },
+}

@@ -1,0 +1,98 @@
+// A Chromium session with the web UI: helpers for the steps, and checks for errors that must never occur.
+import { accessSync, constants } from 'node:fs'
+import { delimiter, join } from 'node:path'
+import { env } from 'node:process'
+import type { Page } from 'playwright-core'
+import type { Client } from '../../../src/client/index.ts'
+import { until } from '../../../test/support/real-cluster.ts'
+import type { RealCluster } from '../../../test/support/real-cluster.ts'
+
+export function findBrowser(): string {
+  for (const name of ['chromium', 'chromium-browser', 'google-chrome'])
+    for (const folder of (env['PATH'] ?? '').split(delimiter)) {
+      const path = join(folder, name)
+      try {
+        accessSync(path, constants.X_OK)
+        return path
+      } catch {
+        // The browser is not in this directory; try the next one.
+      }
+    }
+  throw new Error('there is no Chromium on PATH; on Debian: apt-get install chromium')
+}
+
+/**
+ * Collects everything that must never happen on the page at `address`, such as script errors and requests to other
+ * hosts.
+ */
+export function watchFor(page: Page, address: string): string[] {
+  const faults: string[] = []
+  page.on('pageerror', (error) => faults.push(`an error: ${error.stack ?? error.message}`))
+  page.on('dialog', (dialog) => {
+    // Any other dialog would be caused by the key that contains HTML.
+    if (dialog.type() !== 'beforeunload') faults.push(`a dialog: ${dialog.message()}`)
+    void dialog.accept()
+  })
+  page.on('request', (request) => {
+    if (!/^(?:blob|data):/.test(request.url()) && !request.url().startsWith(address))
+      faults.push(`a request to ${request.url()}`)
+  })
+  page.on('console', (message) => {
+    if (/Content.Security.Policy|TrustedHTML/i.test(message.text())) faults.push(message.text())
+  })
+  return faults
+}
+
+export class UiSession {
+  readonly page: Page
+  readonly cluster: RealCluster
+  readonly client: Client
+
+  constructor(page: Page, cluster: RealCluster, client: Client) {
+    this.page = page
+    this.cluster = cluster
+    this.client = client
+  }
+
+  /** Navigates to a URL fragment. */
+  async open(place: string): Promise<void> {
+    await this.page.evaluate(`location.hash = ${JSON.stringify(place)}`)
+    const key = /[?&]key=([^&]*)/.exec(place)?.[1]
+    // Until then, the editor still shows the previous key.
+    if (key !== undefined) await this.page.getByRole('heading', { name: key, exact: true }).waitFor()
+  }
+
+  async sees(text: string | RegExp): Promise<void> {
+    await this.page.getByText(text).first().waitFor({ timeout: 60_000 })
+  }
+
+  /** Returns the label of the focused element. */
+  async focus(): Promise<string | null> {
+    return this.page.locator(':focus').getAttribute('aria-label')
+  }
+
+  button(name: string) {
+    return this.page.getByRole('button', { name, exact: true })
+  }
+
+  /** Types at the start of the open value. */
+  async type(text: string): Promise<void> {
+    await this.page.locator('.cm-content').click()
+    await this.page.keyboard.press('Control+Home')
+    await this.page.keyboard.type(text)
+  }
+
+  async value(key: string): Promise<string | undefined> {
+    return (await this.client.get(key))?.text()
+  }
+
+  async hasValue(key: string, expected: string): Promise<void> {
+    await until(
+      () => `${key} has the value ${JSON.stringify(expected)}`,
+      async () => (await this.value(key)) === expected,
+    )
+  }
+}
+
+type Step = (session: UiSession) => Promise<void>
+export type Steps = Readonly<Record<string, Step>>

@@ -1,0 +1,143 @@
+// Mutation testing (npm run zoo): applies each mutation in test/system/mutation and runs the suites that must catch it.
+import { availableParallelism } from 'node:os'
+import process, { exit, stdout } from 'node:process'
+import Table from 'cli-table3'
+import type { Bug } from '../../test/system/mutation/bug.ts'
+import { BUGS, PENDING_BUGS } from '../../test/system/mutation/bugs.ts'
+import { MutationRunners } from '../../test/system/mutation/runner.ts'
+import { Control, detectBySimulation } from '../../test/system/mutation/simulation.ts'
+import type { Verdict } from '../../test/system/mutation/simulation.ts'
+import { parseCommandLine } from '../command-line.ts'
+
+const HELP = `npm run zoo -- [options]
+
+Plants each bug of the zoo, runs the suites that must notice it, and prints a table. Exits with 1 when a bug survives one of its suites.
+  --list        print the bugs and their suites, and hunt nothing
+  --only L1,L2  only these bugs
+  --starred     only the bugs that npm run test:all hunts
+  --quick       only the first, fastest suite of each bug
+  --jobs 2      bugs hunted at a time; by default one on each core
+  --simulate    hunt by simulation as well
+    --runs 3 --seeds 500 --seconds 60    separate runs, and the limits of each in seeds and CPU seconds
+  --no-suites   hunt by simulation alone
+`
+
+const values = parseCommandLine(HELP, {
+  allowNegative: true,
+  options: {
+    list: { type: 'boolean', default: false },
+    only: { type: 'string' },
+    starred: { type: 'boolean', default: false },
+    quick: { type: 'boolean', default: false },
+    suites: { type: 'boolean', default: true },
+    simulate: { type: 'boolean', default: false },
+    runs: { type: 'string', default: '3' },
+    seeds: { type: 'string', default: '500' },
+    seconds: { type: 'string', default: '60' },
+    jobs: { type: 'string', default: String(availableParallelism()) },
+    help: { type: 'boolean', default: false },
+  },
+})
+
+function number(name: 'runs' | 'seeds' | 'seconds' | 'jobs'): number {
+  const value = Number(values[name])
+  if (!(value > 0)) {
+    stdout.write(`--${name} takes a positive number, not ${values[name]}\n`)
+    exit(2)
+  }
+  return value
+}
+
+const nameOf = (bug: Bug): string => (bug.isStarred === true ? `${bug.id} ★` : bug.id)
+const shortNameOf = (suite: string): string => suite.replace(/^test\//, '').replace(/\.test\.ts$/, '')
+
+const wanted = values.only?.split(',')
+const unknown = wanted?.filter((id) => !BUGS.some((bug) => bug.id === id)) ?? []
+if (unknown.length > 0) {
+  stdout.write(`There is no bug ${unknown.join(', ')} in the zoo.\n`)
+  exit(2)
+}
+const bugs = BUGS.filter(
+  ({ id, isStarred }) => (wanted?.includes(id) ?? true) && (!values.starred || isStarred === true),
+)
+if (values.list) {
+  for (const bug of bugs)
+    stdout.write(`${nameOf(bug).padEnd(7)} ${bug.what} (${bug.suites.map(shortNameOf).join(', ')})\n`)
+  exit(0)
+}
+const effort = { runs: number('runs'), seedsMax: number('seeds'), secondsMax: number('seconds') }
+const jobs = number('jobs')
+const control = values.simulate ? new Control() : undefined
+const hunters = new MutationRunners()
+
+const rows = new Map<Bug, string[][]>()
+/** Mutations that a suite did not catch, with the suite's name. */
+const missed: string[] = []
+let seen = 0
+
+function note(bug: Bug, by: string, result: string, cost: string, evidence: string): void {
+  stdout.write(`${nameOf(bug).padEnd(7)} ${by.padEnd(36)} ${result.padEnd(9)} ${cost}\n`)
+  rows.get(bug)!.push([nameOf(bug), bug.what, by, result, cost, evidence.replace(/\s+/g, ' ').slice(0, 160)])
+}
+
+async function examine(bug: Bug): Promise<void> {
+  rows.set(bug, [])
+  const suites = values.quick ? bug.suites.slice(0, 1) : bug.suites
+  for (const suite of values.suites ? suites : []) {
+    const { result, seconds, evidence } = await hunters.hunt(bug, suite)
+    if (result !== 'caught') missed.push(`${bug.id} (${shortNameOf(suite)})`)
+    note(bug, shortNameOf(suite), result, `${seconds.toFixed(1)} s`, evidence)
+  }
+  if (control === undefined) return
+  if (bug.beyondSimulation !== undefined) return note(bug, 'simulation', 'beyond', '', bug.beyondSimulation)
+  const verdict = await detectBySimulation(bug, effort, control)
+  if (verdict.medianSeeds !== undefined) seen++
+  note(bug, 'simulation', verdict.medianSeeds === undefined ? 'survived' : 'caught', costOf(verdict), storyOf(verdict))
+}
+
+const costOf = ({ runs, medianSeeds, medianSeconds }: Verdict): string =>
+  medianSeeds === undefined
+    ? runs.map(({ seeds, cpuSeconds }) => `${seeds} seeds, ${cpuSeconds.toFixed(0)} s`).join('; ')
+    : `${medianSeeds} seeds, ${medianSeconds!.toFixed(1)} s`
+
+function storyOf({ runs }: Verdict): string {
+  const each = runs.map(({ seed, seeds }) => (seed === undefined ? `none in ${seeds}` : String(seeds))).join(', ')
+  const first = runs.find(({ seed }) => seed !== undefined)
+  const story =
+    first === undefined ? runs.map(({ evidence }) => evidence).join(' ') : `${first.seed}: ${first.evidence}`
+  return `seeds: ${each}. ${first === undefined ? '' : 'Seed '}${story}`
+}
+
+// `exit` removes the patched copies of the sources.
+for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => exit(1))
+
+const queue = [...bugs]
+await Promise.all(
+  Array.from({ length: jobs }, async () => {
+    for (let bug = queue.shift(); bug !== undefined; bug = queue.shift()) await examine(bug)
+  }),
+)
+control?.close()
+hunters.close()
+
+const table = new Table({
+  head: ['id', 'bug', 'by', 'result', 'cost', 'found by'],
+  colWidths: [7, 46, 28, 10, 18, 60],
+  wordWrap: true,
+  style: { head: [], border: [] },
+})
+for (const bug of bugs) table.push(...rows.get(bug)!)
+if (wanted === undefined)
+  for (const { id, what, waitsFor } of PENDING_BUGS) table.push([id, what, '', 'waiting', '', waitsFor])
+stdout.write(`${table.toString()}\n`)
+if (values.simulate) {
+  const reachable = bugs.filter(({ beyondSimulation }) => beyondSimulation === undefined)
+  stdout.write(
+    `${seen} of ${reachable.length} caught by simulation, ${bugs.length - reachable.length} outside of its world\n`,
+  )
+}
+if (values.suites)
+  stdout.write(
+    `${bugs.length} planted, ${missed.length} missed by a suite${missed.length === 0 ? '' : `: ${missed.join(', ')}`}\n`,
+  )
+exit(missed.length === 0 ? 0 : 1)

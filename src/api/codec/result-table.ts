@@ -1,0 +1,198 @@
+// The result table has one row for each kind of result. result-codec.ts derives the encoding from it, and a test
+// compares it with the table in ../FORMAT.md.
+import { DecodeError } from '../../lib/bytes.ts'
+import type { ByteReader, ByteWriter } from '../../lib/bytes.ts'
+import type { CommandResult, KeyEntry, RangeResult, TxnOperationResult } from '../command-results.ts'
+import * as e from './primitives.ts'
+import { bit, checkDepth, field, layout, optional } from './layout.ts'
+import type { Codec } from './layout.ts'
+import { REJECTIONS } from '../rejections.ts'
+import type { RejectionReason } from '../rejections.ts'
+
+export type AnyResult = CommandResult | RangeResult
+type Of<K extends AnyResult['kind']> = Extract<AnyResult, { kind: K }>
+
+interface ResultRow<R> {
+  /** The first byte of the encoded result. Numbers are never reused. */
+  readonly number: number
+  /** Where the result can occur: for a top-level command (`alone`), `inside` a transaction, or `anywhere`. */
+  readonly place: 'anywhere' | 'alone' | 'inside'
+  readonly codec: Codec<R>
+}
+
+const number = (what: string) =>
+  field<number>(
+    (writer, value) => void writer.varint(e.natural(value, what)),
+    (reader) => reader.varint(),
+  )
+const revision = number('a revision')
+const count = number('a count')
+const ttlMs = number('a time to live')
+const flag = bit(1)
+const lease = field<string>(e.encodeId, e.decodeLease)
+
+const encodeEntry = (writer: ByteWriter, entry: KeyEntry): void => {
+  e.encodeKey(writer, entry.key)
+  e.encodeEntryFields(writer, entry)
+}
+const decodeEntry = (reader: ByteReader): KeyEntry => ({ key: e.decodeKey(reader), ...e.decodeEntryFields(reader) })
+const previous = optional(2, field<KeyEntry>(encodeEntry, decodeEntry))
+const entries = field<readonly KeyEntry[]>(
+  (writer, all) => e.encodeList(writer, all, encodeEntry),
+  (reader) => e.decodeList(reader, decodeEntry),
+)
+
+const REASONS = Object.keys(REJECTIONS) as RejectionReason[]
+const reason = field<RejectionReason>(
+  (writer, name) => void writer.uint8(REJECTIONS[name].number),
+  (reader) => {
+    const byte = reader.uint8()
+    const found = REASONS.find((name) => REJECTIONS[name].number === byte)
+    if (found === undefined) throw new DecodeError(`unknown reason of a refusal at offset ${reader.offset - 1}`)
+    return found
+  },
+)
+
+const results = field<readonly TxnOperationResult[]>(
+  (writer, all) => e.encodeList(writer, all, encodeAny),
+  (reader, _, depth) => e.decodeList(reader, () => decodeStep(reader, depth + 1)),
+)
+const first = field<CommandResult>(encodeAny, (reader, _, depth) => {
+  const found = decodeAny(reader, depth + 1)
+  if (found.kind === 'replayed' || found.kind === 'range')
+    throw new DecodeError(`a result of kind ${found.kind} cannot be repeated`)
+  return found
+})
+
+export const RESULTS = {
+  put: {
+    number: 0,
+    place: 'anywhere',
+    codec: layout<Of<'put'>, 'kind'>({ kind: 'put', previous: undefined }, { revision, isCreated: flag, previous }),
+  },
+  deleted: {
+    number: 1,
+    place: 'anywhere',
+    codec: layout<Of<'deleted'>, 'kind'>({ kind: 'deleted', previous: undefined }, { revision, count, previous }),
+  },
+  added: {
+    number: 2,
+    place: 'anywhere',
+    codec: layout<Of<'added'>, 'kind'>({ kind: 'added' }, { revision, value: field(e.encodeInt64, e.decodeInt64) }),
+  },
+  range: {
+    number: 3,
+    place: 'inside',
+    codec: layout<Of<'range'>, 'kind'>({ kind: 'range' }, { revision, isMore: flag, count, entries }),
+  },
+  txn: {
+    number: 4,
+    place: 'anywhere',
+    codec: layout<Of<'txn'>, 'kind'>({ kind: 'txn' }, { revision, succeeded: flag, results }),
+  },
+  'precondition-failed': {
+    number: 5,
+    place: 'alone',
+    codec: layout<Of<'precondition-failed'>, 'kind'>(
+      { kind: 'precondition-failed' },
+      { revision, currentRevision: revision },
+    ),
+  },
+  refused: {
+    number: 6,
+    place: 'alone',
+    codec: layout<Of<'refused'>, 'kind'>({ kind: 'refused' }, { revision, reason }),
+  },
+  compacted: { number: 7, place: 'alone', codec: layout<Of<'compacted'>, 'kind'>({ kind: 'compacted' }, { revision }) },
+  purged: {
+    number: 19,
+    place: 'alone',
+    codec: layout<Of<'purged'>, 'kind'>(
+      { kind: 'purged' },
+      { revision, index: number('an index'), currentRevision: revision },
+    ),
+  },
+  advanced: { number: 20, place: 'alone', codec: layout<Of<'advanced'>, 'kind'>({ kind: 'advanced' }, { revision }) },
+  lease: {
+    number: 8,
+    place: 'alone',
+    codec: layout<Of<'lease'>, 'kind'>({ kind: 'lease' }, { revision, lease, ttlMs }),
+  },
+  'lease-revoked': {
+    number: 9,
+    place: 'alone',
+    codec: layout<Of<'lease-revoked'>, 'kind'>({ kind: 'lease-revoked' }, { revision, count }),
+  },
+  lock: {
+    number: 10,
+    place: 'alone',
+    codec: layout<Of<'lock'>, 'kind'>({ kind: 'lock' }, { revision, token: number('a token'), lease, isHeld: flag }),
+  },
+  unlocked: {
+    number: 11,
+    place: 'alone',
+    codec: layout<Of<'unlocked'>, 'kind'>({ kind: 'unlocked' }, { revision, wasHeld: flag }),
+  },
+  proclaimed: {
+    number: 12,
+    place: 'alone',
+    codec: layout<Of<'proclaimed'>, 'kind'>({ kind: 'proclaimed' }, { revision }),
+  },
+  session: {
+    number: 13,
+    place: 'alone',
+    codec: layout<Of<'session'>, 'kind'>(
+      { kind: 'session' },
+      { revision, session: field(e.encodeId, e.decodeId), ttlMs },
+    ),
+  },
+  'session-closed': {
+    number: 14,
+    place: 'alone',
+    codec: layout<Of<'session-closed'>, 'kind'>({ kind: 'session-closed' }, { revision }),
+  },
+  expired: {
+    number: 15,
+    place: 'alone',
+    codec: layout<Of<'expired'>, 'kind'>({ kind: 'expired' }, { revision, count }),
+  },
+  raised: {
+    number: 17,
+    place: 'alone',
+    codec: layout<Of<'raised'>, 'kind'>({ kind: 'raised' }, { revision, version: number('a version') }),
+  },
+  'auth-changed': {
+    number: 18,
+    place: 'alone',
+    codec: layout<Of<'auth-changed'>, 'kind'>({ kind: 'auth-changed' }, { revision }),
+  },
+  /** The response to a retried write. It wraps the result of the original execution. */
+  replayed: {
+    number: 16,
+    place: 'alone',
+    codec: layout<Of<'replayed'>, 'kind'>({ kind: 'replayed' }, { revision, result: first }),
+  },
+} as const satisfies { readonly [K in AnyResult['kind']]: ResultRow<Of<K>> }
+
+const ROWS: (ResultRow<AnyResult> | undefined)[] = []
+for (const row of Object.values(RESULTS)) ROWS[row.number] = row as unknown as ResultRow<AnyResult>
+
+export function encodeAny(writer: ByteWriter, result: AnyResult): void {
+  const { number: byte, codec } = RESULTS[result.kind] as unknown as ResultRow<AnyResult>
+  codec.encode(writer.uint8(byte), result)
+}
+
+/** `depth` is the number of enclosing results. */
+export function decodeAny(reader: ByteReader, depth: number): AnyResult {
+  checkDepth(depth, 'results')
+  const row = ROWS[reader.uint8()]
+  if (row === undefined) throw new DecodeError(`unknown kind of result at offset ${reader.offset - 1}`)
+  return row.codec.decode(reader, depth)
+}
+
+function decodeStep(reader: ByteReader, depth: number): TxnOperationResult {
+  const found = decodeAny(reader, depth)
+  if (RESULTS[found.kind].place === 'alone')
+    throw new DecodeError(`a result of kind ${found.kind} is not allowed in a transaction`)
+  return found as TxnOperationResult
+}

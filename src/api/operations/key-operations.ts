@@ -1,0 +1,232 @@
+// The rows of the operation table for keys and transactions.
+import { DecodeError } from '../../lib/bytes.ts'
+import type { ByteReader, ByteWriter } from '../../lib/bytes.ts'
+import * as f from '../codec/command-fields.ts'
+import type {
+  AddCommand,
+  AppendCommand,
+  DeleteCommand,
+  DeleteRangeCommand,
+  FindOperation,
+  PutCommand,
+  ReviseOperation,
+  TxnCommand,
+  TxnGet,
+  TxnOperation,
+} from '../commands.ts'
+import { decodeList, encodeList } from '../codec/primitives.ts'
+import { bit, checkDepth, field, layout, optional } from '../codec/layout.ts'
+import { WIRE_LIMITS } from '../limits.ts'
+import type { Operation, KeyVisitor, KeyAccess } from './types.ts'
+import { decodeDelete, decodePut, encodeDelete, encodePut } from '../codec/put-codec.ts'
+
+const use = (writes: KeyAccess['writes'], needsValues: boolean, reveals: KeyAccess['reveals']): KeyAccess => ({
+  writes,
+  needsValues,
+  reveals,
+})
+
+const SETS = use('value', false, 'nothing')
+const SETS_AND_RETURNS = use('value', true, 'entries')
+const DELETES = use('deletion', false, 'nothing')
+const DELETES_AND_RETURNS = use('deletion', true, 'entries')
+const ADDS = use('value', true, 'a number')
+const APPENDS = use('value', true, 'nothing')
+const LISTS = use('nothing', true, 'entries')
+/** Also used for comparisons, because their outcome reveals information about the keys. */
+const COUNTS = use('nothing', false, 'a number')
+const COMPARES_VALUES = use('nothing', true, 'a number')
+
+const { dedup, fence, condition } = f
+
+/** The reference layout for the hand-written encoder in ../codec/put-codec.ts. */
+export const PUT_LAYOUT = layout<PutCommand, 'op'>(
+  { op: 'put' },
+  {
+    dedup,
+    fence,
+    key: f.key,
+    condition,
+    contentType: f.contentType,
+    wantsPrevious: f.wantsPrevious,
+    lease: f.leaseOfKey,
+    ttlMs: f.ttlOfKey,
+    value: f.value,
+  },
+  ({ lease, ttlMs }) =>
+    f.check(lease === undefined || ttlMs === undefined, 'a put can have a lease or a time to live, not both'),
+)
+export const DELETE_LAYOUT = layout<DeleteCommand, 'op'>(
+  { op: 'delete' },
+  { dedup, fence, key: f.key, condition, wantsPrevious: f.wantsPrevious },
+)
+
+const operations = field<readonly TxnOperation[]>(
+  (writer, all) => encodeList(writer, all, encodeInner),
+  (reader, _, depth) => decodeList(reader, () => decodeInner(reader, depth + 1)),
+)
+
+export const KEY_OPERATIONS = {
+  put: {
+    number: 1,
+    since: 1,
+    place: 'anywhere',
+    codec: { ...PUT_LAYOUT, encode: encodePut, decode: decodePut },
+    touches: ({ key, wantsPrevious }, touches) => touches.key(key, wantsPrevious ? SETS_AND_RETURNS : SETS),
+    isExclusive: false,
+    work: 0,
+    growth: 'by-keys',
+  },
+  delete: {
+    number: 2,
+    since: 1,
+    place: 'anywhere',
+    codec: { ...DELETE_LAYOUT, encode: encodeDelete, decode: decodeDelete },
+    touches: ({ key, wantsPrevious }, touches) => touches.key(key, wantsPrevious ? DELETES_AND_RETURNS : DELETES),
+    isExclusive: false,
+    work: 0,
+    growth: 'by-keys',
+  },
+  'delete-range': {
+    number: 4,
+    since: 1,
+    place: 'anywhere',
+    codec: layout<DeleteRangeCommand, 'op'>({ op: 'delete-range' }, { dedup, fence, range: f.range }),
+    touches: ({ range }, touches) => touches.range(range, DELETES),
+    isExclusive: true,
+    work: 0,
+    growth: 'by-keys',
+  },
+  add: {
+    number: 5,
+    since: 1,
+    place: 'anywhere',
+    codec: layout<AddCommand, 'op'>({ op: 'add' }, { dedup, fence, key: f.key, condition, by: f.int64 }),
+    touches: ({ key }, touches) => touches.key(key, ADDS),
+    isExclusive: false,
+    work: 0,
+    growth: 'by-keys',
+  },
+  append: {
+    number: 20,
+    since: 2,
+    place: 'anywhere',
+    codec: layout<AppendCommand, 'op'>({ op: 'append' }, { dedup, fence, key: f.key, condition, value: f.value }),
+    touches: ({ key }, touches) => touches.key(key, APPENDS),
+    isExclusive: false,
+    // Each append rewrites the whole value, and storage holds several copies of it until it is on disk.
+    work: 3,
+    growth: 'by-keys',
+  },
+  txn: {
+    number: 6,
+    since: 1,
+    place: 'anywhere',
+    codec: layout<TxnCommand, 'op'>(
+      { op: 'txn' },
+      { dedup, fence, compares: f.compares, success: operations, failure: operations },
+    ),
+    touches: touchesOfTxn,
+    isExclusive: true,
+    work: 0,
+    growth: 'by-keys',
+  },
+  get: {
+    number: 17,
+    since: 1,
+    place: 'inside',
+    codec: layout<TxnGet, 'op'>(
+      { op: 'get' },
+      { range: f.range, limit: f.limit, reverse: bit(1), keysOnly: bit(2), countOnly: bit(4) },
+      checkGet,
+    ),
+    touches: ({ range, countOnly }, touches) => touches.range(range, countOnly ? COUNTS : LISTS),
+    isExclusive: false,
+    work: 0,
+    growth: 'by-keys',
+  },
+  find: {
+    number: 25,
+    since: 5,
+    place: 'inside',
+    codec: layout<FindOperation, 'op'>(
+      { op: 'find' },
+      {
+        range: f.range,
+        order: f.order,
+        createdFrom: f.revision,
+        createdTo: f.revision,
+        modifiedFrom: f.revision,
+        modifiedTo: f.revision,
+        limit: f.limit,
+        descending: bit(1),
+        keysOnly: bit(2),
+      },
+      ({ limit }) => checkLimit(limit, limit > 0),
+    ),
+    touches: ({ range }, touches) => touches.range(range, LISTS),
+    isExclusive: false,
+    work: 0,
+    growth: 'by-keys',
+  },
+  revise: {
+    number: 26,
+    since: 5,
+    place: 'inside',
+    codec: layout<ReviseOperation, 'op'>(
+      { op: 'revise' },
+      {
+        key: f.key,
+        newValue: optional(1, f.value),
+        newLease: optional(f.FLAGS.lease, f.maybeLease),
+        wantsPrevious: f.wantsPrevious,
+      },
+    ),
+    touches: ({ key, newValue, wantsPrevious }, touches) =>
+      touches.key(key, wantsPrevious ? SETS_AND_RETURNS : newValue === undefined ? APPENDS : SETS),
+    isExclusive: false,
+    work: 0,
+    growth: 'by-keys',
+  },
+} as const satisfies { readonly [O in TxnOperation['op']]: Operation<Extract<TxnOperation, { op: O }>> }
+
+// ---------------------------------------------------------------------------------------------------------
+// transactions
+
+const rowOf = (operation: TxnOperation): Operation<TxnOperation> =>
+  KEY_OPERATIONS[operation.op] as unknown as Operation<TxnOperation>
+
+const BY_NUMBER = new Map(Object.values(KEY_OPERATIONS).map((row) => [row.number as number, row]))
+
+function encodeInner(writer: ByteWriter, operation: TxnOperation): void {
+  const { number, codec } = rowOf(operation)
+  codec.encode(writer.uint8(number), operation)
+}
+
+function decodeInner(reader: ByteReader, depth: number): TxnOperation {
+  checkDepth(depth, 'transactions')
+  const number = reader.uint8()
+  const row = BY_NUMBER.get(number)
+  if (row === undefined)
+    throw new DecodeError(`operation ${number} at offset ${reader.offset - 1} is not allowed in a transaction`)
+  return row.codec.decode(reader, depth)
+}
+
+/** Visits the keys of both branches, regardless of which one will run. */
+function touchesOfTxn({ compares, success, failure }: TxnCommand, touches: KeyVisitor): void {
+  for (const { range, target } of compares) touches.range(range, target === 'value' ? COMPARES_VALUES : COUNTS)
+  for (const branch of [success, failure]) for (const operation of branch) rowOf(operation).touches(operation, touches)
+}
+
+function checkGet({ limit, countOnly, keysOnly }: TxnGet): void {
+  f.check(!(countOnly && keysOnly), 'countOnly and keysOnly cannot be combined')
+  checkLimit(limit, limit > 0 || countOnly)
+}
+
+function checkLimit(limit: number, isMeaningful: boolean): void {
+  const { pageEntriesMax } = WIRE_LIMITS
+  f.check(
+    isMeaningful && f.isNatural(limit) && limit <= pageEntriesMax,
+    `the limit must be from 1 to ${pageEntriesMax} entries, not ${limit}`,
+  )
+}

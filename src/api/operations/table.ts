@@ -1,0 +1,123 @@
+// The operation table has one row for each kind of command. Encoding, decoding, validation, apply cost and the disk
+// space check are derived from it. A test compares it with the table in ../FORMAT.md.
+import type { KeyString } from '../../lib/bytes.ts'
+import { HISTORY_VERSION } from '../cluster-version.ts'
+import type { ClientCommand, Command, KeyRange, TxnOperation } from '../commands.ts'
+import { COORDINATION_OPERATIONS } from './coordination-operations.ts'
+import { KEY_OPERATIONS } from './key-operations.ts'
+import { SCAN } from './types.ts'
+import type { Growth, Operation, KeyVisitor, KeyAccess } from './types.ts'
+import { singleKeyOf } from '../ranges.ts'
+
+export const OPERATIONS = { ...KEY_OPERATIONS, ...COORDINATION_OPERATIONS } as const
+
+type ExclusiveOps = {
+  [O in keyof typeof OPERATIONS]: (typeof OPERATIONS)[O]['isExclusive'] extends true ? O : never
+}[keyof typeof OPERATIONS]
+
+/** Commands that write many keys, or keys that depend on the state. Apply executes each in a step of its own. */
+export type ExclusiveCommand = Extract<Command, { op: ExclusiveOps }>
+
+export const operationOf = <C extends Command | TxnOperation>(command: C): Operation<C> =>
+  OPERATIONS[command.op] as unknown as Operation<C>
+
+/** Whether the command operates on keys, as opposed to leases, locks, sessions or the store as a whole. */
+export const isKeyCommand = (command: Command): command is Extract<ClientCommand, TxnOperation> =>
+  command.op in KEY_OPERATIONS
+
+const COORDINATION: ReadonlySet<Command['op']> = new Set([
+  'lock',
+  'unlock',
+  'proclaim',
+  'lease-keep-alive',
+  'lease-revoke',
+])
+
+/**
+ * Whether the command acquires, renews, uses or releases a lock, a leadership or a lease. Shared limits reserve
+ * capacity for these commands, so that other traffic cannot starve them.
+ */
+export const isCoordination = (command: Command): boolean =>
+  ('fence' in command && command.fence !== undefined) || COORDINATION.has(command.op)
+
+export const isExclusive = (command: Command): command is ExclusiveCommand => operationOf(command).isExclusive
+
+/** Visits each key and range that the command accesses, including both branches of a transaction. */
+export const visitKeys = (command: Command | TxnOperation, touches: KeyVisitor): void =>
+  operationOf(command).touches(command, touches)
+
+/** The minimum cluster version that a command requires. */
+export function versionNeededBy(command: Command | TxnOperation): number {
+  const hasNote = 'annotation' in command && command.annotation !== undefined && command.annotation.note !== ''
+  const needsHistory = hasNote || (command.op === 'compact' && command.keepsVersions === true)
+  const since = Math.max(operationOf(command).since, needsHistory ? HISTORY_VERSION : 1)
+  if (command.op !== 'txn') return since
+  return [...command.success, ...command.failure].reduce((max, inner) => Math.max(max, versionNeededBy(inner)), since)
+}
+
+/** The length of the largest value in a command, including operands of comparisons. */
+export function largestValueOf(command: Command | TxnOperation): number {
+  if (command.op === 'revise') return command.newValue?.length ?? 0
+  if (command.op !== 'txn') return 'value' in command ? command.value.length : 0
+  const operands = command.compares.map((compare) => (compare.target === 'value' ? compare.operand.length : 0))
+  return Math.max(0, ...operands, ...command.success.map(largestValueOf), ...command.failure.map(largestValueOf))
+}
+
+/** Apply limits the bytes that one transaction reads to roughly this many maximum-size values. */
+const TXN_VALUES_MAX = 4
+
+/**
+ * Summarizes the keys that a command accesses. A single instance is reused because every write needs it, so read it
+ * before the next call to `tallyOf`.
+ */
+class Tally implements KeyVisitor {
+  values = 0
+  scans = 0
+  writesValue = false
+  revealsEntries = false
+
+  key(_key: KeyString, { writes, needsValues, reveals }: KeyAccess): void {
+    if (needsValues) this.values += 1
+    if (writes === 'value') this.writesValue = true
+    if (reveals === 'entries') this.revealsEntries = true
+  }
+
+  range(range: KeyRange, { needsValues, reveals }: KeyAccess): void {
+    if (needsValues) this.values += TXN_VALUES_MAX
+    if (singleKeyOf(range) === undefined) this.scans += 1
+    if (reveals === 'entries') this.revealsEntries = true
+  }
+}
+
+const tally = new Tally()
+
+function tallyOf(command: Command | TxnOperation): Readonly<Tally> {
+  tally.values = 0
+  tally.scans = 0
+  tally.writesValue = false
+  tally.revealsEntries = false
+  visitKeys(command, tally)
+  return tally
+}
+
+/** An upper bound on the number of values that apply reads for a command. A tiny request can read megabytes. */
+export const valuesReadBy = (command: Command | TxnOperation): number =>
+  Math.min(tallyOf(command).values, TXN_VALUES_MAX)
+
+/**
+ * The cost of applying a command, in units of one value read. The leader limits the total cost of each entry. All scans
+ * of one transaction count as a single scan.
+ */
+export function applyCostOf(command: Command): number {
+  const { values, scans } = tallyOf(command)
+  return Math.min(values, TXN_VALUES_MAX) + (scans > 0 ? SCAN : 0) + operationOf(command).work
+}
+
+export function growthOf(command: Command | TxnOperation): Growth {
+  const { growth } = operationOf(command)
+  if (growth !== 'by-keys') return growth
+  return tallyOf(command).writesValue ? 'adds' : 'removes'
+}
+
+/** Whether the result contains entries, which can be large. */
+export const returnsEntries = (command: Command): boolean => tallyOf(command).revealsEntries

@@ -1,0 +1,61 @@
+// Types that describe a row of the operation table.
+import type { KeyString } from '../../lib/bytes.ts'
+import type { KeyRange } from '../commands.ts'
+import type { Codec } from '../codec/layout.ts'
+
+/**
+ * Reserved numbers that appear in the position of an operation number but are not operations: a read in a batch
+ * (../codec/batch-reads.ts), the authorization stamp of a group (auth-stamp.ts), and the annotation of the next command
+ * (change-metadata.ts).
+ */
+export const READ_NUMBER = 18
+export const AUTH_STAMP_NUMBER = 23
+export const ANNOTATION_NUMBER = 24
+
+/** How a command accesses a key or a range. */
+export interface KeyAccess {
+  readonly writes: 'value' | 'deletion' | 'nothing'
+  /** Apply needs the current values, not just their revisions. */
+  readonly needsValues: boolean
+  /** What the result reveals about the current state. Entries can be arbitrarily large. */
+  readonly reveals: 'nothing' | 'a number' | 'entries'
+}
+
+/** A visitor for the keys and ranges that a command accesses. */
+export interface KeyVisitor {
+  key(key: KeyString, use: KeyAccess): void
+  range(range: KeyRange, use: KeyAccess): void
+}
+
+/** A command's effect on disk usage, not counting the log entry that every command needs temporarily. */
+export type Growth = 'adds' | 'removes' | 'keeps'
+
+export interface Operation<C> {
+  /** The first byte of the encoded command. Numbers are never reused, and the reserved ones above are not available. */
+  readonly number: number
+  /** The lowest cluster version in which it may be proposed. */
+  readonly since: number
+  /**
+   * `alone`: only as a top-level command. `inside`: only in a transaction. `anywhere`: both. `leader`: top-level, and
+   * only the leader may issue it.
+   */
+  readonly place: 'anywhere' | 'alone' | 'inside' | 'leader'
+  readonly codec: Codec<C>
+  /**
+   * Visits every key and range that the command reads or writes. Permissions, prefetching, apply cost and transaction
+   * validation are derived from it.
+   */
+  readonly touches: (command: C, touches: KeyVisitor) => void
+  /** The command writes many keys, or keys that depend on the state, so apply executes it in a step of its own. */
+  readonly isExclusive: boolean
+  /** Apply cost in addition to that of the visited keys, in units of one value read. */
+  readonly work: number
+  /** `by-keys` means `adds` if the command writes a value, and `removes` otherwise. */
+  readonly growth: Growth | 'by-keys'
+}
+
+/** The apply cost of scanning a range. One entry has room for four scans. */
+export const SCAN = 16
+
+/** For commands that access no keys. */
+export const noKeys = (): void => undefined

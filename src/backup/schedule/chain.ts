@@ -1,0 +1,55 @@
+// Finds and verifies the backup chain of a cluster: a base backup and the log after it. A drive can be unmounted or a
+// directory emptied at any time, so the chain is verified before each new log segment.
+import { chainFrom } from './archive.ts'
+import type { Archive, BaseBackup, VerifiedLogSegment } from './archive.ts'
+import { isBackupDamage } from './backend.ts'
+import { chunkName } from './names.ts'
+
+export interface BackupChain {
+  /** Undefined until there is a complete base backup. */
+  readonly base: BaseBackup | undefined
+  /** The last log segment after the base backup. */
+  readonly log: VerifiedLogSegment | undefined
+}
+
+export const EMPTY_CHAIN: BackupChain = { base: undefined, log: undefined }
+
+/** Base backups up to this size are reread in full at each verification. */
+const READ_BYTES_MAX = 256 * 1024
+const KEY_MISMATCH: ReadonlySet<unknown> = new Set(['KEY_NEEDED', 'WRONG_KEY'])
+
+/**
+ * Returns the newest chain that can be continued with this archive's key. Newer chains that are unusable are reported
+ * to `onDamage`.
+ */
+export async function findChain(
+  archive: Archive,
+  cluster: string,
+  onDamage: (error: Error) => void,
+): Promise<BackupChain> {
+  for (const base of (await archive.bases(cluster, onDamage)).toReversed()) {
+    try {
+      // Reading the first chunk checks the key.
+      await archive.openBase(base)
+      const { index } = base.preamble
+      const last = chainFrom(index, await archive.logs(cluster, index)).at(-1)
+      return { base, log: last && { ...last, sha256: (await archive.readLog(last)).sha256 } }
+    } catch (error) {
+      if (!isBackupDamage(error) && !KEY_MISMATCH.has((error as { code?: unknown }).code)) throw error
+      onDamage(error as Error)
+    }
+  }
+  return EMPTY_CHAIN
+}
+
+/**
+ * Rejects if part of the chain is missing or has changed. For a large base backup, each call checks only that one chunk
+ * exists, selected by `round`.
+ */
+export async function verifyChain(archive: Archive, { base, log }: BackupChain, round: number): Promise<void> {
+  if (log !== undefined) await archive.verifyLog(log)
+  if (base === undefined) return
+  const { bytes, pieces } = await archive.facts(base.name)
+  if (bytes <= READ_BYTES_MAX) await archive.checkBase(base)
+  else await archive.checkChunkExists(chunkName(base.name, round % pieces.length))
+}

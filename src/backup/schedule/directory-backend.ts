@@ -1,0 +1,123 @@
+// An archive backend that stores backups in a directory, such as a mounted network drive.
+import { promises as fs } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { makeDirectories } from '../../storage/make-directories.ts'
+import { nodeFileSystem } from '../../storage/node-file-system.ts'
+import { MountGuard } from './mount-guard.ts'
+import { ArchiveError } from './backend.ts'
+import type { ArchiveBackend } from './backend.ts'
+
+/** Suffix of a file that is still being written. */
+const PARTIAL = '.partial'
+
+export class DirectoryBackend implements ArchiveBackend {
+  readonly name: string
+  readonly #writer: string
+  readonly #mountGuard: MountGuard
+  #writing: Promise<unknown> = Promise.resolve()
+
+  /** @param writer The node's name, which keeps the temporary files of different writers apart. */
+  constructor(path: string, writer = 'quorate') {
+    this.name = path
+    this.#writer = writer
+    this.#mountGuard = new MountGuard(path)
+  }
+
+  /**
+   * Writes are serialized and share one temporary file per writer. A crash therefore leaves at most one such file, and
+   * the next write replaces it.
+   */
+  put(name: string, content: Uint8Array): Promise<void> {
+    const written = this.#writing.then(() => this.#write(name, content))
+    this.#writing = written.catch(() => {})
+    return written
+  }
+
+  async get(name: string): Promise<Buffer> {
+    try {
+      return await fs.readFile(join(this.name, name))
+    } catch (error) {
+      throw new ArchiveError('MISSING_OBJECT', `${name} in ${this.name} cannot be read: ${String(error)}`, {
+        cause: error,
+      })
+    }
+  }
+
+  async *list(prefix: string, after = ''): AsyncGenerator<string, void> {
+    await this.#checkMounted()
+    yield* this.#walk(prefix.slice(0, prefix.lastIndexOf('/') + 1), prefix, after)
+  }
+
+  async folders(): Promise<string[]> {
+    await this.#checkMounted()
+    const entries = await fs.readdir(this.name, { withFileTypes: true })
+    return entries.filter((entry) => entry.isDirectory()).map(({ name }) => name)
+  }
+
+  async remove(name: string): Promise<boolean> {
+    const file = join(this.name, name)
+    await fs.rm(file, { force: true })
+    await removeIfEmpty(dirname(file))
+    return true
+  }
+
+  async #write(name: string, content: Uint8Array): Promise<void> {
+    await this.#checkMounted()
+    const file = join(this.name, name)
+    makeDirectories(dirname(file), 0o700)
+    const partial = join(this.name, name.slice(0, name.indexOf('/') + 1), this.#writer + PARTIAL)
+    try {
+      const handle = await fs.open(partial, 'w', 0o600)
+      try {
+        await handle.writeFile(content)
+        await handle.sync()
+      } finally {
+        await handle.close()
+      }
+      await fs.rename(partial, file)
+    } catch (error) {
+      // Remove the partial file, which would otherwise keep a full disk full.
+      await fs.rm(partial, { force: true })
+      await removeIfEmpty(dirname(file))
+      throw error
+    }
+    for (let folder = dirname(file); folder.length >= this.name.length; folder = dirname(folder)) {
+      await nodeFileSystem.syncDirectory(folder)
+      if (folder === dirname(folder)) break
+    }
+  }
+
+  /**
+   * A missing directory may indicate an unmounted drive. It must not be treated as an empty archive, and must not be
+   * created.
+   */
+  async #checkMounted(): Promise<void> {
+    await fs.access(this.name).catch((error: unknown) => {
+      throw new ArchiveError(
+        'NO_FOLDER',
+        `the folder for backups ${this.name} does not exist: create it, or mount its disk`,
+        { cause: error },
+      )
+    })
+    await this.#mountGuard.check()
+  }
+
+  /** @param folder An empty string, or a relative path with a trailing slash. */
+  async *#walk(folder: string, prefix: string, after: string): AsyncGenerator<string, void> {
+    const entries = await fs.readdir(join(this.name, folder), { withFileTypes: true }).catch((error: unknown) => {
+      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return []
+      throw error
+    })
+    const names = entries.map((entry) => folder + entry.name + (entry.isDirectory() ? '/' : ''))
+    for (const name of names.sort((a, b) => (a < b ? -1 : 1))) {
+      const isDirectory = name.endsWith('/')
+      if (isDirectory) {
+        const mayMatch = name.startsWith(prefix) || prefix.startsWith(name)
+        if (mayMatch && (name > after || after.startsWith(name))) yield* this.#walk(name, prefix, after)
+      } else if (name.startsWith(prefix) && name > after && !name.endsWith(PARTIAL)) yield name
+    }
+  }
+}
+
+/** Does nothing if the directory is not empty. */
+const removeIfEmpty = (folder: string): Promise<void> => fs.rmdir(folder).catch(() => {})

@@ -1,0 +1,48 @@
+// Opens an archive from settings or command-line arguments.
+import { promises as fs } from 'node:fs'
+import { Archive } from './archive.ts'
+import { DirectoryBackend } from './directory-backend.ts'
+import { SubprocessBackend } from './subprocess-backend.ts'
+import { ArchiveError } from './backend.ts'
+import type { ArchiveBackend } from './backend.ts'
+
+export interface OpenArchiveOptions {
+  /** A directory, or s3://BUCKET/PREFIX. */
+  readonly to: string
+  readonly keyFile?: string | undefined
+  readonly region?: string | undefined
+  readonly endpoint?: string | undefined
+  /** Set by nodes. Aborts operations in progress, even if the backend is unresponsive. */
+  readonly signal?: AbortSignal
+  /** Receives warnings about conditions that are harmless so far but need attention. */
+  readonly onNotice?: (message: string) => void
+  /** The node's name. */
+  readonly writer?: string
+}
+
+export const isBucket = (backend: string): boolean => backend.startsWith('s3://')
+
+export async function openArchive(options: OpenArchiveOptions): Promise<Archive> {
+  const { to, keyFile, signal, writer = '' } = options
+  const folder = (): ArchiveBackend =>
+    signal === undefined ? new DirectoryBackend(to) : new SubprocessBackend(to, { signal, writer })
+  const backend = isBucket(to) ? await bucketBackend(options) : folder()
+  return new Archive(backend, keyFile === undefined ? undefined : await readKeyFile(keyFile))
+}
+
+async function bucketBackend({ to, region, endpoint, signal, onNotice }: OpenArchiveOptions): Promise<ArchiveBackend> {
+  // Imported lazily, because it loads an HTTP client that only S3 backups need.
+  const { openBucket } = await import('./s3-environment.ts')
+  return openBucket({ url: to, region, endpoint, signal, onNotice })
+}
+
+const KEY_BYTES_MIN = 16
+
+export async function readKeyFile(file: string): Promise<Buffer> {
+  const key = await fs.readFile(file)
+  if (key.length >= KEY_BYTES_MIN) return key
+  throw new ArchiveError(
+    'BAD_KEY',
+    `${file} has ${key.length} bytes, too few for a key. Make one with: openssl rand -out ${file} 32`,
+  )
+}

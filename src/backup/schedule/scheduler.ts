@@ -1,0 +1,314 @@
+// Writes scheduled backups while this node has the backup duty: periodic base backups, and every entry of the log.
+import type { BackupStatus } from '../../api/json/status.ts'
+import type { Preamble } from '../format/preamble.ts'
+import { preambleOf } from '../format/preamble.ts'
+import { compressed } from '../format/compression.ts'
+import type { ServingIdentity, LogCopy, StateCopy, StateSummary } from '../../node/facade.ts'
+import type { Clock, Logger } from '../../node/ports.ts'
+import type { Archive } from './archive.ts'
+import { clusterName } from './names.ts'
+import { pause } from './pause.ts'
+import { isBackupDamage } from './backend.ts'
+import { verifyChain, findChain, EMPTY_CHAIN } from './chain.ts'
+import { removeOutdated, IncompleteBaseTracker } from './retention.ts'
+
+export interface BackupSchedule {
+  readonly everyMs: number
+  readonly logEveryMs: number
+  readonly keepMs: number
+}
+
+interface SchedulerDependencies {
+  readonly release: string
+  readonly logger: Logger
+  /** The monotonic clock, used for all intervals. */
+  readonly clock: Pick<Clock, 'now' | 'after'>
+  /** Wall-clock time in Unix milliseconds. It may be wrong and may jump. */
+  readonly timeOfDay?: () => number
+  readonly closing?: AbortController
+}
+
+/** The part of a node that the scheduler uses. */
+export interface BackupSource {
+  identity(): ServingIdentity
+  claimBackupAssignment(): Promise<boolean>
+  copyState(timeoutMs: number): Promise<StateCopy>
+  copyLog(index: number): Promise<LogCopy | 'compacted' | undefined>
+  lastPurgeIndex(): number
+}
+
+/** How often the backup duty is renewed. It expires soon after the last renewal. */
+const RENEW_DUTY_MS = 10_000
+const FIRST_COPY_MS = 1_000
+/** Delay after a failure, long enough for another node to take over the duty. */
+const RETRY_DELAY_MS = 60_000
+/** How long to wait for the leader to confirm a copy. This can delay shutdown. */
+const COPY_TIMEOUT_MS = 10_000
+const TICKS_UNTIL_WARNING = 10
+/** Maximum expected clock skew between healthy nodes. A backup dated further in the future has an unknown age. */
+const CLOCK_SKEW_MAX_MS = 60_000
+
+export class BackupScheduler {
+  readonly #source: BackupSource
+  readonly #archive: Archive
+  readonly #schedule: BackupSchedule
+  readonly #release: string
+  readonly #logger: Logger
+  readonly #clock: SchedulerDependencies['clock']
+  readonly #timeOfDay: () => number
+  readonly #closing: AbortController
+  readonly #incomplete = new IncompleteBaseTracker()
+  #running: Promise<void> = Promise.resolve()
+  #writingBase: Promise<void> | undefined
+  #hasDuty = false
+  /** The base backup and log segment that the next segment continues. */
+  #chain = EMPTY_CHAIN
+  /** Index of the last archived entry. Undefined if log segments are useless until the next base backup. */
+  #archivedIndex: number | undefined
+  // These timestamps come from the monotonic clock.
+  #baseAtMs: number | undefined
+  #logAtMs: number | undefined
+  /** The latest `#logAtMs` that had a base backup. Unlike `#logAtMs`, it is not reset when the duty is regained. */
+  #completeAtMs: number | undefined
+  #failedAtMs = -Infinity
+  #verifications = 0
+  /**
+   * A cluster has no life id until its version is raised. A new cluster waits for all initial members, and an older one
+   * for its upgrade to finish.
+   */
+  #ticksWithoutLife = 0
+
+  /** The archive may share `closing`, so that closing the scheduler also aborts its requests. */
+  constructor(
+    source: BackupSource,
+    archive: Archive,
+    schedule: BackupSchedule,
+    { release, logger, clock, timeOfDay = Date.now, closing = new AbortController() }: SchedulerDependencies,
+  ) {
+    this.#source = source
+    this.#archive = archive
+    this.#schedule = schedule
+    this.#release = release
+    this.#logger = logger
+    this.#clock = clock
+    this.#timeOfDay = timeOfDay
+    this.#closing = closing
+  }
+
+  /** Undefined while another node writes the backups. Log segments count only once there is a base backup. */
+  get status(): BackupStatus | undefined {
+    if (!this.#hasDuty) return undefined
+    const hasBase = this.#chain.base !== undefined
+    return { baseAgeMs: this.#ageOf(this.#baseAtMs), logAgeMs: hasBase ? this.#ageOf(this.#logAtMs) : null }
+  }
+
+  /**
+   * Times of the latest backups that this process wrote or found, in Unix milliseconds, for metrics. They remain
+   * available after the duty moves to another node.
+   */
+  get reached(): { readonly baseAtMs: number | undefined; readonly logAtMs: number | undefined } {
+    const dateOf = (atMs: number | undefined): number | undefined =>
+      atMs === undefined ? undefined : this.#timeOfDay() - this.#ageOf(atMs)!
+    return { baseAtMs: dateOf(this.#baseAtMs), logAtMs: dateOf(this.#completeAtMs) }
+  }
+
+  start(): void {
+    this.#running = this.#run()
+  }
+
+  /** Aborts any write in progress. The next writer continues from the last complete object. */
+  async close(): Promise<void> {
+    this.#closing.abort()
+    await this.#running
+    await this.#writingBase
+  }
+
+  async #run(): Promise<void> {
+    const { signal } = this.#closing
+    while (!signal.aborted) {
+      if (this.#clock.now() >= this.#failedAtMs + RETRY_DELAY_MS)
+        await this.#tick().catch((error: unknown) => this.#fail(error))
+      const { logEveryMs } = this.#schedule
+      // Start early, because the log retains entries for the backup only after the first copy.
+      const delayMs = Math.min(this.#logAtMs === undefined ? FIRST_COPY_MS : RENEW_DUTY_MS, logEveryMs)
+      await pause(delayMs, signal, this.#clock)
+    }
+  }
+
+  async #tick(): Promise<void> {
+    const { clusterId, life } = this.#source.identity()
+    if (life === null) return this.#waitForUpgrade()
+    // The request fails when there is no leader, but then there are no new entries to archive either.
+    if (!(await this.#source.claimBackupAssignment().catch(() => false))) {
+      this.#hasDuty = false
+      return
+    }
+    const cluster = clusterName(clusterId, life)
+    const { everyMs, logEveryMs } = this.#schedule
+    if (!this.#hasDuty) await this.#loadChain(cluster)
+    else if (this.#isDue(this.#logAtMs, logEveryMs)) await this.#verifyChain(cluster)
+    this.#skipPurged()
+    const isBaseDue = this.#archivedIndex === undefined || this.#isDue(this.#baseAtMs, everyMs)
+    if (isBaseDue && this.#writingBase === undefined) {
+      this.#writingBase = this.#writeBase(cluster)
+        .catch((error: unknown) => this.#fail(error))
+        .finally(() => (this.#writingBase = undefined))
+    }
+    if (this.#isDue(this.#logAtMs, logEveryMs)) await this.#writeLog()
+  }
+
+  #isDue(lastMs: number | undefined, everyMs: number): boolean {
+    return lastMs === undefined || this.#clock.now() >= lastMs + everyMs
+  }
+
+  /**
+   * Stops archiving entries that precede a purge, because they and their base backup may contain the purged values.
+   * Returns true if the backups must now continue from a new base backup.
+   */
+  #skipPurged(): boolean {
+    if (this.#archivedIndex === undefined || this.#archivedIndex >= this.#source.lastPurgeIndex()) return false
+    this.#logger.info(
+      { place: this.#archive.place.name },
+      'a key was purged: the backups continue from a new base. Earlier backups still contain the purged values',
+    )
+    this.#archivedIndex = undefined
+    return true
+  }
+
+  /** Finds the point from which the archive can be continued. */
+  async #loadChain(cluster: string): Promise<void> {
+    const { place: backend } = this.#archive
+    const known = this.#chain.base
+    this.#chain = await findChain(this.#archive, cluster, ({ message }) =>
+      this.#logger.warn({ place: backend.name }, `a backup cannot be continued: ${message}`),
+    )
+    if (known !== undefined && this.#chain.base === undefined) {
+      const isEmpty = (await this.#archive.listBases(cluster)).length === 0
+      this.#logger.warn(
+        { place: backend.name, missing: known.name },
+        isEmpty
+          ? 'the place for backups had some of this cluster, and is empty now: was its drive unmounted, or the folder emptied? A new whole copy begins'
+          : 'no backup of this cluster can be continued any more: a new whole copy begins',
+      )
+    }
+    const { base, log } = this.#chain
+    this.#archivedIndex = log?.last ?? base?.preamble.index
+    const ageMs = base && this.#timeOfDay() - base.preamble.takenAtMs
+    this.#baseAtMs =
+      ageMs === undefined || ageMs < -CLOCK_SKEW_MAX_MS ? undefined : this.#clock.now() - Math.max(0, ageMs)
+    this.#logAtMs = undefined
+    this.#hasDuty = true
+    this.#logger.info({ place: backend.name }, 'this node writes the scheduled backups')
+    await this.#incomplete.removeStalled(this.#archive, cluster, this.#clock.now(), this.#logger)
+  }
+
+  /** Checks that the chain still exists. A segment appended to a broken chain could not be restored. */
+  async #verifyChain(cluster: string): Promise<void> {
+    try {
+      await verifyChain(this.#archive, this.#chain, this.#verifications++)
+    } catch (error) {
+      if (!isBackupDamage(error)) throw error
+      const { name: backend } = this.#archive.place
+      this.#logger.warn({ place: backend }, `what the backups continue is not there any more: ${error.message}`)
+      await this.#loadChain(cluster)
+    }
+  }
+
+  async #writeBase(cluster: string): Promise<void> {
+    const copy = await this.#source.copyState(COPY_TIMEOUT_MS)
+    try {
+      const startedAtMs = this.#clock.now()
+      const preamble = { ...this.#preamble(copy), clusterTimeMs: copy.clusterTimeMs }
+      this.#archivedIndex ??= copy.index
+      const base = await this.#archive.writeBase(
+        preamble,
+        compressed('state', abortable(this.#closing.signal, copy.chunks())),
+      )
+      // The backend may have been emptied in the meantime, which resets the index.
+      this.#archivedIndex ??= copy.index
+      const { log } = this.#chain
+      // Forget a segment that precedes this base backup, because retention may remove it.
+      this.#chain = { base, log: log !== undefined && log.last > copy.index ? log : undefined }
+      this.#baseAtMs = startedAtMs
+      const { keys, revision } = preamble
+      this.#logger.info({ name: base.name, bytes: base.bytes, keys, revision }, 'a backup was written and read back')
+    } finally {
+      await copy.close()
+    }
+    await this.#incomplete.removeStalled(this.#archive, cluster, this.#clock.now(), this.#logger)
+    await removeOutdated(this.#archive, cluster, this.#schedule.keepMs, this.#logger)
+  }
+
+  async #writeLog(): Promise<void> {
+    while (this.#archivedIndex !== undefined && !this.#closing.signal.aborted) {
+      const startedAtMs = this.#clock.now()
+      const copy = await this.#source.copyLog(this.#archivedIndex)
+      if (this.#skipPurged()) return
+      if (copy === 'compacted') {
+        this.#logger.warn(
+          { after: this.#archivedIndex },
+          'the log was shortened before it was in the backups: there is no way back to the time between the last piece and the next ' +
+            'backup, which begins now. If this happens again, raise --log-retain-size',
+        )
+        this.#archivedIndex = undefined
+        return
+      }
+      if (copy !== undefined) {
+        const log = await this.#archive.writeLog(this.#logPreamble(copy, this.#archivedIndex), copy.entries)
+        this.#chain = { ...this.#chain, log }
+        this.#archivedIndex = log.last
+      }
+      if (copy !== undefined && this.#archivedIndex < copy.state.index) continue
+      this.#logAtMs = startedAtMs
+      if (this.#chain.base !== undefined) this.#completeAtMs = startedAtMs
+      return
+    }
+  }
+
+  #logPreamble({ entries, state, clusterTimeMs }: LogCopy, after: number): Preamble {
+    const { term, index } = entries.at(-1)!
+    // The digest is known only for the state after the last applied entry.
+    const digest = index === state.index ? state.digest : ''
+    return this.#preamble({ ...state, term, index, digest }, { after, clusterTimeMs })
+  }
+
+  #preamble(state: StateSummary, log?: Preamble['log']): Preamble {
+    const { term, index, revision, clusterVersion, digest, keys, members } = state
+    const { name: member, clusterId, life, lostClusters } = this.#source.identity()
+    const origin = { release: this.#release, clusterVersion, clusterId, life, member, takenAtMs: this.#timeOfDay() }
+    const preamble = preambleOf({ ...origin, term, index, revision, digest, keys, members, lostClusters })
+    return log === undefined ? preamble : { ...preamble, log }
+  }
+
+  #ageOf(atMs: number | undefined): number | null {
+    return atMs === undefined ? null : Math.round(this.#clock.now() - atMs)
+  }
+
+  #waitForUpgrade(): void {
+    if (++this.#ticksWithoutLife !== TICKS_UNTIL_WARNING) return
+    this.#logger.warn(
+      {},
+      'no scheduled backups yet: they begin when all members have been running with this release. "quorate upgrade status" shows who is missing',
+    )
+  }
+
+  /** Pauses after a failure. The duty is not renewed meanwhile, so it can move to another node. */
+  #fail(error: unknown): void {
+    if (this.#closing.signal.aborted) return
+    const { baseAgeMs = null, logAgeMs = null } = this.status ?? {}
+    this.#failedAtMs = this.#clock.now()
+    this.#hasDuty = false
+    const reason = error instanceof Error ? error.message : String(error)
+    this.#logger.warn(
+      { place: this.#archive.place.name, baseAgeMs, logAgeMs },
+      `the scheduled backup failed: ${reason}. The next attempt is in ${RETRY_DELAY_MS / 1_000} s`,
+    )
+  }
+}
+
+async function* abortable(signal: AbortSignal, chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  for await (const chunk of chunks) {
+    signal.throwIfAborted()
+    yield chunk
+  }
+}

@@ -1,0 +1,62 @@
+// Warnings for a restore from scheduled backups: they may end before the requested point, contain a gap, or have been
+// written with a wrong clock.
+import type { Archive } from '../../backup/schedule/archive.ts'
+import type { Preamble } from '../../backup/format/preamble.ts'
+import type { RecoveryTarget, RestorePlan } from '../../server/restore/from-archive.ts'
+
+export const timeText = (ms: number): string => new Date(ms).toISOString()
+
+export async function restoreWarnings(
+  archive: Archive,
+  { cluster, base, logs }: RestorePlan,
+  goal: RecoveryTarget,
+): Promise<string[]> {
+  const { atMs = Infinity, revision = Infinity } = goal
+  const log = logs.at(-1)
+  const last = log === undefined ? base.preamble : await archive.logPreamble(log)
+  const warnings =
+    atMs === Infinity ? [] : clockWarnings((await archive.bases(cluster)).map(({ preamble }) => preamble))
+  if (last.takenAtMs >= atMs || (last.digest !== '' && last.revision >= revision)) return warnings
+  const end = `the backups end ${timeText(last.takenAtMs)}, at revision ${last.revision}`
+  if (atMs !== Infinity)
+    warnings.push(
+      `${end}: before the time of --at. If more was written until then, it is missing. If that seems wrong, compare the clocks with "quorate doctor"`,
+    )
+  if (revision !== Infinity) warnings.push(`${end}: before the revision of --revision`)
+  const gap = await gapWarning(archive, cluster, last.index)
+  return gap === undefined ? warnings : [...warnings, gap]
+}
+
+const CLOCK_SKEW_MS_MAX = 60_000
+
+/**
+ * Detects a wrong clock. Cluster time never runs faster than real time, so wall-clock time must advance at least as
+ * much between two backups.
+ */
+function clockWarnings(preambles: readonly Preamble[]): string[] {
+  let before: { readonly takenAtMs: number; readonly clusterTimeMs: number } | undefined
+  for (const { takenAtMs, clusterTimeMs } of preambles) {
+    if (clusterTimeMs === undefined) continue
+    const lostMs = before === undefined ? 0 : clusterTimeMs - before.clusterTimeMs - (takenAtMs - before.takenAtMs)
+    if (before !== undefined && lostMs > CLOCK_SKEW_MS_MAX)
+      return [
+        `a clock was wrong while the backups were written: between those of ${timeText(before.takenAtMs)} and ${timeText(takenAtMs)} it went back by ` +
+          `${Math.round(lostMs / 60_000)} min or more, so --at may lead to another moment. Look at what was restored, or use --revision`,
+      ]
+    before = { takenAtMs, clusterTimeMs }
+  }
+  return []
+}
+
+/** Warns about log segments that are unreachable because of a gap after `index`, the end of the contiguous chain. */
+export async function gapWarning(archive: Archive, cluster: string, index: number): Promise<string | undefined> {
+  const later = await archive.logs(cluster, index)
+  const end = later.at(-1)
+  if (end === undefined) return undefined
+  const first = Math.min(...later.map((log) => log.first))
+  const { takenAtMs, revision } = await archive.logPreamble(end)
+  return (
+    `there are later pieces of the log, up to ${timeText(takenAtMs)} and revision ${revision}, that no restore can reach: ` +
+    `entries ${index + 1} to ${first - 1} before them are missing`
+  )
+}

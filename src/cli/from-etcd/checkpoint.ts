@@ -1,0 +1,58 @@
+// The checkpoint of an etcd import, which is stored as a key in this store.
+import type { Entry } from '../../client/index.ts'
+import { isCount, isObject } from '../../client/values/json.ts'
+import { keyToBytes } from '../../lib/bytes.ts'
+import type { KeyString } from '../../lib/bytes.ts'
+import { CommandFailure, EXIT, displayBytes } from '../shared/output.ts'
+import type { EtcdPosition } from './source.ts'
+import { CHECKPOINT_PREFIX } from './desired-key.ts'
+import type { KeyMapping } from './desired-key.ts'
+
+export interface ImportCheckpoint extends Omit<EtcdPosition, 'cluster'> {
+  /** True if no keys were skipped, other than leased keys. */
+  readonly isWhole: boolean
+}
+
+export const checkpointKey = ({ cluster }: EtcdPosition, { to }: KeyMapping): KeyString =>
+  `${CHECKPOINT_PREFIX}${to}${cluster}`
+
+export const encodeCheckpoint = ({ revision, term }: EtcdPosition, naming: KeyMapping, isWhole: boolean): string =>
+  JSON.stringify({ revision, term, prefix: prefixText(naming), isWhole })
+
+const prefixText = ({ from }: KeyMapping): string => displayBytes(keyToBytes(from))
+
+/** Returns undefined if the entry is not a valid checkpoint or belongs to another source prefix. */
+export function decodeCheckpoint(entry: Entry, naming: KeyMapping): ImportCheckpoint | undefined {
+  let record: unknown
+  try {
+    record = entry.json()
+  } catch {
+    return undefined
+  }
+  if (!isObject(record)) return undefined
+  const { revision, term, prefix, isWhole } = record
+  if (!isCount(revision) || !isCount(term) || prefix !== prefixText(naming)) return undefined
+  return { revision, term, isWhole: isWhole === true }
+}
+
+export const selfImportError = (): CommandFailure =>
+  new CommandFailure(
+    'BAD_PARAMETER',
+    EXIT.usage,
+    '--from-etcd names the cluster into which it would copy. To copy keys within it, use quorate export and quorate import',
+  )
+
+export const regressionError = (now: EtcdPosition, { revision }: ImportCheckpoint, key: KeyString): CommandFailure =>
+  new CommandFailure(
+    'CONFLICT',
+    EXIT.notApplied,
+    `etcd is at revision ${now.revision}, and was copied up to revision ${revision} before: it was emptied, or restored from a backup. ` +
+      `Nothing was changed here. To delete here what it has no more, delete the key ${displayBytes(keyToBytes(key))} and start again`,
+  )
+
+export const concurrentImportError = (key: KeyString): CommandFailure =>
+  new CommandFailure(
+    'CONFLICT',
+    EXIT.notApplied,
+    `somebody else has changed the key ${displayBytes(keyToBytes(key))}: if another import copies the same keys of this etcd, end one of them`,
+  )

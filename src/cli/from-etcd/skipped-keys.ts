@@ -1,0 +1,65 @@
+// Tracks and reports the etcd keys that the import has skipped.
+import type { KeyString } from '../../lib/bytes.ts'
+import { keyToBytes } from '../../lib/bytes.ts'
+import { displayBytes } from '../shared/output.ts'
+import type { SkipReason, DesiredKey } from './desired-key.ts'
+
+const TEXTS: Readonly<Record<SkipReason, string>> = {
+  lease: 'with a lease: their programs write them again when they start with this store (--lease-ttl copies them)',
+  refused: 'that this store does not take',
+  changed: 'that somebody else has changed or deleted here (--replace takes them from etcd)',
+}
+const NAMES_SHOWN = 10
+/** Keys in messages are truncated to this many characters. */
+const SHOWN_MAX = 100
+
+const isExpected = (loss: DesiredKey['skip']): boolean => loss === undefined || loss.why === 'lease'
+
+export class SkippedKeys {
+  readonly #all = new Map<KeyString, NonNullable<DesiredKey['skip']>>()
+  #unexpected = 0
+
+  set(name: KeyString, loss: DesiredKey['skip']): void {
+    if (!isExpected(this.#all.get(name))) this.#unexpected--
+    if (!isExpected(loss)) this.#unexpected++
+    if (loss === undefined) this.#all.delete(name)
+    else this.#all.set(name, loss)
+  }
+
+  clear(): void {
+    this.#all.clear()
+    this.#unexpected = 0
+  }
+
+  /** True if only leased keys were skipped. That is expected, because their owners recreate them. */
+  get areAllExpected(): boolean {
+    return this.#unexpected === 0
+  }
+
+  /** The number of skipped keys for each reason that occurred. */
+  counts(): Readonly<Partial<Record<SkipReason, number>>> {
+    const counts: Partial<Record<SkipReason, number>> = {}
+    for (const { why } of this.#all.values()) counts[why] = (counts[why] ?? 0) + 1
+    return counts
+  }
+
+  lines(): string[] {
+    return Object.entries(this.counts()).map(([why, count]) => `left out: ${count} ${TEXTS[why as SkipReason]}`)
+  }
+
+  /** Describes the first few skipped keys, excluding leased keys. */
+  names(): string[] {
+    const lines: string[] = []
+    for (const [name, { why, detail }] of this.#all) {
+      if (why === 'lease') continue
+      lines.push(`left out: ${shownKey(name)}: ${detail ?? 'it was changed or deleted here'}`)
+      if (lines.length === NAMES_SHOWN) break
+    }
+    return lines
+  }
+}
+
+function shownKey(name: KeyString): string {
+  const shown = displayBytes(keyToBytes(name))
+  return shown.length > SHOWN_MAX ? `${shown.slice(0, SHOWN_MAX)}…` : shown
+}

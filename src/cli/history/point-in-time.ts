@@ -1,0 +1,162 @@
+// Parses points in time such as `10:30`, `yesterday`, `2 hours ago`, `friday 17:00`, dates, and revisions such as
+// `r812`. Times are local, and a time without a date means its most recent occurrence.
+import { InvalidArgumentError } from 'commander'
+import type { FoundMoment, Moment } from '../../client/index.ts'
+import { parseTimestamp } from '../backup/parse-timestamp.ts'
+
+export interface PointInTimeArgument {
+  /** The value to send in requests. A relative time is resolved with the node's clock. */
+  readonly moment: Moment
+  /** The parsed value, formatted for display. */
+  readonly text: string
+}
+
+const UNITS: readonly (readonly [RegExp, number])[] = [
+  [/^(?:ms|milliseconds?)$/, 1],
+  [/^(?:s|secs?|seconds?)$/, 1_000],
+  [/^(?:m|mins?|minutes?)$/, 60_000],
+  [/^(?:h|hrs?|hours?)$/, 3_600_000],
+  [/^(?:d|days?)$/, 86_400_000],
+  [/^(?:w|weeks?)$/, 604_800_000],
+]
+const DAYS = ['sunday', 'monday', 'tuesday', 'wednesday', 'thursday', 'friday', 'saturday']
+const MONTHS = ['jan', 'feb', 'mar', 'apr', 'may', 'jun', 'jul', 'aug', 'sep', 'oct', 'nov', 'dec']
+
+const AMOUNTS = /^(?:(?:\d+(?:\.\d+)?|an?)\s*[a-z]+(?:\s+and\s+|[\s,]*))+$/
+const AMOUNT = /(\d+(?:\.\d+)?|\ban?(?=\s))\s*([a-z]+)/g
+const CLOCK = /^(?<hour>\d\d?)(?::(?<minute>\d\d)(?::(?<second>\d\d))?)?\s*(?<half>[ap]m)?$/
+/** Matches `18 dec 2026` and `dec 18`. */
+const DATE =
+  /^(?:(?<first>\d\d?)\.?\s+(?<name>[a-z]{3,9})|(?<other>[a-z]{3,9})\s+(?<last>\d\d?),?)(?:\s+(?<year>\d{4}))?$/
+
+const PROBLEM =
+  "It must be a time such as 10:30, yesterday, '2 hours ago', 'friday 17:00' or 2026-12-18, or a revision such as r812."
+
+/** The argument parser for commander. */
+export function pointInTimeArgument(text: string): PointInTimeArgument {
+  const found = parsePointInTime(text, new Date())
+  if (found === undefined) throw new InvalidArgumentError(PROBLEM)
+  return found
+}
+
+/** Returns undefined if the text is invalid, ambiguous or in the future. */
+export function parsePointInTime(input: string, now: Date): PointInTimeArgument | undefined {
+  const text = input.trim().toLowerCase().replaceAll(/\s+/g, ' ')
+  // Also accept what the commands print: `revision 812`, alone or after a time.
+  const revision = /^(?:r|(?:.+, )?revision )(\d{1,15})$/.exec(text)?.[1]
+  if (revision !== undefined) return { moment: Number(revision), text: `revision ${revision}` }
+  const agoMs = text === 'now' ? 0 : durationIn(text.replace(/ ago$/, ''))
+  if (agoMs !== undefined) return { moment: `${agoMs}ms`, text: localTime(new Date(now.getTime() - agoMs)) }
+  const time = parseLocalTimestamp(input.trim()) ?? parseDayAndTime(text, now)
+  // A time with milliseconds was copied from output and comes from the leader's clock, which may be ahead of the local
+  // one.
+  const isPrinted = /:\d\d\.\d{3}/.test(text)
+  return time === undefined || (time > now && !isPrinted) ? undefined : { moment: time, text: localTime(time) }
+}
+
+/** Parses `2h`, `1 hour 30 minutes` or `a day` into milliseconds. */
+function durationIn(text: string): number | undefined {
+  if (!AMOUNTS.test(text)) return undefined
+  let sumMs = 0
+  for (const [, amount, unit] of text.matchAll(AMOUNT)) {
+    const scale = UNITS.find(([names]) => names.test(unit!))?.[1]
+    if (scale === undefined) return undefined
+    sumMs += (amount!.startsWith('a') ? 1 : Number(amount)) * scale
+  }
+  return Number.isSafeInteger(Math.round(sumMs)) ? Math.round(sumMs) : undefined
+}
+
+/** Parses the same timestamps as `restore --at`, but defaults to the local time zone. */
+function parseLocalTimestamp(text: string): Date | undefined {
+  const atMs = parseTimestamp(text)
+  if (atMs === undefined) return undefined
+  const hasZone = parseTimestamp(`${text} Z`) === undefined
+  const utc = new Date(atMs)
+  if (hasZone) return utc
+  const [year, month, day] = [utc.getUTCFullYear(), utc.getUTCMonth(), utc.getUTCDate()]
+  return new Date(
+    year,
+    month,
+    day,
+    utc.getUTCHours(),
+    utc.getUTCMinutes(),
+    utc.getUTCSeconds(),
+    utc.getUTCMilliseconds(),
+  )
+}
+
+/** Parses a day, a time of day, or both. */
+function parseDayAndTime(text: string, now: Date): Date | undefined {
+  const clockOnly = parseTimeOfDay(text)
+  if (clockOnly !== undefined && /[:m]/.test(text)) {
+    const today = at(now, clockOnly)
+    return today <= now ? today : at(daysBefore(now, 1), clockOnly)
+  }
+  const whole = parseDay(text, now, [0, 0, 0])
+  if (whole !== undefined) return whole
+  // The time of day is the last word, optionally followed by `am` or `pm`.
+  const [, day, clock] = /^(.+?),? (?:at )?(\d\d?(?::\d\d){0,2} ?(?:[ap]m)?)$/.exec(text) ?? []
+  const time = clock === undefined ? undefined : parseTimeOfDay(clock)
+  return day === undefined || time === undefined ? undefined : parseDay(day, now, time)
+}
+
+type TimeOfDay = readonly [hour: number, minute: number, second: number]
+
+function parseTimeOfDay(text: string): TimeOfDay | undefined {
+  const { hour, minute = '0', second = '0', half } = CLOCK.exec(text)?.groups ?? {}
+  if (hour === undefined) return undefined
+  const [hours, minutes, seconds] = [Number(hour), Number(minute), Number(second)]
+  if (minutes > 59 || seconds > 59) return undefined
+  if (half === undefined) return hours > 23 ? undefined : [hours, minutes, seconds]
+  return hours < 1 || hours > 12 ? undefined : [(hours % 12) + (half === 'pm' ? 12 : 0), minutes, seconds]
+}
+
+function parseDay(text: string, now: Date, clock: TimeOfDay): Date | undefined {
+  if (text === 'today') return at(now, clock)
+  if (text === 'yesterday') return at(daysBefore(now, 1), clock)
+  const name = text.replace(/^(?:last|on) /, '')
+  const weekday = name.length < 3 ? -1 : DAYS.findIndex((day) => day.startsWith(name))
+  if (weekday >= 0) {
+    const today = at(daysBefore(now, (now.getDay() - weekday + 7) % 7), clock)
+    const isLast = text.startsWith('last ') && now.getDay() === weekday
+    return today <= now && !isLast ? today : at(daysBefore(today, 7), clock)
+  }
+  return parseDate(name, now, clock)
+}
+
+function parseDate(text: string, now: Date, [hour, minute, second]: TimeOfDay): Date | undefined {
+  const { first, name, other, last, year } = DATE.exec(text)?.groups ?? {}
+  const month = MONTHS.indexOf((name ?? other ?? '').slice(0, 3))
+  const day = Number(first ?? last)
+  if (month < 0) return undefined
+  const inYear = (number: number): Date => new Date(number, month, day, hour, minute, second)
+  const found = inYear(year === undefined ? now.getFullYear() : Number(year))
+  if (found.getMonth() !== month) return undefined
+  return found > now && year === undefined ? inYear(now.getFullYear() - 1) : found
+}
+
+const at = (day: Date, [hour, minute, second]: TimeOfDay): Date =>
+  new Date(day.getFullYear(), day.getMonth(), day.getDate(), hour, minute, second)
+
+const daysBefore = (day: Date, days: number): Date =>
+  new Date(day.getFullYear(), day.getMonth(), day.getDate() - days, day.getHours(), day.getMinutes(), day.getSeconds())
+
+const twoDigits = (number: number): string => String(number).padStart(2, '0')
+
+/**
+ * Formats a local time such as `2026-12-18 10:30:00.123`. The text parses back to exactly the same time, so it selects
+ * a change made at that time.
+ */
+export function localTime(date: Date): string {
+  const day = `${date.getFullYear()}-${twoDigits(date.getMonth() + 1)}-${twoDigits(date.getDate())}`
+  const fraction = date.getMilliseconds() === 0 ? '' : `.${String(date.getMilliseconds()).padStart(3, '0')}`
+  const text = `${day} ${twoDigits(date.getHours())}:${twoDigits(date.getMinutes())}:${twoDigits(date.getSeconds())}${fraction}`
+  if (parseLocalTimestamp(text)?.getTime() === date.getTime()) return text
+  // Add the UTC offset, because this hour occurs twice when daylight saving time ends.
+  const offset = Math.abs(date.getTimezoneOffset())
+  return `${text}${date.getTimezoneOffset() > 0 ? '-' : '+'}${twoDigits(Math.floor(offset / 60))}:${twoDigits(offset % 60)}`
+}
+
+/** Describes how a point in time was resolved: its time and the revision that was current then. */
+export const resolvedText = ({ text }: PointInTimeArgument, { revision }: FoundMoment): string =>
+  text === `revision ${revision}` ? text : `${text}, revision ${revision}`

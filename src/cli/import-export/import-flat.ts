@@ -1,0 +1,42 @@
+// Reads a flat JSON object, such as {"shop/theme": "dark", "shop/port": 8080}, in which each member is a key and its
+// value.
+import { LONE_SURROGATE } from '../../client/values/keys.ts'
+import { InputError } from './import-entry.ts'
+import type { EntryReader, ImportedEntry, InputEnd } from './import-entry.ts'
+import { JsonChunks, membersOf } from './import-json.ts'
+
+/** The size is limited because, unlike the other formats, this one is held in memory. */
+const MEBIBYTES_MAX = 64
+
+export class FlatReader implements EntryReader {
+  readonly #json = new JsonChunks([], () => {})
+  readonly #chunks: Buffer[] = []
+  #bytes = 0
+
+  push(chunk: Buffer): readonly ImportedEntry[] {
+    this.#json.write(chunk)
+    this.#chunks.push(chunk)
+    this.#bytes += chunk.length
+    if (this.#bytes > MEBIBYTES_MAX * 1_048_576)
+      throw new InputError(`a JSON object can have at most ${MEBIBYTES_MAX} MiB; write one entry per line instead`)
+    return []
+  }
+
+  end(): InputEnd {
+    if (!this.#json.end()) throw new InputError('the JSON object is not closed')
+    const members = membersOf(Buffer.concat(this.#chunks).toString('utf8'))
+    const entries = Array.from(members, ([name, token]) => entryOf(name, token))
+    return { entries, incompleteness: entries.length === 0 ? 'is empty' : undefined }
+  }
+}
+
+/** Numbers and booleans keep their spelling, because parsing would change 1.10 or a 64-bit id. */
+function entryOf(name: string, token: string): ImportedEntry {
+  if (token === '{' || token === '[' || token === 'null')
+    throw new InputError(`the value of ${name} must be a string, a number or a boolean`)
+  const key = JSON.parse(name) as string
+  const value = token.startsWith('"') ? (JSON.parse(token) as string) : token
+  if (LONE_SURROGATE.test(key) || LONE_SURROGATE.test(value))
+    throw new InputError(`the member ${name} has a lone surrogate, which UTF-8 cannot encode`)
+  return { key, value: Buffer.from(value), hasLease: false }
+}

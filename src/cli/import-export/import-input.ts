@@ -1,0 +1,90 @@
+// Detects the text encoding and the format of an import from its content.
+import { encodingOf } from '../../server/config/file-text.ts'
+import { ArrayReader, EtcdReader } from './import-documents.ts'
+import { InputError } from './import-entry.ts'
+import type { EntryReader, ImportedEntry, InputEnd } from './import-entry.ts'
+import { FlatReader } from './import-flat.ts'
+import { membersOf } from './import-json.ts'
+import { ENTRY_MEMBERS, JsonLinesReader } from './import-lines.ts'
+
+/** Enough to distinguish the formats, even with whitespace added by an editor. */
+const SNIFF_BYTES_MAX = 4_096
+const GZIP = Buffer.of(0x1f, 0x8b)
+
+export class InputReader implements EntryReader {
+  #head = Buffer.alloc(0)
+  #reader: EntryReader | undefined
+  /** Set for UTF-16, which Windows PowerShell produces when redirecting output. */
+  #decoder: InstanceType<typeof TextDecoder> | undefined
+
+  push(chunk: Buffer): readonly ImportedEntry[] {
+    if (this.#reader !== undefined) return this.#reader.push(this.#utf8(chunk))
+    this.#head = Buffer.concat([this.#head, chunk])
+    return this.#detectFormat(this.#head.length >= SNIFF_BYTES_MAX)
+  }
+
+  end(): InputEnd {
+    if (this.#reader !== undefined) return this.#reader.end()
+    if (this.#head.length === 0) return { entries: [], incompleteness: 'is empty' }
+    const entries = this.#detectFormat(true)
+    const rest = this.#reader!.end()
+    return { ...rest, entries: [...entries, ...rest.entries] }
+  }
+
+  /** Waits for more input if the format is still ambiguous, unless `mustDecide` is set. */
+  #detectFormat(mustDecide: boolean): readonly ImportedEntry[] {
+    const bytes = this.#head
+    if (bytes.subarray(0, 2).equals(GZIP))
+      throw new InputError('this is compressed; use gunzip -c FILE | quorate import -')
+    if (bytes.length < 4 && !mustDecide) return []
+    const encoding = encodingOf(bytes)
+    if (encoding !== 'utf-8') this.#decoder = new TextDecoder(encoding, { fatal: true })
+    const text = this.#utf8(bytes)
+    const body = text.subarray(0, 3).equals(BYTE_ORDER_MARK) ? text.subarray(3) : text
+    const reader = readerOf(body.toString('utf8', 0, SNIFF_BYTES_MAX), mustDecide)
+    if (reader === undefined && !mustDecide) {
+      this.#decoder = undefined
+      return []
+    }
+    this.#reader = reader ?? new JsonLinesReader()
+    this.#head = Buffer.alloc(0)
+    return this.#reader.push(body)
+  }
+
+  #utf8(chunk: Buffer): Buffer {
+    if (this.#decoder === undefined) return chunk
+    try {
+      return Buffer.from(this.#decoder.decode(chunk, { stream: true }))
+    } catch {
+      throw new InputError('this begins as UTF-16 and is not valid UTF-16; save it as UTF-8')
+    }
+  }
+}
+
+const BYTE_ORDER_MARK = Buffer.of(0xef, 0xbb, 0xbf)
+
+const ENTRY_CORE = /^"(?:key|value)(?:64)?"$/
+/** Members that identify an etcd document, each with the first token of its value. */
+const ETCD_MARK = /^(?:"header"\{|"kvs"\[)$/
+
+/**
+ * Chooses the reader, or returns undefined if more input is needed. `mustDecide` means that no more will be inspected.
+ */
+function readerOf(head: string, mustDecide: boolean): EntryReader | undefined {
+  const first = head.trimStart()[0]
+  if (first === undefined) return undefined
+  if (first === '[') return new ArrayReader()
+  if (first !== '{') return new JsonLinesReader()
+  const members = membersOf(head)
+  let hasOwnName = false
+  for (let next = members.next(); ; next = members.next()) {
+    if (next.done === true) {
+      if (!next.value && !mustDecide) return undefined
+      return next.value || hasOwnName ? new FlatReader() : new JsonLinesReader()
+    }
+    const [name, token] = next.value
+    if (ETCD_MARK.test(name + token)) return new EtcdReader()
+    if (ENTRY_CORE.test(name) || name + token === '"end"true') return new JsonLinesReader()
+    hasOwnName ||= !ENTRY_MEMBERS.has(name.slice(1, -1))
+  }
+}

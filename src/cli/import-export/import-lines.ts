@@ -1,0 +1,192 @@
+// Reads Quorate's export format: one entry per line, as in `GET /v1/kv`, followed by a trailer line that marks the
+// export as complete. Hand-written entries have no revisions and need no trailer.
+import { isUtf8 } from 'node:buffer'
+import { WIRE_LIMITS } from '../../api/limits.ts'
+import { isCount, isObject, keyOfJson, valueOfJson } from '../../client/values/json.ts'
+import type { JsonObject } from '../../client/values/json.ts'
+import { LONE_SURROGATE } from '../../client/values/keys.ts'
+import { InputError } from './import-entry.ts'
+import type { EntryReader, ImportedEntry, InputEnd } from './import-entry.ts'
+import { findDuplicateMember, duplicateText, syntaxErrorOffset, membersOf } from './import-json.ts'
+
+/** Fits the largest key and value with every byte escaped as \u0000, plus the other fields. */
+const LINE_BYTES_MAX = 8 * WIRE_LIMITS.valueBytesMax
+
+export const ENTRY_MEMBERS: ReadonlySet<string> = new Set([
+  'key',
+  'key64',
+  'value',
+  'value64',
+  'contentType',
+  'createRevision',
+  'modRevision',
+  'version',
+  'lease',
+  'ttlMs',
+  'modifiedAt',
+  'account',
+  'client',
+  'note',
+])
+
+export class JsonLinesReader implements EntryReader {
+  /** The start of an unterminated line. */
+  #rest: Buffer[] = []
+  #restLength = 0
+  /** The number of the last complete line. */
+  #line = 0
+  /** The number of entries since the last trailer. */
+  #count = 0
+  /** True between an exported entry and the trailer of its export. */
+  #isInExport = false
+  #isEmpty = true
+  #endsWithReturn = false
+  #incompleteness: string | undefined
+
+  push(bytes: Buffer): readonly ImportedEntry[] {
+    const chunk = this.#withNewlines(bytes)
+    const end = chunk.lastIndexOf(NEWLINE)
+    if (end === -1) {
+      this.#keep(chunk)
+      return []
+    }
+    const lines = Buffer.concat([...this.#rest, chunk.subarray(0, end)])
+    this.#rest = []
+    this.#restLength = 0
+    this.#keep(chunk.subarray(end + 1))
+    return this.#entriesOf(lines)
+  }
+
+  end(): InputEnd {
+    const rest = Buffer.concat(this.#rest)
+    let entries: readonly ImportedEntry[] = []
+    try {
+      entries = this.#entriesOf(rest)
+    } catch (error) {
+      const isCutOff = error instanceof InputError && this.#isInExport && isUnfinished(rest)
+      if (!isCutOff) throw error
+      return { entries: [], incompleteness: `ends within line ${this.#line}` }
+    }
+    if (this.#isEmpty) return { entries, incompleteness: 'is empty' }
+    return {
+      entries,
+      incompleteness: this.#incompleteness ?? (this.#isInExport ? 'does not end with {"end":true,…}' : undefined),
+    }
+  }
+
+  /** Replaces CR and CRLF with LF. Neither can occur within a JSON string. */
+  #withNewlines(bytes: Buffer): Buffer {
+    if (bytes.length === 0) return bytes
+    const chunk = this.#endsWithReturn && bytes[0] === NEWLINE ? bytes.subarray(1) : bytes
+    this.#endsWithReturn = chunk.at(-1) === RETURN
+    return chunk.includes(RETURN) ? Buffer.from(chunk.toString('latin1').replaceAll(/\r\n?/g, '\n'), 'latin1') : chunk
+  }
+
+  #entriesOf(lines: Buffer): readonly ImportedEntry[] {
+    if (!isUtf8(lines)) this.#rejectInvalidUtf8(lines)
+    const entries: ImportedEntry[] = []
+    for (const text of lines.toString('utf8').split('\n')) {
+      this.#line++
+      // Concatenated files may have a byte order mark on any line.
+      const line = text.startsWith('\ufeff') ? text.slice(1) : text
+      if (/^\s*$/.test(line)) continue
+      const document = this.#parse(line)
+      this.#isEmpty = false
+      if (document['end'] === true) {
+        this.#endExport(document)
+        continue
+      }
+      entries.push(entryOf(document, `line ${this.#line}`))
+      this.#count++
+      this.#isInExport ||= 'modRevision' in document
+    }
+    return entries
+  }
+
+  #parse(line: string): JsonObject {
+    let document: unknown
+    try {
+      document = JSON.parse(line)
+    } catch {
+      const bytes = Buffer.from(line)
+      const column = bytes.subarray(0, syntaxErrorOffset(bytes)).toString('utf8').length + 1
+      throw new InputError(`line ${this.#line}, column ${column}: this is not JSON`)
+    }
+    if (!isObject(document)) throw this.#lineError('this is not an entry')
+    const duplicate = findDuplicateMember(line, Object.keys(document).length)
+    if (duplicate !== undefined) throw this.#lineError(duplicateText(duplicate))
+    return document
+  }
+
+  /** Checks the trailer's count. The input may contain several concatenated exports. */
+  #endExport({ count }: JsonObject): void {
+    if (count !== this.#count)
+      this.#incompleteness ??= `lacks entries before line ${this.#line}: it has ${this.#count} of ${String(count)}`
+    this.#count = 0
+    this.#isInExport = false
+  }
+
+  #rejectInvalidUtf8(lines: Buffer): never {
+    for (let start = 0; ; this.#line++) {
+      const end = lines.indexOf(NEWLINE, start)
+      const line = lines.subarray(start, end === -1 ? lines.length : end)
+      if (!isUtf8(line)) {
+        this.#line++
+        const column = line.toString('utf8').indexOf('\ufffd') + 1
+        throw new InputError(`line ${this.#line}, column ${column}: this is not UTF-8`)
+      }
+      start = end + 1
+    }
+  }
+
+  #lineError(why: string): InputError {
+    return new InputError(`line ${this.#line}: ${why}`)
+  }
+
+  #keep(bytes: Buffer): void {
+    if (bytes.length === 0) return
+    this.#rest.push(bytes)
+    this.#restLength += bytes.length
+    if (this.#restLength > LINE_BYTES_MAX) throw new InputError(`line ${this.#line + 1} is longer than any entry`)
+  }
+}
+
+const NEWLINE = 0x0a
+const RETURN = 0x0d
+
+/** Whether a line is a truncated JSON text, as opposed to a malformed one. */
+function isUnfinished(line: Buffer): boolean {
+  const text = line.toString('utf8')
+  const members = membersOf(text)
+  let next = members.next()
+  while (next.done !== true) next = members.next()
+  return !next.value && syntaxErrorOffset(Buffer.from(text)) === Buffer.byteLength(text)
+}
+
+const ALTERNATIVES = [
+  ['key', 'key64'],
+  ['value', 'value64'],
+] as const
+
+/** Validates an entry in Quorate's format. `where` is its position in the input, for error messages. */
+export function entryOf(document: JsonObject, where: string): ImportedEntry {
+  const invalid = (why: string): InputError => new InputError(`${where}: ${why}`)
+  for (const name in document)
+    if (!ENTRY_MEMBERS.has(name)) throw invalid(`an entry has no member ${JSON.stringify(name)}`)
+  for (const [name, name64] of ALTERNATIVES) {
+    // Generated files may have null for the unused alternative.
+    const [text, base64] = [document[name] ?? undefined, document[name64] ?? undefined]
+    if (text !== undefined && base64 !== undefined) throw invalid(`give either "${name}" or "${name64}", not both`)
+    if (base64 === undefined && name in document && typeof text !== 'string')
+      throw invalid(`the "${name}" must be a string`)
+  }
+  const [key, value] = [keyOfJson(document), valueOfJson(document)]
+  const { contentType, lease, ttlMs } = document
+  if (key === undefined) throw invalid('there is no "key", and no "key64" in base64url')
+  if (value === undefined) throw invalid('there is no "value", and no "value64" in base64url')
+  if (LONE_SURROGATE.test(String(key)) || LONE_SURROGATE.test(String(document['value'])))
+    throw invalid('there is a lone surrogate, which no UTF-8 can hold')
+  if (contentType !== undefined && typeof contentType !== 'string') throw invalid('the "contentType" is not a text')
+  if (ttlMs !== undefined && !isCount(ttlMs)) throw invalid('the "ttlMs" is not a number of milliseconds')
+  return { key, value, contentType, ttlMs, hasLease: lease !== undefined || ttlMs !== undefined }
+}

@@ -1,0 +1,148 @@
+// `quorate import`: writes the entries of a file to the store. A file is validated before the first write; a pipe
+// cannot be. Identical keys are skipped, so rerunning the command resumes an interrupted import.
+import { ClientError } from '../../client/index.ts'
+import { boundString } from '../../client/values/keys.ts'
+import { write } from '../shared/data-io.ts'
+import type { DataIo } from '../shared/data-io.ts'
+import type { KeyOptions, NoteCommandOptions } from '../shared/data-options.ts'
+import { TRANSFER_TIMEOUT_MS } from './import-export-commands.ts'
+import { InputError } from './import-entry.ts'
+import { ImportSource } from './import-source.ts'
+import { ImportWriter } from './import-writer.ts'
+import type { ImportSkipReason, WriteRules } from './import-writer.ts'
+import { CommandFailure, EXIT, exitCodeOfSignal, writeJson } from '../shared/output.ts'
+import { ProgressLine } from '../shared/progress.ts'
+import { argumentBytes, openClient, runCommand } from '../shared/run-command.ts'
+import type { StopSignal } from '../shared/signals.ts'
+
+export interface ImportOptions extends KeyOptions, NoteCommandOptions {
+  readonly ifAbsent?: true
+  readonly prefix?: string
+  readonly fromPrefix?: string
+  readonly toPrefix?: string
+  readonly leaseTtl?: number
+  readonly incomplete?: true
+  readonly dryRun?: true
+}
+
+export const importFile = (io: DataIo, file: string, options: ImportOptions): Promise<void> =>
+  runCommand(io, options, async ({ signal }) => {
+    const rules: WriteRules = {
+      ifAbsent: options.ifAbsent === true,
+      isDryRun: options.dryRun === true,
+      prefix: prefixOf(options),
+      leaseTtlMs: options.leaseTtl,
+      note: options.note,
+      timeoutMs: options.timeout ?? TRANSFER_TIMEOUT_MS,
+      signal,
+    }
+    const source = new ImportSource(io, file, signal)
+    // A session allows each write to be retried until its outcome is known.
+    const client = openClient(options, { sessions: true })
+    const writer = new ImportWriter(client, rules)
+    try {
+      const total = await source.check(options.incomplete === true)
+      const lack = await copy(io, source, writer, total)
+      return await report(io, writer, options, lack && `${source.name} ${lack}`)
+    } catch (error) {
+      await writer.settled()
+      throw importFailure(error, writer.written, signal)
+    } finally {
+      await client.close()
+    }
+  })
+
+/** Writes all entries. If the input is incomplete, resolves with the reason. */
+async function copy(
+  io: DataIo,
+  source: ImportSource,
+  writer: ImportWriter,
+  total: number | undefined,
+): Promise<string | undefined> {
+  const progress = new ProgressLine(io.stderr, { verb: 'imported', unit: 'keys', total })
+  let done = 0
+  try {
+    const lack = await source.read(async (entries) => {
+      await writer.write(entries)
+      done += entries.length
+      progress.update(done)
+    })
+    await writer.finish()
+    return lack
+  } finally {
+    await progress.end()
+  }
+}
+
+/** Adds the number of keys already written to the error of a failed import. */
+export function importFailure(error: unknown, written: number, signal: AbortSignal): unknown {
+  // "At least", because the outcome of in-flight writes is unknown.
+  const part = written === 0 ? '' : ` after at least ${written} keys`
+  if (signal.aborted)
+    return new CommandFailure(
+      'ABORTED',
+      exitCodeOfSignal(signal.reason as StopSignal),
+      `interrupted${part}; the same command goes on`,
+    )
+  if (error instanceof InputError) {
+    const before = written === 0 ? 'nothing was written' : `${written} keys were written before`
+    return new CommandFailure('BAD_REQUEST', EXIT.usage, `${error.message}; ${before}`)
+  }
+  if (!(error instanceof ClientError) || written === 0) return error
+  const { code, retryable, status, attempts, details } = error
+  return new ClientError(code, `${error.message}${part}`, {
+    outcome: 'unknown',
+    retryable,
+    status,
+    attempts,
+    details: { ...details, written },
+    cause: error,
+  })
+}
+
+/** `isRequested` means that the user's options asked for these keys to be skipped. */
+const REASONS: Readonly<Record<ImportSkipReason, { readonly text: string; readonly isRequested: boolean }>> = {
+  'outside-prefix': { text: 'not below --from-prefix', isRequested: true },
+  existing: { text: 'in the store with another value', isRequested: true },
+  'lease-without-time': {
+    text: 'with a lease whose time is not in the file (--lease-ttl gives them one)',
+    isRequested: false,
+  },
+  refused: { text: 'that the store does not take', isRequested: false },
+}
+
+async function report(
+  io: DataIo,
+  { written, equal, leftOut, rejections: refusals }: ImportWriter,
+  options: ImportOptions,
+  lack: string | undefined,
+): Promise<number> {
+  const isComplete = [...leftOut.keys()].every((why) => REASONS[why].isRequested)
+  if (options.json === true) {
+    await writeJson(io, { written, equal, leftOut: Object.fromEntries(leftOut) })
+  } else {
+    const verb = options.dryRun === true ? 'would be written' : 'written'
+    const lines = [`${written} ${written === 1 ? 'key' : 'keys'} ${verb}, ${equal} equal already`]
+    for (const [why, count] of leftOut) lines.push(`left out: ${count} ${REASONS[why].text}`)
+    await write(io.stdout, `${lines.join('\n')}\n`)
+  }
+  if (refusals.length > 0) await write(io.stderr, refusals.map((rejection) => `left out: ${rejection}\n`).join(''))
+  if (lack !== undefined && options.incomplete !== true)
+    throw new CommandFailure('INCOMPLETE', EXIT.notApplied, `${lack}, so entries are missing`)
+  if (lack !== undefined) await write(io.stderr, `warning: ${lack}, so entries are missing\n`)
+  return isComplete ? EXIT.ok : EXIT.notApplied
+}
+
+/** Returns the key prefix in the input and its replacement in the store. */
+export function prefixOf(options: ImportOptions): WriteRules['prefix'] {
+  const { prefix, fromPrefix = prefix, toPrefix = prefix, key64 } = options
+  if (fromPrefix === undefined && toPrefix === undefined) return undefined
+  if (fromPrefix === undefined || toPrefix === undefined)
+    throw new CommandFailure(
+      'BAD_PARAMETER',
+      EXIT.usage,
+      "give --from-prefix and --to-prefix together; '' is an empty one",
+    )
+  const name = (text: string, flag: string): string => boundString(argumentBytes(text, key64, flag))
+  return { from: name(fromPrefix, '--from-prefix'), to: name(toPrefix, '--to-prefix') }
+}

@@ -1,0 +1,177 @@
+// `quorate lock` and `quorate elect`: holds a lock or leadership while a command runs, or until Ctrl-C.
+import type { CallOptions, Leader } from '../../client/index.ts'
+import { ClientError } from '../../client/index.ts'
+import { write } from '../shared/data-io.ts'
+import type { DataIo } from '../shared/data-io.ts'
+import type { ElectCommandOptions, LockCommandOptions } from '../shared/data-options.ts'
+import { runLockedCommand } from './locked-command.ts'
+import { anyAborted } from '../data/lease.ts'
+import {
+  bytesJson,
+  CommandFailure,
+  EXIT,
+  exitCodeOfSignal,
+  exitCodeOfStop,
+  printable,
+  displayBytes,
+  writeJson,
+} from '../shared/output.ts'
+import { runCommand } from '../shared/run-command.ts'
+import type { CommandContext } from '../shared/run-command.ts'
+import { STOP_SIGNALS } from '../shared/signals.ts'
+import type { StopSignal } from '../shared/signals.ts'
+
+/**
+ * Timeout for releasing the lock after a signal. Together with the command's grace period, it stays under the ten
+ * seconds that container engines allow.
+ */
+const RELEASE_TIMEOUT_MS = 1_500
+
+/** A held lock or leadership, and the command to run under it. */
+interface HeldLock {
+  readonly what: 'lock' | 'election'
+  readonly name: string
+  readonly words: readonly string[]
+  readonly options: LockCommandOptions
+  readonly token: number
+  /** Aborted when the lock or leadership is lost. */
+  readonly lost: AbortSignal
+  readonly release: (options: CallOptions) => Promise<void>
+}
+
+export const lock = (io: DataIo, name: string, words: readonly string[], options: LockCommandOptions): Promise<void> =>
+  runCommand(
+    io,
+    options,
+    async (context) => {
+      const { ttl: ttlMs, wait: waitMs, owner } = options
+      const { signal } = context
+      const held = await awaitAcquisition(signal, context.client.lock(name, { ttlMs, waitMs, owner, signal }))
+      const giveBack = (callOptions: CallOptions): Promise<void> => held.release(callOptions)
+      return hold(context, {
+        what: 'lock',
+        name,
+        words,
+        options,
+        token: held.token,
+        lost: held.signal,
+        release: giveBack,
+      })
+    },
+    { stopSignals: STOP_SIGNALS },
+  )
+
+export function elect(io: DataIo, name: string, words: readonly string[], options: ElectCommandOptions): Promise<void> {
+  if (options.observe === true)
+    return runCommand(io, options, (context) => observe(context, name, options), { isStreaming: true })
+  return runCommand(
+    io,
+    options,
+    async (context) => {
+      const { ttl: ttlMs, wait: waitMs, owner, value = '' } = options
+      const { signal } = context
+      const campaign = context.client.election(name).campaign(value, { ttlMs, waitMs, owner, signal })
+      const leadership = await awaitAcquisition(signal, campaign)
+      const giveBack = (callOptions: CallOptions): Promise<void> => leadership.resign(callOptions)
+      return hold(context, {
+        what: 'election',
+        name,
+        words,
+        options,
+        token: leadership.token,
+        lost: leadership.signal,
+        release: giveBack,
+      })
+    },
+    { stopSignals: STOP_SIGNALS },
+  )
+}
+
+/** Reports an interrupted wait as not applied, because the waiter leaves the queue when its connection closes. */
+async function awaitAcquisition<T>(signal: AbortSignal, acquisition: Promise<T>): Promise<T> {
+  try {
+    return await acquisition
+  } catch (error) {
+    if (!(error instanceof ClientError) || error.code !== 'ABORTED') throw error
+    throw new CommandFailure('ABORTED', exitCodeOfSignal(signal.reason as StopSignal), 'interrupted while it waited')
+  }
+}
+
+async function observe(
+  { client, io, signal }: CommandContext,
+  name: string,
+  options: ElectCommandOptions,
+): Promise<number> {
+  const line = options.json === true ? leaderJson : leaderLine
+  try {
+    for await (const leader of client.election(name).observe({ signal }))
+      if (!(await write(io.stdout, line(leader)))) break
+  } catch (error) {
+    if (!(error instanceof ClientError) || error.code !== 'ABORTED') throw error
+  }
+  return EXIT.ok
+}
+
+const leaderJson = (leader: Leader | undefined): string =>
+  `${JSON.stringify({ leader: leader === undefined ? null : { token: leader.token, owner: leader.owner, ...bytesJson('value', leader.value) } })}\n`
+
+const leaderLine = (leader: Leader | undefined): string =>
+  leader === undefined
+    ? 'nobody leads\n'
+    : `${leader.token}\t${printable(leader.owner)}\t${displayBytes(leader.value)}\n`
+
+/** Runs the command, or waits for a signal if there is none, and then releases the lock or leadership. */
+async function hold(context: CommandContext, held: HeldLock): Promise<number> {
+  const { what, name, words, options, lost } = held
+  const { io, signal } = context
+  try {
+    if (signal.aborted && words.length > 0) return exitCodeOfSignal(signal.reason as StopSignal)
+    const env = environmentOf(held)
+    const exitCode =
+      words.length === 0
+        ? await holdUntilSignal(context, held)
+        : await runLockedCommand({ io, words, env, lost, ttlMs: options.ttl })
+    if (lost.aborted)
+      throw new CommandFailure(
+        'LEASE_NOT_FOUND',
+        EXIT.notApplied,
+        `the ${what} ${name} was lost: another client may have it now`,
+      )
+    return exitCode
+  } finally {
+    await giveBack(io, held, signal.aborted ? { timeoutMs: RELEASE_TIMEOUT_MS } : {})
+  }
+}
+
+function environmentOf({ what, name, token }: HeldLock): Readonly<Record<string, string>> {
+  const fence = { QUORATE_FENCE: `${name}:${token}` }
+  if (what === 'lock') return { QUORATE_LOCK_TOKEN: `${token}`, ...fence }
+  // Scripts that run an election inside `quorate lock` rely on the fence of that lock.
+  const isUnderLock = process.env['QUORATE_LOCK_TOKEN'] !== undefined
+  return { QUORATE_LEADER_TOKEN: `${token}`, ...(isUnderLock ? {} : fence) }
+}
+
+async function holdUntilSignal(
+  { io, signal }: CommandContext,
+  { what, options, token, lost }: HeldLock,
+): Promise<number> {
+  if (options.json === true) await writeJson(io, { token })
+  else await write(io.stdout, `${what === 'lock' ? 'held' : 'leading'} with token ${token}, until Ctrl-C\n`)
+  await anyAborted(signal, lost)
+  return exitCodeOfStop(signal)
+}
+
+/** A failed release is only a warning, because the command has already run. */
+async function giveBack(
+  io: DataIo,
+  { what, name, options, release: giveBack }: HeldLock,
+  callOptions: CallOptions,
+): Promise<void> {
+  try {
+    await giveBack(callOptions)
+  } catch (error) {
+    if (!(error instanceof ClientError)) throw error
+    const text = `the ${what} ${name} could not be released and ends within ${options.ttl} ms: ${printable(error.message)}`
+    await write(io.stderr, options.json === true ? `${JSON.stringify({ warning: text })}\n` : `warning: ${text}\n`)
+  }
+}

@@ -1,0 +1,129 @@
+// `quorate/keyv`: a storage adapter for Keyv, and for libraries built on it such as cache-manager and cacheable. It is
+// structurally typed, so Keyv is not a dependency.
+import { op } from '../index.ts'
+import type { Client } from '../index.ts'
+import { deletePrefix } from './delete-prefix.ts'
+
+export interface KeyvStoreOptions {
+  /** Prefix for all keys in the store. Default: `keyv/`. */
+  readonly prefix?: string
+}
+
+/** Marks entries whose key Keyv passed without its namespace, so that the iterator returns it in the same form. */
+const UNPREFIXED = 'text/plain; charset=utf-8; keyv-prefix=none'
+const SHARED =
+  'This KeyvQuorate is shared by several namespaces, and Keyv does not say which one clear() or iterator() is for. ' +
+  'Give each Keyv its own KeyvQuorate; they can share the client.'
+
+/** A Keyv store: `new Keyv({ store: new KeyvQuorate(client) })`. The caller is responsible for closing the client. */
+export class KeyvQuorate {
+  /** Keyv enables iteration only for dialects that it knows, and reads both fields. */
+  readonly opts = { dialect: 'redis', url: '' }
+  #namespace: string | undefined
+  readonly #namespaces = new Set<string | undefined>()
+  #keyvCount = 0
+  readonly #client: Client
+  readonly #prefix: string
+
+  constructor(client: Client, { prefix = 'keyv/', ...others }: KeyvStoreOptions = {}) {
+    const [unknown] = Object.keys(others)
+    if (unknown !== undefined)
+      throw new TypeError(`KeyvQuorate has no option ${unknown}, only prefix. Pass namespace and ttl to Keyv itself.`)
+    this.#client = client
+    this.#prefix = prefix
+  }
+
+  /** Set by Keyv. */
+  get namespace(): string | undefined {
+    return this.#namespace
+  }
+
+  set namespace(namespace: string | undefined) {
+    // A single Keyv may change its namespace.
+    if (this.#keyvCount === 1) this.#namespaces.clear()
+    if (this.#namespaces.size === 1 && !this.#namespaces.has(namespace)) process.emitWarning(SHARED)
+    this.#namespaces.add(namespace)
+    this.#namespace = namespace
+  }
+
+  /** Each Keyv subscribes once, which reveals whether the store is shared. Errors are rejections, never events. */
+  on(_event: string, _listener: (...args: never[]) => void): this {
+    this.#keyvCount++
+    return this
+  }
+
+  async get(key: string): Promise<string | undefined> {
+    for (const name of this.#namesOf(key)) {
+      const entry = await this.#client.get(name)
+      if (entry !== undefined) return entry.text()
+    }
+    return undefined
+  }
+
+  getMany(keys: readonly string[]): Promise<(string | undefined)[]> {
+    return Promise.all(keys.map((key) => this.get(key)))
+  }
+
+  /** `ttl` is in milliseconds. */
+  async set(key: string, value: string, ttl?: number): Promise<boolean> {
+    const lifetime = ttl === undefined || ttl <= 0 ? {} : { ttlMs: Math.ceil(ttl) }
+    const [name, legacy] = this.#namesOf(key)
+    if (legacy === undefined) await this.#client.put(name, value, lifetime)
+    else
+      await this.#client
+        .txn()
+        .then(op.put(name, value, { ...lifetime, contentType: UNPREFIXED }), op.delete(legacy))
+        .commit()
+    return true
+  }
+
+  async has(key: string): Promise<boolean> {
+    return (await this.get(key)) !== undefined
+  }
+
+  async delete(key: string): Promise<boolean> {
+    const results = await Promise.all(this.#namesOf(key).map((name) => this.#client.delete(name)))
+    return results.some(({ deleted }) => deleted)
+  }
+
+  async deleteMany(keys: readonly string[]): Promise<boolean> {
+    const deleted = await Promise.all(keys.map((key) => this.delete(key)))
+    return deleted.includes(true)
+  }
+
+  async clear(): Promise<void> {
+    this.#checkUnshared()
+    await deletePrefix(this.#client, this.#prefix + this.#of(this.namespace))
+  }
+
+  async *iterator(namespace?: string): AsyncGenerator<[string, string], void, undefined> {
+    this.#checkUnshared()
+    const prefix = this.#prefix + this.#of(namespace)
+    for await (const entry of this.#client.list({ prefix })) {
+      const { length } = entry.contentType === UNPREFIXED ? prefix : this.#prefix
+      yield [String(entry.key).slice(length), entry.text()]
+    }
+  }
+
+  /**
+   * The key in the store. With `useKeyPrefix: false`, Keyv omits the namespace and it is added here; `legacy` is then
+   * where release 0.3.0 stored the key.
+   */
+  #namesOf(key: string): readonly [name: string] | readonly [name: string, legacy: string] {
+    const name = this.#prefix + key
+    const namespaces = [...this.#namespaces]
+    if (namespaces.length === 0 || namespaces.some((namespace) => key.startsWith(this.#of(namespace)))) return [name]
+    this.#checkUnshared()
+    return [this.#prefix + this.#of(this.namespace) + key, name]
+  }
+
+  #checkUnshared(): void {
+    if (this.#namespaces.size > 1) throw new Error(SHARED)
+  }
+
+  #of(namespace: string | undefined): string {
+    return namespace === undefined || namespace === '' ? '' : `${namespace}:`
+  }
+}
+
+export default KeyvQuorate

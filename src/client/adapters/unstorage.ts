@@ -1,0 +1,118 @@
+// `quorate/unstorage`: a driver for unstorage, which Nitro and Nuxt use. It is structurally typed, so unstorage is not
+// a dependency.
+import { Client } from '../index.ts'
+import type { ClientOptions } from '../index.ts'
+import { deletePrefix } from './delete-prefix.ts'
+import { KeyChanges } from './key-changes.ts'
+
+interface CommonOptions {
+  /** Prefix for all keys in the store. Default: `storage/`. */
+  readonly prefix?: string
+  /** A namespace under the prefix, as in other unstorage drivers. */
+  readonly base?: string
+  /** Default TTL of items, in seconds. */
+  readonly ttl?: number
+  /** Receives errors from watches, which are retried, and from their callbacks. Default: emit a process warning. */
+  readonly onError?: (error: unknown) => void
+  /** The name of this module, which Nitro passes along with the options. */
+  readonly driver?: string
+}
+
+export interface StorageDriverOptions extends CommonOptions {
+  readonly client: Client
+}
+
+/** For configuration files such as Nitro's: the driver creates its own client, and `dispose` closes it. */
+export type StorageDriverSettings = CommonOptions & ClientOptions
+
+export interface SetItemOptions {
+  /** TTL in seconds. */
+  readonly ttl?: number
+}
+
+export interface StorageDriver {
+  readonly name: string
+  hasItem(key: string): Promise<boolean>
+  getItem(key: string): Promise<string | null>
+  getItemRaw(key: string): Promise<Uint8Array | null>
+  setItem(key: string, value: string, options?: SetItemOptions): Promise<void>
+  setItemRaw(key: string, value: string | Uint8Array, options?: SetItemOptions): Promise<void>
+  removeItem(key: string): Promise<void>
+  getKeys(base?: string): Promise<string[]>
+  clear(base?: string): Promise<void>
+  /** Resolves with a function that stops the watch. */
+  watch(callback: (event: 'update' | 'remove', key: string) => unknown): Promise<() => Promise<void>>
+  /** Stops all watches, and closes the client if the driver created it. */
+  dispose?(): Promise<void>
+}
+
+/**
+ * Creates a driver: `createStorage({ driver: quorateDriver({ client }) })`. If you pass a client, you are responsible
+ * for closing it.
+ */
+export function quorateDriver(options: StorageDriverOptions | StorageDriverSettings): StorageDriver {
+  const {
+    prefix: root = 'storage/',
+    base: namespace = '',
+    ttl: defaultTtl,
+    onError = warn,
+    driver: _,
+    ...rest
+  } = options
+  if (defaultTtl !== undefined && !(Number.isFinite(defaultTtl) && defaultTtl >= 0))
+    throw new TypeError(`The option ttl must be a number of seconds, not ${JSON.stringify(defaultTtl)}.`)
+  const prefix = root + (namespace === '' ? '' : namespace.replace(/:?$/, ':'))
+  const client = clientOf(rest)
+  const watches = new Set<KeyChanges>()
+  const put = async (key: string, value: string | Uint8Array, item?: SetItemOptions): Promise<void> => {
+    const ttl = item?.ttl ?? defaultTtl
+    await client.put(prefix + key, value, ttl === undefined || ttl <= 0 ? {} : { ttlMs: Math.ceil(ttl * 1_000) })
+  }
+  const ownKey = (key: unknown): string => String(key).slice(prefix.length)
+  return {
+    name: 'quorate',
+    hasItem: async (key) => (await client.get(prefix + key)) !== undefined,
+    getItem: async (key) => (await client.get(prefix + key))?.text() ?? null,
+    getItemRaw: async (key) => (await client.get(prefix + key))?.value ?? null,
+    setItem: put,
+    setItemRaw: put,
+    removeItem: async (key) => void (await client.delete(prefix + key)),
+    getKeys: async (base = '') => {
+      const keys: string[] = []
+      for await (const { key } of client.list({ prefix: prefix + base, keysOnly: true })) keys.push(ownKey(key))
+      return keys
+    },
+    clear: (base = '') => deletePrefix(client, prefix + base),
+    watch: async (callback) => {
+      const changes = new KeyChanges(client, prefix, callback, onError)
+      await changes.start()
+      watches.add(changes)
+      return () => {
+        watches.delete(changes)
+        return changes.stop()
+      }
+    },
+    dispose: async () => {
+      await Promise.all([...watches].map((changes) => changes.stop()))
+      if (!('client' in rest)) await client.close()
+    },
+  }
+}
+
+/** The Client constructor rejects unknown options itself. */
+function clientOf(options: { readonly client: Client } | ClientOptions): Client {
+  if (!('client' in options)) {
+    if (!('endpoints' in options)) throw new TypeError('The Quorate driver needs the option client or endpoints.')
+    return new Client(options)
+  }
+  const { client, ...others } = options
+  const [unknown] = Object.keys(others)
+  if (unknown !== undefined) throw new TypeError(`The Quorate driver has no option ${unknown} when a client is given.`)
+  if (typeof client?.get !== 'function')
+    throw new TypeError('The option client must be a Client. In a configuration file, use endpoints instead.')
+  return client
+}
+
+const warn = (error: unknown): void => process.emitWarning(`A watch of quorate/unstorage failed: ${String(error)}`)
+
+export default quorateDriver

@@ -1,0 +1,169 @@
+// Attaches change metadata (the client's name and the write's note) to commands. Older nodes reject an entire batch if
+// any command has metadata, so the client probes the cluster version before sending any.
+import { HISTORY_VERSION } from '../../api/cluster-version.ts'
+import type { ClientCommand } from '../../api/commands.ts'
+import { isKeyCommand } from '../../api/operations/table.ts'
+import { checkAnnotation } from '../../api/change-metadata.ts'
+import type { ChangeAnnotation } from '../../api/change-metadata.ts'
+import { DecodeError } from '../../lib/bytes.ts'
+import { parseCluster } from '../network/admin-responses.ts'
+import { ResponseError } from '../network/responses.ts'
+import type { TransportResponse } from '../network/transport.ts'
+import { Call } from '../network/call.ts'
+import type { CallHost, WriteCallOptions } from '../network/call-host.ts'
+import { clusterRequest } from '../network/requests.ts'
+import { ClientError, argumentError } from '../values/client-error.ts'
+
+/**
+ * Bounds on the interval between probes while an upgrade is unfinished. Writes omit the client's name in the meantime.
+ */
+const REPROBE = { msMin: 500, msMax: 60_000 } as const
+
+export interface ResolvedMetadata {
+  /** Undefined if the cluster cannot store metadata. */
+  readonly annotation: ChangeAnnotation | undefined
+  /** The time remaining for the write. */
+  readonly timeoutMs: number
+}
+
+export class ChangeMetadataSource {
+  readonly #host: CallHost
+  readonly #client: string
+  /** True once all members support metadata. This never reverts. */
+  #isSupported = false
+  #nextProbeAtMs = -Infinity
+  #pauseMs: number = REPROBE.msMin
+  /** The probe in progress, shared by all writes. Resolves with its error, if any. */
+  #probe: Promise<ClientError | undefined> | undefined
+
+  /** `client` is the client's name, or ''. Throws a ClientError if the name is invalid. */
+  constructor(host: CallHost, client: string) {
+    this.#host = host
+    this.#client = client
+    check({ client, note: '' })
+  }
+
+  /** Returns whether a write with this note has no metadata. */
+  isEmpty(note: string | undefined): boolean {
+    return this.#client === '' && (note === undefined || note === '')
+  }
+
+  /**
+   * Returns the metadata as JSON fields. No probe is needed, because the routes that take these fields all support
+   * them.
+   */
+  members(note = ''): { readonly client?: string; readonly note?: string } {
+    const client = this.#client
+    check({ client, note })
+    return { ...(client === '' ? {} : { client }), ...(note === '' ? {} : { note }) }
+  }
+
+  /**
+   * Resolves the metadata for a write. If the probe fails or the upgrade is unfinished, the name is omitted and a write
+   * with a note is rejected.
+   */
+  async of({ name, note = '', timeoutMs = this.#host.timeoutMs, signal }: WriteCallOptions): Promise<ResolvedMetadata> {
+    const { clock } = this.#host.context
+    const remark = { client: this.#client, note }
+    check(remark)
+    if (this.#isSupported) return { annotation: remark, timeoutMs }
+    const untilMs = clock.now() + timeoutMs
+    let failure: ClientError | undefined
+    const mustProbe = (): boolean => !this.#isSupported && (note !== '' || clock.now() >= this.#nextProbeAtMs)
+    while (mustProbe() && !isAborted(signal)) {
+      const isOwn = this.#probe === undefined
+      this.#probe ??= this.#probeVersion(name, timeoutMs)
+      failure = await this.#awaitProbe(this.#probe, isOwn ? undefined : untilMs, signal)
+      // A probe started by another write may have had a shorter timeout, so try again.
+      if (isOwn || clock.now() >= untilMs) break
+    }
+    const leftMs = Math.floor(untilMs - clock.now())
+    // The probe has already retried until the deadline. Sending the write now could apply it without its author.
+    if (failure?.retryable === true) throw failure
+    // The write itself reports the abort.
+    if (isAborted(signal)) return { annotation: undefined, timeoutMs: Math.max(1, leftMs) }
+    if (leftMs < 1) throw failure ?? timeoutError(name, timeoutMs)
+    if (this.#isSupported) return { annotation: remark, timeoutMs: leftMs }
+    if (note !== '') throw failure ?? argumentError('UPGRADE_PENDING', `${name} was refused: ${UPGRADE_HINT}`)
+    return { annotation: undefined, timeoutMs: leftMs }
+  }
+
+  async #probeVersion(name: string, timeoutMs: number): Promise<ClientError | undefined> {
+    const { context } = this.#host
+    const call = new Call(
+      context,
+      { ...clusterRequest(), name, parse: parseSettledVersion },
+      { timeoutMs, signal: undefined },
+    )
+    try {
+      const clusterVersion = await this.#host.track(call)
+      this.#isSupported = clusterVersion >= HISTORY_VERSION
+      this.#nextProbeAtMs = context.clock.now() + this.#pauseMs
+      this.#pauseMs = Math.min(REPROBE.msMax, 2 * this.#pauseMs)
+      return undefined
+    } catch (error) {
+      if (!(error instanceof ClientError)) throw error
+      return error
+    } finally {
+      this.#probe = undefined
+    }
+  }
+
+  /** Waits for the probe. Resolves early at `untilMs` or when the signal is aborted. */
+  #awaitProbe(
+    probe: Promise<ClientError | undefined>,
+    untilMs: number | undefined,
+    signal: AbortSignal | undefined,
+  ): Promise<ClientError | undefined> {
+    const { clock, abortListeners } = this.#host.context
+    return new Promise((resolve, reject) => {
+      const end = (failure?: ClientError): void => {
+        timer?.cancel()
+        unlisten?.()
+        resolve(failure)
+      }
+      const timer = untilMs === undefined ? undefined : clock.after(Math.max(0, untilMs - clock.now()), () => end())
+      const unlisten = signal && abortListeners.add(signal, () => end())
+      probe.then(end, reject)
+    })
+  }
+}
+
+/** A new cluster is about to raise its version, so the probe is retried until it has. */
+function parseSettledVersion(response: TransportResponse): number {
+  const { clusterVersion, bootstrapping } = parseCluster(response)
+  if (bootstrapping !== true) return clusterVersion
+  const message = 'the new cluster is still starting; check that all of its initial members are running'
+  throw new ResponseError({ kind: 'NO_LEADER', code: 'NO_LEADER', outcome: 'not-applied', retryable: true, message })
+}
+
+const isAborted = (signal: AbortSignal | undefined): boolean => signal?.aborted === true
+
+const UPGRADE_HINT = 'notes are kept once the upgrade of the cluster is finished: quorate upgrade finish'
+
+const timeoutError = (name: string, timeoutMs: number): ClientError =>
+  new ClientError('TIMEOUT', `${name} failed: no answer within ${timeoutMs} ms`, {
+    outcome: 'not-applied',
+    retryable: true,
+  })
+
+function check(remark: ChangeAnnotation): void {
+  try {
+    checkAnnotation(remark)
+  } catch (error) {
+    if (!(error instanceof DecodeError)) throw error
+    throw argumentError('BAD_PARAMETER', error.message)
+  }
+}
+
+/** Returns whether the command appears in the history. */
+export const changesKeys = (
+  command: ClientCommand,
+): command is Extract<ClientCommand, { readonly annotation?: ChangeAnnotation }> =>
+  isKeyCommand(command) || command.op === 'lease-revoke'
+
+/** Returns the metadata as query parameters. */
+export const metadataQuery = ({ client, note }: ChangeAnnotation): string[] =>
+  Object.entries({ client, note }).flatMap(([name, text]) =>
+    text === '' ? [] : [`${name}=${encodeURIComponent(text)}`],
+  )

@@ -1,0 +1,210 @@
+// Batches the single-key reads made in one turn of the event loop. A slow read delays the rest of its batch, so reads
+// share a batch only if they have the same consistency and timeout.
+import { encodeBatchRequest } from '../../api/codec/batch-codec.ts'
+import { WIRE_LIMITS } from '../../api/limits.ts'
+import { ResponseError } from '../network/responses.ts'
+import type { AttemptFailure } from '../network/responses.ts'
+import {
+  BATCH_BYTES_MAX,
+  batchRequest,
+  trackBatch,
+  failureOfItem,
+  parseReadOutcomes,
+  worseOf,
+} from './batch-request.ts'
+import { Call } from '../network/call.ts'
+import { ClientError } from '../values/client-error.ts'
+import type { CallHost } from '../network/call-host.ts'
+import { Deadlines } from '../network/deadlines.ts'
+import type { GetResult } from '../values/entry.ts'
+import { BatchLimiter } from './batch-limiter.ts'
+import type { Key } from '../values/keys.ts'
+import type { ClientRequest } from '../network/requests.ts'
+import type { GetOptions } from '../values/options.ts'
+import { isWaiting } from './pending-call.ts'
+import type { InFlightBatch, Batcher } from './pending-call.ts'
+import { PendingRead } from './pending-read.ts'
+import { microtask } from '../../lib/microtask.ts'
+
+/** Maximum requests in flight per queue. */
+const REQUESTS_MAX = 64
+
+/** Idle queues are dropped once there are this many. Most applications use one or two. */
+const QUEUES_KEPT = 16
+
+export class ReadBatcher {
+  readonly #host: CallHost
+  readonly #all: Deadlines<PendingRead>
+  /** Keyed by consistency and timeout. */
+  readonly #queues = new Map<string | number, ReadQueue>()
+
+  constructor(host: CallHost) {
+    this.#host = host
+    this.#all = new Deadlines(host.context.clock)
+  }
+
+  /** Number of unsettled reads. */
+  get pending(): number {
+    return this.#all.size
+  }
+
+  /**
+   * Adds a read to a batch. `knownRevision` is the highest revision that the client has seen. `calledAtMs` is set if
+   * the call was queued first.
+   */
+  read(key: Key, options: GetOptions, knownRevision: number, calledAtMs?: number): Promise<GetResult | undefined> {
+    const { context, timeoutMs } = this.#host
+    const pending = new PendingRead(key, options, { timeoutMs: options.timeoutMs ?? timeoutMs, calledAtMs }, context)
+    if (pending.isSettled) return pending.promise
+    this.#all.add(pending)
+    this.#queueOf(pending, knownRevision).add(pending)
+    return pending.promise
+  }
+
+  /** Rejects all reads with CLOSED. */
+  end(): void {
+    for (const pending of this.#all.all()) pending.interrupt('CLOSED')
+  }
+
+  /**
+   * Groups reads by what they wait for. Linearizable reads wait for a leader, reads with `minRevision` wait for the
+   * node to catch up, and other stale reads do not wait. A revision that the client has not seen may never arrive, so
+   * such a read is batched only with reads that have the same `minRevision`.
+   */
+  #queueOf({ item, timeoutMs }: PendingRead, knownRevision: number): ReadQueue {
+    const { consistency, minRevision = 0 } = item
+    const isUnseen = minRevision > knownRevision
+    const awaits = isUnseen ? minRevision : consistency === 'stale' && minRevision > 0 ? 'known' : 'nothing'
+    // A numeric key avoids building a string in the common case.
+    const isPlain = consistency === 'linearizable' && !isUnseen
+    const name = isPlain ? timeoutMs : `${consistency} ${awaits} ${timeoutMs}`
+    let queue = this.#queues.get(name)
+    if (queue === undefined) {
+      if (this.#queues.size >= QUEUES_KEPT) this.#dropIdleQueues()
+      queue = new ReadQueue(this.#host, this.#all)
+      this.#queues.set(name, queue)
+    }
+    return queue
+  }
+
+  #dropIdleQueues(): void {
+    for (const [name, queue] of this.#queues) if (queue.isIdle) this.#queues.delete(name)
+  }
+}
+
+/** A queue of reads that can share a request. */
+class ReadQueue implements Batcher<PendingRead> {
+  readonly #host: CallHost
+  /** Shared by all queues. */
+  readonly #all: Deadlines<PendingRead>
+  readonly #limiter: BatchLimiter
+  #queue: PendingRead[] = []
+  /** True if the queue contains settled reads. */
+  #hasSettled = false
+  #isScheduled = false
+
+  constructor(host: CallHost, all: Deadlines<PendingRead>) {
+    this.#host = host
+    this.#all = all
+    this.#limiter = new BatchLimiter(host.context.clock, REQUESTS_MAX, () => this.#schedule())
+  }
+
+  get isIdle(): boolean {
+    return this.#queue.length === 0 && this.#limiter.isIdle
+  }
+
+  add(pending: PendingRead): void {
+    pending.join(this)
+    this.#queue.push(pending)
+    this.#schedule()
+  }
+
+  settled(pending: PendingRead): void {
+    this.#all.delete(pending)
+    if (pending.batchInFlight === undefined) this.#hasSettled = true
+    this.#host.ended()
+  }
+
+  /** Schedules a send for the end of this turn of the event loop. */
+  #schedule(): void {
+    if (this.#isScheduled) return
+    this.#isScheduled = true
+    microtask(() => {
+      this.#isScheduled = false
+      this.#send()
+    })
+  }
+
+  #send(): void {
+    if (this.#hasSettled) this.#queue = this.#queue.filter(isWaiting)
+    this.#hasSettled = false
+    while (this.#queue.length > 0 && this.#limiter.enter()) void this.#sendBatch(this.#takeBatch())
+  }
+
+  #takeBatch(): PendingRead[] {
+    let bytes = 0
+    let count = 0
+    for (const { item } of this.#queue) {
+      bytes += item.key.length
+      if (count > 0 && (bytes > BATCH_BYTES_MAX || count === WIRE_LIMITS.batchCommandsMax)) break
+      count++
+    }
+    return this.#queue.splice(0, count)
+  }
+
+  async #sendBatch(batch: readonly PendingRead[]): Promise<void> {
+    const { context } = this.#host
+    // The last read does not always have the latest deadline, because reads omitted from a full response are requeued
+    // behind newer ones.
+    let deadlineMs = 0
+    for (const { callerDeadlineMs } of batch) deadlineMs = Math.max(deadlineMs, callerDeadlineMs)
+    const timeoutMs = deadlineMs - context.clock.now()
+    const carrier = trackBatch(batch.length, () => call.close())
+    const request = this.#request(batch, carrier)
+    const call = new Call(context, request, { timeoutMs: Math.max(1, timeoutMs), signal: undefined })
+    for (const pending of batch) pending.batchInFlight = carrier
+    try {
+      await this.#host.track(call)
+    } catch (error) {
+      if (!(error instanceof ClientError)) throw error
+      for (const pending of batch) if (pending.batchInFlight === carrier) pending.fail(error)
+    } finally {
+      this.#limiter.leave()
+    }
+  }
+
+  /** Builds the request for a batch. Each attempt includes only the unsettled reads. */
+  #request(batch: readonly PendingRead[], carrier: InFlightBatch): ClientRequest<void> {
+    let sent: readonly PendingRead[] = []
+    /** Requeues a read that the node omitted because the response was full. */
+    const leaveOut = (pending: PendingRead): void => {
+      if (!isWaiting(pending)) return
+      pending.batchInFlight = undefined
+      carrier.settled()
+      this.#queue.push(pending)
+    }
+    return batchRequest({
+      name: batch.length === 1 ? 'get' : `a batch of ${batch.length} gets`,
+      kind: 'read',
+      body: () => {
+        sent = batch.filter((pending) => isWaiting(pending) && pending.batchInFlight === carrier)
+        for (const pending of sent) pending.attempted()
+        return encodeBatchRequest(sent.map(({ item }) => item))
+      },
+      parse: (response) => {
+        const outcomes = parseReadOutcomes(response, sent.length)
+        let failure: AttemptFailure | undefined
+        for (const [at, outcome] of outcomes.entries()) {
+          const pending = sent[at]!
+          if (outcome.kind === 'read') pending.found(outcome)
+          else if (outcome.kind === 'left-out') leaveOut(pending)
+          else failure = worseOf('read', failure, pending.attemptFailed(failureOfItem(outcome)))
+        }
+        if (failure !== undefined) throw new ResponseError(failure)
+      },
+      onFailure: (failure) => {
+        for (const pending of sent) pending.attemptEnded(failure)
+      },
+    })
+  }
+}

@@ -1,0 +1,44 @@
+// Converts rejected commands and unexpected results into ClientErrors.
+import type { CommandResult, RangeResult } from '../../api/command-results.ts'
+import { ERRORS } from '../../api/errors.ts'
+import type { Outcome } from '../../api/errors.ts'
+import { REJECTIONS } from '../../api/rejections.ts'
+import type { RejectionReason } from '../../api/rejections.ts'
+import { ClientError } from './client-error.ts'
+
+export function rejectionError(name: string, reason: RejectionReason, attempts: number): ClientError {
+  const { code, detail } = REJECTIONS[reason]
+  const outcome: Outcome = ERRORS[code].outcome
+  return new ClientError(code, `${name} was refused: ${asClause(detail)}`, {
+    outcome,
+    retryable: ERRORS[code].isRetryable,
+    status: ERRORS[code].status,
+    details: { reason },
+    attempts,
+  })
+}
+
+/** Lowercases a sentence and drops its period, so that it can follow a colon. */
+const asClause = (sentence: string): string => sentence.charAt(0).toLowerCase() + sentence.slice(1).replace(/\.$/, '')
+
+export function preconditionError(name: string, currentRevision: number, attempts: number): ClientError {
+  const found = currentRevision === 0 ? 'the key does not exist' : `the key is at revision ${currentRevision}`
+  return new ClientError('PRECONDITION_FAILED', `${name} failed: its condition does not hold: ${found}`, {
+    outcome: 'not-applied',
+    retryable: false,
+    status: ERRORS.PRECONDITION_FAILED.status,
+    details: { currentRevision },
+    attempts,
+  })
+}
+
+/** Creates the error for a result whose type does not match the command. The outcome is unknown. */
+export const unexpectedResultError = (name: string, result: CommandResult | RangeResult): ClientError =>
+  new ClientError(
+    'UNEXPECTED_ANSWER',
+    `${name} failed: the node answered with the result of another command (${result.kind})`,
+    {
+      outcome: 'unknown',
+      retryable: false,
+    },
+  )

@@ -1,0 +1,247 @@
+// Executes lease, lock, election and session commands, and expiry.
+import type {
+  BeginLifeCommand,
+  ExpireCommand,
+  LeaseGrantCommand,
+  LeaseId,
+  LockCommand,
+  ProclaimCommand,
+  SessionId,
+  SessionOpenCommand,
+  UnlockCommand,
+} from '../../api/commands.ts'
+import type { CommandResult } from '../../api/command-results.ts'
+import type { CommandAuthorizer } from './command-authorizer.ts'
+import type { KeyCommands, ApplyContext } from './key-commands.ts'
+import { classOf } from '../tables/lease-quota.ts'
+import type { LeaseRecord } from '../tables/lease-table.ts'
+import { KV_LIMITS } from '../limits.ts'
+import type { RowWriter } from '../tables/rows.ts'
+import type { CoordinationTables } from '../tables/coordination-tables.ts'
+import { KEYS_PER_SLICE } from './slices.ts'
+import type { Steps } from './slices.ts'
+
+export class CoordinationCommands {
+  readonly #tables: CoordinationTables
+  readonly #commands: KeyCommands
+  readonly #context: ApplyContext
+  readonly #writer: RowWriter
+  readonly #authorizer: CommandAuthorizer
+  #lastToken: number
+
+  constructor(parts: {
+    tables: CoordinationTables
+    commands: KeyCommands
+    moment: ApplyContext
+    writer: RowWriter
+    author: CommandAuthorizer
+    lastToken: number
+  }) {
+    this.#tables = parts.tables
+    this.#commands = parts.commands
+    this.#context = parts.moment
+    this.#writer = parts.writer
+    this.#authorizer = parts.author
+    this.#lastToken = parts.lastToken
+  }
+
+  get lastToken(): number {
+    return this.#lastToken
+  }
+
+  // ---------------------------------------------------------------------------------------------------------------
+  // leases
+
+  grant({ lease, ttlMs }: LeaseGrantCommand): CommandResult {
+    const { leaseTable } = this.#tables
+    if (leaseTable.get(lease) !== undefined) return this.#commands.refused('lease-exists')
+    const fields = { ttlMs, expiresAtMs: this.#nowMs + ttlMs, isPrivate: false, account: this.#authorizer.account }
+    if (!leaseTable.admits(classOf(fields), this.#context.clusterVersion))
+      return this.#commands.refused('too-many-leases')
+    leaseTable.create(lease, fields)
+    return { kind: 'lease', revision: this.#revision, lease, ttlMs }
+  }
+
+  keepAlive(id: LeaseId): CommandResult {
+    const { leaseTable } = this.#tables
+    const lease = leaseTable.get(id)
+    if (lease === undefined) return this.#commands.refused('lease-not-found')
+    if (!this.#authorizer.mayUse(lease)) return this.#commands.refused('foreign-lease')
+    const { ttlMs } = lease
+    const { account } = this.#authorizer
+    if (lease.account === '' && account !== '') leaseTable.claim(lease, account)
+    // The lease of a lock waiter also covers its wait time, so a keep-alive must not shorten it.
+    leaseTable.setExpiry(lease, Math.max(lease.expiresAtMs, this.#nowMs + ttlMs))
+    return { kind: 'lease', revision: this.#revision, lease: id, ttlMs }
+  }
+
+  *revoke(id: LeaseId): Steps<CommandResult> {
+    const lease = this.#tables.leaseTable.get(id)
+    if (lease === undefined) return this.#commands.refused('lease-not-found')
+    if (!this.#authorizer.mayUse(lease) || !this.#authorizer.mayRevoke(lease))
+      return this.#commands.refused('foreign-lease')
+    const count = yield* this.#removeLease(lease)
+    return { kind: 'lease-revoked', revision: this.#revision, count }
+  }
+
+  // ----------------------------------------------------------------------------------------------------------------
+  // locks
+
+  lock(command: LockCommand): CommandResult {
+    const { locks, leaseTable } = this.#tables
+    const { kind, name, lease: id, ttlMs, waitMs, owner, value } = command
+    if (leaseTable.get(id) !== undefined) return this.#commands.refused('lease-exists')
+    const length = locks.queue(kind, name).length
+    if (length > 0 && waitMs === 0) return this.#commands.refused('locked')
+    if (length >= KV_LIMITS.lockQueueMax) return this.#commands.refused('queue-full')
+    if (!leaseTable.admits(kind, this.#context.clusterVersion)) return this.#commands.refused('too-many-leases')
+    const expiresAtMs = this.#nowMs + ttlMs + (length > 0 ? waitMs : 0)
+    const lease = leaseTable.create(
+      id,
+      { ttlMs, expiresAtMs, isPrivate: false, account: this.#authorizer.account },
+      kind,
+    )
+    const token = ++this.#lastToken
+    // Copy the value. It is a view of the log entry and would keep the whole entry in memory.
+    locks.join({ token, kind, name, lease, owner, value: Buffer.from(value) })
+    return { kind: 'lock', revision: this.#revision, token, lease: id, isHeld: length === 0 }
+  }
+
+  *unlock({ kind, name, token, onlyWaiting }: UnlockCommand): Steps<CommandResult> {
+    const { locks } = this.#tables
+    const place = locks.find(kind, name, token)
+    if (place === undefined) return this.#commands.refused('token-not-found')
+    // The lock permission is not required here, because losing it is one of the reasons for releasing a queue entry.
+    const { keys } = place.lease
+    if (!this.#authorizer.mayUse(place.lease) || !this.#authorizer.mayRevoke({ keys, place: undefined }))
+      return this.#commands.refused('foreign-lease')
+    const wasHeld = locks.holder(kind, name) === place
+    if (wasHeld && onlyWaiting === true) return this.#commands.refused('held')
+    yield* this.#removeLease(place.lease)
+    return { kind: 'unlocked', revision: this.#revision, wasHeld }
+  }
+
+  proclaim({ name, token, value }: ProclaimCommand): CommandResult {
+    const { locks } = this.#tables
+    const place = locks.find('election', name, token)
+    if (place === undefined) return this.#commands.refused('token-not-found')
+    if (!this.#authorizer.mayUse(place.lease)) return this.#commands.refused('foreign-lease')
+    if (locks.holder('election', name) !== place) return this.#commands.refused('fenced')
+    locks.proclaim(place, Buffer.from(value))
+    return { kind: 'proclaimed', revision: this.#revision }
+  }
+
+  // -------------------------------------------------------------------------------------------------------------
+  // sessions
+
+  /** Opening an existing session succeeds, because the request may be a retry after a lost response. */
+  openSession({ session: id, ttlMs }: SessionOpenCommand): CommandResult {
+    const { sessions } = this.#tables
+    const known = sessions.get(id)
+    if (known === undefined && sessions.isFull) return this.#commands.refused('too-many-sessions')
+    const session = known ?? sessions.open(id, ttlMs, this.#nowMs)
+    sessions.setTtl(session, ttlMs)
+    sessions.touch(session, this.#nowMs)
+    return { kind: 'session', revision: this.#revision, session: id, ttlMs }
+  }
+
+  keepSessionAlive(id: SessionId): CommandResult {
+    const { sessions } = this.#tables
+    const session = sessions.get(id)
+    if (session === undefined) return this.#commands.refused('session-gone')
+    sessions.touch(session, this.#nowMs)
+    return { kind: 'session', revision: this.#revision, session: id, ttlMs: session.ttlMs }
+  }
+
+  *closeSession(id: SessionId): Steps<CommandResult> {
+    const { sessions } = this.#tables
+    const session = sessions.get(id)
+    if (session === undefined) return this.#commands.refused('session-gone')
+    yield* sessions.close(session, this.#writer)
+    return { kind: 'session-closed', revision: this.#revision }
+  }
+
+  // ------------------------------------------------------------------------------------------------------------
+  // restore
+
+  /** Releases every lock as `unlock` would: its lease is removed along with any attached keys. */
+  *beginLife({ revision, token }: BeginLifeCommand): Steps<CommandResult> {
+    const { leaseTable, sessions, idempotency } = this.#tables
+    for (const lease of leaseTable.page('', Infinity)) {
+      if (lease.place !== undefined) yield* this.#removeLease(lease)
+      else leaseTable.setExpiry(lease, this.#nowMs + lease.ttlMs)
+    }
+    for (const session of sessions.all()) yield* sessions.close(session, this.#writer)
+    yield* idempotency.clear(this.#writer)
+    this.#lastToken = Math.max(this.#lastToken, token)
+    this.#commands.keys.leap(revision)
+    return { kind: 'compacted', revision: this.#revision }
+  }
+
+  // ---------------------------------------------------------------------------------------------------------------
+  // expiry
+
+  /**
+   * Removes the listed leases and sessions if they are still expired. They may have been renewed since the proposal.
+   */
+  *expire({ leases, sessions }: ExpireCommand): Steps<CommandResult> {
+    let count = 0
+    for (const lease of this.#dueLeases(leases)) {
+      // Removing an earlier lease may have made this one the holder of a lock, which restarts its TTL.
+      if (lease.expiresAtMs > this.#nowMs) continue
+      yield* this.#removeLease(lease)
+      count += 1
+    }
+    for (const id of sessions) {
+      const session = this.#tables.sessions.get(id)
+      if (session === undefined || session.expiresAtMs > this.#nowMs) continue
+      yield* this.#tables.sessions.close(session, this.#writer)
+      count += 1
+    }
+    return { kind: 'expired', revision: this.#revision, count }
+  }
+
+  /** The expired leases, up to the number of keys that one command may delete. The next `expire` covers the rest. */
+  #dueLeases(ids: readonly LeaseId[]): LeaseRecord[] {
+    const due: LeaseRecord[] = []
+    let keys = 0
+    for (const id of ids) {
+      const lease = this.#tables.leaseTable.get(id)
+      if (lease === undefined || lease.expiresAtMs > this.#nowMs || due.includes(lease)) continue
+      keys += lease.keys.size
+      if (keys > KV_LIMITS.commandKeysMax) break
+      due.push(lease)
+    }
+    return due
+  }
+
+  get #nowMs(): number {
+    return this.#context.clusterTimeMs
+  }
+
+  get #revision(): number {
+    return this.#commands.keys.revision
+  }
+
+  /**
+   * Deletes the lease's keys in one revision, then removes the lease. Keys are deleted in byte order, because the
+   * iteration order of a Set differs after a restart. The lease keeps all of its keys until the last one is deleted.
+   */
+  *#removeLease(lease: LeaseRecord): Steps<number> {
+    const { keys } = this.#commands
+    const { leaseTable } = this.#tables
+    const found = [...lease.keys].sort()
+    keys.beginSharedRevision()
+    for (let from = 0; from < found.length; from += KEYS_PER_SLICE) {
+      const some = found.slice(from, from + KEYS_PER_SLICE)
+      if (from > 0) yield 'pause'
+      yield { pointers: some, records: [], ranges: [] }
+      for (const key of some) this.#commands.writeTombstone(key, this.#commands.existing(key), lease.id)
+      leaseTable.writeDetached(lease, some, this.#writer)
+    }
+    keys.endSharedRevision()
+    leaseTable.detachAll(lease)
+    this.#tables.removeLease(lease, this.#nowMs)
+    return found.length
+  }
+}

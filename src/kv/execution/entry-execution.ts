@@ -1,0 +1,396 @@
+// Executes the commands of one entry in order, in steps. Between steps, the state store prefetches what the next
+// commands will read, and the node can do other work. The common case, an entry of single-key puts and deletes, takes
+// one step.
+import type { Command, CompactCommand, Fence, KeyRange, DedupId } from '../../api/commands.ts'
+import type { CommandResult } from '../../api/command-results.ts'
+import type { EntryBatch } from '../../api/log-entries.ts'
+import {
+  CLUSTER_VERSION_MAX,
+  ELECTION_FENCE_VERSION,
+  HISTORY_VERSION,
+  RETAINED_DELETIONS_VERSION,
+} from '../../api/cluster-version.ts'
+import type { ChangeMetadata } from '../../api/change-metadata.ts'
+import { returnsEntries, isExclusive, versionNeededBy } from '../../api/operations/table.ts'
+import type { ExclusiveCommand } from '../../api/operations/table.ts'
+import { isResultLongerThan } from '../../api/codec/result-codec.ts'
+import { assert, unreachable } from '../../lib/assert.ts'
+import { CommandAuthorizer } from './command-authorizer.ts'
+import { KeyCommands } from './key-commands.ts'
+import type { ApplyContext } from './key-commands.ts'
+import { KeyWriter } from './key-writer.ts'
+import { KV_LIMITS } from '../limits.ts'
+import { Deduplicator } from './deduplicator.ts'
+import { rangeToDelete, SharedReads } from './read-plan.ts'
+import { executePurge } from './purge-command.ts'
+import { RowWriter } from '../tables/rows.ts'
+import { CoordinationCommands } from './coordination-commands.ts'
+import type { CoordinationTables } from '../tables/coordination-tables.ts'
+import { runToCompletion, KEYS_PER_SLICE } from './slices.ts'
+import type { Steps } from './slices.ts'
+import { executeTxn } from './txn.ts'
+import { TxnPlan } from './txn-plan.ts'
+import type { EntryEffects, Execution, KvMeta, KvState, ReadSet, StepRequest } from '../types.ts'
+
+/** Commands whose keys are known in advance. Consecutive ones share a step and a single prefetch. */
+type SharedCommand = Exclude<Command, ExclusiveCommand>
+
+export class EntryExecution implements Execution {
+  readonly #before: KvMeta
+  readonly #state: KvState
+  readonly #tables: CoordinationTables
+  readonly #onFinish: (meta: KvMeta) => void
+  readonly #keys: KeyWriter
+  readonly #writer: RowWriter
+  readonly #commands: KeyCommands
+  readonly #coordination: CoordinationCommands
+  readonly #deduplicator: Deduplicator
+  readonly #authorizer: CommandAuthorizer
+  readonly #groups: EntryBatch['groups']
+  readonly #wallMs: number | undefined
+  /** The results of the commands, one list for each group of the entry. */
+  readonly #results: CommandResult[][]
+  readonly #flat: readonly Command[]
+  readonly #groupEnds: readonly number[]
+  #group = 0
+  #clusterVersion: number
+  /** Index of the next command in `#flat`. */
+  #at = 0
+  /** Index after the last command of the current step. */
+  #stepEnd = 0
+  /** The suspended generator of the command at `#at`, if that command is exclusive. */
+  #steps: Steps<CommandResult> | undefined
+  #isStepOpen = false
+  #isFinished = false
+
+  constructor(parts: {
+    batch: EntryBatch
+    before: KvMeta
+    state: KvState
+    tables: CoordinationTables
+    onFinish: (meta: KvMeta) => void
+  }) {
+    const { batch, before, state, tables } = parts
+    this.#before = before
+    this.#state = state
+    this.#tables = tables
+    this.#onFinish = parts.onFinish
+    const { index, clusterTimeMs, clusterVersion } = before
+    const context: ApplyContext = { index, clusterTimeMs, clusterVersion }
+    this.#clusterVersion = clusterVersion
+    this.#keys = new KeyWriter(before, state)
+    this.#writer = new RowWriter(state)
+    this.#authorizer = new CommandAuthorizer(tables.auth, clusterVersion)
+    this.#commands = new KeyCommands(this.#keys, tables.leaseTable, context, this.#authorizer)
+    const { lastToken } = before
+    this.#coordination = new CoordinationCommands({
+      tables,
+      commands: this.#commands,
+      moment: context,
+      writer: this.#writer,
+      author: this.#authorizer,
+      lastToken,
+    })
+    this.#deduplicator = new Deduplicator(tables, context, this.#writer)
+    const { groups } = batch
+    this.#groups = groups
+    this.#wallMs = batch.wallMs
+    this.#flat = groups.length === 1 ? groups[0]!.commands : groups.flatMap((group) => group.commands)
+    this.#results = groups.map(() => [])
+    let end = 0
+    this.#groupEnds = groups.map((group) => (end += group.commands.length))
+  }
+
+  next(): StepRequest | undefined {
+    assert(!this.#isStepOpen, 'next() was called before execute()')
+    for (;;) {
+      const command = this.#flat[this.#at]
+      const wanted = command === undefined ? this.#writeRemainingRows() : this.#nextStepOf(command)
+      if (wanted === undefined && command !== undefined) continue
+      this.#isStepOpen = wanted !== undefined
+      return wanted
+    }
+  }
+
+  execute(): void {
+    assert(this.#isStepOpen, 'execute() was called without next()')
+    this.#isStepOpen = false
+    // An exclusive command is executed by `next`, which resumes its generator.
+    if (this.#steps !== undefined) return
+    while (this.#at < this.#stepEnd) {
+      const command = this.#flat[this.#at]!
+      assert(!isExclusive(command), 'a lone command is in a step with others')
+      this.#addResult(this.#execute(command))
+    }
+  }
+
+  finish(): EntryEffects {
+    assert(this.#at === this.#flat.length && !this.#isStepOpen, 'not all commands were executed')
+    assert(!this.#isFinished, 'finish() was called twice')
+    this.#isFinished = true
+    const { leaseTable, sessions, locks } = this.#tables
+    leaseTable.writeRows(this.#writer)
+    sessions.writeRows(this.#writer)
+    const lockChanges = locks.writeRows(this.#writer)
+    const meta = this.#keys.metaAfter(
+      this.#before,
+      this.#clusterVersion,
+      this.#coordination.lastToken,
+      this.#writer.delta,
+    )
+    this.#onFinish(meta)
+    return { results: this.#results, changes: this.#keys.changes, lockChanges, meta }
+  }
+
+  // --------------------------------------------------------------------------------------------------------------
+  // reading
+
+  /** Returns the prefetch or pause that the command needs next, or undefined once it has been executed. */
+  #nextStepOf(command: Command): StepRequest | undefined {
+    if (!isExclusive(command)) return this.#readsTogether()
+    this.#steps ??= this.#executeExclusive(command)
+    const step = this.#steps.next()
+    if (step.done !== true) return step.value
+    this.#steps = undefined
+    this.#stepEnd = this.#at + 1
+    this.#addResult(step.value)
+    return undefined
+  }
+
+  /**
+   * After the last command, writes the lease attachment rows in slices. A range deletion may have detached tens of
+   * thousands of keys.
+   */
+  #writeRemainingRows(): StepRequest | undefined {
+    const { leaseTable } = this.#tables
+    if (leaseTable.dirtyCount <= KEYS_PER_SLICE) return undefined
+    leaseTable.writeAttachments(this.#writer, KEYS_PER_SLICE)
+    return 'pause'
+  }
+
+  #readsTogether(): ReadSet {
+    const reads = new SharedReads()
+    let end = this.#at
+    for (; end < this.#flat.length && !reads.isFull; end++) {
+      const command = this.#flat[end]!
+      if (isExclusive(command)) break
+      reads.add(command)
+    }
+    this.#stepEnd = end
+    return reads.readSet()
+  }
+
+  // ------------------------------------------------------------------------------------------------------------
+  // executing
+
+  #addResult(result: CommandResult): void {
+    this.#results[this.#group]!.push(result)
+    this.#at += 1
+  }
+
+  /**
+   * Sets the account and change metadata for the next command. Returns a rejection if its authorization stamp is
+   * outdated. This runs before deduplication, so that a revoked client cannot obtain a stored result either.
+   */
+  #authorize(): CommandResult | undefined {
+    while (this.#at >= this.#groupEnds[this.#group]!) this.#group += 1
+    const group = this.#groups[this.#group]!
+    const first = this.#groupEnds[this.#group]! - group.commands.length
+    if (!this.#authorizer.begin(group, this.#at - first)) return this.#commands.refused('unchecked')
+    if (this.#wallMs !== undefined) this.#keys.origin = this.#metadataOf(this.#flat[this.#at]!, this.#wallMs)
+    return undefined
+  }
+
+  /** Consecutive commands with equal metadata share one object. */
+  #metadataOf(command: Command, atMs: number): ChangeMetadata {
+    const { account } = this.#authorizer
+    const annotation = 'annotation' in command ? command.annotation : undefined
+    const client = account === '' ? (annotation?.client ?? '') : ''
+    const note = annotation?.note ?? ''
+    const last = this.#keys.origin
+    if (last?.account === account && last.client === client && last.note === note) return last
+    return { atMs, account, client, note }
+  }
+
+  #execute(command: SharedCommand): CommandResult {
+    const authorize = this.#authorize()
+    if (authorize !== undefined) return authorize
+    const deduplicator = 'dedup' in command ? command.dedup : undefined
+    if (deduplicator === undefined) return this.#rejectionOf(command) ?? this.#perform(command)
+    return this.#checkDuplicate(deduplicator, command) ?? this.#storeResult(deduplicator, this.#performBounded(command))
+  }
+
+  *#executeExclusive(command: ExclusiveCommand): Steps<CommandResult> {
+    const authorize = this.#authorize()
+    if (authorize !== undefined) return authorize
+    const deduplicator = 'dedup' in command ? command.dedup : undefined
+    const checkDuplicate = deduplicator && this.#checkDuplicate(deduplicator, command)
+    if (checkDuplicate !== undefined) return checkDuplicate
+    const rejected = this.#rejectionOf(command)
+    const bytesMax = deduplicator === undefined ? Infinity : KV_LIMITS.resultBytesMax
+    const result = rejected ?? (yield* this.#performExclusive(command, bytesMax))
+    return deduplicator === undefined ? result : this.#storeResult(deduplicator, result)
+  }
+
+  /** Returns the stored result for a retry, or a rejection if the store cannot deduplicate the command. */
+  #checkDuplicate(deduplicator: DedupId, command: Command): CommandResult | undefined {
+    const checkDuplicate = this.#deduplicator.answer(deduplicator, command)
+    if (checkDuplicate?.kind !== 'replayed') return checkDuplicate && this.#commands.refused(checkDuplicate.reason)
+    return { kind: 'replayed', revision: this.#keys.revision, result: checkDuplicate.result }
+  }
+
+  #storeResult(deduplicator: DedupId, result: CommandResult): CommandResult {
+    this.#deduplicator.remember(deduplicator, result)
+    return result
+  }
+
+  /** Checks the cluster version and the fence, before the command accesses its keys. */
+  #rejectionOf(command: Command): CommandResult | undefined {
+    // A leader should never propose such a command. This guards against one that was wrong about the version.
+    if (this.#clusterVersion < CLUSTER_VERSION_MAX && versionNeededBy(command) > this.#clusterVersion)
+      return this.#commands.refused('upgrade-pending')
+    const isFenced = 'fence' in command && command.fence !== undefined && !this.#isHeld(command.fence)
+    return isFenced ? this.#commands.refused('fenced') : undefined
+  }
+
+  /**
+   * Rejects a command, without effect, if its result is too large to store. Only results with entries can be that
+   * large.
+   */
+  #performBounded(command: SharedCommand): CommandResult {
+    const rejected = this.#rejectionOf(command)
+    if (rejected !== undefined) return rejected
+    if (!returnsEntries(command)) return this.#perform(command)
+    this.#begin()
+    const result = this.#perform(command)
+    return this.#rollBackIfRejected(result, KV_LIMITS.resultBytesMax) ?? runToCompletion(this.#commit(result))
+  }
+
+  /** Buffers changes until `#commit` or `#rollBackIfRejected`. */
+  #begin(): void {
+    this.#keys.begin()
+    this.#tables.undo.begin()
+  }
+
+  /** If the command was rejected or its result exceeds `bytesMax`, rolls back its changes and returns the rejection. */
+  #rollBackIfRejected(result: CommandResult, bytesMax: number): CommandResult | undefined {
+    const isTooLarge = bytesMax < Infinity && isResultLongerThan(result, bytesMax)
+    if (!isTooLarge && result.kind !== 'refused') return undefined
+    this.#keys.rollback()
+    this.#tables.undo.rollback()
+    return this.#commands.refused(result.kind === 'refused' ? result.reason : 'result-too-large')
+  }
+
+  *#commit(result: CommandResult): Steps<CommandResult> {
+    yield* this.#keys.commit()
+    this.#tables.undo.commit()
+    return result
+  }
+
+  *#performExclusive(command: ExclusiveCommand, bytesMax: number): Steps<CommandResult> {
+    switch (command.op) {
+      case 'txn': {
+        const plan = new TxnPlan(command, this.#commands, this.#state)
+        yield* plan.steps()
+        this.#begin()
+        const result = yield* executeTxn(command, plan, this.#commands)
+        return this.#rollBackIfRejected(result, bytesMax) ?? (yield* this.#commit(result))
+      }
+      case 'delete-range':
+        return yield* this.#deleteRange(command.range)
+      case 'lease-revoke':
+        return yield* this.#coordination.revoke(command.lease)
+      case 'unlock':
+        return yield* this.#coordination.unlock(command)
+      case 'expire':
+        return yield* this.#coordination.expire(command)
+      case 'session-close':
+        return yield* this.#coordination.closeSession(command.session)
+      case 'purge': {
+        const context = { keys: this.#keys, tables: this.#tables, writer: this.#writer, index: this.#before.index }
+        return yield* executePurge(command.purgedKey, context)
+      }
+      case 'begin-life':
+        return yield* this.#coordination.beginLife(command)
+      default:
+        return unreachable(command)
+    }
+  }
+
+  /** Needs no rollback, because a rejection always precedes the first deletion. */
+  *#deleteRange(range: KeyRange): Steps<CommandResult> {
+    const read = rangeToDelete(range)
+    yield { pointers: read === undefined ? [range.from] : [], records: [], ranges: read === undefined ? [] : [read] }
+    this.#keys.beginSharedRevision()
+    const result = yield* this.#commands.deleteRange(range, read)
+    this.#keys.endSharedRevision()
+    return result
+  }
+
+  #perform(command: SharedCommand): CommandResult {
+    if ('key' in command) return this.#commands.write(command)
+    switch (command.op) {
+      case 'compact':
+        return this.#compact(command)
+      case 'advance-revision':
+        return this.#keys.advance(command.revision)
+          ? { kind: 'advanced', revision: this.#keys.revision }
+          : this.#commands.refused('too-many-gaps')
+      case 'lease-grant':
+        return this.#coordination.grant(command)
+      case 'lease-keep-alive':
+        return this.#coordination.keepAlive(command.lease)
+      case 'lock':
+        return this.#coordination.lock(command)
+      case 'proclaim':
+        return this.#coordination.proclaim(command)
+      case 'session-open':
+        return this.#coordination.openSession(command)
+      case 'session-keep-alive':
+        return this.#coordination.keepSessionAlive(command.session)
+      case 'auth': {
+        const reason = this.#tables.auth.change(command, this.#before, this.#writer)
+        return reason === undefined
+          ? { kind: 'auth-changed', revision: this.#keys.revision }
+          : this.#commands.refused(reason)
+      }
+      case 'raise-version':
+        return this.#raiseVersion(command.version)
+      default:
+        return unreachable(command)
+    }
+  }
+
+  #compact({ revision, keepsVersions = false }: CompactCommand): CommandResult {
+    const keys = this.#keys
+    const mark = keys.compactRevision
+    if (revision > keys.revision) return { kind: 'refused', revision: mark, reason: 'future-revision' }
+    const done = keepsVersions ? mark : keys.forgottenBelow
+    if (revision <= done) return { kind: 'refused', revision: mark, reason: 'compacted' }
+    keys.compact(revision, keepsVersions)
+    return { kind: 'compacted', revision: keys.compactRevision }
+  }
+
+  /**
+   * The version never decreases. A member that does not support it must stop, because it cannot interpret later
+   * entries.
+   */
+  #raiseVersion(version: number): CommandResult {
+    if (version > CLUSTER_VERSION_MAX)
+      throw new Error(
+        `the cluster works as version ${version} from here on, and this release knows ${CLUSTER_VERSION_MAX} at most: ` +
+          'install the release that the other members run',
+      )
+    this.#clusterVersion = Math.max(this.#clusterVersion, version)
+    if (this.#clusterVersion >= HISTORY_VERSION) this.#keys.beginRetainingVersions()
+    if (this.#clusterVersion >= RETAINED_DELETIONS_VERSION) this.#keys.beginRetainingDeletions()
+    return { kind: 'raised', revision: this.#keys.revision, version: this.#clusterVersion }
+  }
+
+  /** Tokens are unique across locks and elections, so a fence does not have to say which of the two it names. */
+  #isHeld({ lock, token }: Fence): boolean {
+    const { locks } = this.#tables
+    if (locks.holder('lock', lock)?.token === token) return true
+    return this.#clusterVersion >= ELECTION_FENCE_VERSION && locks.holder('election', lock)?.token === token
+  }
+}

@@ -1,0 +1,265 @@
+// Executes key commands, on their own or inside a transaction. Each one checks its condition, writes the change and
+// updates the key's lease. A rejected command changes nothing.
+import type {
+  AddCommand,
+  AppendCommand,
+  Condition,
+  DeleteCommand,
+  KeyCommand,
+  KeyRange,
+  LeaseId,
+  PutCommand,
+  ReviseOperation,
+} from '../../api/commands.ts'
+import { LIMITS_VERSION } from '../../api/cluster-version.ts'
+import type { AddedResult, CommandResult, DeletedResult, KeyResult, KeyPutResult } from '../../api/command-results.ts'
+import type { RejectionReason } from '../../api/rejections.ts'
+import { singleKeyOf } from '../../api/ranges.ts'
+import { assert, unreachable } from '../../lib/assert.ts'
+import { EMPTY_BYTES } from '../../lib/bytes.ts'
+import type { KeyString } from '../../lib/bytes.ts'
+import { Hasher64, hashToHex } from '../../lib/hash.ts'
+import { AppendBuffer } from './append-buffer.ts'
+import type { CommandAuthorizer } from './command-authorizer.ts'
+import { KeyWriter, unlessTombstone } from './key-writer.ts'
+import type { LeaseTable } from '../tables/lease-table.ts'
+import { KV_LIMITS } from '../limits.ts'
+import { KEYS_PER_SLICE } from './slices.ts'
+import type { Steps } from './slices.ts'
+import type { KeyPointer, RangeRead } from '../types.ts'
+
+export type RejectedResult = CommandResult & { kind: 'refused' }
+export type PreconditionFailed = CommandResult & { kind: 'precondition-failed' }
+
+/** The index and cluster time of the entry being applied, and the cluster version before that entry. */
+export interface ApplyContext {
+  readonly index: number
+  readonly clusterTimeMs: number
+  readonly clusterVersion: number
+}
+
+/** A decimal int64 in the form that `add` writes, without a plus sign or leading zeros. */
+const DECIMAL = /^(?:0|-?[1-9][0-9]{0,18})$/
+const DECIMAL_BYTES_MAX = 20
+
+export class KeyCommands {
+  readonly keys: KeyWriter
+  readonly #leases: LeaseTable
+  readonly #context: ApplyContext
+  readonly #authorizer: CommandAuthorizer
+  readonly #appendBuffer = new AppendBuffer()
+  #privateLeases = 0
+
+  constructor(keys: KeyWriter, leases: LeaseTable, context: ApplyContext, authorizer: CommandAuthorizer) {
+    this.keys = keys
+    this.#leases = leases
+    this.#context = context
+    this.#authorizer = authorizer
+  }
+
+  /** Executes a command on a single key. */
+  write(command: KeyCommand | ReviseOperation): KeyResult | PreconditionFailed | RejectedResult {
+    switch (command.op) {
+      case 'revise':
+        return this.#revise(command)
+      case 'put':
+        return this.#put(command)
+      case 'delete':
+        return this.#delete(command)
+      case 'add':
+        return this.#add(command)
+      case 'append':
+        return this.#append(command)
+      default:
+        return unreachable(command)
+    }
+  }
+
+  #put(command: PutCommand): KeyPutResult | PreconditionFailed | RejectedResult {
+    const { keys } = this
+    const last = keys.last(command.key)
+    const current = unlessTombstone(last)
+    if (!holds(command.condition, current)) return this.#failed(current)
+    let lease: LeaseId = ''
+    if (command.lease !== undefined || command.ttlMs !== undefined) {
+      const reason = this.#leaseRejection(command)
+      if (reason !== undefined) return this.refused(reason)
+      lease = this.#leaseFor(command)
+    }
+    const previous = command.wantsPrevious && current ? keys.entry(command.key, current) : undefined
+    keys.change(last, command, lease)
+    if (lease !== '' && current !== undefined) this.#noteFirstLease(command.key)
+    this.#attach(command.key, lease)
+    return { kind: 'put', revision: keys.revision, isCreated: current === undefined, previous }
+  }
+
+  #delete(command: DeleteCommand): DeletedResult | PreconditionFailed {
+    const { key } = command
+    const current = this.keys.current(key)
+    if (!holds(command.condition, current)) return this.#failed(current)
+    const previous = command.wantsPrevious && current ? this.keys.entry(key, current) : undefined
+    if (current !== undefined) this.deleteKey(key, current)
+    return { kind: 'deleted', revision: this.keys.revision, count: current === undefined ? 0 : 1, previous }
+  }
+
+  /** `read` is the prefetched range, or undefined for a single key. A rejection always precedes the first deletion. */
+  *deleteRange(range: KeyRange, read: RangeRead | undefined): Steps<DeletedResult | RejectedResult> {
+    const found = this.keysIn(range, read)
+    if (found.length > KV_LIMITS.commandKeysMax) return this.refused('range-too-large')
+    for (const [nth, key] of found.entries()) {
+      if (nth > 0 && nth % KEYS_PER_SLICE === 0) yield 'pause'
+      this.deleteKey(key, this.existing(key))
+    }
+    return { kind: 'deleted', revision: this.keys.revision, count: found.length, previous: undefined }
+  }
+
+  #add(command: AddCommand): AddedResult | PreconditionFailed | RejectedResult {
+    const { key, by } = command
+    const last = this.keys.last(key)
+    const current = unlessTombstone(last)
+    if (!holds(command.condition, current)) return this.#failed(current)
+    const record = current && this.keys.record(key, current)
+    const before = record === undefined ? 0n : parseDecimal(record.value)
+    const value = before === undefined ? undefined : before + by
+    if (value === undefined || !isInt64(value)) return this.refused('not-a-number')
+    const content = { key, value: Buffer.from(value.toString(), 'latin1'), contentType: record?.contentType ?? '' }
+    this.keys.change(last, content, record?.lease ?? '')
+    return { kind: 'added', revision: this.keys.revision, value }
+  }
+
+  #append(command: AppendCommand): KeyPutResult | PreconditionFailed | RejectedResult {
+    const { key } = command
+    const last = this.keys.last(key)
+    const current = unlessTombstone(last)
+    if (!holds(command.condition, current)) return this.#failed(current)
+    const record = current && this.keys.record(key, current)
+    const before = record?.value ?? EMPTY_BYTES
+    const bytesMax = this.#context.clusterVersion < LIMITS_VERSION ? KV_LIMITS.valueBytesMaxV5 : KV_LIMITS.valueBytesMax
+    if (before.length + command.value.length > bytesMax) return this.refused('value-too-large')
+    const value = this.#appendBuffer.concat(before, command.value)
+    this.keys.change(last, { key, value, contentType: record?.contentType ?? '' }, record?.lease ?? '')
+    return { kind: 'put', revision: this.keys.revision, isCreated: current === undefined, previous: undefined }
+  }
+
+  #revise({ key, newValue, newLease, wantsPrevious }: ReviseOperation): KeyPutResult | RejectedResult {
+    const { keys } = this
+    const current = keys.current(key)
+    if (current === undefined) return this.refused('key-missing')
+    const reason = newLease === undefined ? undefined : this.#leaseRejection({ key, lease: newLease })
+    if (reason !== undefined) return this.refused(reason)
+    const kept = newValue === undefined ? keys.record(key, current) : undefined
+    const previous = wantsPrevious ? keys.entry(key, current) : undefined
+    const content = { key, value: newValue ?? kept?.value, contentType: kept?.contentType ?? '' }
+    keys.change(current, content, newLease ?? this.leaseOf(key))
+    if (newLease !== undefined && newLease !== '') this.#noteFirstLease(key)
+    if (newLease !== undefined) this.#attach(key, newLease)
+    return { kind: 'put', revision: keys.revision, isCreated: false, previous }
+  }
+
+  refused(reason: RejectionReason): RejectedResult {
+    return { kind: 'refused', revision: this.keys.revision, reason }
+  }
+
+  /** The existing keys in a range. `read` is the prefetched range, or undefined for a single key. */
+  keysIn(range: KeyRange, read: RangeRead | undefined): readonly KeyString[] {
+    if (read !== undefined) return this.keys.keysOf(read)
+    const key = singleKeyOf(range)
+    assert(key !== undefined, 'a range of many keys was not fetched')
+    return this.keys.current(key) === undefined ? [] : [key]
+  }
+
+  leaseOf(key: KeyString): LeaseId {
+    return this.#leases.leaseOf(key)
+  }
+
+  /** The pointer of a key that must exist. */
+  existing(key: KeyString): KeyPointer {
+    const current = this.keys.current(key)
+    assert(current !== undefined, 'a key to be deleted does not exist')
+    return current
+  }
+
+  deleteKey(key: KeyString, current: KeyPointer): void {
+    this.writeTombstone(key, current)
+    this.#attach(key, '')
+  }
+
+  /**
+   * Deletes a key without detaching it from its lease. `lease` is set if the removal of that lease causes the deletion.
+   */
+  writeTombstone(key: KeyString, current: KeyPointer, lease: LeaseId = ''): void {
+    this.keys.change(current, { key, value: undefined, contentType: '' }, this.keys.retainsVersions ? lease : '')
+  }
+
+  #failed(current: KeyPointer | undefined): PreconditionFailed {
+    return { kind: 'precondition-failed', revision: this.keys.revision, currentRevision: current?.at.revision ?? 0 }
+  }
+
+  /** Call before an existing key is attached to a lease. */
+  #noteFirstLease(key: KeyString): void {
+    if (this.leaseOf(key) === '') this.keys.noteMayExpire(key)
+  }
+
+  #attach(key: KeyString, lease: LeaseId): void {
+    if (lease === '') {
+      if (this.#leases.attachedCount > 0) this.#leases.attach(key, undefined)
+      return
+    }
+    this.#leases.attach(key, this.#leases.get(lease))
+  }
+
+  #leaseRejection({ key, lease, ttlMs }: Pick<PutCommand, 'key' | 'lease' | 'ttlMs'>): RejectionReason | undefined {
+    const { clusterVersion } = this.#context
+    if (ttlMs !== undefined) return this.#leases.ttlRejection(key, clusterVersion)
+    if (lease === undefined || lease === '') return undefined
+    const found = this.#leases.get(lease)
+    if (found === undefined) return 'lease-not-found'
+    if (!this.#authorizer.mayAttach(found) && !found.keys.has(key)) return 'foreign-lease'
+    return this.#leases.hasRoom(found, key, clusterVersion) ? undefined : 'lease-full'
+  }
+
+  /** Returns the lease that the command names, or creates a private lease for `ttlMs`. */
+  #leaseFor({ lease, ttlMs }: PutCommand): LeaseId {
+    if (ttlMs === undefined) return lease ?? ''
+    const { index, clusterTimeMs } = this.#context
+    let id = privateLeaseId(index, this.#privateLeases++)
+    while (this.#leases.get(id) !== undefined) id = privateLeaseId(index, this.#privateLeases++)
+    const { account } = this.#authorizer
+    this.#leases.create(id, { ttlMs, expiresAtMs: clusterTimeMs + ttlMs, isPrivate: true, account })
+    return id
+  }
+}
+
+/**
+ * Derives the id of a private lease from the log position, so that all nodes agree on it. The id is a positive int64.
+ * Collisions are very rare, and the caller handles them.
+ */
+export function privateLeaseId(index: number, ordinal: number): LeaseId {
+  const { hi, lo } = new Hasher64().number(index).number(ordinal).finish()
+  return hashToHex({ hi: hi & 0x7fffffff, lo: lo | 1 })
+}
+
+function parseDecimal(value: Uint8Array): bigint | undefined {
+  if (value.length > DECIMAL_BYTES_MAX) return undefined
+  const text = Buffer.from(value).toString('latin1')
+  if (!DECIMAL.test(text)) return undefined
+  const number = BigInt(text)
+  return isInt64(number) ? number : undefined
+}
+
+const isInt64 = (number: bigint): boolean => BigInt.asIntN(64, number) === number
+
+export function holds(condition: Condition, current: KeyPointer | undefined): boolean {
+  switch (condition.kind) {
+    case 'none':
+      return true
+    case 'revision':
+      return condition.revision === (current?.at.revision ?? 0)
+    case 'exists':
+      return current !== undefined
+    case 'never':
+      return false
+    default:
+      return unreachable(condition)
+  }
+}

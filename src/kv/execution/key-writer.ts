@@ -1,0 +1,390 @@
+// Reads and writes keys while an entry is applied. Changes either go directly to the state or are buffered. A
+// transaction buffers its changes, where its later operations can see them, until `commit` writes them all in one
+// revision or `rollback` discards them.
+import type { KeyEntry } from '../../api/command-results.ts'
+import type { ChangeMetadata } from '../../api/change-metadata.ts'
+import { isInRange } from '../../api/ranges.ts'
+import { assert, present } from '../../lib/assert.ts'
+import type { KeyString } from '../../lib/bytes.ts'
+import { ZERO_HASH } from '../../lib/hash.ts'
+import type { Hash64 } from '../../lib/hash.ts'
+import { recordHash, RunningDigest } from '../digest.ts'
+import { HISTORY_VERSION, RETAINED_DELETIONS_VERSION } from '../../api/cluster-version.ts'
+import { marksWithoutVersions, RetentionMarksBuilder } from '../history/retention-marks.ts'
+import {
+  evictAll,
+  NO_VERSIONS,
+  versionsAfterPut,
+  versionsAfterDeletion,
+  versionsKeeping,
+  tombstoneWeightOf,
+  weightOf,
+} from '../history/retained-versions.ts'
+import type { RetainedVersions, RetentionUpdate } from '../history/retained-versions.ts'
+import { advanceTo } from '../history/revision-gaps.ts'
+import { nextSkips } from '../history/skip-list.ts'
+import { KEYS_PER_SLICE } from './slices.ts'
+import type { Steps } from './slices.ts'
+import type { KeyChange, KeyPointer, KeyRecord, KvMeta, KvState, RangeRead, Revision } from '../types.ts'
+
+/** The fields of a change that come from its command. */
+export interface ChangeContent {
+  readonly key: KeyString
+  /** Undefined for a deletion. */
+  readonly value: Uint8Array | undefined
+  readonly contentType: string
+}
+
+/** A buffered change. */
+interface Pending {
+  readonly change: KeyChange
+  readonly share: Hash64
+  readonly last: KeyPointer | undefined
+}
+
+interface ChangeBuffer {
+  readonly pending: Pending[]
+  /** The latest buffered change of each key. */
+  readonly latest: Map<KeyString, KeyChange>
+  /** Keys with a buffered put, even if they were deleted afterwards. */
+  readonly put: Set<KeyString>
+  /** Total weight of the buffered deletions that will be retained. */
+  deletionsWeight: number
+}
+
+export class KeyWriter {
+  /** All changes written so far, in order. */
+  readonly changes: KeyChange[] = []
+  /** The metadata to record with subsequent changes. */
+  origin: ChangeMetadata | undefined
+  readonly #state: KvState
+  #revision: Revision
+  readonly #digest: RunningDigest
+  #liveKeys: number
+  #compactRevision: Revision
+  #advance: KvMeta['advance']
+  #buffer: ChangeBuffer | undefined
+  /** The number of changes since `beginSharedRevision`. Undefined while each change gets its own revision. */
+  #sharedRevisionCount: number | undefined
+  #marks: RetentionMarksBuilder
+  #retainsVersions: boolean
+  #retainsDeletions: boolean
+  /** Cluster time in seconds. */
+  readonly #nowS: number
+
+  constructor(before: KvMeta, state: KvState) {
+    this.#marks = new RetentionMarksBuilder(before.past)
+    this.#retainsVersions = before.clusterVersion >= HISTORY_VERSION
+    this.#retainsDeletions = before.clusterVersion >= RETAINED_DELETIONS_VERSION
+    this.#nowS = Math.floor(before.clusterTimeMs / 1_000)
+    this.#state = state
+    this.#revision = before.revision
+    this.#digest = new RunningDigest(before.digest)
+    this.#liveKeys = before.liveKeys
+    this.#compactRevision = before.compactRevision
+    this.#advance = before.advance
+  }
+
+  /** The latest revision, including one that buffered changes or an open shared revision will create. */
+  get revision(): Revision {
+    return this.bufferedCount + (this.#sharedRevisionCount ?? 0) > 0 ? this.#revision + 1 : this.#revision
+  }
+
+  get compactRevision(): Revision {
+    return this.#compactRevision
+  }
+
+  get forgottenBelow(): Revision {
+    return this.#marks.forgottenBelow
+  }
+
+  /**
+   * Raises `compactRevision`. It deletes nothing, because each node removes old records at its own pace. Unless
+   * `keepsVersions` is set, retained versions from before `revision` are discarded too.
+   */
+  compact(revision: Revision, keepsVersions: boolean): void {
+    const isLater = revision >= this.#compactRevision
+    if (isLater) this.#compactRevision = revision
+    if (keepsVersions) this.#marks.spare(revision)
+    else this.#marks.forget(revision, isLater ? this.#revision : undefined)
+  }
+
+  /** Whether the cluster version enables retained versions. */
+  get retainsVersions(): boolean {
+    return this.#retainsVersions
+  }
+
+  /**
+   * Called when the cluster version enables retained versions. Earlier deletions were not tracked, so this assumes that
+   * the latest one happened at the current revision.
+   */
+  beginRetainingVersions(): void {
+    if (this.#retainsVersions) return
+    this.#retainsVersions = true
+    this.#marks = new RetentionMarksBuilder({
+      ...marksWithoutVersions(this.#compactRevision),
+      lastDeletion: this.#revision,
+    })
+  }
+
+  /** Skips revisions up to `floor` and keeps the history. Returns false, without effect, if there are too many gaps. */
+  advance(floor: Revision): boolean {
+    if (floor <= (this.#advance?.floor ?? 0)) return true
+    const advance = advanceTo(this.#advance, this.#revision, floor)
+    if (advance === undefined) return false
+    this.#advance = advance
+    this.#revision = Math.max(this.#revision, floor)
+    return true
+  }
+
+  /** Called when the cluster version enables retained deletions. */
+  beginRetainingDeletions(): void {
+    this.#retainsDeletions = true
+  }
+
+  /** Jumps to a higher revision and compacts everything before it. */
+  leap(revision: Revision): void {
+    assert(
+      this.#buffer === undefined && this.#sharedRevisionCount === undefined,
+      'the revision changes within a transaction',
+    )
+    this.#revision = Math.max(this.#revision + 1, revision)
+    this.compact(this.#revision, false)
+  }
+
+  // --------------------------------------------------------------------------------------------------------------
+  // reading
+
+  /**
+   * The pointer to a key's latest change. A tombstone below `compactRevision` counts as absent whether or not this node
+   * has removed it yet, because otherwise the key's next record would differ between nodes. A retained tombstone
+   * remains until an explicit compaction passes it.
+   */
+  last(key: KeyString): KeyPointer | undefined {
+    const pointer = this.#buffer?.latest.get(key)?.pointer ?? this.#state.pointer(key)
+    if (pointer === undefined) return undefined
+    if (!pointer.isTombstone) return pointer
+    const keptFrom = pointer.past === undefined ? this.#compactRevision : this.#marks.forgottenBelow
+    return pointer.at.revision < keptFrom ? undefined : pointer
+  }
+
+  /** The key's pointer, or undefined if the key does not exist. */
+  current(key: KeyString): KeyPointer | undefined {
+    return unlessTombstone(this.last(key))
+  }
+
+  /** The record of an existing key, given its `current` pointer. */
+  record(key: KeyString, current: KeyPointer): KeyRecord & { value: Uint8Array } {
+    const buffer = this.#buffer?.latest.get(key)?.record
+    const record = buffer ?? present(this.#state.latestRecord(key), 'the record that a pointer names')
+    const { at, value } = record
+    assert(value !== undefined, `the record at revision ${at.revision} is a deletion, its pointer is not`)
+    assert(at.revision === current.at.revision, `record ${at.revision} where ${current.at.revision} was named`)
+    return record as KeyRecord & { value: Uint8Array }
+  }
+
+  entry(key: KeyString, current: KeyPointer): KeyEntry {
+    const { value, contentType, createRevision, at, version, lease } = this.record(key, current)
+    return { key, value, contentType, createRevision, modRevision: at.revision, version, lease }
+  }
+
+  /**
+   * The existing keys of a prefetched range in read order, including buffered changes. If the prefetch stopped at
+   * `keysMax`, the list is incomplete, and keys deleted since then make it shorter than `keysMax`.
+   */
+  keysOf(read: RangeRead): readonly KeyString[] {
+    const fetched = this.#state.keysOf(read)
+    const buffer = this.#buffer
+    if (buffer === undefined || buffer.pending.length === 0) return fetched
+    const keys = new Set(fetched.filter((key) => buffer.latest.get(key)?.pointer.isTombstone !== true))
+    // If the prefetch stopped at `keysMax`, nothing is known about keys after the last one fetched.
+    const end = fetched.length >= read.keysMax ? fetched.at(-1) : undefined
+    for (const key of buffer.put) {
+      const isKnown = end === undefined || (read.reverse ? key >= end : key <= end)
+      const isLiving = buffer.latest.get(key)?.pointer.isTombstone === false
+      if (isLiving && isKnown && isInRange(read.range, key)) keys.add(key)
+    }
+    const inOrder = [...keys].sort()
+    return read.reverse ? inOrder.reverse() : inOrder
+  }
+
+  // --------------------------------------------------------------------------------------------------------------
+  // writing
+
+  /**
+   * Writes a change. It gets its own revision unless changes are buffered or a shared revision is open. `last` is the
+   * key's previous pointer.
+   */
+  change(last: KeyPointer | undefined, content: ChangeContent, lease: string): void {
+    const sub = this.#buffer?.pending.length ?? this.#sharedRevisionCount ?? 0
+    const at = { revision: this.#revision + 1, sub }
+    const current = unlessTombstone(last)
+    const isTombstone = content.value === undefined
+    const createRevision = isTombstone ? 0 : (current?.createRevision ?? at.revision)
+    const version = isTombstone ? 0 : (current?.version ?? 0) + 1
+    const skips = nextSkips(last)
+    const { past, step } = this.#versionsAfter(last, at.revision, content, lease)
+    // These objects list every field, because a spread is slow (docs/decisions/callbacks-on-the-hot-path.md).
+    const record: KeyRecord = {
+      at,
+      key: content.key,
+      value: content.value,
+      contentType: content.contentType,
+      createRevision,
+      version,
+      lease,
+      predecessor: last && { revision: last.at.revision, sub: last.at.sub, isTombstone: last.isTombstone },
+      skip: skips[0],
+      origin: this.origin,
+      retentionStep: step,
+    }
+    const share = recordHash(record)
+    const pointer: KeyPointer = {
+      at,
+      createRevision,
+      version,
+      changes: (last?.changes ?? 0) + 1,
+      isTombstone,
+      // Releases that predate change metadata cannot read this flag, so it is set only when metadata is present.
+      isPlain: record.origin !== undefined && !isTombstone && record.contentType === '' && lease === '',
+      skips,
+      digest: isTombstone ? ZERO_HASH : share,
+      sinceS: this.#retainsVersions && !isTombstone ? this.#nowS : undefined,
+      weight: this.#retainsVersions && !isTombstone ? weightOf(record) : undefined,
+      past,
+    }
+    const change: KeyChange = { pointer, record }
+    if (this.#buffer !== undefined) return this.#addToBuffer(this.#buffer, { change, share, last })
+    if (this.#sharedRevisionCount === undefined) this.#revision += 1
+    else this.#sharedRevisionCount += 1
+    this.#write(change, share, last)
+  }
+
+  /** Computes a key's retained versions after its next change, and which versions that change adds or evicts. */
+  #versionsAfter(
+    last: KeyPointer | undefined,
+    revision: Revision,
+    { key, value }: ChangeContent,
+    lease: string,
+  ): RetentionUpdate {
+    if (last === undefined || !this.#retainsVersions) return NO_VERSIONS
+    if (last.isTombstone)
+      return last.past === undefined ? NO_VERSIONS : versionsKeeping(last.past, last, revision, tombstoneWeightOf(key))
+    // Versions that an explicit compaction discarded need no eviction list, because a sweep in the state store removes
+    // them.
+    const before = last.at.revision < this.#marks.forgottenBelow ? undefined : last.past
+    if (value !== undefined)
+      return versionsAfterPut(before, last, revision, { weight: this.#marks.weight, nowS: this.#nowS })
+    const retained = this.#retainsDeletions && lease === '' ? this.#retain(key, before, last, revision) : undefined
+    return retained ?? (before === undefined ? NO_VERSIONS : { past: undefined, step: evictAll(before) })
+  }
+
+  /** Retains a deletion if the limits allow it. Buffered deletions of the same transaction count towards the limits. */
+  #retain(
+    key: KeyString,
+    before: RetainedVersions | undefined,
+    last: KeyPointer,
+    revision: Revision,
+  ): RetentionUpdate | undefined {
+    const buffer = this.#buffer?.deletionsWeight ?? 0
+    const change = versionsAfterDeletion(before, last, revision, {
+      weight: this.#marks.weight + buffer,
+      nowS: this.#nowS,
+    })
+    if (change?.past === undefined) return undefined
+    const weight = buffer + change.past.weight + tombstoneWeightOf(key)
+    if (!this.#marks.hasRoomForDeletion(key, weight, change.isShortLived)) return undefined
+    if (this.#buffer !== undefined) this.#buffer.deletionsWeight = weight
+    return change
+  }
+
+  /**
+   * Called when a permanent key has been attached to a lease. Its expiry will not be retained, so it counts as a lost
+   * deletion from now on. Otherwise a revert to an earlier time could overlook the key.
+   */
+  noteMayExpire(key: KeyString): void {
+    if (this.#retainsDeletions) this.#marks.noteLostDeletion(key, this.revision)
+  }
+
+  /**
+   * Until `endSharedRevision`, changes share one revision and are written directly. Use it only when the command can no
+   * longer be rejected.
+   */
+  beginSharedRevision(): void {
+    assert(this.#buffer === undefined && this.#sharedRevisionCount === undefined, 'changes share a revision already')
+    this.#sharedRevisionCount = 0
+  }
+
+  endSharedRevision(): void {
+    if (present(this.#sharedRevisionCount, 'the count since beginTogether()') > 0) this.#revision += 1
+    this.#sharedRevisionCount = undefined
+  }
+
+  #write(change: KeyChange, share: Hash64, last: KeyPointer | undefined): void {
+    this.#digest.add(change, share, last)
+    if (this.#retainsVersions) this.#marks.add(change, last, this.#retainsDeletions)
+    this.#liveKeys += (change.pointer.isTombstone ? 0 : 1) - (unlessTombstone(last) === undefined ? 0 : 1)
+    this.#state.put(change)
+    this.changes.push(change)
+  }
+
+  // -----------------------------------------------------------------------------------------------------------
+  // buffering
+
+  get bufferedCount(): number {
+    return this.#buffer?.pending.length ?? 0
+  }
+
+  /** Buffers changes until `commit` or `rollback`. */
+  begin(): void {
+    assert(this.#buffer === undefined && this.#sharedRevisionCount === undefined, 'changes are gathered already')
+    this.#buffer = { pending: [], latest: new Map(), put: new Set(), deletionsWeight: 0 }
+  }
+
+  /** Writes the buffered changes, in slices. */
+  *commit(): Steps<void> {
+    const { pending } = present(this.#buffer, 'the changes gathered since begin()')
+    this.#buffer = undefined
+    if (pending.length > 0) this.#revision += 1
+    for (const [nth, { change, share, last }] of pending.entries()) {
+      if (nth > 0 && nth % KEYS_PER_SLICE === 0) yield 'pause'
+      this.#write(change, share, last)
+    }
+  }
+
+  rollback(): void {
+    this.#buffer = undefined
+  }
+
+  #addToBuffer(buffer: ChangeBuffer, pending: Pending): void {
+    const { key, value } = pending.change.record
+    buffer.pending.push(pending)
+    buffer.latest.set(key, pending.change)
+    if (value !== undefined) buffer.put.add(key)
+  }
+
+  // -----------------------------------------------------------------------------------------------------------
+  // finishing
+
+  /** The metadata after the entry. `rows` is the amount by which its row changes alter the digest. */
+  metaAfter(before: KvMeta, clusterVersion: number, lastToken: number, rows: Hash64): KvMeta {
+    return {
+      term: before.term,
+      index: before.index,
+      clusterTimeMs: before.clusterTimeMs,
+      revision: this.#revision,
+      compactRevision: this.#compactRevision,
+      clusterVersion,
+      digest: this.#digest.finish(rows),
+      liveKeys: this.#liveKeys,
+      lastToken,
+      past: this.#retainsVersions ? this.#marks.finish() : marksWithoutVersions(this.#compactRevision),
+      advance: this.#advance,
+    }
+  }
+}
+
+/** The pointer, or undefined if it is a tombstone. */
+export function unlessTombstone(pointer: KeyPointer | undefined): KeyPointer | undefined {
+  return pointer?.isTombstone === true ? undefined : pointer
+}

@@ -1,0 +1,60 @@
+// Applies `purge`. The command records which values of a key are erased, and replaces the stored results that contain
+// one of them with tombstones. It changes neither the key nor the revision of the store.
+import type { CommandResult, KeyEntry, TxnOperationResult } from '../../api/command-results.ts'
+import { decodeResult, encodeResult } from '../../api/codec/result-codec.ts'
+import { keyToBytes } from '../../lib/bytes.ts'
+import type { KeyString } from '../../lib/bytes.ts'
+import type { CoordinationTables } from '../tables/coordination-tables.ts'
+import { unlessTombstone } from './key-writer.ts'
+import type { KeyWriter } from './key-writer.ts'
+import { encodePurge, purgeRow } from '../history/purges.ts'
+import type { ResultFilter } from '../tables/result-page.ts'
+import { rowOf } from '../tables/rows.ts'
+import type { RowWriter } from '../tables/rows.ts'
+import type { Steps } from './slices.ts'
+import type { KeyPointer } from '../types.ts'
+
+export interface PurgeContext {
+  readonly keys: KeyWriter
+  readonly tables: CoordinationTables
+  readonly writer: RowWriter
+  /** The index of the entry being applied. */
+  readonly index: number
+}
+
+export function* executePurge(key: KeyString, { keys, tables, writer, index }: PurgeContext): Steps<CommandResult> {
+  yield { pointers: [key], records: [], ranges: [] }
+  const last = keys.last(key)
+  const current = unlessTombstone(last)
+  const row = tables.purgeRows.get(key) ?? rowOf(purgeRow(key))
+  tables.purgeRows.set(key, row)
+  writer.write(row, encodePurge({ before: last?.at ?? { revision: keys.revision + 1, sub: 0 }, index }))
+  const filter = tombstoning(key, current)
+  yield* tables.sessions.replaceResults(filter, writer)
+  yield* tables.idempotency.replaceResults(filter, writer)
+  return { kind: 'purged', revision: keys.revision, index, currentRevision: current?.at.revision ?? 0 }
+}
+
+/**
+ * Replaces each result that contains an earlier value of the key with a tombstone, which still deduplicates retries.
+ */
+function tombstoning(key: KeyString, current: KeyPointer | undefined): ResultFilter {
+  const keyBytes = keyToBytes(key)
+  const isErased = (entry: KeyEntry): boolean =>
+    entry.key === key &&
+    entry.value.length > 0 &&
+    (entry.modRevision !== current?.at.revision || entry.version !== current.version)
+  return (encoded) => {
+    // Most results do not mention the key, and need not be decoded.
+    if (!Buffer.from(encoded.buffer, encoded.byteOffset, encoded.length).includes(keyBytes)) return undefined
+    const result = decodeResult(encoded)
+    if (!entriesIn(result).some(isErased)) return undefined
+    return encodeResult({ kind: 'refused', revision: result.revision, reason: 'result-purged' })
+  }
+}
+
+function entriesIn(result: CommandResult | TxnOperationResult): readonly KeyEntry[] {
+  if (result.kind === 'txn') return result.results.flatMap(entriesIn)
+  if (result.kind === 'range') return result.entries
+  return 'previous' in result && result.previous !== undefined ? [result.previous] : []
+}

@@ -1,0 +1,241 @@
+// The retained versions of a key are its most recent values before the current one. They stay readable after the
+// history is compacted, regardless of activity on other keys. The key's pointer lists their positions, so a change can
+// decide which version to add and which to evict without a read. All inputs come from the log, so every node retains
+// the same versions.
+import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
+import type { KeyString } from '../../lib/bytes.ts'
+import { KV_LIMITS } from '../limits.ts'
+import type { KeyPointer, KeyRecord, RetentionMarks, Revision, RevisionId } from '../types.ts'
+
+export interface RetainedVersions {
+  readonly count: number
+  /** Total weight of the versions. */
+  readonly weight: number
+  /** The revision of the oldest version. */
+  readonly from: Revision
+  /** The revision that replaced the newest version. */
+  readonly end: Revision
+  /**
+   * The encoded versions, oldest first. Each has its weight and flags, its distance from the previous version (if not
+   * zero), its lifetime in revisions, and its sub-revision (if not zero).
+   */
+  readonly bytes: Uint8Array
+}
+
+/** A version that was current from `at` up to, but not including, revision `end`. */
+export interface RetainedVersion {
+  readonly at: RevisionId
+  readonly end: Revision
+  readonly weight: number
+}
+
+/** The effect of a change on the retained versions of its key. */
+export interface RetentionStep {
+  /** Whether the value that the change replaces is retained. */
+  readonly keepsReplaced: boolean
+  /** The evicted versions, oldest first. */
+  readonly left: readonly RevisionId[]
+}
+
+const HAS_SUB = 1
+const HAS_GAP = 2
+
+/** Decodes retained versions, oldest first. */
+class VersionReader {
+  readonly #reader: ByteReader
+  #next: Revision
+  #isFirst = true
+
+  constructor({ bytes, from }: RetainedVersions) {
+    this.#reader = new ByteReader(bytes)
+    this.#next = from
+  }
+
+  /** Byte offset of the next version. */
+  get offset(): number {
+    return this.#reader.offset
+  }
+
+  next(): RetainedVersion | undefined {
+    const reader = this.#reader
+    if (reader.remaining === 0) return undefined
+    const head = reader.varint()
+    const gap = (head & HAS_GAP) === 0 ? 0 : reader.varint()
+    // The oldest version's predecessor has been evicted, so its stored gap no longer applies.
+    const revision = this.#isFirst ? this.#next : this.#next + gap
+    this.#isFirst = false
+    const end = revision + reader.varint()
+    this.#next = end
+    return { at: { revision, sub: (head & HAS_SUB) === 0 ? 0 : reader.varint() }, end, weight: Math.floor(head / 4) }
+  }
+}
+
+/** Returns the versions, oldest first. */
+export function decodeVersions(past: RetainedVersions | undefined): readonly RetainedVersion[] {
+  if (past === undefined) return []
+  const values: RetainedVersion[] = []
+  const reader = new VersionReader(past)
+  for (let value = reader.next(); value !== undefined; value = reader.next()) values.push(value)
+  return values
+}
+
+/** The size of a version, including overhead, in units of `UNIT_BYTES`. */
+export const weightOf = ({ key, value, contentType }: Pick<KeyRecord, 'key' | 'value' | 'contentType'>): number =>
+  Math.ceil((KV_LIMITS.versionOverheadBytes + key.length + contentType.length + (value?.length ?? 0)) / UNIT_BYTES)
+
+export const UNIT_BYTES = 256
+const WEIGHT_MAX = KV_LIMITS.retainedBytesMax / UNIT_BYTES
+const SHORT_LIVED_WEIGHT_MAX = KV_LIMITS.shortLivedBytesMax / UNIT_BYTES
+
+/** Estimates the number of retained versions of all keys, assuming small values. */
+export const estimateVersionCount = ({ weight }: RetentionMarks): number =>
+  Math.floor((weight * UNIT_BYTES) / KV_LIMITS.versionOverheadBytes)
+
+/** The assumed weight of a value written before cluster version 5, whose size is not recorded. */
+const WEIGHT_UNKNOWN = 16
+
+const EMPTY: readonly RevisionId[] = []
+const NOTHING_EVICTED: RetentionStep = { keepsReplaced: true, left: EMPTY }
+
+export interface RetentionContext {
+  /** Total weight of the retained versions of all keys. */
+  readonly weight: number
+  /** Cluster time in seconds. */
+  readonly nowS: number
+}
+
+/**
+ * The retained versions after a change, and the change's effect on them. `step` is undefined if nothing is added or
+ * evicted.
+ */
+export interface RetentionUpdate {
+  readonly past: RetainedVersions | undefined
+  readonly step: RetentionStep | undefined
+}
+
+export const NO_VERSIONS: RetentionUpdate = { past: undefined, step: undefined }
+
+/**
+ * Computes the retained versions after a put at `revision` replaces the value of `last`. `before` is the current list.
+ *
+ * A key's list grows only while its weight is below the free capacity of the global limit. Growing lists therefore
+ * share the limit evenly, and some capacity always remains for other keys. Beyond that, a new version evicts the oldest
+ * ones. Retaining a version adds a few percent to the cost of a write, so busy keys soon stop retaining theirs.
+ */
+export function versionsAfterPut(
+  before: RetainedVersions | undefined,
+  last: KeyPointer,
+  revision: Revision,
+  context: RetentionContext,
+): RetentionUpdate {
+  const weight = last.weight ?? WEIGHT_UNKNOWN
+  const isBrief = last.sinceS !== undefined && context.nowS - last.sinceS < KV_LIMITS.shortLivedS
+  const own = before?.weight ?? 0
+  const free = (isBrief ? SHORT_LIVED_WEIGHT_MAX : WEIGHT_MAX) - context.weight
+  if (isBrief && last.changes > KV_LIMITS.busyKeyChanges)
+    return before === undefined ? NO_VERSIONS : evictOldest(before)
+  const most = isBrief ? free : Math.max(own, free)
+  // A value that was replaced within its own revision was never visible.
+  const isLeftOut = weight > most || (isBrief && own + weight > most) || last.at.revision === revision
+  if (isLeftOut) return before === undefined ? NO_VERSIONS : { past: before, step: undefined }
+  if (before === undefined || (before.count < KV_LIMITS.retainedVersionsMax && own + weight <= most))
+    return { past: appended(before, last.at, revision, weight), step: NOTHING_EVICTED }
+  const { rest, left } = trimmed(before, KV_LIMITS.retainedVersionsMax - 1, most - weight)
+  return { past: appended(rest, last.at, revision, weight), step: { keepsReplaced: true, left } }
+}
+
+function evictOldest(past: RetainedVersions): RetentionUpdate {
+  const { rest, left } = trimmed(past, past.count - 1, past.weight)
+  return { past: rest, step: { keepsReplaced: false, left } }
+}
+
+/** Evicts the oldest versions until at most `countMax` remain and they weigh at most `weightMax`. */
+function trimmed(
+  past: RetainedVersions,
+  countMax: number,
+  weightMax: number,
+): { rest: RetainedVersions | undefined; left: readonly RevisionId[] } {
+  const reader = new VersionReader(past)
+  const left: RevisionId[] = []
+  let { count, weight } = past
+  while (count > countMax || weight > weightMax) {
+    const value = reader.next()!
+    left.push(value.at)
+    count--
+    weight -= value.weight
+  }
+  if (count === 0) return { rest: undefined, left }
+  const { offset } = reader
+  const from = reader.next()!.at.revision
+  return { rest: { count, weight, from, end: past.end, bytes: past.bytes.subarray(offset) }, left }
+}
+
+/** Appends a version that was current from the given revision until `end`. */
+function appended(
+  past: RetainedVersions | undefined,
+  { revision, sub }: RevisionId,
+  end: Revision,
+  weight: number,
+): RetainedVersions {
+  const gap = past === undefined ? 0 : revision - past.end
+  const length = past?.bytes.length ?? 0
+  const writer = new ByteWriter(length + 16)
+  if (past !== undefined) writer.bytes(past.bytes)
+  writer.varint(weight * 4 + (gap === 0 ? 0 : HAS_GAP) + (sub === 0 ? 0 : HAS_SUB))
+  if (gap !== 0) writer.varint(gap)
+  writer.varint(end - revision)
+  if (sub !== 0) writer.varint(sub)
+  return {
+    count: (past?.count ?? 0) + 1,
+    weight: (past?.weight ?? 0) + weight,
+    from: past?.from ?? revision,
+    end,
+    bytes: writer.finish(),
+  }
+}
+
+/** The weight of a tombstone record. */
+export const tombstoneWeightOf = (key: KeyString): number => weightOf({ key, value: undefined, contentType: '' })
+
+/**
+ * Computes the retained versions after a change that must retain what it replaces. A retained deletion keeps the
+ * deleted value, and the key's next change keeps the tombstone.
+ */
+export function versionsKeeping(
+  before: RetainedVersions | undefined,
+  last: KeyPointer,
+  revision: Revision,
+  weight: number,
+): RetentionUpdate {
+  if (before === undefined) return { past: appended(undefined, last.at, revision, weight), step: NOTHING_EVICTED }
+  const { rest, left } = trimmed(before, KV_LIMITS.retainedVersionsMax - 1, Infinity)
+  return { past: appended(rest, last.at, revision, weight), step: { keepsReplaced: true, left } }
+}
+
+/**
+ * The retained versions after the deletion of `last`, and whether the key was short-lived. Undefined if the deletion
+ * cannot be retained, because the key is busy or all retained versions together have reached their limit.
+ */
+export function versionsAfterDeletion(
+  before: RetainedVersions | undefined,
+  last: KeyPointer,
+  revision: Revision,
+  context: RetentionContext,
+): (RetentionUpdate & { readonly isShortLived: boolean }) | undefined {
+  const weight = last.weight ?? WEIGHT_UNKNOWN
+  const isBrief = last.sinceS !== undefined && context.nowS - last.sinceS < KV_LIMITS.shortLivedS
+  const isBusy = isBrief && last.changes > KV_LIMITS.busyKeyChanges
+  if (isBusy || context.weight + weight > WEIGHT_MAX || last.at.revision === revision) return undefined
+  const { past, step } = versionsKeeping(before, last, revision, weight)
+  return { past, step, isShortLived: isBrief && before === undefined }
+}
+
+/** Whether a record is the tombstone of a retained deletion. */
+export const isRetainedDeletion = ({ value, retentionStep: pastStep }: KeyRecord): boolean =>
+  value === undefined && pastStep?.keepsReplaced === true
+
+/** Evicts all versions of a key. Used for a deletion that is not retained. */
+export const evictAll = (past: RetainedVersions): RetentionStep => ({
+  keepsReplaced: false,
+  left: decodeVersions(past).map(({ at }) => at),
+})

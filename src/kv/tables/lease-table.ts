@@ -1,0 +1,282 @@
+// Stores leases with their keys and expiry times. The rows of changed leases are written at the end of each entry.
+// Results must not depend on the iteration order of Maps and Sets, which differs after a restart.
+import { LIMITS_VERSION } from '../../api/cluster-version.ts'
+import type { LeaseId } from '../../api/commands.ts'
+import { assert } from '../../lib/assert.ts'
+import type { KeyString } from '../../lib/bytes.ts'
+import { rowHash } from '../digest.ts'
+import { ExpiryQueue } from './expiry-queue.ts'
+import type { Expiring } from './expiry-queue.ts'
+import { classOf, LEASE_CLASSES, LeaseQuota, perClass } from './lease-quota.ts'
+import type { LeaseClass } from './lease-quota.ts'
+import { KV_LIMITS } from '../limits.ts'
+import type { QueueEntry } from './lock-table.ts'
+import { ATTACHMENT_VALUE, attachmentPrefix, attachmentRow, encodeLease, leaseRow, rowOf } from './rows.ts'
+import type { LeaseFields, TableRow, RowWriter } from './rows.ts'
+import type { UndoLog } from './undo-log.ts'
+
+export interface LeaseRecord extends Expiring, LeaseFields {
+  readonly id: LeaseId
+  readonly leaseClass: LeaseClass
+  account: string
+  expiresAtMs: number
+  readonly keys: Set<KeyString>
+  /** The lock queue entry that is removed together with this lease. */
+  place: QueueEntry | undefined
+  readonly row: TableRow
+}
+
+export class LeaseTable {
+  readonly #leases = new Map<LeaseId, LeaseRecord>()
+  readonly #leaseOf = new Map<KeyString, LeaseRecord>()
+  readonly #expiries = perClass(() => new ExpiryQueue<LeaseRecord>())
+  readonly #quota = new LeaseQuota()
+  readonly #undo: UndoLog
+  /** Leases changed or removed in this entry. */
+  readonly #dirty = new Set<LeaseRecord>()
+  /** Attachments changed in this entry. Each `row` reflects the stored state before the entry. */
+  readonly #dirtyAttachments = new Map<
+    string,
+    { readonly id: LeaseId; readonly key: KeyString; readonly row: TableRow }
+  >()
+
+  constructor(undo: UndoLog) {
+    this.#undo = undo
+  }
+
+  get size(): number {
+    return this.#leases.size
+  }
+
+  /** The number of keys that have a lease. When it is 0, as in most stores, puts skip the lease lookup. */
+  get attachedCount(): number {
+    return this.#leaseOf.size
+  }
+
+  get(id: LeaseId): LeaseRecord | undefined {
+    return this.#leases.get(id)
+  }
+
+  leaseOf(key: KeyString): LeaseId {
+    return this.#leaseOf.get(key)?.id ?? ''
+  }
+
+  /** The first `max` leases with an id above `after`, ordered by id. Avoids sorting all leases for each page. */
+  page(after: LeaseId, max: number): LeaseRecord[] {
+    let page: LeaseRecord[] = []
+    let end: LeaseId | undefined
+    for (const lease of this.#leases.values()) {
+      if (lease.id <= after || (end !== undefined && lease.id > end)) continue
+      page.push(lease)
+      if (page.length < 4 * max) continue
+      page = page.sort(byId).slice(0, max)
+      end = page.at(-1)?.id
+    }
+    return page.sort(byId).slice(0, max)
+  }
+
+  get nextExpiryMs(): number | undefined {
+    let nextMs = Infinity
+    for (const leaseClass of LEASE_CLASSES) nextMs = Math.min(nextMs, this.#expiries[leaseClass].nextMs ?? Infinity)
+    return nextMs === Infinity ? undefined : nextMs
+  }
+
+  /**
+   * The expired leases that fit into one `expire` command, ordered by expiry and id. The most urgent classes are chosen
+   * first, so that a backlog of expired keys does not delay the release of a crashed holder's lock.
+   */
+  due(nowMs: number): LeaseRecord[] {
+    const due: LeaseRecord[] = []
+    let keys = 0
+    for (const leaseClass of LEASE_CLASSES) {
+      this.#expiries[leaseClass].due(nowMs, (lease) => {
+        keys += lease.keys.size
+        // A single lease never has more keys than a command may delete, so the first one always fits.
+        if (keys > KV_LIMITS.commandKeysMax || due.length === KV_LIMITS.expireMax) return false
+        due.push(lease)
+        return true
+      })
+    }
+    return due.sort((a, b) => a.expiresAtMs - b.expiresAtMs || byId(a, b))
+  }
+
+  /** Whether the limits allow another lease of this class. */
+  admits(leaseClass: LeaseClass, clusterVersion: number): boolean {
+    return this.#quota.admitsLease(leaseClass, clusterVersion)
+  }
+
+  /** Returns the limit, if any, that prevents this key from getting a TTL. */
+  ttlRejection(key: KeyString, clusterVersion: number): 'too-many-leases' | 'lease-full' | undefined {
+    if (clusterVersion < LIMITS_VERSION) return this.admits('ttl', clusterVersion) ? undefined : 'too-many-leases'
+    const current = this.#leaseOf.get(key)
+    // Extending a TTL replaces one private lease with another, so it needs no extra capacity.
+    if (current?.isPrivate === true && current.keys.size === 1) return undefined
+    if (!this.admits('ttl', clusterVersion)) return 'too-many-leases'
+    return current !== undefined || this.#quota.admitsKey('ttl', true, clusterVersion) ? undefined : 'lease-full'
+  }
+
+  /** Whether the limits allow attaching this key to the lease. */
+  hasRoom(lease: LeaseRecord, key: KeyString, clusterVersion: number): boolean {
+    if (lease.keys.has(key)) return true
+    if (lease.keys.size >= KV_LIMITS.leaseKeysMax) return false
+    return this.#quota.admitsKey(lease.leaseClass, lease.keys.size === 0, clusterVersion) || this.#leaseOf.has(key)
+  }
+
+  create(id: LeaseId, fields: LeaseFields, leaseClass = classOf(fields)): LeaseRecord {
+    const lease = newLease(id, fields, leaseClass)
+    this.#insert(lease)
+    if (this.#undo.isRecording) this.#undo.note(() => this.#drop(lease))
+    return lease
+  }
+
+  remove(lease: LeaseRecord): void {
+    assert(lease.keys.size === 0, `lease ${lease.id} still has ${lease.keys.size} keys`)
+    this.#drop(lease)
+    if (this.#undo.isRecording) this.#undo.note(() => this.#insert(lease))
+  }
+
+  setExpiry(lease: LeaseRecord, expiresAtMs: number): void {
+    if (lease.expiresAtMs === expiresAtMs) return
+    lease.expiresAtMs = expiresAtMs
+    this.#expiries[lease.leaseClass].track(lease)
+    this.#dirty.add(lease)
+  }
+
+  /** Assigns an unowned lease to the first account that renews it. */
+  claim(lease: LeaseRecord, account: string): void {
+    lease.account = account
+    this.#dirty.add(lease)
+  }
+
+  /** Attaches a key to a lease, or detaches it. A private lease is removed when its last key is detached. */
+  attach(key: KeyString, lease: LeaseRecord | undefined): void {
+    const current = this.#leaseOf.get(key)
+    if (current === lease) return
+    this.#setLease(key, lease)
+    if (this.#undo.isRecording) this.#undo.note(() => this.#setLease(key, current))
+    if (current?.isPrivate === true && current.keys.size === 0 && current.place === undefined) this.remove(current)
+  }
+
+  /**
+   * Deletes the attachment rows for some keys of a lease that is being removed. Attachments that changed in this entry
+   * are skipped, because their rows are written at the end of the entry.
+   */
+  writeDetached(lease: LeaseRecord, keys: readonly KeyString[], writer: RowWriter): void {
+    const prefix = attachmentPrefix(lease.id)
+    for (const key of keys) {
+      const row = prefix + key
+      if (this.#dirtyAttachments.has(row)) continue
+      writer.write(rowOf(row, rowHash(row, ATTACHMENT_VALUE)), undefined)
+    }
+  }
+
+  /** Detaches all keys of a lease that is being removed, after `writeDetached` has deleted their rows. */
+  detachAll(lease: LeaseRecord): void {
+    assert(!this.#undo.isRecording, 'a lease ends within a transaction')
+    for (const key of lease.keys) {
+      this.#leaseOf.delete(key)
+      this.#quota.countKey(lease.leaseClass, key, -1)
+    }
+    lease.keys.clear()
+  }
+
+  /** The number of changed attachments whose rows have not been written yet. */
+  get dirtyCount(): number {
+    return this.#dirtyAttachments.size
+  }
+
+  /** Writes up to `max` changed attachment rows. Call it only after the last command of the entry. */
+  writeAttachments(writer: RowWriter, max: number): void {
+    let left = max
+    for (const [rowKey, { id, key, row }] of this.#dirtyAttachments) {
+      if (left-- === 0) return
+      this.#dirtyAttachments.delete(rowKey)
+      const isAttached = this.leaseOf(key) === id
+      if (isAttached !== (row.share !== undefined)) writer.write(row, isAttached ? ATTACHMENT_VALUE : undefined)
+    }
+  }
+
+  /** Writes all remaining rows. Called at the end of the entry. */
+  writeRows(writer: RowWriter): void {
+    for (const lease of this.#dirty) writer.write(lease.row, lease.isGone ? undefined : encodeLease(lease))
+    this.#dirty.clear()
+    this.writeAttachments(writer, Infinity)
+  }
+
+  /** Loads a lease from a stored row. */
+  load(row: TableRow, id: LeaseId, fields: LeaseFields, leaseClass = classOf(fields)): void {
+    this.#insert({ ...newLease(id, fields, leaseClass), row })
+    this.#dirty.clear()
+  }
+
+  /** Loads an attachment from a stored row. All leases must have been loaded first. */
+  loadAttachment(id: LeaseId, key: KeyString): void {
+    const lease = this.#leases.get(id)
+    assert(lease !== undefined, `a row attaches a key to lease ${id}, which does not exist`)
+    assert(!this.#leaseOf.has(key), `rows attach one key to two leases, one of them ${id}`)
+    this.#leaseOf.set(key, lease)
+    lease.keys.add(key)
+    this.#quota.countKey(lease.leaseClass, key, 1)
+  }
+
+  #insert(lease: LeaseRecord): void {
+    assert(!this.#leases.has(lease.id), `lease ${lease.id} already exists`)
+    lease.isGone = false
+    this.#leases.set(lease.id, lease)
+    this.#quota.countLease(lease.leaseClass, 1)
+    this.#expiries[lease.leaseClass].track(lease)
+    this.#dirty.add(lease)
+  }
+
+  #drop(lease: LeaseRecord): void {
+    lease.isGone = true
+    this.#leases.delete(lease.id)
+    this.#quota.countLease(lease.leaseClass, -1)
+    this.#dirty.add(lease)
+  }
+
+  #setLease(key: KeyString, lease: LeaseRecord | undefined): void {
+    const current = this.#leaseOf.get(key)
+    if (current !== undefined) {
+      this.#touch(current.id, key, true)
+      current.keys.delete(key)
+      this.#leaseOf.delete(key)
+      this.#quota.countKey(current.leaseClass, key, -1)
+    }
+    if (lease === undefined) return
+    this.#touch(lease.id, key, false)
+    lease.keys.add(key)
+    this.#leaseOf.set(key, lease)
+    this.#quota.countKey(lease.leaseClass, key, 1)
+  }
+
+  /** Marks an attachment as dirty. On its first change in an entry, `isAttached` says whether its row is stored. */
+  #touch(id: LeaseId, key: KeyString, isAttached: boolean): void {
+    const rowKey = attachmentRow(id, key)
+    if (this.#dirtyAttachments.has(rowKey)) return
+    const share = isAttached ? rowHash(rowKey, ATTACHMENT_VALUE) : undefined
+    this.#dirtyAttachments.set(rowKey, { id, key, row: rowOf(rowKey, share) })
+  }
+}
+
+const byId = (a: LeaseRecord, b: LeaseRecord): number => (a.id < b.id ? -1 : 1)
+
+function newLease(
+  id: LeaseId,
+  { ttlMs, expiresAtMs, isPrivate, account }: LeaseFields,
+  leaseClass: LeaseClass,
+): LeaseRecord {
+  return {
+    id,
+    leaseClass,
+    account,
+    ttlMs,
+    expiresAtMs,
+    isPrivate,
+    keys: new Set(),
+    place: undefined,
+    isGone: false,
+    queuedAtMs: undefined,
+    row: rowOf(leaseRow(id)),
+  }
+}

@@ -1,0 +1,227 @@
+// Rows are the stored form of leases, sessions, idempotency keys, lock queues and accounts. ../README.md lists their
+// formats. A row is written with the entry that changes it, and all rows are read when the state is opened. The state
+// store does not interpret them. An unreadable row stops the node.
+import type { LeaseId, LockKind, SessionId } from '../../api/commands.ts'
+import { ByteReader, ByteWriter, DecodeError, EMPTY_BYTES } from '../../lib/bytes.ts'
+import type { KeyString } from '../../lib/bytes.ts'
+import { HashSum } from '../../lib/hash.ts'
+import type { Hash64 } from '../../lib/hash.ts'
+import { rowHash } from '../digest.ts'
+import { PURGE_ROW_PREFIX } from '../history/purges.ts'
+import type { KvState, RowKey, StateRow } from '../types.ts'
+
+/** A row and its contribution to the digest. `share` is undefined while the row is not stored. */
+export interface TableRow extends StateRow {
+  share: Hash64 | undefined
+}
+
+export const rowOf = (key: RowKey, share?: Hash64): TableRow => ({ key, notedAt: -1, share })
+
+/** Writes the rows of one entry and accumulates their effect on the digest. */
+export class RowWriter {
+  readonly #state: KvState
+  readonly #delta = new HashSum()
+
+  constructor(state: KvState) {
+    this.#state = state
+  }
+
+  /** The net change to the `live` digest from all rows written so far, modulo 2^64. */
+  get delta(): Hash64 {
+    return this.#delta.value
+  }
+
+  /** Writes a row, or removes it if `value` is undefined. */
+  write(row: TableRow, value: Uint8Array | undefined): void {
+    if (value === undefined && row.share === undefined) return
+    const share = value === undefined ? undefined : rowHash(row.key, value)
+    const isNew = row.share === undefined
+    if (row.share !== undefined) this.#delta.subtract(row.share)
+    if (share !== undefined) this.#delta.add(share)
+    row.share = share
+    this.#state.putRow(row, value, isNew)
+  }
+}
+
+/** Converts an id to 8 big-endian bytes, one per code unit, so that row keys sort like the ids and numbers in them. */
+const idUnits = (id: string): string => Buffer.from(id, 'hex').toString('latin1')
+const unitsId = (units: string): string => Buffer.from(units, 'latin1').toString('hex')
+const numberUnits = (value: number): string => wordUnits(Math.floor(value / 2 ** 32)) + wordUnits(value)
+const wordUnits = (word: number): string =>
+  String.fromCharCode((word >>> 24) & 0xff, (word >>> 16) & 0xff, (word >>> 8) & 0xff, word & 0xff)
+
+const ID_UNITS = 8
+
+export const leaseRow = (lease: LeaseId): RowKey => `ll${idUnits(lease)}`
+/** The common prefix of all attachment rows of a lease. */
+export const attachmentPrefix = (lease: LeaseId): RowKey => `lk${idUnits(lease)}`
+export const attachmentRow = (lease: LeaseId, key: KeyString): RowKey => attachmentPrefix(lease) + key
+export const sessionRow = (session: SessionId): RowKey => `ss${idUnits(session)}`
+/** The row that holds a session's results from one entry. */
+export const resultsRow = (session: SessionId, index: number): RowKey => `sr${idUnits(session)}${numberUnits(index)}`
+
+export const idempotencyRow = (key: string): RowKey => `sk${key}`
+
+/**
+ * The common prefix of a lock's queue rows. It includes the length of the name, so that no prefix starts with another.
+ */
+export const lockPrefix = (kind: LockKind, name: KeyString): string =>
+  `q${kind === 'lock' ? 'l' : 'e'}${numberUnits(name.length).slice(-2)}${name}`
+export const queueEntryRow = (prefix: string, token: number): RowKey => prefix + numberUnits(token)
+
+export type AuthKind = 'mode' | 'role' | 'account' | 'token'
+
+const AUTH_PREFIX: Readonly<Record<AuthKind, string>> = { mode: 'sM', role: 'sR', account: 'sA', token: 'sT' }
+const AUTH_KINDS = Object.keys(AUTH_PREFIX) as AuthKind[]
+
+/** Role names, account names and token ids are ASCII. The mode row has an empty name. */
+export const authRow = (kind: AuthKind, name: string): RowKey => AUTH_PREFIX[kind] + name
+
+/** The parts of a row's key. */
+export type ParsedRow =
+  | { readonly kind: 'lease'; readonly lease: LeaseId }
+  | { readonly kind: 'attachment'; readonly lease: LeaseId; readonly key: KeyString }
+  | { readonly kind: 'session'; readonly session: SessionId }
+  | { readonly kind: 'results'; readonly session: SessionId; readonly index: number }
+  | { readonly kind: 'idempotency'; readonly key: string }
+  | { readonly kind: 'purge'; readonly key: KeyString }
+  | { readonly kind: 'auth'; readonly what: AuthKind; readonly name: string }
+  | { readonly kind: 'place'; readonly lock: LockKind; readonly name: KeyString; readonly token: number }
+
+export function parseRow(row: RowKey): ParsedRow | undefined {
+  const id = unitsId(row.slice(2, 2 + ID_UNITS))
+  const rest = row.slice(2 + ID_UNITS)
+  switch (row.slice(0, 2)) {
+    case 'll':
+      return { kind: 'lease', lease: id }
+    case 'lk':
+      return { kind: 'attachment', lease: id, key: rest }
+    case 'ss':
+      return { kind: 'session', session: id }
+    case 'sr':
+      return { kind: 'results', session: id, index: Number.parseInt(unitsId(rest), 16) }
+    case 'sk':
+      return { kind: 'idempotency', key: row.slice(2) }
+    case PURGE_ROW_PREFIX:
+      return { kind: 'purge', key: row.slice(2) }
+    case 'ql':
+    case 'qe': {
+      const name = row.slice(4, -ID_UNITS)
+      const token = Number.parseInt(unitsId(row.slice(-ID_UNITS)), 16)
+      return { kind: 'place', lock: row[1] === 'l' ? 'lock' : 'election', name, token }
+    }
+    default: {
+      const what = AUTH_KINDS.find((one) => row.startsWith(AUTH_PREFIX[one]))
+      return what && { kind: 'auth', what, name: row.slice(2) }
+    }
+  }
+}
+
+// ---------------------------------------------------------------------------------------------------------------
+// values
+
+export const ATTACHMENT_VALUE = EMPTY_BYTES
+
+const IS_PRIVATE = 1
+
+export interface LeaseFields {
+  readonly ttlMs: number
+  readonly expiresAtMs: number
+  readonly isPrivate: boolean
+  /** The account that owns the lease, or ''. */
+  readonly account: string
+}
+
+/** The account takes up the rest of the row, so an unowned lease needs no extra bytes. */
+export const encodeLease = ({ ttlMs, expiresAtMs, isPrivate, account }: LeaseFields): Buffer =>
+  new ByteWriter(17 + account.length)
+    .uint8(isPrivate ? IS_PRIVATE : 0)
+    .varint(ttlMs)
+    .varint(expiresAtMs)
+    .latin1(account)
+    .finish()
+
+export function decodeLease(value: Uint8Array): LeaseFields {
+  const reader = new ByteReader(value)
+  const isPrivate = reader.uint8() === IS_PRIVATE
+  const fields = { ttlMs: reader.varint(), expiresAtMs: reader.varint(), isPrivate }
+  return { ...fields, account: reader.latin1(reader.remaining) }
+}
+
+const AUTH_LAYOUT = 1
+
+/** Auth rows use JSON, because there are few of them. */
+export const encodeAuth = (content: object): Buffer =>
+  Buffer.concat([Buffer.of(AUTH_LAYOUT), Buffer.from(JSON.stringify(content), 'utf8')])
+
+export function decodeAuth(value: Uint8Array): unknown {
+  const reader = new ByteReader(value)
+  const layout = reader.uint8()
+  if (layout !== AUTH_LAYOUT) throw new DecodeError(`a row of permissions in layout ${layout}`)
+  return JSON.parse(reader.bytes(reader.remaining).toString('utf8'))
+}
+
+export interface SessionFields {
+  readonly ttlMs: number
+  readonly expiresAtMs: number
+  readonly acknowledgedBelow: number
+}
+
+export const encodeSession = ({ ttlMs, expiresAtMs, acknowledgedBelow }: SessionFields): Buffer =>
+  new ByteWriter(24).varint(ttlMs).varint(expiresAtMs).varint(acknowledgedBelow).finish()
+
+export function decodeSession(value: Uint8Array): SessionFields {
+  const reader = new ByteReader(value)
+  const fields = { ttlMs: reader.varint(), expiresAtMs: reader.varint(), acknowledgedBelow: reader.varint() }
+  reader.end()
+  return fields
+}
+
+export interface IdempotencyFields {
+  /** A hash of the request, as 16 hex digits. */
+  readonly fingerprint: string
+  readonly expiresAtMs: number
+  /** The log index of first use, and the key's position among the new keys of that entry. Keys expire in this order. */
+  readonly index: number
+  readonly ordinal: number
+  readonly result: Uint8Array
+}
+
+export const encodeIdempotency = (fields: IdempotencyFields): Buffer =>
+  new ByteWriter(32 + fields.result.length)
+    .bytes(Buffer.from(fields.fingerprint, 'hex'))
+    .varint(fields.expiresAtMs)
+    .varint(fields.index)
+    .varint(fields.ordinal)
+    .bytes(fields.result)
+    .finish()
+
+export function decodeIdempotency(value: Uint8Array): IdempotencyFields {
+  const reader = new ByteReader(value)
+  const fingerprint = reader.bytes(ID_UNITS).toString('hex')
+  const [expiresAtMs, index, ordinal] = [reader.varint(), reader.varint(), reader.varint()]
+  return { fingerprint, expiresAtMs, index, ordinal, result: Buffer.from(reader.bytes(reader.remaining)) }
+}
+
+export interface QueueEntryFields {
+  readonly leaseId: LeaseId
+  readonly owner: string
+  readonly value: Uint8Array
+}
+
+export function encodeQueueEntry({ leaseId, owner, value }: QueueEntryFields): Buffer {
+  const ownerBytes = Buffer.from(owner, 'utf8')
+  return new ByteWriter(16 + ownerBytes.length + value.length)
+    .bytes(Buffer.from(leaseId, 'hex'))
+    .varint(ownerBytes.length)
+    .bytes(ownerBytes)
+    .bytes(value)
+    .finish()
+}
+
+export function decodeQueueEntry(value: Uint8Array): QueueEntryFields {
+  const reader = new ByteReader(value)
+  const leaseId = reader.bytes(ID_UNITS).toString('hex')
+  const owner = reader.bytes(reader.varint()).toString('utf8')
+  return { leaseId, owner, value: Buffer.from(reader.bytes(reader.remaining)) }
+}

@@ -1,0 +1,200 @@
+// Stores each client session's executed sequence numbers and their results. The highest sequence number alone would not
+// be enough, because a client has many writes in flight and they may arrive in any order.
+import type { SessionId } from '../../api/commands.ts'
+import type { CommandResult } from '../../api/command-results.ts'
+import { present } from '../../lib/assert.ts'
+import { ExpiryQueue } from './expiry-queue.ts'
+import type { Expiring } from './expiry-queue.ts'
+import { KV_LIMITS } from '../limits.ts'
+import { ResultPage } from './result-page.ts'
+import type { ResultFilter } from './result-page.ts'
+import { encodeSession, resultsRow, rowOf, sessionRow } from './rows.ts'
+import type { TableRow, RowWriter, SessionFields } from './rows.ts'
+import { KEYS_PER_SLICE } from '../execution/slices.ts'
+import type { Steps } from '../execution/slices.ts'
+
+export interface SessionRecord extends Expiring, SessionFields {
+  readonly id: SessionId
+  ttlMs: number
+  expiresAtMs: number
+  acknowledgedBelow: number
+  /** Unacknowledged results, in log order. */
+  pages: ResultPage[]
+  resultCount: number
+  /** The highest executed sequence number. */
+  highestSequence: number
+  readonly row: TableRow
+}
+
+export class SessionTable {
+  readonly #sessions = new Map<SessionId, SessionRecord>()
+  readonly #expiries = new ExpiryQueue<SessionRecord>()
+  readonly #dirty = new Set<SessionRecord>()
+  /** Pages of the entry that is being applied. */
+  #open: ResultPage[] = []
+  #resultBytes = 0
+
+  /** Total size of all stored results. */
+  get resultBytes(): number {
+    return this.#resultBytes
+  }
+
+  get size(): number {
+    return this.#sessions.size
+  }
+
+  get isFull(): boolean {
+    return this.#sessions.size >= KV_LIMITS.sessionsMax
+  }
+
+  get(id: SessionId): SessionRecord | undefined {
+    return this.#sessions.get(id)
+  }
+
+  all(): SessionRecord[] {
+    return [...this.#sessions.values()]
+  }
+
+  get nextExpiryMs(): number | undefined {
+    return this.#expiries.nextMs
+  }
+
+  due(nowMs: number, take: (session: SessionRecord) => boolean): void {
+    this.#expiries.due(nowMs, take)
+  }
+
+  open(id: SessionId, ttlMs: number, nowMs: number): SessionRecord {
+    const session = this.#insert(id, { ttlMs, expiresAtMs: nowMs + ttlMs, acknowledgedBelow: 0 }, rowOf(sessionRow(id)))
+    this.#dirty.add(session)
+    return session
+  }
+
+  /** Restarts the session's TTL. Called whenever the session is used. */
+  touch(session: SessionRecord, nowMs: number): void {
+    const expiresAtMs = nowMs + session.ttlMs
+    if (expiresAtMs === session.expiresAtMs) return
+    session.expiresAtMs = expiresAtMs
+    this.#expiries.track(session)
+    this.#dirty.add(session)
+  }
+
+  setTtl(session: SessionRecord, ttlMs: number): void {
+    if (session.ttlMs === ttlMs) return
+    session.ttlMs = ttlMs
+    this.#dirty.add(session)
+  }
+
+  /** Discards the results of all sequence numbers below `below`, which the client has acknowledged. */
+  acknowledge(session: SessionRecord, below: number, writer: RowWriter): void {
+    if (below <= session.acknowledgedBelow) return
+    session.acknowledgedBelow = below
+    this.#dirty.add(session)
+    session.pages = session.pages.filter((page) => {
+      session.resultCount -= page.acknowledge(below)
+      if (page.left > 0) return true
+      this.#drop(page, writer)
+      return false
+    })
+  }
+
+  /** `index` is the index of the entry being applied. */
+  remember(session: SessionRecord, sequence: number, result: CommandResult, index: number): void {
+    let page = session.pages.at(-1)
+    if (page?.index !== index) {
+      page = new ResultPage(rowOf(resultsRow(session.id, index)), index)
+      session.pages.push(page)
+      this.#open.push(page)
+    }
+    this.#resultBytes += page.add(sequence, result)
+    session.resultCount += 1
+    session.highestSequence = Math.max(session.highestSequence, sequence)
+  }
+
+  /** The stored result for a sequence number. Undefined if it has not been executed or has been acknowledged. */
+  answer({ highestSequence, pages }: SessionRecord, sequence: number): CommandResult | undefined {
+    // The common case is a new sequence number.
+    if (sequence > highestSequence) return undefined
+    for (const page of pages) {
+      const result = page.result(sequence)
+      if (result !== undefined) return result
+    }
+    return undefined
+  }
+
+  /** Replaces stored results in all sessions, in slices. The outcome does not depend on the iteration order. */
+  *replaceResults(filter: ResultFilter, writer: RowWriter): Steps<void> {
+    let searched = 0
+    for (const { pages } of this.#sessions.values()) {
+      for (const page of pages) {
+        const bytesBefore = page.bytes.length
+        if (page.replace(filter) && !page.isOpen) writer.write(page.row, page.bytes)
+        this.#resultBytes += page.bytes.length - bytesBefore
+        searched += page.left
+        if (searched < KEYS_PER_SLICE) continue
+        searched = 0
+        yield 'pause'
+      }
+    }
+  }
+
+  /** Removes a session and its results, in slices. Nothing reads the session between slices. */
+  *close(session: SessionRecord, writer: RowWriter): Steps<void> {
+    let left = KEYS_PER_SLICE
+    for (const page of session.pages) {
+      if (left-- === 0) {
+        yield 'pause'
+        left = KEYS_PER_SLICE - 1
+      }
+      this.#drop(page, writer)
+    }
+    session.isGone = true
+    this.#sessions.delete(session.id)
+    this.#dirty.add(session)
+  }
+
+  /** Writes the rows of new results and changed sessions. Called at the end of the entry. */
+  writeRows(writer: RowWriter): void {
+    for (const page of this.#open) if (page.left > 0) writer.write(page.row, page.close())
+    this.#open = []
+    for (const session of this.#dirty) writer.write(session.row, session.isGone ? undefined : encodeSession(session))
+    this.#dirty.clear()
+  }
+
+  /** Loads a session from a stored row. */
+  load(row: TableRow, id: SessionId, fields: SessionFields): void {
+    this.#insert(id, fields, row)
+  }
+
+  /** Loads results from a stored row. All sessions must have been loaded first. */
+  loadResults(id: SessionId, index: number, row: TableRow, bytes: Uint8Array): void {
+    const session = present(this.#sessions.get(id), `session ${id}, whose results a row holds`)
+    const page = new ResultPage(row, index, bytes)
+    page.acknowledge(session.acknowledgedBelow)
+    session.pages.push(page)
+    session.resultCount += page.left
+    session.highestSequence = Math.max(session.highestSequence, page.highest)
+    this.#resultBytes += bytes.length
+  }
+
+  #insert(id: SessionId, fields: SessionFields, row: TableRow): SessionRecord {
+    const session: SessionRecord = {
+      id,
+      ...fields,
+      pages: [],
+      resultCount: 0,
+      highestSequence: -1,
+      isGone: false,
+      queuedAtMs: undefined,
+      row,
+    }
+    this.#sessions.set(id, session)
+    this.#expiries.track(session)
+    return session
+  }
+
+  #drop(page: ResultPage, writer: RowWriter): void {
+    page.left = 0
+    this.#resultBytes -= page.bytes.length
+    writer.write(page.row, undefined)
+  }
+}

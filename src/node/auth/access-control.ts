@@ -1,0 +1,92 @@
+// Gives each client a view of the node that enforces the client's permissions. The view is used even while auth is off,
+// because auth may be enabled during a long-running request.
+import type { AuthState } from '../../kv/index.ts'
+import type { Caller, NodeFacade, AuthReport } from '../facade.ts'
+import type { AuditLog } from './audit.ts'
+import type { FaultHandler } from '../../lib/contain.ts'
+import { FaultIsolatedNode } from './fault-isolated-node.ts'
+import { GuardedClient } from './guarded-client.ts'
+import type { ClientCredentials } from './guarded-client.ts'
+import { GuardedNode } from './guarded-node.ts'
+import type { SharedGuardState, UnguardedNode } from './guarded-node.ts'
+import { MissingPermissions } from './missing-permissions.ts'
+import { OpenRequests } from './open-requests.ts'
+import type { FairShare } from './fair-share.ts'
+
+/** Sweeps between two reviews of open requests, which detect expired tokens. */
+const REVIEW_SWEEPS = 20
+
+/** The live state on which authorization depends. */
+export interface AuthContext {
+  readonly auth: AuthState
+  /** True while a new store rejects all requests because its first administrator does not exist yet. */
+  readonly awaitsAdministrator: boolean
+  /** The cluster time against which token expiry is checked. */
+  readonly timeMs: number
+  readonly audit: AuditLog | undefined
+  readonly shares: RequestShares
+}
+
+/** One fair share for each of the node's concurrency limits. */
+export interface RequestShares {
+  readonly writes: FairShare
+  readonly reads: FairShare
+  readonly watches: FairShare
+}
+
+export class AccessControl {
+  readonly #node: UnguardedNode & NodeFacade
+  readonly #context: AuthContext
+  readonly #missing = new MissingPermissions()
+  readonly #open = new OpenRequests()
+  readonly #common: SharedGuardState
+  #sweeps = 0
+
+  constructor(node: UnguardedNode & NodeFacade, context: AuthContext, spread: SharedGuardState['spread']) {
+    this.#node = node
+    this.#context = context
+    this.#common = { open: this.#open, shares: context.shares, spread }
+  }
+
+  /**
+   * Call once per request. `credentials` is undefined for an anonymous client. `onFault` receives exceptions thrown by
+   * callbacks.
+   */
+  nodeFor(credentials: ClientCredentials | undefined, caller?: Caller, onFault?: FaultHandler): NodeFacade {
+    const client = new GuardedClient(this.#context, credentials, caller, this.#missing)
+    if (onFault === undefined) return new GuardedNode(this.#node, client, this.#common)
+    return new FaultIsolatedNode(onFault, this.#node, client, this.#common)
+  }
+
+  permissions(): AuthReport {
+    const { auth, timeMs } = this.#context
+    const { mode, roles, accounts, tokens } = auth
+    return {
+      mode,
+      roles: sorted(roles).map(([name, { grants, cluster }]) => ({ name, grants, cluster })),
+      accounts: sorted(accounts).map(([name, { roles: names }]) => ({ name, roles: names })),
+      tokens: sorted(tokens).map(([id, { account, note, createdAtMs, expiresAtMs }]) => ({
+        id,
+        account,
+        note,
+        createdAtMs,
+        expiresInMs: expiresAtMs === 0 ? null : Math.max(0, expiresAtMs - timeMs),
+      })),
+      missing: this.#missing.list(auth, timeMs),
+    }
+  }
+
+  /** Call when permissions change, so that a revocation terminates open requests immediately. */
+  review(): void {
+    this.#open.review()
+  }
+
+  /** Called periodically. */
+  sweep(): void {
+    if (++this.#sweeps % REVIEW_SWEEPS === 0 && this.#context.auth.mode !== 'off') this.#open.review()
+  }
+}
+
+/** Sorts by name, because the iteration order of the tables changes after a restart. */
+const sorted = <T>(table: ReadonlyMap<string, T>): readonly (readonly [string, T])[] =>
+  [...table].sort(([a], [b]) => (a < b ? -1 : 1))

@@ -1,0 +1,40 @@
+// Shares one of the node's concurrency limits fairly between accounts. An account may use the whole limit until that
+// causes other accounts to be rejected. For a while after that, each account is limited to half.
+import { QuorateError } from '../../api/errors.ts'
+import type { Clock } from '../ports.ts'
+import { overloaded } from '../errors.ts'
+
+const CONTENDED_MS = 10_000
+
+export class FairShare {
+  readonly #clock: Clock
+  readonly #max: number
+  readonly #what: string
+  readonly #inUse = new Map<string, number>()
+  #contendedUntilMs = -Infinity
+
+  /** `max` is the node's limit. `what` names the kind of request in error messages. */
+  constructor(clock: Clock, max: number, what: string) {
+    this.#clock = clock
+    this.#max = max
+    this.#what = what
+  }
+
+  /** Returns an error if the account has used up its share. Otherwise call `give` when the request completes. */
+  take(account: string): QuorateError | undefined {
+    const count = this.#inUse.get(account) ?? 0
+    if (count >= this.#max / 2 && this.#clock.now() < this.#contendedUntilMs)
+      return overloaded(`${this.#what} of the account ${account === '' ? 'of clients without a token' : account}`)
+    this.#inUse.set(account, count + 1)
+    return undefined
+  }
+
+  /** `outcome` is the request's result or error, which reveals contention. */
+  give(account: string, outcome?: object): void {
+    const count = this.#inUse.get(account) ?? 0
+    if (count <= 1) this.#inUse.delete(account)
+    else this.#inUse.set(account, count - 1)
+    const isRejected = outcome instanceof QuorateError && outcome.code === 'OVERLOADED'
+    if (isRejected && count < this.#max / 2) this.#contendedUntilMs = this.#clock.now() + CONTENDED_MS
+  }
+}

@@ -1,0 +1,332 @@
+// Handles cluster-level requests: status, leadership transfer, membership and upgrades. Any node accepts them and
+// forwards them to the leader.
+import { ERRORS, type ErrorCode, QuorateError } from '../../api/errors.ts'
+import type { MemberRequest, MembersAnswer } from '../../api/json/members.ts'
+import type { ClusterStatus } from '../../api/json/status.ts'
+import { unreachable } from '../../lib/assert.ts'
+import { BackupAssignment } from './backup-assignment.ts'
+import { describeCluster } from './cluster-view.ts'
+import type { NodeDriver } from '../driver/node-driver.ts'
+import type { NodeOptions, NodePorts } from '../node-options.ts'
+import type { Integrity } from '../integrity/integrity.ts'
+import { stateDigests } from '../integrity/state-digests.ts'
+import type { MembershipManager } from '../members/membership-manager.ts'
+import type { Roster } from '../members/roster.ts'
+import type { Eraser } from '../purge/eraser.ts'
+import type { TransferOutcome } from '../../raft/index.ts'
+import { noLeader } from '../errors.ts'
+import type { ControlKind, PeerHello } from '../ports.ts'
+import { MemberRequests, parseJoinRequest, parseMemberRequest } from './member-requests.ts'
+import { registerIncarnation } from './registration.ts'
+import { memberWithSpace } from './low-space-transfer.ts'
+import type { Upgrade } from './upgrade.ts'
+
+const REQUEST_TIMEOUT_MS = 2_000
+/** Time limit for a leadership transfer. The Raft core itself gives up after one election timeout. */
+const TRANSFER_TIMEOUT_MS = 3_000
+
+/** Messages for the reasons why the Raft core rejects a transfer. */
+const TRANSFER_FAILURES: Readonly<
+  Record<Extract<TransferOutcome, { kind: 'dropped' }>['reason'], (to?: string) => string>
+> = {
+  'not-leader': () => 'this node does not lead any more',
+  'not-voter': (to) => `${to} is no voter. To make it one: quorate member promote ${to}`,
+  self: () => 'this node leads already',
+  transferring: () => 'it is being transferred to another member',
+  'no-target': () => 'no other voter answers and has a state',
+}
+
+/** The response to a request forwarded to the leader: a value, or a serialized QuorateError. */
+type ControlResponse =
+  | { readonly ok: unknown }
+  | { readonly code: string; readonly detail: string; readonly outcome?: unknown }
+
+export interface ControlParts {
+  readonly upgrade: Upgrade
+  readonly roster: Roster
+  readonly membership: MembershipManager
+  readonly integrity: Integrity
+  readonly eraser: Eraser
+  /** Whether this node is a full member of a running cluster. */
+  readonly isFormed: () => boolean
+  /** Creates an admin token with the given hash. */
+  readonly rescue: (hash: string, createdAtMs: number) => Promise<void>
+  /** Called when an operator has declared this node's cluster lost. */
+  readonly onDeclaredLost: (reason: string) => void
+}
+
+export class ControlPlane {
+  readonly #options: NodeOptions
+  readonly #ports: NodePorts
+  readonly #driver: NodeDriver
+  readonly #upgrade: Upgrade
+  readonly #roster: Roster
+  readonly #membership: MembershipManager
+  readonly #integrity: Integrity
+  readonly #eraser: Eraser
+  readonly #members: MemberRequests
+  readonly #backupAssignment: BackupAssignment
+  readonly #rescue: ControlParts['rescue']
+  readonly #onDeclaredLost: ControlParts['onDeclaredLost']
+  readonly #onRoleChange = new Set<() => void>()
+
+  constructor(options: NodeOptions, ports: NodePorts, driver: NodeDriver, parts: ControlParts) {
+    this.#options = options
+    this.#ports = ports
+    this.#driver = driver
+    this.#upgrade = parts.upgrade
+    this.#roster = parts.roster
+    this.#membership = parts.membership
+    this.#integrity = parts.integrity
+    this.#eraser = parts.eraser
+    this.#rescue = parts.rescue
+    this.#onDeclaredLost = parts.onDeclaredLost
+    this.#backupAssignment = new BackupAssignment(ports.clock, options.self, () => parts.roster.others)
+    this.#members = new MemberRequests({
+      ...ports,
+      ...parts,
+      repair: parts.integrity.repair,
+      clusterId: options.clusterId,
+      lostClusters: options.lostClusters ?? [],
+      tokenMark: options.tokenMark,
+      raft: driver.raft,
+      askLeader: (kind, body, timeoutMs) => this.#askLeader(kind, body, timeoutMs),
+      transferLeadership: (to) => this.#transferAway(to),
+    })
+  }
+
+  leader(): { name: string; url: string } | null {
+    const { leaderId } = this.#driver.raft
+    const { self, url } = this.#options
+    const leader = leaderId === undefined ? undefined : this.#roster.find(leaderId)
+    if (leader === undefined) return null
+    return { name: leader.name, url: leader.id === self.id ? url : (this.#ports.transport.hello(leader.id)?.url ?? '') }
+  }
+
+  /** The leader's view of the cluster. Without a leader, this node's view, with null for unknown values. */
+  async cluster(): Promise<ClusterStatus> {
+    const { raft } = this.#driver
+    if (raft.isLeader || raft.leaderId === undefined) return this.#describe()
+    try {
+      return this.#withVersions((await this.#askLeader('cluster', {})) as ClusterStatus)
+    } catch {
+      return this.#describe()
+    }
+  }
+
+  async transferLeadership(to: string | undefined): Promise<void> {
+    const { raft } = this.#driver
+    if (raft.isLeader) return this.#transferAway(to)
+    if (raft.leaderId === undefined) throw noLeader()
+    await this.#askLeader('transfer', to === undefined ? {} : { to })
+  }
+
+  /** Resolves with the resulting cluster version. `without` names members that are permanently gone. */
+  async raiseVersion(to: number | undefined, without: readonly string[]): Promise<number> {
+    const { raft } = this.#driver
+    if (raft.isLeader) return this.#upgrade.raise(to, without)
+    if (raft.leaderId === undefined) throw noLeader()
+    const leader = this.#ports.transport.hello(raft.leaderId)
+    if (leader !== undefined && leader.clusterVersionMax === undefined)
+      throw new QuorateError(
+        'CONFLICT',
+        `The upgrade cannot be finished: ${leader.name} runs release ${leader.version}: upgrade it.`,
+      )
+    return Number(await this.#askLeader('raise-version', { ...(to === undefined ? {} : { to }), without }))
+  }
+
+  changeMembers(order: MemberRequest, timeoutMs: number): Promise<MembersAnswer> {
+    return this.#members.order(order, timeoutMs)
+  }
+
+  /** Whether this node should write the scheduled backups. Poll it every few seconds. */
+  async claimBackupAssignment(): Promise<boolean> {
+    const { raft } = this.#driver
+    if (raft.isLeader) return this.#backupAssignment.grant(this.#options.self.id)
+    return raft.leaderId !== undefined && (await this.#askLeader('backup-duty', {})) === true
+  }
+
+  /** Handles a control request from a peer. An exception reaches the peer as a failed request. */
+  async answer(from: PeerHello, kind: ControlKind, body: unknown): Promise<unknown> {
+    switch (kind) {
+      case 'register':
+        return registerIncarnation(this.#ports.registry, from.id, requiredText(body, 'incarnation'))
+      case 'cluster':
+        return this.#respond(() => Promise.resolve(this.#describe()))
+      case 'transfer':
+        return this.#respond(() => this.#transferAway(optionalText(body, 'to')))
+      case 'raise-version':
+        return this.#respond(() => this.#upgrade.raise(...raiseRequest(body)))
+      case 'introduce': {
+        const hash = optionalText(body, 'rescue')
+        if (hash !== undefined)
+          return this.#respond(() => this.#rescue(hash, Number(requiredText(body, 'createdAtMs'))))
+        if (optionalText(body, 'lostCluster') === this.#options.clusterId)
+          this.#onDeclaredLost(requiredText(body, 'reason'))
+        return this.#members.introduction(requiredText(body, 'name'), {
+          id: optionalText(body, 'founderId'),
+          incarnation: optionalText(body, 'incarnation'),
+        })
+      }
+      case 'addresses':
+        return this.#members.addresses
+      case 'join':
+        return this.#respond(() => this.#members.join(parseJoinRequest(body)))
+      case 'members': {
+        const { order, timeoutMs } = parseMemberRequest(body)
+        return this.#respond(() => this.changeMembers(order, timeoutMs))
+      }
+      case 'state-sums':
+        return stateDigests(this.#ports.states, this.#driver.raft)
+      case 'distrust':
+        return this.#integrity.repair.onDistrust(from, body)
+      case 'purge-progress':
+        return this.#eraser.progress
+      case 'backup-duty':
+        return this.#respond(() => Promise.resolve(this.#driver.raft.isLeader && this.#backupAssignment.grant(from.id)))
+      default:
+        return unreachable(kind)
+    }
+  }
+
+  onRoleChange(): void {
+    this.#backupAssignment.onRoleChange()
+    for (const listener of this.#onRoleChange) listener()
+  }
+
+  #describe(): ClusterStatus {
+    const status = describeCluster({
+      ...this.#options,
+      members: this.#roster.members,
+      membership: this.#membership,
+      transport: this.#ports.transport,
+      raft: this.#driver.raft,
+      clusterVersion: this.#upgrade.version,
+      comparison: this.#integrity.report,
+      nameOf: (id) => this.#roster.nameOf(id),
+      urlOf: (id) => this.#roster.urlOf(id),
+    })
+    return this.#upgrade.isBootstrapping ? { ...status, bootstrapping: true } : status
+  }
+
+  /** A leader on an older release reports no versions, so fill them in from what this node knows. */
+  #withVersions(status: ClusterStatus): ClusterStatus {
+    if ((status.clusterVersion as number | undefined) !== undefined) return status
+    const own = this.#describe()
+    const supports = new Map(own.members.map((member) => [member.id, member.supports]))
+    const members = status.members.map((member) => ({ ...member, supports: supports.get(member.id) ?? null }))
+    return { ...own, ...status, clusterVersion: own.clusterVersion, members }
+  }
+
+  async #transferAway(to: string | undefined): Promise<void> {
+    const { raft } = this.#driver
+    if (!raft.isLeader) throw noLeader()
+    const { voters } = raft.confState
+    const sameName = this.#roster.members.filter((member) => member.name === to)
+    // During a replacement, two members can have the same name.
+    const target = sameName.find(({ id }) => voters.includes(id)) ?? sameName[0]
+    if (to !== undefined && target === undefined)
+      throw new QuorateError('MEMBER_NOT_FOUND', `There is no member named ${to}.`)
+    if (target?.id === this.#options.self.id) return
+    const { term } = raft
+    const isLow = raft.status().peers.some(({ id, isSpaceLow }) => id === target?.id && isSpaceLow)
+    if (isLow && raft.hasQuorumSpace) {
+      const explanation = `The disk of ${to} has less free space than the reserve; as the leader it would refuse writes.`
+      throw new QuorateError('CONFLICT', `${explanation} Free some space there, or name another member.`)
+    }
+    const outcome = raft.transferLeadership(target?.id ?? (raft.isTransferring ? undefined : memberWithSpace(raft)))
+    if (outcome.kind === 'dropped') {
+      throw new QuorateError(
+        'CONFLICT',
+        `Leadership cannot be transferred now: ${TRANSFER_FAILURES[outcome.reason](to)}.`,
+      )
+    }
+    this.#driver.requestTurn()
+    // A leader that steps down within its term has lost its quorum, so no other member is about to take over.
+    await this.#until(() => !raft.isLeader && (raft.leaderId !== undefined || raft.term === term))
+    if (raft.isLeader || raft.leaderId === undefined || (target !== undefined && raft.leaderId !== target.id)) {
+      throw new QuorateError(
+        'CONFLICT',
+        'No other member took over in time; the target may be unreachable or too far behind.',
+      )
+    }
+  }
+
+  /** Resolves when the condition holds after a role or leader change, or when the transfer times out. */
+  #until(condition: () => boolean): Promise<void> {
+    if (condition()) return Promise.resolve()
+    return new Promise((resolve) => {
+      const end = (): void => {
+        timer.cancel()
+        this.#onRoleChange.delete(check)
+        resolve()
+      }
+      const check = (): void => {
+        if (condition()) end()
+      }
+      const timer = this.#ports.clock.after(TRANSFER_TIMEOUT_MS, end)
+      this.#onRoleChange.add(check)
+    })
+  }
+
+  async #askLeader(
+    kind: ControlKind,
+    body: unknown,
+    timeoutMs = REQUEST_TIMEOUT_MS + TRANSFER_TIMEOUT_MS,
+  ): Promise<unknown> {
+    const { leaderId } = this.#driver.raft
+    if (leaderId === undefined) throw noLeader()
+    const response = await this.#ports.transport.control(leaderId, kind, body, timeoutMs).catch((error: unknown) => {
+      throw new QuorateError(
+        'NO_LEADER',
+        `The request to the leader failed: ${error instanceof Error ? error.message : String(error)}.`,
+        // A membership request may have reached the leader, so its outcome is unknown.
+        kind === 'members' ? { outcome: 'unknown' } : {},
+      )
+    })
+    if (!isControlResponse(response)) throw new QuorateError('INTERNAL', 'The leader sent an invalid response.')
+    if ('ok' in response) return response.ok
+    const code = Object.hasOwn(ERRORS, response.code) ? (response.code as ErrorCode) : 'INTERNAL'
+    // Preserve an unknown outcome: that member may have forwarded the request to a newer leader.
+    throw new QuorateError(code, response.detail, response.outcome === 'unknown' ? { outcome: 'unknown' } : {})
+  }
+
+  async #respond(response: () => Promise<unknown>): Promise<ControlResponse> {
+    try {
+      return { ok: (await response()) ?? null }
+    } catch (error) {
+      if (error instanceof QuorateError) return { code: error.code, detail: error.message, outcome: error.outcome }
+      throw error
+    }
+  }
+}
+
+function raiseRequest(body: unknown): [to: number | undefined, without: string[]] {
+  const { to, without } = body as { readonly to?: unknown; readonly without?: unknown }
+  const isValid =
+    (to === undefined || typeof to === 'number') &&
+    Array.isArray(without) &&
+    without.every((name): name is string => typeof name === 'string')
+  if (!isValid) throw new Error('a cluster version and a list of names are needed')
+  return [to, without]
+}
+
+const isControlResponse = (value: unknown): value is ControlResponse =>
+  typeof value === 'object' &&
+  value !== null &&
+  ('ok' in value ||
+    ('code' in value && typeof value.code === 'string' && 'detail' in value && typeof value.detail === 'string'))
+
+function optionalText(body: unknown, name: string): string | undefined {
+  if (typeof body !== 'object' || body === null || !Object.hasOwn(body, name)) return undefined
+  const value: unknown = Reflect.get(body, name)
+  if (typeof value !== 'string' || value.length > 256)
+    throw new Error(`"${name}" must be a string of at most 256 characters`)
+  return value
+}
+
+function requiredText(body: unknown, name: string): string {
+  const value = optionalText(body, name)
+  if (value === undefined) throw new Error(`"${name}" is missing`)
+  return value
+}

@@ -1,0 +1,105 @@
+// Collects a node's statistics for the metrics endpoint. They are gathered on demand, so nothing here is on a hot path.
+import { CLUSTER_VERSION_MAX } from '../api/cluster-version.ts'
+import type { ClusterStatus } from '../api/json/status.ts'
+import type { Histogram } from '../lib/histogram.ts'
+import type { ClusterServices } from './cluster/cluster-services.ts'
+import type { NodeDriver } from './driver/node-driver.ts'
+import type { Verdict } from './integrity/verdict.ts'
+import type { Roster } from './members/roster.ts'
+import type { NodeOptions, NodePorts } from './node-options.ts'
+import type { NodeServices } from './services.ts'
+import type { WatchEnd } from './watches/watcher.ts'
+import type { SpaceGuard } from './writes/space-guard.ts'
+import type { WritePhaseHistograms } from './writes/write-timing.ts'
+
+export interface NodeStats {
+  readonly version: string
+  readonly clusterVersion: number
+  /** The highest cluster version that this release supports. */
+  readonly clusterVersionMax: number
+  readonly term: number
+  readonly isLeader: boolean
+  readonly hasLeader: boolean
+  readonly leaderChanges: number
+  /** Set only on the leader, because other nodes do not know the failure tolerance. */
+  readonly cluster: ClusterStatus | undefined
+  readonly commitIndex: number
+  readonly appliedIndex: number
+  readonly revision: number
+  readonly compactRevision: number
+  readonly keys: number
+  readonly leases: number
+  readonly sessions: number
+  readonly watches: number
+  readonly watchesEnded: Readonly<Record<WatchEnd, number>>
+  readonly logBytes: number
+  readonly stateBytes: number
+  readonly cacheBytes: number
+  readonly cacheWantedBytes: number
+  /** Undefined until the first disk space check. */
+  readonly diskFreeBytes: number | undefined
+  readonly diskReserveBytes: number
+  readonly digestChecks: Readonly<Record<Verdict['kind'], number>>
+  /** Counts of received Raft messages that had no effect, by reason. */
+  readonly ignoredMessages: Readonly<Record<string, number>>
+  /** Transport counters by name. */
+  readonly transport: Readonly<Record<string, number>>
+  readonly writeStages: WritePhaseHistograms
+  readonly readRounds: Histogram
+  readonly logSync: Histogram
+  readonly tickDelay: Histogram
+  /** Heartbeat round-trip times by member name. */
+  readonly roundTrips: ReadonlyMap<string, Histogram>
+}
+
+export interface NodeStatsSources {
+  readonly options: NodeOptions
+  readonly ports: NodePorts
+  readonly driver: NodeDriver
+  readonly services: NodeServices
+  readonly cluster: ClusterServices
+  readonly roster: Roster
+  readonly space: SpaceGuard
+}
+
+export async function collectStats(parts: NodeStatsSources): Promise<NodeStats> {
+  const { options, ports, driver, services, cluster, roster, space } = parts
+  const { raft, applier, measures } = driver
+  const { meta } = ports.states.current
+  const { dbBytes, cacheBytes, cacheWantedBytes } = ports.states.current.stats()
+  const { leaseCount, sessionCount } = applier.coordination
+  const { roundTrips, leaderChanges, logSync, tickDelay } = measures
+  return {
+    version: options.version,
+    clusterVersion: cluster.upgrade.version,
+    clusterVersionMax: CLUSTER_VERSION_MAX,
+    term: raft.term,
+    isLeader: raft.isLeader,
+    hasLeader: raft.leaderId !== undefined,
+    leaderChanges,
+    cluster: raft.isLeader ? await cluster.control.cluster() : undefined,
+    commitIndex: raft.commitIndex,
+    appliedIndex: applier.appliedIndex,
+    revision: meta.revision,
+    compactRevision: meta.compactRevision,
+    keys: meta.liveKeys,
+    leases: leaseCount,
+    sessions: sessionCount,
+    watches: services.watches.watcherCount,
+    watchesEnded: services.watches.ended,
+    logBytes: ports.log.sizeBytes,
+    stateBytes: dbBytes,
+    cacheBytes,
+    cacheWantedBytes,
+    diskFreeBytes: space.freeBytes,
+    diskReserveBytes: options.spaceReserveBytes,
+    digestChecks: cluster.integrity.checks,
+    ignoredMessages: driver.dropped,
+    transport: ports.transport.stats(),
+    writeStages: services.writes.stages,
+    readRounds: services.reads.roundDurations,
+    logSync,
+    tickDelay,
+    roundTrips: new Map([...roundTrips].map(([id, histogram]) => [roster.nameOf(id), histogram])),
+  }
+}

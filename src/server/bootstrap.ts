@@ -1,0 +1,217 @@
+// Decides whether a node with an empty data directory bootstraps a new cluster with the members in --initial-cluster or
+// joins a running one. This lets the same command serve for the first start, an added machine and a replaced disk.
+import type { Logger as PinoLogger } from 'pino'
+import { checkNoEarlierBackups } from '../backup/schedule/bootstrap-guard.ts'
+import { clusterId, memberId, peerSecrets, tokenMark, type NodeConfig } from './config/index.ts'
+import { parseDiscoveryResponse, type DiscoveryResponse } from '../node/members/discovery.ts'
+import type { Clock, LostCluster, MemberInfo } from '../node/ports.ts'
+import { inspectDirectory, retireDirectory } from '../storage/directory-state.ts'
+import { discoverAsUnregistered, type UnregisteredNode } from '../transport/discovery.ts'
+
+/** Timeout for probing one address. It is short, because it delays the bootstrap of a new cluster. */
+const PROBE_TIMEOUT_MS = 1_000
+const PROBE_EVERY_MS = 500
+const WARN_EVERY_MS = 10_000
+/** A member that an operator removed must not rejoin automatically while its machine is being shut down. */
+const REJOIN_AFTER_MS = 600_000
+
+/** The cluster to join. */
+export interface JoinTarget {
+  readonly clusterId: string
+  readonly members: readonly MemberInfo[]
+  readonly isRejoining: boolean
+  /** The lost clusters that it was restored from. */
+  readonly lostClusters: readonly LostCluster[]
+}
+
+/** Returns undefined if the directory is already initialized, or if the node should bootstrap a cluster. */
+export async function findJoinTarget(
+  config: NodeConfig,
+  logger: PinoLogger,
+  network: Pick<UnregisteredNode, 'clock' | 'random' | 'version'>,
+): Promise<JoinTarget | undefined> {
+  const { dataDir, whenLost } = config
+  const directory = await inspectDirectory(dataDir)
+  if (directory.kind === 'used') return undefined
+  if (directory.kind === 'removed') {
+    if (directory.reason !== undefined) throw declaredLost(config, directory.reason)
+    if (whenLost === 'stop' || Date.now() - directory.atMs < REJOIN_AFTER_MS) throw removed(config, directory.atMs)
+    await retire(config, logger, 'this node was removed from its cluster')
+  }
+  const incarnation = directory.kind === 'unused' ? directory.incarnation : undefined
+  const target = await new ClusterSearch(config, logger, network, incarnation).run()
+  if (target !== undefined && directory.kind === 'unused')
+    await retire(config, logger, 'this node was to found another cluster')
+  return target
+}
+
+/**
+ * Error codes of a corrupt or incomplete directory. Corruption of the state alone is not included, because a snapshot
+ * repairs it.
+ */
+const UNUSABLE: ReadonlySet<unknown> = new Set(['CORRUPTION', 'INCOMPLETE'])
+
+/**
+ * Handles a failed start under `--when-lost rejoin`: moves an unusable directory aside, so that the next start joins as
+ * a new member. Returns false if that does not apply or there is no running cluster to join.
+ */
+export async function retireUnusableDirectory(
+  config: NodeConfig,
+  logger: PinoLogger,
+  network: Pick<UnregisteredNode, 'clock' | 'random' | 'version'>,
+  error: unknown,
+): Promise<boolean> {
+  const { whenLost, join, initialCluster } = config
+  const isAlone = join.length === 0 && initialCluster.length <= 1
+  if (whenLost === 'stop' || isAlone || !UNUSABLE.has((error as { code?: unknown }).code)) return false
+  logger.error({}, error instanceof Error ? error.message : String(error))
+  if ((await new ClusterSearch(config, logger, network).run()) === undefined) return false
+  await retire(config, logger, 'the data of this node are damaged')
+  return true
+}
+
+async function retire({ dataDir }: NodeConfig, logger: PinoLogger, reason: string): Promise<void> {
+  const folder = await retireDirectory(dataDir)
+  logger.info({ folder }, `${reason}: it joins as a new member, and its earlier data are in ${folder}`)
+}
+
+class ClusterSearch {
+  readonly #config: NodeConfig
+  readonly #logger: PinoLogger
+  readonly #clock: Clock
+  readonly #caller: UnregisteredNode
+  readonly #founderId: string | undefined
+  /** Undefined if any cluster token is acceptable. The command printed by "quorate member add" has no token. */
+  readonly #tokenMark: string | undefined
+  readonly #incarnation: string | undefined
+  /** For each address, why it offered no cluster to join. */
+  readonly #reasons = new Map<string, string>()
+
+  /** @param incarnation That of an initialized but unused directory. Some peers may already have registered it. */
+  constructor(
+    config: NodeConfig,
+    logger: PinoLogger,
+    network: Pick<UnregisteredNode, 'clock' | 'random' | 'version'>,
+    incarnation?: string,
+  ) {
+    this.#config = config
+    this.#incarnation = incarnation
+    this.#logger = logger
+    this.#clock = network.clock
+    this.#caller = { ...network, name: config.name, secrets: peerSecrets(config), logger }
+    const { clusterToken, initialCluster, name } = config
+    const isFounder = initialCluster.some((member) => member.name === name)
+    this.#tokenMark = isFounder || clusterToken !== '' ? tokenMark(clusterToken) : undefined
+    this.#founderId = isFounder ? memberId(clusterId(clusterToken, initialCluster), name) : undefined
+  }
+
+  async run(): Promise<JoinTarget | undefined> {
+    const { join, initialCluster, peerAdvertise } = this.#config
+    const addresses = new Set([...join, ...initialCluster.map(({ peer }) => peer)])
+    addresses.delete(peerAdvertise)
+    let warnAtMs = this.#clock.now() + PROBE_EVERY_MS
+    for (;;) {
+      const responses = await Promise.all([...addresses].map((address) => this.#probe(address)))
+      const bootstrap = responses.filter(
+        (response) => response?.isFormed === true && !this.#isForeign(response, responses),
+      )
+      // Prefer a definite response: a member that joined later does not know which initial members have already
+      // started.
+      const best = bootstrap.find((response) => response?.place !== 'expected') ?? bootstrap[0]
+      if (best !== undefined) return this.#decide(best)
+      if (this.#founderId !== undefined) return this.#bootstrap()
+      if (this.#clock.now() >= warnAtMs) {
+        const reasons = [...addresses].map((address) => this.#reasons.get(address) ?? `${address}: no answer yet`)
+        this.#logger.warn({}, `waiting for a member of a running cluster: ${reasons.join('; ')}`)
+        warnAtMs = this.#clock.now() + WARN_EVERY_MS
+      }
+      await new Promise<void>((resolve) => void this.#clock.after(PROBE_EVERY_MS, resolve))
+    }
+  }
+
+  /** Whether the responding cluster has a different token. Members that joined without a token do not report one. */
+  #isForeign(
+    { clusterId: cluster }: DiscoveryResponse,
+    responses: readonly (DiscoveryResponse | undefined)[],
+  ): boolean {
+    const marks = responses.flatMap((response) => (response?.clusterId === cluster ? (response.tokenMark ?? []) : []))
+    return this.#tokenMark !== undefined && marks.length > 0 && !marks.includes(this.#tokenMark)
+  }
+
+  async #bootstrap(): Promise<undefined> {
+    const { backup, clusterToken, initialCluster } = this.#config
+    if (backup !== undefined) await checkNoEarlierBackups(backup, clusterId(clusterToken, initialCluster))
+  }
+
+  async #probe(address: string): Promise<DiscoveryResponse | undefined> {
+    const { name } = this.#config
+    const request = {
+      name,
+      ...(this.#founderId === undefined ? {} : { founderId: this.#founderId }),
+      ...(this.#incarnation === undefined ? {} : { incarnation: this.#incarnation }),
+    }
+    try {
+      const response = parseDiscoveryResponse(
+        await discoverAsUnregistered(this.#caller, address, request, PROBE_TIMEOUT_MS),
+      )
+      const isForeign = response?.isFormed === true && this.#isForeign(response, [response])
+      this.#reasons.set(
+        address,
+        `${address}: ${isForeign ? 'its cluster has another --cluster-token' : 'it is not a member yet'}`,
+      )
+      return response
+    } catch (error) {
+      this.#reasons.set(address, error instanceof Error ? error.message : String(error))
+      return undefined
+    }
+  }
+
+  #decide(bootstrap: DiscoveryResponse): JoinTarget | undefined {
+    const { name, whenLost } = this.#config
+    const { place, isPresent, members } = bootstrap
+    if (place === 'expected') return undefined
+    if (place === 'taken' && isPresent)
+      throw fatal(
+        'NAME_TAKEN',
+        `the cluster of ${bootstrap.name} has a member named ${name}, and it is running. Give this node another --name`,
+      )
+    if (place === 'taken' && whenLost === 'stop') throw lostDirectory(this.#config, bootstrap)
+    this.#logger.info(
+      { clusterId: bootstrap.clusterId, by: bootstrap.name },
+      `joining the cluster of ${bootstrap.name}`,
+    )
+    // `isRejoining` ignores the current `place`: before this node joins, another member with its name could join and be
+    // lost.
+    return {
+      clusterId: bootstrap.clusterId,
+      members,
+      isRejoining: whenLost === 'rejoin',
+      lostClusters: bootstrap.lostClusters ?? [],
+    }
+  }
+}
+
+const fatal = (code: string, message: string): Error => Object.assign(new Error(message), { code })
+
+const lostDirectory = ({ name, dataDir }: NodeConfig, bootstrap: DiscoveryResponse): Error =>
+  fatal(
+    'LOST_DATA',
+    `${dataDir} is empty, but the cluster of ${bootstrap.name} knows a member named ${name}. If the directory of its last run still exists ` +
+      '(moved, or on a disk that is not mounted), start it with that one, never with an older copy. If it is lost, run ' +
+      `"quorate member replace ${name}" on any machine and start this node again, or start it with --when-lost rejoin`,
+  )
+
+const removed = ({ name, dataDir }: NodeConfig, atMs: number): Error =>
+  fatal(
+    'REMOVED',
+    `${name} was removed from its cluster at ${new Date(atMs).toISOString()}. To let this machine join as a new member, start it with ` +
+      `another --data-dir, or move ${dataDir} away. With --when-lost rejoin it joins by itself ${REJOIN_AFTER_MS / 60_000} minutes after its removal`,
+  )
+
+const declaredLost = ({ name, dataDir }: NodeConfig, reason: string): Error =>
+  fatal(
+    'REMOVED',
+    `${name} must not run again with ${dataDir}: ${reason}. To use this machine in that cluster, start it with another --data-dir, and with --join. ` +
+      `Writes that only the lost cluster had are still in ${dataDir}. To look at them, make a copy that runs by itself: ` +
+      `quorate restore ${dataDir} --data-dir NEW --name copy --copy --accept-loss`,
+  )

@@ -1,0 +1,364 @@
+// The memory budget for the requests and responses of all protocols. README.md explains the rules.
+import { QuorateError } from '../../api/errors.ts'
+import { BUDGET_LIMITS, SMALL_BYTES, SWEEPS, TINY_BYTES } from './limits.ts'
+import type { BudgetLimits } from './limits.ts'
+
+interface Timer {
+  cancel(): void
+}
+
+/** Schedules a callback to run once after the delay. */
+export type SetTimer = (delayMs: number, callback: () => void) => Timer
+
+/** Called without an error if the bytes were reserved. */
+export type Granted = (error?: QuorateError) => void
+
+/** The client that sent a request. */
+export interface BudgetClient {
+  /** Identifies the connection, if several requests can share it. */
+  readonly connection?: object
+  /** Aborts the request because the client has stalled. */
+  disconnect(): void
+}
+
+interface Waiter {
+  readonly reservation: Reservation
+  readonly bytes: number
+  readonly sinceSweep: number
+  readonly timer: Timer | undefined
+  readonly done: Granted
+}
+
+const systemTimer: SetTimer = (delayMs, callback) => {
+  const timer = setTimeout(callback, delayMs)
+  return { cancel: () => clearTimeout(timer) }
+}
+
+export const budgetExhausted = (): QuorateError =>
+  new QuorateError(
+    'OVERLOADED',
+    'The memory of this node is in use by other large requests; retry later or on another node.',
+  )
+
+/** Tracks the reserved bytes of one server. Requests access it through a `Reservation`. */
+export class MemoryBudget {
+  readonly setTimer: SetTimer
+  readonly #limits: BudgetLimits
+  /** Excludes the bytes of `#exempt`. */
+  #usedBytes = 0
+  /** The one reservation that may exceed the budget, to resolve a deadlock. */
+  #exempt: Reservation | undefined
+  /** Waiters in FIFO order. */
+  readonly #smallWaiters = new Set<Waiter>()
+  readonly #largeWaiters = new Set<Waiter>()
+  #waitingUploads = 0
+  /**
+   * Reservations that are waiting for their client to send or read, each with the sweep of the client's last progress.
+   */
+  readonly #transfers = new Map<Reservation, number>()
+  readonly #connectionProgress = new WeakMap<object, number>()
+  readonly #shareCounts = new WeakMap<object, number>()
+  #sweeps = 0
+  #sweepTimer: Timer | undefined
+  #isGrantDue = false
+
+  constructor(setTimer: SetTimer = systemTimer, limits: BudgetLimits = BUDGET_LIMITS) {
+    this.setTimer = setTimer
+    this.#limits = limits
+  }
+
+  get usedBytes(): number {
+    return this.#usedBytes + (this.#exempt?.bytes ?? 0)
+  }
+
+  get waitingCount(): number {
+    return this.#smallWaiters.size + this.#largeWaiters.size
+  }
+
+  /**
+   * Whether a response of this size may be written without a reservation. Bytes that the socket does not accept
+   * immediately are charged afterwards.
+   */
+  admitsUnreserved(bytes: number): boolean {
+    return bytes <= TINY_BYTES || (bytes <= SMALL_BYTES && this.#usedBytes + bytes <= this.#ceiling(true))
+  }
+
+  // The remaining public methods are called only by Reservation.
+
+  /** `isInTurn` means that the reservation has already waited, so it may bypass the queue. */
+  hasRoom(reservation: Reservation, bytes: number, isInTurn: boolean): boolean {
+    const total = reservation.bytes + bytes
+    if (total <= TINY_BYTES || reservation === this.#exempt) return true
+    const isSmall = total <= SMALL_BYTES
+    if (!isInTurn && (isSmall ? this.#smallWaiters : this.#largeWaiters).size > 0) return false
+    return this.#usedBytes + bytes <= this.#ceiling(isSmall)
+  }
+
+  /** Updates the total after the size of the reservation has changed by `bytes`, which may be negative. */
+  account(reservation: Reservation, bytes: number): void {
+    if (reservation !== this.#exempt) this.#usedBytes += bytes
+    else if (reservation.bytes === 0) this.#exempt = undefined
+    if (bytes < 0) this.#requestGrants()
+  }
+
+  isShared(data: object): boolean {
+    return this.#shareCounts.has(data)
+  }
+
+  /** Data that several responses share is counted once, until the last of them is sent. */
+  share(data: object, bytes: number, change: 1 | -1): void {
+    const count = (this.#shareCounts.get(data) ?? 0) + change
+    if (count === 0) this.#shareCounts.delete(data)
+    else this.#shareCounts.set(data, count)
+    if (count === (change === 1 ? 1 : 0)) this.#usedBytes += change * bytes
+    if (count === 0) this.#requestGrants()
+  }
+
+  /** Queues a waiter. Returns a function that aborts the wait with an error. */
+  enqueue(reservation: Reservation, bytes: number, timeoutMs: number, done: Granted): () => void {
+    const queue = reservation.bytes + bytes <= SMALL_BYTES ? this.#smallWaiters : this.#largeWaiters
+    const abort = (): void => {
+      if (!queue.delete(waiter)) return
+      timer?.cancel()
+      this.#requestGrants()
+      this.#stopSweepsIfIdle()
+      done(budgetExhausted())
+    }
+    const timer = timeoutMs === Infinity ? undefined : this.setTimer(timeoutMs, abort)
+    const waiter: Waiter = { reservation, bytes, sinceSweep: this.#sweeps, timer, done }
+    queue.add(waiter)
+    this.#planSweep()
+    return abort
+  }
+
+  /** Returns false, and counts nothing, if the maximum number of uploads is waiting. */
+  countWaitingUpload(change: 1 | -1): boolean {
+    if (this.#waitingUploads + change > this.#limits.waitingUploadsMax) return false
+    this.#waitingUploads += change
+    return true
+  }
+
+  beginTransfer(reservation: Reservation): void {
+    if (!this.#transfers.has(reservation)) this.#transfers.set(reservation, this.#sweeps)
+  }
+
+  endTransfer(reservation: Reservation): void {
+    this.#transfers.delete(reservation)
+  }
+
+  noteProgress({ connection }: BudgetClient): void {
+    if (connection !== undefined) this.#connectionProgress.set(connection, this.#sweeps)
+  }
+
+  #ceiling(isSmall: boolean): number {
+    return this.#limits.bytesMax + (isSmall ? this.#limits.smallHeadroomBytes : 0)
+  }
+
+  /** Waiters are resumed in a microtask, because the call that released the memory may be part of apply. */
+  #requestGrants(): void {
+    if (this.#isGrantDue || this.waitingCount === 0) return
+    this.#isGrantDue = true
+    queueMicrotask(() => {
+      this.#isGrantDue = false
+      this.#grantInOrder(this.#smallWaiters)
+      this.#grantInOrder(this.#largeWaiters)
+      this.#stopSweepsIfIdle()
+    })
+  }
+
+  #grantInOrder(queue: Set<Waiter>): void {
+    for (const waiter of queue) {
+      if (!this.hasRoom(waiter.reservation, waiter.bytes, true)) return
+      this.#grant(queue, waiter)
+    }
+  }
+
+  #grant(queue: Set<Waiter>, waiter: Waiter): void {
+    queue.delete(waiter)
+    waiter.timer?.cancel()
+    waiter.reservation.charge(waiter.bytes)
+    waiter.done()
+  }
+
+  #planSweep(): void {
+    this.#sweepTimer ??= this.setTimer(this.#limits.sweepMs, () => {
+      this.#sweepTimer = undefined
+      this.#sweeps++
+      this.#disconnectStalled()
+      this.#resolveDeadlock()
+      if (this.waitingCount > 0) this.#planSweep()
+    })
+  }
+
+  #stopSweepsIfIdle(): void {
+    if (this.waitingCount > 0) return
+    this.#sweepTimer?.cancel()
+    this.#sweepTimer = undefined
+  }
+
+  #disconnectStalled(): void {
+    const [[small], [large]] = [this.#smallWaiters, this.#largeWaiters]
+    const waitingSince = Math.min(small?.sinceSweep ?? Infinity, large?.sinceSweep ?? Infinity)
+    if (this.#sweeps - waitingSince < SWEEPS.waiting) return
+    for (const [reservation, since] of this.#transfers) {
+      const { connection } = reservation.client
+      const connectionSince = (connection && this.#connectionProgress.get(connection)) ?? since
+      const isStalled = this.#sweeps - Math.max(since, connectionSince) >= SWEEPS.stalled
+      if (!isStalled && this.#sweeps - since < SWEEPS.starved) continue
+      reservation.close()
+      reservation.client.disconnect()
+    }
+  }
+
+  /**
+   * If the first waiter would not fit even after all running requests have finished, the waiters are deadlocked. The
+   * largest reservation is then exempt from the budget until it has released everything.
+   */
+  #resolveDeadlock(): void {
+    const [first] = this.#largeWaiters
+    if (first === undefined || this.#exempt !== undefined) return
+    const waiters = [...this.#smallWaiters, ...this.#largeWaiters]
+    let blockedBytes = 0
+    let largest = first.reservation
+    for (const reservation of new Set(waiters.map((waiter) => waiter.reservation))) {
+      if (this.#transfers.has(reservation)) continue
+      blockedBytes += reservation.bytes
+      if (reservation.bytes > largest.bytes) largest = reservation
+    }
+    if (blockedBytes + first.bytes <= this.#limits.bytesMax) return
+    this.#exempt = largest
+    this.#usedBytes -= largest.bytes
+    for (const queue of [this.#smallWaiters, this.#largeWaiters])
+      for (const waiter of queue) if (waiter.reservation === largest) this.#grant(queue, waiter)
+    this.#requestGrants()
+  }
+}
+
+/**
+ * The memory that one request holds in the budget. Close it when the response is sent or the client has disconnected.
+ */
+export class Reservation {
+  readonly budget: MemoryBudget
+  readonly client: BudgetClient
+  #bytes = 0
+  #isClosed = false
+  #onClose: Set<() => void> | undefined
+
+  constructor(budget: MemoryBudget, client: BudgetClient) {
+    this.budget = budget
+    this.client = client
+  }
+
+  get bytes(): number {
+    return this.#bytes
+  }
+
+  get isClosed(): boolean {
+    return this.#isClosed
+  }
+
+  /** Reserves the bytes if they are available immediately. */
+  tryReserve(bytes: number): boolean {
+    if (this.#isClosed || !this.budget.hasRoom(this, bytes, false)) return false
+    this.charge(bytes)
+    return true
+  }
+
+  /** Replaces `granted` bytes with the size actually needed. If that does not fit, releases them and returns false. */
+  tryAdjust(granted: number, needed: number): boolean {
+    this.release(granted)
+    if (this.#isClosed || !this.budget.hasRoom(this, needed, true)) return false
+    this.charge(needed)
+    return true
+  }
+
+  /**
+   * Calls `done` once, possibly synchronously. It fails with OVERLOADED after the timeout or when the reservation is
+   * closed.
+   */
+  reserve(bytes: number, timeoutMs: number, done: Granted): void {
+    if (this.tryReserve(bytes)) return done()
+    if (this.#isClosed || timeoutMs <= 0) return done(budgetExhausted())
+    const abort = this.budget.enqueue(this, bytes, timeoutMs, (error) => {
+      forget()
+      done(error)
+    })
+    const forget = this.onClose(abort)
+  }
+
+  /**
+   * Like `reserve`, for a request body that is paused while it waits. Fails immediately if too many uploads are
+   * waiting.
+   */
+  reserveUpload(bytes: number, timeoutMs: number, done: Granted): void {
+    if (this.tryReserve(bytes)) return done()
+    if (!this.budget.countWaitingUpload(1)) return done(budgetExhausted())
+    this.reserve(bytes, timeoutMs, (error) => {
+      this.budget.countWaitingUpload(-1)
+      done(error)
+    })
+  }
+
+  /** Counts bytes that are already allocated, even if they exceed the budget. Never waits and never fails. */
+  charge(bytes: number): void {
+    if (this.#isClosed) return
+    this.#bytes += bytes
+    this.budget.account(this, bytes)
+  }
+
+  release(bytes: number): void {
+    this.charge(-Math.min(bytes, this.#bytes))
+  }
+
+  /** Whether `share` would stay within the budget. */
+  canShare(data: object, bytes: number): boolean {
+    return this.budget.isShared(data) || this.budget.hasRoom(this, bytes, false)
+  }
+
+  /** Like `charge`, for data that other responses may refer to as well. Returns a function that releases it. */
+  share(data: object, bytes: number): () => void {
+    let isHeld = true
+    const release = (): void => {
+      if (!isHeld) return
+      isHeld = false
+      this.#onClose?.delete(release)
+      this.budget.share(data, bytes, -1)
+    }
+    this.budget.share(data, bytes, 1)
+    this.onClose(release)
+    return release
+  }
+
+  /**
+   * Marks the request as waiting for its client to send or read. A client that stalls while other requests wait is
+   * disconnected.
+   */
+  awaitClient(): void {
+    if (!this.#isClosed) this.budget.beginTransfer(this)
+  }
+
+  /** Ends the wait that `awaitClient` started. */
+  clientProgressed(): void {
+    this.budget.endTransfer(this)
+    this.budget.noteProgress(this.client)
+  }
+
+  /**
+   * Calls the listener when the reservation is closed, or immediately if it already is. Returns a function that removes
+   * the listener.
+   */
+  onClose(listener: () => void): () => void {
+    if (this.#isClosed) listener()
+    else (this.#onClose ??= new Set()).add(listener)
+    return () => void this.#onClose?.delete(listener)
+  }
+
+  close(): void {
+    if (this.#isClosed) return
+    this.release(this.#bytes)
+    this.#isClosed = true
+    this.budget.endTransfer(this)
+    if (this.#onClose !== undefined) for (const listener of this.#onClose) listener()
+    this.#onClose = undefined
+  }
+}

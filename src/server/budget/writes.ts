@@ -1,0 +1,94 @@
+// Reserves memory for the results of writes that return entries. A write cannot be executed twice and apply never
+// waits, so the memory is reserved before the write is proposed. After that, the result is always delivered.
+import type { ClientCommand, KeyRange } from '../../api/commands.ts'
+import type { CommandResult } from '../../api/command-results.ts'
+import { QuorateError } from '../../api/errors.ts'
+import { WIRE_LIMITS } from '../../api/limits.ts'
+import { visitKeys } from '../../api/operations/table.ts'
+import { rangeOfKey, singleKeyOf } from '../../api/ranges.ts'
+import type { NodeFacade, NodeReadOptions } from '../../node/facade.ts'
+import { ENTRY_BYTES } from './limits.ts'
+import type { Reservation } from './memory-budget.ts'
+import { pageBytes, readBytes, resultBytes } from './sizes.ts'
+
+/** The state machine rejects a command that reads more value bytes than this. */
+const VALUE_BYTES_MAX = 4 * 1_048_576
+
+/** The node without permission checks. The sizes that it reports never reach the client. */
+export type SizeSource = Pick<NodeFacade, 'read' | 'list'>
+
+export interface ResultsToReserve {
+  readonly node: SizeSource
+  readonly commands: readonly ClientCommand[]
+  /** Maximum time to wait for memory. */
+  readonly timeoutMs: number
+}
+
+/**
+ * Calls `done`, possibly synchronously, with the number of reserved bytes. It reserves the worst-case result size if
+ * the budget has room for it, and otherwise the current size of the entries, so that small writes need not wait.
+ */
+export function reserveResults(
+  memory: Reservation,
+  { node, commands, timeoutMs }: ResultsToReserve,
+  done: (outcome: number | QuorateError) => void,
+): void {
+  const ranges = commands.map(returnedRanges)
+  const upperBound = ranges.reduce((sum, some) => sum + largestResult(some), 0)
+  if (memory.tryReserve(upperBound)) return done(upperBound)
+  const options: NodeReadOptions = { consistency: 'stale', maxStaleMs: undefined, minRevision: undefined, timeoutMs }
+  const reserveCurrentSize = async (): Promise<void> => {
+    const bytes = await currentSize(node, ranges, options)
+    memory.reserve(bytes, timeoutMs, (error) => done(error ?? bytes))
+  }
+  void reserveCurrentSize()
+}
+
+/** Replaces the reserved estimate with the actual size of the result. */
+export function settleResult(memory: Reservation, reserved: number, outcome: CommandResult | QuorateError): void {
+  memory.release(reserved)
+  if (!(outcome instanceof QuorateError)) memory.charge(resultBytes(outcome))
+}
+
+/** The keys and ranges whose entries the result may contain. */
+function returnedRanges(command: ClientCommand): KeyRange[] {
+  const ranges: KeyRange[] = []
+  visitKeys(command, {
+    key: (key, { reveals: tells }) => void (tells === 'entries' && ranges.push(rangeOfKey(key))),
+    range: (range, { reveals: tells }) => void (tells === 'entries' && ranges.push(range)),
+  })
+  return ranges
+}
+
+function largestResult(ranges: readonly KeyRange[]): number {
+  let entries = 0
+  for (const range of ranges) entries += singleKeyOf(range) === undefined ? WIRE_LIMITS.pageEntriesMax : 1
+  const valueBytes = entries * (WIRE_LIMITS.valueBytesMax + WIRE_LIMITS.keyBytesMax)
+  return Math.min(valueBytes, VALUE_BYTES_MAX) + entries * ENTRY_BYTES
+}
+
+/** A range that cannot be read, for example because the node is overloaded, counts with its worst-case size. */
+async function currentSize(
+  node: SizeSource,
+  commands: readonly KeyRange[][],
+  options: NodeReadOptions,
+): Promise<number> {
+  let total = 0
+  for (const ranges of commands) {
+    const largest = largestResult(ranges)
+    let bytes = 0
+    for (const range of ranges) if (bytes < largest) bytes += (await sizeOfRange(node, range, options)) ?? largest
+    total += Math.min(bytes, largest)
+  }
+  return total
+}
+
+const sizeOfRange = (node: SizeSource, range: KeyRange, options: NodeReadOptions): Promise<number | undefined> =>
+  new Promise((resolve) => {
+    const key = singleKeyOf(range)
+    if (key !== undefined)
+      return node.read(key, options, (found) => resolve(found instanceof QuorateError ? undefined : readBytes(found)))
+    const limit = WIRE_LIMITS.pageEntriesMax
+    const request = { range, limit, reverse: false, countOnly: false, separator: undefined, revision: undefined }
+    node.list(request, options, (page) => resolve(page instanceof QuorateError ? undefined : pageBytes(page)))
+  })

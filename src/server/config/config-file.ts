@@ -1,0 +1,55 @@
+// Reads the config file, a JSON object of settings.
+import { readFileSync } from 'node:fs'
+import { countMembers, scanJson } from '../../lib/json-members.ts'
+import { decodeFileText, FileTextError } from './file-text.ts'
+import { SETTING_NAMES } from './settings.ts'
+import type { ConfigInput } from './sources.ts'
+import { pathOf } from './raw-values.ts'
+
+export interface ConfigFile {
+  readonly path: string
+  /** The raw values. Empty if the file could not be read. */
+  readonly settings: Readonly<Record<string, unknown>>
+  /** Why the file could not be read. */
+  readonly problem?: string
+  readonly warnings: readonly string[]
+}
+
+/** Reads the file named by `--config` or QUORATE_CONFIG. Returns undefined if neither is set. */
+export function readConfigFile({ flags, env }: ConfigInput): ConfigFile | undefined {
+  const flag = flags['config']
+  const typed = flag ?? env['QUORATE_CONFIG']
+  if (typed === undefined || (flag === undefined && typed === '')) return undefined
+  const path = pathOf(typed)
+  const source = `${flag === undefined ? 'QUORATE_CONFIG' : '--config'}: ${path}`
+  const invalid = (reason: string): ConfigFile => ({ path, settings: {}, problem: `${source} ${reason}`, warnings: [] })
+  let text = ''
+  let document: unknown
+  try {
+    text = decodeFileText(readFileSync(path))
+    document = JSON.parse(text)
+  } catch (error) {
+    if (error instanceof FileTextError) return invalid(error.message)
+    return invalid(`cannot be read as JSON: ${reasonOf(error, text)}`)
+  }
+  if (typeof document !== 'object' || document === null || Array.isArray(document))
+    return invalid('must be a JSON object, such as {"name": "n1"}')
+  return { path, settings: document as Record<string, unknown>, warnings: duplicateWarnings(path, text, document) }
+}
+
+/** Returns the parser's message on one line, adding the line number that Node.js 20 omits. */
+function reasonOf(error: unknown, text: string): string {
+  const reason = (error instanceof Error ? error.message : String(error)).replaceAll(/\s+/g, ' ')
+  const position = / at position (\d+)$/.exec(reason)?.[1]
+  if (position === undefined) return reason
+  return `${reason} (line ${text.slice(0, Number(position)).split(/\r\n|\r|\n/).length})`
+}
+
+/** Warns about duplicate settings, because JSON.parse silently keeps the last one. */
+function duplicateWarnings(path: string, text: string, document: object): string[] {
+  if (scanJson(text).members === countMembers(document)) return []
+  const twice = SETTING_NAMES.filter((name) => text.split(new RegExp(`"${name}"\\s*:`)).length > 2)
+  return [
+    `${path} gives ${twice.map((name) => `"${name}"`).join(', ') || 'a setting'} more than once; the last one counts`,
+  ]
+}

@@ -1,0 +1,11 @@
+// The module's interface: `loadConfig` reads a node's configuration, and `clusterId` and `memberId` derive its ids.
+export { loadConfig } from './node-config.ts'
+export { completeConfig } from './partial-config.ts'
+export type { PartialNodeConfig, PublicConfig } from './partial-config.ts'
+export type { BackupConfig, LoadedConfig, NodeConfig, TlsConfig } from './node-config.ts'
+export type { ConfigInput } from './sources.ts'
+export { ConfigError } from './config-error.ts'
+export { clusterId, memberId, tokenMark } from './cluster-identity.ts'
+export { peerSecrets } from './peer-secret.ts'
+export { formatAddress, isLoopback } from './addresses.ts'
+export type { Address, InitialMember } from './addresses.ts'

@@ -1,0 +1,234 @@
+// Merges settings in order of precedence: flags, environment variables, the config file, defaults. Every message names
+// the source of the value: the flag, the variable, or the key and file.
+import { Ajv } from 'ajv'
+import { unreachable } from '../../lib/assert.ts'
+import { readConfigFile } from './config-file.ts'
+import { SETTINGS_SCHEMA, SETTING_NAMES, settingOf, variableOf } from './settings.ts'
+import type { Setting, SettingName, SettingValues } from './settings.ts'
+import { unquoted, pathOf, pathWarning } from './raw-values.ts'
+import { parseDuration, parseMilliseconds, parseNumber, parseSize, showQuantity } from './units.ts'
+import type { ParsedQuantity } from './units.ts'
+
+/**
+ * The input of `loadConfig`. Flags are keyed by name without leading dashes, such as `data-dir`; `config` names the
+ * config file.
+ */
+export interface ConfigInput {
+  readonly flags: Readonly<Record<string, string | undefined>>
+  readonly env: Readonly<Record<string, string | undefined>>
+}
+
+export interface MergedSettings {
+  /** The settings that passed validation. */
+  readonly values: SettingValues
+  /** Error messages, one line each. */
+  readonly problems: readonly string[]
+  /**
+   * Whether no source provides the setting. Always false if the config file is unreadable, because it might provide it.
+   */
+  isMissing(name: SettingName): boolean
+  /**
+   * Names the source of a setting: `--listen`, `QUORATE_LISTEN` or `"listen" in quorate.json`. For a default, returns
+   * the flag.
+   */
+  sourceOf(name: SettingName): string
+  readonly warnings: readonly string[]
+}
+
+/** Variables that are not in the schema but are known, mostly from other commands. They cause no warning. */
+const OTHER_VARIABLES: ReadonlySet<string> = new Set([
+  'QUORATE_CONFIG',
+  'QUORATE_PEER_SECRET',
+  'QUORATE_ENDPOINTS',
+  'QUORATE_TIMEOUT',
+  'QUORATE_TOKEN',
+  'QUORATE_TOKEN_FILE',
+  'QUORATE_CA_FILE',
+  'QUORATE_CERT_FILE',
+  'QUORATE_KEY_FILE',
+  'QUORATE_NODES',
+  'QUORATE_BASE_PORT',
+  'QUORATE_HISTORIES',
+  // Set by `quorate lock` and `quorate elect` for the child command.
+  'QUORATE_FENCE',
+  'QUORATE_LOCK_TOKEN',
+  'QUORATE_LEADER_TOKEN',
+  'QUORATE_HOLDER',
+])
+
+/** Whitespace and quotes are preserved in this setting, because the ids of existing clusters may depend on them. */
+const VERBATIM: SettingName = 'cluster-token'
+
+/**
+ * Ajv, which Fastify also uses, loads faster than the TypeBox validator. `strict: false` allows the keywords of
+ * `Setting`. The schema itself is validated by a test, because doing so at startup would take longer than all other
+ * checks.
+ */
+const check = new Ajv({ allErrors: true, strict: false, meta: false, validateSchema: false }).compile(SETTINGS_SCHEMA)
+
+interface SourcedValue {
+  readonly value: unknown
+  readonly source: string
+}
+
+/** Merges the sources and validates each value individually. */
+export function readSettings(input: ConfigInput): MergedSettings {
+  const given = new Map<SettingName, SourcedValue>()
+  const problems: string[] = []
+  const file = readConfigFile(input)
+  if (file?.problem !== undefined) problems.push(file.problem)
+  for (const [key, value] of Object.entries(file?.settings ?? {})) {
+    const source = `"${key}" in ${file?.path}`
+    const name = settingNamed(key)
+    if (name !== undefined) given.set(name, { value, source })
+    else problems.push(`${source} is not a setting${suggestion(key)}`)
+  }
+  for (const name of SETTING_NAMES) {
+    // An empty variable is treated as unset, because shells and Compose expand missing variables to empty strings.
+    const variable = namesOf(name)
+      .map(variableOf)
+      .find((known) => input.env[known])
+    if (variable !== undefined) given.set(name, { value: input.env[variable], source: variable })
+    const flag = namesOf(name).find((known) => input.flags[known] !== undefined)
+    if (flag !== undefined) given.set(name, { value: input.flags[flag], source: `--${flag}` })
+  }
+  const values = convert(given, problems)
+  return {
+    values,
+    problems,
+    isMissing: (name) => !given.has(name) && file?.problem === undefined,
+    sourceOf: (name) => given.get(name)?.source ?? `--${name}`,
+    warnings: [
+      ...(file?.warnings ?? []),
+      ...verbatimWarnings(given),
+      ...pathWarnings(given),
+      ...timesWithoutUnit(given),
+      ...unknownVariables(input.env),
+    ],
+  }
+}
+
+function convert(given: ReadonlyMap<SettingName, SourcedValue>, problems: string[]): Record<string, unknown> {
+  const values: Record<string, unknown> = {}
+  for (const name of SETTING_NAMES) {
+    const found = given.get(name)
+    const setting = settingOf(name)
+    if (found === undefined) {
+      if (setting.default !== undefined) values[name] = setting.default
+      continue
+    }
+    const converted = name === VERBATIM ? found : fromText(setting, found.value)
+    if ('problem' in converted) problems.push(`${found.source} ${converted.problem}, not ${show(found.value)}`)
+    else values[name] = converted.value
+  }
+  check(values)
+  const named = new Set<SettingName>()
+  for (const { keyword, params, instancePath } of check.errors ?? []) {
+    const name = instancePath.slice(1) as SettingName
+    // Report only the first error for each setting. A value of the wrong type also violates the other keywords.
+    if (named.has(name)) continue
+    named.add(name)
+    const source = given.get(name)?.source ?? `--${name}`
+    const requirement = explain(settingOf(name), keyword, params)
+    problems.push(`${source} ${requirement}, not ${show(given.get(name)?.value)}`)
+    delete values[name]
+  }
+  return values
+}
+
+/**
+ * Converts a string to the setting's type. Other values come from the config file and are left for the schema to
+ * validate.
+ */
+function fromText(setting: Setting, typed: unknown): ParsedQuantity | { readonly value: unknown } {
+  if (typeof typed !== 'string') return { value: typed }
+  if (setting.kind === 'path') return { value: pathOf(typed) }
+  const value = unquoted(typed)
+  switch (setting.kind) {
+    case 'text':
+      // Enumerated values, such as log levels, are case-insensitive.
+      return { value: 'enum' in setting ? value.toLowerCase() : value }
+    case 'number':
+      return parseNumber(value)
+    case 'size':
+      return parseSize(value)
+    case 'milliseconds':
+      return parseMilliseconds(value)
+    case 'duration':
+      return parseDuration(value)
+    default:
+      return unreachable(setting.kind)
+  }
+}
+
+/** Describes the requirement of a violated keyword, as the predicate of a sentence. */
+function explain(setting: Setting, keyword: string, params: Readonly<Record<string, unknown>>): string {
+  const limit = Number(params['limit'])
+  switch (keyword) {
+    case 'minimum':
+      return `must be at least ${showQuantity(setting.kind, limit)}`
+    case 'maximum':
+      return `must be at most ${showQuantity(setting.kind, limit)}`
+    case 'multipleOf':
+      return `must be a multiple of ${showQuantity(setting.kind, Number(params['multipleOf']))}`
+    case 'minLength':
+      return 'must not be empty'
+    case 'maxLength':
+      return `must have at most ${limit} characters`
+    case 'enum':
+      return `must be one of ${(params['allowedValues'] as readonly string[]).join(', ')}`
+    case 'pattern':
+      return `must be ${setting.hint}`
+    case 'type':
+      return `must be ${setting.kind === 'text' || setting.kind === 'path' ? 'a string' : 'a whole number, or a string with a unit'}`
+    default:
+      return `does not fit (${keyword})`
+  }
+}
+
+/** Scripts with Windows line endings leave a carriage return after each value, and env files may keep quotes. */
+function verbatimWarnings(given: ReadonlyMap<SettingName, SourcedValue>): string[] {
+  const { value, source } = given.get(VERBATIM) ?? {}
+  if (typeof value !== 'string' || value === unquoted(value)) return []
+  return [`${source} has white space or quotes around it, which belong to the value: ${show(value)}`]
+}
+
+/** Skips secret files, because their variables may contain the secret itself by mistake. */
+function pathWarnings(given: ReadonlyMap<SettingName, SourcedValue>): string[] {
+  return [...given].flatMap(([name, { value, source }]) => {
+    const isShown = settingOf(name).kind === 'path' && !name.endsWith('peer-secret-file')
+    const warning = isShown && typeof value === 'string' ? pathWarning(value) : undefined
+    return warning === undefined ? [] : [`${source} ${warning}`]
+  })
+}
+
+/** A bare number in the config file means milliseconds, but someone who writes 3600 probably means seconds. */
+function timesWithoutUnit(given: ReadonlyMap<SettingName, SourcedValue>): string[] {
+  return [...given]
+    .filter(([name, { value }]) => settingOf(name).kind === 'duration' && typeof value === 'number' && value !== 0)
+    .map(([, { value, source }]) => `${source} is ${show(value)} milliseconds: give it a unit, such as "1h"`)
+}
+
+/** Unknown variables are only warnings, because another release may use them and platforms inject their own. */
+function unknownVariables(env: ConfigInput['env']): string[] {
+  const known = new Set(SETTING_NAMES.flatMap(namesOf).map(variableOf))
+  return Object.keys(env)
+    .filter((variable) => variable.startsWith('QUORATE_') && !known.has(variable) && !OTHER_VARIABLES.has(variable))
+    .sort()
+    .map((variable) => `the environment variable ${variable} is not a setting and is ignored`)
+}
+
+/** Returns a setting's name and its former name, if any. */
+const namesOf = (name: SettingName): readonly string[] => [name, settingOf(name).formerly ?? []].flat()
+
+const settingNamed = (key: string): SettingName | undefined => SETTING_NAMES.find((name) => namesOf(name).includes(key))
+
+const plain = (text: string): string => text.toLowerCase().replaceAll(/[^a-z0-9]/g, '')
+
+/** Suggests the setting for alternative spellings, such as `dataDir` and `data_dir`. */
+function suggestion(key: string): string {
+  const near = SETTING_NAMES.find((name) => plain(name) === plain(key))
+  return near === undefined ? '' : `; did you mean "${near}"?`
+}
+
+const show = (value: unknown): string => JSON.stringify(value) ?? 'nothing'

@@ -1,0 +1,94 @@
+// The options of an embedded node, and their translation into a node configuration.
+import { ConfigError, loadConfig } from '../config/index.ts'
+import type { LoadedConfig } from '../config/index.ts'
+import { SETTING_NAMES } from '../config/settings.ts'
+import type { Logger } from '../../node/ports.ts'
+
+export interface EmbedOptions {
+  /** The data directory. It is created if it does not exist. */
+  readonly dataDir: string
+  /** The name of this node in its cluster. Default: n1. Required with `cluster` or `join`. */
+  readonly name?: string
+  /**
+   * The initial members, including this node: each name with its peer address (host:port). Without `cluster` and
+   * `join`, the node forms a single-node cluster.
+   */
+  readonly cluster?: Readonly<Record<string, string>>
+  /** Peer addresses (host:port) of members of a running cluster that this node joins. */
+  readonly join?: readonly string[]
+  /** The address (host:port) for clients in other processes and for the web UI. By default, no HTTP port is opened. */
+  readonly listen?: string | false
+  /** Receives the log records of all levels. By default, warnings and errors go to stderr. */
+  readonly logger?: Logger
+  /** Shares the node that this process already runs on `dataDir`, if any. For frameworks that reload modules. */
+  readonly reuse?: boolean
+  /** `worker` runs the node in a worker thread, so that a blocked event loop does not delay it. Default: main. */
+  readonly thread?: 'main' | 'worker'
+  /** Any other setting of `quorate serve`, keyed by its flag name. */
+  readonly settings?: Readonly<Record<string, string>>
+}
+
+const OPTIONS: ReadonlySet<string> = new Set([
+  'dataDir',
+  'name',
+  'cluster',
+  'join',
+  'listen',
+  'logger',
+  'reuse',
+  'thread',
+  'settings',
+] satisfies (keyof EmbedOptions)[])
+
+/** The peer address of a standalone node. It is recorded in the data directory, but no port is opened. */
+const STANDALONE_ADDRESS = '127.0.0.1:7701'
+
+/** Throws a {@link ConfigError} that lists all problems. */
+export function embeddedConfig(options: EmbedOptions): LoadedConfig {
+  const { dataDir, name = 'n1', cluster, join, listen, settings = {} } = options
+  const problems = validateOptions(options)
+  if (problems.length > 0) throw new ConfigError(problems)
+  const ownAddress = cluster?.[name]
+  const members = cluster ?? (join === undefined ? { [name]: STANDALONE_ADDRESS } : undefined)
+  const flags = {
+    name,
+    'data-dir': dataDir,
+    ...(members && {
+      'initial-cluster': Object.entries(members)
+        .map((member) => member.join('='))
+        .join(','),
+    }),
+    ...(join && { join: join.join(',') }),
+    ...(ownAddress !== undefined && { 'peer-listen': ownAddress }),
+    ...(typeof listen === 'string' && { listen }),
+    'log-level': 'warn',
+    ...settings,
+  }
+  const loaded = loadConfig({ flags, env: {} })
+  if (options.thread === 'worker' && loaded.config.tls?.mode === 'require')
+    throw new ConfigError([
+      "thread 'worker' and the setting tls 'require' exclude each other, because this process calls the thread over plain HTTP: use tls 'accept'",
+    ])
+  return loaded
+}
+
+function validateOptions(options: EmbedOptions): string[] {
+  if (typeof options !== 'object' || options === null) return ["startNode takes options, such as { dataDir: 'data' }"]
+  const { dataDir, name, cluster, join, thread = 'main', settings = {} } = options
+  const problems = Object.keys(options)
+    .filter((option) => !OPTIONS.has(option))
+    .map((option) => `there is no option ${option}; the options are ${[...OPTIONS].join(', ')}`)
+  if (typeof dataDir !== 'string' || dataDir === '')
+    problems.push("the option dataDir is missing: it is the folder for the data, such as { dataDir: 'data' }")
+  for (const setting of Object.keys(settings))
+    if (!SETTING_NAMES.some((known) => known === setting))
+      problems.push(`there is no setting ${setting}; docs/configuration.md has all of them`)
+  if (!['main', 'worker'].includes(thread)) problems.push("the option thread is 'main' or 'worker'")
+  const isMember = cluster !== undefined || join !== undefined
+  if (isMember && name === undefined) problems.push('the option name is missing: it tells this node from the others')
+  if (cluster !== undefined && name !== undefined && !Object.hasOwn(cluster, name))
+    problems.push(`the option cluster has ${Object.keys(cluster).join(', ')}, but not this node, ${name}`)
+  if (join !== undefined && cluster === undefined && settings['peer-listen'] === undefined)
+    problems.push("the others need an address of this node: give settings: { 'peer-listen': 'HOST:PORT' }")
+  return problems
+}

@@ -1,0 +1,77 @@
+// Runs an embedded node in the current thread. Restarts it whenever `quorate serve` would, and connects clients to it
+// without sockets.
+import type { NodeConfig } from '../config/index.ts'
+import { deferred } from '../../lib/deferred.ts'
+import type { Deferred } from '../../lib/deferred.ts'
+import { startWith, systemClock } from '../start-node.ts'
+import type { ListeningAddress, OpenPorts, StartedNode } from '../start-node.ts'
+import { VERSION } from '../../version.ts'
+import { MemoryServer } from './memory-server.ts'
+import { MemoryHttp } from './memory-http.ts'
+
+type Log = Parameters<typeof startWith>[1]
+
+export class InProcessSupervisor {
+  readonly #config: NodeConfig
+  readonly #log: Log
+  readonly #ports: OpenPorts
+  readonly #failed: Deferred<Error> = deferred()
+  #started: StartedNode | undefined
+  #server: MemoryServer | undefined
+  #restarting: Promise<void> | undefined
+  #closing: Promise<void> | undefined
+
+  constructor(config: NodeConfig, log: Log, ports: OpenPorts) {
+    this.#config = config
+    this.#log = log
+    this.#ports = ports
+  }
+
+  async start(): Promise<void> {
+    const started = await startWith(this.#config, this.#log, this.#ports)
+    const versions = { release: VERSION, node: process.version }
+    this.#started = started
+    this.#server = new MemoryServer({ node: started.node, logger: this.#log, versions })
+    void started.failed.then((error) => this.#onStopped(started, error))
+  }
+
+  get httpAddress(): ListeningAddress | undefined {
+    return this.#started?.httpAddress
+  }
+
+  /** Resolves with the cause when the node has stopped permanently. */
+  get failed(): Promise<Error> {
+    return this.#failed.promise
+  }
+
+  /** Returns an in-memory connection for a new client. */
+  connect(): { readonly endpoint: string; readonly transport: MemoryHttp } {
+    const transport = new MemoryHttp({ serverAt: () => this.#server, deliver: (_, arrive) => systemClock.soon(arrive) })
+    return { endpoint: `http://${this.#config.name}.in-this-process`, transport }
+  }
+
+  close(): Promise<void> {
+    return (this.#closing ??= this.#close())
+  }
+
+  async #close(): Promise<void> {
+    await this.#restarting
+    this.#server?.drain()
+    await this.#started?.close()
+    this.#server?.kill()
+    this.#server = undefined
+  }
+
+  /** Restarts the node if it stopped with START_AGAIN, because it must rejoin the cluster or replace its state. */
+  #onStopped(started: StartedNode, error: Error): void {
+    this.#server?.kill()
+    this.#server = undefined
+    if (this.#closing !== undefined) return
+    if ((error as { code?: unknown }).code !== 'START_AGAIN') return this.#failed.resolve(error)
+    this.#log.info({ reason: error.message }, 'the node starts again')
+    this.#restarting = started
+      .close()
+      .then(() => this.start())
+      .catch((second: Error) => this.#failed.resolve(second))
+  }
+}

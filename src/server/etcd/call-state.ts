@@ -1,0 +1,111 @@
+// Per-call logic that gRPC and the gateway share: contexts, deadlines, metrics and the mapping of errors.
+import { WIRE_LIMITS } from '../../api/limits.ts'
+import type { Reservation } from '../budget/memory-budget.ts'
+import type { ProtocolHost, RequestMeasurement } from '../http/protocol-handler.ts'
+import type { Caller } from '../../node/facade.ts'
+import type { CallContext } from './context.ts'
+import { CODE, errorCodeOf, ETCD, knownStatus, GrpcError } from './status.ts'
+import type { WatchQuota, EtcdServer } from './server.ts'
+
+export interface CallStateOptions {
+  readonly host: ProtocolHost
+  readonly store: EtcdServer
+  readonly memory: Reservation
+  readonly watches: WatchQuota
+  readonly token: string | undefined
+  readonly caller: Caller
+  readonly localUrl: string
+  readonly measured: RequestMeasurement
+  /** Whether the caller set the `hasleader` metadata. */
+  readonly requiresLeader: boolean
+}
+
+/** The state of a call from its arrival to its response. */
+export class CallState {
+  readonly host: ProtocolHost
+  readonly hasToken: boolean
+  readonly requiresLeader: boolean
+  readonly measured: RequestMeasurement
+  readonly #base: Omit<CallContext, 'deadlineMs' | 'hasToken'>
+
+  constructor({ host, store, memory, watches, token, caller, localUrl, measured, requiresLeader }: CallStateOptions) {
+    this.host = host
+    this.hasToken = token !== undefined
+    this.requiresLeader = requiresLeader
+    this.measured = measured
+    this.#base = { store, memory, watches, localUrl, measured, node: store.nodeFor(token, caller) }
+  }
+
+  context(timeoutMs: number = WIRE_LIMITS.timeoutMsDefault): CallContext {
+    // This runs for every call, and an object spread is several times slower.
+    const { store, memory, watches, localUrl, measured, node } = this.#base
+    const deadlineMs = store.clock.now() + timeoutMs
+    return { store, memory, watches, localUrl, measured, node, hasToken: this.hasToken, deadlineMs }
+  }
+
+  /** Throws if the caller requires a leader and this node knows none. Unary calls check this before they start. */
+  checkLeader(): void {
+    if (this.requiresLeader && !this.#base.store.hasLeader) throw ETCD.noLeader()
+  }
+
+  /** Marks the call as long-lived, which excludes it from the latency metrics. */
+  waits(): void {
+    this.measured.isWaiting = true
+  }
+
+  /** Records the response in the metrics. Only the first call has an effect. */
+  done(): void {
+    this.measured.answered()
+  }
+}
+
+const NO_LEADER = ETCD.noLeader().message
+
+/**
+ * Converts an error to the status of the call. An unexpected error is logged, and its details are hidden from the
+ * client.
+ */
+export function asStatus({ host, hasToken, requiresLeader, measured }: CallState, error: unknown): GrpcError {
+  const known = knownStatus(error)
+  if (known === undefined) host.report(error)
+  const status = known ?? new GrpcError(CODE.internal, 'Internal error; the log of this node has the details.')
+  measured.code = errorCodeOf(status)
+  // The Go client treats "no leader" as permanent, so only callers that set `hasleader` receive it. In etcd, other
+  // callers time out.
+  if (!requiresLeader && status.message === NO_LEADER) return ETCD.timedOut()
+  // On UNAUTHENTICATED, the Go client would retry 100 times although it has no credentials.
+  return status.code === CODE.unauthenticated && !hasToken ? ETCD.userMissing() : status
+}
+
+const UNITS: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1_000, m: 1, u: 1e-3, n: 1e-6 }
+
+/** Parses the `grpc-timeout` header into milliseconds. */
+export function timeoutOf(header: string | string[] | undefined): number {
+  const [, digits, unit = ''] = /^(\d{1,8})([HMSmun])$/.exec(String(header)) ?? []
+  if (digits === undefined) return WIRE_LIMITS.timeoutMsDefault
+  return Math.min(WIRE_LIMITS.timeoutMsMax, Math.max(1, Number(digits) * UNITS[unit]!))
+}
+
+const LEADERLESS_MS = 3_000
+/**
+ * Grace period for a stream that opens without a leader. Clients of a failed leader reconnect during the election, and
+ * rejecting their watches would make them list all keys again.
+ */
+const ELECTION_MS = 1_000
+const CHECK_MS = 500
+
+/**
+ * Calls `onLost` once after LEADERLESS_MS without a leader, or after ELECTION_MS if there is none from the start.
+ * Returns a function that stops the check.
+ */
+export function monitorLeader(store: EtcdServer, onLost: () => void): () => void {
+  const { clock } = store
+  let endMs = clock.now() + (store.hasLeader ? LEADERLESS_MS : ELECTION_MS)
+  const checkLeader = (): void => {
+    if (store.hasLeader) endMs = clock.now() + LEADERLESS_MS
+    else if (clock.now() >= endMs) return onLost()
+    timer = clock.after(CHECK_MS, checkLeader)
+  }
+  let timer = clock.after(CHECK_MS, checkLeader)
+  return () => timer.cancel()
+}

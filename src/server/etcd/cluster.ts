@@ -1,0 +1,98 @@
+// The Cluster and Maintenance services. The member list needs no token, because clients fetch it before they
+// authenticate.
+import type { MemberChange } from '../../api/json/members.ts'
+import type { MemberStatus } from '../../api/json/status.ts'
+import { timeLeft } from './context.ts'
+import type { CallContext } from './context.ts'
+import type { AlarmRequest, HashKVRequest, Member, MemberRequest, MoveLeaderRequest } from './messages.ts'
+import type { Encodable, Decoded } from './schema.ts'
+import { ZERO_ID } from './schema.ts'
+import { ETCD, unsupported } from './status.ts'
+import { ETCD_VERSION } from './version.ts'
+
+const NO_SPACE = 1
+const GET = 0
+
+export async function members(context: CallContext) {
+  const { members: all } = await context.store.node.cluster()
+  // etcd's response has no revision either.
+  return { header: { ...context.store.header(), revision: 0 }, members: all.map((member) => describe(context, member)) }
+}
+
+/** If this node has no advertised URL, the URL at which the caller reached it is reported. */
+function describe(
+  { store, localUrl }: CallContext,
+  { id, name, peer, url, kind }: MemberStatus,
+): Encodable<Decoded<typeof Member>> {
+  const known = url ?? (id === store.header().member_id ? localUrl : undefined)
+  return {
+    ID: id,
+    name,
+    peerURLs: [`http://${peer}`],
+    clientURLs: known === undefined ? [] : [known.replace(/\/$/, '')],
+    isLearner: kind === 'learner',
+  }
+}
+
+async function nameOf({ store }: CallContext, id: string): Promise<string> {
+  const found = (await store.node.cluster()).members.find((member) => member.id === id)
+  if (found === undefined) throw ETCD.memberNotFound()
+  return found.name
+}
+
+export const changeMember =
+  (action: Exclude<MemberChange['action'], 'replace'>) =>
+  async (context: CallContext, { ID: id }: Decoded<typeof MemberRequest>) => {
+    const names = [await nameOf(context, id)]
+    await context.node.changeMembers({ action, names }, timeLeft(context))
+    return members(context)
+  }
+
+/** Responds without a token, because clients probe with it, but then omits sizes and indexes. */
+export async function status({ store, node }: CallContext) {
+  const { mode, account } = await node.self()
+  const { leader, dbBytes, commitIndex, appliedIndex, term, role } = store.node.status()
+  const { members: all } = await store.node.cluster()
+  const stats = { dbSize: dbBytes, dbSizeInUse: dbBytes, raftIndex: commitIndex, raftAppliedIndex: appliedIndex }
+  return {
+    header: store.header(),
+    version: ETCD_VERSION,
+    ...(mode !== 'enforce' || account !== '' ? stats : {}),
+    leader: all.find(({ name }) => name === leader?.name)?.id ?? ZERO_ID,
+    raftTerm: term,
+    errors: leader === null ? [ETCD.noLeader().message] : [],
+    isLearner: role === 'learner',
+  }
+}
+
+export function alarm({ store }: CallContext, { action }: Decoded<typeof AlarmRequest>) {
+  if (action !== GET)
+    throw unsupported('Alarms cannot be set or cleared: writes go on by themselves when there is space again.')
+  const header = store.header()
+  const isFull = !['ok', undefined].includes(store.node.readiness().checks['disk'])
+  return { header, alarms: isFull ? [{ memberID: header.member_id, alarm: NO_SPACE }] : [] }
+}
+
+/** A no-op: the space of compacted history is reclaimed automatically. */
+export const defragment = ({ store }: CallContext) => ({ header: store.header() })
+
+/** Truncates a digest to a non-zero 32-bit hash. */
+const hashOf = (digest: string): number => parseInt(digest.slice(0, 8), 16) || 1
+
+export async function hash({ store, node }: CallContext) {
+  await node.admit()
+  return { header: store.header(), hash: hashOf(node.digest().digest) }
+}
+
+export async function hashKV({ store, node }: CallContext, { revision }: Decoded<typeof HashKVRequest>) {
+  await node.admit()
+  const { digest, revision: latest } = node.digest()
+  if (revision > 0 && revision !== latest)
+    throw unsupported('Only the latest revision has a hash: leave out the revision.')
+  return { header: store.header(latest), hash: hashOf(digest), hash_revision: latest }
+}
+
+export async function moveLeader(context: CallContext, { targetID: id }: Decoded<typeof MoveLeaderRequest>) {
+  await context.node.transferLeadership(await nameOf(context, id))
+  return { header: context.store.header() }
+}

@@ -1,0 +1,124 @@
+// A gRPC connection: an HTTP/2 session with its limits, keep-alive pings and graceful shutdown.
+import { performServerHandshake } from 'node:http2'
+import type { IncomingHttpHeaders, ServerHttp2Session } from 'node:http2'
+import type { Socket } from 'node:net'
+import type { QuorateError } from '../../api/errors.ts'
+import type { MemoryBudget, Reservation } from '../budget/memory-budget.ts'
+import type { ProtocolHost, ProtocolConnection } from '../http/protocol-handler.ts'
+import { contained, containEvents } from '../../lib/contain.ts'
+import type { FaultHandler } from '../../lib/contain.ts'
+import { serveCall } from './grpc-call.ts'
+import { RESET_LIMITS, retireBeforeResetLimit } from './cancellations.ts'
+import type { StreamWriter } from './context.ts'
+import { ETCD } from './status.ts'
+import { WatchQuota, WATCHES_MAX } from './server.ts'
+import type { EtcdServer } from './server.ts'
+import { CallState } from './call-state.ts'
+
+const PING_MS = 20_000
+/** The first ping is sent early, to detect clients that send garbage or nothing after the connection preface. */
+const FIRST_PING_MS = 1_000
+/** Time to wait for a ping acknowledgement. It must exceed the pauses of a busy client. */
+const PONG_MS = 10_000
+/** A call that waits for the memory budget buffers this much of its request. */
+const STREAM_WINDOW_BYTES = 65_535
+const CONNECTION_WINDOW_BYTES = 4 * 1_048_576
+const SETTINGS = {
+  ...RESET_LIMITS,
+  // In megabytes. Node.js rejects new streams above this limit, but the memory budget is exhausted first.
+  maxSessionMemory: 256,
+  maxHeaderListPairs: 64,
+  settings: { initialWindowSize: STREAM_WINDOW_BYTES, maxConcurrentStreams: 1_000, maxHeaderListSize: 16_384 },
+}
+
+export class GrpcConnection {
+  readonly store: EtcdServer
+  readonly budget: MemoryBudget
+  readonly #watches = new WatchQuota(WATCHES_MAX)
+  /** If set, every call on this connection is rejected with this error. */
+  readonly refusal: QuorateError | undefined
+  /** Logs an unexpected exception and closes the connection. */
+  readonly abort: FaultHandler
+  readonly #host: ProtocolHost
+  readonly #visit: ProtocolConnection
+  readonly #socket: Socket
+  readonly #session: ServerHttp2Session
+  readonly #streams = new Set<StreamWriter<object>>()
+  #pinging: NodeJS.Timeout
+  #calls = 0
+
+  constructor(host: ProtocolHost, store: EtcdServer, socket: Socket, visit: ProtocolConnection) {
+    this.#host = host
+    this.store = store
+    this.budget = host.budget
+    this.#socket = socket
+    this.#visit = visit
+    this.refusal = visit.refusal
+    this.abort = visit.abort
+    // Otherwise the session would stay open after the client has closed its side.
+    socket.allowHalfOpen = false
+    this.#session = performServerHandshake(socket, SETTINGS)
+    containEvents(this.#session, this.abort)
+    retireBeforeResetLimit(this.#session)
+    this.#session.setLocalWindowSize(CONNECTION_WINDOW_BYTES)
+    this.#session.on('error', () => {})
+    this.#session.on('stream', (stream, headers) => {
+      containEvents(stream, this.abort)
+      this.#calls++
+      this.#visit.used()
+      stream.on('close', () => this.#calls--)
+      serveCall(this, stream, headers)
+    })
+    this.#pinging = this.#after(FIRST_PING_MS, () => this.#ping())
+    this.#session.on('close', () => clearTimeout(this.#pinging))
+  }
+
+  get isIdle(): boolean {
+    return this.#calls === 0
+  }
+
+  /** Creates the state of a new call. */
+  begin(name: string, headers: IncomingHttpHeaders, memory: Reservation): CallState {
+    const token = headers['token'] ?? headers['authorization']?.replace(/^bearer +/i, '')
+    const measured = this.#host.measure(name, headers['traceparent'] as string | undefined)
+    return new CallState({
+      host: this.#host,
+      store: this.store,
+      memory,
+      watches: this.#watches,
+      token: token === undefined ? undefined : String(token),
+      caller: this.#socket,
+      localUrl: this.#visit.localUrl,
+      measured,
+      requiresLeader: headers['hasleader'] === 'true',
+    })
+  }
+
+  /** Registers a stream to be ended at shutdown. Returns a function that unregisters it. */
+  register(stream: StreamWriter<object>): () => void {
+    this.#streams.add(stream)
+    return () => this.#streams.delete(stream)
+  }
+
+  /** Stops accepting calls, and closes the connection after the last response. Clients reconnect to another node. */
+  drain(): void {
+    this.#session.close()
+    for (const stream of this.#streams) stream.end(ETCD.stopped())
+  }
+
+  /** Detects clients that have disappeared without closing the connection. */
+  #ping(): void {
+    const session = this.#session
+    if (session.destroyed) return
+    this.#pinging = this.#after(PONG_MS, () => session.destroy())
+    session.ping((error) => {
+      if (error !== null) return
+      clearTimeout(this.#pinging)
+      this.#pinging = this.#after(PING_MS, () => this.#ping())
+    })
+  }
+
+  #after(delayMs: number, callback: () => void): NodeJS.Timeout {
+    return setTimeout(contained(callback, this.abort), delayMs).unref()
+  }
+}

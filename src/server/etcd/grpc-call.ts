@@ -1,0 +1,314 @@
+// One gRPC call: reads the request messages, and writes the responses and the final status.
+import { constants } from 'node:http2'
+import type { IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2'
+import { SLICE_BYTES } from '../budget/limits.ts'
+import { Reservation } from '../budget/memory-budget.ts'
+import { writePieces } from '../budget/output.ts'
+import type { ResponsePieces } from '../budget/output.ts'
+import { decode, encode, encodedLength } from './protobuf.ts'
+import type { GrpcConnection } from './connection.ts'
+import { MEMORY_WAIT_MS } from './context.ts'
+import type { CallContext, StreamHandler, StreamWriter } from './context.ts'
+import { FrameReader, FRAME_HEADER_BYTES } from './frames.ts'
+import { enclosed, isLarge, protobufPieces } from './large-messages.ts'
+import { METHODS } from './methods.ts'
+import type { RpcMethod, StreamMethod, UnaryMethod } from './methods.ts'
+import type { Encodable } from './schema.ts'
+import { SendQueue } from './send-queue.ts'
+import { CODE, ETCD, GrpcError, unsupported } from './status.ts'
+import { asStatus, monitorLeader, timeoutOf } from './call-state.ts'
+import type { CallState } from './call-state.ts'
+
+const OK = { 'grpc-status': '0' }
+const GRPC = 'application/grpc'
+/** A unary call is closed when its client has neither sent nor read for this long. It exceeds the maximum deadline. */
+const STALLED_MS = 90_000
+const LINGER_MS = 5_000
+/** A request is in memory twice while it is processed: as received, and encoded for the log. */
+const REQUEST_COPIES = 2
+/** The largest message that protobuf allows. */
+const RESPONSE_BYTES_MAX = 2 ** 31 - 1
+
+export function serveCall(connection: GrpcConnection, stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
+  // Without a listener, a stream reset by the client would raise an unhandled error. A `close` event follows.
+  stream.on('error', () => {})
+  const path = headers[':path'] ?? ''
+  if (headers[':method'] !== 'POST' || headers['content-type']?.startsWith(GRPC) !== true) return rejectNonGrpc(stream)
+  const method = METHODS.get(path)
+  const memory = new Reservation(connection.budget, { connection, disconnect: () => reset(stream) })
+  const state = connection.begin(method === undefined ? 'other' : path, headers, memory)
+  const call = new GrpcCall(connection, stream, state, memory)
+  if (connection.refusal !== undefined) return call.end(new GrpcError(CODE.unavailable, connection.refusal.message))
+  if (method === undefined) return call.end(unsupported(`Unknown method ${path.slice(0, 100)}.`))
+  call.serve(method, headers)
+}
+
+/** After RST_STREAM(NO_ERROR) a stream is closed but not yet destroyed, and it still emits `end`. */
+const isGone = (stream: ServerHttp2Stream): boolean => stream.closed || stream.destroyed
+
+/** Not REFUSED_STREAM, which tells clients that a write was not applied. Watches resume on a new stream. */
+const reset = (stream: ServerHttp2Stream): void => stream.close(constants.NGHTTP2_INTERNAL_ERROR)
+
+/** HTTP/2 is supported only for gRPC; the native API uses HTTP/1.1. */
+function rejectNonGrpc(stream: ServerHttp2Stream): void {
+  if (isGone(stream)) return
+  stream.respond({ ':status': 415, 'content-type': 'text/plain' })
+  stream.end('Over HTTP/2 this port serves only clients of etcd (gRPC). Use HTTP/1.1 for everything else.\n')
+  stream.resume()
+}
+
+class GrpcCall implements StreamWriter<object> {
+  readonly #connection: GrpcConnection
+  readonly #stream: ServerHttp2Stream
+  readonly #state: CallState
+  readonly #memory: Reservation
+  readonly #frames = new FrameReader()
+  #queue: SendQueue | undefined
+  #method: RpcMethod | undefined
+  #handler: StreamHandler<object> | undefined
+  #hasBegun = false
+  #isOver = false
+  /** Bytes reserved for the message that is being received. */
+  #uploadBytes = 0
+  #isWaitingForMemory = false
+  #bytesSinceProgress = 0
+  #result: Readonly<Record<string, string>> = OK
+
+  constructor(connection: GrpcConnection, stream: ServerHttp2Stream, state: CallState, memory: Reservation) {
+    this.#connection = connection
+    this.#stream = stream
+    this.#state = state
+    this.#memory = memory
+  }
+
+  serve(method: RpcMethod, headers: IncomingHttpHeaders): void {
+    this.#method = method
+    if ('answer' in method) this.#serveOne(method, timeoutOf(headers['grpc-timeout']))
+    else this.#serveMany(method)
+  }
+
+  /** Serves a unary call. */
+  #serveOne(method: UnaryMethod, timeoutMs: number): void {
+    const stream = this.#stream
+    let request: Buffer | undefined
+    stream.setTimeout(STALLED_MS, () => (this.#hasBegun ? reset(stream) : stream.close()))
+    stream.on('data', (chunk: Buffer) => {
+      this.#guard(() =>
+        this.#receive(chunk, (message) => {
+          // Only the last message is kept.
+          if (request !== undefined) this.#memory.release(REQUEST_COPIES * request.length)
+          request = message
+        }),
+      )
+    })
+    stream.on('end', () => {
+      if (this.#isOver || isGone(stream)) return
+      this.#guard(() => {
+        if (request === undefined || !this.#frames.isEmpty)
+          throw new GrpcError(CODE.internal, 'The request is cut off.')
+        if (method.ignoresHasLeader !== true) this.#state.checkLeader()
+        const context = this.#state.context(timeoutMs)
+        method.answer(context, decode(method.request, request)).then(
+          (answer) => this.#guard(() => this.#answer(method, answer)),
+          (error: unknown) => this.end(error),
+        )
+      })
+    })
+    stream.on('close', () => this.#closed())
+  }
+
+  #answer(method: UnaryMethod, answer: Encodable<object>): void {
+    if (this.#isOver || isGone(this.#stream)) return
+    const pieces = isLarge(method.response, answer) ? framePieces(method, answer) : undefined
+    this.#begin()
+    this.#state.done()
+    if (pieces !== undefined) {
+      writePieces(this.#memory, this.#stream, pieces).then(
+        () => this.#guard(() => this.#endResponse()),
+        (error: unknown) => this.end(error),
+      )
+      return
+    }
+    const bytes = frame(method, answer)
+    this.#memory.charge(bytes.length - this.#memory.bytes)
+    this.#endResponse(bytes)
+  }
+
+  #endResponse(bytes?: Buffer): void {
+    this.#isOver = true
+    this.#memory.awaitClient()
+    if (!isGone(this.#stream)) this.#stream.end(bytes)
+  }
+
+  /**
+   * Pauses the stream until the memory for an incomplete message is reserved. `take` receives each complete message and
+   * the bytes reserved for it.
+   */
+  #receive(chunk: Buffer, take: (message: Buffer, reservedBytes: number) => void): void {
+    const memory = this.#memory
+    this.#frames.push(chunk, (message) => {
+      const reserved = this.#uploadBytes
+      this.#uploadBytes = 0
+      if (reserved > 0) memory.clientProgressed()
+      take(message, reserved)
+    })
+    const bytes = REQUEST_COPIES * this.#frames.incompleteLength
+    if (bytes === 0 || this.#isWaitingForMemory) return
+    if (this.#uploadBytes > 0) return this.#noteUpload(chunk.length)
+    this.#isWaitingForMemory = true
+    this.#stream.pause()
+    memory.reserveUpload(bytes, MEMORY_WAIT_MS, (error) => {
+      this.#isWaitingForMemory = false
+      if (error !== undefined) return this.end(error)
+      this.#uploadBytes = bytes
+      memory.awaitClient()
+      this.resume()
+    })
+  }
+
+  #noteUpload(length: number): void {
+    this.#bytesSinceProgress += length
+    if (this.#bytesSinceProgress < SLICE_BYTES) return
+    this.#bytesSinceProgress = 0
+    this.#memory.clientProgressed()
+    this.#memory.awaitClient()
+  }
+
+  #serveMany(method: StreamMethod): void {
+    const stream = this.#stream
+    const { store } = this.#connection
+    this.#state.waits()
+    const handler: StreamHandler<object> = method.open(this)
+    this.#handler = handler
+    const forget = this.#connection.register(this)
+    const unneeded = this.#state.requiresLeader ? monitorLeader(store, () => this.end(ETCD.noLeader())) : () => {}
+    const take = (message: Buffer, reservedBytes: number): void => {
+      this.#memory.release(reservedBytes)
+      handler.take(decode(method.request, message))
+    }
+    stream.on('data', (chunk: Buffer) => {
+      this.#guard(() => this.#receive(chunk, take))
+      // Backpressure: stop reading requests while the client is not reading responses.
+      if (!this.#isOver && this.#mustPause) stream.pause()
+    })
+    stream.on('end', () => {
+      if (!this.#isOver) handler.ended()
+    })
+    stream.on('close', () => {
+      forget()
+      unneeded()
+      this.#closed()
+      handler.closed()
+    })
+  }
+
+  resume(): void {
+    if (!this.#mustPause) this.#stream.resume()
+  }
+
+  get #mustPause(): boolean {
+    return this.#isWaitingForMemory || this.#queue?.isBusy === true || this.#handler?.isFull === true
+  }
+
+  context(): CallContext {
+    return this.#state.context()
+  }
+
+  send(message: Encodable<object>): boolean {
+    if (this.#isOver || isGone(this.#stream) || this.#method === undefined) return false
+    const method = this.#method
+    this.#begin()
+    this.#queue ??= new SendQueue({
+      memory: this.#memory,
+      output: this.#stream,
+      type: method.response,
+      encodeWhole: (whole) => frame(method, whole),
+      encodePieces: (large) => framePieces(method, large),
+      onDrained: () => {
+        this.resume()
+        this.#handler?.drained()
+      },
+      onError: this.#connection.abort,
+    })
+    return this.#queue.send(message)
+  }
+
+  /** Never throws: it is the last handler of every promise and timer of the call. */
+  end(error?: unknown): void {
+    if (this.#isOver) return
+    this.#isOver = true
+    try {
+      this.#finish(error)
+    } catch (fault) {
+      this.#connection.abort(fault)
+    }
+  }
+
+  #finish(error: unknown): void {
+    const stream = this.#stream
+    if (error !== undefined) {
+      const { code, message } = asStatus(this.#state, error)
+      this.#result = { 'grpc-status': String(code), 'grpc-message': percentEncoded(message) }
+    }
+    this.#state.done()
+    if (isGone(stream)) return void stream.resume()
+    if (this.#queue !== undefined) this.#queue.finish(() => stream.end())
+    else if (this.#hasBegun) stream.end()
+    else {
+      // A Trailers-Only response: the status is sent in the only header block.
+      const identity = { 'grpc-accept-encoding': 'identity' }
+      stream.respond({ ':status': 200, 'content-type': GRPC, ...identity, ...this.#result }, { endStream: true })
+    }
+    // Discard further input until the client closes the stream or the linger timeout expires.
+    stream.resume()
+    stream.setTimeout(LINGER_MS, () => (this.#queue?.isBusy === true ? reset(stream) : stream.close()))
+  }
+
+  #begin(): void {
+    if (this.#hasBegun) return
+    this.#hasBegun = true
+    const stream = this.#stream
+    stream.on('wantTrailers', () => {
+      if (!isGone(stream)) stream.sendTrailers(this.#result)
+    })
+    stream.respond({ ':status': 200, 'content-type': GRPC }, { waitForTrailers: true })
+  }
+
+  /** Runs `act`, and ends the call if it throws. */
+  #guard(act: () => void): void {
+    if (this.#isOver) return
+    try {
+      act()
+    } catch (error) {
+      this.end(error)
+    }
+  }
+
+  #closed(): void {
+    this.#isOver = true
+    this.#frames.clear()
+    this.#memory.close()
+    this.#state.done()
+  }
+}
+
+/** Encodes a message with its gRPC frame header. */
+function frame({ response }: RpcMethod, message: Encodable<object>): Buffer {
+  const bytes = encode(response, message, FRAME_HEADER_BYTES)
+  bytes.writeUInt32BE(bytes.length - FRAME_HEADER_BYTES, 1)
+  return bytes
+}
+
+function framePieces({ response }: RpcMethod, message: Encodable<object>): ResponsePieces {
+  const length = encodedLength(response, message)
+  if (length > RESPONSE_BYTES_MAX)
+    throw new GrpcError(CODE.invalidArgument, 'The response would exceed 2 GiB; set a limit, or use RangeStream.')
+  const head = Buffer.alloc(FRAME_HEADER_BYTES)
+  head.writeUInt32BE(length, 1)
+  return enclosed(head, protobufPieces(response, message))
+}
+
+const percentEncoded = (text: string): string =>
+  text.replaceAll(/[^\x20-\x24\x26-\x7e]/gu, (unit) =>
+    [...Buffer.from(unit)].map((byte) => `%${byte.toString(16).toUpperCase().padStart(2, '0')}`).join(''),
+  )

@@ -1,0 +1,78 @@
+// LockQueues holds the queues of etcd locks and elections that are in use on this node, and limits their listeners.
+import { reading } from '../../api/required-permissions.ts'
+import { rangeOfPrefix } from '../../api/ranges.ts'
+import type { KeyString } from '../../lib/bytes.ts'
+import type { NodeFacade } from '../../node/facade.ts'
+import { LockQueue } from './lock-queue.ts'
+import type { QueueObserver, QueueWaiter } from './lock-queue.ts'
+import { ETCD } from './status.ts'
+
+/** Maximum number of waiters on one node. The same limit applies separately to observers. */
+export const LISTENERS_MAX = 10_000
+/**
+ * Additional waiters for locks that have no queue on this node, so that contention for some locks does not block
+ * others.
+ */
+const RESERVED_WAITERS = 1_000
+
+/** The subscription of one call to a queue. */
+export interface QueueSubscription {
+  /**
+   * Call it at most once, and only when this node's state is current: it checks that `caller` may read the queue, and
+   * throws if not. The listener fails if the caller loses that permission.
+   */
+  start(caller: NodeFacade, listener: QueueWaiter | QueueObserver): void
+  /** Resumes a paused observer. */
+  resume(): void
+  /** May be called at any time, and more than once. */
+  close(): void
+}
+
+export class LockQueues {
+  readonly #node: NodeFacade
+  readonly #queues = new Map<KeyString, LockQueue>()
+  readonly #counts = { waiter: 0, observer: 0 }
+
+  /** `node` does not check permissions. */
+  constructor(node: NodeFacade) {
+    this.#node = node
+  }
+
+  /** Throws if this node has too many listeners of that role. */
+  open(prefix: KeyString, role: 'waiter' | 'observer'): QueueSubscription {
+    const reserve = role === 'waiter' && !this.#queues.has(prefix) ? RESERVED_WAITERS : 0
+    if (this.#counts[role] >= LISTENERS_MAX + reserve) throw ETCD.busy()
+    this.#counts[role]++
+    let isClosed = false
+    let started:
+      | { queue: LockQueue; listener: QueueWaiter | QueueObserver; unguard: (() => void) | undefined }
+      | undefined
+    return {
+      start: (caller, listener) => {
+        if (isClosed) return
+        const unguard = caller.guard?.([reading(rangeOfPrefix(prefix))], (error) => listener.onFailure(error))
+        started = { queue: this.#queueOf(prefix), listener, unguard }
+        started.queue.subscribe(listener)
+      },
+      resume: () => {
+        if (started !== undefined && 'onLeader' in started.listener) started.queue.resume(started.listener)
+      },
+      close: () => {
+        if (isClosed) return
+        isClosed = true
+        this.#counts[role]--
+        started?.unguard?.()
+        started?.queue.unsubscribe(started.listener)
+      },
+    }
+  }
+
+  #queueOf(prefix: KeyString): LockQueue {
+    let queue = this.#queues.get(prefix)
+    if (queue === undefined) {
+      queue = new LockQueue(this.#node, prefix, () => this.#queues.delete(prefix))
+      this.#queues.set(prefix, queue)
+    }
+    return queue
+  }
+}

@@ -1,0 +1,181 @@
+// The table of etcd's RPC methods, with their message types, handlers and gateway paths.
+import * as auth from './auth.ts'
+import * as cluster from './cluster.ts'
+import type { CallContext, StreamHandler, StreamWriter } from './context.ts'
+import * as elections from './elections.ts'
+import * as health from './health.ts'
+import { KeepAliveStream } from './keep-alive.ts'
+import * as leases from './leases.ts'
+import * as m from './messages.ts'
+import { range } from './range.ts'
+import { rangeStream } from './range-stream.ts'
+import type { Encodable, MessageType } from './schema.ts'
+import { unsupported } from './status.ts'
+import { deleteRange, txn } from './txn.ts'
+import { EtcdWatchStream } from './watch-stream.ts'
+import { compact, put } from './writes.ts'
+
+interface Messages {
+  readonly request: MessageType<object>
+  readonly response: MessageType<object>
+  /** The gateway paths of the method, relative to `/v3/`. */
+  readonly paths: readonly string[]
+}
+
+export interface UnaryMethod extends Messages {
+  readonly answer: (context: CallContext, request: object) => Promise<Encodable<object>>
+  /** The method is served without a leader even if the caller requires one. */
+  readonly ignoresHasLeader?: boolean
+}
+
+export interface StreamMethod extends Messages {
+  readonly open: (writer: StreamWriter<object>) => StreamHandler<object>
+  /** The method has one request and one response, but may block for a long time. */
+  readonly isSingle: boolean
+}
+
+export type RpcMethod = UnaryMethod | StreamMethod
+
+type Handler<Q, A> = (context: CallContext, request: Q) => Encodable<A> | Promise<Encodable<A>>
+
+const unary = <Q extends object, A extends object>(
+  paths: string,
+  request: MessageType<Q>,
+  response: MessageType<A>,
+  handler: Handler<Q, A>,
+): UnaryMethod => ({
+  request,
+  response,
+  paths: paths.split(' ').filter((path) => path !== ''),
+  answer: async (context, message) => handler(context, message as Q),
+})
+
+const stream = <Q extends object, A extends object>(
+  path: string,
+  request: MessageType<Q>,
+  response: MessageType<A>,
+  open: (writer: StreamWriter<A>) => StreamHandler<Q>,
+): StreamMethod => ({ request, response, paths: [path], open, isSingle: false })
+
+const blocking: typeof stream = (...parts) => ({ ...stream(...parts), isSingle: true })
+
+/** A method that always fails with UNIMPLEMENTED and names the alternative in Quorate. */
+const unimplemented = (path: string, message: string): UnaryMethod =>
+  unary(path, m.IgnoredRequest, m.IgnoredRequest, () => {
+    throw unsupported(message)
+  })
+
+const JOINING = 'A new node joins by itself: start it with --join and the address of a member.'
+const ACCOUNTS = 'Accounts, roles and tokens are changed with quorate auth; a token is the password of its account.'
+
+const KV: Readonly<Record<string, RpcMethod>> = {
+  Range: unary('kv/range', m.RangeRequest, m.RangeResponse, range),
+  RangeStream: { ...stream('', m.RangeRequest, m.RangeStreamResponse, rangeStream), paths: [] },
+  Put: unary('kv/put', m.PutRequest, m.PutResponse, put),
+  DeleteRange: unary('kv/deleterange', m.DeleteRangeRequest, m.DeleteRangeResponse, deleteRange),
+  Txn: unary('kv/txn', m.TxnRequest, m.TxnResponse, txn),
+  Compact: unary('kv/compaction', m.CompactionRequest, m.HeaderResponse, compact),
+}
+
+const LEASE: Readonly<Record<string, RpcMethod>> = {
+  LeaseGrant: unary('lease/grant', m.LeaseGrantRequest, m.LeaseGrantResponse, leases.grant),
+  LeaseRevoke: unary('lease/revoke kv/lease/revoke', m.LeaseRequest, m.HeaderResponse, leases.revoke),
+  LeaseKeepAlive: stream(
+    'lease/keepalive',
+    m.LeaseRequest,
+    m.LeaseKeepAliveResponse,
+    (writer) => new KeepAliveStream(writer),
+  ),
+  LeaseTimeToLive: unary(
+    'lease/timetolive kv/lease/timetolive',
+    m.LeaseTimeToLiveRequest,
+    m.LeaseTimeToLiveResponse,
+    leases.timeToLive,
+  ),
+  LeaseLeases: unary('lease/leases kv/lease/leases', m.LeaseLeasesRequest, m.LeaseLeasesResponse, leases.leases),
+}
+
+const CLUSTER: Readonly<Record<string, RpcMethod>> = {
+  MemberList: unary('cluster/member/list', m.MemberListRequest, m.MembersResponse, cluster.members),
+  MemberRemove: unary('cluster/member/remove', m.MemberRequest, m.MembersResponse, cluster.changeMember('remove')),
+  MemberPromote: unary('cluster/member/promote', m.MemberRequest, m.MembersResponse, cluster.changeMember('promote')),
+  MemberAdd: unimplemented('cluster/member/add', JOINING),
+  MemberUpdate: unimplemented('cluster/member/update', 'Restart the member with its new --peer-advertise.'),
+}
+
+const MAINTENANCE: Readonly<Record<string, RpcMethod>> = {
+  Status: unary('maintenance/status', m.StatusRequest, m.StatusResponse, cluster.status),
+  Alarm: unary('maintenance/alarm', m.AlarmRequest, m.AlarmResponse, cluster.alarm),
+  Defragment: unary('maintenance/defragment', m.IgnoredRequest, m.HeaderResponse, cluster.defragment),
+  Hash: unary('', m.IgnoredRequest, m.HashResponse, cluster.hash),
+  HashKV: unary('maintenance/hash', m.HashKVRequest, m.HashKVResponse, cluster.hashKV),
+  MoveLeader: unary('maintenance/transfer-leadership', m.MoveLeaderRequest, m.HeaderResponse, cluster.moveLeader),
+  Snapshot: unimplemented(
+    'maintenance/snapshot',
+    'Use quorate backup, which copies the whole state while the cluster runs.',
+  ),
+  Downgrade: unimplemented(
+    'maintenance/downgrade',
+    'Use quorate upgrade status: until the upgrade is finished, nodes can go back.',
+  ),
+}
+
+const AUTH: Readonly<Record<string, RpcMethod>> = {
+  // The Go client authenticates with the metadata of the watch stream that it reopens, and "no leader" closes all of
+  // its watches. Unlike etcd, a restarted node accepts connections before it knows the leader. The stream itself waits
+  // for one.
+  Authenticate: {
+    ...unary('auth/authenticate', m.AuthenticateRequest, m.AuthenticateResponse, auth.authenticate),
+    ignoresHasLeader: true,
+  },
+  AuthStatus: unary('auth/status', m.IgnoredRequest, m.AuthStatusResponse, auth.authStatus),
+  UserList: unary('auth/user/list', m.IgnoredRequest, m.UserListResponse, auth.users),
+  UserGet: unary('auth/user/get', m.UserGetRequest, m.UserGetResponse, auth.user),
+  RoleList: unary('auth/role/list', m.IgnoredRequest, m.RoleListResponse, auth.roles),
+  RoleGet: unary('auth/role/get', m.RoleGetRequest, m.RoleGetResponse, auth.role),
+  AuthEnable: unimplemented('auth/enable', ACCOUNTS),
+  AuthDisable: unimplemented('auth/disable', ACCOUNTS),
+  UserAdd: unimplemented('auth/user/add', ACCOUNTS),
+  UserDelete: unimplemented('auth/user/delete', ACCOUNTS),
+  UserChangePassword: unimplemented('auth/user/changepw', ACCOUNTS),
+  UserGrantRole: unimplemented('auth/user/grant', ACCOUNTS),
+  UserRevokeRole: unimplemented('auth/user/revoke', ACCOUNTS),
+  RoleAdd: unimplemented('auth/role/add', ACCOUNTS),
+  RoleDelete: unimplemented('auth/role/delete', ACCOUNTS),
+  RoleGrantPermission: unimplemented('auth/role/grant', ACCOUNTS),
+  RoleRevokePermission: unimplemented('auth/role/revoke', ACCOUNTS),
+}
+
+/** Methods by service name. */
+const SERVICES: Readonly<Record<string, Readonly<Record<string, RpcMethod>>>> = {
+  'etcdserverpb.KV': KV,
+  'etcdserverpb.Watch': {
+    Watch: stream('watch', m.EtcdWatchRequest, m.WatchResponse, (writer) => new EtcdWatchStream(writer)),
+  },
+  'etcdserverpb.Lease': LEASE,
+  'etcdserverpb.Cluster': CLUSTER,
+  'etcdserverpb.Maintenance': MAINTENANCE,
+  'etcdserverpb.Auth': AUTH,
+  'grpc.health.v1.Health': {
+    Check: unary('', health.HealthRequest, health.HealthResponse, health.check),
+    Watch: { ...stream('', health.HealthRequest, health.HealthResponse, health.watch), paths: [] },
+  },
+  'v3lockpb.Lock': {
+    Lock: blocking('lock/lock', m.LockRequest, m.LockResponse, elections.lock),
+    Unlock: unary('lock/unlock', m.UnlockRequest, m.HeaderResponse, elections.unlock),
+  },
+  'v3electionpb.Election': {
+    Campaign: blocking('election/campaign', m.CampaignRequest, m.CampaignResponse, elections.campaign),
+    Proclaim: unary('election/proclaim', m.ProclaimRequest, m.HeaderResponse, elections.proclaim),
+    Leader: unary('election/leader', m.LeaderRequest, m.LeaderResponse, elections.leader),
+    Observe: stream('election/observe', m.LeaderRequest, m.LeaderResponse, elections.observe),
+    Resign: unary('election/resign', m.ResignRequest, m.HeaderResponse, elections.resign),
+  },
+}
+
+/** Methods by gRPC path, such as `/etcdserverpb.KV/Range`. */
+export const METHODS: ReadonlyMap<string, RpcMethod> = new Map(
+  Object.entries(SERVICES).flatMap(([service, methods]) =>
+    Object.entries(methods).map(([name, method]): [string, RpcMethod] => [`/${service}/${name}`, method]),
+  ),
+)

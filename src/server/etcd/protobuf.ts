@@ -1,0 +1,294 @@
+// Encodes and decodes protobuf messages. Decoding is bounded: malformed input throws a DecodeError, and memory use
+// stays proportional to the input size.
+import { asBuffer, ByteWriter, DecodeError } from '../../lib/bytes.ts'
+import type { Encodable, MessageType, NamedField } from './schema.ts'
+import { DeferredField, ZERO_ID } from './schema.ts'
+
+/** Wire types. */
+const VARINT = 0
+const FIXED64 = 1
+const DELIMITED = 2
+const FIXED32 = 5
+
+/** Each level of a nested transaction takes two levels of messages, and transactions nest up to eight deep. */
+const DEPTH_MAX = 32
+/** Maximum number of nested messages and repeated elements in one message. It admits a page of 10,000 keys. */
+const ELEMENTS_MAX = 20_000
+const TWO_32 = 2 ** 32
+
+const isDelimited = ({ kind }: NamedField): boolean => kind === 'bytes' || kind === 'text' || kind === 'message'
+
+// -------------------------------------------------------------------------------------------------------------
+// decoding
+
+class Decoder {
+  readonly #bytes: Buffer
+  #at = 0
+  #low = 0
+  #high = 0
+  #elements = 0
+  readonly #elementsMax: number
+
+  constructor(bytes: Uint8Array, elementsMax: number) {
+    this.#bytes = asBuffer(bytes)
+    this.#elementsMax = elementsMax
+  }
+
+  message<T extends object>({ empty, byNumber }: MessageType<T>, end: number, depth: number): T {
+    if (depth > DEPTH_MAX) throw new DecodeError('the message is nested too deeply')
+    if (++this.#elements > this.#elementsMax) throw new DecodeError('the message has too many parts')
+    const found = { ...empty } as Record<string, unknown>
+    while (this.#at < end) {
+      const tag = this.#number(end)
+      const field = byNumber[Math.floor(tag / 8)]
+      const wire = tag & 7
+      if (field === undefined) this.#skip(wire, end)
+      else if (wire === (isDelimited(field) ? DELIMITED : VARINT)) this.#field(found, field, end, depth)
+      else if (wire === DELIMITED && field.isRepeated) this.#packed(found, field, end)
+      else throw new DecodeError(`the field ${field.name} has another type`)
+    }
+    return found as T
+  }
+
+  #field(found: Record<string, unknown>, field: NamedField, end: number, depth: number): void {
+    const value = isDelimited(field) ? this.#delimited(field, end, depth) : this.#scalar(field, end)
+    if (field.isRepeated) this.#append(found, field, value)
+    else found[field.name] = value
+  }
+
+  #append(found: Record<string, unknown>, { name }: NamedField, value: unknown): void {
+    if (++this.#elements > this.#elementsMax) throw new DecodeError('the message has too many parts')
+    const all = found[name] as unknown[]
+    if (all.length === 0) found[name] = [value]
+    else all.push(value)
+  }
+
+  #packed(found: Record<string, unknown>, field: NamedField, end: number): void {
+    const until = this.#length(end)
+    while (this.#at < until) this.#append(found, field, this.#scalar(field, until))
+  }
+
+  #delimited(field: NamedField, end: number, depth: number): unknown {
+    const until = this.#length(end)
+    if (field.message !== undefined) return this.message(field.message(), until, depth + 1)
+    const from = this.#at
+    this.#at = until
+    return field.kind === 'text' ? this.#bytes.toString('utf8', from, until) : this.#bytes.subarray(from, until)
+  }
+
+  #scalar({ kind }: NamedField, end: number): unknown {
+    if (kind === 'id') {
+      this.#pair(end)
+      return hex(this.#high) + hex(this.#low)
+    }
+    const value = this.#number(end)
+    return kind === 'bool' ? value !== 0 : value
+  }
+
+  /** Reads a length prefix, and returns the offset at which the content ends. */
+  #length(end: number): number {
+    const length = this.#number(end)
+    if (length < 0 || length > end - this.#at) throw new DecodeError('the message is cut off')
+    return this.#at + length
+  }
+
+  #number(end: number): number {
+    const first = this.#at < end ? this.#bytes[this.#at]! : 0x80
+    if (first < 0x80) {
+      this.#at++
+      return first
+    }
+    this.#pair(end)
+    return (this.#high | 0) * TWO_32 + this.#low
+  }
+
+  /** Reads a 64-bit varint into `#high` and `#low`. */
+  #pair(end: number): void {
+    let low = 0
+    let high = 0
+    for (let shift = 0; shift < 70; shift += 7) {
+      if (this.#at >= end) throw new DecodeError('the message is cut off')
+      const byte = this.#bytes[this.#at++]!
+      const bits = byte & 0x7f
+      if (shift < 28) low |= bits << shift
+      else if (shift === 28) {
+        low |= bits << 28
+        high = bits >>> 4
+      } else high |= bits << (shift - 32)
+      if (byte < 0x80) {
+        this.#low = low >>> 0
+        this.#high = high >>> 0
+        return
+      }
+    }
+    throw new DecodeError('a number is too long')
+  }
+
+  #skip(wire: number, end: number): void {
+    if (wire === VARINT) this.#pair(end)
+    else if (wire === DELIMITED) this.#at = this.#length(end)
+    else if (wire === FIXED64 || wire === FIXED32) this.#at += wire === FIXED64 ? 8 : 4
+    else throw new DecodeError(`unknown type ${wire} of a field`)
+    if (this.#at > end) throw new DecodeError('the message is cut off')
+  }
+}
+
+const hex = (word: number): string => word.toString(16).padStart(8, '0')
+
+/** Throws a DecodeError if the input is malformed. Decoded byte fields are views of `bytes`, not copies. */
+export const decode = <T extends object>(message: MessageType<T>, bytes: Uint8Array, elementsMax = ELEMENTS_MAX): T =>
+  new Decoder(bytes, elementsMax).message(message, bytes.length, 0)
+
+// -------------------------------------------------------------------------------------------------------------
+// encoding
+
+const START_BYTES = 16_384
+const KEPT_BYTES_MAX = 1_048_576
+/** Maximum size of a tag followed by a length or a varint. */
+const PREFIX_BYTES_MAX = 16
+
+/** Writes the message backwards, so that the length of a nested message is known when its prefix is written. */
+class Encoder {
+  #bytes = Buffer.allocUnsafeSlow(START_BYTES)
+  /** Offset of the first byte written so far. */
+  #at = START_BYTES
+
+  /** Returns the encoded message, preceded by `headBytes` zero bytes. */
+  whole(message: MessageType<object>, value: Readonly<Record<string, unknown>>, headBytes: number): Buffer {
+    this.#at = this.#bytes.length
+    this.#message(message, value)
+    const result = Buffer.allocUnsafe(headBytes + this.#bytes.length - this.#at).fill(0, 0, headBytes)
+    this.#bytes.copy(result, headBytes, this.#at)
+    if (this.#bytes.length > KEPT_BYTES_MAX) this.#bytes = Buffer.allocUnsafeSlow(START_BYTES)
+    return result
+  }
+
+  #message({ fields }: MessageType<object>, value: Readonly<Record<string, unknown>>): void {
+    for (let nth = fields.length - 1; nth >= 0; nth--) {
+      const field = fields[nth]!
+      const given = value[field.name]
+      if (given === undefined) continue
+      if (!field.isRepeated) {
+        this.#field(field, given, field.isOptional)
+        continue
+      }
+      const all = given as readonly unknown[]
+      for (let at = all.length - 1; at >= 0; at--) this.#field(field, all[at], true)
+    }
+  }
+
+  #field(field: NamedField, value: unknown, isNeeded: boolean): void {
+    if (isDelimited(field)) {
+      if (!isNeeded && (value as string | Uint8Array).length === 0) return
+      // Measured from the end, because offsets change when the buffer grows.
+      const behind = this.#bytes.length - this.#at
+      this.#content(field, value)
+      this.#number(this.#bytes.length - this.#at - behind)
+      this.#number(field.number * 8 + DELIMITED)
+      return
+    }
+    if (!isNeeded && (value === 0 || value === false || value === ZERO_ID)) return
+    this.#room(PREFIX_BYTES_MAX)
+    if (field.kind === 'id')
+      this.#pair(parseInt((value as string).slice(0, 8), 16), parseInt((value as string).slice(8), 16))
+    else this.#number(Number(value))
+    this.#number(field.number * 8 + VARINT)
+  }
+
+  #content({ kind, message }: NamedField, value: unknown): void {
+    if (message !== undefined) {
+      this.#message(message(), value as Readonly<Record<string, unknown>>)
+      this.#room(PREFIX_BYTES_MAX)
+      return
+    }
+    const bytes = kind === 'text' ? Buffer.from(value as string) : (value as Uint8Array)
+    this.#room(bytes.length + PREFIX_BYTES_MAX)
+    this.#at -= bytes.length
+    this.#bytes.set(bytes, this.#at)
+  }
+
+  #number(value: number): void {
+    if (value >= 0 && value < 0x80) this.#bytes[--this.#at] = value
+    else this.#pair(Math.floor(value / TWO_32) >>> 0, value >>> 0)
+  }
+
+  #pair(high: number, low: number): void {
+    let length = 1
+    for (let [h, l] = [high, low]; h !== 0 || l >= 0x80; length++) {
+      l = ((l >>> 7) | (h << 25)) >>> 0
+      h >>>= 7
+    }
+    this.#at -= length
+    let [h, l] = [high, low]
+    for (let at = this.#at; at < this.#at + length; at++) {
+      this.#bytes[at] = (l & 0x7f) | (at < this.#at + length - 1 ? 0x80 : 0)
+      l = ((l >>> 7) | (h << 25)) >>> 0
+      h >>>= 7
+    }
+  }
+
+  #room(length: number): void {
+    if (this.#at >= length) return
+    const old = this.#bytes
+    this.#bytes = Buffer.allocUnsafeSlow(Math.max(2 * old.length, old.length + length))
+    const grown = this.#bytes.length - old.length
+    old.copy(this.#bytes, this.#at + grown, this.#at)
+    this.#at += grown
+  }
+}
+
+/** One instance is enough, because encoding is synchronous. */
+const encoder = new Encoder()
+
+/** Encodes a message, preceded by `headBytes` zero bytes for a frame header. */
+export const encode = <T extends object>(message: MessageType<T>, value: Encodable<T>, headBytes = 0): Buffer =>
+  encoder.whole(message, value, headBytes)
+
+// ------------------------------------------------------------------------------------------------------------
+// measuring
+
+/** The length of `encode(message, value)`, without encoding it. */
+export function encodedLength({ fields }: MessageType<object>, value: object): number {
+  let length = 0
+  for (const field of fields) {
+    const given = (value as Readonly<Record<string, unknown>>)[field.name]
+    if (given === undefined) continue
+    if (!field.isRepeated) length += fieldLength(field, given, field.isOptional)
+    else if (given instanceof DeferredField) length += given.encodedLength
+    else for (const element of given as readonly unknown[]) length += fieldLength(field, element, true)
+  }
+  return length
+}
+
+/** The encoded length of one value, including its tag. A default value takes no bytes unless `isNeeded` is set. */
+export function fieldLength(field: NamedField, value: unknown, isNeeded: boolean): number {
+  const tagLength = varintLength(field.number * 8)
+  if (isDelimited(field)) {
+    const length = contentLength(field, value)
+    return length === 0 && !isNeeded ? 0 : tagLength + varintLength(length) + length
+  }
+  if (!isNeeded && (value === 0 || value === false || value === ZERO_ID)) return 0
+  if (field.kind !== 'id') return tagLength + varintLength(Number(value))
+  const high = parseInt((value as string).slice(0, 8), 16)
+  if (high === 0) return tagLength + varintLength(parseInt((value as string).slice(8), 16))
+  return tagLength + Math.ceil((64 - Math.clz32(high)) / 7)
+}
+
+function contentLength({ kind, message }: NamedField, value: unknown): number {
+  if (message !== undefined) return encodedLength(message(), value as object)
+  return kind === 'text' ? Buffer.byteLength(value as string) : (value as Uint8Array).length
+}
+
+function varintLength(value: number): number {
+  if (value < 0) return 10
+  let length = 1
+  for (let limit = 0x80; value >= limit; limit *= 0x80) length++
+  return length
+}
+
+/** Encodes the tag and length that precede the content of a length-delimited field. */
+export const delimitedPrefix = ({ number }: NamedField, length: number): Buffer =>
+  new ByteWriter(PREFIX_BYTES_MAX)
+    .varint(number * 8 + DELIMITED)
+    .varint(length)
+    .finish()

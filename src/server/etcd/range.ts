@@ -1,0 +1,376 @@
+// KV.Range: reads one key or a range, with etcd's filters and sort orders, at the latest or a past revision. A large
+// range is read twice at the same revision: once to compute the response length, which gRPC sends first, and again
+// while it is sent.
+import { QuorateError } from '../../api/errors.ts'
+import { WIRE_LIMITS } from '../../api/limits.ts'
+import { isEmptyRange } from '../../api/ranges.ts'
+import { ENTRY_BYTES, SMALL_BYTES } from '../budget/limits.ts'
+import { nextPageWithin, readWithinAsync } from '../budget/reads.ts'
+import { pageBytes, readBytes } from '../budget/sizes.ts'
+import { keyFromBytes } from '../../lib/bytes.ts'
+import type {
+  EntryStream,
+  NodeListResult,
+  ListedItem,
+  ListRequest,
+  NodeReadResult,
+  NodeReadOptions,
+} from '../../node/facade.ts'
+import { callNode, keyValue, MEMORY_WAIT_MS, rangeOf, linearizable, timeLeft } from './context.ts'
+import type { CallContext } from './context.ts'
+import { RangeResponse, SORT_ORDER, SORT_TARGET } from './messages.ts'
+import type { KeyValue, RangeRequest } from './messages.ts'
+import { encodedLength } from './protobuf.ts'
+import { DeferredField } from './schema.ts'
+import type { Encodable } from './schema.ts'
+import { CODE, ETCD, GrpcError } from './status.ts'
+
+type RangeResult = Encodable<RangeResponse>
+type KeyValues = readonly Encodable<KeyValue>[]
+
+const MiB = 1_048_576
+/** A call keeps at most this many bytes of entries in memory. A larger result is read again while it is sent. */
+const KEPT_BYTES_MAX = 8 * MiB
+/** Limit on a result that is not sorted by key, because it must be held in memory to be sorted. */
+const SORTED_BYTES_MAX = 128 * MiB
+
+/** The `kvs` of the result may be a `DeferredField`, unless the request sorts by something other than the key. */
+export async function range(context: CallContext, request: RangeRequest): Promise<RangeResult> {
+  const reservedBytes = context.memory.bytes
+  do {
+    try {
+      return await withCatchUp(request, (current) => read(context, current))
+    } catch (error) {
+      context.memory.release(Math.max(0, context.memory.bytes - reservedBytes))
+      // A read takes several steps at one revision. If that revision is compacted meanwhile and the caller did not
+      // request it, retry.
+      const isOvertaken = request.revision <= 0 && error instanceof QuorateError && error.code === 'COMPACTED'
+      if (!isOvertaken) throw error
+    }
+  } while (timeLeft(context) > 1)
+  throw ETCD.timedOut()
+}
+
+async function withCatchUp<T>(request: RangeRequest, attempt: (request: RangeRequest) => Promise<T>): Promise<T> {
+  if (request.key.length === 0) throw ETCD.keyMissing()
+  try {
+    return await attempt(request)
+  } catch (error) {
+    // The caller may have seen this revision on another node. A linearizable read makes this node catch up first.
+    const isBehind = request.serializable && error instanceof QuorateError && error.code === 'BAD_PARAMETER'
+    if (!isBehind) throw error
+    return attempt({ ...request, serializable: false })
+  }
+}
+
+const optionsOf = (context: CallContext, request: RangeRequest): NodeReadOptions => ({
+  ...linearizable(context),
+  consistency: request.serializable ? 'stale' : 'linearizable',
+})
+
+const listingOf = (request: RangeRequest): ListRequest => ({
+  range: rangeOf(request.key, request.range_end),
+  limit: 0,
+  reverse: request.sort_target === SORT_TARGET.key && request.sort_order === SORT_ORDER.descend,
+  countOnly: false,
+  separator: undefined,
+  revision: request.revision > 0 ? request.revision : undefined,
+})
+
+async function read(context: CallContext, request: RangeRequest): Promise<RangeResult> {
+  const options = optionsOf(context, request)
+  const canKeep = context.memory.bytes < KEPT_BYTES_MAX
+  if (request.range_end.length === 0 && canKeep)
+    return oneKey(context, request, options, request.revision > 0 ? request.revision : undefined)
+  const all = listingOf(request)
+  const keys = all.range
+  // An empty range is counted as well, so that its header has a confirmed revision.
+  if (request.count_only || isEmptyRange(keys)) {
+    const counted = await count(context, all, options)
+    return { header: context.store.header(counted.revision), count: counted.count }
+  }
+  if (request.sort_target !== SORT_TARGET.key && request.range_end.length > 0) return sortedRange(context, request)
+  const isOnePage = request.limit > 0 && request.limit <= WIRE_LIMITS.pageEntriesMax && !hasFilter(request)
+  const page = isOnePage && canKeep ? await onePage(context, request, all, options) : undefined
+  return page ?? scannedRange(context, request)
+}
+
+async function oneKey(
+  context: CallContext,
+  request: RangeRequest,
+  options: NodeReadOptions,
+  revision: number | undefined,
+): Promise<RangeResult> {
+  const key = keyFromBytes(request.key)
+  const { node } = context
+  const found = await readWithinAsync<NodeReadResult>(context.memory, {
+    timeoutMs: MEMORY_WAIT_MS,
+    sizeOf: readBytes,
+    start: (done) =>
+      revision === undefined ? node.read(key, options, done) : node.readAtRevision(key, revision, options, done),
+  })
+  const header = context.store.header(found.revision)
+  if (found.entry === undefined) return { header }
+  const kvs = select(request, [keyValue(found.entry, request.keys_only)]).kvs
+  return { header, count: 1, ...(request.count_only ? {} : { kvs }) }
+}
+
+const count = ({ node }: CallContext, all: ListRequest, options: NodeReadOptions): Promise<NodeListResult> =>
+  callNode((done) => node.list({ ...all, countOnly: true }, options, done))
+
+/** Reads at most `limit` entries. Returns undefined if they do not fit into one page. */
+async function onePage(
+  context: CallContext,
+  request: RangeRequest,
+  all: ListRequest,
+  options: NodeReadOptions,
+): Promise<RangeResult | undefined> {
+  const page = await readWithinAsync<NodeListResult>(context.memory, {
+    timeoutMs: MEMORY_WAIT_MS,
+    sizeOf: pageBytes,
+    start: (done) => context.node.list({ ...all, limit: request.limit }, options, done),
+  })
+  const more = page.rest !== undefined
+  if (more && page.items.length < request.limit) {
+    context.memory.release(pageBytes(page))
+    return undefined
+  }
+  const kvs = keyValues(page.items, request.keys_only)
+  const total = more ? (await count(context, { ...all, revision: page.listedRevision }, options)).count : kvs.length
+  return { header: context.store.header(page.revision), kvs, more, count: total }
+}
+
+const keyValues = (items: readonly ListedItem[], isKeyOnly: boolean): Encodable<KeyValue>[] =>
+  items.flatMap((item) => (item.kind === 'entry' ? [keyValue(item.entry, isKeyOnly)] : []))
+
+const sizeOf = (kvs: KeyValues): number =>
+  kvs.reduce((bytes, { key, value }) => bytes + ENTRY_BYTES + key!.length + (value?.length ?? 0), 0)
+
+/** Reads the entries of a range in key order at one revision, applying the filters and the limit of a request. */
+class Scan {
+  readonly #context: CallContext
+  readonly #request: RangeRequest
+  readonly #stream: EntryStream
+  readonly #rewind: () => void
+  readonly close: () => void
+  /** The number of entries read, and the number that passed the filters. */
+  #seen = 0
+  #matched = 0
+
+  /** The revision stays pinned until `close`, or until the call ends. */
+  static async open(context: CallContext, request: RangeRequest): Promise<Scan> {
+    const options = optionsOf(context, request)
+    return new Scan(context, request, await callNode((done) => context.node.stream(listingOf(request), options, done)))
+  }
+
+  private constructor(context: CallContext, request: RangeRequest, stream: EntryStream) {
+    this.#context = context
+    this.#request = request
+    this.#stream = stream
+    this.#rewind = stream.mark()
+    const closeStream = (): void => void stream.close().catch((error: unknown) => context.store.report(error))
+    const forget = context.memory.onClose(closeStream)
+    this.close = () => {
+      forget()
+      closeStream()
+    }
+  }
+
+  /**
+   * Reads the next page, or returns undefined at the end. The caller must reserve memory for the page or drop it
+   * immediately.
+   */
+  async next(): Promise<KeyValues | undefined> {
+    const items = await this.#stream.next()
+    return items && this.#accept(keyValues(items, this.#request.keys_only))
+  }
+
+  /** Each page is reserved until the next one is requested. */
+  async *reservedPages(): AsyncGenerator<KeyValues> {
+    const { memory } = this.#context
+    const convert = (items: readonly ListedItem[]): Encodable<KeyValue>[] => keyValues(items, this.#request.keys_only)
+    while (!this.isPastLimit) {
+      const page = await nextPageWithin(memory, this.#stream, Infinity, convert, sizeOf)
+      if (page === undefined) return
+      const bytes = sizeOf(page)
+      const accepted = this.#accept(page)
+      yield accepted
+      // Empty the arrays, because the suspended generator still references them while it waits for the next page.
+      page.length = accepted.length = 0
+      memory.release(bytes)
+    }
+  }
+
+  get isPastLimit(): boolean {
+    return this.#request.limit > 0 && this.#matched > this.#request.limit
+  }
+
+  rewind(): void {
+    this.#rewind()
+    this.#seen = this.#matched = 0
+  }
+
+  /** Returns the fields of the response other than the entries. Call it after the last page. */
+  async summary(): Promise<RangeResult> {
+    const { revision, listedRevision } = this.#stream
+    const more = this.isPastLimit
+    const all = { ...listingOf(this.#request), revision: listedRevision }
+    const options = {
+      ...linearizable(this.#context),
+      consistency: 'stale',
+      timeoutMs: WIRE_LIMITS.timeoutMsMax,
+    } as const
+    const total = more ? (await count(this.#context, all, options)).count : this.#seen
+    return { header: this.#context.store.header(revision), more, count: total }
+  }
+
+  #accept(page: KeyValues): Encodable<KeyValue>[] {
+    const { limit } = this.#request
+    const matching = filtered(this.#request, page)
+    const accepted = matching.slice(0, limit > 0 ? Math.max(0, limit - this.#matched) : Infinity)
+    this.#seen += page.length
+    this.#matched += matching.length
+    return accepted
+  }
+}
+
+/**
+ * Keeps the entries in memory if they are small and the budget has room. Otherwise it only computes their encoded
+ * length.
+ */
+async function scannedRange(context: CallContext, request: RangeRequest): Promise<RangeResult> {
+  const { memory } = context
+  const scan = await Scan.open(context, request)
+  let kept: Encodable<KeyValue>[] | undefined = []
+  let keptBytes = 0
+  let length = 0
+  const take = (kvs: KeyValues | undefined): boolean => {
+    if (kvs === undefined) return false
+    length += encodedLength(RangeResponse, { kvs })
+    const bytes = sizeOf(kvs)
+    if (kept !== undefined && memory.bytes + bytes <= KEPT_BYTES_MAX && memory.tryReserve(bytes)) {
+      kept.push(...kvs)
+      keptBytes += bytes
+    } else if (kvs.length > 0) {
+      memory.release(keptBytes)
+      keptBytes = 0
+      kept = undefined
+    }
+    return !scan.isPastLimit
+  }
+  let isDeferred = false
+  try {
+    while (await scan.next().then(take));
+    const summary = await scan.summary()
+    if (kept !== undefined) return { ...summary, kvs: kept }
+    isDeferred = true
+    scan.rewind()
+    return { ...summary, kvs: new DeferredField(length, () => scan.reservedPages()) as unknown as KeyValues }
+  } finally {
+    if (!isDeferred) scan.close()
+  }
+}
+
+/** With a limit, only the entries that currently sort first are kept in memory. */
+async function sortedRange(context: CallContext, request: RangeRequest): Promise<RangeResult> {
+  const { memory } = context
+  const keys_only = request.keys_only && request.sort_target !== SORT_TARGET.value
+  const scan = await Scan.open(context, { ...request, limit: 0, keys_only })
+  let kept: Encodable<KeyValue>[] = []
+  let keptBytes = 0
+  let hasDropped = false
+  try {
+    for await (const page of scan.reservedPages()) {
+      for (const entry of page) kept.push(entry)
+      let bytes = keptBytes + sizeOf(page)
+      if (request.limit > 0 && kept.length >= 2 * request.limit) {
+        kept = inOrder(request, kept).slice(0, request.limit)
+        bytes = sizeOf(kept)
+        hasDropped = true
+      }
+      if (bytes > SORTED_BYTES_MAX) throw tooLargeToSort()
+      memory.charge(bytes - keptBytes)
+      keptBytes = bytes
+    }
+    const { kvs, more } = select(request, kept)
+    return { ...(await scan.summary()), kvs, more: more || hasDropped }
+  } finally {
+    scan.close()
+    // The caller encodes a small result immediately, and a stream must not accumulate reservations.
+    if (keptBytes <= SMALL_BYTES) memory.release(keptBytes)
+  }
+}
+
+const tooLargeToSort = (): GrpcError =>
+  new GrpcError(
+    CODE.invalidArgument,
+    `A range that is not sorted by key can return at most ${SORTED_BYTES_MAX / MiB} MiB; set a limit, or sort by key.`,
+  )
+
+/** Yields the response in parts, for a request in key order. The last part has all fields other than the entries. */
+export async function* rangeInPages(context: CallContext, request: RangeRequest): AsyncGenerator<RangeResult> {
+  if (request.count_only) {
+    yield await range(context, request)
+    return
+  }
+  const scan = await withCatchUp(request, (current) => Scan.open(context, current))
+  try {
+    for await (const kvs of scan.reservedPages()) if (kvs.length > 0) yield { kvs }
+    yield await scan.summary()
+  } finally {
+    scan.close()
+  }
+}
+
+// ------------------------------------------------------------------------------------------------- order, filters,
+// limit
+
+export const hasFilter = (request: RangeRequest): boolean =>
+  request.min_mod_revision > 0 ||
+  request.max_mod_revision > 0 ||
+  request.min_create_revision > 0 ||
+  request.max_create_revision > 0
+
+/** Whether the store returns the entries in the requested order, so that a limit can be applied while reading. */
+export const isInOrderOfKeys = (request: RangeRequest): boolean =>
+  request.sort_target === SORT_TARGET.key && !hasFilter(request)
+
+const isWithin = (revision = 0, min: number, max: number): boolean =>
+  (min <= 0 || revision >= min) && (max <= 0 || revision <= max)
+
+function filtered(request: RangeRequest, all: KeyValues): KeyValues {
+  if (!hasFilter(request)) return all
+  const { min_mod_revision, max_mod_revision, min_create_revision, max_create_revision } = request
+  return all.filter(
+    ({ mod_revision, create_revision }) =>
+      isWithin(mod_revision, min_mod_revision, max_mod_revision) &&
+      isWithin(create_revision, min_create_revision, max_create_revision),
+  )
+}
+
+/** Filters and sorts the entries of a range, then applies the limit. */
+export function select(request: RangeRequest, all: KeyValues): { readonly kvs: KeyValues; readonly more: boolean } {
+  const sorted = inOrder(request, filtered(request, all))
+  const more = request.limit > 0 && sorted.length > request.limit
+  const cut = more ? sorted.slice(0, request.limit) : sorted
+  const kvs = request.keys_only ? cut.map((entry) => ({ ...entry, value: undefined })) : cut
+  return { kvs, more }
+}
+
+function inOrder({ sort_target: target, sort_order: order }: RangeRequest, found: KeyValues): KeyValues {
+  if (target === SORT_TARGET.key) return order === SORT_ORDER.descend ? [...found].reverse() : found
+  const compare = ORDERS[target]
+  if (compare === undefined) throw ETCD.badSort()
+  // The sort is stable, so ties stay in key order.
+  return [...found].sort(order === SORT_ORDER.descend ? (a, b) => compare(b, a) : compare)
+}
+
+type Order = (a: Encodable<KeyValue>, b: Encodable<KeyValue>) => number
+
+const ORDERS: readonly (Order | undefined)[] = [
+  undefined,
+  (a, b) => a.version! - b.version!,
+  (a, b) => a.create_revision! - b.create_revision!,
+  (a, b) => a.mod_revision! - b.mod_revision!,
+  (a, b) => Buffer.compare(a.value!, b.value!),
+]

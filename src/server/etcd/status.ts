@@ -1,0 +1,148 @@
+// Maps errors to gRPC status codes and messages. etcd clients match the messages in `ETCD` literally; all others are
+// Quorate's own.
+import { DuplicateWriteError } from '../../api/command-validation.ts'
+import { QuorateError } from '../../api/errors.ts'
+import type { ErrorCode } from '../../api/errors.ts'
+import { REJECTIONS } from '../../api/rejections.ts'
+import type { RejectionReason } from '../../api/rejections.ts'
+import { DecodeError } from '../../lib/bytes.ts'
+
+export const CODE = {
+  ok: 0,
+  unknown: 2,
+  invalidArgument: 3,
+  deadlineExceeded: 4,
+  notFound: 5,
+  permissionDenied: 7,
+  resourceExhausted: 8,
+  failedPrecondition: 9,
+  outOfRange: 11,
+  unimplemented: 12,
+  internal: 13,
+  unavailable: 14,
+  unauthenticated: 16,
+} as const
+
+/** An error with a gRPC status code. */
+export class GrpcError extends Error {
+  override readonly name = 'Status'
+  readonly code: number
+
+  constructor(code: number, message: string) {
+    super(message)
+    this.code = code
+  }
+}
+
+const status = (code: number, text: string) => (): GrpcError => new GrpcError(code, `etcdserver: ${text}`)
+
+/** Errors that etcd clients recognise by their message, which must not change. */
+export const ETCD = {
+  keyMissing: status(CODE.invalidArgument, 'key is not provided'),
+  keyNotFound: status(CODE.invalidArgument, 'key not found'),
+  valueGiven: status(CODE.invalidArgument, 'value is provided'),
+  leaseGiven: status(CODE.invalidArgument, 'lease is provided'),
+  tooManyOperations: status(CODE.invalidArgument, 'too many operations in txn request'),
+  duplicateKey: status(CODE.invalidArgument, 'duplicate key given in txn request'),
+  tooLarge: status(CODE.invalidArgument, 'request is too large'),
+  compacted: status(CODE.outOfRange, 'mvcc: required revision has been compacted'),
+  futureRevision: status(CODE.outOfRange, 'mvcc: required revision is a future revision'),
+  noSpace: status(CODE.resourceExhausted, 'mvcc: database space exceeded'),
+  leaseNotFound: status(CODE.notFound, 'requested lease not found'),
+  leaseExists: status(CODE.failedPrecondition, 'lease already exists'),
+  ttlTooLarge: status(CODE.outOfRange, 'too large lease TTL'),
+  memberNotFound: status(CODE.notFound, 'member not found'),
+  noLeader: status(CODE.unavailable, 'no leader'),
+  timedOut: status(CODE.unavailable, 'request timed out'),
+  leaderFailed: status(CODE.unavailable, 'request timed out, possibly due to previous leader failure'),
+  stopped: status(CODE.unavailable, 'server stopped'),
+  busy: status(CODE.resourceExhausted, 'too many requests'),
+  authOff: status(CODE.failedPrecondition, 'authentication is not enabled'),
+  authFailed: status(CODE.invalidArgument, 'authentication failed, invalid user ID or password'),
+  badSort: status(CODE.invalidArgument, 'invalid sort option'),
+  userMissing: status(CODE.invalidArgument, 'user name is empty'),
+  userNotFound: status(CODE.failedPrecondition, 'user name not found'),
+  roleNotFound: status(CODE.failedPrecondition, 'role name not found'),
+  badToken: status(CODE.unauthenticated, 'invalid auth token'),
+  denied: status(CODE.permissionDenied, 'permission denied'),
+  nobodyLeads: () => new GrpcError(CODE.unknown, 'election: no leader'),
+  notLeader: () => new GrpcError(CODE.unknown, 'election: not leader'),
+  leaderMissing: () => new GrpcError(CODE.unknown, '"leader" field must be provided'),
+} as const
+
+const ERROR_CODES: Readonly<Record<number, ErrorCode>> = {
+  [CODE.notFound]: 'NOT_FOUND',
+  [CODE.permissionDenied]: 'PERMISSION_DENIED',
+  [CODE.resourceExhausted]: 'OVERLOADED',
+  [CODE.failedPrecondition]: 'CONFLICT',
+  [CODE.outOfRange]: 'COMPACTED',
+  [CODE.unimplemented]: 'METHOD_NOT_ALLOWED',
+  [CODE.internal]: 'INTERNAL',
+  [CODE.unavailable]: 'NOT_READY',
+  [CODE.unauthenticated]: 'UNAUTHENTICATED',
+}
+
+/** Maps a gRPC status to the Quorate error code under which the metrics count it. */
+export const errorCodeOf = ({ code }: GrpcError): ErrorCode => ERROR_CODES[code] ?? 'BAD_REQUEST'
+
+/** An UNIMPLEMENTED error. The message should name the alternative in Quorate. */
+export const unsupported = (message: string): GrpcError => new GrpcError(CODE.unimplemented, message)
+
+const BY_CODE: Partial<Record<ErrorCode, () => GrpcError>> = {
+  KEY_REQUIRED: ETCD.keyMissing,
+  VALUE_TOO_LARGE: ETCD.tooLarge,
+  UNAUTHENTICATED: ETCD.badToken,
+  PERMISSION_DENIED: ETCD.denied,
+  LEASE_NOT_FOUND: ETCD.leaseNotFound,
+  MEMBER_NOT_FOUND: ETCD.memberNotFound,
+  COMPACTED: ETCD.compacted,
+  // The revision is the only parameter of these reads that can be invalid.
+  BAD_PARAMETER: ETCD.futureRevision,
+  NO_LEADER: ETCD.noLeader,
+  NOT_READY: ETCD.noLeader,
+  TOO_STALE: ETCD.noLeader,
+  TIMEOUT: ETCD.timedOut,
+  LEADERSHIP_LOST: ETCD.leaderFailed,
+  SHUTTING_DOWN: ETCD.stopped,
+  OVERLOADED: ETCD.busy,
+  NO_SPACE: ETCD.noSpace,
+}
+
+/** Status codes of errors that keep their own message. Unlisted errors become INVALID_ARGUMENT. */
+const CODES_WITH_OWN_MESSAGE: Partial<Record<ErrorCode, number>> = {
+  // Not RESOURCE_EXHAUSTED, which clients retry: the same request would fail again.
+  LEASE_FULL: CODE.failedPrecondition,
+  UPGRADE_PENDING: CODE.unimplemented,
+  FORBIDDEN: CODE.permissionDenied,
+  CONFLICT: CODE.failedPrecondition,
+  WOULD_LOSE_QUORUM: CODE.failedPrecondition,
+  NOT_CAUGHT_UP: CODE.failedPrecondition,
+  CHANGE_IN_PROGRESS: CODE.unavailable,
+  STATES_DIFFER: CODE.unavailable,
+  INTERNAL: CODE.internal,
+}
+
+const BY_REASON: Partial<Record<RejectionReason, () => GrpcError>> = {
+  'lease-exists': ETCD.leaseExists,
+  'future-revision': ETCD.futureRevision,
+  'foreign-lease': ETCD.denied,
+  'key-missing': ETCD.keyNotFound,
+}
+
+/** Converts a rejection by the state machine. */
+export const rejectionError = (reason: RejectionReason): GrpcError => {
+  const { code, detail } = REJECTIONS[reason]
+  return BY_REASON[reason]?.() ?? statusOf(new QuorateError(code, detail))
+}
+
+/** Returns undefined for an unexpected error. */
+export function knownStatus(error: unknown): GrpcError | undefined {
+  if (error instanceof GrpcError) return error
+  if (error instanceof DuplicateWriteError) return ETCD.duplicateKey()
+  if (error instanceof DecodeError) return new GrpcError(CODE.invalidArgument, error.message)
+  return error instanceof QuorateError ? statusOf(error) : undefined
+}
+
+function statusOf({ code, message }: QuorateError): GrpcError {
+  return BY_CODE[code]?.() ?? new GrpcError(CODES_WITH_OWN_MESSAGE[code] ?? CODE.invalidArgument, message)
+}

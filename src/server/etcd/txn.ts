@@ -1,0 +1,380 @@
+// KV.Txn and KV.DeleteRange. Each etcd operation is translated into one or two operations of a native transaction, and
+// their results are combined into its response.
+import { NO_CONDITION } from '../../api/commands.ts'
+import type {
+  Compare as Comparison,
+  DeleteCommand,
+  DeleteRangeCommand,
+  KeyRange,
+  TxnCommand,
+  TxnOperation,
+} from '../../api/commands.ts'
+import type { TxnOperationResult } from '../../api/command-results.ts'
+import { QuorateError } from '../../api/errors.ts'
+import { WIRE_LIMITS } from '../../api/limits.ts'
+import { OPERATIONS } from '../../api/operations/table.ts'
+import { isEmptyRange } from '../../api/ranges.ts'
+import { assert } from '../../lib/assert.ts'
+import { EMPTY_BYTES } from '../../lib/bytes.ts'
+import type { NodeListResult } from '../../node/facade.ts'
+import { callNode, keyValue, rangeOf, linearizable, timeLeft, write } from './context.ts'
+import type { CallContext } from './context.ts'
+import { SORT_ORDER } from './messages.ts'
+import type {
+  EtcdCompare,
+  DeleteRangeRequest,
+  DeleteRangeResponse,
+  KeyValue,
+  PutRequest,
+  RangeRequest,
+  RequestOp,
+  ResponseOp,
+  TxnRequest,
+  TxnResponse,
+} from './messages.ts'
+import { isInOrderOfKeys, range, select } from './range.ts'
+import type { Encodable } from './schema.ts'
+import { ZERO_ID } from './schema.ts'
+import { CODE, ETCD, GrpcError, unsupported } from './status.ts'
+import { keepingPut, putCommand } from './writes.ts'
+
+/** etcd's limit on the number of comparisons, and on the number of operations in each branch. */
+const BRANCH_MAX = 128
+const KEYS_MAX = WIRE_LIMITS.pageEntriesMax
+
+type OperationResponse = Encodable<ResponseOp>
+
+/** The translation of one etcd operation. */
+interface Step {
+  readonly operations: readonly TxnOperation[]
+  /** Builds the response from the results of `operations` and the store's revisions after and before this step. */
+  readonly answer: (results: readonly TxnOperationResult[], revision: number, before: number) => OperationResponse
+}
+
+/** Information collected while a request is translated, before anything is written. */
+interface Plan {
+  /** Ranges whose entries must all fit into the response. */
+  readonly wholes: KeyRange[]
+  /** Whether the cluster version supports the `find` and `revise` operations. */
+  readonly isUpgraded: boolean
+}
+
+const planFor = ({ store }: CallContext): Plan => ({
+  wholes: [],
+  isUpgraded: store.node.nodeInfo().clusterVersion >= OPERATIONS.find.since,
+})
+
+export async function txn(context: CallContext, request: TxnRequest): Promise<Encodable<TxnResponse>> {
+  checkSize(request)
+  const { compare, success, failure } = request
+  const isPlain = compare.length === 0 && failure.length === 0 && success.length > 0
+  const reads = isPlain ? success.flatMap((one) => one.request_range ?? []) : []
+  if (isPlain && reads.length === success.length) return readOnly(context, reads)
+  const plan = planFor(context)
+  const { command, answer } = compile(request, plan)
+  await checkRangeSizes(context, plan)
+  const result = await write(context, command, 'txn')
+  const { revision } = result
+  const before = hasChanges(result) ? revision - 1 : revision
+  return { ...answer(result, revision, before), header: context.store.header(revision) }
+}
+
+export async function deleteRange(
+  context: CallContext,
+  request: DeleteRangeRequest,
+): Promise<Encodable<DeleteRangeResponse>> {
+  const plan = planFor(context)
+  const { operations, answer } = deleteStep(request, plan)
+  await checkRangeSizes(context, plan)
+  const alone = operations.length === 1 ? (operations[0] as DeleteCommand | DeleteRangeCommand) : undefined
+  const command: TxnCommand = { op: 'txn', compares: [], success: operations, failure: [] }
+  const result = await write(context, alone ?? command, 'txn', 'deleted')
+  const answered = answer(result.kind === 'txn' ? result.results : [result], result.revision, result.revision)
+  return { ...answered.response_delete_range, header: context.store.header(result.revision) }
+}
+
+function checkSize({ compare, success, failure }: TxnRequest): void {
+  if (Math.max(compare.length, success.length, failure.length) > BRANCH_MAX) throw ETCD.tooManyOperations()
+}
+
+/**
+ * A transaction that only reads needs no log entry. As in etcd, it is serializable only if all of its reads are.
+ * An attempt is retried if the revision that it started with cannot serve all reads.
+ */
+async function readOnly(context: CallContext, reads: readonly RangeRequest[]): Promise<Encodable<TxnResponse>> {
+  const serializable = reads.every((read) => read.serializable)
+  do {
+    const response = await readSnapshot(context, reads, serializable)
+    if (response !== undefined) return response
+  } while (timeLeft(context) > 1)
+  throw ETCD.timedOut()
+}
+
+/** The first read determines the revision, and the others read at that revision. Returns undefined if they cannot. */
+async function readSnapshot(
+  context: CallContext,
+  [first, ...others]: readonly RangeRequest[],
+  serializable: boolean,
+): Promise<Encodable<TxnResponse> | undefined> {
+  const head = await range(context, { ...first!, serializable })
+  const revision = head.header!.revision!
+  const responses: OperationResponse[] = [{ response_range: { ...head, header: { revision } } }]
+  for (const read of others) {
+    const isPinned = read.revision <= 0
+    try {
+      // This node has applied the revision, so no further read index is needed.
+      const found = await range(context, { ...read, serializable: true, revision: isPinned ? revision : read.revision })
+      if (read.revision > revision) return undefined
+      responses.push({ response_range: { ...found, header: { revision } } })
+    } catch (error) {
+      if (isPinned && error instanceof QuorateError && error.code === 'COMPACTED') return undefined
+      throw error
+    }
+  }
+  return { header: context.store.header(revision), succeeded: true, responses }
+}
+
+/**
+ * A response can hold at most 1,000 keys of a range. Rejects a transaction that would exceed this, before it writes
+ * anything.
+ */
+async function checkRangeSizes(context: CallContext, { wholes }: Plan): Promise<void> {
+  for (const range of wholes) {
+    const all = { range, limit: 0, reverse: false, countOnly: true, separator: undefined, revision: undefined }
+    const { count } = await callNode<NodeListResult>((done) => context.node.list(all, linearizable(context), done))
+    if (count > KEYS_MAX) {
+      const advice = 'give a limit, or read the range by itself'
+      throw new GrpcError(CODE.invalidArgument, `A transaction answers at most ${KEYS_MAX} keys of a range: ${advice}.`)
+    }
+  }
+}
+
+// -----------------------------------------------------------------------------------------------------------
+// operations
+
+interface Compiled {
+  readonly command: TxnCommand
+  readonly answer: (result: TxnOperationResult, revision: number, before: number) => Encodable<TxnResponse>
+}
+
+function hasChanges(result: TxnOperationResult): boolean {
+  if (result.kind === 'txn') return result.results.some(hasChanges)
+  return result.kind === 'put' || (result.kind === 'deleted' && result.count > 0)
+}
+
+const operationsOf = (steps: readonly Step[]): TxnOperation[] => steps.flatMap(({ operations }) => operations)
+
+function compile(request: TxnRequest, plan: Plan): Compiled {
+  checkSize(request)
+  const success = request.success.map((operation) => stepOf(operation, plan))
+  const failure = request.failure.map((operation) => stepOf(operation, plan))
+  return {
+    command: {
+      op: 'txn',
+      compares: request.compare.map(comparison),
+      success: operationsOf(success),
+      failure: operationsOf(failure),
+    },
+    answer: (result, revision, before) => {
+      assert(result.kind === 'txn', 'a transaction has the result of one')
+      let at = 0
+      // As in etcd, operations before the first change report the previous revision, which is the one that they saw.
+      let current = before
+      const responses = (result.succeeded ? success : failure).map(({ operations, answer }) => {
+        const results = result.results.slice(at, (at += operations.length))
+        const previous = current
+        if (results.some(hasChanges)) current = revision
+        return answer(results, current, previous)
+      })
+      return { header: { revision }, succeeded: result.succeeded, responses }
+    },
+  }
+}
+
+function stepOf(operation: RequestOp, plan: Plan): Step {
+  if (operation.request_put !== undefined) return putStep(operation.request_put, plan)
+  if (operation.request_range !== undefined) return rangeStep(operation.request_range, plan)
+  if (operation.request_delete_range !== undefined) return deleteStep(operation.request_delete_range, plan)
+  if (operation.request_txn === undefined) throw ETCD.keyMissing()
+  const { command, answer } = compile(operation.request_txn, plan)
+  return {
+    operations: [command],
+    answer: ([result], ...revisions) => ({ response_txn: answer(result!, ...revisions) }),
+  }
+}
+
+function putStep(request: PutRequest, { isUpgraded }: Plan): Step {
+  const isKeeping = request.ignore_value || request.ignore_lease
+  if (isKeeping && !isUpgraded)
+    throw unsupported(
+      'A transaction keeps the value or the lease of a key only once the upgrade of the cluster is finished: quorate upgrade finish.',
+    )
+  return {
+    operations: [isKeeping ? keepingPut(request) : putCommand(request)],
+    answer: ([result], revision) => {
+      assert(result?.kind === 'put', 'a put has the result of one')
+      return { response_put: { header: { revision }, prev_kv: result.previous && keyValue(result.previous) } }
+    },
+  }
+}
+
+/** Translates a range into a `find`, which sorts and filters during apply and returns only the requested entries. */
+function findStep(request: RangeRequest, { wholes }: Plan): Step {
+  const { limit } = request
+  const range = rangeOf(request.key, request.range_end)
+  const order = ORDERS[request.sort_target]
+  if (order === undefined) throw ETCD.badSort()
+  const isCut = limit > 0 && limit <= KEYS_MAX
+  if (!isCut) wholes.push(range)
+  const finding: TxnOperation = {
+    op: 'find',
+    range,
+    order,
+    descending: request.sort_order === SORT_ORDER.descend,
+    createdFrom: clamped(request.min_create_revision),
+    createdTo: clamped(request.max_create_revision),
+    modifiedFrom: clamped(request.min_mod_revision),
+    modifiedTo: clamped(request.max_mod_revision),
+    limit: isCut ? limit : KEYS_MAX,
+    keysOnly: request.keys_only,
+  }
+  return {
+    operations: [finding],
+    answer: ([result], revision) => {
+      assert(result?.kind === 'range', 'a read has the result of one')
+      const entries = isCut ? result.entries.map((entry) => keyValue(entry)) : allEntriesOf(result)
+      return found(revision, entries, isCut && result.isMore, result)
+    },
+  }
+}
+
+const ORDERS = ['key', 'version', 'createRevision', 'modRevision', 'value'] as const
+
+function rangeStep(request: RangeRequest, plan: Plan): Step {
+  const { key, range_end: end, limit, keys_only: keysOnly, count_only: countOnly } = request
+  if (key.length === 0) throw ETCD.keyMissing()
+  if (request.revision > 0)
+    throw unsupported('A transaction that writes or compares reads the present: read a past revision by itself.')
+  const keys = rangeOf(key, end)
+  const isRange = end.length > 0 && !isEmptyRange(keys)
+  if (plan.isUpgraded && isRange && !countOnly && (limit > 0 || !isInOrderOfKeys(request)))
+    return findStep(request, plan)
+  const isCut = limit > 0 && limit <= KEYS_MAX && isInOrderOfKeys(request)
+  const counting: TxnOperation = { op: 'get', range: keys, limit: 0, reverse: false, keysOnly: false, countOnly: true }
+  const reading: TxnOperation = {
+    op: 'get',
+    range: keys,
+    limit: isCut ? limit : KEYS_MAX,
+    reverse: isCut && request.sort_order === SORT_ORDER.descend,
+    keysOnly: keysOnly && isInOrderOfKeys(request),
+    countOnly: false,
+  }
+  if (countOnly) return { operations: [counting], answer: ([result], revision) => found(revision, [], false, result) }
+  if (isCut) {
+    return {
+      operations: [reading, counting],
+      answer: ([result, counted], revision) => {
+        assert(result?.kind === 'range', 'a read has the result of one')
+        return found(
+          revision,
+          result.entries.map((entry) => keyValue(entry)),
+          result.isMore,
+          counted,
+        )
+      },
+    }
+  }
+  if (isRange) plan.wholes.push(keys)
+  return {
+    operations: [reading],
+    answer: ([result], revision) => {
+      const { kvs, more } = select(request, allEntriesOf(result))
+      return found(revision, kvs, more, result)
+    },
+  }
+}
+
+const found = (
+  revision: number,
+  kvs: readonly Encodable<KeyValue>[],
+  more: boolean,
+  counted: TxnOperationResult | undefined,
+): OperationResponse => {
+  assert(counted?.kind === 'range', 'a read has the result of one')
+  return { response_range: { header: { revision }, kvs, more, count: counted.count } }
+}
+
+/** Returns the entries of a range that `checkRangeSizes` accepted. Throws if it has grown beyond the limit since. */
+function allEntriesOf(result: TxnOperationResult | undefined) {
+  assert(result?.kind === 'range', 'a read has the result of one')
+  if (result.isMore)
+    throw new GrpcError(
+      // Some clients retry on UNKNOWN, but none retries on this code.
+      CODE.failedPrecondition,
+      `The transaction was applied, but its answer has more than ${KEYS_MAX} keys: read them.`,
+    )
+  return result.entries.map((entry) => keyValue(entry))
+}
+
+function deleteStep({ key, range_end: end, prev_kv: wantsPrevious }: DeleteRangeRequest, { wholes }: Plan): Step {
+  if (key.length === 0) throw ETCD.keyMissing()
+  const range = rangeOf(key, end)
+  const deleting: TxnOperation =
+    end.length === 0
+      ? { op: 'delete', key: range.from, condition: NO_CONDITION, wantsPrevious }
+      : { op: 'delete-range', range }
+  const answer = (
+    result: TxnOperationResult | undefined,
+    revision: number,
+    previous: readonly Encodable<KeyValue>[],
+  ): OperationResponse => {
+    assert(result?.kind === 'deleted', 'a deletion has the result of one')
+    const single = wantsPrevious && result.previous !== undefined ? [keyValue(result.previous)] : previous
+    return { response_delete_range: { header: { revision }, deleted: result.count, prev_kvs: single } }
+  }
+  if (end.length === 0 || !wantsPrevious || isEmptyRange(range))
+    return { operations: [deleting], answer: ([result], revision) => answer(result, revision, []) }
+  wholes.push(range)
+  const reading = { op: 'get', range, limit: KEYS_MAX, reverse: false, keysOnly: false, countOnly: false } as const
+  return {
+    operations: [reading, deleting],
+    answer: ([read, result], revision) => answer(result, revision, allEntriesOf(read)),
+  }
+}
+
+// ----------------------------------------------------------------------------------------------------------
+// comparisons
+
+const OPERATORS = ['=', '>', '<', '!='] as const
+const TARGETS = ['version', 'createRevision', 'modRevision', 'value', 'lease'] as const
+
+/** No revision or version reaches this number, so it compares like any larger int64. */
+const NUMBER_MAX = Number.MAX_SAFE_INTEGER
+
+const clamped = (value: number): number => Math.min(Math.max(0, value), NUMBER_MAX)
+
+/** An absent operand is zero or empty. */
+function comparison(compare: EtcdCompare): Comparison {
+  if (compare.key.length === 0) throw ETCD.keyMissing()
+  const operator = OPERATORS[compare.result]
+  const target = TARGETS[compare.target]
+  if (operator === undefined || target === undefined) throw unsupported('This comparison is not known.')
+  const range = rangeOf(compare.key, compare.range_end)
+  if (target === 'value') return { range, operator, target, operand: compare.value ?? EMPTY_BYTES }
+  if (target === 'lease') {
+    const lease = compare.lease ?? ZERO_ID
+    if (lease >= '8') return withNegative(range, operator)
+    return { range, operator, target, operand: lease === ZERO_ID ? '' : lease }
+  }
+  const operand = [compare.version, compare.create_revision, compare.mod_revision][compare.target] ?? 0
+  return operand < 0 ? withNegative(range, operator) : { range, operator, target, operand: clamped(operand) }
+}
+
+/**
+ * Native commands have no negative operands. Every revision, version and lease is greater than a negative number, so
+ * the result depends only on the operator.
+ */
+function withNegative(range: KeyRange, operator: Comparison['operator']): Comparison {
+  const holds = operator === '>' || operator === '!='
+  return { range, operator: '<', target: 'version', operand: holds ? NUMBER_MAX : 0 }
+}

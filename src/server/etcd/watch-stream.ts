@@ -1,0 +1,200 @@
+// Watch.Watch: many watches on one stream. Clients match responses to create requests by their order, so watches start
+// concurrently but are confirmed in request order.
+import type { Reservation } from '../budget/memory-budget.ts'
+import type { StreamHandler, StreamWriter } from './context.ts'
+import type { WatchCreateRequest, EtcdWatchRequest, WatchResponse } from './messages.ts'
+import type { Encodable } from './schema.ts'
+import { CODE, ETCD, GrpcError } from './status.ts'
+import { WATCHES_MAX } from './server.ts'
+import type { EtcdServer } from './server.ts'
+import { EtcdWatch } from './watch.ts'
+import type { WatchOwner } from './watch.ts'
+
+/** The watch id of rejections, and of progress responses that apply to all watches. */
+const NO_WATCH = -1
+/** Maximum number of create requests without a response, including rejected ones that are still queued. */
+const UNCONFIRMED_MAX = 2 * WATCHES_MAX
+/** Events are postponed while this many bytes wait for the client. A single revision may be larger. */
+const UNREAD_BYTES_MAX = 32 * 1_048_576
+
+export class EtcdWatchStream implements StreamHandler<EtcdWatchRequest>, WatchOwner {
+  readonly #writer: StreamWriter<WatchResponse>
+  readonly #store: EtcdServer
+  readonly #watches = new Map<number, EtcdWatch>()
+  /** Create requests without a response, oldest first. */
+  #unconfirmed: Pick<EtcdWatch, 'isReady' | 'confirm'>[] = []
+  #isConfirming = false
+  #nextId = 0
+  /** The node's revision at the latest progress request. Undefined once the response is sent. */
+  #awaited: number | undefined
+  #isCheckScheduled = false
+  /** Bytes of events sent since the output last drained. */
+  #unreadBytes = 0
+  readonly #memory: Reservation
+  #isWaitingForMemory = false
+  /** Reserved for events that were dropped because the memory budget had no room. */
+  #grantedBytes = 0
+
+  constructor(writer: StreamWriter<WatchResponse>) {
+    this.#writer = writer
+    this.#store = writer.context().store
+    this.#memory = writer.context().memory
+  }
+
+  take(request: EtcdWatchRequest): void {
+    if (request.create_request !== undefined) this.#create(request.create_request)
+    if (request.cancel_request !== undefined) this.#watches.get(request.cancel_request.watch_id)?.cancel()
+    if (request.progress_request !== undefined) {
+      this.#awaited = this.#store.node.nodeInfo().revision
+      this.moved()
+    }
+  }
+
+  #create(request: WatchCreateRequest): void {
+    if (this.#unconfirmed.length >= UNCONFIRMED_MAX)
+      throw new GrpcError(CODE.unavailable, 'Too many watches of this stream are waiting to be created.')
+    const watch = this.#admit(request)
+    if (typeof watch === 'string') {
+      this.#unconfirmed.push({ isReady: true, confirm: () => this.reject(watch) })
+      return this.ready()
+    }
+    this.#watches.set(watch.id, watch)
+    this.#unconfirmed.push(watch)
+    watch.start()
+  }
+
+  /** Returns the new watch, or the reason to reject the request. */
+  #admit(request: WatchCreateRequest): EtcdWatch | string {
+    const { watch_id: wanted } = request
+    if (request.start_revision < 0) return ETCD.compacted().message
+    if (wanted !== 0 && this.#watches.has(wanted)) return 'mvcc: duplicate watch ID provided on the WatchStream'
+    while (this.#watches.has(this.#nextId)) this.#nextId++
+    const context = this.#writer.context()
+    const watch = new EtcdWatch(wanted === 0 ? this.#nextId : wanted, request, context, this)
+    if (watch.isEmpty) return 'mvcc: watcher range is empty'
+    if (!context.watches.tryAdd()) return 'This connection has too many watches: use fewer, or another one.'
+    if (wanted === 0) this.#nextId++
+    return watch
+  }
+
+  /**
+   * Clients resume every watch after the revision of a progress response. So all watches must have sent everything up
+   * to that revision, and none may have sent anything later.
+   */
+  #checkProgress(): void {
+    if (this.#awaited === undefined || this.#unconfirmed.length > 0) return
+    const watches = [...this.#watches.values()]
+    const revision = watches.reduce((latest, { position }) => Math.max(latest, position), this.#awaited)
+    // As in etcd, there is no progress while a watch starts in the future.
+    if (revision > this.#store.node.nodeInfo().revision) return
+    for (const watch of watches) if (watch.through < revision) watch.report()
+    if (watches.some(({ through }) => through < revision)) return
+    this.#awaited = undefined
+    this.send({ watch_id: NO_WATCH }, revision)
+  }
+
+  // ----------------------------------------------------------------------------------------------------------
+  // WatchOwner
+
+  send(response: Encodable<WatchResponse>, revision?: number): boolean {
+    const hasRoom = this.#writer.send({ header: this.#store.header(revision), ...response })
+    if (hasRoom) this.#unreadBytes = 0
+    return hasRoom
+  }
+
+  reserve(bytes: number): boolean {
+    if (this.#unreadBytes > 0 && this.#unreadBytes + bytes > UNREAD_BYTES_MAX) return false
+    if (!this.#fitsBudget(bytes)) return false
+    this.#unreadBytes += bytes
+    return true
+  }
+
+  /**
+   * Checks the budget without reserving; events are charged when they are sent. If they do not fit, the watches are
+   * resumed when they do.
+   */
+  #fitsBudget(bytes: number): boolean {
+    const granted = this.#grantedBytes
+    // The memory was granted for these events. They are not checked again, because one revision may exceed the whole
+    // budget.
+    if (bytes === granted) {
+      this.#releaseGrant()
+      return true
+    }
+    if (this.#memory.budget.admitsUnreserved(bytes)) return true
+    this.#grantedBytes = 0
+    if (granted > 0 ? this.#memory.tryAdjust(granted, bytes) : this.#memory.tryReserve(bytes)) {
+      this.#memory.release(bytes)
+      return true
+    }
+    if (this.#isWaitingForMemory) return false
+    this.#isWaitingForMemory = true
+    this.#memory.reserve(bytes, Infinity, (error) => {
+      if (error !== undefined) return
+      this.#grantedBytes = bytes
+      this.#store.clock.soon(() => {
+        this.#isWaitingForMemory = false
+        if (this.#watches.size === 0) this.#releaseGrant()
+        for (const watch of this.#watches.values()) watch.resume()
+      })
+    })
+    return false
+  }
+
+  #releaseGrant(): void {
+    this.#memory.release(this.#grantedBytes)
+    this.#grantedBytes = 0
+  }
+
+  reject(reason: string): void {
+    this.send({ watch_id: NO_WATCH, created: true, canceled: true, cancel_reason: reason })
+  }
+
+  ready(): void {
+    if (this.#isConfirming) return
+    this.#isConfirming = true
+    while (this.#unconfirmed[0]?.isReady === true) this.#unconfirmed.shift()!.confirm()
+    this.#isConfirming = false
+    this.moved()
+  }
+
+  /** The check is deferred, because the node may be in the middle of delivering a revision to its watches. */
+  moved(): void {
+    if (this.#awaited === undefined || this.#isCheckScheduled) return
+    this.#isCheckScheduled = true
+    this.#store.clock.soon(() => {
+      this.#checkProgress()
+      this.#isCheckScheduled = false
+    })
+  }
+
+  left({ id }: EtcdWatch): void {
+    if (this.#watches.delete(id)) this.#writer.context().watches.remove()
+    this.#releaseGrant()
+    this.moved()
+  }
+
+  fail(error: unknown): void {
+    this.#writer.end(error)
+  }
+
+  // -------------------------------------------------------------------------------------------------------
+  // StreamHandler
+
+  /** Watches continue after a half-close, as in etcd. */
+  ended(): void {}
+
+  drained(): void {
+    this.#unreadBytes = 0
+    for (const watch of this.#watches.values()) watch.resume()
+  }
+
+  closed(): void {
+    this.#awaited = undefined
+    this.#unconfirmed = []
+    for (const watch of this.#watches.values()) {
+      watch.stop()
+      this.left(watch)
+    }
+  }
+}

@@ -1,0 +1,308 @@
+// One watch of a stream. It converts the node's events into responses, and restarts the underlying watch after a
+// temporary error. Its errors do not end the stream, unless the node stops or the token is revoked.
+import type { ErrorCode, QuorateError } from '../../api/errors.ts'
+import { isEmptyRange } from '../../api/ranges.ts'
+import { keyToBytes } from '../../lib/bytes.ts'
+import type { NodeWatchEvent, WatchHandle, WatchSink } from '../../node/facade.ts'
+import type { Timer } from '../../node/ports.ts'
+import { keyValue, rangeOf } from './context.ts'
+import type { CallContext } from './context.ts'
+import { EVENT_TYPE, FILTER } from './messages.ts'
+import type { EtcdEvent, WatchCreateRequest, WatchResponse } from './messages.ts'
+import type { Encodable } from './schema.ts'
+import { ETCD } from './status.ts'
+
+/**
+ * Maximum size of a fragment with several events. A single event has at most two values of 1.5 MiB, so every fragment
+ * fits gRPC's default limit of 4 MiB.
+ */
+const FRAGMENT_BYTES = 1.5 * 1_048_576
+/** Upper bound on the encoded size of an event without its keys and values. */
+const EVENT_OVERHEAD_BYTES = 160
+/** Maximum size of the previous values in one revision. They are all in memory at the same time. */
+const PREVIOUS_BYTES_MAX = 64 * 1_048_576
+const TIMEOUT_MS = 5_000
+const RETRY_MS = 250
+const FROM_FIRST_KEY = Buffer.alloc(1)
+
+/** Errors that mean the node is stopping. They end the stream, and the client resumes its watches on another node. */
+const FATAL: ReadonlySet<ErrorCode> = new Set(['SHUTTING_DOWN', 'INTERNAL'])
+
+/** The stream that the watch belongs to. */
+export interface WatchOwner {
+  /**
+   * Sends a response whose header has this revision, by default the latest. Returns false if the client is reading too
+   * slowly.
+   */
+  send(response: Encodable<WatchResponse>, revision?: number): boolean
+  /** Checks that events of this size fit in memory. If they do not, the watch's `resume` is called when they do. */
+  reserve(bytes: number): boolean
+  /** Sends the response that rejects a create request. */
+  reject(reason: string): void
+  /** Signals that a watch is ready to be confirmed. */
+  ready(): void
+  /** Signals that a watch has advanced. */
+  moved(): void
+  /** Signals that the watch has sent its last response. */
+  left(watch: EtcdWatch): void
+  /** Ends the stream with all of its watches. */
+  fail(error: unknown): void
+}
+
+export class EtcdWatch implements WatchSink {
+  readonly id: number
+  /** All events up to this revision were sent. -1 until the node has started the watch. */
+  through = -1
+  /** A client would resume the watch after this revision, so no progress response may report an earlier one. */
+  position: number
+  readonly #request: WatchCreateRequest
+  readonly #context: Pick<CallContext, 'node' | 'store' | 'hasToken'>
+  readonly #stream: WatchOwner
+  readonly #range: ReturnType<typeof rangeOf>
+  readonly #only: 'put' | 'delete' | undefined
+  readonly #isMute: boolean
+  /** The underlying watch of the node, if one is running. */
+  #handle: WatchHandle | undefined
+  #retry: Timer | undefined
+  #isConfirmed = false
+  /** The node's next progress report was requested by this class, and is not a periodic notification. */
+  #expectsProgress = false
+  /** The final response of the watch. It is sent after the confirmation. */
+  #outcome: Encodable<WatchResponse> | undefined
+  #rejection: string | undefined
+
+  constructor(id: number, request: WatchCreateRequest, context: CallContext, stream: WatchOwner) {
+    this.id = id
+    this.position = request.start_revision - 1
+    this.#request = request
+    this.#context = context
+    this.#stream = stream
+    this.#range = rangeOf(request.key.length === 0 ? FROM_FIRST_KEY : request.key, request.range_end)
+    const hides = (filter: number): boolean => request.filters.includes(filter)
+    this.#isMute = hides(FILTER.noPut) && hides(FILTER.noDelete)
+    this.#only = hides(FILTER.noPut) ? 'delete' : hides(FILTER.noDelete) ? 'put' : undefined
+  }
+
+  get isEmpty(): boolean {
+    return isEmptyRange(this.#range)
+  }
+
+  /** Whether the response to the create request is known. The watch sends nothing until `confirm`. */
+  get isReady(): boolean {
+    return this.through >= 0 || this.#outcome !== undefined || this.#rejection !== undefined
+  }
+
+  /**
+   * Starts the underlying watch after the last revision sent. `fromRevision` applies only if the watch has no position
+   * yet.
+   */
+  start(fromRevision?: number): void {
+    const reached = Math.max(this.through, this.position)
+    this.#retry = undefined
+    this.#expectsProgress = true
+    const handle = this.#context.node.watch(
+      {
+        range: this.#range,
+        fromRevision: reached >= 0 ? reached + 1 : fromRevision,
+        wantsInitial: false,
+        wantsPrevious: this.#request.prev_kv,
+        previousBytesMax: PREVIOUS_BYTES_MAX,
+        only: this.#only,
+        honorsFloor: true,
+        timeoutMs: TIMEOUT_MS,
+      },
+      this,
+    )
+    // The node may have called onFailure already.
+    if (!this.#isWaiting) this.#handle = handle
+  }
+
+  /**
+   * Responds to the create request. For a watch without a start revision, the header has the revision after which it
+   * starts.
+   */
+  confirm(): void {
+    this.#isConfirmed = true
+    if (this.#rejection !== undefined) {
+      this.#stream.reject(this.#rejection)
+      return this.#stream.left(this)
+    }
+    const isFromNow = this.#request.start_revision === 0 && this.position >= 0
+    this.#stream.send({ watch_id: this.id, created: true }, isFromNow ? this.position : undefined)
+    if (this.#outcome === undefined) this.resume()
+    else this.#end(this.#outcome)
+  }
+
+  /** Continues the watch when the stream can take responses again. */
+  resume(): void {
+    if (!this.#isConfirmed || this.#isWaiting) return
+    if (this.#handle === undefined) this.start()
+    else this.#handle.resume()
+  }
+
+  /** Updates `through`: immediately if the watch is current, otherwise when it has caught up. */
+  report(): void {
+    this.#expectsProgress = true
+    this.#handle?.report()
+  }
+
+  /** Ends the watch at the request of the client. */
+  cancel(): void {
+    this.#end({})
+  }
+
+  /** Stops the underlying watch without sending a response. */
+  stop(): void {
+    this.#retry?.cancel()
+    this.#handle?.cancel()
+    this.#retry = undefined
+    this.#handle = undefined
+  }
+
+  /** Whether the watch is waiting for a retry or has ended. */
+  get #isWaiting(): boolean {
+    return this.#retry !== undefined || this.#outcome !== undefined || this.#rejection !== undefined
+  }
+
+  #end(outcome: Encodable<WatchResponse>): void {
+    this.stop()
+    this.#outcome ??= outcome
+    if (!this.#isConfirmed) return this.#stream.ready()
+    this.#stream.send({ watch_id: this.id, canceled: true, ...this.#outcome })
+    this.#stream.left(this)
+  }
+
+  // -----------------------------------------------------------------------------------------------------------
+  // WatchSink
+
+  onInitial(): boolean {
+    return true
+  }
+
+  onSync(): boolean {
+    return true
+  }
+
+  onEvents(revision: number, events: readonly NodeWatchEvent[]): boolean {
+    if (this.#isMute) return this.#advance(revision, true)
+    if (events.some(({ isPreviousOmitted }) => isPreviousOmitted === true)) {
+      // The Go client reports a cancellation only if it has a compact revision, and applications recover from that by
+      // listing again.
+      this.#end({ compact_revision: revision + 1, cancel_reason: previousTooLarge(revision) })
+      return false
+    }
+    if (!this.#stream.reserve(events.reduce((bytes, event) => bytes + sizeOf(event), 0))) {
+      this.through = revision - 1
+      this.stop()
+      return false
+    }
+    const pieces = this.#request.fragment ? fragments(events) : [events]
+    let hasRoom = true
+    for (const [nth, piece] of pieces.entries()) {
+      const fragment = nth < pieces.length - 1
+      hasRoom = this.#stream.send({ watch_id: this.id, events: piece.map(eventOf), fragment }, revision)
+    }
+    this.position = revision
+    return this.#advance(revision, hasRoom)
+  }
+
+  onProgress(revision: number): boolean {
+    const isPeriodic = !this.#expectsProgress
+    this.#expectsProgress = false
+    if (!this.#isConfirmed) {
+      this.through = revision
+      if (this.position < 0) this.position = revision
+      this.#stream.ready()
+      // Pauses until the earlier create requests of the stream have their responses.
+      return this.#isConfirmed
+    }
+    // A watch that starts in the future is ahead of the node, and has no progress to report yet.
+    const notifies = isPeriodic && this.#request.progress_notify && revision <= this.#latest
+    if (!notifies) return this.#advance(revision, true)
+    this.position = revision
+    return this.#advance(revision, this.#stream.send({ watch_id: this.id }, revision))
+  }
+
+  #advance(revision: number, hasRoom: boolean): boolean {
+    this.through = revision
+    this.#stream.moved()
+    return hasRoom
+  }
+
+  get #latest(): number {
+    return this.#context.store.node.nodeInfo().revision
+  }
+
+  onCompacted(compactRevision: number): void {
+    this.#end({ compact_revision: compactRevision, cancel_reason: ETCD.compacted().message })
+  }
+
+  /** Only a paused watch can lag, so `resume` will be called and restart it. */
+  onLagging(revision: number): void {
+    this.through = revision - 1
+    this.#handle = undefined
+  }
+
+  onFailure(error: QuorateError): void {
+    this.#handle = undefined
+    // All watches of a stream share its token, so they all end when that is revoked.
+    const isRevoked = error.code === 'UNAUTHENTICATED' && this.#isConfirmed
+    if (isRevoked || FATAL.has(error.code)) return this.#stream.fail(error)
+    const reason = this.#reasonFor(error)
+    if (reason === undefined) return this.#retryAfter(error)
+    // Reject instead of confirming first: after a plain "created", the Go client would discard the reason.
+    if (!this.#isConfirmed) this.#rejection = reason
+    this.#end({ cancel_reason: reason })
+  }
+
+  /** The cancel reason for an error, using etcd's message where one exists. Undefined if the error is temporary. */
+  #reasonFor({ code, message }: QuorateError): string | undefined {
+    if (code === 'PERMISSION_DENIED') return rpcError('PermissionDenied', ETCD.denied())
+    if (code === 'OVERLOADED') return this.#isConfirmed ? undefined : message
+    if (code !== 'UNAUTHENTICATED') return undefined
+    if (this.#context.hasToken) return rpcError('Unauthenticated', ETCD.badToken())
+    return rpcError('InvalidArgument', ETCD.userMissing())
+  }
+
+  /**
+   * Without a leader, a watch with no start revision starts at this node's revision, as every such watch does in etcd.
+   */
+  #retryAfter({ code }: QuorateError): void {
+    const isLeaderless = code === 'NO_LEADER' || code === 'TIMEOUT'
+    const restart = (): void => this.start(isLeaderless ? this.#latest + 1 : undefined)
+    this.#retry = this.#context.store.clock.after(RETRY_MS, restart)
+  }
+}
+
+const rpcError = (code: string, { message }: Error): string => `rpc error: code = ${code} desc = ${message}`
+
+const previousTooLarge = (revision: number): string =>
+  `The previous values of revision ${revision} exceed ${PREVIOUS_BYTES_MAX / 1_048_576} MiB. Watch without prev_kv, or from the next revision.`
+
+/** A delete event has only the key and the revision. */
+function eventOf({ kind, entry, previous }: NodeWatchEvent): Encodable<EtcdEvent> {
+  const prev_kv = previous && keyValue(previous)
+  if (kind === 'put') return { type: EVENT_TYPE.put, kv: keyValue(entry), prev_kv }
+  return { type: EVENT_TYPE.delete, kv: { key: keyToBytes(entry.key), mod_revision: entry.modRevision }, prev_kv }
+}
+
+/** Upper bound on the encoded size. */
+function sizeOf({ entry, previous }: NodeWatchEvent): number {
+  const previousBytes = previous === undefined ? 0 : previous.key.length + previous.value.length
+  return EVENT_OVERHEAD_BYTES + entry.key.length + entry.value.length + previousBytes
+}
+
+function fragments(events: readonly NodeWatchEvent[]): NodeWatchEvent[][] {
+  const pieces: NodeWatchEvent[][] = [[]]
+  let bytes = 0
+  for (const event of events) {
+    const size = sizeOf(event)
+    if (bytes > 0 && bytes + size > FRAGMENT_BYTES) {
+      pieces.push([])
+      bytes = 0
+    }
+    pieces.at(-1)!.push(event)
+    bytes += size
+  }
+  return pieces
+}

@@ -1,0 +1,90 @@
+// KV.Put and KV.Compact.
+import { HISTORY_VERSION } from '../../api/cluster-version.ts'
+import { NO_CONDITION } from '../../api/commands.ts'
+import type { PutCommand, ReviseOperation } from '../../api/commands.ts'
+import { WIRE_LIMITS } from '../../api/limits.ts'
+import { readWithinAsync } from '../budget/reads.ts'
+import { readBytes } from '../budget/sizes.ts'
+import { keyFromBytes } from '../../lib/bytes.ts'
+import type { NodeReadResult } from '../../node/facade.ts'
+import { keyValue, linearizable, timeLeft, write } from './context.ts'
+import type { CallContext } from './context.ts'
+import type { PutRequest, PutResponse } from './messages.ts'
+import type { Encodable } from './schema.ts'
+import { ZERO_ID } from './schema.ts'
+import { ETCD, unsupported } from './status.ts'
+
+/** Translates a put that takes both its value and its lease from the request. */
+export function putCommand({ key, value, lease, prev_kv: wantsPrevious }: PutRequest): PutCommand {
+  if (key.length === 0) throw ETCD.keyMissing()
+  if (value.length > WIRE_LIMITS.valueBytesMax) throw ETCD.tooLarge()
+  const plain = { key: keyFromBytes(key), value, contentType: '', condition: NO_CONDITION, wantsPrevious }
+  return lease === ZERO_ID ? { op: 'put', ...plain } : { op: 'put', ...plain, lease }
+}
+
+/** Translates a put with `ignore_value` or `ignore_lease` inside a transaction. */
+export function keepingPut(request: PutRequest): ReviseOperation {
+  checkKept(request)
+  const { key, value, lease = '', wantsPrevious } = putCommand(request)
+  return {
+    op: 'revise',
+    key,
+    ...(request.ignore_value ? {} : { newValue: value }),
+    ...(request.ignore_lease ? {} : { newLease: lease }),
+    wantsPrevious,
+  }
+}
+
+/** A request must not set a field that it asks to ignore. */
+function checkKept({ ignore_value: keepsValue, ignore_lease: keepsLease, value, lease }: PutRequest): void {
+  if (keepsValue && value.length > 0) throw ETCD.valueGiven()
+  if (keepsLease && lease !== ZERO_ID) throw ETCD.leaseGiven()
+}
+
+export async function put(context: CallContext, request: PutRequest): Promise<Encodable<PutResponse>> {
+  if (request.ignore_value || request.ignore_lease) return revise(context, request)
+  const { revision, previous } = await write(context, putCommand(request), 'put')
+  return { header: context.store.header(revision), prev_kv: previous && keyValue(previous) }
+}
+
+/**
+ * Executes a put with `ignore_value` or `ignore_lease` as a read followed by a compare-and-swap, and retries on a
+ * conflict.
+ */
+async function revise(context: CallContext, request: PutRequest): Promise<Encodable<PutResponse>> {
+  const { ignore_value: keepsValue, ignore_lease: keepsLease } = request
+  const command = putCommand(request)
+  checkKept(request)
+  while (timeLeft(context) > 1) {
+    const { entry } = await readWithinAsync<NodeReadResult>(context.memory, {
+      timeoutMs: timeLeft(context),
+      sizeOf: readBytes,
+      start: (done) => context.node.read(command.key, linearizable(context), done),
+    })
+    const hasLease = request.lease === ZERO_ID || context.node.leaseTtlMs(request.lease) !== undefined
+    if (entry === undefined) throw hasLease ? ETCD.keyNotFound() : ETCD.leaseNotFound()
+    const { lease, ...rest } = command
+    const wanted = keepsLease ? entry.lease : (lease ?? '')
+    const revised: PutCommand = {
+      ...rest,
+      ...(keepsValue ? { value: entry.value, contentType: entry.contentType } : {}),
+      ...(wanted === '' ? {} : { lease: wanted }),
+      condition: { kind: 'revision', revision: entry.modRevision },
+    }
+    const result = await write(context, revised, 'put', 'precondition-failed')
+    if (result.kind !== 'put') {
+      context.memory.release(readBytes({ entry }))
+      continue
+    }
+    return { header: context.store.header(result.revision), prev_kv: request.prev_kv ? keyValue(entry) : undefined }
+  }
+  throw ETCD.timedOut()
+}
+
+export async function compact(context: CallContext, { revision }: { readonly revision: number }) {
+  if (revision < 0) throw unsupported('A revision to compact to must be positive.')
+  // etcd clients compact routinely, so the retained versions of keys stay. They exist from cluster version 5.
+  const sparesPasts = context.node.nodeInfo().clusterVersion >= HISTORY_VERSION
+  await write(context, { op: 'compact', revision, ...(sparesPasts ? { keepsVersions: sparesPasts } : {}) }, 'compacted')
+  return { header: context.store.header() }
+}

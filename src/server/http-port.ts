@@ -1,0 +1,93 @@
+// Builds a node's HTTP server from its configuration.
+import type { Logger as PinoLogger } from 'pino'
+import type { BackupScheduler } from '../backup/schedule/scheduler.ts'
+import { isLoopback } from './config/index.ts'
+import type { NodeConfig } from './config/index.ts'
+import { openEtcd } from './etcd/index.ts'
+import { ETCD_VERSION } from './etcd/version.ts'
+import { buildApp } from './http/app.ts'
+import type { HttpApp, HttpAppOptions } from './http/app.ts'
+import { commonNameOf } from './http/connections/client-certificate.ts'
+import { assert } from '../lib/assert.ts'
+import type { Clock } from '../node/ports.ts'
+import type { QuorateNode } from '../node/quorate-node.ts'
+import type { MetricsExporter } from './observability/metrics.ts'
+import type { RequestReporter } from './observability/slow-requests.ts'
+import { fileShares, openFilesLimit } from './open-files.ts'
+import { uiAssets } from './ui-assets.ts'
+import type { ListeningAddress } from './running-node.ts'
+import type { Certificates } from './tls/certificates.ts'
+import { VERSION } from '../version.ts'
+
+interface HttpDependencies {
+  readonly scheduler: BackupScheduler | undefined
+  readonly certificates: Certificates | undefined
+  readonly reports: RequestReporter
+  readonly clock: Clock
+}
+
+/** Loads the metrics library on the first scrape. */
+function metricsOf(
+  { backup, cacheBytes: cacheBytesMax }: NodeConfig,
+  node: QuorateNode,
+  { scheduler, certificates }: Pick<HttpDependencies, 'scheduler' | 'certificates'>,
+): NonNullable<HttpAppOptions['metrics']> {
+  let exporter: Promise<MetricsExporter> | undefined
+  return async (meter) => {
+    exporter ??= import('./observability/metrics.ts').then(
+      (module) =>
+        new module.MetricsExporter(async () => ({
+          node: await node.stats(),
+          requests: meter.counts,
+          backup: scheduler && backup && { ...scheduler.reached, everyMs: backup.everyMs },
+          certificates: certificates === undefined ? [] : [{ use: 'http', expiresAtMs: certificates.expiresAtMs }],
+          cacheBytesMax,
+        })),
+    )
+    return (await exporter).render()
+  }
+}
+
+export function appOf(
+  config: NodeConfig,
+  node: QuorateNode,
+  logger: PinoLogger,
+  dependencies: HttpDependencies,
+): HttpApp {
+  const { advertise, listen, allowedOrigins = [], tls } = config
+  const { scheduler, certificates, reports, clock } = dependencies
+  const certifiedOf = (connection: unknown) => {
+    const commonName = tls?.clientAccount === 'common-name' ? commonNameOf(connection) : undefined
+    return commonName === undefined ? undefined : { commonName }
+  }
+  const app = buildApp({
+    node,
+    nodeFor: (credentials, caller, onFault) => node.nodeFor(credentials ?? certifiedOf(caller), caller, onFault),
+    backupStatus: () => scheduler?.status,
+    metrics: metricsOf(config, node, dependencies),
+    observer: reports,
+    protocolHandler: (host) => openEtcd(host, clock),
+    log: logger,
+    versions: { release: VERSION, node: process.version, etcd: ETCD_VERSION },
+    isLoopback: isLoopback(listen.host),
+    allowedHosts: advertise === undefined ? [] : [new URL(advertise).hostname],
+    // Behind a TLS-terminating proxy, the advertised URL is still the node's own origin.
+    allowedOrigins: advertise?.startsWith('https:') === true ? [...allowedOrigins, advertise] : allowedOrigins,
+    isEmbeddable: allowedOrigins.length > 0,
+    findUiFile: uiAssets(),
+    connectionsMax: () => fileShares(openFilesLimit()).clients,
+    tls: certificates && {
+      mode: tls?.mode ?? 'accept',
+      needsClientCertificate: tls?.clientCaFile !== undefined,
+      credentials: certificates.credentials,
+    },
+  })
+  if (certificates !== undefined) certificates.onChange = (credentials) => app.useCredentials(credentials)
+  return app
+}
+
+export function addressOf({ server }: HttpApp): ListeningAddress {
+  const address = server.server.address()
+  assert(typeof address === 'object' && address !== null, 'the HTTP port is open')
+  return { host: address.address, port: address.port }
+}

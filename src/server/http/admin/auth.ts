@@ -1,0 +1,146 @@
+// Routes for accounts, roles and tokens. A token appears only in the response to the request that creates it.
+import type { FastifyReply, FastifyRequest } from 'fastify'
+import { ADMIN_ROLE, AUTH_LIMITS, checkAccount, checkMode, checkRole } from '../../../api/auth.ts'
+import type { AuthChange } from '../../../api/auth.ts'
+import { checkClientCommand } from '../../../api/command-validation.ts'
+import type { AuthCommand } from '../../../api/commands.ts'
+import { QuorateError } from '../../../api/errors.ts'
+import { WIRE_LIMITS } from '../../../api/limits.ts'
+import { DecodeError } from '../../../lib/bytes.ts'
+import { propose, timeoutOf, unexpected, withJson } from '../commands.ts'
+import type { RouteHandler, HttpContext } from '../context.ts'
+import { credentialsOf, newToken } from '../parsing/credentials.ts'
+import type { JsonObjectReader } from '../parsing/json-object.ts'
+import { parseQuery } from '../parsing/query.ts'
+import { queryOf } from '../parsing/target.ts'
+
+export interface AuthRoutes {
+  readonly list: RouteHandler
+  readonly change: RouteHandler
+  readonly init: RouteHandler
+  readonly self: RouteHandler
+  readonly createToken: RouteHandler
+}
+
+/** The name of the first administrator account. */
+const FIRST_ACCOUNT = 'admin'
+
+export function authRoutes(context: HttpContext): AuthRoutes {
+  const { responder } = context
+  return {
+    list(request, reply) {
+      parseQuery(queryOf(request.originalUrl), [])
+      const node = responder.nodeFor(request)
+      responder.whenResolved(request, reply, node.admit('admin'), () => responder.json(reply, 200, node.permissions()))
+    },
+
+    self(request, reply) {
+      parseQuery(queryOf(request.originalUrl), [])
+      responder.whenResolved(request, reply, responder.nodeFor(request).self(), (found) =>
+        responder.json(reply, 200, found),
+      )
+    },
+
+    change(request, reply) {
+      proposeAuthUpdate(context, request, reply, (document) => ({ changes: changesIn(document), response: {} }))
+    },
+
+    /** Requests without a token are still allowed afterwards. Enforcing permissions is a separate step. */
+    init(request, reply) {
+      proposeAuthUpdate(context, request, reply, (document) => {
+        const { change, response } = tokenFor(FIRST_ACCOUNT, document)
+        const account: AuthChange = { kind: 'account', name: FIRST_ACCOUNT, account: { roles: [ADMIN_ROLE] } }
+        return { isFirst: true, changes: [account, change, { kind: 'mode', mode: 'permissive' }], response }
+      })
+    },
+
+    createToken(request, reply) {
+      proposeAuthUpdate(context, request, reply, (document) => {
+        const account = document.text('account', AUTH_LIMITS.nameLengthMax)
+        if (account === undefined) throw document.error('is missing', 'account')
+        const { change, response } = tokenFor(account, document)
+        return { changes: [change], response }
+      })
+    },
+  }
+}
+
+interface AuthUpdate {
+  readonly isFirst?: boolean
+  readonly changes: readonly AuthChange[]
+  readonly response: object
+}
+
+function proposeAuthUpdate(
+  context: HttpContext,
+  request: FastifyRequest,
+  reply: FastifyReply,
+  read: (document: JsonObjectReader) => AuthUpdate,
+): void {
+  const timeout = timeoutOf(request.originalUrl)
+  withJson(context, request, reply, {}, (document) => {
+    const { isFirst = false, changes, response } = checked(document, () => read(document))
+    const command: AuthCommand = { op: 'auth', isFirst, changes }
+    document.close()
+    checked(document, () => checkClientCommand(command))
+    propose(context.responder, request, reply, command, timeout, (result, extra) => {
+      if (result.kind !== 'auth-changed') throw unexpected(result, command.op)
+      context.responder.json(reply, 200, response, result.revision, extra)
+    })
+  })
+}
+
+function checked<T>(document: JsonObjectReader, read: () => T): T {
+  try {
+    return read()
+  } catch (error) {
+    throw error instanceof DecodeError ? document.error(`is not valid: ${error.message}`) : error
+  }
+}
+
+/**
+ * Parses changes to roles and accounts, keyed by name; null removes one. Roles are created before accounts are updated
+ * and removed afterwards, so one request can both assign a new role and drop an old one.
+ */
+function changesIn(document: JsonObjectReader): readonly AuthChange[] {
+  const mode = document.value('mode')
+  const roles = entriesOf(document, 'roles')
+  const accounts = entriesOf(document, 'accounts')
+  const revoked = document.value('revoke') ?? []
+  if (!Array.isArray(revoked)) throw document.error('must be a list of token ids', 'revoke')
+  const changes: AuthChange[] = [
+    ...roles
+      .filter((role) => !isRemoved(role))
+      .map(([name, role]): AuthChange => ({ kind: 'role', name, role: checkRole(role) })),
+    ...accounts.map(([name, account]): AuthChange => {
+      return { kind: 'account', name, account: account === null ? null : checkAccount(account) }
+    }),
+    ...roles.filter(isRemoved).map(([name]): AuthChange => ({ kind: 'role', name, role: null })),
+    ...[...new Set<string>(revoked)].map((id): AuthChange => ({ kind: 'token', id, token: null })),
+  ]
+  if (mode !== undefined) changes.push({ kind: 'mode', mode: checkMode(mode) })
+  if (changes.length === 0)
+    throw new QuorateError('BAD_REQUEST', 'Nothing to change: specify mode, roles, accounts or revoke.')
+  return changes
+}
+
+const isRemoved = ([, role]: [string, unknown]): boolean => role === null
+
+function entriesOf(document: JsonObjectReader, name: string): [string, unknown][] {
+  const value = document.value(name) ?? {}
+  if (typeof value !== 'object' || Array.isArray(value)) throw document.error('must be an object keyed by name', name)
+  return Object.entries(value)
+}
+
+function tokenFor(account: string, document: JsonObjectReader): { change: AuthChange; response: object } {
+  const note = document.text('note', AUTH_LIMITS.noteLengthMax) ?? ''
+  const ttlMs = document.duration('ttl', 1_000, WIRE_LIMITS.ttlMsMax) ?? 0
+  const token = newToken()
+  const { tokenId: id, hash } = credentialsOf(token)
+  const createdAtMs = Date.now()
+  const expiresInMs = ttlMs === 0 ? null : ttlMs
+  return {
+    change: { kind: 'token', id, token: { account, hash, note, createdAtMs, ttlMs } },
+    response: { token, id, account, expiresInMs },
+  }
+}

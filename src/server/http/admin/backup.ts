@@ -1,0 +1,85 @@
+// GET /v1/backup: streams the entire state as a file for `quorate restore`. The file ends with a checksum, so a
+// truncated response cannot be mistaken for a backup.
+import type { FastifyReply } from 'fastify'
+import { compressed } from '../../../backup/format/compression.ts'
+import { writeBackup } from '../../../backup/format/frames.ts'
+import { preambleOf } from '../../../backup/format/preamble.ts'
+import type { StateCopy } from '../../../node/facade.ts'
+import { timeoutOf } from '../commands.ts'
+import type { RouteHandler, HttpContext } from '../context.ts'
+import type { StreamRegistration } from '../connections/streams.ts'
+
+export function backupRoute(context: HttpContext, release: string): RouteHandler {
+  const { responder, streams } = context
+  return (request, reply) => {
+    const timeoutMs = timeoutOf(request.originalUrl)
+    const sink = new BackupSink(reply)
+    const registration = streams.register(request, { onGone: () => sink.leave(), onDrain: () => {} })
+    const node = responder.nodeFor(request)
+    node.copyState(timeoutMs).then(
+      (copy) =>
+        send(context, sink, copy, release, registration).catch((error: unknown) =>
+          responder.fail(request, reply, error),
+        ),
+      (error: unknown) => {
+        registration.leave()
+        responder.fail(request, reply, error)
+      },
+    )
+  }
+}
+
+async function send(
+  { responder }: HttpContext,
+  sink: BackupSink,
+  copy: StateCopy,
+  release: string,
+  registration: StreamRegistration,
+): Promise<void> {
+  const { term, index, revision, digest, keys, clusterVersion, members, clusterTimeMs } = copy
+  const { name: member, clusterId, life, lostClusters } = responder.node.identity()
+  const metadata = { release, clusterVersion, clusterId, life, member, takenAtMs: Date.now(), clusterTimeMs }
+  const preamble = preambleOf({ ...metadata, term, index, revision, digest, keys, members, lostClusters })
+  try {
+    const headers = responder.head(revision)
+    headers.push('Content-Type', 'application/octet-stream', 'Cache-Control', 'no-store')
+    headers.push('Content-Disposition', `attachment; filename="${member}-${revision}.backup"`)
+    if (sink.reply.request.method === 'HEAD') return responder.finish(sink.reply, 200, headers, undefined)
+    sink.reply.hijack()
+    sink.reply.request.record?.answered()
+    if (!sink.isGone) sink.reply.raw.writeHead(200, headers)
+    for await (const frame of writeBackup(preamble, compressed('state', copy.chunks()), undefined)) {
+      if (sink.isGone) return
+      await sink.take(frame)
+    }
+    sink.reply.raw.end()
+  } finally {
+    registration.leave()
+    await copy.close().catch((error: unknown) => responder.report(error))
+  }
+}
+
+/** Writes the backup to the client, with backpressure. */
+class BackupSink {
+  readonly reply: FastifyReply
+  isGone = false
+  #wake: (() => void) | undefined
+
+  constructor(reply: FastifyReply) {
+    this.reply = reply
+  }
+
+  leave(): void {
+    this.isGone = true
+    this.#wake?.()
+  }
+
+  /** Resolves when the socket can accept more data or the client has disconnected. */
+  async take(bytes: Uint8Array): Promise<void> {
+    if (this.reply.raw.write(bytes)) return
+    await new Promise<void>((resolve) => {
+      this.#wake = resolve
+      this.reply.raw.once('drain', resolve)
+    })
+  }
+}

@@ -1,0 +1,84 @@
+// Passes requests under /v3/ to the protocol handler that implements etcd's JSON gateway.
+import type { IncomingHttpHeaders } from 'node:http'
+import type { FastifyReply, FastifyRequest } from 'fastify'
+import { QuorateError } from '../../../api/errors.ts'
+import type { Reservation } from '../../budget/memory-budget.ts'
+import type { ResponseOutput, ResponsePieces } from '../../budget/output.ts'
+import { asBuffer } from '../../../lib/bytes.ts'
+import type { Caller } from '../../../node/facade.ts'
+import { afterBody } from '../commands.ts'
+import type { StreamRegistration } from '../connections/streams.ts'
+import { localUrl } from '../connections/local-url.ts'
+import type { RouteHandler, HttpContext } from '../context.ts'
+import type { GatewayExchange, GatewayStreamEvents, ProtocolHandler, RequestMeasurement } from '../protocol-handler.ts'
+import { HTTP_LIMITS } from '../limits.ts'
+import { gatewayPathOf } from '../parsing/target.ts'
+
+export function gatewayRoute(context: HttpContext, gateway: Pick<ProtocolHandler, 'answer'> | undefined): RouteHandler {
+  return (request, reply) => {
+    if (gateway === undefined) throw new QuorateError('NOT_FOUND', 'This node does not serve the etcd API.')
+    afterBody(context, request, reply, HTTP_LIMITS.gatewayBytesMax, (body) =>
+      gateway.answer(new HttpExchange(context, request, reply, asBuffer(body).toString())),
+    )
+  }
+}
+
+class HttpExchange implements GatewayExchange {
+  readonly path: string
+  readonly headers: IncomingHttpHeaders
+  readonly body: string
+  readonly caller: Caller
+  readonly localUrl: string
+  readonly memory: Reservation
+  readonly #context: HttpContext
+  readonly #request: FastifyRequest
+  readonly #reply: FastifyReply
+  #hasBegun = false
+  #registration: StreamRegistration | undefined
+
+  constructor(context: HttpContext, request: FastifyRequest, reply: FastifyReply, body: string) {
+    const { headers, socket } = request.raw
+    this.path = gatewayPathOf(request.originalUrl) ?? ''
+    this.headers = headers
+    this.body = body
+    this.caller = socket
+    this.localUrl = localUrl(socket)
+    this.memory = context.responder.memory.of(reply)
+    this.#context = context
+    this.#request = request
+    this.#reply = reply
+  }
+
+  get measured(): RequestMeasurement {
+    return this.#request.record ?? { isWaiting: false, code: 'OK', course: undefined, answered: () => {} }
+  }
+
+  answer(status: number, json: string): void {
+    this.#registration?.leave()
+    this.#context.responder.jsonText(this.#reply, status, json)
+  }
+
+  respondInChunks(json: ResponsePieces): void {
+    this.#context.responder.jsonStream(this.#reply, 200, json)
+  }
+
+  listen({ onGone, onShutdown }: GatewayStreamEvents): void {
+    this.#registration = this.#context.streams.register(this.#request, { onGone, onDrain: onShutdown })
+  }
+
+  begin(): ResponseOutput {
+    this.#context.responder.beginEvents(this.#reply, 'application/json')
+    this.#hasBegun = true
+    return this.#reply.raw
+  }
+
+  end(lastLine?: string): void {
+    this.#registration?.leave()
+    if (this.#hasBegun) this.#context.responder.end(this.#reply, lastLine)
+    else this.answer(200, '{}')
+  }
+
+  abort(error: unknown): void {
+    this.#context.responder.abort(this.caller, error)
+  }
+}

@@ -1,0 +1,118 @@
+// Routes that describe the node and its cluster: status, members, health checks, version, OpenAPI description and
+// links.
+import type { FastifyReply, FastifyRequest } from 'fastify'
+import type { BackupStatus, HealthReport } from '../../../api/json/status.ts'
+import type { RouteHandler } from '../context.ts'
+import type { Responder } from '../responses/responder.ts'
+import { flag, parseQuery } from '../parsing/query.ts'
+import { queryOf } from '../parsing/target.ts'
+
+export interface ServerVersions {
+  /** The Quorate release, such as 0.1.0. */
+  readonly release: string
+  /** The Node.js version, such as v20.19.0. */
+  readonly node: string
+  /** The etcd release whose API is served, if any. */
+  readonly etcd?: string
+}
+
+export interface StatusRoutes {
+  readonly root: RouteHandler
+  readonly version: RouteHandler
+  readonly openApi: RouteHandler
+  readonly livez: RouteHandler
+  readonly readyz: RouteHandler
+  readonly health: RouteHandler
+  readonly status: RouteHandler
+  readonly cluster: RouteHandler
+}
+
+const LINKS = {
+  openapi: '/v1/openapi.json',
+  status: '/v1/status',
+  cluster: '/v1/cluster',
+  livez: '/livez',
+  readyz: '/readyz',
+  version: '/version',
+}
+
+export function statusRoutes(
+  responder: Responder,
+  versions: ServerVersions,
+  backupStatus: (() => BackupStatus | undefined) | undefined,
+): StatusRoutes {
+  let description: Promise<string> | undefined
+  return {
+    root: withoutParameters((_, reply) =>
+      responder.json(reply, 200, { name: 'quorate', version: versions.release, links: LINKS }),
+    ),
+    version: withoutParameters((_, reply) => {
+      const { name, clusterId, life } = responder.node.identity()
+      const { release, node, etcd } = versions
+      // etcd clients read these fields to detect the available features.
+      const asEtcd = etcd === undefined ? {} : { etcdserver: etcd, etcdcluster: etcd }
+      responder.json(reply, 200, { version: release, node, api: 1, name, clusterId, life, ...asEtcd })
+    }),
+    openApi: withoutParameters((request, reply) => {
+      // Loaded on first use, because the schemas pull in hundreds of modules that would slow down startup.
+      description ??= import('../openapi/openapi.ts').then(({ openApiText }) => openApiText(versions.release))
+      description.then(
+        (text) => responder.guarded(request, reply, () => responder.jsonText(reply, 200, text)),
+        (error: unknown) => responder.fail(request, reply, error),
+      )
+    }),
+    livez: (request, reply) => sendHealth(responder, request, reply, responder.node.liveness()),
+    readyz: (request, reply) => {
+      const report = responder.node.readiness()
+      const checks = { ...report.checks, http: responder.isDraining ? 'shutting down' : 'ok' }
+      sendHealth(responder, request, reply, { ok: report.ok && !responder.isDraining, checks })
+    },
+    health: (request, reply) => sendEtcdHealth(responder, request, reply),
+    status: withoutParameters((request, reply) => {
+      const node = responder.nodeFor(request)
+      responder.whenResolved(request, reply, node.admit(), () => {
+        const status = node.status()
+        const backup = backupStatus?.()
+        responder.json(reply, 200, backup === undefined ? status : { ...status, backup }, status.revision)
+      })
+    }),
+    cluster: withoutParameters((request, reply) => {
+      responder.whenResolved(request, reply, responder.nodeFor(request).cluster(), (cluster) =>
+        responder.json(reply, 200, cluster),
+      )
+    }),
+  }
+}
+
+/** Wraps a handler so that it rejects all query parameters. */
+function withoutParameters(handler: RouteHandler): RouteHandler {
+  return (request, reply) => {
+    parseQuery(queryOf(request.originalUrl), [])
+    handler(request, reply)
+  }
+}
+
+/**
+ * As in etcd, `serializable=true` does not require a leader, `exclude=NOSPACE` ignores a full disk, and other
+ * parameters are ignored.
+ */
+function sendEtcdHealth(responder: Responder, request: FastifyRequest, reply: FastifyReply): void {
+  const query = new URLSearchParams(queryOf(request.originalUrl))
+  const { ok, checks } = responder.node.readiness()
+  const failed = Object.keys(checks).filter((name) => checks[name] !== 'ok')
+  const excluded = query.getAll('exclude').includes('NOSPACE') ? ['disk'] : []
+  const isServing =
+    query.get('serializable') === 'true'
+      ? responder.node.liveness().ok && (!failed.includes('disk') || excluded.includes('disk'))
+      : ok || (failed.length > 0 && failed.every((name) => excluded.includes(name)))
+  const isHealthy = isServing && !responder.isDraining
+  responder.json(reply, isHealthy ? 200 : 503, { health: String(isHealthy) })
+}
+
+/** Reports the failed checks, or all checks if `verbose` is set. */
+function sendHealth(responder: Responder, request: FastifyRequest, reply: FastifyReply, report: HealthReport): void {
+  const isVerbose = flag(parseQuery(queryOf(request.originalUrl), ['verbose']), 'verbose')
+  const checks = Object.entries(report.checks).filter(([, state]) => isVerbose || state !== 'ok')
+  const document = { ok: report.ok, checks: Object.fromEntries(checks) }
+  responder.json(reply, report.ok ? 200 : 503, document, undefined, report.ok ? [] : ['Retry-After', '1'])
+}

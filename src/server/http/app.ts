@@ -1,0 +1,257 @@
+// Builds the HTTP server: Fastify with routes, limits and error handling. It accesses the node only through its facade,
+// and does not depend on the process or the environment.
+import Fastify from 'fastify'
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import type { Socket } from 'node:net'
+import type { FastifyBaseLogger, FastifyInstance } from 'fastify'
+import type { LeaseId } from '../../api/commands.ts'
+import { ROUTES } from '../../api/routes.ts'
+import type { RoutePath } from '../../api/routes.ts'
+import type { MemoryBudget } from '../budget/memory-budget.ts'
+import { assert } from '../../lib/assert.ts'
+import type { AssertionError } from '../../lib/assert.ts'
+import { containEvents } from '../../lib/contain.ts'
+import type { NodeFacade } from '../../node/facade.ts'
+import { BodyReader, Continuations } from './parsing/body.ts'
+import { systemAfter } from './context.ts'
+import type { HttpContext } from './context.ts'
+import { handlersOf, randomLeaseId } from './handlers.ts'
+import type { RouteHandlerOptions, RouteHandlers, MethodHandlers } from './handlers.ts'
+import { ClientConnections } from './connections/connections.ts'
+import type { ConnectionState } from './connections/connections.ts'
+import { Responder } from './responses/responder.ts'
+import type { NodeFor } from './responses/responder.ts'
+import { serveOnFastPath } from './ingress/fast-path.ts'
+import { TlsAcceptor } from './connections/tls-acceptor.ts'
+import type { HttpsOptions } from './connections/tls-acceptor.ts'
+import { localUrl } from './connections/local-url.ts'
+import { guard, HostPolicy } from './ingress/guard.ts'
+import type { ProtocolHandler, ProtocolHost, ProtocolHandlerFactory } from './protocol-handler.ts'
+import { HTTP_LIMITS } from './limits.ts'
+import { ProtocolErrors } from './responses/protocol-errors.ts'
+import { RequestMeter, RequestRecord } from './responses/request-meter.ts'
+import type { RequestObserver } from './responses/request-meter.ts'
+import { StreamRegistry } from './connections/streams.ts'
+import { authorityOf, routeOf } from './parsing/target.ts'
+
+export interface HttpAppOptions extends RouteHandlerOptions {
+  readonly node: NodeFacade
+  /** Applies a client's permissions to the node. By default every client has full access. */
+  readonly nodeFor?: NodeFor
+  readonly log: FastifyBaseLogger
+  readonly observer?: RequestObserver
+  /** Whether the server will listen on a loopback address. */
+  readonly isLoopback: boolean
+  /**
+   * Host names accepted in addition to localhost and IP addresses, such as the advertised name. Ports are not included.
+   */
+  readonly allowedHosts: readonly string[]
+  /** Origins that may send cross-origin requests to this node. */
+  readonly allowedOrigins?: readonly string[] | undefined
+  /** Whether pages from other origins may embed values, such as images. */
+  readonly isEmbeddable?: boolean
+  /** Returns the maximum number of client connections. It is polled because the limit can change at run time. */
+  readonly connectionsMax?: () => number
+  /** Called when an assertion fails during a request. By default the error is rethrown as an uncaught exception. */
+  readonly onAssertionFailure?: (error: AssertionError) => void
+  /** Generates a lease id when the client does not supply one. Defaults to random ids. */
+  readonly newLeaseId?: () => LeaseId
+  /** Returns Unix time in milliseconds, used to resolve relative times such as `2h`. Defaults to the system clock. */
+  readonly wallMs?: () => number
+  /** Defaults to a budget with the standard limits. */
+  readonly budget?: MemoryBudget | undefined
+  /** Serves another protocol on the same port. */
+  readonly protocolHandler?: ProtocolHandlerFactory
+  /** If undefined, the server accepts only plain HTTP. */
+  readonly tls?: HttpsOptions | undefined
+}
+
+interface Address {
+  readonly host: string
+  readonly port: number
+}
+
+export interface HttpApp {
+  /** The Fastify instance, not yet listening. Tests call `inject` on it. */
+  readonly server: FastifyInstance
+  /** `localhost` binds 127.0.0.1 and, if available, ::1. */
+  listen(address: Address): Promise<void>
+  /**
+   * Stops accepting connections, then rejects new requests with SHUTTING_DOWN. Streams end with their resume position.
+   * Call `server.close()` after the node has completed the requests in progress.
+   */
+  drain(): Promise<void>
+  /** Replaces the certificate, key and client CA for new connections. */
+  useCredentials(credentials: HttpsOptions['credentials']): void
+}
+
+export function buildApp(options: HttpAppOptions): HttpApp {
+  const responder = new Responder(options)
+  const protocolErrors = new ProtocolErrors(responder)
+  const continuations = new Continuations()
+  const server = createServer(protocolErrors)
+  const streams = new StreamRegistry()
+  const onRequestTimeout = (socket: Socket): void =>
+    connections.isClosing ? connections.expired(socket) : protocolErrors.onRequestTimeout(socket)
+  const abort = responder.abort.bind(responder)
+  const acceptor = options.tls && new TlsAcceptor(options.tls, options.log, { onRequestTimeout, abort })
+  const meter = new RequestMeter(options.observer)
+  const protocolHandler = options.protocolHandler?.(protocolHostOf(options, responder, meter))
+  const connections = new ClientConnections({
+    server: server.server,
+    log: options.log,
+    allowed: options.connectionsMax ?? (() => Infinity),
+    reject: (socket) => protocolErrors.onTooManyConnections(socket),
+    endStreams: (count) => streams.drain(count),
+    acceptor,
+    onRequestTimeout,
+    abort,
+    serveHttp2: protocolHandler && ((socket) => connect(protocolHandler, socket, connections, acceptor)),
+  })
+  const hosts = new HostPolicy(options)
+  const check = guard(responder, streams, hosts, acceptor)
+  server.decorateRequest('record')
+  server.addHook('onRequest', (request, reply, done) => {
+    const { url = '', headers } = request.raw
+    containExchange(responder, request.raw, reply.raw)
+    request.record = new RequestRecord(meter)
+    request.record.begin(meter.countsOf(url, request.method), request.originalUrl, headers['traceparent'] as string)
+    connections.used(request.raw.socket)
+    check(request, reply, done)
+  })
+  server.setErrorHandler((error, request, reply) => responder.fail(request, reply, error))
+  const isLogging = logRequests(server, options.log)
+
+  const { newLeaseId = randomLeaseId, wallMs = Date.now } = options
+  const parts = { responder, bodies: new BodyReader(), continuations, streams, newLeaseId, wallMs }
+  const context: HttpContext = { ...parts, after: systemAfter }
+  addRoutes(server, handlersOf(context, { ...options, gateway: protocolHandler }, meter))
+  protocolErrors.attach(server, continuations)
+  // The fast path bypasses hooks, so it is disabled when requests are logged.
+  if (!isLogging) serveOnFastPath({ connections, responder, hosts, meter, protocolErrors })
+  server.addHook('preClose', () => connections.close())
+  const drain = async (): Promise<void> => {
+    await connections.stopListening()
+    responder.drain()
+    streams.drain()
+    connections.drain()
+  }
+  const listen = (address: Address): Promise<void> => listenOn(address, server, connections, options.log)
+  return { server, listen, drain, useCredentials: (credentials) => acceptor?.useCredentials(credentials) }
+}
+
+/**
+ * Node's parser emits request events directly rather than from a socket event, so they need their own exception
+ * handler.
+ */
+function containExchange(responder: Responder, request: IncomingMessage, response: ServerResponse): void {
+  const { socket } = request
+  const onFault = (error: unknown): void => responder.abort(socket, error)
+  containEvents(request, onFault)
+  containEvents(response, onFault)
+}
+
+const protocolHostOf = ({ node }: HttpAppOptions, responder: Responder, meter: RequestMeter): ProtocolHost => ({
+  node,
+  budget: responder.memory.budget,
+  nodeFor: (credentials, caller) => responder.nodeOf(credentials, caller),
+  measure: (name, traceparent) => {
+    const record = new RequestRecord(meter)
+    record.begin(meter.countsOfProtocolCall(name), name, traceparent)
+    return record
+  },
+  report: (error) => responder.report(error, 'an etcd API request failed with an internal error'),
+})
+
+const connect = (
+  protocolHandler: ProtocolHandler,
+  socket: Socket,
+  connections: ClientConnections,
+  acceptor: TlsAcceptor | undefined,
+): ConnectionState =>
+  protocolHandler.connect(socket, {
+    refusal: acceptor?.rejectionOf(socket),
+    localUrl: localUrl(socket),
+    used: () => connections.used(socket),
+    abort: (error) => connections.abort(socket, error),
+  })
+
+/** Binds `localhost` explicitly, because Fastify would open a second server without our hooks and limits. */
+async function listenOn(
+  { host, port }: Address,
+  server: FastifyInstance,
+  connections: ClientConnections,
+  log: FastifyBaseLogger,
+): Promise<void> {
+  await server.listen({ host: host === 'localhost' ? '127.0.0.1' : host, port })
+  if (host !== 'localhost') return
+  await connections
+    .listenAlso('::1')
+    .catch((error: unknown) =>
+      log.info({ error: String(error) }, 'listening on 127.0.0.1 only, because ::1 is not available'),
+    )
+}
+
+function createServer(protocolErrors: ProtocolErrors): FastifyInstance {
+  const server: FastifyInstance = Fastify({
+    // With a logger, Fastify creates a child logger and listeners for every request. The responder logs errors instead.
+    logger: false,
+    // Replace the target with an internal path, because the router must not interpret keys.
+    rewriteUrl: (request) => {
+      const target = request.url ?? ''
+      const authority = authorityOf(target)
+      if (authority !== undefined) request.headers.host = authority
+      return routeOf(target)
+    },
+    http: {
+      maxHeaderSize: HTTP_LIMITS.headerBytesMax,
+      headersTimeout: HTTP_LIMITS.headersTimeoutMs,
+      connectionsCheckingInterval: HTTP_LIMITS.connectionsCheckingIntervalMs,
+      // Otherwise Node rejects a missing Host header itself, without a problem document.
+      requireHostHeader: false,
+      // Join repeated headers so that validation rejects them. By default Node silently drops the duplicate.
+      joinDuplicateHeaders: true,
+    },
+    requestTimeout: HTTP_LIMITS.requestTimeoutMs,
+    keepAliveTimeout: HTTP_LIMITS.keepAliveTimeoutMs,
+    connectionTimeout: HTTP_LIMITS.idleTimeoutMs,
+    exposeHeadRoutes: false,
+    return503OnClosing: false,
+    // No route has a schema. Stubbing the schema compilers avoids loading them at startup.
+    schemaController: { compilersFactory: { buildValidator: noSchemas, buildSerializer: noSchemas } },
+    clientErrorHandler: (error, socket) => protocolErrors.onClientError(error, socket),
+  })
+  // Allow one more than the limit, so that the guard can detect an excess.
+  server.server.maxHeadersCount = HTTP_LIMITS.headersMax + 1
+  return server
+}
+
+function noSchemas(): never {
+  assert(false, 'routes cannot have schemas: there is no schema compiler')
+}
+
+/** Logs every request at `debug` level. Returns false, without adding a hook, if that level is disabled. */
+function logRequests(server: FastifyInstance, log: FastifyBaseLogger): boolean {
+  if (log.level !== 'debug' && log.level !== 'trace') return false
+  server.addHook('onResponse', (request, reply, done) => {
+    const { method, originalUrl: target } = request
+    log.debug({ method, target, status: reply.statusCode, ms: Math.round(reply.elapsedTime) }, 'request')
+    done()
+  })
+  return true
+}
+
+function addRoutes(server: FastifyInstance, handlers: RouteHandlers): void {
+  // Tell Fastify that these methods have no body. Handlers read it themselves, after all other checks, which is faster
+  // than Fastify's parsers and accepts any content type.
+  for (const method of ['PUT', 'POST', 'DELETE'])
+    server.addHttpMethod(method, { hasBody: false, overrideExisting: true })
+  for (const [path, methods] of Object.entries(ROUTES)) {
+    for (const method of methods) {
+      const name = method === 'HEAD' ? 'get' : (method.toLowerCase() as keyof MethodHandlers)
+      const handler = handlers[path as RoutePath][name]
+      assert(handler !== undefined, `${method} ${path} has no handler`)
+      server.route({ method, url: path, handler })
+    }
+  }
+}

@@ -1,0 +1,374 @@
+// All client connections, on the fast lane and on Node's server: enforces their maximum number and closes them when the server shuts down.
+import type { Server, ServerResponse } from 'node:http'
+import { createServer, Server as TcpServer } from 'node:net'
+import type { AddressInfo, Socket } from 'node:net'
+import type { FastifyBaseLogger } from 'fastify'
+import { containEvents } from '../../../lib/contain.ts'
+import { HTTP_LIMITS } from '../limits.ts'
+import { containServer } from './faults.ts'
+import type { AbortConnection } from './faults.ts'
+import { peekBytes, isHttp2Preface } from './protocol-detection.ts'
+
+/** The state of a connection, from the fast lane, from Node's server or from the guest. */
+export interface ConnectionState {
+  /** Number of its last request, in the order of all requests of the server. */
+  lastUse: number
+  /** No request is in progress. */
+  readonly isIdle: boolean
+  /** A request has arrived completely, and none of its answer has been sent. */
+  readonly isAwaited: boolean
+  /** The server shuts down. Without it the connection ends with its next answer. */
+  drain?(): void
+}
+
+export interface ClientConnectionsOptions {
+  readonly server: Server
+  readonly log: FastifyBaseLogger
+  /** The maximum number of connections. Called repeatedly, because the limit of the operating system can change. */
+  readonly allowed: () => number
+  /** Answers a new connection with OVERLOADED and closes it. */
+  readonly reject: (socket: Socket) => void
+  /** Ends this number of streams, such as watches, if closing idle connections is not enough. */
+  readonly endStreams: (count: number) => void
+  /** Looks at each new connection before it is served. Undefined: there is only plain HTTP. */
+  readonly acceptor?: ConnectionAcceptor | undefined
+  /** Serves a connection that begins with HTTP/2. Undefined: Node's server refuses it. */
+  readonly serveHttp2?: ((socket: Socket) => ConnectionState) | undefined
+  /** Answers a client that sends nothing. */
+  readonly onRequestTimeout: (socket: Socket) => void
+  /** Receives every exception from an event of a connection. */
+  readonly abort: AbortConnection
+}
+
+/** Tells https from plain HTTP. See tls-acceptor.ts. */
+export interface ConnectionAcceptor {
+  /** Calls `admit` with the connection to serve: this one, or the encrypted one that it carries. */
+  receive(socket: Socket, admit: (socket: Socket) => void): void
+  /** Otherwise each of its requests needs a check, which the fast lane does not make. */
+  isUnrestricted(socket: Socket): boolean
+}
+
+/** Node's response in progress on a connection. */
+export function responseOf(socket: Socket): ServerResponse | undefined {
+  const { _httpMessage: response } = socket as Socket & { readonly _httpMessage?: ServerResponse | null }
+  return response ?? undefined
+}
+
+/** An error destroys the socket, and `close` follows. */
+const ignore = (): void => {}
+
+class NodeHttpConnection implements ConnectionState {
+  lastUse: number
+  readonly #socket: Socket
+
+  constructor(socket: Socket, lastUse: number) {
+    this.#socket = socket
+    this.lastUse = lastUse
+  }
+
+  get isIdle(): boolean {
+    return responseOf(this.#socket) === undefined
+  }
+
+  get isAwaited(): boolean {
+    const response = responseOf(this.#socket)
+    return response !== undefined && response.req.complete && !response.headersSent
+  }
+}
+
+/** A connection that has not sent its first byte, or not finished its TLS handshake. */
+class PendingConnection implements ConnectionState {
+  lastUse: number
+  readonly isIdle = true
+  readonly isAwaited = false
+
+  constructor(lastUse: number) {
+    this.lastUse = lastUse
+  }
+}
+
+export class ClientConnections {
+  readonly server: Server
+  readonly #options: ClientConnectionsOptions
+  readonly #states = new Map<Socket, ConnectionState>()
+  readonly #toNode: (socket: Socket) => void
+  #serve = (socket: Socket): ConnectionState => this.#serveUnknown(socket)
+  #uses = 0
+  #acceptedCount = 0
+  #allowed: number
+  #pendingRejections = 0
+  #warnedAtMs = -Infinity
+  #checking: NodeJS.Timeout | undefined
+  #isClosing = false
+  #onEmpty = (): void => {}
+  /** Servers for further addresses. */
+  readonly #listeners: TcpServer[] = []
+
+  /** Takes over the server's new connections. */
+  constructor(options: ClientConnectionsOptions) {
+    const { server } = options
+    this.server = server
+    this.#options = options
+    const listeners = server.listeners('connection') as ((socket: Socket) => void)[]
+    this.#toNode = (socket) => {
+      for (const listener of listeners) listener.call(server, socket)
+    }
+    containServer(server, options.abort)
+    server.removeAllListeners('connection')
+    server.on('connection', (socket: Socket) => this.#accept(socket))
+    server.on('timeout', (socket: Socket) => this.expired(socket))
+    server.once('listening', () => this.#start())
+    this.#allowed = this.#readLimit()
+  }
+
+  get size(): number {
+    return this.#states.size
+  }
+
+  get isClosing(): boolean {
+    return this.#isClosing
+  }
+
+  /** Also accepts connections at another address, on the same port. */
+  async listenAlso(host: string): Promise<void> {
+    const { port } = this.server.address() as AddressInfo
+    const listener = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => this.#accept(socket))
+    containServer(listener, this.#options.abort)
+    await new Promise<void>((resolve, reject) => {
+      listener.once('error', reject)
+      listener.listen({ host, port }, resolve)
+    })
+    listener.on('error', (error) => this.#onAcceptError(error))
+    this.#listeners.push(listener)
+  }
+
+  /** Sets the handler for new connections. The default is Node's server. */
+  serveWith(serve: (socket: Socket) => ConnectionState): void {
+    this.#serve = serve
+  }
+
+  /** Hands the connection over to Node's server, for good. */
+  serveByNode(socket: Socket): ConnectionState {
+    const states = new NodeHttpConnection(socket, this.nextUse())
+    if (this.#states.has(socket)) this.#states.set(socket, states)
+    this.#toNode(socket)
+    if (this.#isClosing) socket.setTimeout(HTTP_LIMITS.closingIdleMs)
+    return states
+  }
+
+  /** Hands over a connection of which `bytes` were read, for good: to the guest if it speaks HTTP/2, otherwise to Node's server. */
+  handOver(socket: Socket, bytes: Buffer): void {
+    const isHttp2 = this.#options.serveHttp2 === undefined ? false : isHttp2Preface(bytes)
+    socket.pause()
+    socket.unshift(bytes)
+    if (isHttp2 === true) return this.#serveHttp2(socket)
+    if (isHttp2 === undefined) this.#states.set(socket, this.#serveUnknown(socket))
+    else this.serveByNode(socket)
+    socket.resume()
+  }
+
+  /** For a connection without the fast lane, which would see what it speaks. */
+  #serveUnknown(socket: Socket): ConnectionState {
+    const { serveHttp2, onRequestTimeout } = this.#options
+    if (serveHttp2 === undefined) return this.serveByNode(socket)
+    peekBytes(socket, {
+      isEnough: (bytes) => isHttp2Preface(bytes) !== undefined,
+      onBytes: (bytes) => {
+        if (isHttp2Preface(bytes) === true) return this.#serveHttp2(socket)
+        this.serveByNode(socket)
+        socket.resume()
+      },
+      onRequestTimeout,
+    })
+    return new PendingConnection(this.nextUse())
+  }
+
+  #serveHttp2(socket: Socket): void {
+    const states = this.#options.serveHttp2!(socket)
+    states.lastUse = this.nextUse()
+    this.#states.set(socket, states)
+    if (this.#isClosing) states.drain?.()
+  }
+
+  /** Call it for each request, to update `lastUse`. */
+  nextUse(): number {
+    return ++this.#uses
+  }
+
+  /** Called for each request on Node's server. */
+  used(socket: Socket): void {
+    const states = this.#states.get(socket)
+    if (states !== undefined) states.lastUse = this.nextUse()
+  }
+
+  /** Logs an unexpected exception and closes its connection. */
+  abort(socket: Socket, error: unknown): void {
+    this.#options.abort(socket, error)
+  }
+
+  /** Called after the idle timeout. It is short while the server closes, so a connection that waits for the node's answer is spared then. */
+  expired(socket: Socket): void {
+    if (!this.#isClosing || this.#states.get(socket)?.isAwaited !== true) abortResponse(responseOf(socket) ?? socket)
+  }
+
+  // ------------------------------------------------------------------------------------------------------ maximum number
+
+  #start(): void {
+    this.server.on('error', (error) => this.#onAcceptError(error))
+    this.#checking = setInterval(() => this.#checkLimit(), HTTP_LIMITS.connectionsCheckingIntervalMs).unref()
+  }
+
+  /** A listening server reports only one kind of error: the process has no file descriptor left for a new connection. */
+  #onAcceptError(error: Error): void {
+    this.#warn(error)
+    this.#checkLimit()
+  }
+
+  #accept(socket: Socket): void {
+    this.#contain(socket)
+    if (++this.#acceptedCount % HTTP_LIMITS.acceptsPerCheck === 0) this.#checkLimit()
+    if (this.size >= this.#allowed) this.#evictIdle(this.size + 1 - this.#allowed)
+    if (this.size >= this.#allowed) {
+      this.#reject(socket)
+      return
+    }
+    const { acceptor } = this.#options
+    if (acceptor === undefined) return this.#admit(socket, this.#serve)
+    this.#track(socket, new PendingConnection(this.nextUse()))
+    this.#receive(acceptor, socket, (admitted) => {
+      if (admitted !== socket) this.#states.delete(socket)
+      this.#admit(admitted, acceptor.isUnrestricted(admitted) ? this.#serve : (checked) => this.#serveUnknown(checked))
+    })
+  }
+
+  #receive(acceptor: ConnectionAcceptor, socket: Socket, admit: (socket: Socket) => void): void {
+    acceptor.receive(socket, (admitted) => {
+      if (admitted !== socket) this.#contain(admitted)
+      admit(admitted)
+    })
+  }
+
+  #contain(socket: Socket): void {
+    // A socket has no other error listener while it passes from one protocol handler to the next.
+    socket.on('error', ignore)
+    containEvents(socket, (error) => this.abort(socket, error))
+  }
+
+  #admit(socket: Socket, serve: (socket: Socket) => ConnectionState): void {
+    this.#track(socket, serve(socket))
+    if (this.#isClosing) socket.setTimeout(HTTP_LIMITS.closingIdleMs)
+  }
+
+  #track(socket: Socket, states: ConnectionState): void {
+    if (!this.#states.has(socket)) socket.on('close', () => this.#ended(socket))
+    this.#states.set(socket, states)
+  }
+
+  #ended(socket: Socket): void {
+    if (this.#states.delete(socket) && this.size === 0) this.#onEmpty()
+  }
+
+  #readLimit(): number {
+    return Math.min(HTTP_LIMITS.connectionsMax, this.#options.allowed())
+  }
+
+  #checkLimit(): void {
+    this.#allowed = this.#readLimit()
+    if (this.size > this.#allowed) this.#evictIdle(this.size - this.#allowed)
+    // This happens only if the limit was lowered. Connections whose streams end here become idle and are closed at the next check.
+    if (this.size > this.#allowed) this.#options.endStreams(this.size - this.#allowed)
+  }
+
+  /** Closes the connections that have been idle for longest. Closes some more than needed, so that not every new connection has to. */
+  #evictIdle(count: number): void {
+    this.#warn()
+    const idle = [...this.#states].filter(([, states]) => states.isIdle)
+    idle.sort(([, one], [, other]) => one.lastUse - other.lastUse)
+    for (const [socket] of idle.slice(0, count + Math.floor(this.#allowed / HTTP_LIMITS.acceptsPerCheck))) {
+      socket.destroy()
+      this.#ended(socket)
+    }
+  }
+
+  #reject(socket: Socket): void {
+    // Each refusal keeps its connection open until the client has read it.
+    if (this.#pendingRejections >= HTTP_LIMITS.rejectionsMax) {
+      socket.destroy()
+      return
+    }
+    this.#pendingRejections++
+    socket.on('close', () => this.#pendingRejections--)
+    const { reject, acceptor } = this.#options
+    if (acceptor === undefined) reject(socket)
+    else this.#receive(acceptor, socket, reject)
+  }
+
+  #warn(error?: Error): void {
+    const now = performance.now()
+    if (now - this.#warnedAtMs < HTTP_LIMITS.warningIntervalMs) return
+    this.#warnedAtMs = now
+    this.#options.log.warn(
+      { connections: this.size, allowed: this.#allowed, ...(error === undefined ? {} : { error: String(error) }) },
+      'clients have the maximum number of connections: idle ones are closed, and new ones are refused if none is idle. ' +
+        `A higher limit of open files allows up to ${HTTP_LIMITS.connectionsMax}`,
+    )
+  }
+
+  // ------------------------------------------------------------------------------------------------------------------ closing
+
+  /**
+   * Stops accepting connections. Must finish before the first answer with `Connection: close`: its client reconnects, and would wait for an
+   * answer on a connection that is queued but never accepted.
+   */
+  async stopListening(): Promise<void> {
+    // One full turn of the event loop accepts all queued connections.
+    for (let turn = 0; turn < 2 && this.server.listening; turn++) await new Promise((resolve) => setImmediate(resolve))
+    for (const listener of this.#listeners.splice(0)) listener.close()
+    // `close` of the HTTP server would also close idle connections, and lose requests that are already on their way.
+    if (this.server.listening) TcpServer.prototype.close.call(this.server)
+  }
+
+  /**
+   * Makes each connection end with its next answer. Idle ones stay open for a moment, because a request may already be on its way.
+   */
+  drain(): void {
+    if (this.#isClosing) return
+    this.#isClosing = true
+    clearInterval(this.#checking)
+    for (const [socket, states] of this.#states) {
+      if (states.drain === undefined)
+        socket.setTimeout(states.isIdle ? HTTP_LIMITS.closingIdleMs : HTTP_LIMITS.closingStalledMs)
+      else states.drain()
+    }
+  }
+
+  /** Resolves when all connections have ended. Breaks them off after a time limit. */
+  async close(): Promise<void> {
+    await this.stopListening()
+    this.drain()
+    if (this.size === 0) return
+    const late = setTimeout(() => {
+      for (const socket of this.#states.keys()) abortResponse(responseOf(socket) ?? socket)
+    }, HTTP_LIMITS.closingMs)
+    await new Promise<void>((resolve) => {
+      this.#onEmpty = resolve
+    })
+    clearTimeout(late)
+  }
+}
+
+/** An answer in progress: Node's response, or one of the fast lane, which supports only HTTP/1.1. */
+export interface AbortableResponse {
+  destroy(): unknown
+  readonly req?: { readonly httpVersionMinor: number }
+  readonly socket?: { resetAndDestroy(): unknown } | null
+}
+
+/**
+ * Aborts an answer and its connection. Over HTTP/1.0 the end of the connection is the end of a stream, so only a reset tells a proxy, such
+ * as nginx, that the answer is incomplete.
+ */
+export function abortResponse(response: AbortableResponse): void {
+  if (response.req?.httpVersionMinor === 0) response.socket?.resetAndDestroy()
+  response.destroy()
+}

@@ -1,0 +1,10 @@
+// The address by which a client has reached this node.
+import type { Socket } from 'node:net'
+import { isEncrypted } from './tls-acceptor.ts'
+
+export function localUrl(socket: Socket): string {
+  const { localAddress = '127.0.0.1', localPort = 0 } = socket
+  const address = localAddress.replace(/^::ffff:/, '')
+  const host = address.includes(':') ? `[${address}]` : address
+  return `${isEncrypted(socket) ? 'https' : 'http'}://${host}:${localPort}`
+}

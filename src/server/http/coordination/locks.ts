@@ -1,0 +1,178 @@
+// Lock and election routes. Both use the same mechanism to acquire, read and release; an election also carries a value.
+import type { FastifyReply, FastifyRequest } from 'fastify'
+import type { LockCommand, LockKind } from '../../../api/commands.ts'
+import { WIRE_LIMITS } from '../../../api/limits.ts'
+import { EMPTY_BYTES, keyToBytes } from '../../../lib/bytes.ts'
+import type { KeyString } from '../../../lib/bytes.ts'
+import type { LockQueueEntry } from '../../../node/facade.ts'
+import {
+  afterOptionalBody,
+  handleOutcome,
+  propose,
+  rejectConditions,
+  timeoutOf,
+  unexpected,
+  withJson,
+} from '../commands.ts'
+import type { RouteHandler, HttpContext } from '../context.ts'
+import { bytesField } from '../responses/entry-json.ts'
+import { inspect } from './inspection.ts'
+import type { JsonObjectReader } from '../parsing/json-object.ts'
+import { HTTP_LIMITS } from '../limits.ts'
+import { observeElection } from './observe.ts'
+import { checkIdempotencyKey, dedupOf } from '../parsing/idempotency.ts'
+import { flag, parseQuery, timeoutMs, token } from '../parsing/query.ts'
+import { READ_PARAMETERS, readOptions } from '../parsing/read-options.ts'
+import { rejectionProblem } from '../responses/rejections.ts'
+import { allowIdle } from '../connections/streams.ts'
+import { nameOf, queryOf } from '../parsing/target.ts'
+
+export interface LockRoutes {
+  readonly get: RouteHandler
+  readonly post: RouteHandler
+  readonly delete: RouteHandler
+}
+
+export function lockRoutes(context: HttpContext): LockRoutes {
+  return {
+    get: inspect(context, (target) => {
+      const name = nameOf(target)
+      return (facts) => {
+        const { holder, queue } = facts.lock('lock', name)
+        return {
+          ...nameField(name),
+          holder: holder === undefined ? null : contenderDocument(holder),
+          queue: queue.map(contenderDocument),
+        }
+      }
+    }),
+    post(request, reply) {
+      const name = nameOf(request.originalUrl)
+      const timeout = timeoutOf(request.originalUrl)
+      withJson(context, request, reply, { isRepeatable: true }, (document, body) => {
+        const command = lockCommand(context, document, 'lock', name, EMPTY_BYTES)
+        acquire(context, request, reply, { ...command, ...dedupOf(request, body) }, timeout)
+      })
+    },
+    delete: release(context, 'lock'),
+  }
+}
+
+export function electionRoutes(context: HttpContext): LockRoutes {
+  const get = inspect(
+    context,
+    (target) => {
+      const name = nameOf(target)
+      return (facts) => {
+        const { holder, queue } = facts.lock('election', name)
+        return { ...nameField(name), leader: leaderDocument(holder), candidates: queue.length + (holder ? 1 : 0) }
+      }
+    },
+    ['watch'],
+  )
+  return {
+    get(request, reply) {
+      const query = queryOf(request.originalUrl)
+      const parameters = query === undefined ? undefined : parseQuery(query, [...READ_PARAMETERS, 'watch'])
+      if (parameters !== undefined && flag(parameters, 'watch') && request.method === 'GET')
+        observeElection(context, request, reply, readOptions(parameters))
+      else get(request, reply)
+    },
+    post(request, reply) {
+      const query = parseQuery(queryOf(request.originalUrl), ['timeout', 'token'])
+      const name = nameOf(request.originalUrl)
+      const timeout = timeoutMs(query)
+      const heldToken = query.has('token') ? token(query) : undefined
+      withJson(context, request, reply, { isRepeatable: true }, (document, body) => {
+        const dedup = dedupOf(request, body)
+        const value = document.bytes('value', WIRE_LIMITS.proclaimedBytesMax)
+        if (heldToken === undefined) {
+          const command = lockCommand(context, document, 'election', name, value ?? EMPTY_BYTES)
+          acquire(context, request, reply, { ...command, ...dedup }, timeout)
+          return
+        }
+        document.close()
+        if (value === undefined) throw document.error('is missing', 'value')
+        const command = { op: 'proclaim', name, token: heldToken, value, ...dedup } as const
+        propose(context.responder, request, reply, command, timeout, (result, extra) => {
+          if (result.kind !== 'proclaimed') throw unexpected(result, command.op)
+          context.responder.json(reply, 200, { revision: result.revision }, result.revision, extra)
+        })
+      })
+    },
+    delete: release(context, 'election'),
+  }
+}
+
+/** Converts the elected leader to JSON, or returns null if there is none. */
+export const leaderDocument = (holder: LockQueueEntry | undefined): object | null =>
+  holder === undefined
+    ? null
+    : { token: holder.token, lease: holder.lease, owner: holder.owner, ...bytesField('value', holder.value) }
+
+export const contenderDocument = ({ token, lease, owner }: LockQueueEntry): object => ({ token, lease, owner })
+
+export const nameField = (name: KeyString): object => bytesField('name', keyToBytes(name))
+
+function lockCommand(
+  context: HttpContext,
+  document: JsonObjectReader,
+  kind: LockKind,
+  name: KeyString,
+  value: Uint8Array,
+): LockCommand {
+  const ttlMs = document.duration('ttl', 1, WIRE_LIMITS.ttlMsMax)
+  const waitMs = document.duration('wait', 0, WIRE_LIMITS.waitMsMax) ?? 0
+  const owner = document.text('owner', WIRE_LIMITS.ownerBytesMax) ?? ''
+  document.close()
+  if (ttlMs === undefined) throw document.error('is missing', 'ttl')
+  return { op: 'lock', kind, name, lease: context.newLeaseId(), ttlMs, waitMs, owner, value }
+}
+
+/**
+ * Waits in the lock's queue. A client that disconnects is removed from the queue, because it could never release the
+ * lock.
+ */
+function acquire(
+  { responder }: HttpContext,
+  request: FastifyRequest,
+  reply: FastifyReply,
+  command: LockCommand,
+  timeoutMs: number,
+): void {
+  const { socket } = request.raw
+  if (socket.destroyed) return
+  const abandon = (): void => waiting?.abandon()
+  socket.on('close', abandon)
+  if (command.waitMs > 0) allowIdle(request, command.waitMs)
+  let waiting: { abandon(): void } | undefined
+  waiting = responder.nodeFor(request).acquire(command, timeoutMs, (outcome) => {
+    socket.removeListener('close', abandon)
+    handleOutcome(responder, request, reply, outcome, (result, extra) => {
+      if (result.kind !== 'lock') throw unexpected(result, command.op)
+      if (result.isHeld)
+        responder.json(reply, 200, { token: result.token, lease: result.lease }, result.revision, extra)
+      else responder.problem(reply, rejectionProblem('locked'), result.revision, extra)
+    })
+  })
+}
+
+function release(context: HttpContext, kind: LockKind): RouteHandler {
+  const { responder } = context
+  return (request, reply) => {
+    const { headers } = request.raw
+    const name = nameOf(request.originalUrl)
+    const query = parseQuery(queryOf(request.originalUrl), ['token', 'timeout'])
+    const timeout = timeoutMs(query)
+    const heldToken = token(query)
+    rejectConditions(headers)
+    checkIdempotencyKey(headers)
+    afterOptionalBody(context, request, reply, HTTP_LIMITS.jsonBytesMax, (body) => {
+      const command = { op: 'unlock', kind, name, token: heldToken, ...dedupOf(request, body) } as const
+      propose(responder, request, reply, command, timeout, (result, extra) => {
+        if (result.kind !== 'unlocked') throw unexpected(result, command.op)
+        responder.json(reply, 200, { wasHeld: result.wasHeld, revision: result.revision }, result.revision, extra)
+      })
+    })
+  }
+}

@@ -1,0 +1,133 @@
+// Streams election events: every new leader and every proclaimed value. Events are not queued; a slow observer receives
+// only the latest one.
+import type { FastifyReply, FastifyRequest } from 'fastify'
+import type { LockQueueEntry, NodeFacade, NodeReadOptions } from '../../../node/facade.ts'
+import { EVENT_STREAM, NDJSON, preferredType } from '../parsing/accept.ts'
+import type { HttpContext } from '../context.ts'
+import { isQuorateError } from '../responses/responder.ts'
+import { createEventEncoders } from '../responses/event-encoder.ts'
+import type { EventEncoder } from '../responses/event-encoder.ts'
+import { HTTP_LIMITS } from '../limits.ts'
+import { leaderDocument } from './locks.ts'
+import { problemOf } from '../responses/problems.ts'
+import { nameOf } from '../parsing/target.ts'
+
+const ENCODERS = createEventEncoders()
+
+/** `options` sets the consistency of the initial state. */
+export function observeElection(
+  context: HttpContext,
+  request: FastifyRequest,
+  reply: FastifyReply,
+  options: NodeReadOptions,
+): void {
+  new ElectionStream(context, request, reply).start(options)
+}
+
+class ElectionStream {
+  readonly #context: HttpContext
+  readonly #request: FastifyRequest
+  readonly #reply: FastifyReply
+  readonly #text: EventEncoder
+  readonly #node: NodeFacade
+  /** Encodes the event to send when the socket becomes writable. */
+  #latest: (() => string) | undefined
+  #isBlocked = false
+  #isOver = false
+  #observation: { cancel(): void } | undefined
+  #alive: { cancel(): void } | undefined
+  #leave = (): void => {}
+
+  constructor(context: HttpContext, request: FastifyRequest, reply: FastifyReply) {
+    this.#context = context
+    this.#request = request
+    this.#node = context.responder.nodeFor(request)
+    this.#reply = reply
+    this.#text = ENCODERS[preferredType(request.raw.headers.accept, [EVENT_STREAM, NDJSON]) ?? EVENT_STREAM]
+  }
+
+  /** Starts with a read barrier, so that an observer that switches nodes never sees an older state than before. */
+  start(options: NodeReadOptions): void {
+    const { responder, streams } = this.#context
+    const registration = streams.register(this.#request, { onGone: () => this.#stop(), onDrain: () => this.#end() })
+    this.#leave = () => {
+      this.#alive?.cancel()
+      registration.leave()
+    }
+    this.#keepAlive()
+    this.#node.inspect(
+      options,
+      () => undefined,
+      (outcome) => {
+        if (!this.#isOver) responder.guarded(this.#request, this.#reply, () => this.#observe(outcome))
+      },
+    )
+  }
+
+  /** Periodic events keep proxies from closing an idle stream, and detect dead clients. */
+  #keepAlive(): void {
+    this.#alive = this.#context.after(HTTP_LIMITS.streamIdleMs, () => {
+      this.#keepAlive()
+      this.#sendProgress()
+    })
+  }
+
+  #observe(outcome: object): void {
+    try {
+      if (isQuorateError(outcome)) throw outcome
+      const name = nameOf(this.#request.originalUrl)
+      this.#observation = this.#node.observe(
+        'election',
+        name,
+        (holder, revision) => this.#onLeader(holder, revision),
+        (error) => this.#end(this.#text.event('problem', problemOf(error, true).body)),
+      )
+    } catch (error) {
+      this.#stop()
+      throw error
+    }
+  }
+
+  #onLeader(holder: LockQueueEntry | undefined, revision: number): void {
+    if (!this.#reply.raw.headersSent) this.#begin()
+    this.#latest = () => this.#text.event('leader', JSON.stringify({ leader: leaderDocument(holder), revision }))
+    this.#flush()
+  }
+
+  #sendProgress(): void {
+    const { responder } = this.#context
+    if (this.#reply.raw.headersSent)
+      this.#latest ??= () =>
+        this.#text.event('progress', JSON.stringify({ revision: responder.node.nodeInfo().revision }))
+    this.#flush()
+  }
+
+  #begin(): void {
+    this.#context.responder.beginEvents(this.#reply, this.#text.type)
+  }
+
+  #flush(): void {
+    const response = this.#reply.raw
+    if (this.#isBlocked || this.#latest === undefined) return
+    const next = this.#latest()
+    this.#latest = undefined
+    if (response.write(next)) return
+    this.#isBlocked = true
+    response.once('drain', () => {
+      this.#isBlocked = false
+      this.#flush()
+    })
+  }
+
+  #end(text = ''): void {
+    this.#stop()
+    if (!this.#reply.raw.headersSent) this.#begin()
+    this.#reply.raw.end(text)
+  }
+
+  #stop(): void {
+    this.#isOver = true
+    this.#leave()
+    this.#observation?.cancel()
+  }
+}

@@ -1,0 +1,140 @@
+// The route table, independent of any server. Fastify calls these handlers for network requests, and embedded nodes
+// call them for in-memory requests.
+import type { LeaseId } from '../../api/commands.ts'
+import type { BackupStatus } from '../../api/json/status.ts'
+import {
+  DEMOTE_ROUTE,
+  DISTRUST_ROUTE,
+  ELECTION_ROUTE,
+  GATEWAY_ROUTE,
+  KEEP_ALIVE_ROUTE,
+  KEY_ROUTE,
+  LEASE_ROUTE,
+  LOCK_ROUTE,
+  MEMBERS_ROUTE,
+  PAGE_ROUTE,
+  PROMOTE_ROUTE,
+  REPLACE_ROUTE,
+} from '../../api/routes.ts'
+import type { RoutePath } from '../../api/routes.ts'
+import type { RequestMeter } from './responses/request-meter.ts'
+import type { RouteHandler, HttpContext } from './context.ts'
+import { leaseRoutes } from './coordination/leases.ts'
+import { lockList } from './coordination/lock-list.ts'
+import { electionRoutes, lockRoutes } from './coordination/locks.ts'
+import { changesRoute } from './history/changes.ts'
+import { diffRoute } from './history/diff.ts'
+import { revertRoute } from './history/revert.ts'
+import { batchRoute } from './keys/batch.ts'
+import { keyRoutes } from './keys/keys.ts'
+import { rangeRoutes } from './keys/ranges.ts'
+import { txnRoute } from './keys/txn.ts'
+import { watchRoute } from './keys/watch.ts'
+import { authRoutes } from './admin/auth.ts'
+import { backupRoute } from './admin/backup.ts'
+import type { ProtocolHandler } from './protocol-handler.ts'
+import { gatewayRoute } from './admin/etcd-gateway.ts'
+import { maintenanceRoutes } from './admin/maintenance.ts'
+import { purgeRoutes } from './admin/purge.ts'
+import { memberRoutes } from './admin/members.ts'
+import { metricsRoute } from './admin/metrics.ts'
+import type { MetricsSource } from './admin/metrics.ts'
+import { statusRoutes } from './admin/node-status.ts'
+import type { ServerVersions } from './admin/node-status.ts'
+import { uiFileRoute, uiIndexOr } from './admin/web-ui.ts'
+import type { FindUiFile } from './admin/web-ui.ts'
+import { isLeaseId } from './parsing/target.ts'
+
+export interface MethodHandlers {
+  readonly get?: RouteHandler
+  readonly put?: RouteHandler
+  readonly post?: RouteHandler
+  readonly delete?: RouteHandler
+}
+
+export type RouteHandlers = Readonly<Record<RoutePath, MethodHandlers>>
+
+/** Handler dependencies that are not part of the context. */
+export interface RouteHandlerOptions {
+  readonly versions: ServerVersions
+  /** Returns undefined while this node is not writing backups. */
+  readonly backupStatus?: () => BackupStatus | undefined
+  /** If absent, /metrics responds with 404. */
+  readonly metrics?: MetricsSource
+  /** Serves etcd's JSON gateway. */
+  readonly gateway?: Pick<ProtocolHandler, 'answer'> | undefined
+  /** Provides the files of the web UI. If absent, browsers receive the same JSON as other clients. */
+  readonly findUiFile?: FindUiFile
+}
+
+/** Returns a random positive int64. The state machine rejects an id that is already in use. */
+export function randomLeaseId(): LeaseId {
+  const bytes = crypto.getRandomValues(new Uint8Array(8))
+  bytes[0]! &= 0x7f
+  const id = Buffer.from(bytes).toString('hex')
+  return isLeaseId(id) ? id : randomLeaseId()
+}
+
+const NO_UI_FILES: FindUiFile = () => Promise.resolve(undefined)
+
+/** Returns the handlers for every route. HEAD uses the GET handler, and the responder omits the body. */
+export function handlersOf(
+  context: HttpContext,
+  { versions, backupStatus, metrics, gateway, findUiFile = NO_UI_FILES }: RouteHandlerOptions,
+  meter: RequestMeter,
+): RouteHandlers {
+  const { root, version, openApi, livez, readyz, health, status, cluster } = statusRoutes(
+    context.responder,
+    versions,
+    backupStatus,
+  )
+  const leases = leaseRoutes(context)
+  const maintenance = maintenanceRoutes(context)
+  const members = memberRoutes(context)
+  const auth = authRoutes(context)
+  return {
+    [KEY_ROUTE]: keyRoutes(context),
+    '/v1/kv': rangeRoutes(context),
+    '/v1/txn': { post: txnRoute(context) },
+    '/v1/history': { get: changesRoute(context) },
+    '/v1/diff': { get: diffRoute(context) },
+    '/v1/revert': { post: revertRoute(context) },
+    '/v1/batch': { post: batchRoute(context) },
+    '/v1/watch': { get: watchRoute(context) },
+    '/v1/leases': { get: leases.list, post: leases.grant },
+    [LEASE_ROUTE]: { get: leases.get, delete: leases.revoke },
+    [KEEP_ALIVE_ROUTE]: { post: leases.keepAlive },
+    '/v1/locks': { get: lockList(context) },
+    [LOCK_ROUTE]: lockRoutes(context),
+    [ELECTION_ROUTE]: electionRoutes(context),
+    '/v1/compact': { post: maintenance.compact },
+    '/v1/purge': purgeRoutes(context),
+    '/v1/revision': { post: maintenance.advanceRevision },
+    '/v1/digest': { get: maintenance.digest },
+    '/v1/backup': { get: backupRoute(context, versions.release) },
+    '/v1/cluster/version': { post: maintenance.raiseVersion },
+    '/v1/cluster/change': { delete: members.cancel },
+    '/v1/members': { delete: members.removeNamed },
+    [MEMBERS_ROUTE]: { delete: members.remove },
+    [PROMOTE_ROUTE]: { post: members.promote },
+    [DEMOTE_ROUTE]: { post: members.demote },
+    [REPLACE_ROUTE]: { post: members.replace },
+    [DISTRUST_ROUTE]: { post: members.distrust },
+    '/v1/auth': { get: auth.list, post: auth.change },
+    '/v1/auth/init': { post: auth.init },
+    '/v1/auth/self': { get: auth.self },
+    '/v1/auth/tokens': { post: auth.createToken },
+    '/v1/leader/transfer': { post: maintenance.transfer },
+    '/v1/openapi.json': { get: openApi },
+    '/v1/status': { get: status },
+    '/v1/cluster': { get: cluster },
+    '/metrics': { get: metricsRoute(context.responder, metrics && (() => metrics(meter))) },
+    '/livez': { get: livez },
+    '/readyz': { get: readyz },
+    '/health': { get: health },
+    '/version': { get: version },
+    '/': { get: uiIndexOr(context.responder, findUiFile, root) },
+    [PAGE_ROUTE]: { get: uiFileRoute(context.responder, findUiFile) },
+    [GATEWAY_ROUTE]: { post: gatewayRoute(context, gateway) },
+  }
+}

@@ -1,0 +1,125 @@
+// GET /v1/diff: lists the keys in a range whose values differ between two points in time.
+import { QuorateError } from '../../../api/errors.ts'
+import { WIRE_LIMITS } from '../../../api/limits.ts'
+import type { KeyString } from '../../../lib/bytes.ts'
+import { entryOrNull } from '../responses/entry-json.ts'
+import type { RouteHandler, HttpContext } from '../context.ts'
+import { integer, limitOf, parseQuery } from '../parsing/query.ts'
+import type { QueryParameters } from '../parsing/query.ts'
+import { EVERYTHING } from '../parsing/range-parameters.ts'
+import { READ_PARAMETERS, readOptions } from '../parsing/read-options.ts'
+import { queryOf } from '../parsing/target.ts'
+import { HistoryReader } from './history-reader.ts'
+import { HISTORY_RANGE_PARAMETERS, historyRange } from './changes.ts'
+import { compare, isSameValue, keyField } from './compare.ts'
+import type { CompareRequest } from './compare.ts'
+import { checkNotFuture, pointInTimeDocument, pointInTimeParameter } from './point-in-time.ts'
+import type { ResolvedPointInTime } from './point-in-time.ts'
+import { decodeCursor, encodeCursor } from './page-cursor.ts'
+
+const PARAMETERS = [...HISTORY_RANGE_PARAMETERS, ...READ_PARAMETERS, 'since', 'until', 'valueBytes', 'limit', 'cursor']
+
+const MiB = 1_048_576
+/** Maximum size of the values on one page. A page always contains at least one key, however large its values are. */
+const PAGE_BYTES = 4 * MiB
+/** Without `limit` the client does not expect pagination, so the whole diff must fit in one response. */
+const UNPAGED = { keys: WIRE_LIMITS.pageEntriesMax, bytes: 64 * MiB }
+
+interface Bounds {
+  readonly keys: number
+  readonly bytes: number
+}
+
+interface Page {
+  readonly keys: object[]
+  readonly unknown: object[]
+  /** The first key of the next page. */
+  readonly next?: KeyString
+}
+
+export function diffRoute({ responder, wallMs }: HttpContext): RouteHandler {
+  return (request, reply) => {
+    const parameters = parseQuery(queryOf(request.originalUrl), PARAMETERS)
+    const options = readOptions(parameters)
+    const range = historyRange(parameters) ?? EVERYTHING.range
+    const valueBytes = integer(parameters, 'valueBytes')
+    const cursor = parameters.has('cursor') ? decodeCursor(parameters.get('cursor') ?? '', range) : undefined
+    const isPaged = parameters.has('limit') || cursor !== undefined
+    const bounds = isPaged ? { keys: limitOf(parameters, WIRE_LIMITS.pageEntriesDefault), bytes: PAGE_BYTES } : UNPAGED
+    const node = new HistoryReader(responder.nodeFor(request), options, responder.memory.of(reply))
+    const respond = async (): Promise<void> => {
+      const [from, to] =
+        cursor === undefined
+          ? await diffEndpointsOf(node, parameters, wallMs())
+          : [{ revision: cursor.from }, { revision: cursor.to }]
+      const now = await node.now()
+      checkNotFuture(to, now)
+      const comparison = { range, rest: cursor?.rest, from: from.revision, to: to.revision }
+      const { keys, unknown, next } = await readPage(node, comparison, bounds, valueBytes)
+      if (next !== undefined && !isPaged) throw tooLarge()
+      const document = {
+        from: pointInTimeDocument(from),
+        to: pointInTimeDocument(to),
+        keys,
+        ...(unknown.length === 0 ? {} : { unknown }),
+        ...(isPaged ? { more: next !== undefined } : {}),
+        ...(next === undefined ? {} : { cursor: encodeCursor(from.revision, to.revision, next) }),
+      }
+      responder.json(reply, 200, document, to.revision)
+    }
+    respond().catch((error: unknown) => responder.fail(request, reply, error))
+  }
+}
+
+async function diffEndpointsOf(
+  node: HistoryReader,
+  parameters: QueryParameters,
+  nowMs: number,
+): Promise<readonly [ResolvedPointInTime, ResolvedPointInTime]> {
+  const from = await pointInTimeParameter(node, parameters, 'since', nowMs)
+  if (from === undefined)
+    throw new QuorateError(
+      'BAD_PARAMETER',
+      'The parameter since is required: specify the time or revision to compare with.',
+    )
+  const until = await pointInTimeParameter(node, parameters, 'until', nowMs)
+  const to = until ?? (await node.now())
+  if (until === undefined) checkNotFuture(from, to)
+  if (to.revision < from.revision)
+    throw new QuorateError('BAD_PARAMETER', 'The parameter until must not be earlier than since.')
+  return [from, to]
+}
+
+async function readPage(
+  node: HistoryReader,
+  request: CompareRequest,
+  bounds: Bounds,
+  valueBytes: number | undefined,
+): Promise<Page> {
+  const page: Page = { keys: [], unknown: [] }
+  const shown = (entry: { value: Uint8Array } | undefined): number =>
+    Math.min(entry?.value.length ?? 0, valueBytes ?? Infinity)
+  let bytes = 0
+  for await (const { key, before, after } of compare(node, request)) {
+    const isKnown = before !== 'unknown' && after !== 'unknown'
+    if (isKnown && isSameValue(before, after)) continue
+    const count = page.keys.length + page.unknown.length
+    if (isKnown) bytes += shown(before) + shown(after)
+    if (count === bounds.keys || (count > 0 && bytes > bounds.bytes)) return { ...page, next: key }
+    if (!isKnown) page.unknown.push(keyField(key))
+    else
+      page.keys.push(
+        Object.assign(keyField(key), {
+          before: entryOrNull(before, { valueBytes }),
+          after: entryOrNull(after, { valueBytes }),
+        }),
+      )
+  }
+  return page
+}
+
+const tooLarge = (): QuorateError =>
+  new QuorateError(
+    'RANGE_TOO_LARGE',
+    `More than ${UNPAGED.keys} keys or ${UNPAGED.bytes / MiB} MiB of values differ. Set the parameter limit to read the diff in pages.`,
+  )

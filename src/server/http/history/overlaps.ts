@@ -1,0 +1,155 @@
+// Restores the precedence of overlapping keys. A nested setting can be stored in its own key, `shop/mail/retries`, and
+// in the JSON object of a parent key, `shop/mail`. The key with the higher revision wins, and within one revision the
+// child does. A revert therefore has to restore the order of such keys as well as their values.
+import type { KeyRange } from '../../../api/commands.ts'
+import type { KeyEntry } from '../../../api/command-results.ts'
+import { isInRange, rangeOfPrefix } from '../../../api/ranges.ts'
+import { asBuffer, keyToBytes } from '../../../lib/bytes.ts'
+import type { KeyString } from '../../../lib/bytes.ts'
+import type { HistoryReader } from './history-reader.ts'
+import { compare, versionAt } from './compare.ts'
+import type { KeyComparison, KeyVersionAt } from './compare.ts'
+
+/** Maximum total text size of the cached parent objects. Each key is charged an additional `ENTRY_BYTES`. */
+const CACHE_BYTES = 2 * 1_048_576
+const ENTRY_BYTES = 256
+
+type JsonObject = Readonly<Record<string, unknown>>
+
+/** One key in a group of overlapping keys, without its values. */
+export interface OverlapMember {
+  readonly key: KeyString
+  /** The key's modRevision at the revert target. */
+  readonly target: number
+  /** The key's current modRevision, or 0 if it has been deleted. */
+  readonly now: number
+  readonly hasSameValue: boolean
+}
+
+/** Finds the keys that overlapped at one revision. */
+export class Overlaps {
+  readonly #node: HistoryReader
+  readonly #range: KeyRange
+  readonly #from: number
+  readonly #to: number
+  readonly #objects = new Map<KeyString, JsonObject | undefined>()
+  #cachedBytes = 0
+
+  /** Only keys in `range` are considered. `from` is the revert target and `to` is the current revision. */
+  constructor(node: HistoryReader, { range, from, to }: { range: KeyRange; from: number; to: number }) {
+    this.#node = node
+    this.#range = range
+    this.#from = from
+    this.#to = to
+  }
+
+  /**
+   * Returns the outermost key that overlaps `key`, directly or transitively, or `key` itself if no parent overlaps it.
+   */
+  async rootOf(key: KeyString): Promise<KeyString> {
+    for (const parent of parentsOf(key)) {
+      if (isInRange(this.#range, parent) && (await this.#overlap(parent, key))) return await this.rootOf(parent)
+    }
+    return key
+  }
+
+  /** Yields the keys under `root` that overlap it, directly or transitively, in key order. */
+  async *below(root: KeyString): AsyncGenerator<KeyComparison> {
+    if ((await this.#objectOf(root)) === undefined) return
+    const request = { range: rangeOfPrefix(`${root}/`), from: this.#from, to: this.#to, includesUnchanged: true }
+    const isMember = async (key: KeyString): Promise<boolean> => (await this.rootOf(key)) === root
+    yield* compare(this.#node, { ...request, filter: isMember })
+  }
+
+  /** Maps each member to the parents in `members` that overlap it. */
+  async parentsAmong(members: readonly OverlapMember[]): Promise<Map<OverlapMember, OverlapMember[]>> {
+    const byKey = new Map(members.map((member) => [member.key, member]))
+    const found = new Map<OverlapMember, OverlapMember[]>()
+    for (const member of members) {
+      const parents: OverlapMember[] = []
+      for (const key of parentsOf(member.key))
+        if (byKey.has(key) && (await this.#overlap(key, member.key))) parents.push(byKey.get(key)!)
+      found.set(member, parents)
+    }
+    return found
+  }
+
+  async #overlap(parent: KeyString, child: KeyString): Promise<boolean> {
+    const object = await this.#objectOf(parent)
+    return object !== undefined && hasPath(object, keyToBytes(child.slice(parent.length + 1)).toString())
+  }
+
+  async #objectOf(key: KeyString): Promise<JsonObject | undefined> {
+    if (this.#objects.has(key)) return this.#objects.get(key)
+    const version = await versionAt(this.#node, key, this.#from)
+    const object = isEntry(version) ? parseObject(version.value) : undefined
+    if (this.#cachedBytes > CACHE_BYTES) {
+      this.#objects.clear()
+      this.#cachedBytes = 0
+    }
+    this.#objects.set(key, object)
+    this.#cachedBytes +=
+      ENTRY_BYTES + key.length + (object !== undefined && isEntry(version) ? version.value.length : 0)
+    return object
+  }
+}
+
+/**
+ * Assigns each member the last pass in which it is written. Pass 1 restores the values, each later pass has a higher
+ * revision, and 0 means that the key is not written. A key is written only if its value or precedence requires it.
+ */
+export function passesOf(parents: ReadonlyMap<OverlapMember, readonly OverlapMember[]>): Map<OverlapMember, number> {
+  const overridden = new Map<OverlapMember, OverlapMember[]>([...parents.keys()].map((member) => [member, []]))
+  for (const [child, outer] of parents) {
+    for (const parent of outer) {
+      if (parent.target > child.target) overridden.get(parent)!.push(child)
+      else overridden.get(child)!.push(parent)
+    }
+  }
+  const passes = new Map<OverlapMember, number>()
+  for (const winner of [...parents.keys()].sort((a, b) => a.target - b.target || a.key.length - b.key.length)) {
+    let pass = winner.hasSameValue ? 0 : 1
+    for (const loser of overridden.get(winner)!) {
+      // A child wins a tie, so only a parent needs a later revision.
+      const lead = winner.key.length < loser.key.length ? 1 : 0
+      const loserPass = passes.get(loser)!
+      if (loserPass > 0) pass = Math.max(pass, loserPass + lead)
+      else if (winner.now < loser.now + lead) pass = Math.max(pass, 1)
+    }
+    passes.set(winner, pass)
+  }
+  return passes
+}
+
+export const isEntry = (version: KeyVersionAt): version is KeyEntry => version !== undefined && version !== 'unknown'
+
+/** Yields the ancestors of a key, outermost first. */
+function* parentsOf(key: KeyString): Generator<KeyString> {
+  for (let at = key.indexOf('/', 1); at !== -1; at = key.indexOf('/', at + 1)) yield key.slice(0, at)
+}
+
+const isObject = (value: unknown): value is JsonObject =>
+  typeof value === 'object' && value !== null && !Array.isArray(value)
+
+function parseObject(bytes: Uint8Array): JsonObject | undefined {
+  // trim() also removes a byte-order mark, which settings ignore.
+  const text = asBuffer(bytes).toString().trim()
+  if (!text.startsWith('{')) return undefined
+  try {
+    return JSON.parse(text) as JsonObject
+  } catch {
+    // A value that is not JSON has no nested settings.
+    return undefined
+  }
+}
+
+/** True if the object determines the value at `path`. A property name may itself contain slashes. */
+function hasPath(object: JsonObject, path: string): boolean {
+  if (Object.hasOwn(object, path)) return true
+  for (const name of parentsOf(path)) {
+    if (!Object.hasOwn(object, name)) continue
+    const inner = object[name]
+    if (!isObject(inner) || hasPath(inner, path.slice(name.length + 1))) return true
+  }
+  return false
+}

@@ -1,0 +1,30 @@
+// The cursor of a paginated diff or revert. It pins both revisions, so that all pages describe the same comparison.
+import type { KeyRange } from '../../../api/commands.ts'
+import { QuorateError } from '../../../api/errors.ts'
+import { isInRange } from '../../../api/ranges.ts'
+import { fromBase64url, keyFromBytes, keyToBytes } from '../../../lib/bytes.ts'
+import type { KeyString } from '../../../lib/bytes.ts'
+
+const CURSOR = /^(\d{1,15})\.(\d{1,15})\.([\w-]+)$/
+
+export interface DiffCursor {
+  readonly from: number
+  readonly to: number
+  /** The part of the range that remains. */
+  readonly rest: KeyRange
+}
+
+export const encodeCursor = (from: number, to: number, next: KeyString): string =>
+  `${from}.${to}.${keyToBytes(next).toString('base64url')}`
+
+export function decodeCursor(text: string, range: KeyRange): DiffCursor {
+  const [, from, to, next64] = CURSOR.exec(text) ?? []
+  const bytes = next64 === undefined ? undefined : fromBase64url(next64)
+  const next = bytes && keyFromBytes(bytes)
+  if (next === undefined || !isInRange(range, next) || Number(from) > Number(to))
+    throw new QuorateError(
+      'BAD_PARAMETER',
+      'Invalid cursor: use the cursor of the previous response, with the same key or prefix.',
+    )
+  return { from: Number(from), to: Number(to), rest: { from: next, to: range.to } }
+}

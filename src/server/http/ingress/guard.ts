@@ -1,0 +1,172 @@
+// The guard runs for every request before the body is read. It checks Host, Origin and the header count, handles
+// unknown paths and methods, and rejects new requests during shutdown.
+import type { FastifyReply, FastifyRequest } from 'fastify'
+import { QuorateError } from '../../../api/errors.ts'
+import { ALLOW, ALLOW_ANYWHERE, KEY_ROUTE } from '../../../api/routes.ts'
+import type { Responder } from '../responses/responder.ts'
+import { isEncrypted } from '../connections/tls-acceptor.ts'
+import type { TlsAcceptor } from '../connections/tls-acceptor.ts'
+import { HTTP_LIMITS } from '../limits.ts'
+import type { StreamRegistry } from '../connections/streams.ts'
+import { keyOf } from '../parsing/target.ts'
+
+export interface GuardOptions {
+  /** Whether the server listens on a loopback address. */
+  readonly isLoopback: boolean
+  /**
+   * Host names accepted in addition to localhost and IP addresses, such as the advertised name. Ports are not included.
+   */
+  readonly allowedHosts: readonly string[]
+  /** Origins that may send cross-origin requests, in the form in which browsers send them. */
+  readonly allowedOrigins?: readonly string[] | undefined
+}
+
+const HOST = /^(\[[0-9a-f:.]+\]|[^:[\]/?#@,\s]+)(?::\d{1,5})?$/i
+const IPV4 = /^\d{1,3}(?:\.\d{1,3}){3}$/
+
+const ALLOW_ORIGIN = 'Access-Control-Allow-Origin'
+/**
+ * Preflight response headers for an allowed origin, cacheable for ten minutes. All request headers are allowed;
+ * Authorization is listed because `*` does not cover it.
+ */
+const PREFLIGHT = ['Access-Control-Allow-Headers', '*, Authorization', 'Access-Control-Max-Age', '600']
+
+/** Prevents web pages from reaching a local node through a visitor's browser, including by DNS rebinding. */
+export class HostPolicy {
+  readonly #isLoopback: boolean
+  readonly #names: ReadonlySet<string>
+  readonly #origins: ReadonlySet<string>
+  /** The last Host header that passed validation. Most requests send the same one. */
+  #passed = ''
+
+  constructor(options: GuardOptions) {
+    this.#isLoopback = options.isLoopback
+    this.#names = new Set(['localhost', ...options.allowedHosts.map((name) => name.toLowerCase())])
+    this.#origins = new Set(options.allowedOrigins)
+  }
+
+  /**
+   * Throws if the origin is not allowed. Returns true if the response needs CORS headers, that is, if the origin is
+   * allowed but is not the node's own.
+   */
+  checkOrigin(origin: string, host: string | undefined, isOverTls = false): boolean {
+    const known = origin.toLowerCase()
+    if (host !== undefined && this.#isOwnOrigin(known, host.toLowerCase(), isOverTls)) return false
+    if (this.#origins.has(known)) return true
+    throw new QuorateError(
+      'FORBIDDEN',
+      'Cross-origin requests from this origin are not allowed. To allow them, add the origin to --allowed-origins.',
+    )
+  }
+
+  checkHost(host: string): void {
+    if (host === this.#passed) return
+    const name = HOST.exec(host)?.[1]
+    if (name === undefined) throw new QuorateError('MALFORMED_HTTP', 'The Host header must be host or host:port.')
+    if (this.#isLoopback && !this.#isOwn(name))
+      throw new QuorateError(
+        'FORBIDDEN',
+        'This node listens on loopback only: Host must be localhost, an IP address or the advertised name.',
+      )
+    this.#passed = host
+  }
+
+  /**
+   * Over HTTPS, only the node's own `https:` origin is accepted, because a page loaded over plain HTTP can be modified
+   * in transit.
+   *
+   * Over plain HTTP, an `https:` origin with the node's own name is also accepted. Browsers block plain HTTP requests
+   * from `https:` pages, so such a request must have passed through a TLS-terminating proxy. This does not hold for IP
+   * addresses and localhost, to which browsers do allow such requests; there the page may come from another server.
+   */
+  #isOwnOrigin(origin: string, host: string, isOverTls: boolean): boolean {
+    const name = HOST.exec(host)?.[1]
+    if (name === undefined || !this.#isOwn(name)) return false
+    if (isOverTls) return origin === `https://${host.replace(/:443$/, '')}`
+    if (origin === `http://${host.replace(/:80$/, '')}` || origin === `http://${host}`) return true
+    const isThisMachine = name.startsWith('[') || IPV4.test(name) || /(?:^|\.)localhost\.?$/.test(name)
+    return !isThisMachine && origin === `https://${host.replace(/:443$/, '')}`
+  }
+
+  #isOwn(name: string): boolean {
+    return name.startsWith('[') || IPV4.test(name) || this.#names.has(name.toLowerCase())
+  }
+}
+
+/** These paths are served even during shutdown, so that an orchestrator does not consider the node dead. */
+const HEALTH_PATHS = new Set(['/livez', '/readyz', '/health'])
+
+export type GuardHook = (request: FastifyRequest, reply: FastifyReply, done: (error?: Error) => void) => void
+
+/** Returns the first hook for every request, including requests that match no route. */
+export function guard(
+  responder: Responder,
+  streams: StreamRegistry,
+  policy: HostPolicy,
+  acceptor: Pick<TlsAcceptor, 'check'> | undefined,
+): GuardHook {
+  return (request, reply, done) => {
+    try {
+      streams.arrived(request)
+      checkRequest(request, reply, policy)
+      acceptor?.check(request, reply)
+      if (responder.isDraining && !HEALTH_PATHS.has(request.raw.url ?? ''))
+        throw new QuorateError('SHUTTING_DOWN', 'This node is shutting down; retry on another node.')
+    } catch (error) {
+      done(error as Error)
+      return
+    }
+    if (request.is404) handleUnrouted(responder, request, reply)
+    else done()
+  }
+}
+
+function checkRequest(request: FastifyRequest, reply: FastifyReply, policy: HostPolicy): void {
+  const { headers, rawHeaders, httpVersionMinor } = request.raw
+  if (rawHeaders.length > 2 * HTTP_LIMITS.headersMax)
+    throw new QuorateError('HEADERS_TOO_LARGE', `The request has more than ${HTTP_LIMITS.headersMax} headers.`)
+  const { host, origin } = headers
+  if (host !== undefined) policy.checkHost(host)
+  else if (httpVersionMinor > 0) throw new QuorateError('MALFORMED_HTTP', 'The Host header is missing.')
+  if (origin !== undefined && policy.checkOrigin(origin, host, isEncrypted(request.raw.socket))) {
+    // Node adds these headers to any response, including errors.
+    reply.raw.setHeader(ALLOW_ORIGIN, origin)
+    reply.raw.setHeader('Access-Control-Expose-Headers', '*')
+    reply.raw.setHeader('Vary', 'Origin')
+  }
+  if (request.originalUrl.includes('#'))
+    throw new QuorateError('BAD_REQUEST', 'The request target contains a raw #; write it as %23.')
+}
+
+/** Responds to OPTIONS, unsupported methods and unknown paths. `raw.url` is the internal path from `routeOf`. */
+function handleUnrouted(responder: Responder, request: FastifyRequest, reply: FastifyReply): void {
+  const route = request.raw.url ?? ''
+  const isServerWide = request.originalUrl === '*'
+  const allow = isServerWide ? ALLOW_ANYWHERE : ALLOW.get(route)
+  if (allow === undefined) {
+    responder.fail(
+      request,
+      reply,
+      new QuorateError('NOT_FOUND', 'Unknown path; GET /v1/openapi.json describes all paths.'),
+    )
+    return
+  }
+  try {
+    if (route === KEY_ROUTE) keyOf(request.originalUrl)
+  } catch (error) {
+    responder.fail(request, reply, error)
+    return
+  }
+  if (request.method === 'OPTIONS') {
+    const headers = responder.head(undefined)
+    headers.push('Allow', allow, 'Cache-Control', 'no-store')
+    if (reply.raw.hasHeader(ALLOW_ORIGIN)) headers.push('Access-Control-Allow-Methods', allow, ...PREFLIGHT)
+    responder.finish(reply, 204, headers, undefined)
+    return
+  }
+  const rejection = new QuorateError(
+    'METHOD_NOT_ALLOWED',
+    `This path does not allow the method ${request.method}; it allows ${allow}.`,
+  )
+  responder.fail(request, reply, rejection, ['Allow', allow])
+}

@@ -1,0 +1,137 @@
+// POST /v1/batch: many commands and reads in one binary request. A batch is not a transaction; each item succeeds or
+// fails independently.
+import {
+  BATCH_MEDIA_TYPE,
+  batchResponsePieces,
+  decodeBatchRequest,
+  encodeBatchResponse,
+} from '../../../api/codec/batch-codec.ts'
+import type { BatchItemResponse, BatchItem } from '../../../api/codec/batch-codec.ts'
+import { ORIGINS_HEADER } from '../../../api/codec/batch-reads.ts'
+import type { ClientCommand } from '../../../api/commands.ts'
+import { QuorateError } from '../../../api/errors.ts'
+import { WIRE_LIMITS } from '../../../api/limits.ts'
+import { returnsEntries, valuesReadBy } from '../../../api/operations/table.ts'
+import { expandedResultBytes, resultBytes } from '../../budget/sizes.ts'
+import { reserveResults } from '../../budget/writes.ts'
+import { DecodeError } from '../../../lib/bytes.ts'
+import { executeBatch } from './batch-execution.ts'
+import type { BatchCallback } from './batch-execution.ts'
+import { afterBody, rejectConditions, timeoutOf } from '../commands.ts'
+import { rejectEncoding, wrongMediaType } from '../parsing/body.ts'
+import type { RouteHandler, HttpContext } from '../context.ts'
+import { canStream } from '../responses/responder.ts'
+import type { ResponseLike, RequestLike, Responder } from '../responses/responder.ts'
+import { HTTP_LIMITS } from '../limits.ts'
+import { rejectIdempotencyKey } from '../parsing/idempotency.ts'
+
+export function batchRoute(context: HttpContext): RouteHandler {
+  const { responder } = context
+  return (request, reply) => {
+    const { headers } = request.raw
+    const timeout = timeoutOf(request.originalUrl)
+    const type = headers['content-type']
+    if (type?.split(';', 1)[0]!.trim().toLowerCase() !== BATCH_MEDIA_TYPE) throw wrongMediaType(BATCH_MEDIA_TYPE, type)
+    rejectEncoding(headers['content-encoding'])
+    rejectConditions(headers)
+    rejectIdempotencyKey(headers)
+    afterBody(context, request, reply, HTTP_LIMITS.batchBytesMax, (body) => {
+      executeBody(responder, request, reply, body, timeout)
+    })
+  }
+}
+
+/** Executes a batch received on the fast path, which has already checked the media type. */
+export function executePlainBatch(
+  responder: Responder,
+  request: RequestLike,
+  reply: ResponseLike,
+  target: string,
+  body: Uint8Array,
+): void {
+  executeBody(responder, request, reply, body, timeoutOf(target))
+}
+
+function executeBody(
+  responder: Responder,
+  request: RequestLike,
+  reply: ResponseLike,
+  body: Uint8Array,
+  timeout: number,
+): void {
+  const items = decode(body)
+  const memory = responder.memory.of(reply)
+  const done: BatchCallback = (results, revision, timing) => {
+    if (request.record !== undefined) {
+      request.record.course = timing
+      const failure = results.find(({ kind }) => kind === 'error')
+      if (failure?.kind === 'error') request.record.code = failure.code
+    }
+    responder.guarded(request, reply, () => sendResults(responder, request, reply, results, revision))
+  }
+  const start = (): void => executeBatch(responder.nodeFor(request), items, timeout, done, memory)
+  const commands = items.filter(mayReturnLargeResult)
+  if (commands.length === 0) return start()
+  reserveResults(memory, { node: responder.sizes, commands, timeoutMs: timeout }, (reserved) => {
+    if (typeof reserved === 'number') responder.guarded(request, reply, start)
+    else responder.fail(request, reply, reserved)
+  })
+}
+
+/** Commands that belong to a session always have small results. */
+const mayReturnLargeResult = (item: BatchItem): item is ClientCommand =>
+  item.op !== 'read' && !('dedup' in item) && returnsEntries(item)
+
+function decode(body: Uint8Array): BatchItem[] {
+  let items: BatchItem[]
+  try {
+    items = decodeBatchRequest(body)
+  } catch (error) {
+    if (!(error instanceof DecodeError)) throw error
+    throw new QuorateError('BAD_REQUEST', `Invalid batch: ${error.message}.`)
+  }
+  checkValues(items)
+  return items
+}
+
+/**
+ * Limits the number of values that a batch can return, because all results are buffered until the last one is ready.
+ * Commands in a session have small results and are not counted. Nor are reads, because the response omits values that
+ * do not fit.
+ */
+function checkValues(items: readonly BatchItem[]): void {
+  const { batchValuesMax } = WIRE_LIMITS
+  let values = 0
+  for (const item of items) if (item.op !== 'read' && !('dedup' in item)) values += valuesReadBy(item)
+  if (items.length > 1 && values > batchValuesMax)
+    throw new QuorateError(
+      'BAD_REQUEST',
+      `The commands in this batch can return ${values} values, but the limit without a session is ${batchValuesMax}. Split the batch.`,
+    )
+}
+
+function sendResults(
+  responder: Responder,
+  request: RequestLike,
+  reply: ResponseLike,
+  results: readonly BatchItemResponse[],
+  revision: number,
+): void {
+  // The client refreshes its token only if the whole request is rejected.
+  const [first] = results
+  if (first?.kind === 'error' && results.every((one) => one.kind === 'error' && one.code === 'UNAUTHENTICATED'))
+    throw new QuorateError('UNAUTHENTICATED', first.detail)
+  const headers = responder.head(revision)
+  headers.push('Content-Type', BATCH_MEDIA_TYPE, 'Cache-Control', 'no-store')
+  const withMetadata = request.raw.headers[ORIGINS_HEADER] !== undefined
+  if (sizeOf(results, expandedResultBytes) <= WIRE_LIMITS.batchReadBytesMax || !canStream(reply))
+    return responder.finish(reply, 200, headers, encodeBatchResponse(results, withMetadata))
+  const memory = responder.memory.of(reply)
+  memory.charge(Math.max(0, sizeOf(results, resultBytes) - memory.bytes))
+  const { length, pieces } = batchResponsePieces(results, withMetadata)
+  headers.push('Content-Length', String(length))
+  responder.stream(reply, 200, headers, pieces)
+}
+
+const sizeOf = (results: readonly BatchItemResponse[], measure: typeof resultBytes): number =>
+  results.reduce((bytes, one) => bytes + (one.kind === 'result' ? measure(one.result) : 0), 0)

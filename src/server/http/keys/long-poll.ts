@@ -1,0 +1,131 @@
+// The long poll: a GET that waits until its key changes. It reads the key first, then watches it until there is a change, the time is over
+// or the client closes the connection.
+import type { FastifyReply, FastifyRequest } from 'fastify'
+import { QuorateError } from '../../../api/errors.ts'
+import { rangeOfKey } from '../../../api/ranges.ts'
+import type { KeyString } from '../../../lib/bytes.ts'
+import type { NodeReadResult, NodeReadOptions, WatchHandle } from '../../../node/facade.ts'
+import type { HttpContext } from '../context.ts'
+import { sendReadResult, readKey } from './key-responses.ts'
+import { allowIdle } from '../connections/streams.ts'
+
+export interface LongPollOptions {
+  readonly waitMs: number
+  /** Changes after this revision count. Undefined: changes after the first read. */
+  readonly after: number | undefined
+  readonly options: NodeReadOptions
+}
+
+export function waitForChange(
+  context: HttpContext,
+  request: FastifyRequest,
+  reply: FastifyReply,
+  key: KeyString,
+  wait: LongPollOptions,
+): void {
+  const { responder } = context
+  readKey(responder, reply, key, wait.options, (found) => {
+    const after = wait.after ?? found.revision
+    if (found.entry !== undefined && found.entry.modRevision > after)
+      return sendReadResult(responder, request, reply, found, true)
+    responder.memory.detach(reply)?.close()
+    new LongPoll(context, request, reply, wait).start(key, after, found)
+  })
+}
+
+class LongPoll {
+  readonly #context: HttpContext
+  readonly #request: FastifyRequest
+  readonly #reply: FastifyReply
+  readonly #wait: LongPollOptions
+  /** The key has not changed after `after` and up to this revision. */
+  #through = 0
+  #handle: WatchHandle | undefined
+  #isOver = false
+  #leave = (): void => {}
+
+  constructor(context: HttpContext, request: FastifyRequest, reply: FastifyReply, wait: LongPollOptions) {
+    this.#context = context
+    this.#request = request
+    this.#reply = reply
+    this.#wait = wait
+  }
+
+  /** An existing entry has not changed up to the revision of its read. An absent one may have been deleted after `after`. */
+  start(key: KeyString, after: number, { entry, revision, stalenessMs }: NodeReadResult): void {
+    const { responder, streams, after: afterDelay } = this.#context
+    const { waitMs, options } = this.#wait
+    const from = (entry === undefined ? after : Math.max(after, revision)) + 1
+    this.#through = entry === undefined ? Math.min(after, revision) : revision
+    const registration = streams.register(this.#request, {
+      onGone: () => this.#stop(),
+      onDrain: () => this.#respondUnchanged(),
+    })
+    const timer = afterDelay(waitMs, () => this.#respondUnchanged())
+    this.#leave = () => {
+      timer.cancel()
+      registration.leave()
+    }
+    allowIdle(this.#request, waitMs)
+    const watch = {
+      range: rangeOfKey(key),
+      fromRevision: from,
+      wantsInitial: false,
+      wantsPrevious: false,
+      only: undefined,
+      timeoutMs: options.timeoutMs,
+    }
+    this.#handle = responder.nodeFor(this.#request).watch(watch, {
+      onInitial: () => true,
+      onSync: () => true,
+      onEvents: (changed, events) => {
+        const last = events.at(-1)
+        if (last === undefined) return true
+        const found = last.kind === 'put' ? last.entry : undefined
+        this.#respond(() => {
+          sendReadResult(responder, this.#request, this.#reply, { entry: found, revision: changed, stalenessMs }, true)
+        })
+        return false
+      },
+      onProgress: (progress) => {
+        this.#through = Math.max(this.#through, progress)
+        return true
+      },
+      onCompacted: (compactRevision) => {
+        const detail = `The history after revision ${after} has been compacted, so it is unknown whether the key has changed; read it again.`
+        this.#fail(new QuorateError('COMPACTED', detail, { details: { compactRevision } }))
+      },
+      // Only one event is ever awaited.
+      onLagging: () => this.#respondUnchanged(),
+      onFailure: (error) => this.#fail(error),
+    })
+    if (this.#isOver) this.#handle.cancel()
+  }
+
+  #respondUnchanged(): void {
+    const { responder } = this.#context
+    this.#respond(() => {
+      const headers = responder.head(this.#through)
+      headers.push('Cache-Control', 'no-store')
+      responder.finish(this.#reply, 204, headers, undefined)
+    })
+  }
+
+  #fail(error: QuorateError): void {
+    this.#respond(() => {
+      throw error
+    })
+  }
+
+  #respond(respond: () => void): void {
+    if (this.#isOver) return
+    this.#stop()
+    this.#context.responder.guarded(this.#request, this.#reply, respond)
+  }
+
+  #stop(): void {
+    this.#isOver = true
+    this.#leave()
+    this.#handle?.cancel()
+  }
+}

@@ -1,0 +1,91 @@
+// Streams an entire range as NDJSON at a single revision. Pages are read as the client consumes them, so memory use
+// does not depend on the size of the range. A failed listing stops in the middle of a line and aborts the connection,
+// because over HTTP/1.0, which nginx may use upstream, a closed connection is otherwise indistinguishable from a
+// complete response.
+import type { FastifyReply, FastifyRequest } from 'fastify'
+import { writePieces } from '../../budget/output.ts'
+import { nextPageWithin } from '../../budget/reads.ts'
+import type { EntryStream, ListedItem, ListRequest, NodeReadOptions } from '../../../node/facade.ts'
+import { NDJSON } from '../parsing/accept.ts'
+import type { HttpContext } from '../context.ts'
+import { isQuorateError } from '../responses/responder.ts'
+import type { Responder } from '../responses/responder.ts'
+import { listedLine } from '../responses/entry-json.ts'
+import type { EntryShape } from '../responses/entry-json.ts'
+import { stalenessHeaders } from '../parsing/read-options.ts'
+import type { StreamRegistration } from '../connections/streams.ts'
+
+/**
+ * The last two bytes of every line. They are withheld from the last line sent until the next page is ready or the
+ * listing is complete, so that a truncated listing always ends in invalid JSON.
+ */
+const LINE_END = '}\n'
+
+export function streamRange(
+  context: HttpContext,
+  request: FastifyRequest,
+  reply: FastifyReply,
+  listing: ListRequest,
+  shape: EntryShape,
+  options: NodeReadOptions,
+): void {
+  const { responder, streams } = context
+  const { timeoutMs } = options
+  // A listing is finite, so it is allowed to finish during shutdown. A disconnect closes its reservation.
+  const registration = streams.register(request, { onGone: () => {}, onDrain: () => {} })
+  responder.nodeFor(request).stream(listing, options, (outcome) => {
+    if (isQuorateError(outcome)) {
+      registration.leave()
+      responder.fail(request, reply, outcome)
+      return
+    }
+    const isNow = listing.revision === undefined
+    const encode: Encode = (items) =>
+      Buffer.from(items.map((item) => listedLine(responder.node, item, shape, isNow)).join(''))
+    void send(responder, reply, outcome, { encode, timeoutMs }, registration)
+  })
+}
+
+type Encode = (items: readonly ListedItem[]) => Buffer
+
+/** Never rejects: errors end the response. `timeoutMs` limits the wait for memory before the response begins. */
+async function send(
+  responder: Responder,
+  reply: FastifyReply,
+  stream: EntryStream,
+  { encode, timeoutMs }: { readonly encode: Encode; readonly timeoutMs: number },
+  registration: StreamRegistration,
+): Promise<void> {
+  const { request, raw: response } = reply
+  const memory = responder.memory.of(reply)
+  const nextLines = (waitMs: number) => nextPageWithin(memory, stream, waitMs, encode, (lines) => lines.length)
+  try {
+    const headers = responder.head(Math.max(stream.revision, stream.listedRevision))
+    headers.push('Content-Type', NDJSON, 'Cache-Control', 'no-store', ...stalenessHeaders(stream.stalenessMs))
+    // Read the first page before sending the headers, so that an error can be sent as a problem document.
+    let lines = await nextLines(timeoutMs)
+    reply.hijack()
+    // Do not flush the headers early: headers followed by a closed connection would look like an empty listing.
+    request.record?.answered()
+    if (memory.isClosed) return
+    response.writeHead(200, headers)
+    let held = ''
+    while (lines !== undefined) {
+      // A search can return empty pages.
+      if (lines.length > 0) {
+        if (!(await writePieces(memory, response, [held, lines.subarray(0, -LINE_END.length)]))) return
+        held = LINE_END
+      }
+      memory.release(lines.length)
+      // Release the page while waiting for the next one.
+      lines = undefined
+      lines = await nextLines(Infinity)
+    }
+    responder.end(reply, held)
+  } catch (error) {
+    if (!memory.isClosed) responder.fail(request, reply, error)
+  } finally {
+    registration.leave()
+    await stream.close().catch((error: unknown) => responder.report(error))
+  }
+}

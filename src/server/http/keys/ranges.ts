@@ -1,0 +1,184 @@
+// Range routes: paginated listing, streaming listing, and deletion.
+import type { FastifyReply, FastifyRequest } from 'fastify'
+import { QuorateError } from '../../../api/errors.ts'
+import { WIRE_LIMITS } from '../../../api/limits.ts'
+import { pageBytes } from '../../budget/sizes.ts'
+import type { NodeListResult, ListRequest, NodeReadOptions } from '../../../node/facade.ts'
+import { NDJSON, preferredType } from '../parsing/accept.ts'
+import { afterOptionalBody, propose, rejectConditions, unexpected } from '../commands.ts'
+import type { RouteHandler, HttpContext } from '../context.ts'
+import { decodeCursor, encodeCursor } from '../parsing/cursor.ts'
+import type { ListingParameters } from '../parsing/cursor.ts'
+import type { Responder } from '../responses/responder.ts'
+import { listedText, jsonMembers, keysField } from '../responses/entry-json.ts'
+import type { EntryShape } from '../responses/entry-json.ts'
+import { wordMatcher } from '../parsing/key-search.ts'
+import { checkIdempotencyKey, dedupOf } from '../parsing/idempotency.ts'
+import { bytesParameter, fenceOf, flag, integer, limitOf, parseQuery, timeoutMs } from '../parsing/query.ts'
+import type { QueryParameters } from '../parsing/query.ts'
+import { EVERYTHING, RANGE_PARAMETERS, rangeParameters } from '../parsing/range-parameters.ts'
+import { streamRange } from './range-stream.ts'
+import { CHANGE_METADATA_PARAMETERS, changeMetadataOf } from '../parsing/change-metadata.ts'
+import { READ_PARAMETERS, readOptions, stalenessHeaders } from '../parsing/read-options.ts'
+import { queryOf } from '../parsing/target.ts'
+
+const LIST_PARAMETERS = [
+  ...RANGE_PARAMETERS,
+  ...READ_PARAMETERS,
+  'limit',
+  'cursor',
+  'keysOnly',
+  'valueBytes',
+  'countOnly',
+  'reverse',
+  'separator',
+  'contains',
+  'revision',
+]
+const DELETE_PARAMETERS = [...RANGE_PARAMETERS, 'fence', 'timeout', ...CHANGE_METADATA_PARAMETERS]
+
+const invalid = (detail: string): QuorateError => new QuorateError('BAD_PARAMETER', detail)
+
+export interface RangeRoutes {
+  readonly get: RouteHandler
+  readonly delete: RouteHandler
+}
+
+export function rangeRoutes(context: HttpContext): RangeRoutes {
+  const { responder } = context
+  return {
+    get(request, reply) {
+      const parameters = parseQuery(queryOf(request.originalUrl), LIST_PARAMETERS)
+      const options = readOptions(parameters)
+      const listing = listingOf(parameters)
+      const isStream = preferredType(request.raw.headers.accept, [NDJSON, 'application/json']) === NDJSON
+      if (isStream && request.method === 'GET') {
+        for (const name of ['limit', 'cursor', 'countOnly'])
+          if (parameters.has(name))
+            throw invalid(
+              `The parameter ${name} cannot be combined with Accept: ${NDJSON}, which streams the whole range.`,
+            )
+        streamRange(context, request, reply, listing.request, listing.shape, options)
+        return
+      }
+      list(responder, request, reply, listing, options)
+    },
+
+    delete(request, reply) {
+      const { headers } = request.raw
+      const parameters = parseQuery(queryOf(request.originalUrl), DELETE_PARAMETERS)
+      rejectConditions(headers)
+      checkIdempotencyKey(headers)
+      const named = rangeParameters(parameters)
+      if (named === undefined)
+        throw new QuorateError(
+          'BAD_REQUEST',
+          'A range is required: specify prefix, or from and to. An empty prefix deletes all keys.',
+        )
+      const fenced = { ...fenceOf(parameters), ...changeMetadataOf(parameters) }
+      const timeout = timeoutMs(parameters)
+      afterOptionalBody(context, request, reply, WIRE_LIMITS.valueBytesMax, (body) => {
+        const command = { op: 'delete-range', range: named.range, ...fenced, ...dedupOf(request, body) } as const
+        propose(responder, request, reply, command, timeout, (result, extra) => {
+          if (result.kind !== 'deleted') throw unexpected(result, command.op)
+          responder.json(reply, 200, { deleted: result.count, revision: result.revision }, result.revision, extra)
+        })
+      })
+    },
+  }
+}
+
+interface Listing {
+  readonly request: ListRequest
+  readonly parameters: ListingParameters
+  readonly shape: EntryShape
+  /** Whether keys are grouped into common prefixes by a separator. */
+  readonly isRolledUp: boolean
+  /** The revision at which the previous pages were read. */
+  readonly cursorRevision: number | undefined
+}
+
+function listingOf(query: QueryParameters): Listing {
+  const { range, prefix } = rangeParameters(query) ?? EVERYTHING
+  const separator = bytesParameter(query, 'separator', WIRE_LIMITS.keyBytesMax)
+  if (separator === '') throw invalid('The parameter separator must not be empty.')
+  const contains = bytesParameter(query, 'contains', WIRE_LIMITS.keyBytesMax)
+  if (contains !== undefined && separator !== undefined)
+    throw invalid('The parameters contains and separator cannot be combined.')
+  const countOnly = flag(query, 'countOnly')
+  for (const name of ['cursor', 'separator', 'limit', 'contains'])
+    if (countOnly && query.has(name))
+      throw invalid(`The parameter ${name} cannot be combined with countOnly, which counts the whole range.`)
+  const parameters: ListingParameters = {
+    range,
+    reverse: flag(query, 'reverse'),
+    keysOnly: flag(query, 'keysOnly'),
+    separator,
+    contains,
+    revision: integer(query, 'revision'),
+  }
+  const valueBytes = integer(query, 'valueBytes')
+  if (valueBytes !== undefined && parameters.keysOnly)
+    throw invalid('The parameters valueBytes and keysOnly cannot be combined.')
+  const token = query.get('cursor')
+  const cursor = token === undefined ? undefined : decodeCursor(token ?? '', parameters)
+  return {
+    parameters,
+    shape: { keysOnly: parameters.keysOnly, valueBytes },
+    isRolledUp: separator !== undefined,
+    cursorRevision: cursor?.revision,
+    request: {
+      range: cursor?.rest ?? range,
+      limit: countOnly ? 0 : limitOf(query, WIRE_LIMITS.pageEntriesDefault),
+      reverse: parameters.reverse,
+      countOnly,
+      // Reporting the size of a value requires reading its record.
+      keysOnly: parameters.keysOnly && valueBytes === undefined,
+      separator: separator === undefined ? undefined : { text: separator, offset: prefix.length },
+      matches: contains === undefined ? undefined : wordMatcher(contains),
+      revision: cursor?.revision ?? parameters.revision,
+    },
+  }
+}
+
+function list(
+  responder: Responder,
+  request: FastifyRequest,
+  reply: FastifyReply,
+  listing: Listing,
+  options: NodeReadOptions,
+): void {
+  const { cursorRevision } = listing
+  // A later page may be served by a lagging node, which must first reach the revision of the first page.
+  const waiting =
+    cursorRevision === undefined
+      ? options
+      : { ...options, minRevision: Math.max(cursorRevision, options.minRevision ?? 0) }
+  const node = responder.nodeFor(request)
+  responder.read<NodeListResult>(
+    reply,
+    { timeoutMs: options.timeoutMs, sizeOf: pageBytes, start: (done) => node.list(listing.request, waiting, done) },
+    (page) => sendPage(responder, reply, listing, page),
+  )
+}
+
+function sendPage(responder: Responder, reply: FastifyReply, listing: Listing, result: NodeListResult): void {
+  const { revision, listedRevision, items, rest, stalenessMs } = result
+  const { parameters, request } = listing
+  const isNow = parameters.revision === undefined
+  const entries = items.flatMap((item) =>
+    item.kind === 'entry' ? [listedText(responder.node, item.entry, listing.shape, isNow)] : [],
+  )
+  const prefixes = items.flatMap((item) => (item.kind === 'prefix' ? [item.prefix] : []))
+  const head = {
+    revision: listedRevision,
+    count: request.countOnly ? result.count : entries.length,
+    more: rest !== undefined,
+    ...(rest === undefined ? {} : { cursor: encodeCursor({ revision: listedRevision, rest }, parameters) }),
+  }
+  const members = [jsonMembers(head)]
+  if (!request.countOnly) members.push(`"entries":[${entries.join(',')}]`)
+  if (listing.isRolledUp) members.push(jsonMembers(keysField('prefixes', prefixes)))
+  const text = `{${members.join(',')}}`
+  responder.jsonText(reply, 200, text, Math.max(revision, listedRevision), stalenessHeaders(stalenessMs))
+}

@@ -1,0 +1,195 @@
+// Sends a watch as a stream of events: encodes the events, pauses the watch while the socket is full, and ends with the position from which
+// the client can resume.
+import type { FastifyReply, FastifyRequest } from 'fastify'
+import { QuorateError } from '../../../api/errors.ts'
+import type { KeyEntry } from '../../../api/command-results.ts'
+import { SLICE_BYTES } from '../../budget/limits.ts'
+import type { Reservation } from '../../budget/memory-budget.ts'
+import { drained, writePieces } from '../../budget/output.ts'
+import { microtask } from '../../../lib/microtask.ts'
+import type { NodeWatchEvent, WatchHandle, NodeWatchRequest, WatchSink } from '../../../node/facade.ts'
+import type { HttpContext } from '../context.ts'
+import type { EventEncoder } from '../responses/event-encoder.ts'
+import { problemOf } from '../responses/problems.ts'
+
+export class WatchStream implements WatchSink {
+  readonly #context: HttpContext
+  readonly #request: FastifyRequest
+  readonly #reply: FastifyReply
+  readonly #text: EventEncoder
+  readonly #memory: Reservation
+  #watch!: NodeWatchRequest
+  #handle: WatchHandle | undefined
+  /** Memory was granted for the next events, so they are sent without asking again. */
+  #grantedBytes = 0
+  #hasSentInitial = false
+  /** Large events are being written in slices. Whatever ends the stream must come after them. */
+  #writing: Promise<void> | undefined
+  /** Whether the headers are sent. Before that, an error is a problem document. */
+  #hasBegun = false
+  #isOver = false
+  /** The initial entries are being sent. If the stream ends now, the client must start again. */
+  #isSyncing = false
+  /** All events up to this revision were written. Undefined if that is not known. */
+  #through: number | undefined
+  #leave = (): void => {}
+
+  constructor(context: HttpContext, request: FastifyRequest, reply: FastifyReply, text: EventEncoder) {
+    this.#context = context
+    this.#request = request
+    this.#reply = reply
+    this.#text = text
+    this.#memory = context.responder.memory.of(reply)
+  }
+
+  start(watch: NodeWatchRequest): void {
+    this.#isSyncing = watch.wantsInitial
+    const registration = this.#context.streams.register(this.#request, {
+      onGone: () => this.#stop(),
+      onDrain: () => this.#end(this.#resumeMark()),
+    })
+    this.#leave = () => registration.leave()
+    this.#open(watch)
+  }
+
+  #open(watch: NodeWatchRequest): void {
+    this.#watch = watch
+    this.#handle = this.#context.responder.nodeFor(this.#request).watch(watch, this)
+    if (this.#isOver) this.#handle.cancel()
+  }
+
+  /** Events that do not fit into the memory budget are dropped. The watch begins again with them when there is room. */
+  #reopenWhenRoom(bytes: number, watch: NodeWatchRequest): false {
+    // The node may deliver events before it has returned the handle.
+    microtask(() => {
+      this.#handle?.cancel()
+      this.#whenRoom(bytes, () => this.#open(watch))
+    })
+    return false
+  }
+
+  #whenRoom(bytes: number, then: () => void): void {
+    if (this.#isOver) return
+    this.#memory.reserve(bytes, Infinity, (error) => {
+      if (error !== undefined || this.#isOver) return
+      this.#grantedBytes = bytes
+      this.#context.responder.guarded(this.#request, this.#reply, then)
+    })
+  }
+
+  #hasRoom(text: Buffer): boolean {
+    return this.#grantedBytes > 0 || this.#memory.canShare(text, text.length)
+  }
+
+  onInitial(items: readonly KeyEntry[]): boolean {
+    const text = Buffer.from(items.map((entry) => this.#text.initial(entry)).join(''))
+    // Later pages cannot be dropped. Their memory is reserved before the watch resumes.
+    if (!this.#hasSentInitial && !this.#hasRoom(text)) return this.#reopenWhenRoom(text.length, this.#watch)
+    this.#hasSentInitial = true
+    return this.#write(text)
+  }
+
+  onSync(revision: number): boolean {
+    this.#isSyncing = false
+    this.#releaseGrant()
+    this.#through = revision
+    return this.#write(this.#text.mark('sync', revision))
+  }
+
+  onEvents(revision: number, events: readonly NodeWatchEvent[]): boolean {
+    if (events.length === 0) return true
+    const text = this.#text.revision(revision, events)
+    if (!this.#hasRoom(text))
+      return this.#reopenWhenRoom(text.length, { ...this.#watch, fromRevision: revision, wantsInitial: false })
+    this.#through = revision
+    return this.#write(text)
+  }
+
+  onProgress(revision: number): boolean {
+    if (this.#isSyncing) return this.#write('')
+    this.#through = revision
+    return this.#write(this.#text.mark('progress', revision))
+  }
+
+  onCompacted(compactRevision: number): void {
+    if (this.#hasBegun) this.#end(this.#text.event('compacted', JSON.stringify({ compactRevision })))
+    else {
+      const detail = 'The first events of this watch have been compacted; read the range and watch from its revision.'
+      this.#reject(new QuorateError('COMPACTED', detail, { details: { compactRevision } }))
+    }
+  }
+
+  onLagging(revision: number): void {
+    this.#end(this.#text.event('lagging', JSON.stringify({ revision })))
+  }
+
+  onFailure(error: QuorateError): void {
+    if (!this.#hasBegun) this.#reject(error)
+    else if (error.code === 'SHUTTING_DOWN') this.#end(this.#resumeMark())
+    else this.#end(this.#text.event('problem', problemOf(error, true).body))
+  }
+
+  /** An event with the position from which the client can resume, if there is one. */
+  #resumeMark(): string {
+    return this.#through === undefined || !this.#hasBegun ? '' : this.#text.mark('progress', this.#through)
+  }
+
+  #write(text: string | Buffer): boolean {
+    if (this.#isOver) return false
+    this.#begin()
+    // A reopened watch begins with its position, before the events for which the memory was granted.
+    if (typeof text !== 'string') this.#releaseGrant()
+    const response = this.#reply.raw
+    const isLarge = text.length > SLICE_BYTES
+    if (text.length === 0 || (!isLarge && response.write(text))) return true
+    const { length } = text
+    const release = typeof text === 'string' ? undefined : this.#memory.share(text, length)
+    const sent = isLarge ? writePieces(this.#memory, response, [text]) : drained(this.#memory, response)
+    const resumeWhenSent = async (): Promise<void> => {
+      await sent
+      this.#writing = undefined
+      release?.()
+      this.#releaseGrant()
+      if (this.#isSyncing && isLarge) this.#whenRoom(length, () => this.#handle?.resume())
+      else if (!this.#isOver) this.#handle?.resume()
+    }
+    const writing = resumeWhenSent().catch((error: unknown) =>
+      this.#context.responder.fail(this.#request, this.#reply, error),
+    )
+    if (isLarge) this.#writing = writing
+    return false
+  }
+
+  #releaseGrant(): void {
+    if (this.#grantedBytes > 0) this.#memory.release(this.#grantedBytes)
+    this.#grantedBytes = 0
+  }
+
+  #begin(): void {
+    if (this.#hasBegun) return
+    this.#hasBegun = true
+    this.#context.responder.beginEvents(this.#reply, this.#text.type)
+  }
+
+  #reject(error: QuorateError): void {
+    if (this.#isOver) return
+    this.#stop()
+    this.#context.responder.fail(this.#request, this.#reply, error)
+  }
+
+  /** Ends the stream with `text`. */
+  #end(text: string): void {
+    if (this.#isOver) return
+    this.#begin()
+    this.#stop()
+    const end = (): void => this.#context.responder.end(this.#reply, text)
+    if (this.#writing === undefined) end()
+    else this.#writing.then(end).catch((error: unknown) => this.#context.responder.report(error))
+  }
+
+  #stop(): void {
+    this.#isOver = true
+    this.#leave()
+    this.#handle?.cancel()
+  }
+}

@@ -1,0 +1,61 @@
+// GET /v1/watch: parses the request. watch-stream.ts sends the events.
+import type { FastifyRequest } from 'fastify'
+import type { KeyRange } from '../../../api/commands.ts'
+import { QuorateError } from '../../../api/errors.ts'
+import { WIRE_LIMITS } from '../../../api/limits.ts'
+import { rangeOfKey } from '../../../api/ranges.ts'
+import type { NodeWatchRequest } from '../../../node/facade.ts'
+import { EVENT_STREAM, NDJSON, preferredType } from '../parsing/accept.ts'
+import type { RouteHandler, HttpContext } from '../context.ts'
+import { createEventEncoders } from '../responses/event-encoder.ts'
+import { bytesParameter, choice, flag, integer, parseQuery, timeoutMs } from '../parsing/query.ts'
+import type { QueryParameters } from '../parsing/query.ts'
+import { EVERYTHING, RANGE_PARAMETERS, rangeParameters } from '../parsing/range-parameters.ts'
+import { queryOf } from '../parsing/target.ts'
+import { WatchStream } from './watch-stream.ts'
+
+const WATCH_PARAMETERS = ['key', 'key64', ...RANGE_PARAMETERS, 'revision', 'initial', 'prev', 'only', 'timeout']
+
+export function watchRoute(context: HttpContext): RouteHandler {
+  const texts = createEventEncoders()
+  return (request, reply) => {
+    const parameters = parseQuery(queryOf(request.originalUrl), WATCH_PARAMETERS)
+    const type = preferredType(request.raw.headers.accept, [EVENT_STREAM, NDJSON]) ?? EVENT_STREAM
+    new WatchStream(context, request, reply, texts[type]).start(watchOf(request, parameters))
+  }
+}
+
+function watchOf(request: FastifyRequest, parameters: QueryParameters): NodeWatchRequest {
+  const revision = integer(parameters, 'revision')
+  const wantsInitial = flag(parameters, 'initial')
+  if (wantsInitial && revision !== undefined)
+    throw new QuorateError('BAD_PARAMETER', 'Specify either initial or revision, not both.')
+  const last = lastEventId(request)
+  // A reconnecting browser sends its original query again, so Last-Event-ID takes precedence.
+  const resumed = last === undefined ? undefined : Math.max(last + 1, revision ?? 0)
+  return {
+    range: watchedRange(parameters),
+    fromRevision: resumed ?? revision,
+    wantsInitial: wantsInitial && resumed === undefined,
+    wantsPrevious: flag(parameters, 'prev'),
+    only: choice(parameters, 'only', ['put', 'delete']),
+    timeoutMs: timeoutMs(parameters),
+  }
+}
+
+function watchedRange(parameters: QueryParameters): KeyRange {
+  const key = bytesParameter(parameters, 'key', WIRE_LIMITS.keyBytesMax)
+  const named = rangeParameters(parameters)
+  if (key === undefined) return (named ?? EVERYTHING).range
+  if (named !== undefined) throw new QuorateError('BAD_PARAMETER', 'Specify either key or a range, not both.')
+  if (key === '') throw new QuorateError('KEY_REQUIRED', 'The parameter key must not be empty.')
+  return rangeOfKey(key)
+}
+
+function lastEventId(request: FastifyRequest): number | undefined {
+  const text = request.raw.headers['last-event-id']
+  if (text === undefined) return undefined
+  if (typeof text !== 'string' || !/^\d{1,15}$/.test(text))
+    throw new QuorateError('BAD_REQUEST', 'Last-Event-ID must be the id of an event: 1 to 15 decimal digits.')
+  return Number(text)
+}

@@ -1,0 +1,162 @@
+// Parses query parameters. Unknown, repeated and malformed parameters are rejected, because ignoring a misspelled
+// condition would make a write unconditional.
+import { QuorateError } from '../../../api/errors.ts'
+import type { Fence } from '../../../api/commands.ts'
+import { WIRE_LIMITS } from '../../../api/limits.ts'
+import { fromBase64url, keyFromBytes } from '../../../lib/bytes.ts'
+import type { KeyString } from '../../../lib/bytes.ts'
+
+/** Parameter values by name. The value is null for a parameter without `=`. */
+export type QueryParameters = ReadonlyMap<string, string | null>
+
+const NO_PARAMETERS: QueryParameters = new Map()
+
+const invalid = (detail: string): QuorateError => new QuorateError('BAD_PARAMETER', detail)
+
+/** Throws BAD_PARAMETER for a parameter that is not in `known`. */
+export function parseQuery(query: string | undefined, known: readonly string[]): QueryParameters {
+  if (query === undefined || query === '') return NO_PARAMETERS
+  const parameters = new Map<string, string | null>()
+  for (const part of query.split('&')) {
+    if (part === '') continue
+    const equals = part.indexOf('=')
+    const name = decode(equals === -1 ? part : part.slice(0, equals))
+    if (!known.includes(name)) {
+      const choices =
+        known.length === 0 ? 'this request accepts no parameters' : `allowed parameters: ${known.join(', ')}`
+      throw invalid(`Unknown parameter ${JSON.stringify(name.slice(0, 64))}; ${choices}.`)
+    }
+    if (parameters.has(name)) throw invalid(`The parameter ${name} is specified more than once.`)
+    parameters.set(name, equals === -1 ? null : decode(part.slice(equals + 1)))
+  }
+  return parameters
+}
+
+function decode(text: string): string {
+  try {
+    return decodeURIComponent(text.replaceAll('+', ' '))
+  } catch {
+    throw invalid(
+      'The query is malformed: two hexadecimal digits must follow each %, and the result must be UTF-8. Send other bytes as base64url, as in prefix64=.',
+    )
+  }
+}
+
+/** Parses a boolean parameter. `name` and `name=true` enable it; `name=false` disables it. */
+export function flag(parameters: QueryParameters, name: string): boolean {
+  const text = parameters.get(name)
+  if (text === undefined || text === 'false') return false
+  if (text === null || text === 'true') return true
+  throw invalid(`The parameter ${name} is a flag: write ${name}, ${name}=true or ${name}=false.`)
+}
+
+/** Accepts at most 15 decimal digits, because numbers above 2^53 lose precision. */
+export function integer(parameters: QueryParameters, name: string): number | undefined {
+  const text = parameters.get(name)
+  if (text === undefined) return undefined
+  if (text === null || !/^\d{1,15}$/.test(text))
+    throw invalid(`The parameter ${name} must be an integer of 1 to 15 decimal digits.`)
+  return Number(text)
+}
+
+const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 }
+
+/** Parses an integer with a unit, or a number of seconds, and returns milliseconds. */
+export function duration(parameters: QueryParameters, name: string): number | undefined {
+  const text = parameters.get(name)
+  if (text === undefined) return undefined
+  const durationMs = durationOf(text ?? '')
+  if (durationMs === undefined)
+    throw invalid(`The parameter ${name} must be a duration such as 500ms, 2s or 1m, or a whole number of seconds.`)
+  return durationMs
+}
+
+/** Returns milliseconds, or undefined if the text is not a duration. */
+export function durationOf(text: string): number | undefined {
+  const match = /^(\d{1,15})(ms|s|m|h|d)?$/.exec(text)
+  if (match === null) return undefined
+  const durationMs = Number(match[1]) * UNIT_MS[match[2] ?? 's']!
+  return Number.isSafeInteger(durationMs) ? durationMs : undefined
+}
+
+/** Parses `ttl` and returns milliseconds. */
+export function timeToLive(parameters: QueryParameters): number | undefined {
+  const ttlMs = duration(parameters, 'ttl')
+  if (ttlMs !== undefined && (ttlMs < 1 || ttlMs > WIRE_LIMITS.ttlMsMax))
+    throw invalid(`The parameter ttl must be from 1ms to ${WIRE_LIMITS.ttlMsMax / UNIT_MS['d']!}d.`)
+  return ttlMs
+}
+
+/** Parses `limit`, the number of entries per page. */
+export function limitOf(parameters: QueryParameters, whenAbsent: number): number {
+  const limit = integer(parameters, 'limit') ?? whenAbsent
+  if (limit < 1 || limit > WIRE_LIMITS.pageEntriesMax)
+    throw invalid(`The parameter limit must be from 1 to ${WIRE_LIMITS.pageEntriesMax}.`)
+  return limit
+}
+
+/** Parses `wait`, the duration of a long poll. */
+export function waitMs(parameters: QueryParameters): number | undefined {
+  const wait = duration(parameters, 'wait')
+  if (wait !== undefined && wait > WIRE_LIMITS.waitMsMax)
+    throw invalid(`The parameter wait must be at most ${WIRE_LIMITS.waitMsMax / UNIT_MS['h']!}h.`)
+  return wait
+}
+
+/** Returns the bytes given as text in `name`, or as base64url in `name64`, with one code unit per byte. */
+export function bytesParameter(parameters: QueryParameters, name: string, bytesMax: number): KeyString | undefined {
+  const text = parameters.get(name)
+  const text64 = parameters.get(`${name}64`)
+  if (text === undefined && text64 === undefined) return undefined
+  if (text !== undefined && text64 !== undefined) throw invalid(`Specify either ${name} or ${name}64, not both.`)
+  const bytes = text64 === undefined ? Buffer.from(text ?? '') : fromBase64url(text64 ?? '')
+  if (bytes === undefined) throw invalid(`The parameter ${name}64 must be canonical base64url without padding.`)
+  if (bytes.length > bytesMax)
+    throw new QuorateError(
+      'KEY_TOO_LONG',
+      `The parameter ${name} is ${bytes.length} bytes long; the limit is ${bytesMax}.`,
+    )
+  return keyFromBytes(bytes)
+}
+
+/** Parses `fence=<lock name>:<token>` into a field to spread into the command. The name may contain colons. */
+export function fenceOf(parameters: QueryParameters): { readonly fence?: Fence } {
+  const text = parameters.get('fence')
+  if (text === undefined) return {}
+  const match = /^(.+):([1-9]\d{0,14})$/s.exec(text ?? '')
+  const lock = Buffer.from(match?.[1] ?? '')
+  if (match === null || lock.length > WIRE_LIMITS.lockNameBytesMax)
+    throw invalid('The parameter fence must be name:token, with the name of a lock and the token that holds it.')
+  return { fence: { lock: keyFromBytes(lock), token: Number(match[2]) } }
+}
+
+/** Parses the required fencing token. */
+export function token(parameters: QueryParameters): number {
+  const value = integer(parameters, 'token')
+  if (value === undefined || value === 0)
+    throw invalid(
+      'The parameter token must be the fencing token that was returned when the lock or election was acquired.',
+    )
+  return value
+}
+
+export function timeoutMs(parameters: QueryParameters): number {
+  const timeout = duration(parameters, 'timeout')
+  if (timeout === undefined) return WIRE_LIMITS.timeoutMsDefault
+  if (timeout < 1 || timeout > WIRE_LIMITS.timeoutMsMax)
+    throw invalid(`The parameter timeout must be from 1ms to ${WIRE_LIMITS.timeoutMsMax / 1_000}s.`)
+  return timeout
+}
+
+/** Parses a parameter that has a fixed set of values. */
+export function choice<T extends string>(
+  parameters: QueryParameters,
+  name: string,
+  choices: readonly T[],
+): T | undefined {
+  const text = parameters.get(name)
+  if (text === undefined) return undefined
+  const chosen = choices.find((candidate) => candidate === text)
+  if (chosen === undefined) throw invalid(`The parameter ${name} must be one of: ${choices.join(', ')}.`)
+  return chosen
+}

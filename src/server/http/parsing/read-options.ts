@@ -1,0 +1,32 @@
+// Parses the parameters common to all reads: consistency and timeout.
+import { QuorateError } from '../../../api/errors.ts'
+import { WIRE_LIMITS } from '../../../api/limits.ts'
+import type { NodeReadOptions } from '../../../node/facade.ts'
+import { choice, duration, integer, timeoutMs } from './query.ts'
+import type { QueryParameters } from './query.ts'
+
+export const READ_PARAMETERS = ['consistency', 'maxStale', 'minRevision', 'timeout']
+
+export const DEFAULT_READ: NodeReadOptions = {
+  consistency: 'linearizable',
+  maxStaleMs: undefined,
+  minRevision: undefined,
+  timeoutMs: WIRE_LIMITS.timeoutMsDefault,
+}
+
+export function readOptions(parameters: QueryParameters): NodeReadOptions {
+  const consistency = choice(parameters, 'consistency', ['linearizable', 'stale'])
+  const maxStaleMs = duration(parameters, 'maxStale')
+  if (maxStaleMs !== undefined && consistency === 'linearizable')
+    throw new QuorateError('BAD_PARAMETER', 'The parameter maxStale cannot be combined with consistency=linearizable.')
+  return {
+    consistency: consistency ?? (maxStaleMs === undefined ? 'linearizable' : 'stale'),
+    maxStaleMs,
+    minRevision: integer(parameters, 'minRevision'),
+    timeoutMs: timeoutMs(parameters),
+  }
+}
+
+/** Returns the staleness header for a stale read, if the staleness is known. */
+export const stalenessHeaders = (stalenessMs: number | undefined): string[] =>
+  stalenessMs === undefined ? [] : ['Quorate-Staleness-Ms', String(stalenessMs)]

@@ -1,0 +1,82 @@
+// A protocol handler serves another protocol on this server's port: HTTP/2 connections, and requests under its JSON
+// gateway path. The server depends only on these interfaces; the composition root connects the two.
+import type { IncomingHttpHeaders } from 'node:http'
+import type { Socket } from 'node:net'
+import type { QuorateError } from '../../api/errors.ts'
+import type { MemoryBudget, Reservation } from '../budget/memory-budget.ts'
+import type { ResponseOutput, ResponsePieces } from '../budget/output.ts'
+import type { Caller, TokenCredentials, NodeFacade } from '../../node/facade.ts'
+import type { RequestRecord } from './responses/request-meter.ts'
+import type { ConnectionState } from './connections/connections.ts'
+
+/** The measurements that a protocol handler records for one call. */
+export type RequestMeasurement = Pick<RequestRecord, 'isWaiting' | 'code' | 'course' | 'answered'>
+
+/** The services that the server provides to a protocol handler. */
+export interface ProtocolHost {
+  /** Unauthenticated access. Use it only for information that requires no permission. */
+  readonly node: NodeFacade
+  readonly budget: MemoryBudget
+  /** Applies a client's permissions to the node. If `caller` is a socket, an exception in a node callback closes it. */
+  nodeFor(credentials: TokenCredentials | undefined, caller?: Caller): NodeFacade
+  /**
+   * Starts measuring a call. `name` becomes the route label in the metrics, so it must come from a small, fixed set.
+   */
+  measure(name: string, traceparent: string | undefined): RequestMeasurement
+  /** Logs an error that indicates a bug. */
+  report(error: unknown): void
+}
+
+export interface ProtocolConnection {
+  /** Set if all calls on this connection must be rejected because it lacks TLS or a client certificate. */
+  readonly refusal: QuorateError | undefined
+  /** The local URL to which the client connected. */
+  readonly localUrl: string
+  /** Marks the connection as recently used. Call it for every request. */
+  used(): void
+  /** Logs an unexpected exception and closes the connection. */
+  readonly abort: (error: unknown) => void
+}
+
+/** Callbacks for a streaming gateway response. */
+export interface GatewayStreamEvents {
+  /** The client has closed the connection. */
+  readonly onGone: () => void
+  /** The server is shutting down, and the stream must end. */
+  readonly onShutdown: () => void
+}
+
+/** A gateway request and its response, which is either one document or a stream of lines. */
+export interface GatewayExchange {
+  /** The part of the path after `/v3/`. */
+  readonly path: string
+  readonly headers: IncomingHttpHeaders
+  readonly body: string
+  readonly caller: Caller
+  readonly localUrl: string
+  readonly measured: RequestMeasurement
+  /** Closed when the response is sent or the client has disconnected. */
+  readonly memory: Reservation
+  answer(status: number, json: string): void
+  /** Sends a successful response whose text is generated as the client reads it. */
+  respondInChunks(json: ResponsePieces): void
+  /**
+   * Registers the stream. Call it before writing the first line. Throws OVERLOADED if the connection already has a
+   * stream.
+   */
+  listen(events: GatewayStreamEvents): void
+  /** Sends the headers of a streaming response. */
+  begin(): ResponseOutput
+  end(lastLine?: string): void
+  /** Logs an unexpected exception and closes the connection. */
+  abort(error: unknown): void
+}
+
+export interface ProtocolHandler {
+  /** Takes over an HTTP/2 connection permanently. The socket is paused, and none of its data has been consumed. */
+  connect(socket: Socket, visit: ProtocolConnection): ConnectionState
+  /** Handles a gateway request. */
+  answer(exchange: GatewayExchange): void
+}
+
+export type ProtocolHandlerFactory = (host: ProtocolHost) => ProtocolHandler

@@ -1,0 +1,68 @@
+// Builds problem documents, the format of all error responses, from the error table in api/errors.ts.
+import { ERRORS } from '../../../api/errors.ts'
+import type { ErrorCode, Outcome, QuorateError } from '../../../api/errors.ts'
+
+/** The suggested retry delay for each error code. */
+const RETRY_AFTER_MS: Partial<Record<ErrorCode, number>> = {
+  OVERLOADED: 100,
+  NO_LEADER: 250,
+  NOT_READY: 500,
+  TOO_STALE: 250,
+  SHUTTING_DOWN: 1_000,
+  LEADERSHIP_LOST: 250,
+}
+
+export interface Problem {
+  readonly status: number
+  readonly code: ErrorCode
+  /** The serialized JSON document. */
+  readonly body: string
+  readonly retryAfterMs: number | undefined
+}
+
+export interface ProblemOptions {
+  readonly outcome?: Outcome
+  readonly details?: Readonly<Record<string, string | number>>
+}
+
+/**
+ * Builds a problem document. `detail` is sent verbatim: it should say what failed and what to do, and must not contain
+ * a stack trace, file path or secret.
+ */
+export function problem(code: ErrorCode, detail: string, options: ProblemOptions = {}): Problem {
+  const row = ERRORS[code]
+  const requested = options.details?.['retryAfterMs']
+  const retryAfterMs =
+    row.status === 429 || row.status === 503
+      ? typeof requested === 'number'
+        ? requested
+        : (RETRY_AFTER_MS[code] ?? 1_000)
+      : undefined
+  const document = {
+    type: `urn:quorate:problem:${code.toLowerCase().replaceAll('_', '-')}`,
+    title: row.title,
+    status: row.status,
+    detail,
+    code,
+    outcome: options.outcome ?? row.outcome,
+    retryable: row.isRetryable,
+    ...options.details,
+    ...(retryAfterMs === undefined ? {} : { retryAfterMs }),
+  }
+  return { status: row.status, code, body: JSON.stringify(document), retryAfterMs }
+}
+
+/** Converts an error to a problem document. Reads have no side effects, so their outcome is always `not-applied`. */
+export function problemOf(error: QuorateError, isRead: boolean): Problem {
+  return problem(error.code, error.message, {
+    outcome: isRead ? 'not-applied' : error.outcome,
+    details: error.details,
+  })
+}
+
+/** Returns the `Retry-After` header if the problem has a retry delay. HTTP requires whole seconds. */
+export function retryHeaders(problem: Problem): string[] {
+  return problem.retryAfterMs === undefined
+    ? []
+    : ['Retry-After', String(Math.max(1, Math.ceil(problem.retryAfterMs / 1_000)))]
+}

@@ -1,0 +1,128 @@
+// Handles errors that never reach Fastify: malformed HTTP, request timeouts, too many connections, CONNECT, and unknown
+// Expect values. The responses are ordinary problem documents, written directly to the socket if there is no response
+// object.
+import { STATUS_CODES } from 'node:http'
+import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
+import { ALLOW_ANYWHERE } from '../../../api/routes.ts'
+import type { Continuations } from '../parsing/body.ts'
+import { responseOf } from '../connections/connections.ts'
+import type { Responder } from './responder.ts'
+import { HTTP_LIMITS } from '../limits.ts'
+import { problem, retryHeaders } from './problems.ts'
+import type { Problem } from './problems.ts'
+
+type RawRequest = FastifyRequest['raw']
+type RawResponse = FastifyReply['raw']
+type Socket = RawRequest['socket']
+
+interface ParserError extends Error {
+  readonly code?: string
+  readonly reason?: string
+}
+
+function problemForParserError(error: ParserError): Problem {
+  if (error.code === 'HPE_HEADER_OVERFLOW') {
+    const detail = `The request line and headers are too large; the limit is ${HTTP_LIMITS.headerBytesMax} bytes.`
+    return problem('HEADERS_TOO_LARGE', detail)
+  }
+  // Some clients, such as curl, percent-encode non-ASCII characters in the path but not in the query.
+  if (error.code === 'HPE_INVALID_URL') {
+    const advice = "Percent-encode it; for a query parameter, use curl -G --data-urlencode 'prefix=...'"
+    return problem('MALFORMED_HTTP', `The request target contains a character that is not allowed in URLs. ${advice}.`)
+  }
+  if (error.code === 'ERR_HTTP_REQUEST_TIMEOUT') return problem('REQUEST_TIMEOUT', TIMEOUT_DETAIL)
+  const reason = error.reason === undefined || error.reason === '' ? '' : `: ${error.reason}`
+  return problem('MALFORMED_HTTP', `The request is not well-formed HTTP/1.1${reason}.`)
+}
+
+const TIMEOUT_DETAIL = 'Timed out waiting for the client to send a complete request.'
+
+/** Listeners for the server events that Fastify does not handle. */
+export class ProtocolErrors {
+  readonly #responder: Responder
+  /**
+   * Sockets that have already been sent an error. Their remaining bytes cause further parser errors, which are ignored.
+   */
+  readonly #rejected = new WeakSet<Socket>()
+
+  constructor(responder: Responder) {
+    this.#responder = responder
+  }
+
+  /** Implements Fastify's `clientErrorHandler`. */
+  onClientError(error: ParserError, socket: Socket): void {
+    if (this.#rejected.has(socket)) return
+    if (error.code === 'ECONNRESET' || !socket.writable || hasPendingResponse(socket)) {
+      socket.destroy()
+      return
+    }
+    this.#reject(socket, problemForParserError(error), [])
+  }
+
+  /** Rejects a connection that sent no request before the timeout. */
+  onRequestTimeout(socket: Socket): void {
+    this.#reject(socket, problem('REQUEST_TIMEOUT', TIMEOUT_DETAIL), [])
+  }
+
+  /** Rejects a request whose client half-closed the connection before sending all of it. */
+  onTruncatedRequest(socket: Socket): void {
+    this.#reject(socket, problem('MALFORMED_HTTP', 'The connection was closed before the request was complete.'), [])
+  }
+
+  /** Rejects a new connection that exceeds the connection limit. */
+  onTooManyConnections(socket: Socket): void {
+    const detail = 'This node has too many connections; retry later or on another node.'
+    this.#reject(socket, problem('OVERLOADED', detail), [])
+  }
+
+  attach(app: FastifyInstance, continuations: Continuations): void {
+    app.server.on('connect', (_request: RawRequest, socket: Socket) => {
+      const rejection = problem('METHOD_NOT_ALLOWED', 'CONNECT is not supported: this server is not a proxy.')
+      this.#reject(socket, rejection, ['Allow', ALLOW_ANYWHERE])
+    })
+    // Defer `100 Continue` until all checks have passed, so that an error can be sent instead.
+    app.server.on('checkContinue', (request: RawRequest, response: RawResponse) => {
+      continuations.expect(request)
+      app.routing(request, response)
+    })
+    app.server.on('checkExpectation', (_request: RawRequest, response: RawResponse) => {
+      const rejection = problem('EXPECTATION_FAILED', 'The only supported value of Expect is 100-continue.')
+      const headers = this.#headers(rejection)
+      response.writeHead(rejection.status, headers).end(rejection.body)
+    })
+  }
+
+  #headers(rejection: Problem): string[] {
+    const headers = this.#responder.head(undefined)
+    headers.push('Content-Type', 'application/problem+json', 'Cache-Control', 'no-store', ...retryHeaders(rejection))
+    headers.push('Content-Length', String(Buffer.byteLength(rejection.body)))
+    return headers
+  }
+
+  /**
+   * Sends the error, then keeps reading briefly before closing. Closing a socket with unread data resets the
+   * connection, and the client could lose the response.
+   */
+  #reject(socket: Socket, rejection: Problem, extra: readonly string[]): void {
+    this.#rejected.add(socket)
+    const headers = [...this.#headers(rejection), ...extra, 'Date', new Date().toUTCString()]
+    if (!headers.includes('Connection')) headers.push('Connection', 'close')
+    let text = `HTTP/1.1 ${rejection.status} ${STATUS_CODES[rejection.status]}\r\n`
+    for (let i = 0; i < headers.length; i += 2) text += `${headers[i]}: ${headers[i + 1]}\r\n`
+    socket.on('error', () => socket.destroy())
+    socket.end(`${text}\r\n${rejection.body}`)
+    socket.resume()
+    const cut = setTimeout(() => socket.destroy(), HTTP_LIMITS.lingerMs).unref()
+    socket.on('end', () => socket.destroy())
+    socket.on('close', () => clearTimeout(cut))
+  }
+}
+
+/**
+ * True if an earlier request on this connection is still awaiting its response. The client would mistake the error for
+ * a later, malformed request for that response, and wrongly conclude that its write was not applied.
+ */
+function hasPendingResponse(socket: Socket): boolean {
+  const response = responseOf(socket)
+  return response !== undefined && (response.headersSent || response.req.complete)
+}

@@ -1,0 +1,38 @@
+// Error responses for commands that the state machine rejected and for failed preconditions.
+import { REJECTIONS } from '../../../api/rejections.ts'
+import type { RejectionReason } from '../../../api/rejections.ts'
+import type { ResponseLike, Responder, FlatHeaders } from './responder.ts'
+import { problem } from './problems.ts'
+import type { Problem } from './problems.ts'
+
+export function rejectionProblem(reason: RejectionReason, details?: Readonly<Record<string, number>>): Problem {
+  const { code, detail } = REJECTIONS[reason]
+  return problem(code, detail, details === undefined ? {} : { details })
+}
+
+/** For a rejected compaction, `revision` is the current compact revision rather than the store revision. */
+export function sendRejection(
+  responder: Responder,
+  reply: ResponseLike,
+  { reason, revision }: { readonly reason: RejectionReason; readonly revision: number },
+  extra: FlatHeaders,
+): void {
+  if (reason === 'compacted')
+    responder.problem(reply, rejectionProblem(reason, { compactRevision: revision }), undefined, extra)
+  else responder.problem(reply, rejectionProblem(reason), Math.max(revision, responder.node.nodeInfo().revision), extra)
+}
+
+/** Sends PRECONDITION_FAILED. `currentRevision` is the key's modRevision, or 0 if the key does not exist. */
+export function sendPreconditionFailed(
+  responder: Responder,
+  reply: ResponseLike,
+  currentRevision: number,
+  revision: number,
+  extra: FlatHeaders = [],
+): void {
+  const failure = problem('PRECONDITION_FAILED', describeKeyRevision(currentRevision), { details: { currentRevision } })
+  responder.problem(reply, failure, revision, extra)
+}
+
+export const describeKeyRevision = (currentRevision: number): string =>
+  currentRevision === 0 ? 'The key does not exist.' : `The current revision of the key is ${currentRevision}.`

@@ -1,0 +1,163 @@
+// Counts responses and measures latency per route. A request only increments a few counters; labels and strings are
+// built on demand, for metrics and for the observer of slow or traced requests.
+import type { ErrorCode } from '../../../api/errors.ts'
+import { KEY_ROUTE, PUBLIC_PATHS, ROUTES } from '../../../api/routes.ts'
+import { Histogram, REQUEST_BOUNDS_MS } from '../../../lib/histogram.ts'
+import type { RequestTiming, RequestPhase } from '../../../node/facade.ts'
+import { keyOf } from '../parsing/target.ts'
+
+export type ResponseCode = ErrorCode | 'OK'
+
+/** Response counters for one method of one route. */
+export interface RouteCounts {
+  /** The path template from the OpenAPI description, which contains no keys, names or ids. */
+  readonly route: string
+  readonly method: string
+  okCount: number
+  readonly errors: Map<ErrorCode, number>
+  /** Excludes requests that block by design, such as watches. */
+  readonly durations: Histogram
+}
+
+/** A completed request, as reported to the observer. */
+export interface CompletedRequest {
+  readonly route: string
+  readonly method: string
+  readonly code: ResponseCode
+  /** When the request had been fully received. All timestamps here come from `performance.now()`. */
+  readonly startedAtMs: number
+  readonly endedAtMs: number
+  readonly stages: readonly RequestPhase[]
+  /** Whether this node was the leader when it accepted the write. */
+  readonly isLeading: boolean
+  /** The index of the log entry that contains the write, which is the same on all nodes. */
+  readonly entry: number | undefined
+  /** The traceparent header, verbatim. */
+  readonly traceparent: string | undefined
+  /** The length of the key. Undefined unless the request addresses a single key. */
+  readonly keyBytes: number | undefined
+  /** The key up to and including its first slash. Undefined if it contains no slash. */
+  readonly prefix: string | undefined
+}
+
+export interface RequestObserver {
+  /** Requests that take at least this long are reported. */
+  readonly slowMs: number
+  /** If true, all requests are reported. Read once per request. */
+  readonly isTracing: boolean
+  report(request: CompletedRequest): void
+}
+
+const NO_OBSERVER: RequestObserver = { slowMs: Infinity, isTracing: false, report: () => {} }
+const PREFIX_BYTES_MAX = 64
+
+export class RequestMeter {
+  readonly observer: RequestObserver
+  /** Counters for every route and method requested so far, and for all fast-path routes. */
+  readonly counts: RouteCounts[] = []
+  readonly #byRoute = new Map<string, Map<string, RouteCounts>>()
+
+  constructor(observer: RequestObserver = NO_OBSERVER) {
+    this.observer = observer
+  }
+
+  /** `route` is an internal path, as returned by `routeOf`. */
+  countsOf(route: string, method: string): RouteCounts {
+    const known = this.#byRoute.get(route)?.get(method)
+    if (known !== undefined) return known
+    // Unknown paths share one label, which bounds the cardinality of the metrics.
+    return Object.hasOwn(ROUTES, route) || route === OTHER ? this.#add(route, method) : this.countsOf(OTHER, method)
+  }
+
+  /** `name` becomes a metric label, so it must come from a small, fixed set. */
+  countsOfProtocolCall(name: string): RouteCounts {
+    return this.#byRoute.get(name)?.get('POST') ?? this.#add(name, 'POST')
+  }
+
+  #add(route: string, method: string): RouteCounts {
+    const methods = this.#byRoute.get(route) ?? new Map<string, RouteCounts>()
+    const path = PUBLIC_PATHS[route as keyof typeof PUBLIC_PATHS] ?? route
+    const counts = { route: path, method, okCount: 0, errors: new Map(), durations: new Histogram(REQUEST_BOUNDS_MS) }
+    this.#byRoute.set(route, methods.set(method, counts))
+    this.counts.push(counts)
+    return counts
+  }
+}
+
+const OTHER = 'other'
+
+/** The measurements of one request. The fast path reuses one record for all requests on a connection. */
+export class RequestRecord {
+  readonly #meter: RequestMeter
+  #counts: RouteCounts | undefined
+  #target = ''
+  #traceparent: string | undefined
+  #startedAtMs = 0
+  /** True if the request blocks by design. Its duration is then excluded from the latency histogram. */
+  isWaiting = false
+  code: ResponseCode = 'OK'
+  /** The timing of the request's phases, if the node reported it. */
+  course: RequestTiming | undefined
+
+  constructor(meter: RequestMeter) {
+    this.#meter = meter
+  }
+
+  begin(counts: RouteCounts, target: string, traceparent: string | undefined): void {
+    this.#counts = counts
+    this.#target = target
+    this.#traceparent = traceparent
+    this.#startedAtMs = performance.now()
+    this.isWaiting = false
+    this.code = 'OK'
+    this.course = undefined
+  }
+
+  /** Restarts the timer once the body is complete, so that upload time is not measured. */
+  arrived(): void {
+    this.#startedAtMs = performance.now()
+  }
+
+  /** Records that the response, or the headers of a stream, have been sent. Only the first call counts. */
+  answered(): void {
+    const counts = this.#counts
+    if (counts === undefined) return
+    this.#counts = undefined
+    if (this.code === 'OK') counts.okCount++
+    else counts.errors.set(this.code, (counts.errors.get(this.code) ?? 0) + 1)
+    if (this.isWaiting) return
+    const endedAtMs = performance.now()
+    const durationMs = endedAtMs - this.#startedAtMs
+    counts.durations.observe(durationMs)
+    const { observer } = this.#meter
+    if (durationMs >= observer.slowMs || observer.isTracing) observer.report(this.#describe(counts, endedAtMs))
+  }
+
+  #describe({ route, method }: RouteCounts, endedAtMs: number): CompletedRequest {
+    const { code, course: timing } = this
+    const key = route === PUBLIC_PATHS[KEY_ROUTE] ? keyIn(this.#target) : undefined
+    const slash = key?.indexOf('/') ?? -1
+    return {
+      route,
+      method,
+      code,
+      startedAtMs: this.#startedAtMs,
+      endedAtMs,
+      stages: timing?.stages() ?? [],
+      isLeading: timing?.isLeading ?? false,
+      entry: timing?.index,
+      traceparent: this.#traceparent,
+      keyBytes: key?.length,
+      prefix: slash === -1 ? undefined : key!.slice(0, Math.min(slash + 1, PREFIX_BYTES_MAX)),
+    }
+  }
+}
+
+/** Returns undefined if the target is invalid. */
+function keyIn(target: string): string | undefined {
+  try {
+    return keyOf(target)
+  } catch {
+    return undefined
+  }
+}

@@ -1,0 +1,95 @@
+// Creates the logger, which writes JSON or human-readable lines to stderr; stdout is reserved for data. Secrets are
+// redacted, and control characters are escaped so that keys and names cannot forge log lines.
+import type { DestinationStream, Logger, LoggerOptions } from 'pino'
+import { requireDependency } from '../../package-root.ts'
+import { LineQueue } from './line-queue.ts'
+import { standardError } from './log-sink.ts'
+
+export interface LoggerSettings {
+  readonly level: string
+  /** Write human-readable lines instead of JSON. */
+  readonly pretty: boolean
+  /** Use colors. Applies only with `pretty`. */
+  readonly color?: boolean
+  /** The node's name, included in every line. */
+  readonly node?: string
+  /** Defaults to stderr. */
+  readonly destination?: DestinationStream
+}
+
+export interface NodeLog {
+  readonly log: Logger
+  /** Writes buffered lines, waiting briefly for a slow reader. Call it before the process exits. */
+  flush(): void
+}
+
+/** Buffer limit while the disk is full or the reader has stalled. */
+const WAITING_BYTES_MAX = 4 * 1024 * 1024
+
+const CONTROLS = /[\p{Cc}\u2028\u2029]/gu
+/** Control characters that JSON does not escape in field values. */
+const UNESCAPED_CONTROLS = /[\u0080-\u009f\u2028\u2029]/g
+
+/** Fixed paths, because wildcards halve the speed of logging. */
+const REDACTED = [
+  'peerSecret',
+  'config.peerSecret',
+  'peerSecretAlso',
+  'config.peerSecretAlso',
+  'headers.authorization',
+  'req.headers.authorization',
+  'request.headers.authorization',
+]
+
+export function createLogger(settings: LoggerSettings): NodeLog {
+  // A static import would crash at load time in an application's ES module bundle, without naming the remedy.
+  const { pino } = requireDependency('pino') as typeof import('pino')
+  const options: LoggerOptions = {
+    level: settings.level,
+    base: settings.node === undefined ? { pid: process.pid } : { pid: process.pid, node: settings.node },
+    timestamp: pino.stdTimeFunctions.isoTime,
+    formatters: { level: (label) => ({ level: label }) },
+    redact: { paths: REDACTED, censor: '[redacted]' },
+  }
+  const { destination = sharedQueue() } = settings
+  const log = pino(options, settings.pretty ? readable(destination, settings.color) : destination)
+  if (settings.destination !== undefined) return { log, flush: () => {} }
+  reportLost = (lost) =>
+    log.error({ lost }, `${lost} lines of this log are lost: nobody took them, or the disk was full`)
+  return { log, flush: () => sharedQueue().flushSync() }
+}
+
+/** Reports dropped lines through the most recently created logger. */
+let reportLost: (lost: number) => void = () => {}
+let queue: LineQueue | undefined
+
+/** All loggers in the process share one queue, because they share stderr. */
+function sharedQueue(): LineQueue {
+  if (queue !== undefined) return queue
+  const made = new LineQueue(standardError(), { bytesMax: WAITING_BYTES_MAX, onRoom: (lost) => reportLost(lost) })
+  process.once('exit', () => made.flushSync())
+  queue = made
+  return made
+}
+
+function readable(destination: DestinationStream, colorize = false): DestinationStream {
+  const { prettyFactory } = requireDependency('pino-pretty') as typeof import('pino-pretty')
+  const format = prettyFactory({
+    colorize,
+    translateTime: 'SYS:HH:MM:ss.l',
+    // Omit fields that are constant or that the message already contains.
+    ignore: 'pid,hostname,node,role,leader,channel',
+    singleLine: true,
+    messageFormat: (entry, messageKey) =>
+      escaped(typeof entry[messageKey] === 'string' ? entry[messageKey] : '', CONTROLS),
+    errorLikeObjectKeys: ['err', 'error'],
+  })
+  return { write: (line) => destination.write(escaped(format(line), UNESCAPED_CONTROLS)) }
+}
+
+/**
+ * Escapes characters as JSON does, so that a line break or terminal sequence in a message cannot imitate another log
+ * line.
+ */
+const escaped = (text: string, characters: RegExp): string =>
+  text.replaceAll(characters, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`)

@@ -1,0 +1,156 @@
+// The Prometheus exporter. prom-client provides the text format and the standard process metrics; Quorate's own values
+// are read from the node on each scrape. This module is loaded on the first scrape, to keep startup fast. Labels never
+// contain a key, a token or an address.
+import { collectDefaultMetrics, Counter, Gauge, Histogram as PromHistogram, Registry } from 'prom-client'
+import type { RouteCounts } from '../http/responses/request-meter.ts'
+import type { Histogram } from '../../lib/histogram.ts'
+import type { NodeStats } from '../../node/metrics.ts'
+import { COUNTERS, GAUGES, HISTOGRAMS } from './metric-table.ts'
+
+/**
+ * Progress of scheduled backups. Timestamps are in Unix milliseconds, and undefined until this node knows of a backup.
+ */
+export interface BackupMetrics {
+  /** Time of the last verified base backup. */
+  readonly baseAtMs: number | undefined
+  /** All writes before this time are backed up. */
+  readonly logAtMs: number | undefined
+  /** Interval between base backups. */
+  readonly everyMs: number
+}
+
+export interface CertificateMetrics {
+  /** What the certificate is used for, such as `http`. */
+  readonly use: string
+  /** Unix milliseconds. */
+  readonly expiresAtMs: number
+}
+
+export interface MetricsInput {
+  readonly node: NodeStats
+  readonly requests: readonly RouteCounts[]
+  /** Undefined if scheduled backups are not configured. */
+  readonly backup: BackupMetrics | undefined
+  readonly certificates: readonly CertificateMetrics[]
+  /** The value of `--cache-size`. */
+  readonly cacheBytesMax: number
+}
+
+type Labels = Readonly<Record<string, string>>
+
+/** A value with its labels. */
+export type MetricSample<T> = readonly [value: T, labels: Labels]
+
+/** A metric with no samples is omitted from the output, which is not the same as 0. */
+export interface MetricDefinition<T> {
+  readonly name: string
+  readonly help: string
+  readonly labels?: readonly string[]
+  readonly read: (input: MetricsInput) => readonly MetricSample<T>[]
+}
+
+let processRegistry: Registry | undefined
+
+/**
+ * Process metrics need a timer and an observer that cannot be stopped, so all nodes in a process share one registry.
+ */
+function metricsOfProcess(): Registry {
+  if (processRegistry !== undefined) return processRegistry
+  processRegistry = new Registry()
+  collectDefaultMetrics({ register: processRegistry })
+  return processRegistry
+}
+
+export class MetricsExporter {
+  readonly #ofProcess = metricsOfProcess()
+  readonly #registry = new Registry()
+  readonly #collect: () => Promise<MetricsInput>
+  #input: MetricsInput | undefined
+
+  /** @param collect Called once for each scrape. */
+  constructor(collect: () => Promise<MetricsInput>) {
+    this.#collect = collect
+    for (const metric of GAUGES) this.#registry.registerMetric(gaugeOf(metric, () => this.#read(metric)))
+    for (const metric of COUNTERS) this.#registry.registerMetric(counterOf(metric, () => this.#read(metric)))
+    for (const metric of HISTOGRAMS)
+      this.#registry.registerMetric(new CountedHistogram(metric, () => this.#read(metric)))
+  }
+
+  async render(): Promise<{ readonly contentType: string; readonly text: string }> {
+    this.#input = await this.#collect()
+    const text = `${await this.#ofProcess.metrics()}\n${await this.#registry.metrics()}`
+    return { contentType: this.#registry.contentType, text }
+  }
+
+  #read<T>({ read }: MetricDefinition<T>): readonly MetricSample<T>[] {
+    return this.#input === undefined ? [] : read(this.#input)
+  }
+}
+
+const gaugeOf = (
+  { name, help, labels = [] }: MetricDefinition<number>,
+  samples: () => readonly MetricSample<number>[],
+): Gauge =>
+  new Gauge({
+    name,
+    help,
+    labelNames: labels,
+    registers: [],
+    collect() {
+      this.reset()
+      // Resetting an unlabelled gauge sets it to 0. Remove it so that it is absent instead.
+      if (labels.length === 0) this.remove()
+      for (const [value, of] of samples()) this.set(of, value)
+    },
+  })
+
+const counterOf = (
+  { name, help, labels = [] }: MetricDefinition<number>,
+  samples: () => readonly MetricSample<number>[],
+): Counter =>
+  new Counter({
+    name,
+    help,
+    labelNames: labels,
+    registers: [],
+    collect() {
+      this.reset()
+      for (const [value, of] of samples()) this.inc(of, value)
+    },
+  })
+
+const SECOND_MS = 1_000
+
+/** Exports a histogram that was recorded elsewhere, converting milliseconds to seconds. */
+class CountedHistogram extends PromHistogram {
+  readonly #metric: MetricDefinition<Histogram>
+  readonly #samples: () => readonly MetricSample<Histogram>[]
+
+  constructor(metric: MetricDefinition<Histogram>, samples: () => readonly MetricSample<Histogram>[]) {
+    super({ name: metric.name, help: metric.help, registers: [] })
+    this.#metric = metric
+    this.#samples = samples
+  }
+
+  /** Called by the registry to render the metric. The type declarations of prom-client omit this method. */
+  getForPromString() {
+    const { name, help } = this.#metric
+    const values = this.#samples().flatMap(([histogram, labels]) => seriesOf(name, histogram, labels))
+    return Promise.resolve({ name, help, type: 'histogram', values })
+  }
+}
+
+function seriesOf(name: string, { boundsMs, counts, sumMs }: Histogram, labels: Labels) {
+  let count = 0
+  const buckets = counts.map((own, at) => {
+    count += own
+    const bound = boundsMs[at]
+    const le = bound === undefined ? '+Inf' : String(bound / SECOND_MS)
+    return { metricName: `${name}_bucket`, value: count, labels: { ...labels, le } }
+  })
+  return [
+    ...buckets,
+    { metricName: `${name}_sum`, value: sumMs / SECOND_MS, labels },
+    { metricName: `${name}_count`, value: count, labels },
+  ]
+}

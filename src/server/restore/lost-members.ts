@@ -1,0 +1,70 @@
+// Prevents a split brain, in which clients write to both a restored cluster and the original. Every member of the lost
+// cluster must be unreachable, and the operator must declare it dead.
+import { connect } from 'node:net'
+import type { LostCluster } from '../../node/ports.ts'
+
+const PROBE_TIMEOUT_MS = 2_000
+
+export interface FormerMember {
+  readonly name: string
+  /** Peer address, as host:port. */
+  readonly peer: string
+}
+
+/** Returns the lost clusters that a restored cluster records, so that it can stop their members if they come back. */
+export const lostClustersOf = ({
+  clusterId,
+  members,
+  lostClusters = [],
+}: LostCluster & { readonly lostClusters?: readonly LostCluster[] | undefined }): readonly LostCluster[] => [
+  ...lostClusters,
+  { clusterId, members: members.map(({ name, peer }) => ({ name, peer })) },
+]
+
+export class ClusterRunningError extends Error {
+  override readonly name = 'LivingClusterError'
+  readonly code = 'CLUSTER_LIVES'
+}
+
+/** Rejects if a member is reachable, or is not listed in `dead`. */
+export async function checkMembersDead(members: readonly FormerMember[], dead: readonly string[]): Promise<void> {
+  const unknown = dead.filter((name) => !members.some((member) => member.name === name))
+  if (unknown.length > 0)
+    throw new ClusterRunningError(`--dead names ${unknown.join(', ')}, but the members are ${namesOf(members)}`)
+  await checkMembersUnreachable(members)
+  const unnamed = members.filter(({ name }) => !dead.includes(name))
+  if (unnamed.length > 0)
+    throw new ClusterRunningError(
+      `${namesOf(unnamed)} of that cluster cannot be reached from here. If they are gone for good, say so with --dead ${members.map(({ name }) => name).join(',')}. ` +
+        'If they are only cut off, wait for them',
+    )
+}
+
+/** Rejects if any member accepts a connection. */
+export async function checkMembersUnreachable(members: readonly FormerMember[]): Promise<void> {
+  const results = await Promise.all(members.map((member) => isListening(member.peer)))
+  const reachable = members.filter((_, nth) => results[nth] === true)
+  if (reachable.length === 0) return
+  throw new ClusterRunningError(
+    `that cluster still runs: ${namesOf(reachable)} can be reached, and clients would write to two clusters. ` +
+      'If it can serve, use it: "quorate member replace" brings lost members back. Otherwise stop it first. For a copy beside the living cluster, or if another cluster uses these addresses now: --copy',
+  )
+}
+
+const namesOf = (members: readonly FormerMember[]): string =>
+  members.map(({ name, peer }) => `${name} (${peer})`).join(', ')
+
+function isListening(address: string): Promise<boolean> {
+  const colon = address.lastIndexOf(':')
+  const host = address.slice(0, colon).replace(/^\[|\]$/g, '')
+  return new Promise((resolve) => {
+    const socket = connect({ host, port: Number(address.slice(colon + 1)), timeout: PROBE_TIMEOUT_MS })
+    const end = (isUp: boolean): void => {
+      socket.destroy()
+      resolve(isUp)
+    }
+    socket.once('connect', () => end(true))
+    socket.once('timeout', () => end(false))
+    socket.once('error', () => end(false))
+  })
+}

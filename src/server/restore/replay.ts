@@ -1,0 +1,52 @@
+// Applies log entries to an offline state, exactly as a node would.
+import { type Deferred, deferred } from '../../lib/deferred.ts'
+import type { AuthState } from '../../kv/types.ts'
+import { Applier } from '../../node/driver/applier.ts'
+import type { Clock, StateStore } from '../../node/ports.ts'
+import type { Entry, LogIndex } from '../../raft/index.ts'
+
+export class Replay {
+  readonly #store: StateStore
+  readonly #applier: Applier
+  #waiting: { readonly index: LogIndex; readonly reached: Deferred<void> } | undefined
+  #failure: Error | undefined
+
+  constructor(store: StateStore, clock: Clock) {
+    this.#store = store
+    this.#applier = new Applier(clock, store, {
+      onApplied: () => {},
+      onProgress: () => {
+        if (this.#waiting !== undefined && store.meta.index >= this.#waiting.index) this.#waiting.reached.resolve()
+      },
+      fail: (error) => this.#fail(error),
+    })
+    store.onFailure((error) => this.#fail(error))
+  }
+
+  get auth(): AuthState {
+    return this.#applier.coordination.auth
+  }
+
+  /** Resolves when the entries are applied. They must follow the state without a gap. */
+  async apply(entries: readonly Entry[]): Promise<void> {
+    const last = entries.at(-1)
+    if (last === undefined) return
+    if (this.#failure !== undefined) throw this.#failure
+    const reached = deferred<void>()
+    this.#waiting = { index: last.index, reached }
+    this.#applier.enqueue(entries)
+    await reached.promise
+    this.#waiting = undefined
+  }
+
+  /** Resolves when the state is durable. */
+  async finish(): Promise<void> {
+    this.#applier.stop()
+    await this.#store.drain()
+  }
+
+  #fail(error: unknown): void {
+    this.#failure = error instanceof Error ? error : new Error(String(error))
+    this.#waiting?.reached.reject(this.#failure)
+  }
+}

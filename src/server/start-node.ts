@@ -1,0 +1,302 @@
+// The composition root: starts a node from its configuration. This is the only module that knows every adapter.
+import { CLUSTER_VERSION_MAX } from '../api/cluster-version.ts'
+import { randomBytes } from 'node:crypto'
+import { join } from 'node:path'
+import type { Logger as PinoLogger } from 'pino'
+import { completeConfig, peerSecrets, tokenMark } from './config/index.ts'
+import type { PartialNodeConfig, NodeConfig } from './config/index.ts'
+import { findJoinTarget, retireUnusableDirectory } from './bootstrap.ts'
+import { BackupScheduler } from '../backup/schedule/scheduler.ts'
+import { openArchive } from '../backup/schedule/open-archive.ts'
+import type { HttpApp } from './http/app.ts'
+import type { ListeningAddress, RunningNode } from './running-node.ts'
+import { assert } from '../lib/assert.ts'
+import { Prng } from '../lib/prng.ts'
+import { recordHash, rowHash } from '../kv/digest.ts'
+import { initialMeta } from '../kv/index.ts'
+import { reasonToStop } from '../node/cluster/lost-cluster-fencing.ts'
+import { LIMITS } from '../node/limits.ts'
+import type { Clock, MemberStore, MemberInfo, PeerHello } from '../node/ports.ts'
+import { type NodeOptions, QuorateNode } from '../node/quorate-node.ts'
+import type { Boot } from '../raft/index.ts'
+import { RequestReporter } from './observability/slow-requests.ts'
+import { lowFileLimitWarning, fileShares, openFilesLimit } from './open-files.ts'
+import { bootstrapConfiguration, openDirectory } from './open-directory.ts'
+import { loadModule } from '../package-root.ts'
+import { AuditFile } from './observability/audit-file.ts'
+import { openAmnesiaFlag } from '../storage/amnesia-flag.ts'
+import type { DataDirectory } from '../storage/data-directory.ts'
+import { nodeFileSystem } from '../storage/node-file-system.ts'
+import { eraseRetired } from '../storage/erase-retired.ts'
+import { openStateStorage, prepareLevelDb, openFileShare, staggeredBufferSize } from '../storage/state-db/index.ts'
+import { openRaftLog } from '../storage/wal/index.ts'
+import { Certificates } from './tls/certificates.ts'
+import { NoPeers } from '../transport/no-peers.ts'
+import { TcpTransport } from '../transport/tcp-transport.ts'
+import { VERSION } from '../version.ts'
+
+export type { ListeningAddress, RunningNode } from './running-node.ts'
+
+/** The default: open both the HTTP port and the peer port. */
+const OPEN = { hasHttp: true, hasPeers: true } as const
+
+/** Which network ports a node opens. Without a peer port it can only be a single-node cluster. */
+export interface OpenPorts {
+  readonly hasHttp: boolean
+  readonly hasPeers: boolean
+}
+
+/** A running node, with access to its internals for code in the same process. */
+export interface StartedNode extends Pick<RunningNode, 'failed' | 'close'> {
+  readonly node: QuorateNode
+  readonly httpAddress: ListeningAddress | undefined
+  readonly peerAddress: ListeningAddress | undefined
+}
+
+/** The process's monotonic clock and timers. */
+export const systemClock: Clock = {
+  now: () => performance.now(),
+  after: (delayMs, callback) => {
+    const timer = setTimeout(callback, Math.max(0, delayMs))
+    return { cancel: () => clearTimeout(timer) }
+  },
+  soon: (callback) => {
+    setImmediate(callback)
+  },
+}
+
+const NETWORK = { clock: systemClock, random: randomBytes, version: VERSION }
+
+/** Resources to close if startup fails, in the order in which they were opened. Closing twice is harmless. */
+type Closers = (() => Promise<void>)[]
+
+/** Starts a node. Rejects with a descriptive error if the data directory, a port or the disk is unusable. */
+export async function startNode(given: PartialNodeConfig, logger: PinoLogger): Promise<RunningNode> {
+  const { failed, close, httpAddress, peerAddress } = await startWith(completeConfig(given), logger, OPEN)
+  assert(httpAddress !== undefined && peerAddress !== undefined, 'the ports are open')
+  return { failed, close, httpAddress, peerAddress }
+}
+
+export async function startWith(config: NodeConfig, logger: PinoLogger, ports: OpenPorts): Promise<StartedNode> {
+  const closers: Closers = []
+  const undo = async (): Promise<void> => {
+    for (const close of closers.reverse()) await close()
+  }
+  try {
+    return await start(config, logger, ports, closers)
+  } catch (error) {
+    await undo().catch((second: unknown) =>
+      logger.warn({ error: String(second) }, 'closing after a failed start failed as well'),
+    )
+    if (await retireUnusableDirectory(config, logger, NETWORK, error)) return startWith(config, logger, ports)
+    throw error
+  }
+}
+
+async function start(
+  config: NodeConfig,
+  logger: PinoLogger,
+  { hasHttp, hasPeers }: OpenPorts,
+  closers: Closers,
+): Promise<StartedNode> {
+  const warning = lowFileLimitWarning(openFilesLimit())
+  if (warning !== undefined) logger.warn(warning)
+  const certificates = config.tls === undefined ? undefined : await Certificates.open(config.tls, { logger })
+  closers.push(async () => certificates?.close())
+  const target = await findJoinTarget(config, logger, NETWORK)
+  const directory = await openDirectory(config, target, logger)
+  closers.push(() => directory.close())
+  const { clusterId: cluster, nodeId, members, foundedVersion = 1, joined, lostClusters = [] } = directory.identity
+  const self = { id: nodeId, name: config.name, peer: config.peerAdvertise }
+  const { states, log, amnesia } = await openStorage(config, directory, logger, closers)
+  const boot = randomBytes(6).readUIntBE(0, 6)
+  const url = config.advertise ?? ''
+  const { incarnations: registry, starts, diskSpace } = directory
+  const hello = peerHelloOf(self, boot, url, directory)
+  const transport = hasPeers ? peerPort(config, hello, directory, logger) : new NoPeers()
+  const prng = new Prng(randomBytes(16).toString('hex'))
+  const audit = config.auditFile === undefined ? undefined : new AuditFile(config.auditFile, logger)
+  if (audit !== undefined) closers.push(() => audit.close())
+  const files = { audit, log, states, registry, starts, amnesia, book: bookOf(directory), diskSpace }
+  const reports = new RequestReporter(config.slowMs, logger)
+  const identity = { clusterId: cluster, self, members, boot, url, foundedVersion, joined, lostClusters }
+  const node = await QuorateNode.open(nodeOptions(config, hasPeers ? identity : { ...identity, ...SINGLE_NODE }), {
+    clock: systemClock,
+    wallMs: Date.now,
+    prng,
+    transport,
+    logger,
+    entryObserver: reports,
+    ...files,
+  })
+  closers.push(() => node.close())
+
+  const scheduler = await backupSchedulerOf(config, node, logger)
+  const http = hasHttp ? await loadModule(import('./http-port.ts')) : undefined
+  const app = http?.appOf(config, node, logger, { scheduler, certificates, reports, clock: systemClock })
+  closers.push(async () => app?.server.close())
+  await node.start()
+  await app?.listen(config.listen)
+  scheduler?.start()
+  return {
+    node,
+    httpAddress: app && http?.addressOf(app),
+    peerAddress: transport instanceof TcpTransport ? transport.address : undefined,
+    failed: node.failed,
+    close: dedup(() => closeAll({ app, certificates, scheduler, node, audit, directory })),
+  }
+}
+
+interface Parts {
+  readonly app: HttpApp | undefined
+  readonly certificates: Certificates | undefined
+  readonly scheduler: BackupScheduler | undefined
+  readonly node: QuorateNode
+  readonly audit: AuditFile | undefined
+  readonly directory: DataDirectory
+}
+
+async function closeAll({ app, certificates, scheduler, node, audit, directory }: Parts): Promise<void> {
+  await app?.drain()
+  certificates?.close()
+  await scheduler?.close()
+  try {
+    await node.close()
+  } finally {
+    await app?.server.close()
+    await audit?.close()
+    await directory.close()
+  }
+}
+
+/** A node without peers is the only candidate, so its first election can start almost immediately. */
+const SINGLE_NODE = { replication: { electionTimeoutTicks: 4, heartbeatTicks: 1 } } as const
+
+function peerPort(config: NodeConfig, self: PeerHello, { identity }: DataDirectory, logger: PinoLogger): TcpTransport {
+  const { clusterId: cluster, members, lostClusters = [] } = identity
+  return new TcpTransport({
+    clusterId: cluster,
+    self,
+    listen: config.peerListen,
+    members,
+    secrets: peerSecrets(config),
+    lostClusters: new Map(
+      lostClusters.map((lost) => [
+        lost.clusterId,
+        reasonToStop(lost.clusterId, cluster, { name: self.name, peer: config.peerAdvertise }),
+      ]),
+    ),
+    logger,
+    clock: systemClock,
+    random: randomBytes,
+  })
+}
+
+const bookOf = ({ updateMembers: remember, markRemoved }: DataDirectory): MemberStore => ({ remember, markRemoved })
+
+/** Returns undefined if scheduled backups are not configured. */
+async function backupSchedulerOf({ backup, name }: NodeConfig, node: QuorateNode, logger: PinoLogger) {
+  if (backup === undefined) return undefined
+  const closing = new AbortController()
+  const onNotice = (message: string): void => logger.warn({ place: backup.to }, message)
+  const archive = await openArchive({ ...backup, writer: name, signal: closing.signal, onNotice })
+  return new BackupScheduler(node, archive, backup, { release: VERSION, logger, clock: systemClock, closing })
+}
+
+/**
+ * Builds this node's handshake message. `start` is a getter, because the start number increases while the node runs.
+ */
+export const peerHelloOf = (
+  self: MemberInfo,
+  boot: Boot,
+  url: string,
+  { incarnations, starts, identity }: Pick<DataDirectory, 'incarnations' | 'starts' | 'identity'>,
+): PeerHello => ({
+  id: self.id,
+  name: self.name,
+  boot,
+  incarnation: incarnations.own,
+  url,
+  version: VERSION,
+  clusterVersionMax: CLUSTER_VERSION_MAX,
+  foundedVersion: identity.foundedVersion,
+  peer: self.peer,
+  get start() {
+    return starts.own
+  },
+})
+
+/** Repeated calls return the same promise. */
+function dedup(close: () => Promise<void>): () => Promise<void> {
+  let closing: Promise<void> | undefined
+  return () => (closing ??= close())
+}
+
+/** Opens the state first, because it determines which entries the log keeps in memory. */
+async function openStorage(config: NodeConfig, directory: DataDirectory, logger: PinoLogger, closers: Closers) {
+  const { groupPath } = directory
+  const { members, nodeId, joined } = directory.identity
+  // A joining member starts with an empty configuration and receives its state from the leader.
+  const configuration = bootstrapConfiguration(joined === undefined ? members : [])
+  const { voters } = configuration.confState
+  const states = await openStateStorage({
+    directory: groupPath,
+    initial: { configuration, meta: initialMeta() },
+    recordDigest: recordHash,
+    rowDigest: rowHash,
+    logger,
+    clock: systemClock,
+    cacheBytesMax: config.cacheBytes,
+    mayRepair: members.length > 1,
+    eraseRetired: (index) => eraseRetired(directory.path, index, logger),
+    leveldb: {
+      ...staggeredBufferSize(Math.max(0, voters.indexOf(nodeId))),
+      ...openFileShare(fileShares(openFilesLimit()).data),
+      ...(await prepareLevelDb(groupPath, logger)),
+    },
+  })
+  closers.push(() => states.current.close())
+  const log = await openRaftLog({
+    fileSystem: nodeFileSystem,
+    directory: join(groupPath, 'log'),
+    votePath: join(groupPath, 'vote'),
+    keepFrom: states.isWaiting ? 'uncommitted' : states.current.meta.index + 1,
+    memoryBytesMax: Math.min(LIMITS.memoryLogBytesMax, config.logRetainBytes),
+    segmentBytes: config.logSegmentBytes,
+    random: randomBytes,
+    logger,
+  })
+  closers.push(() => log.close())
+  const amnesia = await openAmnesiaFlag(nodeFileSystem, join(groupPath, 'amnesia'))
+  return { states, log, amnesia }
+}
+
+type Identity = Pick<
+  NodeOptions,
+  'clusterId' | 'self' | 'members' | 'boot' | 'url' | 'joined' | 'lostClusters' | 'replication'
+> & {
+  readonly foundedVersion: number
+}
+
+function nodeOptions(config: NodeConfig, identity: Identity): NodeOptions {
+  return {
+    ...identity,
+    version: VERSION,
+    pid: process.pid,
+    heartbeatMs: config.heartbeatMs,
+    electionTimeoutMs: config.electionTimeoutMs,
+    logRetention: { retainBytes: config.logRetainBytes, retainEntries: config.logRetainEntries },
+    repair: config.stateRepair,
+    hasPeerSecret: config.peerSecret !== undefined,
+    // The command printed by "quorate member add" has no token.
+    tokenMark: identity.joined && config.clusterToken === '' ? undefined : tokenMark(config.clusterToken),
+    adminTokenHash: config.adminTokenHash,
+    scrubIntervalMs: config.scrubIntervalMs,
+    historyRetention: { ageMs: config.historyAgeMs, revisions: config.historyRevisions, bytes: config.historyBytes },
+    spaceReserveBytes: config.spaceReserveBytes,
+    places: [...config.join, ...config.initialCluster.map(({ peer }) => peer)].filter(
+      (address) => address !== config.peerAdvertise,
+    ),
+    upgrade: { mode: config.upgrade, foundedVersion: identity.foundedVersion },
+  }
+}

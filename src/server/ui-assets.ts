@@ -1,0 +1,94 @@
+// Loads the web UI's files from dist/ui. Each file is read on first request and then cached.
+import { createHash } from 'node:crypto'
+import { readdir, readFile } from 'node:fs/promises'
+import { extname, join } from 'node:path'
+import { promisify } from 'node:util'
+import { gzip } from 'node:zlib'
+import type { FindUiFile, UiFile } from './http/admin/web-ui.ts'
+import { packageFile } from '../package-root.ts'
+
+const TYPES: Readonly<Record<string, string>> = {
+  '.html': 'text/html; charset=utf-8',
+  '.css': 'text/css; charset=utf-8',
+  '.js': 'text/javascript; charset=utf-8',
+  '.svg': 'image/svg+xml',
+  '.txt': 'text/plain; charset=utf-8',
+}
+
+const compress = promisify(gzip)
+const sha256 = (content: string | Uint8Array): Buffer => createHash('sha256').update(content).digest()
+
+/** If the web UI has not been built, no file is found. */
+export function uiAssets(folder: string = packageFile('dist/ui')): FindUiFile {
+  let opening: Promise<ReadonlySet<string>> | undefined
+  const files = new Map<string, Promise<UiFile>>()
+  const find = async (name: string): Promise<UiFile | undefined> => {
+    if (!(await (opening ??= namesIn(folder))).has(name)) return undefined
+    const known = files.get(name)
+    if (known !== undefined) return known
+    const reading = name.endsWith('.html') ? readDocument(folder, name, find) : read(folder, name)
+    files.set(name, reading)
+    // Do not cache a failed read, such as one that ran out of file descriptors.
+    reading.catch(() => files.delete(name))
+    return reading
+  }
+  return find
+}
+
+/** Only names from this listing are ever opened, which rules out path traversal. */
+async function namesIn(folder: string): Promise<ReadonlySet<string>> {
+  const entries = await readdir(folder, { withFileTypes: true }).catch(() => [])
+  return new Set(entries.filter((entry) => entry.isFile() && extname(entry.name) in TYPES).map(({ name }) => name))
+}
+
+const read = async (folder: string, name: string): Promise<UiFile> =>
+  pageFile(name, await readFile(join(folder, name)), policyOf(''))
+
+async function pageFile(name: string, bytes: Uint8Array, policy: string): Promise<UiFile> {
+  const version = sha256(bytes).toString('base64url').slice(0, 22)
+  return { type: TYPES[extname(name)]!, bytes, gzip: await compress(bytes), version, policy }
+}
+
+/**
+ * Appends a content version to each asset URL in an HTML document, so that browsers can cache the assets indefinitely.
+ */
+async function readDocument(folder: string, name: string, find: FindUiFile): Promise<UiFile> {
+  let html = await readFile(join(folder, name), 'utf8')
+  for (const [address, file = ''] of html.matchAll(/(?<=(?:href|src)=")ui\/([^"]+)(?=")/g)) {
+    const found = await find(file)
+    if (found !== undefined) html = html.replace(`"${address}"`, `"${address}?v=${found.version}"`)
+  }
+  return pageFile(name, Buffer.from(withCompatibleLinks(html)), policyOf(html))
+}
+
+/**
+ * Scripts written for release 0.2.0 request every double-quoted URL verbatim. Relative URLs, which only a browser
+ * resolves, are therefore single-quoted, and the icon also gets an absolute URL. That one is inside <noscript> so that
+ * browsers ignore it: behind a gateway, it may belong to another service.
+ */
+const withCompatibleLinks = (html: string): string =>
+  html
+    .replaceAll(/\b(href|src)="([^"/][^"]*)"/g, "$1='$2'")
+    .replace(
+      /<link rel="icon" href='(ui\/[^']+)' \/>/,
+      (link, address) => `<noscript><link rel="icon" href="/${address}" /></noscript>${link}`,
+    )
+
+/** Builds the Content-Security-Policy, which allows the document's inline scripts by hash. */
+function policyOf(html: string): string {
+  const scripts = Array.from(
+    html.matchAll(/<script>([\s\S]*?)<\/script>/g),
+    ([, script = '']) => ` 'sha256-${sha256(script).toString('base64')}'`,
+  )
+  return [
+    "default-src 'none'",
+    `script-src 'self'${scripts.join('')}`,
+    "style-src 'self'",
+    "connect-src 'self'",
+    "img-src 'self' data:",
+    "base-uri 'none'",
+    "form-action 'none'",
+    "frame-ancestors 'none'",
+    "require-trusted-types-for 'script'",
+  ].join('; ')
+}

@@ -1,0 +1,56 @@
+// Reads values from before the compact revision. For each key, these are the value that was current at the compact
+// revision and the retained versions listed in its pointer.
+import { decodeVersions } from '../../../kv/history/retained-versions.ts'
+import type { RetainedVersions } from '../../../kv/history/retained-versions.ts'
+import { compareIds } from '../../../kv/history/skip-list.ts'
+import type { KeyString } from '../../../lib/bytes.ts'
+import type { KeyRecord, Revision, RevisionId } from '../../../kv/types.ts'
+import type { PinnedState } from './pinned-state.ts'
+
+/** How far back a view can read. */
+export interface RetentionBounds {
+  readonly compactRevision: Revision
+  /** Versions replaced at or before this revision are no longer readable. */
+  readonly forgottenBelow: Revision
+}
+
+/**
+ * Returns the record that was current at a revision below the compact revision. Undefined means unknown: the key may
+ * have had another value, or none.
+ */
+export async function retainedRecord(
+  state: PinnedState,
+  reach: RetentionBounds,
+  key: KeyString,
+  revision: Revision,
+): Promise<KeyRecord | undefined> {
+  const { compactRevision, forgottenBelow } = reach
+  const known = await state.find(key)
+  if (known === undefined || revision < forgottenBelow) return undefined
+  const [current] = await state.changesAt([{ key, known }], compactRevision)
+  const past = known.pointer?.past
+  // Ignore a tombstone that is not retained, because other nodes may already have removed it.
+  const isReadable = current !== undefined && (!current.isTombstone || isRetainedTombstone(past, current.at, reach))
+  const at = isReadable && current.at.revision <= revision ? current.at : valueAt(past, revision)
+  if (at === undefined) return undefined
+  const [record] = await state.records([{ key, at, record: undefined }])
+  return record
+}
+
+/** True if the tombstone at `at` is the latest change of its key and is retained according to the key's pointer. */
+export const isRetainedTombstone = (
+  past: RetainedVersions | undefined,
+  at: RevisionId,
+  { forgottenBelow }: RetentionBounds,
+): boolean => past?.end === at.revision && at.revision >= forgottenBelow
+
+const valueAt = (past: RetainedVersions | undefined, revision: Revision): RevisionId | undefined =>
+  decodeVersions(past).find(({ at, end }) => at.revision <= revision && revision < end)?.at
+
+/** Returns the newest retained version before the given change. */
+export const valueBefore = (
+  past: RetainedVersions | undefined,
+  id: RevisionId,
+  { forgottenBelow }: RetentionBounds,
+): RevisionId | undefined =>
+  decodeVersions(past).findLast(({ at, end }) => compareIds(at, id) < 0 && end > forgottenBelow)?.at

@@ -1,0 +1,102 @@
+// The simulated network between the clients and the nodes of a test cluster.
+import { decodeBatchRequest } from '../api/codec/batch-codec.ts'
+import { memoryClusters } from '../client/network/memory-endpoints.ts'
+import type { MemoryPorts } from '../client/network/memory-endpoints.ts'
+import type { ClientClock, TransportRequest } from '../client/network/transport.ts'
+import type { MemoryServer } from '../server/embed/memory-server.ts'
+import { MemoryHttp } from '../server/embed/memory-http.ts'
+import type { ClusterClock } from './cluster-clock.ts'
+
+/** The link from clients to one node. */
+export interface NodeLink {
+  /** Undefined while the node is down or isolated. */
+  readonly server: MemoryServer | undefined
+  /** One-way delay in milliseconds. */
+  readonly delayMs: number
+}
+
+interface ClientLink {
+  readonly transport: MemoryHttp
+  isIsolated: boolean
+}
+
+export class ClientNetwork {
+  /** The domain of this cluster. A node's host name is its name followed by this domain. */
+  readonly #host: string
+  readonly #clock: ClusterClock
+  readonly #linkOf: (node: string) => NodeLink | undefined
+  readonly #transports = new Set<MemoryHttp>()
+  readonly #clientLinks = new WeakMap<object, ClientLink>()
+  #isolated: ClientLink[] = []
+  /** Number of upcoming write responses to drop. */
+  #responsesToDrop = 0
+
+  constructor(host: string, clock: ClusterClock, linkOf: (node: string) => NodeLink | undefined) {
+    this.#host = host
+    this.#clock = clock
+    this.#linkOf = linkOf
+    memoryClusters().set(host, (client) => this.#open(client))
+  }
+
+  urlOf(node: string): string {
+    return `http://${node}.${this.#host}`
+  }
+
+  #open(client: object): MemoryPorts {
+    const transport = new MemoryHttp({
+      serverAt: (endpoint) => (link.isIsolated ? undefined : this.#linkOf(nodeAt(endpoint))?.server),
+      deliver: (endpoint, arrive) => {
+        const delayMs = this.#linkOf(nodeAt(endpoint))?.delayMs ?? 0
+        if (delayMs > 0) this.#clock.after(delayMs, arrive)
+        else this.#clock.soon(arrive)
+      },
+      dropsResponse: (request) => this.#responsesToDrop > 0 && writesKeys(request) && this.#responsesToDrop-- > 0,
+    })
+    const link: ClientLink = { transport, isIsolated: false }
+    this.#transports.add(transport)
+    this.#clientLinks.set(client, link)
+    return { transport, clock: clientClock(this.#clock) }
+  }
+
+  /** Partitions a client from all nodes. */
+  isolate(client: object): void {
+    const link = this.#clientLinks.get(client)
+    if (link === undefined) throw new TypeError('this client belongs to another cluster')
+    link.isIsolated = true
+    this.#isolated.push(link)
+    link.transport.abortAll()
+  }
+
+  heal(): void {
+    for (const link of this.#isolated) link.isIsolated = false
+    this.#isolated = []
+  }
+
+  loseNextAnswer(): void {
+    this.#responsesToDrop++
+  }
+
+  /** Leaves calls in progress pending forever, as if the clients' process had died. New clients are rejected. */
+  close(): void {
+    memoryClusters().delete(this.#host)
+    for (const transport of this.#transports) transport.abandonAll()
+  }
+}
+
+const nodeAt = (endpoint: string): string => new URL(endpoint).hostname.split('.', 1)[0]!
+
+/** Only the timers of calls in progress keep the process alive. */
+const clientClock = (clock: ClusterClock): ClientClock => ({
+  now: clock.now,
+  after: (delayMs, callback) => clock.after(delayMs, callback, { isAwaited: true }),
+  inBackground: (delayMs, callback) => clock.after(delayMs, callback),
+  whileHeld: (delayMs, callback) => clock.after(delayMs, callback),
+})
+
+const KEY_WRITES: ReadonlySet<string> = new Set(['put', 'delete', 'delete-range', 'add', 'append', 'txn'])
+
+/** True for writes to keys. Session and keep-alive requests do not count as the "next write" of a test. */
+function writesKeys({ path, method, body }: TransportRequest): boolean {
+  if (!path.startsWith('/v1/batch')) return method !== 'GET' && /^\/v1\/(?:kv|txn)/.test(path)
+  return decodeBatchRequest(Buffer.from(body ?? [])).some(({ op }) => KEY_WRITES.has(op))
+}

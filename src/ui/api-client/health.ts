@@ -1,0 +1,84 @@
+// Polls the health of the node and the cluster for the header, and tracks whether that information is current. Views
+// also read through this file, which falls back to stale reads when there is no quorum.
+import type { ClusterStatus, NodeStatus } from '../../api/json/status.ts'
+import { clock, now } from '../components/clock.ts'
+import { poll, Observable, useObservable } from '../components/store.ts'
+import { ageOf, CURRENT_MS } from '../model/clock-reading.ts'
+import type { ClockReading } from '../model/clock-reading.ts'
+import { json, messageOf, parse, request, RequestError } from './request.ts'
+import type { FetchOptions } from './request.ts'
+
+export interface PolledHealth {
+  /** When the node last responded. */
+  readonly at: ClockReading
+  /** The error of the last poll. Undefined while the node responds. */
+  readonly failure: string | undefined
+  /** The last known status. Undefined before the first response, or if the token lacks permission. */
+  readonly status: NodeStatus | undefined
+  readonly cluster: ClusterStatus | undefined
+}
+
+const UNKNOWN = { failure: undefined, status: undefined, cluster: undefined }
+
+export const health = new Observable<PolledHealth>({ at: now(), ...UNKNOWN })
+
+/** The staleness that the node last reported, and when. Undefined while reads are linearizable. */
+export const staleness = new Observable<{ readonly at: ClockReading; readonly ageMs: number } | undefined>(undefined)
+
+/** Timeout for the status and cluster requests, which run concurrently. */
+const TIMEOUT_MS = 4_000
+
+/** Resolves with undefined if the request fails with 403. */
+const unlessForbidden = <T>(reading: Promise<T>): Promise<T | undefined> =>
+  reading.catch((error: unknown) => {
+    if (error instanceof RequestError && error.status === 403) return undefined
+    throw error
+  })
+
+export async function refreshHealth(signal?: AbortSignal): Promise<void> {
+  const options = { signal, timeoutMs: TIMEOUT_MS }
+  try {
+    const [status, cluster] = await Promise.all([
+      unlessForbidden(json<NodeStatus>('/v1/status', options)),
+      unlessForbidden(json<ClusterStatus>('/v1/cluster', options)),
+    ])
+    health.set({ at: now(), failure: undefined, status, cluster })
+    if (status?.leader !== null && cluster?.tolerance !== null) staleness.set(undefined)
+  } catch (error) {
+    if (signal?.aborted !== true) health.set({ ...health.value, failure: messageOf(error) })
+  }
+}
+
+/** Starts polling. The previous state is cleared, because it may have been read with another account. */
+export function pollHealth(): () => void {
+  health.set({ at: now(), ...UNKNOWN })
+  return poll(refreshHealth, 2_000)
+}
+
+/** Returns the health and its age. It must not be presented as the current state unless `isCurrent` is true. */
+export function useHealth(): PolledHealth & { readonly isCurrent: boolean; readonly ageMs: number } {
+  const known = useObservable(health)
+  const ageMs = ageOf(known.at, useObservable(clock))
+  return { ...known, ageMs, isCurrent: known.failure === undefined && ageMs < CURRENT_MS }
+}
+
+/** Performs a linearizable read, and falls back to a stale read from this node if there is no quorum. */
+export async function read(path: string, options: FetchOptions = {}): Promise<Response> {
+  const separator = path.includes('?') ? '&' : '?'
+  if (health.value.status?.leader !== null) {
+    try {
+      const response = await request(`${path}${separator}timeout=3s`, options)
+      staleness.set(undefined)
+      return response
+    } catch (error) {
+      // Fall back if there is no leader or it timed out. Check the status, because HEAD responses carry no error code.
+      if (!(error instanceof RequestError) || (error.status !== 503 && error.status !== 504)) throw error
+    }
+  }
+  const response = await request(`${path}${separator}consistency=stale`, options)
+  staleness.set({ at: now(), ageMs: Number(response.headers.get('Quorate-Staleness-Ms') ?? 0) })
+  return response
+}
+
+export const readJson = async <T>(path: string, options?: FetchOptions): Promise<T> =>
+  parse<T>(await read(path, options), options?.signal)

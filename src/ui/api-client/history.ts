@@ -1,0 +1,133 @@
+// API calls for history, diff and revert.
+import { changeOf, previewOf } from '../model/history.ts'
+import type { ChangeJson, TimelineChange, ValueJson } from '../model/history.ts'
+import { keyOfDocument, textOfKey, toBase64url } from '../model/key-names.ts'
+import type { UiKey } from '../model/key-names.ts'
+import { readJson } from './health.ts'
+import { listVersion } from './keys.ts'
+import { changeMetadata } from './change-metadata.ts'
+import { request } from './request.ts'
+
+/** A single key, or all keys with a prefix. */
+export interface HistoryScope {
+  readonly name: UiKey
+  readonly isKey: boolean
+}
+
+const queryOf = ({ name, isKey }: HistoryScope): string => `${isKey ? 'key64' : 'prefix64'}=${toBase64url(name)}`
+
+/** Number of bytes of each value to request for the preview. */
+const LINE_BYTES = 160
+/** Changes per page. Pages are large because each request scans all keys in the range. */
+const PAGE = 200
+/** History requests can scan many keys, so their timeout is longer than the default. */
+const TIMEOUT_MS = 30_000
+
+export interface TimelinePage {
+  readonly changes: readonly TimelineChange[]
+  readonly cursor: string | undefined
+}
+
+/** Reads one page of changes, newest first. A page can be empty even though more pages follow. */
+export async function readChanges(
+  range: HistoryScope,
+  cursor: string | undefined,
+  signal: AbortSignal,
+): Promise<TimelinePage> {
+  const next = cursor === undefined ? '' : `&cursor=${cursor}`
+  const path = `/v1/history?${queryOf(range)}&limit=${PAGE}&valueBytes=${LINE_BYTES}${next}`
+  const page = await readJson<{ changes: ChangeJson[]; cursor?: string }>(path, { signal, timeoutMs: TIMEOUT_MS })
+  return { changes: page.changes.map(changeOf), cursor: page.cursor }
+}
+
+/** A key whose current value differs from its earlier value. */
+export interface ChangedValue {
+  readonly key: UiKey
+  /** Previews of the earlier and current values. Undefined if the key did not exist at that time. */
+  readonly earlier: string | undefined
+  readonly now: string | undefined
+  /** A key that has or had a lease is not reverted. */
+  readonly hasLease: boolean
+  /** Whether the key can be named in `except`, which requires UTF-8 text without a trailing slash. */
+  readonly isText: boolean
+}
+
+interface DiffDocument {
+  readonly more: boolean
+  readonly unknown?: readonly { readonly key?: string; readonly key64?: string }[]
+  readonly to: { readonly revision: number }
+  readonly keys: readonly {
+    readonly key?: string
+    readonly key64?: string
+    readonly before: (ValueJson & { lease?: string }) | null
+    readonly after: (ValueJson & { lease?: string }) | null
+  }[]
+}
+
+export interface FolderDiff {
+  /** The store revision at which the comparison was made. */
+  readonly revision: number
+  readonly keys: readonly ChangedValue[]
+  /** More keys differ than are listed. */
+  readonly isPartial: boolean
+  /** Changed keys whose earlier value is no longer known. */
+  readonly unknown: readonly UiKey[]
+}
+
+/** Compares the current state with the state at revision `at`. */
+export async function readDifferences(range: HistoryScope, at: number, signal: AbortSignal): Promise<FolderDiff> {
+  const path = `/v1/diff?${queryOf(range)}&since=r${at}&limit=1000&valueBytes=${LINE_BYTES}`
+  const { to, keys, more, unknown = [] } = await readJson<DiffDocument>(path, { signal, timeoutMs: TIMEOUT_MS })
+  const found = keys.map(({ key: text, key64, before, after }): ChangedValue => {
+    const key = keyOfDocument(text, key64)
+    return {
+      key,
+      earlier: before === null ? undefined : previewOf(before),
+      now: after === null ? undefined : previewOf(after),
+      hasLease: before?.lease !== undefined || after?.lease !== undefined,
+      isText: text !== undefined && !text.endsWith('/'),
+    }
+  })
+  return {
+    revision: to.revision,
+    keys: found,
+    isPartial: more,
+    unknown: unknown.map(({ key, key64 }) => keyOfDocument(key, key64)),
+  }
+}
+
+export interface FolderRevert {
+  readonly prefix: UiKey
+  /** The revision to restore. */
+  readonly to: number
+  /** The revision at which the user reviewed the diff. */
+  readonly seen: number
+  readonly except: readonly UiKey[]
+  readonly note: string
+}
+
+/** Restores the keys, in batches if necessary, and returns their number. Failed requests are not retried. */
+export async function revertFolder({ prefix, to, seen, except, note }: FolderRevert): Promise<number> {
+  const body = {
+    prefix64: toBase64url(prefix),
+    to: `r${to}`,
+    ifRevision: seen,
+    batches: true,
+    except: except.map((key) => textOfKey(key)),
+    ...changeMetadata(note),
+  }
+  let done = 0
+  let cursor: string | undefined
+  do {
+    const response = await request('/v1/revert?timeout=30s', {
+      method: 'POST',
+      body: JSON.stringify({ ...body, cursor }),
+      timeoutMs: TIMEOUT_MS + 5_000,
+    })
+    const page = (await response.json()) as { keys: unknown[]; cursor?: string }
+    done += page.keys.length
+    cursor = page.cursor
+    listVersion.set(listVersion.value + 1)
+  } while (cursor !== undefined)
+  return done
+}

@@ -1,0 +1,106 @@
+// API calls for paginated key listings: the contents of a folder, and search results.
+import { fromBase64url, keyOfDocument, keyOfText, toBase64url } from '../model/key-names.ts'
+import type { UiKey } from '../model/key-names.ts'
+import { previewOf, attributionOf } from '../model/history.ts'
+import type { Attribution, AttributionJson, ValueJson } from '../model/history.ts'
+import { readJson } from './health.ts'
+import { json } from './request.ts'
+
+/** A key or a folder. A folder's name ends with a slash and stands for all keys with that prefix. */
+export interface KeyListRow {
+  readonly name: UiKey
+  /** Undefined for a folder. */
+  readonly entry: ListedKey | undefined
+}
+
+interface ListedKey extends Attribution {
+  /** A preview of the value. */
+  readonly line: string
+  readonly bytes: number
+  readonly hasLease: boolean
+}
+
+interface EntryDocument extends ValueJson, AttributionJson {
+  readonly key?: string
+  readonly key64?: string
+  readonly bytes?: number
+  readonly lease?: string
+}
+
+interface PageDocument {
+  readonly cursor?: string
+  readonly entries: readonly EntryDocument[]
+  readonly prefixes?: readonly string[]
+  readonly prefixes64?: readonly string[]
+}
+
+export interface KeyListPage {
+  readonly rows: readonly KeyListRow[]
+  /** The cursor for the next page, if there is one. */
+  readonly cursor: string | undefined
+}
+
+/** Number of bytes of each value to request for the preview. */
+const LINE_BYTES = 100
+
+const rowOf = (document: EntryDocument): KeyListRow => ({
+  name: keyOfDocument(document.key, document.key64),
+  entry: {
+    ...attributionOf(document),
+    line: previewOf(document),
+    bytes: document.bytes ?? 0,
+    hasLease: document.lease !== undefined,
+  },
+})
+
+interface PageOptions {
+  readonly cursor?: string | undefined
+  /**
+   * Lists only keys that contain all of these words, ignoring case. Keys in subfolders are then listed individually.
+   */
+  readonly words?: string
+  readonly limit?: number
+}
+
+/** Reads one page of the keys and folders that start with the prefix, in byte order. */
+export async function listPage(
+  prefix: UiKey,
+  signal: AbortSignal,
+  { cursor, words, limit = 1_000 }: PageOptions = {},
+): Promise<KeyListPage> {
+  const next = cursor === undefined ? '' : `&cursor=${encodeURIComponent(cursor)}`
+  const which = words === undefined ? 'separator=/' : `contains=${encodeURIComponent(words)}`
+  const path = `/v1/kv?prefix64=${toBase64url(prefix)}&${which}&valueBytes=${LINE_BYTES}&limit=${limit}${next}`
+  // The cursor pins the revision of the first page, so later pages can use stale reads and need no leader.
+  const page = await (cursor === undefined
+    ? readJson<PageDocument>(path, { signal })
+    : json<PageDocument>(`${path}&consistency=stale`, { signal }))
+  const folders = [...(page.prefixes ?? []).map(keyOfText), ...(page.prefixes64 ?? []).map(fromBase64url)]
+  const rows = [...folders.map((name): KeyListRow => ({ name, entry: undefined })), ...page.entries.map(rowOf)]
+  if (folders.length > 0) rows.sort((a, b) => (a.name < b.name ? -1 : 1))
+  return { rows, cursor: page.cursor }
+}
+
+/** True if the text contains every word, ignoring case. */
+export function hasWords(text: string, words: string): boolean {
+  const lower = text.toLowerCase()
+  return words
+    .toLowerCase()
+    .split(' ')
+    .every((word) => lower.includes(word))
+}
+
+/** Lazily yields pages of the keys under the prefix that contain every word. Some pages may be empty. */
+export async function* findKeys(
+  prefix: UiKey,
+  words: string,
+  limit: number,
+  signal: AbortSignal,
+): AsyncGenerator<readonly KeyListRow[], void> {
+  let cursor: string | undefined
+  do {
+    const page = await listPage(prefix, signal, { cursor, words, limit })
+    yield page.rows
+    cursor = page.cursor
+  } while (cursor !== undefined)
+}

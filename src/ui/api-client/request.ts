@@ -1,0 +1,153 @@
+// Sends requests to the node that served the UI, and handles the token, timeouts, errors and retries.
+import { Observable } from '../components/store.ts'
+
+/**
+ * The base URL of the node, which may include a reverse proxy's path prefix. It has no trailing slash. Credentials in
+ * the page's URL are omitted, because browsers reject requests to URLs that contain them.
+ */
+export const BASE_URL = `${location.origin}${location.pathname}`.replace(/\/$/, '')
+
+const TOKEN = 'quorate-token'
+
+/** The token that the user entered. It is kept until the tab is closed. */
+export const token = new Observable(sessionStorage.getItem(TOKEN) ?? '')
+token.subscribe((value) => (value === '' ? sessionStorage.removeItem(TOKEN) : sessionStorage.setItem(TOKEN, value)))
+
+/** True when the node has rejected a request because the token is missing or invalid. */
+export const isLoginNeeded = new Observable(false)
+
+/** An error response from the node. The code is UNREACHABLE if there was no response. */
+export class RequestError extends Error {
+  readonly status: number
+  readonly code: string
+  readonly retryable: boolean
+  /** Whether a write may have been applied despite the error. */
+  readonly isUnknown: boolean
+  /** The key's current revision after a failed precondition, or 0 if the key does not exist. */
+  readonly currentRevision: number | undefined
+
+  constructor(status: number, problem: Readonly<Record<string, unknown>>) {
+    super(typeof problem['detail'] === 'string' ? problem['detail'] : `The answer has status ${status}.`)
+    this.status = status
+    this.code = typeof problem['code'] === 'string' ? problem['code'] : ''
+    this.retryable = problem['retryable'] === true
+    this.isUnknown = problem['outcome'] === 'unknown'
+    this.currentRevision = typeof problem['currentRevision'] === 'number' ? problem['currentRevision'] : undefined
+  }
+}
+
+/**
+ * The error for a response that came from an intermediary, such as a proxy or a login page, rather than from the node.
+ */
+const proxyError = (status: number): RequestError =>
+  new RequestError(status, {
+    code: 'UNREACHABLE',
+    detail: `Something between this page and the node answers in its place${status === 200 ? '' : `, with status ${status}`}.`,
+    retryable: true,
+    outcome: 'unknown',
+  })
+
+export const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error))
+
+/** How far the node's clock is ahead of the browser's. */
+let skewMs = 0
+/**
+ * Smaller differences are ignored, because the Date header has one-second resolution and responses take time to arrive.
+ */
+const SKEW_TOLERANCE_MS = 5_000
+
+/** Returns the time by the node's clock, so that ages are correct even if the browser's clock is wrong. */
+export const nodeNow = (): number => Date.now() + skewMs
+
+function readClock({ headers }: Response): void {
+  const apartMs = Date.parse(headers.get('Date') ?? '') - Date.now()
+  if (!Number.isNaN(apartMs)) skewMs = Math.abs(apartMs) < SKEW_TOLERANCE_MS ? 0 : apartMs
+}
+
+export interface FetchOptions {
+  readonly method?: 'GET' | 'HEAD' | 'PUT' | 'POST' | 'DELETE'
+  readonly headers?: Readonly<Record<string, string>>
+  readonly body?: BodyInit
+  readonly signal?: AbortSignal | undefined
+  /** Timeout for receiving the response headers. */
+  readonly timeoutMs?: number
+}
+
+/** Resolves with a successful response. Rejects with a RequestError, or with the abort reason of `signal`. */
+export async function request(path: string, options: FetchOptions = {}): Promise<Response> {
+  const { method = 'GET', headers = {}, body, signal, timeoutMs = 10_000 } = options
+  const controller = new AbortController()
+  const stop = (): void => controller.abort(signal?.reason)
+  signal?.addEventListener('abort', stop)
+  const timer = setTimeout(() => controller.abort(), timeoutMs)
+  let response: Response
+  try {
+    response = await fetch(BASE_URL + path, {
+      method,
+      headers: { ...headers, ...(token.value === '' ? {} : { Authorization: `Bearer ${token.value}` }) },
+      ...(body === undefined ? {} : { body }),
+      signal: controller.signal,
+      cache: 'no-store',
+    })
+  } catch (error) {
+    if (signal?.aborted === true) throw error
+    throw new RequestError(0, {
+      code: 'UNREACHABLE',
+      detail: 'This node does not answer.',
+      retryable: true,
+      outcome: 'unknown',
+    })
+  } finally {
+    clearTimeout(timer)
+  }
+  readClock(response)
+  if (response.ok) return response
+  const problem = (await response.json().catch(() => ({}))) as Record<string, unknown>
+  // HEAD responses have no body, so recognize the node by its header.
+  if (problem['code'] === undefined && !response.headers.has('Quorate-Node')) throw proxyError(response.status)
+  if (response.status === 401) isLoginNeeded.set(true)
+  throw new RequestError(response.status, problem)
+}
+
+/** Parses the JSON body of a successful response. */
+export async function parse<T>(response: Response, signal: AbortSignal | undefined): Promise<T> {
+  try {
+    return (await response.json()) as T
+  } catch (error) {
+    if (signal?.aborted === true) throw error
+    throw proxyError(response.status)
+  }
+}
+
+export const json = async <T>(path: string, options?: FetchOptions): Promise<T> =>
+  parse<T>(await request(path, options), options?.signal)
+
+const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms))
+
+/** How long a write is retried, for example during a leader election. */
+const RETRY_DEADLINE_MS = 30_000
+
+/**
+ * Sends a write and retries it until its outcome is known. All attempts use the same Idempotency-Key, so the write is
+ * applied at most once. `onWait` is called before each retry.
+ */
+export async function write(
+  path: string,
+  options: FetchOptions,
+  onWait: (error: RequestError) => void,
+): Promise<Response> {
+  const key = Array.from(crypto.getRandomValues(new Uint8Array(16)), (byte) => byte.toString(16).padStart(2, '0')).join(
+    '',
+  )
+  const headers = { ...options.headers, 'Idempotency-Key': key }
+  const deadline = Date.now() + RETRY_DEADLINE_MS
+  for (;;) {
+    try {
+      return await request(path, { ...options, headers })
+    } catch (error) {
+      if (!(error instanceof RequestError) || !error.retryable || Date.now() > deadline) throw error
+      onWait(error)
+      await pause(500)
+    }
+  }
+}

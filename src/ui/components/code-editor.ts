@@ -1,0 +1,189 @@
+// The value editor: CodeMirror with syntax highlighting and an optional inline diff. It is loaded when the first value
+// is displayed.
+import { defaultKeymap, history, historyKeymap } from '@codemirror/commands'
+import { json } from '@codemirror/lang-json'
+import { bracketMatching, HighlightStyle, syntaxHighlighting } from '@codemirror/language'
+import { unifiedMergeView } from '@codemirror/merge'
+import { highlightSelectionMatches, search, searchKeymap } from '@codemirror/search'
+import { EditorState } from '@codemirror/state'
+import type { Extension, Text } from '@codemirror/state'
+import { EditorView, highlightSpecialChars, keymap, lineNumbers } from '@codemirror/view'
+import { tags } from '@lezer/highlight'
+import { StyleModule } from 'style-mod'
+import { lineSeparatorOf } from '../model/bytes.ts'
+
+export interface EditorOptions {
+  readonly text: string
+  /** The stored text, if it differs from `text`. */
+  readonly saved?: string | undefined
+  readonly label: string
+  readonly isJson?: boolean
+  readonly isReadOnly?: boolean
+  readonly hasLineNumbers?: boolean
+  /** The text to diff against. */
+  readonly original?: string | undefined
+  /** Shows a button that reverts each changed chunk. */
+  readonly canRevert?: boolean
+  readonly onChange?: () => void
+}
+
+/**
+ * The content security policy forbids the style elements that CodeMirror creates for a document. For a shadow root it
+ * creates a constructed style sheet instead, which the document can adopt.
+ */
+const shadowTree = document.createElement('div').attachShadow({ mode: 'open' })
+const mount = StyleModule.mount.bind(StyleModule)
+StyleModule.mount = (_, modules) => {
+  mount(shadowTree, modules)
+  document.adoptedStyleSheets = shadowTree.adoptedStyleSheets
+}
+
+/** The colors are CSS custom properties, so they follow the theme. */
+const highlightStyle = HighlightStyle.define([
+  { tag: tags.propertyName, color: 'var(--code-name)' },
+  { tag: tags.string, color: 'var(--code-string)' },
+  { tag: tags.number, color: 'var(--code-number)' },
+  { tag: [tags.bool, tags.null], color: 'var(--code-word)' },
+])
+
+const editorTheme = EditorView.theme({
+  '&': { height: '100%', backgroundColor: 'transparent', color: 'var(--text)', fontSize: 'var(--code-size)' },
+  '&.cm-focused': { outline: 'none' },
+  '.cm-scroller': { fontFamily: 'var(--mono)', lineHeight: '1.55' },
+  '.cm-content': { caretColor: 'var(--text)', padding: '10px 0' },
+  '.cm-line': { padding: '0 14px 0 6px' },
+  '.cm-gutters': { backgroundColor: 'transparent', color: 'var(--faint)', border: 'none', paddingLeft: '6px' },
+  '.cm-specialChar': { color: 'var(--bad)' },
+  '&.cm-focused .cm-matchingBracket': { backgroundColor: 'var(--hover)', outline: '1px solid var(--line)' },
+  '.cm-selectionMatch': { backgroundColor: 'var(--hover)' },
+  '.cm-panels': { backgroundColor: 'var(--raised)', color: 'var(--text)', borderColor: 'var(--line) !important' },
+  '.cm-panel.cm-search': { padding: '6px 34px 6px 10px', fontFamily: 'var(--sans)' },
+  '.cm-panel.cm-search .cm-textfield': {
+    width: 'min(240px, 100%)',
+    height: '26px',
+    backgroundColor: 'var(--page)',
+    border: '1px solid var(--line)',
+    borderRadius: '5px',
+    fontSize: 'var(--code-size)',
+  },
+  '.cm-panel.cm-search label': { fontSize: '12px' },
+  '.cm-panel.cm-search [name=close]': { height: '26px', border: 0, fontSize: '18px' },
+  '.cm-button, .cm-panel .cm-button': {
+    height: '26px',
+    backgroundImage: 'none',
+    backgroundColor: 'var(--raised)',
+    border: '1px solid var(--line)',
+    borderRadius: '5px',
+    fontFamily: 'var(--sans)',
+    fontSize: '12px',
+  },
+  '.cm-chunkButtons .cm-button': { height: '20px', color: 'var(--text)', border: '1px solid var(--line)' },
+  '.cm-changedLine, .cm-insertedLine': { backgroundColor: 'var(--added) !important' },
+  '.cm-deletedChunk': { backgroundColor: 'var(--removed) !important', paddingLeft: '6px' },
+  '.cm-changedText': { background: 'var(--added-text) !important' },
+  '.cm-deletedText, .cm-deletedChunk .cm-deletedText': { background: 'var(--removed-text) !important' },
+  '.cm-collapsedLines': { background: 'var(--raised) !important', color: 'var(--muted) !important' },
+})
+
+/** An editor that preserves the text exactly, including its line endings, apart from the user's edits. */
+export class CodeEditor {
+  readonly #view: EditorView
+  #saved: Text
+
+  constructor(parent: HTMLElement, options: EditorOptions) {
+    const extensions = extensionsFor(options)
+    // A temporary state that splits text with this editor's line separator.
+    const state = EditorState.create({ extensions: extensions[0]! })
+    const doc = state.toText(options.text)
+    this.#saved = options.saved === undefined ? doc : state.toText(options.saved)
+    this.#view = new EditorView({ state: EditorState.create({ doc, extensions }), parent })
+  }
+
+  get text(): string {
+    return this.#view.state.sliceDoc()
+  }
+
+  get isChanged(): boolean {
+    return !this.#view.state.doc.eq(this.#saved)
+  }
+
+  /** Records that the current text has been saved. */
+  markSaved(): void {
+    this.#saved = this.#view.state.doc
+  }
+
+  /** Replaces the text as an undoable edit. */
+  replace(text: string): void {
+    const { state } = this.#view
+    this.#view.dispatch({ changes: { from: 0, to: state.doc.length, insert: state.toText(text) } })
+  }
+
+  /** Moves the cursor to offset `at`, in UTF-16 code units of `text`. */
+  select(at: number): void {
+    const { state } = this.#view
+    const position = state.toText(this.text.slice(0, at)).length
+    this.#view.dispatch({ selection: { anchor: position }, scrollIntoView: true })
+    this.#view.focus()
+  }
+
+  focus(): void {
+    this.#view.focus()
+  }
+
+  close(): void {
+    this.#view.destroy()
+  }
+}
+
+/**
+ * Renders the button that restores the original text of a chunk. The button that keeps the change is hidden, because
+ * that is the default.
+ */
+function revertButton(type: 'accept' | 'reject', act: (event: MouseEvent) => void): HTMLElement {
+  const button = document.createElement('button')
+  button.textContent = 'Use theirs'
+  button.className = 'cm-button'
+  button.hidden = type === 'accept'
+  button.addEventListener('click', act)
+  return button
+}
+
+function extensionsFor(options: EditorOptions): Extension[] {
+  const {
+    text,
+    label,
+    isJson = false,
+    isReadOnly = false,
+    hasLineNumbers = true,
+    original,
+    canRevert = false,
+    onChange,
+  } = options
+  return [
+    EditorState.lineSeparator.of(lineSeparatorOf(text)),
+    EditorState.readOnly.of(isReadOnly),
+    EditorView.lineWrapping,
+    EditorView.contentAttributes.of({ 'aria-label': label }),
+    EditorView.updateListener.of(({ docChanged }) => {
+      if (docChanged) onChange?.()
+    }),
+    ...(hasLineNumbers ? [lineNumbers()] : []),
+    highlightSpecialChars(),
+    highlightSelectionMatches(),
+    history(),
+    search({ top: true }),
+    // Tab is left unbound, so that keyboard users can move the focus out of the editor.
+    keymap.of([...defaultKeymap, ...historyKeymap, ...searchKeymap]),
+    ...(isJson ? [json(), bracketMatching(), syntaxHighlighting(highlightStyle)] : []),
+    ...(original === undefined
+      ? []
+      : [
+          unifiedMergeView({
+            original,
+            mergeControls: canRevert ? revertButton : false,
+            collapseUnchanged: { margin: 3, minSize: 8 },
+          }),
+        ]),
+    editorTheme,
+  ]
+}

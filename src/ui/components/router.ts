@@ -1,0 +1,29 @@
+// The current view, folder and key. They are stored in the URL fragment, so that the back button and bookmarks work.
+import { hashOf, parseRoute } from '../model/route.ts'
+import type { UiRoute, ViewName } from '../model/route.ts'
+import { Observable } from './store.ts'
+
+export const route = new Observable<UiRoute>(parseRoute(location.hash))
+addEventListener('hashchange', () => route.set(parseRoute(location.hash)))
+
+/** The most recent route of each view. */
+const lastRoutes = new Map<ViewName, UiRoute>()
+route.subscribe((next) => lastRoutes.set(next.view, next))
+lastRoutes.set(route.value.view, route.value)
+
+/** Returns the link to a view. Another view resumes at its last route; the current view is reset. */
+export const hashOfView = (view: ViewName): string =>
+  hashOf(view === route.value.view ? { view } : (lastRoutes.get(view) ?? { view }))
+
+/**
+ * Navigates to a route. `isStep: false` replaces the current browser history entry, which suits updates on every
+ * keystroke.
+ */
+export function navigate(next: Partial<UiRoute> & { readonly view: ViewName }, { isStep = true } = {}): void {
+  const address = hashOf(next)
+  if (isStep) location.hash = address
+  else {
+    history.replaceState(null, '', address)
+    route.set(parseRoute(address))
+  }
+}

@@ -1,0 +1,113 @@
+// Defines the charts of the Metrics view, and how each data point is computed from two consecutive readings.
+import type { ClusterStatus, NodeStatus } from '../../api/json/status.ts'
+import { quantile, rate } from './metrics.ts'
+import type { ScrapedMetrics } from './metrics.ts'
+
+/** Everything that is read from the node in one poll. */
+export interface MetricsReading {
+  /** Unix time in seconds. */
+  readonly at: number
+  /** Undefined if the node does not serve /metrics or the token lacks permission to read it. */
+  readonly metrics: ScrapedMetrics | undefined
+  readonly status: NodeStatus
+  readonly cluster: ClusterStatus | undefined
+}
+
+type Line = readonly [name: string, value: number | null]
+
+export type ChartUnit = 'per second' | 'seconds' | 'entries' | 'bytes'
+
+interface ChartSpec {
+  readonly title: string
+  readonly unit: ChartUnit
+  /** Computes one data point per line. Returns undefined if the node does not provide the data. */
+  readonly take: (now: MetricsReading, before: MetricsReading) => readonly Line[] | undefined
+}
+
+type Labels = Readonly<Record<string, string>>
+
+/** The TypeScript client combines reads and writes in batches, so batches are charted separately. */
+const isBatch = ({ route }: Labels): boolean => route === '/v1/batch'
+const isRead = ({ method, route = '' }: Labels): boolean =>
+  /^(?:GET|HEAD)$/.test(method ?? '') && route.startsWith('/v1/kv')
+const isWrite = (labels: Labels): boolean => !isBatch(labels) && !/^(?:GET|HEAD)$/.test(labels['method'] ?? '')
+
+/** Adapts a computation that needs the Prometheus metrics of both readings. */
+const fromMetrics =
+  (take: (span: Parameters<typeof rate>[0]) => readonly Line[]): ChartSpec['take'] =>
+  (now, before) => {
+    if (now.metrics === undefined || before.metrics === undefined) return undefined
+    const lines = take({ before: before.metrics, now: now.metrics, seconds: now.at - before.at })
+    return lines.length === 0 ? undefined : lines
+  }
+
+const DURATION = 'quorate_http_request_duration_seconds'
+const STAGE = 'quorate_write_stage_seconds'
+
+export const CHARTS: readonly ChartSpec[] = [
+  {
+    title: 'Changes of the store',
+    unit: 'per second',
+    take: (now, before) => [
+      ['all nodes', Math.max(0, now.status.revision - before.status.revision) / (now.at - before.at)],
+    ],
+  },
+  {
+    title: 'Requests to this node',
+    unit: 'per second',
+    take: fromMetrics((span) => [
+      ['reads', rate(span, 'quorate_http_requests_total', isRead)],
+      ['writes', rate(span, 'quorate_http_requests_total', isWrite)],
+      ['batches', rate(span, 'quorate_http_requests_total', isBatch)],
+    ]),
+  },
+  {
+    title: 'Time of the slowest 1 %',
+    unit: 'seconds',
+    take: fromMetrics((span) => [
+      ['reads', quantile(span, DURATION, 0.99, isRead)],
+      ['writes', quantile(span, DURATION, 0.99, isWrite)],
+      ['batches', quantile(span, DURATION, 0.99, isBatch)],
+    ]),
+  },
+  {
+    title: 'Where writes spend it',
+    unit: 'seconds',
+    take: fromMetrics((span) =>
+      ['wait', 'log', 'quorum', 'apply'].map((stage): Line => {
+        const isStage = (labels: Labels): boolean => labels['stage'] === stage
+        return [stage, quantile(span, STAGE, 0.99, isStage)]
+      }),
+    ),
+  },
+  {
+    title: 'How far members are behind',
+    unit: 'entries',
+    take: ({ cluster }) => cluster?.members.map(({ name, lagEntries }): Line => [name, lagEntries]),
+  },
+  {
+    title: 'Disk',
+    unit: 'bytes',
+    take: ({ status }) => [
+      ['log', status.logBytes],
+      ['state', status.dbBytes],
+    ],
+  },
+]
+
+export interface ChartSeries {
+  readonly names: readonly string[]
+  /** The timestamps, followed by one array of values per name. */
+  readonly data: readonly (readonly (number | null)[])[]
+}
+
+/** Computes a chart's series over all readings. Returns undefined if there is no data. */
+export function seriesOf({ take }: ChartSpec, readings: readonly MetricsReading[]): ChartSeries | undefined {
+  const points = readings.slice(1).map((now, at) => ({ at: now.at, lines: new Map(take(now, readings[at]!)) }))
+  const names = [...new Set(points.flatMap(({ lines }) => [...lines.keys()]))]
+  if (points.every(({ lines }) => [...lines.values()].every((value) => value === null))) return undefined
+  return {
+    names,
+    data: [points.map(({ at }) => at), ...names.map((name) => points.map(({ lines }) => lines.get(name) ?? null))],
+  }
+}

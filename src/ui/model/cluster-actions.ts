@@ -1,0 +1,82 @@
+// The actions that an operator can take on a member or on the cluster, each with its request and its confirmation text.
+import type { ClusterStatus, MemberStatus } from '../../api/json/status.ts'
+
+export interface ClusterAction {
+  readonly name: string
+  readonly method: 'POST' | 'DELETE'
+  readonly path: string
+  readonly body?: object
+  /** Describes the effect in the confirmation dialog. */
+  readonly effect: string
+  readonly isDangerous: boolean
+}
+
+/**
+ * Returns the actions that apply to a member. They are not checked for safety here, because the leader rejects unsafe
+ * changes.
+ */
+export function actionsFor(member: MemberStatus, { members }: ClusterStatus): ClusterAction[] {
+  const { name, kind, role, reachable } = member
+  const path = `/v1/members/${name}`
+  const actions: ClusterAction[] = []
+  const add = (action: Omit<ClusterAction, 'isDangerous' | 'method'> & Partial<ClusterAction>): void => {
+    actions.push({ method: 'POST', isDangerous: false, ...action })
+  }
+  if (kind === 'voter' && role !== 'leader' && reachable !== false)
+    add({
+      name: 'Make it the leader',
+      path: '/v1/leader/transfer',
+      body: { to: name },
+      effect: `${name} leads from now on. Writes wait for a moment.`,
+    })
+  if (kind === 'learner')
+    add({ name: 'Promote to voter', path: `${path}/promote`, effect: `${name} counts for the majority.` })
+  if (kind === 'voter' && members.length > 1)
+    add({
+      name: 'Demote to standby',
+      path: `${path}/demote`,
+      effect: `${name} keeps all data and serves reads, but does not count for the majority.`,
+    })
+  if (reachable === false)
+    add({
+      name: 'Replace it',
+      path: `${path}/replace`,
+      body: {},
+      effect: `The next new member named ${name} takes its place. Start it with the command that "Add a member" gives.`,
+    })
+  if (members.length > 1)
+    add({
+      name: 'Remove it',
+      method: 'DELETE',
+      path: `/v1/members?names=${name}`,
+      effect: `${name} leaves the cluster for good. Its data directory cannot come back.`,
+      isDangerous: true,
+    })
+  return actions
+}
+
+/** Returns undefined if no membership change is in progress, or if there is no leader to cancel it. */
+export function cancelChangeAction({ change, tolerance }: ClusterStatus): ClusterAction | undefined {
+  if (change === undefined || tolerance === null) return undefined
+  return {
+    name: 'Take it back',
+    method: 'DELETE',
+    path: '/v1/cluster/change',
+    effect: 'The voters stay as they were.',
+    isDangerous: false,
+  }
+}
+
+/** Returns undefined if no upgrade is pending, or if a member does not run the new release yet. */
+export function finishUpgradeAction({ members, clusterVersion }: ClusterStatus): ClusterAction | undefined {
+  const supported = Math.min(...members.map(({ supports }) => supports ?? 0))
+  if (supported <= clusterVersion) return undefined
+  return {
+    name: 'Finish the upgrade',
+    method: 'POST',
+    path: '/v1/cluster/version',
+    body: {},
+    effect: 'New operations become available. After that, no node can go back to the older release.',
+    isDangerous: true,
+  }
+}

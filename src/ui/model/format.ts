@@ -1,0 +1,106 @@
+// Formats numbers, durations and cluster states for display.
+import type { ClusterStatus, MemberStatus } from '../../api/json/status.ts'
+
+const grouped = new Intl.NumberFormat('en-US')
+
+export const count = (value: number): string => grouped.format(value)
+
+export const plural = (value: number, word: string): string => `${count(value)} ${word}${value === 1 ? '' : 's'}`
+
+export function size(bytes: number): string {
+  if (bytes < 1_024) return plural(bytes, 'byte')
+  // A value that would round to 1024 uses the next unit.
+  const power = Math.min(4, Math.floor(Math.log2(bytes * 1.0005) / 10))
+  const value = bytes / 1_024 ** power
+  return `${value < 10 ? value.toFixed(1).replace('.0', '') : Math.round(value)} ${['', 'KiB', 'MiB', 'GiB', 'TiB'][power]}`
+}
+
+/** A shorter form of `size`, for table columns. */
+export const shortSize = (bytes: number): string => size(bytes).replace(/ bytes?$/, ' B')
+
+const UNITS: readonly (readonly [string, number])[] = [
+  ['d', 86_400_000],
+  ['h', 3_600_000],
+  ['min', 60_000],
+  ['s', 1_000],
+]
+
+/** Formats a duration with its two largest units, such as `2 h 5 min`. */
+export function duration(ms: number): string {
+  if (ms < 1_000) return `${Math.round(ms)} ms`
+  const at = UNITS.findIndex(([, length]) => ms >= length)
+  const [unit, length] = UNITS[at]!
+  const rest = UNITS[at + 1]
+  const second = rest === undefined ? 0 : Math.floor((ms % length) / rest[1])
+  return `${Math.floor(ms / length)} ${unit}${second === 0 ? '' : ` ${second} ${rest![0]}`}`
+}
+
+/** Formats an age with its largest unit only, for table columns. */
+export const age = (ms: number): string => (ms < 60_000 ? 'now' : duration(ms).split(' ').slice(0, 2).join(' '))
+
+export type HealthLevel = 'good' | 'warning' | 'bad'
+
+interface Summary {
+  readonly health: HealthLevel
+  readonly text: string
+}
+
+const isVoter = ({ kind }: MemberStatus): boolean => kind === 'voter'
+
+/** Summarizes the cluster's health as a short headline and a sentence that explains the consequences. */
+export function summarize({
+  members,
+  tolerance,
+  difference,
+  change,
+}: ClusterStatus): Summary & { readonly meaning: string } {
+  if (difference !== null) return { health: 'bad', text: 'The members hold different states', meaning: difference }
+  if (tolerance === null)
+    return {
+      health: 'bad',
+      text: 'No leader',
+      meaning: 'Nothing can be written until more than half of the voters run and reach each other.',
+    }
+  const unreachable = members.filter(({ reachable }) => reachable === false)
+  const meaning = describeTolerance(tolerance, members)
+  if (unreachable.length === 1) return { health: 'warning', text: `${unreachable[0]!.name} does not answer`, meaning }
+  if (unreachable.length > 1)
+    return { health: 'warning', text: `${unreachable.length} of ${members.length} members do not answer`, meaning }
+  if (change !== undefined) return { health: 'warning', text: 'The voters are changing', meaning }
+  const all = ['The only member is', 'Both members are'][members.length - 1] ?? `All ${members.length} members are`
+  return { health: 'good', text: `${all} up`, meaning }
+}
+
+/** Describes how many more voter failures the cluster can tolerate. */
+function describeTolerance(tolerance: number, members: readonly MemberStatus[]): string {
+  if (members.length === 1) return 'If it fails, nothing works until it is back. With three voters, any one can fail.'
+  const voters = members.filter(isVoter)
+  const isAnyUnreachable = voters.some(({ reachable }) => reachable === false)
+  const among = voters.length === members.length ? 'of them' : 'of the voters'
+  if (tolerance > 1) return `If up to ${tolerance} ${isAnyUnreachable ? 'more voters' : among} fail, the others go on.`
+  const next = isAnyUnreachable ? 'one more voter' : voters.length === 1 ? 'the only voter' : `one ${among}`
+  return `If ${next} fails, ${tolerance === 1 ? 'the others go on' : 'nothing can be written until it is back'}.`
+}
+
+/**
+ * Formats a pending membership change as a sentence. The trailing CLI command is removed, because the UI shows a button
+ * instead.
+ */
+export function changeText(change: string): string {
+  const text = change.replace(/\. To take it back: .*$/, '')
+  return `${text.slice(0, 1).toUpperCase()}${text.slice(1)}.`
+}
+
+/** Returns an owner name without the 16 random hexadecimal digits that the TypeScript client appends. */
+export const holderOf = (owner: string): string => owner.replace(/\/[0-9a-f]{16}$/, '')
+
+/** Describes a member's role, or what it is waiting for. */
+export function stateOf({ kind, role, reachable, lagEntries, standby, waitsFor }: MemberStatus): Summary {
+  if (reachable === false) return { health: 'bad', text: 'does not answer' }
+  if (role === 'leader') return { health: 'good', text: 'leads the cluster' }
+  if (kind === 'learner' && waitsFor !== null) return { health: standby === true ? 'good' : 'warning', text: waitsFor }
+  if (reachable === null) return { health: 'warning', text: 'unknown' }
+  if (lagEntries !== null && lagEntries > 1_000)
+    return { health: 'warning', text: `is ${count(lagEntries)} entries behind` }
+  return { health: 'good', text: 'follows the leader' }
+}

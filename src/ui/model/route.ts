@@ -1,0 +1,37 @@
+// Parses and formats the URL fragment, which identifies the view, the prefix and the open key.
+import { decodeKey, encodeKey } from './key-names.ts'
+import type { UiKey } from './key-names.ts'
+
+export const VIEWS = ['keys', 'live', 'cluster', 'locks', 'figures'] as const
+export type ViewName = (typeof VIEWS)[number]
+
+export interface UiRoute {
+  readonly view: ViewName
+  /** The prefix of the keys that are listed or watched. */
+  readonly prefix: UiKey
+  /** The open key. Undefined if no key is open, and in views other than Keys. */
+  readonly key: UiKey | undefined
+  /** Whether the history is displayed: that of the open key or, if no key is open, that of the prefix. */
+  readonly isPast?: boolean
+}
+
+const ROUTE = /^#?\/?(\w*)\/?([^?]*)(?:\?key=(.*))?$/
+const HISTORY = /[?&]history$/
+
+/** An unrecognized fragment opens the root of the Keys view. */
+export function parseRoute(hash: string): UiRoute {
+  const isPast = HISTORY.test(hash)
+  const [, name = '', prefix = '', key] = ROUTE.exec(hash.replace(HISTORY, '')) ?? []
+  const view = VIEWS.find((candidate) => candidate === name) ?? 'keys'
+  return {
+    view,
+    prefix: decodeKey(prefix),
+    key: key === undefined || key === '' ? undefined : decodeKey(key),
+    ...(isPast ? { isPast } : {}),
+  }
+}
+
+export function hashOf({ view, prefix = '', key, isPast }: Partial<UiRoute> & Pick<UiRoute, 'view'>): string {
+  const parts = [...(key === undefined ? [] : [`key=${encodeKey(key)}`]), ...(isPast === true ? ['history'] : [])]
+  return `#/${view}/${encodeKey(prefix)}${parts.length === 0 ? '' : `?${parts.join('&')}`}`
+}

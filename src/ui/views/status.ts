@@ -1,0 +1,57 @@
+// Status shown on every view: the cluster's health, and warnings when the displayed data is out of date.
+import type { ComponentChildren } from 'preact'
+import { clock } from '../components/clock.ts'
+import { html } from '../components/html.ts'
+import { useObservable } from '../components/store.ts'
+import { ageOf } from '../model/clock-reading.ts'
+import { duration, summarize } from '../model/format.ts'
+import type { HealthLevel } from '../model/format.ts'
+import { staleness, useHealth } from '../api-client/health.ts'
+
+/** Wraps the active view, and dims it while the node is unreachable. */
+export const Main = ({ children }: { children?: ComponentChildren }) =>
+  html`<main class=${useHealth().failure === undefined ? '' : 'old'}>${children}</main>`
+
+/** A short summary of the cluster's health that links to the Cluster view. */
+export function ClusterBadge() {
+  const { isCurrent, failure, ageMs, status, cluster } = useHealth()
+  if (failure !== undefined) return html`<${BadgeLink} health="bad" text=${`No answer for ${duration(ageMs)}`} />`
+  // There is no current data yet, because the page has just loaded or the tab was suspended.
+  if (!isCurrent || status === undefined) return html`<span class="state"></span>`
+  if (cluster === undefined)
+    return html`<${BadgeLink}
+      health=${status.leader === null ? 'bad' : 'good'}
+      text=${status.leader === null ? 'No leader' : `${status.leader.name} leads`}
+    />`
+  const { health, text, meaning } = summarize(cluster)
+  return html`<${BadgeLink} health=${health} text=${text} title=${`${meaning} This page comes from ${status.name}.`} />`
+}
+
+const BadgeLink = ({ health, text, title = text }: { health: HealthLevel; text: string; title?: string }) => html`
+  <a class="state" href="#/cluster/" title=${title}><i class=${`dot ${health}`}></i><span>${text}</span></a>
+`
+
+/**
+ * Warns that the node is unreachable or has no quorum. Only the first sentence is an alert, so that screen readers do
+ * not announce every update of the age.
+ */
+export function Banner() {
+  const { failure, ageMs, status, cluster } = useHealth()
+  const stale = useObservable(staleness)
+  const now = useObservable(clock)
+  if (failure !== undefined) {
+    const others = cluster?.members.filter(({ name, url }) => name !== status?.name && url !== null) ?? []
+    return html`<p class="banner bad">
+      <b role="alert">${failure}</b>
+      <span>${`What you see is ${duration(ageMs)} old. What you typed stays here, and the page tries again.`}</span>
+      ${others.map(({ name, url }) => html`<a href=${url} target="_blank" rel="noreferrer">Open ${name}</a>`)}
+    </p>`
+  }
+  if (stale === undefined) return null
+  const staleMs = stale.ageMs + ageOf(stale.at, now)
+  const age = staleMs < 1_000 ? '' : `, ${duration(staleMs)} old`
+  return html`<p class="banner">
+    <b role="alert">There is no quorum, so nothing can be written.</b>
+    <span>${`This is what ${status?.name ?? 'this node'} has${age}.`}</span>
+  </p>`
+}

@@ -1,0 +1,133 @@
+// Shared by the key and folder histories: paginated loading, timeline rows, and the restore form.
+import type { ComponentChildren } from 'preact'
+import { useEffect, useState } from 'preact/hooks'
+import { html } from '../components/html.ts'
+import { dateOf } from '../model/history.ts'
+import type { Attribution, TimelineChange } from '../model/history.ts'
+import { useHealth } from '../api-client/health.ts'
+import { readChanges } from '../api-client/history.ts'
+import type { HistoryScope } from '../api-client/history.ts'
+import { recordsMetadata } from '../api-client/change-metadata.ts'
+import { messageOf, nodeNow } from '../api-client/request.ts'
+
+interface History {
+  /** Newest first. */
+  readonly changes: readonly TimelineChange[]
+  readonly isLoading: boolean
+  readonly failure: string
+  readonly loadMore: (() => void) | undefined
+}
+
+const LOADING: History = { changes: [], isLoading: true, failure: '', loadMore: undefined }
+
+/** Loads the history, and reloads it when `version` changes. The previous changes stay visible during a reload. */
+export function useHistory({ name, isKey }: HistoryScope, version: number): History {
+  const [history, setHistory] = useState(LOADING)
+  useEffect(() => {
+    const controller = new AbortController()
+    const { signal } = controller
+    const changes: TimelineChange[] = []
+    const load = async (cursor?: string): Promise<void> => {
+      try {
+        const page = await readChanges({ name, isKey }, cursor, signal)
+        changes.push(...page.changes)
+        const next = page.cursor
+        let isAsked = false
+        const loadMore = (): void => {
+          if (!isAsked) void load(next)
+          isAsked = true
+        }
+        setHistory({
+          changes: [...changes],
+          isLoading: false,
+          failure: '',
+          loadMore: next === undefined ? undefined : loadMore,
+        })
+      } catch (error) {
+        if (!signal.aborted)
+          setHistory({ changes: [...changes], isLoading: false, failure: messageOf(error), loadMore: undefined })
+      }
+    }
+    void load()
+    return () => controller.abort()
+  }, [name, isKey, version])
+  return history
+}
+
+/** Shows the time, author and note of a change. */
+export function AttributionLine({ origin: { atMs, by, note } }: { origin: Attribution }) {
+  const when = atMs === undefined ? 'time unknown' : dateOf(atMs, nodeNow())
+  return html`<span class="origin">
+    <span title=${atMs === undefined ? undefined : new Date(atMs).toLocaleString()}>${when}</span>
+    ${by !== '' && html`<b>${by}</b>`} ${note !== '' && html`<span title=${note}>${note}</span>`}
+  </span>`
+}
+
+interface LineProps {
+  readonly origin: Attribution
+  /** Whether the selected revert would undo this change. */
+  readonly isUndone?: boolean
+  readonly children?: ComponentChildren
+}
+
+/** One row of a timeline. */
+export const TimelineRow = ({ origin, isUndone = false, children }: LineProps) => html`
+  <span class=${isUndone ? 'step undone' : 'step'}>
+    <span class="what">${children}</span>
+    <${AttributionLine} origin=${origin} />
+  </span>
+`
+
+/** Explains that changes have no times or authors until the cluster upgrade is finished. */
+export function UpgradeNotice() {
+  const { cluster } = useHealth()
+  if (recordsMetadata(cluster?.clusterVersion)) return null
+  return html`<p class="strip">
+    <span>Changes get times, authors and notes when the upgrade of this cluster is finished.</span>
+    <a class="button" href="#/cluster/">Cluster</a>
+  </p>`
+}
+
+interface NoteProps {
+  readonly note: string
+  readonly onNote: (note: string) => void
+}
+
+/** An input for the note of a write. It is hidden if the cluster cannot record notes. */
+export function NoteInput({ note, onNote }: NoteProps) {
+  if (!recordsMetadata(useHealth().cluster?.clusterVersion)) return null
+  return html`<input
+    class="note-input"
+    type="text"
+    maxlength="200"
+    aria-label="Note"
+    placeholder="Note: why?"
+    autocomplete="off"
+    value=${note}
+    onInput=${(event: InputEvent) => onNote((event.target as HTMLInputElement).value)}
+  />`
+}
+
+interface RestoreProps {
+  readonly text: string
+  readonly isDisabled?: boolean
+  /** Resolves when the restore has succeeded or failed. */
+  readonly onRestore: (note: string) => Promise<void>
+}
+
+/** The restore button, with an input for the note. */
+export function Restore({ text, isDisabled = false, onRestore }: RestoreProps) {
+  const [note, setNote] = useState('')
+  const [isBusy, setBusy] = useState(false)
+  const restore = async (event: Event): Promise<void> => {
+    event.preventDefault()
+    if (isBusy || isDisabled) return
+    setBusy(true)
+    await onRestore(note)
+    setBusy(false)
+  }
+  return html`<form class="restore" onSubmit=${restore}>
+    <${NoteInput} note=${note} onNote=${setNote} />
+    <button class="primary" type="submit" aria-disabled=${isBusy || isDisabled}>${text}</button>
+  </form>`
+}

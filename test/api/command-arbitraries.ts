@@ -1,0 +1,65 @@
+// @ts-nocheck
+// Random commands, made from the fields that the table of operations gives each of them: a new operation takes part in every random test.
+import * as fc from 'fast-check'
+import { KEY_OPERATIONS } from '../../src/api/operations/key-operations.ts'
+import { NO_CONDITION } from '../../src/api/commands.ts'
+import { OPERATIONS } from '../../src/api/operations/table.ts'
+
+const isAllowed = (codec) => (command) => {
+  try {
+    codec.check(command)
+    return true
+  } catch {
+    return false
+  }
+}
+
+const withoutAbsent = (command) =>
+  Object.fromEntries(Object.entries(command).filter(([, value]) => value !== undefined))
+
+const branches = (operation) => ({
+  success: fc.array(operation, { maxLength: 5 }),
+  failure: fc.array(operation, { maxLength: 3 }),
+})
+
+/**
+ * By operation: random commands of it. `samples` has values by the name of the field, or by operation and field, such as 'lock.value'.
+ * A value that is undefined leaves the field out. Combinations that clients may not send are left out.
+ */
+export function commandArbitraries(samples) {
+  const valuesOf = (op, field) => {
+    const found = samples[`${op}.${field}`] ?? samples[field]
+    if (found === undefined)
+      throw new Error(
+        `Operation ${op} has a field "${field}" that random commands do not know: add it to SAMPLES in command-codec-samples.ts and test/kv/command-samples.ts`,
+      )
+    return found
+  }
+
+  const made = (op, isInside, more = {}) => {
+    const { codec } = OPERATIONS[op]
+    const parts = { op: fc.constant(op) }
+    for (const [field, { isOuter }] of Object.entries(codec.fields)) {
+      if (isInside && isOuter) continue
+      parts[field] = more[field] ?? valuesOf(op, field)
+    }
+    if (!isInside && 'dedup' in codec.fields) parts.annotation = valuesOf(op, 'annotation')
+    if (isInside && 'condition' in codec.fields) parts.condition = fc.constant(NO_CONDITION)
+    return fc.record(parts).map(withoutAbsent).filter(isAllowed(codec))
+  }
+
+  const steps = Object.keys(KEY_OPERATIONS).filter((op) => op !== 'txn' && KEY_OPERATIONS[op].place !== 'alone')
+  const { operation } = fc.letrec((tie) => ({
+    operation: fc.oneof(
+      { maxDepth: 2, withCrossShrink: true },
+      ...steps.map((op) => made(op, true)),
+      made('txn', true, branches(tie('operation'))),
+    ),
+  }))
+  const alone = Object.keys(OPERATIONS).filter((op) => OPERATIONS[op].place !== 'inside' && op !== 'auth')
+  return Object.fromEntries(alone.map((op) => [op, made(op, false, op === 'txn' ? branches(operation) : {})]))
+}
+
+/** Commands of all operations in `table`, as often as `weights` says; those that it does not name as often as 1. */
+export const mixOf = (table, weights) =>
+  fc.oneof(...Object.entries(table).map(([op, arbitrary]) => ({ weight: weights[op] ?? 1, arbitrary })))

@@ -1,0 +1,74 @@
+// The manual's tables of errors and of limits say what nodes and clients do.
+import { expect, test } from 'vitest'
+import { ERRORS } from '../../src/api/errors.ts'
+import { WIRE_LIMITS } from '../../src/api/limits.ts'
+import { BUDGET_LIMITS } from '../../src/server/budget/limits.ts'
+import { HTTP_LIMITS } from '../../src/server/http/limits.ts'
+import { KV_LIMITS } from '../../src/kv/limits.ts'
+import { LIMITS } from '../../src/node/limits.ts'
+import { readPage } from '../support/docs/page.ts'
+
+test('the page on errors has every code, as it is sent', () => {
+  const page = readPage('docs/errors.md')
+  const rows = [...page.matchAll(/^\| (\d{3}) \| `([A-Z_]+)` \| (.+) \| (yes|no) \| `([a-z-]+)` \|$/gm)]
+  const documented = rows.map(([, status, code, title, retryable, outcome]) => [
+    code!,
+    { status: Number(status), outcome, isRetryable: retryable === 'yes', title },
+  ])
+  expect(Object.fromEntries(documented)).toEqual(ERRORS)
+})
+
+const UNITS = [1, 1024, 1024 ** 2, 1_000, 60_000, 86_400_000, 31_536_000_000]
+
+test.each<[string, ...number[]]>([
+  ['key', WIRE_LIMITS.keyBytesMax],
+  ['value', WIRE_LIMITS.valueBytesMax],
+  ['content type', WIRE_LIMITS.contentTypeBytesMax],
+  ['time for a request', WIRE_LIMITS.timeoutMsDefault, WIRE_LIMITS.timeoutMsMax],
+  ['`wait` for a key or a lock', WIRE_LIMITS.waitMsMax],
+  ['page of a listing', WIRE_LIMITS.pageEntriesDefault, WIRE_LIMITS.pageEntriesMax, LIMITS.pageBytesMax],
+  ['deleted range', KV_LIMITS.commandKeysMax],
+  ['transaction: operations, comparisons', WIRE_LIMITS.txnOperationsMax],
+  ['transaction: depth', WIRE_LIMITS.txnDepthMax],
+  ['transaction: ranges', KV_LIMITS.commandKeysMax, KV_LIMITS.txnKeysMax],
+  ['transaction: values read', KV_LIMITS.txnReadBytesMax],
+  ['body of a transaction', HTTP_LIMITS.txnBytesMax],
+  ['other JSON', HTTP_LIMITS.jsonBytesMax],
+  ['request line and headers', HTTP_LIMITS.headerBytesMax, HTTP_LIMITS.headersMax],
+  ['time to send a request', HTTP_LIMITS.headersTimeoutMs, HTTP_LIMITS.requestTimeoutMs],
+  ['time to live', WIRE_LIMITS.ttlMsMax],
+  ['leases', KV_LIMITS.leasesMax],
+  ['keys of one lease; of all', KV_LIMITS.leaseKeysMax, KV_LIMITS.attachedKeysMax],
+  ['name of a lock or an election', WIRE_LIMITS.lockNameBytesMax],
+  ['owner; value of an election', WIRE_LIMITS.ownerBytesMax, WIRE_LIMITS.proclaimedBytesMax],
+  ['queue of one lock', KV_LIMITS.lockQueueMax],
+  ['`Idempotency-Key`', WIRE_LIMITS.idempotencyKeyBytesMax],
+  ['remembered idempotency keys', KV_LIMITS.idempotencyKeysMax, KV_LIMITS.idempotencyMs],
+  ['answer that a repeat can get', KV_LIMITS.resultBytesMax],
+  ['sessions of TypeScript clients', KV_LIMITS.sessionsMax],
+  ['unacknowledged writes of one session', KV_LIMITS.sessionResultsMax],
+  ['remembered answers, all together', KV_LIMITS.resultsBytesMax],
+  ['connections of clients', HTTP_LIMITS.connectionsMax],
+  ['idle connection', HTTP_LIMITS.keepAliveTimeoutMs],
+  ['watches; observers of elections', LIMITS.watchersMax, LIMITS.lockObserversMax],
+  ['events that a watch has not taken', LIMITS.watcherLagBytesMax],
+  ['requests that wait for locks', LIMITS.waitingLocksMax],
+  ['requests and responses in memory', BUDGET_LIMITS.bytesMax],
+  ['writes in flight', LIMITS.inflightCommandsMax, LIMITS.inflightBytesMax],
+  ['reads in flight; listings', LIMITS.waitingReadsMax, LIMITS.openListingsMax],
+  ['writes that wait for a leader', LIMITS.heldRequestsMax, LIMITS.leaderWaitMsMax],
+])('the page of limits has that of: %s', (what, ...limits) => {
+  const row = readPage('docs/limits.md')
+    .split('\n')
+    .find((line) => line.startsWith(`| ${what} |`))
+  const numbers =
+    row
+      ?.split('|')[2]!
+      .match(/[\d,]*\d/g)
+      ?.map((text) => Number(text.replaceAll(',', ''))) ?? []
+  for (const limit of limits)
+    expect(
+      UNITS.some((unit) => numbers.includes(limit / unit)),
+      `${limit} in ${row}`,
+    ).toBe(true)
+})

@@ -1,0 +1,82 @@
+// Tests listings from services that paginate differently from AWS. Either all names are returned, or the listing fails.
+import { expect, test } from 'vitest'
+import { listAllNames } from '../../../src/backup/schedule/s3-listing.ts'
+import { S3Backend } from '../../../src/backup/schedule/s3-backend.ts'
+import { KEYS, MockS3, REGION } from './mock-s3.ts'
+
+const NAMES = ['a/1', 'a/2', 'a/3', 'a/4', 'a/5', 'a0/x', 'b-b/x', 'b/1', 'b/2', 'c/1', 'top']
+
+async function filled(listing = {}) {
+  const mock = await MockS3.start()
+  mock.listing = listing
+  for (const name of [...NAMES, '']) mock.objects.set(`q/${name}`, Buffer.from('x'))
+  mock.objects.set('of others', Buffer.from('x'))
+  const backend = new S3Backend({
+    url: 's3://backups/q',
+    region: REGION,
+    endpoint: mock.endpoint,
+    keys: KEYS,
+    pauseMs: 1,
+  })
+  return { mock, place: backend }
+}
+
+const all = async (listed) => {
+  const names = []
+  for await (const name of listed) names.push(name)
+  return names.filter((name) => name !== '')
+}
+
+test.each([
+  ['as AWS', {}],
+  ['in no order', { isUnsorted: true, ignores: ['start-after'] }],
+  ['without start-after', { ignores: ['start-after'] }],
+  ['without a delimiter', { ignores: ['delimiter'] }],
+  ['without a token', { hasNoToken: true }],
+  ['without a token and a delimiter', { hasNoToken: true, ignores: ['delimiter'] }],
+])('returns all names from a service that lists %s', async (_, listing) => {
+  const { place: backend } = await filled(listing)
+  expect(await all(backend.list(''))).toEqual(NAMES)
+  expect(await all(backend.list('a/'))).toEqual(NAMES.slice(0, 5))
+  expect(await all(backend.list('a/', 'a/3'))).toEqual(['a/4', 'a/5'])
+  expect((await backend.folders()).toSorted()).toEqual(['a', 'a0', 'b', 'b-b', 'c'])
+})
+
+test.each([
+  ['cut without a token, and not sorted', { isUnsorted: true, hasNoToken: true }, /cut, and the service does not say/],
+  ['the same page for each token', { ignores: ['continuation-token'] }, /same page again and again/],
+  ['names of others', { ignores: ['prefix'] }, /lists of others, which is outside/],
+  ['the same page after each name', { hasNoToken: true, ignores: ['start-after'] }, /same page again and again/],
+])('rejects an unreliable listing: %s', async (_, listing, message) => {
+  const { mock, place: backend } = await filled(listing)
+  await expect(all(backend.list(''))).rejects.toMatchObject({
+    code: 'PLACE_FAILED',
+    message: expect.stringMatching(message),
+  })
+  await expect(backend.folders()).rejects.toMatchObject({ code: 'PLACE_FAILED' })
+  expect(mock.requests).toBeLessThan(9)
+})
+
+const page = (number, name = '') =>
+  Buffer.from(
+    `<ListBucketResult>${name}<IsTruncated>true</IsTruncated><NextContinuationToken>${number}</NextContinuationToken></ListBucketResult>`,
+  )
+
+test('accepts empty pages, but not indefinitely', async () => {
+  const last = Buffer.from('<ListBucketResult><Contents><Key>b</Key></Contents></ListBucketResult>')
+  const pages = [page(1), page(2, '<Contents><Key>a</Key></Contents>'), page(3), last]
+  expect([...(await listAllNames('s3://x', async () => pages.shift()))]).toEqual(['a', 'b'])
+  let number = 0
+  await expect(listAllNames('s3://x', async () => page(number++))).rejects.toThrow('has no end')
+})
+
+test('decodes names that a service URL-encodes unasked', async () => {
+  const { mock, place: backend } = await filled()
+  mock.faults.push((_request, response) => {
+    response.end(
+      '<ListBucketResult><EncodingType>url</EncodingType><Contents><Key>q/a+b%2Fc%C3%A4</Key></Contents></ListBucketResult>',
+    )
+    return 'served'
+  })
+  expect(await all(backend.list(''))).toEqual(['a b/cä'])
+})

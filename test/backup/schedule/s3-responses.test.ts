@@ -1,0 +1,171 @@
+// Tests the handling of responses from S3 services and proxies: corrections, retries and error messages.
+import { once } from 'node:events'
+import { createServer } from 'node:https'
+import { expect, onTestFinished, test } from 'vitest'
+import { Agent, getGlobalDispatcher, setGlobalDispatcher } from 'undici'
+import { correctedAddress, bucketAddress } from '../../../src/backup/schedule/s3-address.ts'
+import { S3Backend } from '../../../src/backup/schedule/s3-backend.ts'
+import { CertificateAuthority } from '../../../src/server/tls/issue.ts'
+import { KEYS, MockS3, REGION } from './mock-s3.ts'
+
+const bucket = (endpoint, options = {}) =>
+  new S3Backend({ url: 's3://backups/q', region: REGION, endpoint, keys: KEYS, pauseMs: 1, ...options })
+
+const answer =
+  (status, body, headers = {}) =>
+  (_request, response) => {
+    response.writeHead(status, headers).end(body)
+    return 'served'
+  }
+const error = (code, more = '') => `<?xml version="1.0"?>\n<Error><Code>${code}</Code>${more}</Error>`
+const CONTENT = Buffer.from('content')
+
+async function listed(backend) {
+  const names = []
+  for await (const name of backend.list('')) names.push(name)
+  return names
+}
+
+test.each([
+  ['a web page', '\uFEFF<!DOCTYPE html><title>Sign in</title>', /the web page "Sign in".*check --backup-endpoint/],
+  ['a text', 'ok', /status 200, ok.*check --backup-endpoint/],
+  ['nothing', '', /status 200.*check --backup-endpoint/],
+])('%s with status 200 is neither a listing nor a success', async (name, body, message) => {
+  const mock = await MockS3.start()
+  const backend = bucket(mock.endpoint)
+  mock.faults.push(answer(200, body), answer(200, body))
+  await expect(listed(backend)).rejects.toThrow(message)
+  await expect(backend.folders()).rejects.toMatchObject({ code: 'PLACE_FAILED' })
+  expect(mock.requests).toBe(2)
+  if (name !== 'a web page') return
+  mock.faults.push(answer(200, body), answer(200, body), answer(200, body), answer(404, body))
+  await expect(backend.put('a', CONTENT)).rejects.toThrow(message)
+  await expect(backend.get('a')).rejects.toThrow(message)
+  await expect(backend.remove('a')).rejects.toThrow(message)
+  // A missing object would count as damage, but a 404 web page does not.
+  await expect(backend.get('a')).rejects.toMatchObject({ code: 'PLACE_FAILED' })
+})
+
+test('retries transient errors regardless of status, and honors Retry-After', async () => {
+  const mock = await MockS3.start()
+  const backend = bucket(mock.endpoint)
+  mock.faults.push(
+    answer(200, error('InternalError')),
+    answer(400, error('RequestTimeout')),
+    answer(503, error('SlowDown'), { 'Retry-After': '0.05' }),
+  )
+  const startMs = performance.now()
+  await backend.put('a', CONTENT)
+  expect(performance.now() - startMs).toBeGreaterThan(45)
+  mock.faults.push(answer(200, '<ListBucketResult><Contents><Key>q/a</Key>'))
+  expect(await listed(backend)).toEqual(['a'])
+  expect(mock.requests).toBe(6)
+})
+
+test('finds a bucket in another region and remembers the region', async () => {
+  const mock = await MockS3.start()
+  const backend = bucket(mock.endpoint, { region: 'venus-1' })
+  await backend.put('a', CONTENT)
+  expect(await backend.get('a')).toEqual(CONTENT)
+  expect(mock.requests).toBe(3)
+  expect(bucketAddress('backups', 'mars-1', undefined).url).toBe('https://s3.mars-1.amazonaws.com/backups')
+})
+
+const redirectTo = (to) => (request, response) =>
+  answer(301, '', { Location: `${to.endpoint}${request.url}` })(request, response)
+
+test('follows redirects with newly signed requests, and stops at a loop', async () => {
+  const [mock, other] = [await MockS3.start(), await MockS3.start()]
+  const backend = bucket(mock.endpoint)
+  mock.faults.push(redirectTo(other))
+  await backend.put('a b/ä', CONTENT)
+  expect([...other.objects.keys()]).toEqual(['q/a b/ä'])
+  expect(await listed(backend)).toEqual(['a b/ä'])
+  expect(mock.requests).toBe(1)
+  mock.faults.shift = () => redirectTo(other)
+  other.faults.shift = () => redirectTo(mock)
+  await expect(backend.get('a b/ä')).rejects.toThrow(/leads to http.*check --backup-endpoint/)
+  other.faults.shift = () => answer(302, '', { Location: '/login' })
+  await expect(bucket(other.endpoint).get('a')).rejects.toThrow('leads to /login')
+})
+
+test.each([
+  ['http://s3.one.test/backups', 'http://s3-b.one.test/x/backups/q/a', 'http://s3-b.one.test/x/backups'],
+  ['http://s3.one.test/backups', 'https://s3.one.test/backups/q/a', 'https://s3.one.test/backups'],
+  ['https://s3.one.test/backups', 'http://s3.one.test/backups/q/a', undefined],
+  ['http://s3.one.test/backups', 'http://s3.two.test/backups/q/a', undefined],
+  ['http://10.0.0.1/backups', 'http://10.9.0.1/backups/q/a', undefined],
+])('follows a redirect from %s to %s only if it stays within the service', (url, location, expected) => {
+  const redirection = { status: 307, headers: { location }, body: Buffer.of() }
+  const sent = { bucket: 'backups', endpoint: url, url: `${url}/q/a`, at: { url, region: REGION } }
+  expect(correctedAddress(redirection, sent)?.url).toBe(expected)
+})
+
+test.each(['AES256', 'aws:kms'])(
+  'requests server-side encryption with %s if the bucket policy requires it',
+  async (encryption) => {
+    const mock = await MockS3.start()
+    mock.encryption = encryption
+    const backend = bucket(mock.endpoint)
+    await backend.put('a', CONTENT)
+    const { requests } = mock
+    await backend.put('b', CONTENT)
+    expect([mock.objects.size, mock.requests]).toEqual([2, requests + 1])
+    mock.encryption = 'another kind'
+    await expect(backend.put('c', CONTENT)).rejects.toThrow(
+      /PUT was refused \(status 403, AccessDenied.*check the keys/,
+    )
+  },
+)
+
+test("reports clock skew, including the server's time", async () => {
+  const mock = await MockS3.start()
+  mock.aheadMs = -86_400_000
+  const notices = []
+  const backend = bucket(mock.endpoint, { onNotice: (text) => notices.push(text) })
+  await backend.put('a', CONTENT)
+  await backend.put('b', CONTENT)
+  expect(notices).toHaveLength(1)
+  const theirs = /that of the bucket (\S+Z)/.exec(notices[0])[1]
+  expect(Math.abs(Date.parse(theirs) - Date.now() - mock.aheadMs)).toBeLessThan(60_000)
+  const refusal = error('RequestTimeTooSkewed', '<ServerTime>2031-05-06T07:08:09Z</ServerTime>')
+  mock.faults.shift = () => answer(403, refusal)
+  await expect(backend.get('a')).rejects.toThrow('that of the bucket 2031-05-06T07:08:09Z')
+})
+
+test('rereads temporary credentials after they expire', async () => {
+  const mock = await MockS3.start()
+  let sessionToken = KEYS.sessionToken
+  const backend = bucket(mock.endpoint, { keys: async () => ({ ...KEYS, sessionToken }) })
+  await backend.put('a', CONTENT)
+  mock.sessionToken = 'second'
+  await expect(backend.get('a')).rejects.toThrow(/ExpiredToken.*the temporary keys have expired/)
+  // The credentials are renewed while a request with the old ones is in flight.
+  mock.faults.push(() => void (sessionToken = 'second'))
+  expect(await backend.get('a')).toEqual(CONTENT)
+})
+
+const lookup = (_host, _options, done) => done(null, [{ address: '127.0.0.1', family: 4 }])
+
+test.each([
+  ['a host of its own', (url) => url.replace('127.0.0.1', 'backups.s3.test')],
+  ['the path of its endpoint', (url) => `${url}/backups/`],
+])('reaches a bucket at %s', async (_, endpointOf) => {
+  const mock = await MockS3.start()
+  const usual = getGlobalDispatcher()
+  setGlobalDispatcher(new Agent({ connect: { lookup } }))
+  onTestFinished(() => setGlobalDispatcher(usual))
+  const backend = bucket(endpointOf(mock.endpoint))
+  await backend.put('a', CONTENT)
+  expect([...mock.objects.keys()]).toEqual(['q/a'])
+  expect(await listed(backend)).toEqual(['a'])
+})
+
+test('reports an unknown CA immediately, with the remedy', async () => {
+  const { cert, key } = new CertificateAuthority('Our own').issue({ name: 's3', hosts: ['127.0.0.1'] })
+  const server = createServer({ cert, key }).listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  onTestFinished(() => void server.close())
+  const backend = bucket(`https://127.0.0.1:${server.address().port}`, { pauseMs: 60_000 })
+  await expect(backend.get('a')).rejects.toThrow(/from a CA that this machine does not know .*NODE_EXTRA_CA_CERTS=FILE/)
+})

@@ -1,0 +1,158 @@
+// A state and log that stand in for a node as the scheduler's source. It keeps a model of the contents at each
+// revision.
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { onTestFinished } from 'vitest'
+import { encodeCommand, encodeEntry } from '../../../src/api/codec/command-codec.ts'
+import { NO_CONDITION } from '../../../src/api/commands.ts'
+import type { Command } from '../../../src/api/commands.ts'
+import { ALL_KEYS } from '../../../src/api/ranges.ts'
+import type { BackupSource } from '../../../src/backup/schedule/scheduler.ts'
+import { recordHash, rowHash } from '../../../src/kv/digest.ts'
+import { initialMeta } from '../../../src/kv/index.ts'
+import { ByteWriter } from '../../../src/lib/bytes.ts'
+import type { Logger, StateStorage } from '../../../src/node/ports.ts'
+import { StateCopies } from '../../../src/node/reads/state-copies.ts'
+import type { Entry } from '../../../src/raft/index.ts'
+import { Replay } from '../../../src/server/restore/replay.ts'
+import { systemClock } from '../../../src/server/start-node.ts'
+import { openStateStorage } from '../../../src/storage/state-db/index.ts'
+
+const CLUSTER_ID = '00000000000000aa'
+const MEMBER = '0000000000000001'
+
+export const quiet: Logger = { debug() {}, info() {}, warn() {}, error() {} }
+
+export function temporaryDirectory(): string {
+  const folder = mkdtempSync(join(tmpdir(), 'quorate-archive-'))
+  onTestFinished(() => rmSync(folder, { recursive: true, force: true }))
+  return folder
+}
+
+export const openStates = (directory: string): Promise<StateStorage> =>
+  openStateStorage({
+    directory,
+    initial: {
+      configuration: {
+        confState: { voters: [MEMBER], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false },
+        members: [{ id: MEMBER, name: 'n1', peer: '127.0.0.1:1' }],
+      },
+      meta: initialMeta(),
+    },
+    recordDigest: recordHash,
+    rowDigest: rowHash,
+    logger: quiet,
+    clock: systemClock,
+  })
+
+type Content = Readonly<Record<string, string>>
+
+export class TestSource implements BackupSource {
+  readonly log: Entry[] = []
+  /** The contents after each entry. */
+  readonly model: { readonly revision: number; readonly atMs: number; readonly content: Content }[] = []
+  hasDuty = true
+  /** Entries up to this index have been compacted. */
+  compactedIndex = 0
+  life = 'a1'
+  /** The source of entry timestamps. */
+  clusterTimeMs = (): number => Date.now()
+  readonly #states: StateStorage
+  readonly #replay: Replay
+  readonly #copies: StateCopies
+
+  private constructor(states: StateStorage) {
+    this.#states = states
+    this.#replay = new Replay(states.current, systemClock)
+    this.#copies = new StateCopies(
+      { confirm: (_, done) => done({ revision: states.current.meta.revision, stalenessMs: 0 }) },
+      states,
+    )
+  }
+
+  static async open(): Promise<TestSource> {
+    const states = await openStates(temporaryDirectory())
+    onTestFinished(() => states.current.close())
+    return new TestSource(states)
+  }
+
+  get revision(): number {
+    return this.#states.current.meta.revision
+  }
+
+  /** Writes one entry. An undefined value deletes the key. */
+  async write(changes: Readonly<Record<string, string | undefined>>): Promise<void> {
+    const atMs = this.clusterTimeMs()
+    const groups = Object.entries(changes).map(([key, value], number) => {
+      const command: Command =
+        value === undefined
+          ? { op: 'delete', key, condition: NO_CONDITION, wantsPrevious: false }
+          : {
+              op: 'put',
+              key,
+              value: Buffer.from(value),
+              contentType: '',
+              condition: NO_CONDITION,
+              wantsPrevious: false,
+            }
+      const body = new ByteWriter()
+      encodeCommand(body, command)
+      return { tag: { member: MEMBER, boot: 1, number: this.log.length * 100 + number }, body: body.finish() }
+    })
+    const data = encodeEntry({ clusterTimeMs: atMs, groups })
+    const entry: Entry = { term: 1, index: this.log.length + 1, kind: 'normal', data }
+    this.log.push(entry)
+    await this.#replay.apply([entry])
+    const content = { ...this.model.at(-1)?.content }
+    for (const [key, value] of Object.entries(changes)) {
+      if (value === undefined) delete content[key]
+      else content[key] = value
+    }
+    this.model.push({ revision: this.revision, atMs, content })
+  }
+
+  identity() {
+    return { name: 'n1', clusterId: CLUSTER_ID, life: this.life }
+  }
+
+  claimBackupAssignment(): Promise<boolean> {
+    return Promise.resolve(this.hasDuty)
+  }
+
+  copyState(timeoutMs: number) {
+    return this.#copies.make(timeoutMs, this.clusterTimeMs)
+  }
+
+  lastPurgeIndex(): number {
+    return this.#states.current.purges.lastIndex
+  }
+
+  copyLog(index: number) {
+    const read = ({ first, last }: { first: number; last: number }) =>
+      Promise.resolve(
+        first <= this.compactedIndex
+          ? undefined
+          : { prev: { term: 1, index: first - 1 }, entries: this.log.slice(first - 1, last) },
+      )
+    return this.#copies.log({ read }, index, this.clusterTimeMs())
+  }
+}
+
+/** Reads all keys from a node's data directory. */
+export async function contentOf(dataDir: string): Promise<Content> {
+  const { current } = await openStates(`${dataDir}/groups/0`)
+  const view = current.openView()
+  try {
+    const query = { range: ALL_KEYS, revision: view.revision, reverse: false, itemsMax: 1_000, bytesMax: 1e9 }
+    const { items } = await view.list({ ...query, separator: undefined })
+    return Object.fromEntries(
+      items.flatMap((item) =>
+        item.kind === 'record' ? [[item.record.key, Buffer.from(item.record.value ?? []).toString()]] : [],
+      ),
+    )
+  } finally {
+    await view.close()
+    await current.close()
+  }
+}

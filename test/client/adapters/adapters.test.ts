@@ -1,0 +1,167 @@
+// Tests the Keyv and unstorage adapters, both directly and through the real libraries.
+import { Keyv } from 'keyv'
+import { createStorage } from 'unstorage'
+import { afterAll, beforeAll, expect, test, vi } from 'vitest'
+import { KeyvQuorate } from '../../../src/client/adapters/keyv.ts'
+import { quorateDriver } from '../../../src/client/adapters/unstorage.ts'
+import { op } from '../../../src/client/index.ts'
+import { testCluster } from '../../../src/testing/index.ts'
+
+async function collect(items) {
+  const all = []
+  for await (const item of items) all.push(item)
+  return all
+}
+
+let cluster
+let client
+beforeAll(async () => {
+  cluster = await testCluster({ nodes: 1 })
+  client = cluster.client()
+})
+afterAll(() => cluster.close())
+
+test('the Keyv store honors TTLs and clears only its own namespace', async () => {
+  const store = new KeyvQuorate(client)
+  await store.set('a:1', 'one', 60_000)
+  await store.set('a:2', 'two')
+  await store.set('b:1', 'other')
+  expect(await store.getMany(['a:1', 'a:2', 'a:3'])).toEqual(['one', 'two', undefined])
+  expect(await collect(store.iterator('a'))).toEqual([
+    ['a:1', 'one'],
+    ['a:2', 'two'],
+  ])
+  await cluster.advance('61s')
+  expect([await store.has('a:1'), await store.has('a:2')]).toEqual([false, true])
+  expect([await store.delete('a:1'), await store.deleteMany(['a:1', 'b:1'])]).toEqual([false, true])
+  await store.set('b:1', 'other')
+  store.namespace = 'a'
+  await store.clear()
+  expect([await store.get('a:2'), await store.get('b:1')]).toEqual([undefined, 'other'])
+})
+
+test('the unstorage driver stores text and bytes with TTLs, and reports all changes', async () => {
+  const driver = quorateDriver({ client, prefix: 'mine/' })
+  const seen = []
+  const unwatch = await driver.watch((event, key) => seen.push(`${event} ${key}`))
+  await driver.setItem('s1:a', 'text', { ttl: 60 })
+  await driver.setItemRaw('s2:a', Uint8Array.of(0, 255))
+  expect([await driver.getItem('s1:a'), await driver.getItem('s3:a')]).toEqual(['text', null])
+  expect(await driver.getItemRaw('s2:a')).toEqual(Buffer.from([0, 255]))
+  expect([await driver.getKeys(), await driver.getKeys('s1')]).toEqual([['s1:a', 's2:a'], ['s1:a']])
+  await cluster.advance('61s')
+  expect(await driver.hasItem('s1:a')).toBe(false)
+  await driver.clear()
+  await cluster.settled()
+  expect(seen).toEqual(['update s1:a', 'update s2:a', 'remove s1:a', 'remove s2:a'])
+  await unwatch()
+  expect(await client.count({ prefix: 'keyv/' })).toBeGreaterThan(0)
+})
+
+const keyvOf = (prefix, options) =>
+  new Keyv({ store: new KeyvQuorate(client, { prefix }), throwOnErrors: true, ...options })
+
+test.each([true, false])('Keyv keeps namespaces apart with useKeyPrefix %s', async (useKeyPrefix) => {
+  const open = (namespace) => keyvOf(`apart-${useKeyPrefix}/`, { namespace, useKeyPrefix })
+  await open('users').set('42', { name: 'Ada' })
+  await open('sessions').set('42', 'token', 60_000)
+  expect(await collect(open('users').iterator!(undefined))).toEqual([['42', { name: 'Ada' }]])
+  await open('users').clear()
+  expect([await open('users').get('42'), await open('sessions').get('42')]).toEqual([undefined, 'token'])
+  await cluster.advance('61s')
+  expect(await open('sessions').has('42')).toBe(false)
+})
+
+test('Keyv reads, replaces and deletes keys that release 0.3.0 stored without their namespace', async () => {
+  for (const key of ['a', 'b']) await client.put(`old/${key}`, '{"value":"old"}')
+  const keyv = keyvOf('old/', { useKeyPrefix: false })
+  expect(await keyv.getMany(['a', 'b'])).toEqual(['old', 'old'])
+  await keyv.set('a', 'new')
+  expect([await keyv.get('a'), await keyv.delete('b')]).toEqual(['new', true])
+  await keyv.clear()
+  expect(await client.count({ prefix: 'old/' })).toBe(0)
+})
+
+test('a store shared by two namespaces warns and rejects clear(), but one Keyv may change its namespace', async () => {
+  const warn = vi.spyOn(process, 'emitWarning').mockReturnValue()
+  const renamed = keyvOf('renamed/', {})
+  renamed.namespace = 'other'
+  await renamed.set('a', 1)
+  await renamed.clear()
+  expect([await renamed.get('a'), warn.mock.calls.length]).toEqual([undefined, 0])
+  const store = new KeyvQuorate(client, { prefix: 'shared/' })
+  const [users, sessions] = ['users', 'sessions'].map((namespace) => keyvOf('', { store, namespace }))
+  expect(warn).toHaveBeenCalledOnce()
+  warn.mockRestore()
+  await users.set('42', 'user')
+  await sessions.set('42', 'session')
+  await expect(users.clear()).rejects.toThrow('several namespaces')
+  expect([await users.get('42'), await sessions.get('42')]).toEqual(['user', 'session'])
+})
+
+test('clear() deletes more keys than fit into one revision', { timeout: 120_000 }, async () => {
+  for (let part = 0; part < 401; part++) {
+    const steps = Array.from({ length: 125 }, (_, at) => op.put(`many/${part}-${at}`, ''))
+    await client
+      .txn()
+      .then(...steps)
+      .commit()
+  }
+  await client.put('many0', 'neighbor')
+  await createStorage({ driver: quorateDriver({ client, prefix: 'many/' }) }).clear()
+  expect(await client.count({ prefix: 'many' })).toBe(1)
+})
+
+test('unstorage honors base and ttl', async () => {
+  const shop = createStorage({ driver: quorateDriver({ client, base: 'shop', ttl: 60 }) })
+  const blog = createStorage({ driver: quorateDriver({ client, base: 'blog:' }) })
+  await shop.setItem('brief', { n: 1 })
+  await shop.setItem('lasting', 2, { ttl: 0 })
+  await blog.clear()
+  expect([await shop.getItem('brief'), await blog.getItem('brief')]).toEqual([{ n: 1 }, null])
+  await cluster.advance('61s')
+  expect(await shop.getKeys()).toEqual(['lasting'])
+})
+
+const creating = (options) => () => quorateDriver(options)
+
+test('unknown and invalid options are rejected', () => {
+  expect(creating({ client, url: 'redis://' })).toThrow('no option url')
+  expect(creating({ endpoints: cluster.endpoints, url: 'redis://' })).toThrow('url')
+  expect(creating({ client, ttl: '1m' })).toThrow('number of seconds')
+  expect(creating({ client: {} })).toThrow('use endpoints')
+  expect(creating({})).toThrow('client or endpoints')
+  expect(() => new KeyvQuorate(client, { ttl: 5 } as never)).toThrow('no option ttl')
+})
+
+test('the driver accepts plain settings, as Nitro passes them, and closes its own client', async () => {
+  const settings = { driver: 'quorate/unstorage', endpoints: cluster.endpoints.join(), prefix: 'nitro/' }
+  const storage = createStorage().mount('db', quorateDriver(settings))
+  await storage.setItem('db:a', 'x')
+  expect((await client.get('nitro/a')).text()).toBe('x')
+  await storage.dispose()
+  await expect(storage.getItem('db:a')).rejects.toMatchObject({ code: 'CLOSED' })
+})
+
+test('a watch reports changes that were compacted, and survives a failing listener', async () => {
+  const watching = cluster.client()
+  const [seen, errors] = [[], []]
+  const onError = (error) => errors.push(error.message)
+  const storage = createStorage({ driver: quorateDriver({ client: watching, prefix: 'w/', onError }) })
+  for (const key of ['gone', 'same']) await client.put(`w/${key}`, '1')
+  await storage.watch((event, key) => {
+    seen.push(`${event} ${key}`)
+    if (key === 'new') throw new Error('listener')
+  })
+  await cluster.settled()
+  await cluster.isolate(watching)
+  await client.delete('w/gone')
+  for (const value of ['1', '2']) await client.put('w/new', value)
+  await client.compact(client.lastRevision)
+  await cluster.heal()
+  await cluster.advance('30s')
+  await client.put('w/later', '1')
+  await cluster.advance('5s')
+  expect([seen, errors]).toEqual([['remove gone', 'update new', 'update later'], ['listener']])
+  await storage.dispose()
+})

@@ -1,0 +1,49 @@
+// Orders about members, on configurations alone.
+import { expect, it } from 'vitest'
+import { leaveJoint, managed, withLearner } from '../../src/node/members/changes.ts'
+import { planChange } from '../../src/node/members/plan-change.ts'
+
+const member = (id, name) => ({ id: id.padEnd(16, '0'), name, peer: `${name}:7701` })
+const [n1, n2, lost, fresh] = [member('a', 'n1'), member('b', 'n2'), member('c', 'n3'), member('d', 'n3')]
+const founded = managed(
+  {
+    members: [n1, n2, lost],
+    confState: {
+      voters: [n1.id, n2.id, lost.id],
+      votersOutgoing: [],
+      learners: [],
+      learnersNext: [],
+      autoLeave: false,
+    },
+  },
+  'life',
+)
+const facts = { isAlive: (id) => id !== lost.id, silentMs: () => 0, lagEntries: () => 0 }
+
+it('a new member that is promoted takes the place that was kept for it', () => {
+  const joined = withLearner(founded, fresh, { replaces: lost.id })
+  const { confState, members } = leaveJoint(planChange(joined, { action: 'promote', names: ['n3'] }, facts))
+  expect(confState.voters).toEqual([n1.id, n2.id, fresh.id])
+  expect(members).toEqual([n1, n2, fresh])
+})
+
+it('an order that leaves no majority that answers is refused, and names who is silent', () => {
+  expect(() => planChange(founded, { action: 'remove', names: ['n2'] }, facts)).toThrow(
+    /Removing n2 would leave the voters n1, n3, of which too few answer: not n3/,
+  )
+})
+
+const replace = (by) => planChange(founded, { action: 'replace', names: ['n3'], by }, facts)
+
+it('a voter cannot take the place of a lost one, because it has its own', () => {
+  expect(() => replace('n2')).toThrow(/n2 is a voter already.*quorate member remove n3/)
+  expect(replace('n4').membership.successions).toEqual([{ member: lost.id, successor: 'n4' }])
+  expect(replace('n3').membership.successions).toEqual([{ member: lost.id, successor: 'n3' }])
+})
+
+it('the last voter can leave once another member is one', () => {
+  const alone = managed({ members: [n1], confState: { ...founded.confState, voters: [n1.id] } }, 'life')
+  const order = { action: 'remove', names: ['n1'] }
+  expect(() => planChange(alone, order, facts)).toThrow(/stop its nodes/)
+  expect(() => planChange(withLearner(alone, n2, {}), order, facts)).toThrow(/quorate member promote n2/)
+})

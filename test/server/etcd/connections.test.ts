@@ -1,0 +1,182 @@
+// Connections that send garbage, too much or nothing: they are closed, use little memory and do not affect other
+// clients.
+import { constants } from 'node:http2'
+import { connect } from 'node:net'
+import { beforeAll, expect, it, onTestFinished } from 'vitest'
+import { METHODS } from '../../../src/server/etcd/methods.ts'
+import { bytes, frame, openNode } from './harness.ts'
+
+const PREFACE = 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n'
+/** An empty SETTINGS frame. */
+const SETTINGS = Buffer.from('000000040000000000', 'hex')
+
+let node
+let etcd
+beforeAll(async () => {
+  node = await openNode()
+  etcd = node.open()
+})
+
+/** Resolves with the received data when the connection closes. */
+function converse(...pieces) {
+  const socket = connect(node.port, '127.0.0.1')
+  onTestFinished(() => socket.destroy())
+  const received = []
+  socket.on('data', (chunk) => received.push(chunk))
+  const ended = new Promise((resolve) => {
+    socket.on('error', () => {})
+    socket.on('close', () => resolve(Buffer.concat(received)))
+  })
+  const send = async () => {
+    for (const piece of pieces) {
+      socket.write(piece)
+      await new Promise((resolve) => setImmediate(resolve))
+    }
+  }
+  return { socket, ended, sent: send() }
+}
+
+const works = () => etcd.call('KV/Put', { key: bytes('works') })
+const PUT = '/etcdserverpb.KV/Put'
+const request = (value) => frame(METHODS.get(PUT).request, { key: bytes('a'), value: Buffer.from(value) })
+
+it('detects a fragmented HTTP/2 preface, and still serves HTTP/1.1 requests with the same first letter', async () => {
+  const client = converse(...PREFACE.split(''), SETTINGS)
+  await client.sent
+  await expect.poll(() => client.socket.bytesRead, { timeout: 20_000 }).toBeGreaterThan(8)
+  client.socket.destroy()
+  const body = 'x'
+  const put = converse(
+    'P',
+    `UT /v1/kv/p HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nContent-Length: 1\r\n\r\n${body}`,
+  )
+  expect(String(await put.ended)).toMatch(/^HTTP\/1.1 201 /)
+})
+
+it('closes a connection that sends garbage or goes silent', async () => {
+  const tooLong = Buffer.from('ffffff000000000001', 'hex')
+  const connections = [
+    converse(PREFACE, Buffer.alloc(2_000, 0xff)),
+    converse(PREFACE, SETTINGS, tooLong, Buffer.alloc(100_000)),
+    converse(PREFACE, SETTINGS),
+    converse(PREFACE.slice(0, 10)),
+  ]
+  await Promise.all(connections.map(({ ended }) => ended))
+  await works()
+})
+
+it('rejects malformed, oversized, compressed and truncated messages', async () => {
+  const tooLong = Buffer.from('00ffffffff', 'hex')
+  await expect(etcd.raw(PUT, tooLong)).rejects.toMatchObject({
+    code: 8,
+    message: expect.stringContaining('larger than max'),
+  })
+  await expect(etcd.raw(PUT, Buffer.from('010000000100', 'hex'))).rejects.toMatchObject({ code: 12 })
+  await expect(etcd.raw(PUT, request('abc').subarray(0, -1))).rejects.toMatchObject({ code: 13 })
+  await expect(etcd.raw(PUT, Buffer.alloc(0))).rejects.toMatchObject({ code: 13 })
+  await expect(etcd.raw(PUT, Buffer.from('0000000003ffffff', 'hex'))).rejects.toMatchObject({ code: 3 })
+  await works()
+})
+
+it('tells other HTTP/2 clients that only gRPC is served', async () => {
+  const stream = etcd.session.request({ ':path': '/v1/kv/a' })
+  const [headers, body] = await Promise.all([
+    new Promise((resolve) => stream.on('response', resolve)),
+    new Promise((resolve) => stream.on('data', resolve)),
+  ])
+  expect(headers[':status']).toBe(415)
+  expect(String(body)).toContain('HTTP/1.1')
+})
+
+it('limits the uploads of one connection, and serves other connections meanwhile', async () => {
+  const greedy = node.open()
+  const unfinished = request(Buffer.alloc(1_048_000)).subarray(0, -1)
+  const calls = Array.from({ length: 140 }, () => {
+    const { stream, result } = greedy.stream('KV/Put')
+    stream.write(unfinished)
+    return result
+  })
+  // Stalled uploads are reset while others wait for their memory.
+  const refusals = calls.map((call) => call.then(({ code }) => code, String))
+  expect(String(await Promise.race(refusals))).toMatch(/NGHTTP2_INTERNAL_ERROR/)
+  await etcd.call('KV/Put', { key: bytes('large'), value: Buffer.alloc(1_000_000) })
+  greedy.close()
+})
+
+it('stops reading from a client that does not read its responses', async () => {
+  const { stream, next } = node.open().stream('Lease/LeaseKeepAlive')
+  stream.pause()
+  // Most of each request is an unknown field.
+  const padded = Buffer.concat([Buffer.from('0000000404a2068008', 'hex'), Buffer.alloc(1_024)])
+  let sent = 0
+  const sending = (async () => {
+    for (; sent < 6_000; sent++) await new Promise((resolve) => stream.write(padded, resolve))
+  })()
+  let before
+  const waits = () => {
+    const last = before
+    before = sent
+    return sent > 0 && sent === last
+  }
+  await expect.poll(waits, { interval: 300, timeout: 30_000 }).toBe(true)
+  expect(sent).toBeLessThan(6_000)
+  stream.resume()
+  for (let count = 0; count < 6_000; count++) await next()
+  await sending
+})
+
+it('keeps an unread stream open while no request waits for memory, and delivers its events later', async () => {
+  const call = node.open().stream('Watch/Watch')
+  for (let count = 0; count < 150; count++) call.send({ create_request: { key: bytes('huge') } })
+  for (let count = 0; count < 150; count++) await call.next()
+  call.stream.pause()
+  await etcd.call('KV/Put', { key: bytes('huge'), value: Buffer.alloc(1_000_000) })
+  await works()
+  call.stream.resume()
+  const ids = new Set()
+  for (let count = 0; count < 150; count++) ids.add((await call.next()).watch_id)
+  expect(ids.size).toBe(150)
+})
+
+it('limits the watches of a connection, and releases those of a closed stream', async () => {
+  const greedy = node.open()
+  let call = greedy.stream('Watch/Watch')
+  const last = async (count) => {
+    for (let at = 0; at < count; at++) call.send({ create_request: { key: bytes('w'), start_revision: 1_000_000 } })
+    let response
+    for (let at = 0; at < count; at++) response = await call.next()
+    return response
+  }
+  expect(await last(5_000)).toMatchObject({ created: true, canceled: false })
+  expect(await last(500)).toMatchObject({ canceled: true, cancel_reason: expect.stringContaining('too many watches') })
+  const other = etcd.stream('Watch/Watch')
+  other.send({ create_request: { key: bytes('w') } })
+  expect(await other.next()).toMatchObject({ created: true, canceled: false })
+  call.stream.close(constants.NGHTTP2_CANCEL)
+  call = greedy.stream('Watch/Watch')
+  await expect.poll(() => last(1), { timeout: 20_000 }).toMatchObject({ created: true, canceled: false })
+  greedy.close()
+})
+
+it('releases calls that the client resets, and limits the calls of a connection', async () => {
+  const client = node.open()
+  const streams = Array.from({ length: 900 }, () => client.stream('Watch/Watch'))
+  for (const { stream } of streams) stream.close()
+  await Promise.all(streams.map(({ result }) => result.catch(() => {})))
+  await works()
+})
+
+it('rejects new calls at shutdown, ends watches so that clients reconnect, and completes pending calls', async () => {
+  const other = await openNode()
+  const client = other.open()
+  const watch = client.stream('Watch/Watch')
+  watch.send({ create_request: { key: bytes('a') } })
+  await watch.next()
+  const writes = Array.from({ length: 50 }, (_, at) => client.call('KV/Put', { key: bytes(`end/${at}`) }))
+  await writes[0]
+  const closing = other.stop()
+  expect(await watch.result).toEqual({ code: 14, message: 'etcdserver: server stopped' })
+  const outcomes = await Promise.allSettled(writes)
+  expect(outcomes.filter(({ status }) => status !== 'fulfilled')).toEqual([])
+  await closing
+})

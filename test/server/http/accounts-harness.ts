@@ -1,0 +1,48 @@
+// A server on an in-memory node, with helpers for requests with and without tokens.
+import pino from 'pino'
+import { buildApp } from '../../../src/server/http/app.ts'
+import { MemoryCluster } from '../../support/memory-cluster.ts'
+
+export async function openAccounts(options = {}) {
+  const cluster = await MemoryCluster.started(1, { isNew: true, ...options })
+  const node = cluster.node('n1')
+  const { server } = buildApp({
+    node,
+    nodeFor: (credentials, caller) => node.nodeFor(credentials, caller),
+    log: pino({ level: 'silent' }),
+    versions: { release: '0.2.0', node: 'v20' },
+    metrics: () => Promise.resolve({ contentType: 'text/plain', text: 'up 1' }),
+    isLoopback: true,
+    allowedHosts: [],
+  })
+  await server.ready()
+
+  const fixture = {
+    /** The administrator's token, once it has been created. */
+    admin: '',
+
+    /** Sends the administrator's token by default. An empty string sends no token. */
+    async ask(method, url, { token = fixture.admin, body, headers = {} } = {}) {
+      const authorization = token === '' ? {} : { authorization: `Bearer ${token}` }
+      const isPlain = body === undefined || typeof body === 'string' || Buffer.isBuffer(body)
+      const payload = isPlain ? body : JSON.stringify(body)
+      const response = await cluster.settled(
+        server.inject({ method, url, payload, headers: { ...authorization, ...headers } }),
+      )
+      const isProblem = response.headers['content-type'] === 'application/problem+json'
+      const code = isProblem ? response.json().code : undefined
+      return { status: response.statusCode, code, text: response.payload, headers: response.headers }
+    },
+
+    async init() {
+      fixture.admin = JSON.parse((await fixture.ask('POST', '/v1/auth/init', { body: {} })).text).token
+    },
+
+    async tokenOf(account) {
+      return JSON.parse((await fixture.ask('POST', '/v1/auth/tokens', { body: { account } })).text).token
+    },
+
+    close: () => server.close(),
+  }
+  return fixture
+}

@@ -1,0 +1,133 @@
+// Shared helpers for the HTTP tests: the server on an in-memory node, with or without a socket, and assertions that
+// apply to every response.
+import type { AddressInfo } from 'node:net'
+import pino from 'pino'
+import { expect, onTestFinished } from 'vitest'
+import { buildApp } from '../../../src/server/http/app.ts'
+import type { HttpApp, HttpAppOptions } from '../../../src/server/http/app.ts'
+import { MemoryNode } from '../../support/memory-node.ts'
+import { RawConnection } from '../../support/raw-http.ts'
+import type { RawResponse } from '../../support/raw-http.ts'
+
+export interface TestApp {
+  readonly node: MemoryNode
+  readonly app: HttpApp
+  /** The parsed log records. */
+  readonly logged: Record<string, unknown>[]
+}
+
+const metrics = () => Promise.resolve({ contentType: 'text/plain', text: 'up 1\n' })
+
+/** Default options for every server that a test file opens. */
+export const common: { options: Partial<HttpAppOptions> } = { options: {} }
+
+export function openApp(options: Partial<HttpAppOptions> & { level?: string } = {}): TestApp {
+  const { level = 'info', ...rest } = options
+  const node = new MemoryNode()
+  const logged: Record<string, unknown>[] = []
+  const log = pino(
+    { level },
+    { write: (line: string) => void logged.push(JSON.parse(line) as Record<string, unknown>) },
+  )
+  const versions = { release: '0.1.0', node: 'v20.0.0' }
+  const app = buildApp({ node, log, versions, metrics, isLoopback: true, allowedHosts: [], ...common.options, ...rest })
+  onTestFinished(() => app.server.close())
+  return { node, app, logged }
+}
+
+export interface ListeningApp extends TestApp {
+  readonly port: number
+  readonly connect: () => Promise<RawConnection>
+  /** Sends one request on a new connection, adding `Host` and `Connection: close`. */
+  readonly ask: (requestLine: string, headers?: readonly string[], body?: string) => Promise<RawResponse>
+}
+
+/** Opens a server that listens on 127.0.0.1. Connections are closed when the test ends. */
+export async function listenApp(options: Partial<HttpAppOptions> = {}, host = '127.0.0.1'): Promise<ListeningApp> {
+  const fixture = openApp(options)
+  await fixture.app.listen({ port: 0, host })
+  const { port } = fixture.app.server.server.address() as AddressInfo
+  const connect = async (): Promise<RawConnection> => {
+    const connection = await RawConnection.open(port)
+    onTestFinished(() => connection.close())
+    return connection
+  }
+  return {
+    ...fixture,
+    port,
+    connect,
+    async ask(requestLine, headers = [], body = '') {
+      const connection = await connect()
+      const length = body === '' ? [] : [`Content-Length: ${body.length}`]
+      const lines = [`${requestLine} HTTP/1.1`, `Host: 127.0.0.1:${port}`, 'Connection: close', ...length, ...headers]
+      connection.send(`${lines.join('\r\n')}\r\n\r\n${body}`)
+      const response = await connection.answer({ isHead: requestLine.startsWith('HEAD') })
+      connection.close()
+      return response
+    },
+  }
+}
+
+/** Polls for a condition, with a timeout that is generous enough for a loaded machine. */
+export const eventually = <T>(look: () => T) => expect.poll(look, { timeout: 20_000, interval: 5 })
+
+/** Polls the server's connection count, with the same timeout. */
+export const connectionsOf = ({ app }: TestApp) =>
+  expect.poll(() => new Promise((resolve) => app.server.server.getConnections((_, count) => resolve(count))), {
+    timeout: 20_000,
+    interval: 5,
+  })
+
+export interface ProblemDocument {
+  readonly code: string
+  readonly outcome: string
+  readonly retryable: boolean
+  readonly detail: string
+  readonly [member: string]: unknown
+}
+
+interface AnyResponse {
+  readonly status: number
+  readonly contentType: string | undefined
+  readonly text: string
+}
+
+function checkProblem(response: AnyResponse, status: number, code: string): ProblemDocument {
+  expect(response.text).toContain(code)
+  expect(response.status).toBe(status)
+  expect(response.contentType).toBe('application/problem+json')
+  const document = JSON.parse(response.text) as ProblemDocument
+  expect(document).toMatchObject({
+    type: `urn:quorate:problem:${code.toLowerCase().replaceAll('_', '-')}`,
+    title: expect.stringMatching(/\w/) as string,
+    status,
+    detail: expect.stringMatching(/^[^\n]+\.$/) as string,
+    code,
+    outcome: expect.stringMatching(/^(not-applied|unknown)$/) as string,
+    retryable: expect.any(Boolean) as boolean,
+  })
+  expect(response.text).not.toMatch(/\bat .*\.(ts|js)|node_modules|\/src\//)
+  return document
+}
+
+/** Checks the status, the media type and the fields that every problem document has. */
+export function expectProblem(response: RawResponse, status: number, code: string): ProblemDocument {
+  expect(response.headers.get('quorate-node')).toBe('n1')
+  expect(response.headers.get('cache-control')).toBe('no-store')
+  const contentType = response.headers.get('content-type')
+  return checkProblem({ status: response.status, contentType, text: response.body.toString() }, status, code)
+}
+
+interface Injected {
+  readonly statusCode: number
+  readonly headers: Readonly<Record<string, unknown>>
+  readonly payload: string
+}
+
+export function expectInjectedProblem(response: Injected, status: number, code: string): ProblemDocument {
+  expect(response.headers['quorate-revision']).toMatch(/^\d+$/)
+  expect(response.headers['quorate-node']).toBe('n1')
+  expect(response.headers['cache-control']).toBe('no-store')
+  const contentType = response.headers['content-type'] as string
+  return checkProblem({ status: response.statusCode, contentType, text: response.payload }, status, code)
+}

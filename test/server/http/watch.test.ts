@@ -1,0 +1,400 @@
+// Watches over HTTP: both formats, start positions, resuming, and termination.
+import { describe, expect, it } from 'vitest'
+import type { KeyEntry } from '../../../src/api/command-results.ts'
+import { QuorateError } from '../../../src/api/errors.ts'
+import type { NodeWatchEvent } from '../../../src/node/facade.ts'
+import type { RawConnection } from '../../support/raw-http.ts'
+import { eventually, expectInjectedProblem, expectProblem, listenApp, openApp } from './harness.ts'
+import type { ListeningApp } from './harness.ts'
+
+const entry = (key: string, modRevision: number, value = 'x'): KeyEntry => ({
+  key,
+  value: Buffer.from(value),
+  contentType: '',
+  createRevision: 2,
+  modRevision,
+  version: 1,
+  lease: '',
+})
+
+const put = (key: string, revision: number, previous?: KeyEntry): NodeWatchEvent => ({
+  kind: 'put',
+  entry: entry(key, revision),
+  previous,
+})
+
+async function watch(fixture: ListeningApp, query = '', headers: readonly string[] = []): Promise<RawConnection> {
+  const connection = await fixture.connect()
+  const lines = [`GET /v1/watch${query} HTTP/1.1`, `Host: localhost:${fixture.port}`, ...headers]
+  connection.send(`${lines.join('\r\n')}\r\n\r\n`)
+  await eventually(() => fixture.node.watches.length).toBeGreaterThan(0)
+  return connection
+}
+
+/** Opens a watch whose events the test supplies. */
+async function scripted(query = '', headers: readonly string[] = []) {
+  const fixture = await listenApp()
+  fixture.node.isWatchScripted = true
+  const connection = await watch(fixture, query, headers)
+  const { sink, request } = fixture.node.watches[0]!
+  return { bench: fixture, connection, sink, request, state: fixture.node.watches[0]! }
+}
+
+const NDJSON = ['Accept: application/x-ndjson']
+
+describe('a watch', () => {
+  it('streams puts and deletes as server-sent events', async () => {
+    const fixture = await listenApp()
+    const connection = await watch(fixture, '?prefix=a/&prev')
+    const { status, headers } = await connection.head()
+    expect([
+      status,
+      headers.get('content-type'),
+      headers.get('cache-control'),
+      headers.get('quorate-revision'),
+    ]).toEqual([200, 'text/event-stream', 'no-store', '1'])
+    await fixture.app.server.inject({ method: 'PUT', url: '/v1/kv/a/1', payload: 'one' })
+    await fixture.app.server.inject({ method: 'PUT', url: '/v1/kv/b', payload: 'other' })
+    await fixture.app.server.inject({ method: 'DELETE', url: '/v1/kv/a/1' })
+    expect(await connection.streamed('id: 4')).toBe(
+      'event: progress\nid: 1\ndata: {"revision":1}\n\n' +
+        'event: put\nid: 2\ndata: {"revision":2,"key":"a/1","value":"one","createRevision":2,"modRevision":2,"version":1}\n\n' +
+        'event: delete\nid: 4\ndata: {"revision":4,"key":"a/1","modRevision":4,"version":0,' +
+        '"prev":{"key":"a/1","value":"one","createRevision":2,"modRevision":2,"version":1}}\n\n',
+    )
+    connection.close()
+    await eventually(() => fixture.node.watches[0]!.isCancelled).toBe(true)
+  })
+
+  it('streams the same events as NDJSON', async () => {
+    const { connection, sink } = await scripted('', NDJSON)
+    sink.onEvents(7, [put('a', 7), put('b', 7)])
+    sink.onProgress(9)
+    expect((await connection.head()).headers.get('content-type')).toBe('application/x-ndjson')
+    const lines = (await connection.streamed('progress')).trimEnd().split('\n')
+    expect(lines[0]).toMatch(/^\{"event":"put","revision":7,/)
+    expect(lines.map((line) => JSON.parse(line) as object)).toMatchObject([
+      { event: 'put', revision: 7, key: 'a' },
+      { event: 'put', id: 7, revision: 7, key: 'b' },
+      { event: 'progress', id: 9, revision: 9 },
+    ])
+    expect(lines[0]).not.toContain('"id"')
+  })
+
+  it('has an id only on the last event of a revision, so that an interrupted revision is sent again in full', async () => {
+    const { connection, sink } = await scripted()
+    sink.onEvents(7, [put('a', 7), put('b', 7), { ...put('c', 7), kind: 'delete' }])
+    sink.onEvents(8, [put('a', 8)])
+    await connection.head()
+    const events = (await connection.streamed('id: 8')).trimEnd().split('\n\n')
+    expect(events.map((event) => /^id: (\d+)$/m.exec(event)?.[1])).toEqual([undefined, undefined, '7', '8'])
+  })
+
+  it('encodes binary keys and values as base64url, and includes leases and content types', async () => {
+    const { connection, sink } = await scripted()
+    const odd = {
+      ...entry('\xff', 3),
+      value: Buffer.from([0xfe]),
+      contentType: 'text/plain',
+      lease: '00000000000000ff',
+    }
+    sink.onEvents(3, [{ kind: 'put', entry: odd, previous: undefined }])
+    await connection.head()
+    const text = await connection.streamed('id: 3')
+    expect(JSON.parse(text.split('data: ')[1]!)).toEqual({
+      revision: 3,
+      key64: '_w',
+      value64: '_g',
+      contentType: 'text/plain',
+      createRevision: 2,
+      modRevision: 3,
+      version: 1,
+      lease: '00000000000000ff',
+    })
+  })
+
+  it('sends the current entries first, without ids, then sync', async () => {
+    const fixture = await listenApp()
+    await fixture.app.server.inject({ method: 'PUT', url: '/v1/kv/a', payload: 'x' })
+    const connection = await watch(fixture, '?initial&key=a')
+    await connection.head()
+    const text = await connection.streamed('sync')
+    expect(text).toMatch(
+      /^event: put\ndata: \{"revision":2,"key":"a",.*\}\n\nevent: sync\nid: 2\ndata: \{"revision":2\}\n\n$/,
+    )
+  })
+
+  it('offers no resume position until all initial entries are sent', async () => {
+    const { connection, sink } = await scripted('?initial')
+    sink.onProgress(5)
+    sink.onInitial([entry('a', 2)])
+    await connection.head()
+    expect(await connection.streamed('put')).not.toContain('id:')
+  })
+
+  it.each([
+    [
+      '',
+      {},
+      { range: { from: '', to: undefined }, fromRevision: undefined, wantsInitial: false, wantsPrevious: false },
+    ],
+    ['?key=a/b', {}, { range: { from: 'a/b', to: 'a/b\0' } }],
+    ['?key64=_w', {}, { range: { from: '\xff', to: '\xff\0' } }],
+    ['?prefix=a/', {}, { range: { from: 'a/', to: 'a0' } }],
+    ['?from=a&to=c&timeout=1s', {}, { range: { from: 'a', to: 'c' }, timeoutMs: 1_000 }],
+    ['?revision=7&prev&only=delete', {}, { fromRevision: 7, wantsPrevious: true, only: 'delete' }],
+    ['?initial', {}, { wantsInitial: true, fromRevision: undefined }],
+    ['', { 'last-event-id': '41' }, { fromRevision: 42 }],
+    ['?initial', { 'last-event-id': '41' }, { wantsInitial: false, fromRevision: 42 }],
+    ['?revision=7', { 'last-event-id': '41' }, { fromRevision: 42 }],
+    ['?revision=70', { 'last-event-id': '41' }, { fromRevision: 70 }],
+  ])('%s %o starts at the right revision', async (query, headers, expected) => {
+    const { app, node } = openApp()
+    // Makes the watch terminate.
+    node.failure = new QuorateError('OVERLOADED', 'For a test.')
+    expectInjectedProblem(await app.server.inject({ url: `/v1/watch${query}`, headers }), 429, 'OVERLOADED')
+    expect(node.watches[0]!.request).toMatchObject(expected)
+  })
+
+  it('rejects invalid parameters', async () => {
+    const { app, node } = openApp()
+    const bad = [
+      'revision=x',
+      'initial&revision=3',
+      'key=a&prefix=b',
+      'key=a&key64=YQ',
+      'only=get',
+      'prev=1',
+      'limit=1',
+    ]
+    for (const query of bad) expectInjectedProblem(await app.server.inject(`/v1/watch?${query}`), 400, 'BAD_PARAMETER')
+    expectInjectedProblem(await app.server.inject('/v1/watch?key='), 400, 'KEY_REQUIRED')
+    for (const id of ['x', '', '-1', '1, 2', '1e3']) {
+      const response = await app.server.inject({ url: '/v1/watch', headers: { 'last-event-id': id } })
+      expectInjectedProblem(response, 400, 'BAD_REQUEST')
+    }
+    expect(node.watches).toEqual([])
+  })
+
+  it('from a compacted revision fails immediately with 410', async () => {
+    const { app, node } = openApp()
+    node.compactRevision = 9
+    const response = await app.server.inject('/v1/watch?revision=3')
+    expect(expectInjectedProblem(response, 410, 'COMPACTED')).toMatchObject({
+      compactRevision: 9,
+      outcome: 'not-applied',
+    })
+    const failed = openApp()
+    failed.node.failure = new QuorateError('NO_LEADER', 'There is no leader.')
+    expectInjectedProblem(await failed.app.server.inject('/v1/watch'), 503, 'NO_LEADER')
+  })
+
+  it.each([
+    ['compacted', 'event: compacted\ndata: {"compactRevision":9}\n\n'],
+    ['lagging', 'event: lagging\ndata: {"revision":9}\n\n'],
+    ['shutting down', 'event: progress\nid: 5\ndata: {"revision":5}\n\n'],
+  ] as const)('ends with a final event when it is %s', async (how, last) => {
+    const { connection, sink } = await scripted()
+    sink.onEvents(5, [put('a', 5)])
+    if (how === 'compacted') sink.onCompacted(9)
+    else if (how === 'lagging') sink.onLagging(9)
+    else sink.onFailure(new QuorateError('SHUTTING_DOWN', 'Bye.'))
+    await connection.head()
+    expect((await connection.streamEnd()).endsWith(`}\n\n${last}`)).toBe(true)
+  })
+
+  it('ends with a problem event if the node fails', async () => {
+    const { connection, sink } = await scripted('', NDJSON)
+    sink.onProgress(1)
+    sink.onFailure(new QuorateError('NOT_READY', 'For a test.'))
+    await connection.head()
+    const last = (await connection.streamEnd()).trimEnd().split('\n').at(-1)!
+    expect(JSON.parse(last)).toMatchObject({
+      event: 'problem',
+      code: 'NOT_READY',
+      outcome: 'not-applied',
+      retryable: true,
+    })
+  })
+
+  it('ends with its resume position when the server drains, and releases its connection', async () => {
+    const { bench: fixture, connection, sink, state } = await scripted()
+    sink.onEvents(5, [put('a', 5)])
+    await fixture.app.drain()
+    await connection.head()
+    expect((await connection.streamEnd()).endsWith('event: progress\nid: 5\ndata: {"revision":5}\n\n')).toBe(true)
+    expect(state.isCancelled).toBe(true)
+    await fixture.app.server.close()
+  })
+
+  it('pauses while the client is not reading, and resumes afterwards', async () => {
+    const { connection, sink, state } = await scripted()
+    connection.socket.pause()
+    const large: NodeWatchEvent = { kind: 'put', entry: entry('a', 2, 'v'.repeat(1_000_000)), previous: undefined }
+    let taken = 0
+    while (sink.onEvents(2 + taken, [{ ...large }])) {
+      taken++
+      await new Promise((resolve) => setImmediate(resolve))
+    }
+    expect(taken).toBeLessThan(40)
+    expect(state.resumed).toBe(0)
+    connection.socket.resume()
+    await eventually(() => state.resumed).toBe(1)
+    sink.onLagging(99)
+    await connection.head()
+    expect(await connection.streamEnd()).toContain('event: lagging')
+  })
+
+  it('is encoded once for all watchers', async () => {
+    const fixture = await listenApp()
+    fixture.node.isWatchScripted = true
+    for (let at = 0; at < 5; at++) await watch(fixture)
+    await eventually(() => fixture.node.watches.length).toBe(5)
+    let encodings = 0
+    const counted = {
+      ...entry('a', 5),
+      get value() {
+        encodings++
+        return Buffer.from('x')
+      },
+    }
+    const events: NodeWatchEvent[] = [{ kind: 'put', entry: counted, previous: undefined }, put('b', 5)]
+    for (const { sink } of fixture.node.watches) sink.onEvents(5, events)
+    expect(encodings).toBe(1)
+  })
+
+  it('is limited to one per connection', async () => {
+    const { bench: fixture, connection, sink } = await scripted()
+    connection.send(`GET /v1/watch HTTP/1.1\r\nHost: localhost:${fixture.port}\r\n\r\n`)
+    connection.send(`GET /v1/kv HTTP/1.1\r\nHost: localhost:${fixture.port}\r\nAccept: application/x-ndjson\r\n\r\n`)
+    // The node sees this request only after it has processed the earlier ones.
+    connection.send(`DELETE /v1/kv/a HTTP/1.1\r\nHost: localhost:${fixture.port}\r\n\r\n`)
+    await eventually(() => fixture.node.writes.length).toBe(1)
+    sink.onLagging(1)
+    await connection.head()
+    expect(await connection.streamEnd()).toContain('lagging')
+    expect([fixture.node.watches.length, fixture.node.lists.length]).toEqual([1, 0])
+  })
+})
+
+const poll = async (fixture: ListeningApp, query: string): Promise<RawConnection> => {
+  const connection = await fixture.connect()
+  connection.send(`GET /v1/kv/a?${query} HTTP/1.1\r\nHost: localhost:${fixture.port}\r\n\r\n`)
+  return connection
+}
+const write = (fixture: ListeningApp, payload: string, key = 'a') =>
+  fixture.app.server.inject({ method: 'PUT', url: `/v1/kv/${key}`, payload })
+
+describe('the long poll', () => {
+  it('responds immediately if the key has already changed after the revision', async () => {
+    const fixture = await listenApp()
+    await write(fixture, 'one')
+    await write(fixture, 'two')
+    const response = await (await poll(fixture, 'wait=30s&after=2')).answer()
+    expect([response.status, response.body.toString(), response.headers.get('etag')]).toEqual([200, 'two', '"3"'])
+    expect(fixture.node.watches).toEqual([])
+  })
+
+  it('waits for the next change to this key only', async () => {
+    const fixture = await listenApp()
+    await write(fixture, 'one')
+    for (const query of ['wait=30s&after=2', 'wait=30s']) {
+      const connection = await poll(fixture, query)
+      const before = fixture.node.watches.length
+      await eventually(() => fixture.node.watches.length).toBe(before + 1)
+      await write(fixture, 'x', 'b')
+      await write(fixture, query)
+      const response = await connection.answer()
+      expect([response.status, response.body.toString()]).toEqual([200, query])
+      expect(response.headers.get('quorate-revision')).toBe(String(fixture.node.revision))
+      expect(fixture.node.watches.at(-1)!.isCancelled).toBe(true)
+    }
+  })
+
+  it('returns 404 for a deletion, even one that preceded the request', async () => {
+    const fixture = await listenApp()
+    await write(fixture, 'one')
+    const connection = await poll(fixture, 'wait=30s&after=2')
+    await eventually(() => fixture.node.watches.length).toBe(1)
+    await fixture.app.server.inject({ method: 'DELETE', url: '/v1/kv/a' })
+    expectProblem(await connection.answer(), 404, 'KEY_NOT_FOUND')
+    expectProblem(await (await poll(fixture, 'wait=30s&after=2')).answer(), 404, 'KEY_NOT_FOUND')
+  })
+
+  it('does not wait if the client disconnected during the initial read', async () => {
+    const fixture = await listenApp()
+    const read = fixture.node.read.bind(fixture.node)
+    const reads: (() => void)[] = []
+    fixture.node.read = (...parameters) => void reads.push(() => read(...parameters))
+    let closed = 0
+    fixture.app.server.server.on('connection', (socket) => socket.on('close', () => closed++))
+    const connection = await poll(fixture, 'wait=24h')
+    await eventually(() => reads.length).toBe(1)
+    connection.close()
+    await eventually(() => closed).toBe(1)
+    reads[0]!()
+    await eventually(() => fixture.node.watches.map(({ isCancelled }) => isCancelled)).toEqual([true])
+  })
+
+  it('detects a disconnect, and closes a connection on which pipelined responses accumulate', async () => {
+    const fixture = await listenApp()
+    await write(fixture, 'x'.repeat(80_000), 'large') // Node.js stops reading when 16 KiB are buffered, or 64 KiB since version 22.
+    for (const piled of [1, 2]) {
+      const connection = await poll(fixture, 'wait=24h')
+      await eventually(() => fixture.node.watches.length).toBe(piled)
+      connection.send(`GET /v1/kv/large HTTP/1.1\r\nHost: localhost:${fixture.port}\r\n\r\n`.repeat(piled))
+      if (piled === 1) connection.close()
+      await eventually(() => fixture.node.watches.at(-1)!.isCancelled).toBe(true)
+    }
+  })
+
+  it('does not leak a timer when it is rejected', async () => {
+    const fixture = await listenApp()
+    const timersBefore = process.getActiveResourcesInfo().filter((kind) => kind === 'Timeout').length
+    const connection = await poll(fixture, 'wait=24h')
+    await eventually(() => fixture.node.watches.length).toBe(1)
+    const request = `GET /v1/kv/a?wait=24h HTTP/1.1\r\nHost: localhost:${fixture.port}\r\n\r\n`
+    connection.send(request.repeat(20))
+    // The node sees this request only after it has processed the earlier ones.
+    connection.send(`DELETE /v1/kv/a HTTP/1.1\r\nHost: localhost:${fixture.port}\r\n\r\n`)
+    await eventually(() => fixture.node.writes.length).toBe(1)
+    const timers = process.getActiveResourcesInfo().filter((kind) => kind === 'Timeout').length
+    expect(timers - timersBefore).toBeLessThan(15)
+    connection.close()
+    await eventually(() => fixture.node.watches[0]!.isCancelled).toBe(true)
+  })
+
+  it('returns 204 with the last revision seen if nothing changes in time', async () => {
+    const fixture = await listenApp()
+    await write(fixture, 'one')
+    await write(fixture, 'x', 'b')
+    const response = await (await poll(fixture, 'wait=20ms&after=2')).answer()
+    expect([response.status, response.headers.get('quorate-revision'), response.body.length]).toEqual([204, '3', 0])
+    expect(fixture.node.watches[0]!.isCancelled).toBe(true)
+  })
+
+  it('ends when the client disconnects or the server shuts down', async () => {
+    const fixture = await listenApp()
+    const gone = await poll(fixture, 'wait=30s')
+    await eventually(() => fixture.node.watches.length).toBe(1)
+    gone.close()
+    await eventually(() => fixture.node.watches[0]!.isCancelled).toBe(true)
+    const drained = await poll(fixture, 'wait=30s')
+    await eventually(() => fixture.node.watches.length).toBe(2)
+    await fixture.app.drain()
+    expect((await drained.answer()).status).toBe(204)
+  })
+
+  it('reports compacted history and node failures', async () => {
+    const fixture = await listenApp()
+    fixture.node.revision = 10
+    fixture.node.compactRevision = 9
+    const response = await (await poll(fixture, 'wait=30s&after=3')).answer()
+    expect(expectProblem(response, 410, 'COMPACTED')).toMatchObject({ compactRevision: 9 })
+    fixture.node.isWatchScripted = true
+    const connection = await poll(fixture, 'wait=30s')
+    await eventually(() => fixture.node.watches.length).toBe(2)
+    fixture.node.watches[1]!.sink.onFailure(new QuorateError('SHUTTING_DOWN', 'Bye.'))
+    expectProblem(await connection.answer(), 503, 'SHUTTING_DOWN')
+  })
+})

@@ -1,0 +1,70 @@
+// Checks that the alerts, the dashboard and the manual refer only to metrics that a running node exports.
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import pino from 'pino'
+import { afterAll, beforeAll, expect, it } from 'vitest'
+import { ERRORS } from '../../../src/api/errors.ts'
+import { loadConfig } from '../../../src/server/config/index.ts'
+import { startNode } from '../../../src/server/start-node.ts'
+
+const read = (path) => readFileSync(new URL(`../../../${path}`, import.meta.url), 'utf8')
+const ALERTS = 'scripts/observability/alerts.yaml'
+
+const folder = mkdtempSync(join(tmpdir(), 'quorate-metrics-'))
+let node
+let page
+
+beforeAll(async () => {
+  const flags = { listen: '127.0.0.1:0', 'peer-listen': '127.0.0.1:0', 'initial-cluster': 'n1=127.0.0.1:7701' }
+  const { config } = loadConfig({ flags: { name: 'n1', 'data-dir': folder, 'ballast-size': '0', ...flags }, env: {} })
+  node = await startNode(config, pino({ level: 'silent' }))
+  const url = `http://127.0.0.1:${node.httpAddress.port}`
+  await fetch(`${url}/v1/kv/a/secret`, { method: 'PUT', body: 'x' })
+  page = await (await fetch(`${url}/metrics`)).text()
+})
+afterAll(async () => {
+  await node.close()
+  rmSync(folder, { recursive: true, force: true })
+})
+
+/** All series names available to queries. */
+function namesOn(text) {
+  const series = { histogram: ['_bucket', '_sum', '_count'], summary: ['', '_sum', '_count'] }
+  return new Set(
+    [...text.matchAll(/^# TYPE (\w+) (\w+)$/gm)].flatMap(([, name, type]) =>
+      (series[type] ?? ['']).map((ending) => name + ending),
+    ),
+  )
+}
+
+it.each([ALERTS, 'scripts/observability/dashboard.json'])('%s uses only existing metrics', (path) => {
+  const names = namesOn(page)
+  const used = new Set(read(path).match(/\b(?:quorate|process|nodejs)_\w+/g))
+  expect(used.size).toBeGreaterThan(10)
+  expect([...used].filter((name) => !names.has(name))).toEqual([])
+})
+
+it('the manual mentions only existing metrics and alerts', () => {
+  const manual = read('docs/monitoring.md')
+  const metrics = new Set([...page.matchAll(/^# TYPE (\w+) /gm)].map(([, name]) => name))
+  expect(manual.match(/\b(?:quorate|process)_\w+[a-z](?=`)/g).filter((name) => !metrics.has(name))).toEqual([])
+  const alerts = [...read(ALERTS).matchAll(/alert: (\w+)/g)].map(([, name]) => name)
+  expect(new Set(manual.match(/\bQuorate[A-Z]\w+/g))).toEqual(new Set(alerts))
+})
+
+it('the alert for failed writes covers all server failure codes', () => {
+  const [, codes] = /code=~"([A-Z_|]+)"/.exec(read(ALERTS))
+  // Excluded: clients fail over from a node that is shutting down, and only stale reads can be too stale.
+  const expected = Object.keys(ERRORS).filter(
+    (code) => ERRORS[code].status >= 500 && code !== 'SHUTTING_DOWN' && code !== 'TOO_STALE',
+  )
+  expect(codes.split('|').sort()).toEqual(expected.sort())
+})
+
+it('metrics contain no keys, and a single node omits peer metrics', () => {
+  expect(page).not.toContain('secret')
+  expect(page).toContain('\nquorate_failure_tolerance 0\n')
+  expect(page).toContain('\nquorate_http_requests_total{route="/v1/kv/{key}",method="PUT",code="OK"} 1\n')
+  expect(page).not.toMatch(/^quorate_backup_interval_seconds/m)
+})

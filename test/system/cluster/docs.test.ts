@@ -1,0 +1,112 @@
+// The manual as its readers use it: every code block of the README and of docs/ is run, in the order of the page, and what the page
+// says is printed must be. test/support/docs/page.ts has the markers of blocks that are run in another way.
+import { readdirSync } from 'node:fs'
+import { afterAll, describe, expect, onTestFinished, test } from 'vitest'
+import { Clone } from '../../support/docs/clone.ts'
+import { readPage, sectionOf } from '../../support/docs/page.ts'
+import { Reader } from '../../support/docs/reader.ts'
+import { checkCommand } from '../../support/docs/static-checks.ts'
+import { claimBlock } from '../../support/real-cluster.ts'
+
+/** Pages whose commands start nodes of their own. To all others belongs the cluster of the quick start. */
+const WITHOUT_CLUSTER = new Set([
+  'README.md',
+  'docs/configuration.md',
+  'docs/containers.md',
+  'docs/embedding.md',
+  'docs/operations.md',
+  'docs/scheduled-backups.md',
+  'docs/security.md',
+  'docs/testing.md',
+  'docs/upgrades.md',
+])
+const PAGES = ['README.md', ...readdirSync('docs').flatMap((name) => (name.endsWith('.md') ? `docs/${name}` : []))]
+/**
+ * Pages that have a cluster together, in this order: the first one counts revisions, the last one may remove the data of a node. A page that
+ * is not here has one of its own.
+ */
+const TOGETHER = [
+  ['http', 'client', 'errors', 'monitoring', 'moving-data', 'backups', 'members', 'lost-machines'],
+  ['cli-keys', 'cli-locks', 'cli', 'mapreduce'],
+].map((names) => names.map((name) => `docs/${name}.md`))
+const ALONE = PAGES.filter((page) => !TOGETHER.flat().includes(page)).map((page) => [page])
+
+async function openClone(withCluster: boolean): Promise<Clone> {
+  const clone = new Clone((await claimBlock()) + 10)
+  try {
+    if (withCluster) await clone.startCluster()
+    return clone
+  } catch (error) {
+    await clone.close()
+    throw error
+  }
+}
+
+async function problemsOf(page: string, clone: Clone): Promise<string> {
+  const reader = new Reader(clone)
+  try {
+    await reader.follow(page)
+  } finally {
+    await reader.close()
+  }
+  return reader.problems.join('\n\n')
+}
+
+describe.each([...TOGETHER, ...ALONE].map((pages) => ({ pages })))('with a clone', ({ pages }) => {
+  let clone: Clone | undefined
+  afterAll(() => clone?.close())
+
+  test.each(pages)('%s does what it says', async (path) => {
+    const page = readPage(path)
+    clone ??= await openClone(!WITHOUT_CLUSTER.has(path) && /^```(?:sh|[jt]s)$/m.test(page))
+    expect(await problemsOf(page, clone)).toBe('')
+  })
+})
+
+test('commands in the text have the names and flags of the program', () => {
+  const wrong = PAGES.flatMap((path) => {
+    const spans =
+      readPage(path)
+        .replaceAll(/^```[\s\S]*?^```/gm, '')
+        .match(/`(?:quorate|npm) [^`]+`/g) ?? []
+    return spans.flatMap((span) => checkCommand(span.slice(1, -1)).map((problem) => `${path}: ${problem}`))
+  })
+  expect(wrong).toEqual([])
+})
+
+test('links to headings lead to one', () => {
+  const wrong = [...PAGES, 'CHANGELOG.md'].flatMap((path) =>
+    [...readPage(path).matchAll(/\]\(([^():\s]*#[^)]+)\)/g)].flatMap(([, link]) =>
+      sectionOf(path, link!) === '' ? [`${path}: ${link}`] : [],
+    ),
+  )
+  expect(wrong).toEqual([])
+})
+
+const block = (language: string, text: string, marker = ''): string => `${marker}\n\`\`\`${language}\n${text}\n\`\`\`\n`
+
+test('a block that does not do what it says is a problem of its page', async () => {
+  const clone = await openClone(false)
+  onTestFinished(() => clone.close())
+  const reader = new Reader(clone)
+  onTestFinished(() => reader.close())
+  await reader.follow(
+    [
+      block('sh', 'echo one\nls /nowhere\necho two'),
+      block('sh', 'echo three    # -> four'),
+      block('ts', 'const five: string = 5'),
+      block('ts', "import 'quorate/client'\nconsole.log(6) // 7"),
+      block('sh', 'quorate put a b --ttk 5s\nnpm run nothing', '<!-- not run: it is a trial -->'),
+    ].join('\n'),
+  )
+  const [first, ...others] = reader.problems
+  expect(first).toMatch(/^line 4: the command fails/)
+  expect(others.map((problem) => problem.split('; printed')[0])).toEqual([
+    'line 10: "four" is not printed',
+    'line 15: the program fails',
+    'line 21: "7" is not printed',
+    'line 26: quorate put has no --ttk',
+    'line 26: package.json has no script nothing',
+  ])
+  await expect(reader.follow(block('yaml', 'a: b'))).rejects.toThrow('nothing that a test can run')
+})

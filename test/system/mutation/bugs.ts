@@ -1,0 +1,35 @@
+// The whole zoo: bugs that can be planted, and traps that wait for the feature that could fall into them.
+import type { Bug, PendingBug } from './bug.ts'
+import { DATA_MODEL_BUGS } from './bugs/data-model.ts'
+import { DIVERGENCE_BUGS } from './bugs/divergence.ts'
+import { ENCRYPTION_BUGS } from './bugs/encryption.ts'
+import { ETCD_BUGS } from './bugs/etcd.ts'
+import { HTTPS_BUGS } from './bugs/https.ts'
+import { INTEGRITY_BUGS } from './bugs/integrity.ts'
+import { MEMBERSHIP_BUGS } from './bugs/membership.ts'
+import { MEMBER_BUGS } from './bugs/members.ts'
+import { NODE_BUGS } from './bugs/node.ts'
+import { RAFT_BUGS } from './bugs/raft.ts'
+import { STALE_STATE_BUGS } from './bugs/stale-state.ts'
+import { STORAGE_BUGS } from './bugs/storage.ts'
+import { VERSION_BUGS } from './bugs/versions.ts'
+
+export const BUGS: readonly Bug[] = [
+  ...RAFT_BUGS,
+  ...MEMBERSHIP_BUGS,
+  ...DIVERGENCE_BUGS,
+  ...STORAGE_BUGS,
+  ...INTEGRITY_BUGS,
+  ...NODE_BUGS,
+  ...DATA_MODEL_BUGS,
+  ...VERSION_BUGS,
+  ...ENCRYPTION_BUGS,
+  ...HTTPS_BUGS,
+  ...ETCD_BUGS,
+  ...MEMBER_BUGS,
+  ...STALE_STATE_BUGS,
+]
+
+export const PENDING_BUGS: readonly PendingBug[] = [
+  { id: 'R6', what: 'a lease is trusted after a pause', waitsFor: 'lease reads, which are decided against' },
+]

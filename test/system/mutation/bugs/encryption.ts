@@ -1,0 +1,41 @@
+// Mistakes in the encryption between nodes: it works, and protects nothing.
+import type { Bug, Patch } from '../bug.ts'
+
+const transport = (file: string, find: string, replace: string): Patch => ({
+  file: `src/transport/${file}`,
+  find,
+  replace,
+})
+const beyondSimulation = 'its network passes objects'
+
+export const ENCRYPTION_BUGS: readonly Bug[] = [
+  {
+    id: 'K1',
+    what: 'a server with a trusted certificate is taken for a member, because TLS 1.3 is allowed',
+    patches: [transport('encryption.ts', "maxVersion: 'TLSv1.2'", "maxVersion: 'TLSv1.3'")],
+    suites: ['test/transport/encryption.test.ts'],
+    narrowedTo: 'a server without the key',
+    beyondSimulation,
+  },
+  {
+    id: 'K2',
+    what: 'two members that can encrypt speak in plain text',
+    patches: [transport('handshake.ts', 'if (!this.#context.isEncrypted && this.#canEncrypt(hello))', 'if (false)')],
+    suites: ['test/transport/handshake-machines.test.ts'],
+    beyondSimulation,
+  },
+  {
+    id: 'K3',
+    what: 'a member with the new secret does not call those that know the earlier one alone',
+    patches: [
+      transport(
+        'dial-options.ts',
+        "code === 'secret' && secrets.length > 1",
+        "code === 'secret' && secrets.length > 2",
+      ),
+    ],
+    suites: ['test/transport/encryption.test.ts'],
+    narrowedTo: 'the secret changes while the nodes run',
+    beyondSimulation,
+  },
+]

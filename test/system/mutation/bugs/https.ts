@@ -1,0 +1,59 @@
+// Mistakes in https for clients.
+import type { Bug } from '../bug.ts'
+
+const beyondSimulation = 'its clients have no sockets'
+
+export const HTTPS_BUGS: readonly Bug[] = [
+  {
+    id: 'K11',
+    what: 'a client without a certificate reads and writes on the fast lane',
+    patches: [
+      {
+        file: 'src/server/http/connections/tls-acceptor.ts',
+        find: 'if (!needsClientCertificate || this.#certified.has(socket)) return true',
+        replace: 'return true',
+      },
+    ],
+    suites: ['test/server/http/tls.test.ts'],
+    beyondSimulation,
+  },
+  {
+    id: 'K12',
+    what: 'a client that gives up its handshake keeps its connection for ten seconds',
+    patches: [
+      {
+        file: 'src/server/http/connections/tls-acceptor.ts',
+        find: 'socket.allowHalfOpen = false',
+        replace: 'socket.allowHalfOpen = true',
+      },
+    ],
+    suites: ['test/server/http/tls.test.ts'],
+    beyondSimulation,
+  },
+  {
+    id: 'K13',
+    what: 'a certificate is used without the end of its chain, because the file is being written',
+    patches: [
+      {
+        file: 'src/server/tls/certificates.ts',
+        find: ' || blocks.length !== text.match(BLOCK_START)?.length',
+        replace: '',
+      },
+    ],
+    suites: ['test/server/tls/certificates.test.ts'],
+    beyondSimulation,
+  },
+  {
+    id: 'K14',
+    what: 'a client that was given https addresses sends its data to a member that advertises http',
+    patches: [
+      {
+        file: 'src/client/network/discovery.ts',
+        find: "(this.#mustEncrypt && !address.startsWith('https:'))",
+        replace: 'false',
+      },
+    ],
+    suites: ['test/client/discovery.test.ts'],
+    beyondSimulation,
+  },
+]

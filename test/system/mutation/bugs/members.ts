@@ -1,0 +1,143 @@
+// Mistakes of whole nodes while members change: who is admitted, who is dialled, who is taken for removed, and whom an order leaves behind.
+import type { Bug, Patch } from '../bug.ts'
+
+const node = (file: string, find: string, replace: string): Patch => ({ file: `src/node/${file}`, find, replace })
+
+/** Clusters under faults: about half of the seeds change members. */
+const SIMULATION = ['test/system/simulation/seeds.test.ts']
+
+const BAD_MOMENTS = ['test/node/member-change-failures.test.ts']
+
+export const MEMBER_BUGS: readonly Bug[] = [
+  {
+    id: 'M20',
+    what: 'only members that this node knows are admitted, so that a lagging voter refuses the vote that is needed',
+    patches: [
+      node(
+        'cluster/peer-handlers.ts',
+        "if (!upgrade.admits(peer)) return 'cluster-version'",
+        "if (!upgrade.admits(peer)) return 'cluster-version'\n      if (roster.find(peer.id) === undefined) return 'not-a-member'",
+      ),
+    ],
+    suites: SIMULATION,
+  },
+  {
+    id: 'M21',
+    what: 'an admitted peer that is no member here is not dialled back, so that it never gets an answer',
+    patches: [
+      node(
+        'members/roster.ts',
+        'if (known?.member.peer !== address) this.#onChange()',
+        'if (known !== undefined && known.member.peer !== address) this.#onChange()',
+      ),
+    ],
+    suites: SIMULATION,
+  },
+  {
+    id: 'M22',
+    what: 'a member that is absent from a configuration takes itself for removed',
+    patches: [
+      node(
+        'cluster/cluster-services.ts',
+        'if (roster.isRemoved(roster.self.id)) this.#removed()',
+        'if (!configuration.members.some(({ id }) => id === roster.self.id)) this.#removed()',
+      ),
+    ],
+    suites: SIMULATION,
+  },
+  {
+    id: 'M23',
+    what: 'the older release is admitted while a change of members is in the log',
+    patches: [node('cluster/upgrade.ts', 'raft.hasConfigurationEntry ? MEMBERSHIP_VERSION : 1', '1')],
+    suites: ['test/node/upgrade.test.ts'],
+  },
+  {
+    id: 'M24',
+    what: 'an order is carried out although no majority of the voters that are left answers',
+    patches: [
+      node(
+        'members/plan-change.ts',
+        'if (group.length === 0 || group.length - silent.length >= majority(group.length)) continue',
+        'continue',
+      ),
+    ],
+    suites: ['test/node/plan-change.test.ts'],
+  },
+  {
+    id: 'M25',
+    what: 'a next configuration is made from one that is applied, and the latest one in the log is not',
+    patches: [
+      node('members/membership-manager.ts', ' && raft.configurationIndex <= appliedIndex()', ''),
+      node(
+        'members/membership-manager.ts',
+        'raft.proposeConfiguration(encodeConfiguration(next), appliedIndex())',
+        'raft.proposeConfiguration(encodeConfiguration(next), raft.configurationIndex)',
+      ),
+    ],
+    suites: SIMULATION,
+  },
+  {
+    id: 'M26',
+    what: 'an order that was passed on to the leader, and not answered, is said to be refused',
+    patches: [node('cluster/control-plane.ts', "kind === 'members' ? { outcome: 'unknown' } : {}", '{}')],
+    suites: ['test/node/leader-requests.test.ts'],
+  },
+  {
+    id: 'M27',
+    what: 'a member that was taken for lost and came back is replaced when it restarts',
+    patches: [node('members/membership-manager.ts', 'if (back.length > 0) return', 'if (back.length > 99) return')],
+    suites: ['test/node/member-changes.test.ts'],
+  },
+  {
+    id: 'M32',
+    what: 'an order relies on members that have answered lately, and not since it was given',
+    isStarred: true,
+    patches: [
+      node(
+        'members/membership-manager.ts',
+        'const liveness = this.#probe.facts()\n      if (liveness === undefined) return false',
+        'const liveness = this.#health',
+      ),
+    ],
+    suites: BAD_MOMENTS,
+  },
+  {
+    id: 'M33',
+    what: 'a change that the new voters do not store is never withdrawn',
+    patches: [node('members/pending-change.ts', 'WITHDRAW_AFTER_TIMEOUTS * electionTimeoutMs', 'Infinity')],
+    suites: BAD_MOMENTS,
+  },
+  {
+    id: 'M34',
+    what: 'an order whose change was withdrawn is said to be carried out',
+    patches: [
+      node(
+        'members/membership-manager.ts',
+        'task.failure ?? this.#responseFor(configuration)',
+        'this.#responseFor(configuration)',
+      ),
+    ],
+    suites: BAD_MOMENTS,
+  },
+  {
+    id: 'M35',
+    what: 'a member that was promoted is still taken for a standby, and cannot be demoted again',
+    patches: [
+      node('members/changes.ts', 'membership.standbys.filter((id) => !add.includes(id))', 'membership.standbys'),
+    ],
+    suites: BAD_MOMENTS,
+  },
+  {
+    id: 'M36',
+    what: 'the hello has the start number that the process began with',
+    patches: [
+      {
+        file: 'src/server/start-node.ts',
+        find: 'get start() {\n    return starts.own\n  },',
+        replace: 'start: starts.own,',
+      },
+    ],
+    suites: ['test/transport/renewed-start.test.ts'],
+    beyondSimulation: 'its nodes have a hello of their own',
+  },
+]

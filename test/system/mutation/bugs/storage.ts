@@ -1,0 +1,237 @@
+// Bugs in storage: the log, the vote file, the state database, snapshots.
+import type { Bug, Patch } from '../bug.ts'
+
+const wal = (file: string, find: string, replace: string): Patch => ({ file: `src/storage/wal/${file}`, find, replace })
+const state = (file: string, find: string, replace: string): Patch => ({
+  file: `src/storage/state-db/${file}`,
+  find,
+  replace,
+})
+
+const CRASH = 'test/storage/wal/crash.test.ts'
+const CORRUPTION = 'test/storage/wal/corruption.test.ts'
+const STATE = 'test/storage/state-db/state-storage.test.ts'
+const SNAPSHOT = 'test/storage/state-db/snapshot.test.ts'
+const SWEEP = 'test/system/crash-sweep/sweep.test.ts'
+
+export const STORAGE_BUGS: readonly Bug[] = [
+  {
+    id: 'E2',
+    what: 'term and vote are lost with the segment that held them',
+    isStarred: true,
+    patches: [
+      wal('raft-log.ts', '          await this.#voteFile.write(record.hardState)\n', ''),
+      wal(
+        'raft-log.ts',
+        '      hardState: this.#hardState,\n      marker',
+        '      hardState: { term: 0, votedFor: undefined, commitIndex: 0 },\n      marker',
+      ),
+    ],
+    suites: [CRASH, SWEEP],
+  },
+  {
+    id: 'L3',
+    what: 'hard state, truncation and entries of one append are separate writes',
+    isStarred: true,
+    patches: [
+      wal('raft-log.ts', 'await this.#write(records)', 'for (const record of records) await this.#write([record])'),
+    ],
+    suites: [CRASH],
+  },
+  {
+    id: 'D1',
+    what: 'the log is written without waiting for the disk',
+    isStarred: true,
+    patches: [
+      wal('segment-files.ts', "{ mode: 'update', isDurable: true }", "{ mode: 'update', isDurable: false }"),
+      wal(
+        'recovery.ts',
+        "const handle = await this.#fileSystem.open(path, { mode: 'update', isDurable: true })\n    this.#handles",
+        "const handle = await this.#fileSystem.open(path, { mode: 'update', isDurable: false })\n    this.#handles",
+      ),
+    ],
+    suites: [CRASH, SWEEP],
+  },
+  {
+    id: 'D3',
+    what: 'a log that failed to sync goes on',
+    isStarred: true,
+    patches: [wal('raft-log.ts', 'if (this.#failure !== undefined) return Promise.reject(this.#failure)\n', '')],
+    suites: ['test/storage/wal/disk-use.test.ts'],
+    beyondSimulation: 'the driver stops at the first failure, and never asks again',
+  },
+  {
+    id: 'D4',
+    what: 'an incomplete last write is accepted',
+    isStarred: true,
+    patches: [
+      wal('frame.ts', 'return chainedChecksum(body, chain) === header.bodyChecksum ? body : undefined', 'return body'),
+    ],
+    suites: [CRASH, SWEEP],
+  },
+  {
+    id: 'D5a',
+    what: 'frames that are read back are not verified',
+    isStarred: true,
+    patches: [
+      wal('frame.ts', 'return chainedChecksum(body, chain) === header.bodyChecksum ? body : undefined', 'return body'),
+    ],
+    suites: [CORRUPTION],
+  },
+  {
+    id: 'D5b',
+    what: 'a damaged frame before intact ones is removed like an incomplete last write',
+    isStarred: true,
+    patches: [
+      wal(
+        'recovery.ts',
+        'if (highest > expected) throw corruptWriteError',
+        'if (highest > expected + 1e9) throw corruptWriteError',
+      ),
+    ],
+    suites: [CORRUPTION],
+  },
+  {
+    id: 'D5c',
+    what: 'the checksum of stored values is not verified',
+    isStarred: true,
+    patches: [
+      state(
+        'format/stored-value.ts',
+        'const found = crc32(stored, crc32(key), 0, end)',
+        'const found = stored.readUInt32LE(end)',
+      ),
+    ],
+    suites: ['test/storage/state-db/corruption.test.ts'],
+    beyondSimulation: 'its database never damages a value',
+  },
+  {
+    id: 'D8a',
+    what: 'a full disk is ignored by the log',
+    isStarred: true,
+    patches: [
+      wal(
+        'raft-log.ts',
+        '      this.#recycle()\n    } catch (error) {\n',
+        "      this.#recycle()\n    } catch (error) {\n      if (String(error).includes('ENOSPC')) return\n",
+      ),
+    ],
+    suites: ['test/storage/wal/disk-use.test.ts'],
+  },
+  {
+    id: 'A1',
+    what: 'the applied index is written separately from the data',
+    isStarred: true,
+    patches: [
+      state(
+        'table/write-behind.ts',
+        'await limiter.run(() => batch.write())\n',
+        'const apart = engine.batch()\n    if (generation.meta !== undefined) {\n      beginValue(this.#writer.reset())\n      writeMeta(this.#writer, generation.meta)\n      apart.put(META_KEY.applied, sealValue(this.#writer, META_KEY.applied))\n    }\n    await limiter.run(() => apart.write())\n    await limiter.run(() => batch.write())\n',
+      ),
+    ],
+    suites: ['test/storage/state-db/state-db.test.ts', SWEEP],
+  },
+  {
+    id: 'S1a',
+    what: 'a received state is not compared with its digest',
+    isStarred: true,
+    patches: [
+      state('snapshots/snapshot-receiver.ts', 'if (difference !== undefined) throw', 'if (difference === "") throw'),
+      state(
+        'snapshots/state-check.ts',
+        'if (this.#keys === liveKeys && equalHash(this.#sum.value, digest.live)) return',
+        'if (this.#keys >= 0) return',
+      ),
+    ],
+    suites: [SNAPSHOT],
+    narrowedTo: 'do not add up to the digest',
+  },
+  {
+    id: 'S2a',
+    what: 'the pointer file is renamed before its content is durable',
+    isStarred: true,
+    patches: [state('disk/pointer-file.ts', '      await handle.sync()\n', '')],
+    suites: [STATE, SWEEP],
+  },
+  {
+    id: 'S2b',
+    what: "the pointer file's new name is not made durable",
+    isStarred: true,
+    patches: [
+      state(
+        'disk/pointer-file.ts',
+        'this.path)\n    await this.#fileSystem.syncDirectory(this.#directory)\n  }\n}',
+        'this.path)\n  }\n}',
+      ),
+    ],
+    suites: [STATE, SWEEP],
+  },
+  {
+    id: 'S6',
+    what: 'a streamed state shows changes made after it was pinned',
+    patches: [state('state-storage.ts', 'return { engine: copied, where', 'return { engine, where')],
+    suites: [SNAPSHOT],
+  },
+  {
+    id: 'D17a',
+    what: 'a read of the database may overlap several writes, and LevelDB confuses the versions of a key',
+    isStarred: true,
+    patches: [state('disk/read-fence.ts', '      await this.#older.over()\n', '')],
+    suites: ['test/storage/state-db/read-fence.test.ts'],
+  },
+  {
+    id: 'D17b',
+    what: 'an old version of a pointer is not detected after a start',
+    isStarred: true,
+    patches: [state('startup-scan.ts', 'if (this.#keys === meta.liveKeys &&', 'if (this.#keys >= 0 ||')],
+    suites: ['test/storage/state-db/startup-scan.test.ts'],
+    beyondSimulation: 'its database never loses a version',
+  },
+  {
+    id: 'D17c',
+    what: 'history is removed that an open view still needs',
+    patches: [
+      state('history/history-remover.ts', 'persistedRevision() + 1, views.oldestRevision)', 'persistedRevision() + 1)'),
+    ],
+    suites: ['test/storage/state-db/view.test.ts'],
+  },
+  {
+    id: 'D17d',
+    what: 'a view loses a key that was deleted, compacted and written again after the view was opened',
+    patches: [state('reads/open-views.ts', 'if (this.#views.size > 0 && before', 'if (this.#views.size < 0 && before')],
+    suites: ['test/storage/state-db/open-views.test.ts'],
+  },
+  {
+    id: 'D17e',
+    what: 'a count forgets the keys that were created while an earlier one learned their number',
+    patches: [state('reads/key-counts.ts', 'size += change.by', 'size += 0')],
+    suites: ['test/storage/state-db/key-counts.test.ts'],
+  },
+  {
+    id: 'D17f',
+    what: 'a listing loses keys that were read ahead of its next page',
+    patches: [state('reads/key-scan.ts', 'this.#unread.unshift(...keys)', 'this.#unread = [...keys]')],
+    suites: ['test/storage/state-db/view.test.ts'],
+  },
+  {
+    id: 'A19',
+    what: 'old records are dropped before the progress of their removal is on disk',
+    isStarred: true,
+    patches: [
+      state(
+        'history/history-remover.ts',
+        'written({ removal }: Generation)',
+        'written({ nextRemoval: removal }: Generation)',
+      ),
+    ],
+    suites: ['test/storage/state-db/two-databases.test.ts'],
+  },
+  {
+    id: 'A20',
+    what: 'the oldest record that is still needed is dropped with its partition',
+    patches: [
+      state('history/history-walk.ts', 'let next = 0; next < dropped.count', 'let next = 1; next < dropped.count'),
+    ],
+    suites: ['test/storage/state-db/two-databases.test.ts'],
+  },
+]

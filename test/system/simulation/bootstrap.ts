@@ -1,0 +1,33 @@
+// What a process with an empty directory does before it is a node: it asks the addresses that it was given until a running cluster answers.
+// Like with `--when-lost rejoin`, it may take the place of a lost member without an order.
+import type { Clock, MemberInfo } from '../../../src/node/ports.ts'
+import { parseDiscoveryResponse } from '../../../src/node/members/discovery.ts'
+import type { SimulatedTransport } from './simulated-transport.ts'
+
+const ASK_TIMEOUT_MS = 1_000
+const ASK_EVERY_MS = 500
+
+/** What a new member knows of the cluster that it joins. */
+export interface Destination {
+  readonly members: readonly MemberInfo[]
+  readonly isRejoining: boolean
+}
+
+/** `places` is called for each round: an operator may correct the addresses. */
+export async function findCluster(
+  transport: SimulatedTransport,
+  clock: Clock,
+  places: () => readonly string[],
+): Promise<Destination> {
+  for (;;) {
+    for (const address of places()) {
+      const response = await transport
+        .introduce(address, { name: transport.name }, ASK_TIMEOUT_MS)
+        .catch(() => undefined)
+      const found = parseDiscoveryResponse(response)
+      if (found?.isFormed !== true || (found.place === 'taken' && found.isPresent)) continue
+      return { members: found.members, isRejoining: true }
+    }
+    await new Promise<void>((resolve) => void clock.after(ASK_EVERY_MS, resolve))
+  }
+}

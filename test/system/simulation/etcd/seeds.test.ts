@@ -1,0 +1,22 @@
+// Fixed seeds with clients of the etcd API. `npm run simulate -- --etcd` runs any number of them.
+import { expect, it } from 'vitest'
+import { isWanted } from '../../../support/cases.ts'
+import { runSeedTwice } from '../determinism.ts'
+import { expectPassed } from '../expect-passed.ts'
+import { runSeed } from '../run-seed.ts'
+import { addCounts } from '../situations.ts'
+
+/** The first eight are in `npm test`. */
+const SEEDS = Array.from({ length: 40 }, (_, at) => at + 1).filter((seed) => isWanted(seed <= 8))
+
+it("the etcd API keeps etcd's guarantees under faults", async () => {
+  const counts = {}
+  for (const seed of SEEDS) {
+    const result = await (seed === 1 ? runSeedTwice : runSeed)(seed, { isAboutEtcd: true })
+    expectPassed(result, '--etcd ')
+    addCounts(counts, result.situations)
+  }
+  const exercised = ['etcd-read', 'etcd-write', 'etcd-event', 'etcd-progress', 'etcd-watch-resumed']
+  const faults = ['partition', 'restart', 'etcd-watch-compacted']
+  expect(Object.keys(counts)).toEqual(expect.arrayContaining([...exercised, ...faults]))
+}, 120_000)

@@ -1,0 +1,171 @@
+// The ports of a simulated node, wrapped: they report each call to the observer and count situations.
+import type { Logger, RaftStorage, StateStorage, StateStore } from '../../../src/node/ports.ts'
+import type { EntryId } from '../../../src/raft/index.ts'
+import type { Host } from './host.ts'
+import type { RaftRules } from './raft-rules.ts'
+import type { Observer } from './observer.ts'
+import { checkKnown } from './older-release.ts'
+import type { Situations } from './situations.ts'
+import type { World } from './world.ts'
+
+/** More than all clients can write at once, as the table counts it. */
+const ENTRY_BYTES_MAX = 256 * 1024
+
+export interface Watch {
+  readonly host: Host
+  readonly name: string
+  readonly world: World
+  readonly observer: Observer
+  readonly conduct: RaftRules
+  readonly situations: Situations
+  /** The process is of the older release. */
+  readonly isOldRelease: boolean
+  /** Of the table in memory; what one entry adds comes on top. */
+  readonly tableBytesMax: number
+  /** A state is about to stream in. */
+  onReceiving(): void
+  /** A write that supersedes entries is under way; no longer. */
+  onTruncating(isTruncating: boolean): void
+  /** A received state is being installed; no longer. */
+  onInstalling(isInstalling: boolean): void
+}
+
+export function observedLog(watch: Watch, log: RaftStorage): RaftStorage {
+  const { host, observer, situations } = watch
+  const { index } = host
+  return {
+    get recovered() {
+      return log.recovered
+    },
+    get firstIndex() {
+      return log.firstIndex
+    },
+    get sizeBytes() {
+      return log.sizeBytes
+    },
+    releaseRecovered: () => log.releaseRecovered(),
+    append: async (write) => {
+      const isTruncating = observer.onAppending(index, write)
+      if (isTruncating) watch.onTruncating(true)
+      await log.append(write)
+      if (!host.isAlive) return
+      if (isTruncating) watch.onTruncating(false)
+      observer.onAppended(index, write)
+    },
+    read: (range) => {
+      situations.met('load-from-log')
+      return log.read(range)
+    },
+    compactTo: (marker) => {
+      situations.met('log-compaction')
+      log.compactTo(marker)
+    },
+    beginErasure: () => log.beginErasure(),
+    finishErasure: () => log.finishErasure(),
+    close: () => log.close(),
+  }
+}
+
+export function observedStates(watch: Watch, states: StateStorage): StateStorage {
+  const { host, observer, conduct } = watch
+  checkKnown(watch.isOldRelease, states.current.meta.clusterVersion, 'the directory')
+  conduct.onStarted(host.index)
+  observeStore(watch, states.current)
+  observer.onOpened(host.index, states.current.meta)
+  return {
+    get current() {
+      return states.current
+    },
+    get pendingMarker() {
+      return states.pendingMarker
+    },
+    get receivedIndex() {
+      return states.receivedIndex
+    },
+    get isWaiting() {
+      return states.isWaiting
+    },
+    get isDistrusted() {
+      return states.isDistrusted
+    },
+    get erasedIndex() {
+      return states.erasedIndex
+    },
+    rewrite: () => states.rewrite(),
+    finishErasure: (index) => states.finishErasure(index),
+    distrust: (reason) => states.distrust(reason),
+    receive: async () => {
+      watch.onReceiving()
+      const receiver = await states.receive()
+      return {
+        write: (chunk) => receiver.write(chunk),
+        abort: () => receiver.abort(),
+        finish: async () => {
+          const received = await receiver.finish()
+          const version = observer.oracle.versions.at(received.meta.index)
+          if (watch.isOldRelease && version > 1) await received.discard()
+          checkKnown(watch.isOldRelease, version, 'a state')
+          conduct.onReceived(host.index, received.meta.index)
+          return received
+        },
+      }
+    },
+    install: async (received) => {
+      watch.onInstalling(true)
+      const store = await states.install(received)
+      if (!host.isAlive) return store
+      observeStore(watch, store)
+      observer.onInstalled(host.index, store.meta)
+      return store
+    },
+    finishInstall: async () => {
+      await states.finishInstall()
+      if (!host.isAlive) return
+      watch.onInstalling(false)
+      // Refusals of this turn may have been made before, and leave at its end.
+      host.clock.soon(() => observer.onInstallEnded(host.index))
+    },
+  }
+}
+
+/** Changes the store's own methods instead of wrapping it: apply calls them often. */
+function observeStore(watch: Watch, store: StateStore): void {
+  const { host, name, world, observer, conduct, situations, tableBytesMax } = watch
+  const { index } = host
+  const put = store.put.bind(store)
+  const commitEntry = store.commitEntry.bind(store)
+  let { compactRevision } = store.meta
+  store.put = (change) => {
+    observer.onChange(index, change)
+    put(change)
+  }
+  store.commitEntry = (meta, configuration) => {
+    checkKnown(watch.isOldRelease, meta.clusterVersion, 'an entry')
+    commitEntry(meta, configuration)
+    conduct.onApplied(index, meta.index)
+    observer.onApplied(index, meta)
+    observer.oracle.versions.onApplied(name, meta.index)
+    if (meta.compactRevision > compactRevision) situations.met('history-compaction')
+    compactRevision = meta.compactRevision
+    const { tableBytes } = store.stats()
+    if (tableBytes > tableBytesMax + ENTRY_BYTES_MAX)
+      world.violate(`${name} holds ${tableBytes} bytes in its table, which is to hold ${tableBytesMax}`)
+  }
+}
+
+export function notedLogger({ name, world, situations, observer }: Watch): Logger {
+  const note = (fields: object, message: string): void => {
+    if (message.startsWith('the change of members is withdrawn')) {
+      const { index, term } = fields as EntryId
+      observer.configurations.onWithdrawn(index, term)
+    }
+    if (message.startsWith('removed an incomplete write')) situations.met('torn-tail')
+    // The oracle has compared all states, so any difference that the members find is a false alarm.
+    if (/^The states? of /.test(message)) world.violate(`${name}: ${message}`)
+    world.note('log', name, { message })
+  }
+  const noteComparison = (_fields: unknown, message: string): void => {
+    if (message === 'the states of a majority are equal') situations.met('states-compared')
+  }
+  return { debug: noteComparison, info: note, warn: note, error: note }
+}

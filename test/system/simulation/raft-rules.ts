@@ -1,0 +1,173 @@
+// What each member may do, given what has reached it in this life: leading takes a majority of votes that arrived, and goes on only
+// while a majority answers (§6.2); what a follower acknowledges and commits was proved to it by messages (§3.5). The observer
+// compares members with each other; here each member is compared with the messages that it received.
+import type { LogIndex, Message, NodeId, Term } from '../../../src/raft/index.ts'
+import { votersWithout } from './configurations.ts'
+import type { Configuration } from './configurations.ts'
+import type { World } from './world.ts'
+
+/** A leader without a quorum steps down within two election timeouts by its own count; late timers may stretch that. */
+const CONTACT_TIMEOUTS = 3
+
+interface Life {
+  readonly name: string
+  readonly id: NodeId
+  /** Of the latest leader whose appends have arrived. */
+  term: Term
+  /** By term: how far the appends reach that have arrived. What a turn acknowledges leaves at its end, maybe in a later term. */
+  readonly proven: Map<Term, LogIndex>
+  /** How far this life may have learned that entries are committed. */
+  mayCommit: LogIndex
+  /** Votes that arrived, for the latest term that any arrived for. */
+  voteTerm: Term
+  readonly voters: Set<NodeId>
+  leadsTerm: Term
+  /** When each peer was last heard as a follower of this leader: milliseconds that this process has run. */
+  readonly heardMs: Map<NodeId, number>
+  ledSinceMs: number
+}
+
+export class RaftRules {
+  readonly #world: World
+  readonly #electionTimeoutMs: number
+  readonly #configurationOf: (node: number) => Configuration
+  readonly #lives: Life[]
+
+  /** `configurationOf`: the configuration that counts in a member's log. */
+  constructor(
+    world: World,
+    members: readonly { name: string; id: NodeId }[],
+    electionTimeoutMs: number,
+    configurationOf: (node: number) => Configuration,
+  ) {
+    this.#world = world
+    this.#electionTimeoutMs = electionTimeoutMs
+    this.#configurationOf = configurationOf
+    this.#lives = members.map(newLife)
+  }
+
+  /** A member that was not there from the beginning. */
+  add(member: { name: string; id: NodeId }): void {
+    this.#lives.push(newLife(member))
+  }
+
+  onStarted(node: number): void {
+    this.#lives[node] = newLife(this.#lives[node]!)
+  }
+
+  /** A message is about to be handled. */
+  onDelivered(node: number, message: Message, ranMs: number): void {
+    const life = this.#lives[node]!
+    switch (message.type) {
+      case 'append-entries':
+        this.#proves(life, message.term, message.prev.index + message.entries.length)
+        this.#commits(life, message.term, message.commitIndex)
+        break
+      case 'heartbeat':
+        this.#commits(life, message.term, message.commitIndex)
+        break
+      case 'request-vote-response':
+        if (message.term > life.voteTerm) {
+          life.voteTerm = message.term
+          life.voters.clear()
+        }
+        if (message.isGranted && message.term === life.voteTerm) life.voters.add(message.from)
+        break
+      case 'append-entries-response':
+      case 'heartbeat-response':
+      case 'request-snapshot':
+        if (message.term === life.leadsTerm) life.heardMs.set(message.from, ranMs)
+        break
+      case 'install-snapshot':
+      case 'read-index':
+      case 'read-index-response':
+      case 'request-pre-vote':
+      case 'request-pre-vote-response':
+      case 'request-vote':
+      case 'timeout-now':
+        break
+    }
+  }
+
+  /** A state has come: what it covers is committed. */
+  onReceived(node: number, index: LogIndex): void {
+    const life = this.#lives[node]!
+    life.proven.set(life.term, Math.max(life.proven.get(life.term) ?? 0, index))
+    life.mayCommit = Math.max(life.mayCommit, index)
+  }
+
+  /** `committedMax`: what is known to be committed anywhere; it agrees with every later leader (Leader Completeness). */
+  onSend(node: number, message: Message, ranMs: number, committedMax: LogIndex): void {
+    const life = this.#lives[node]!
+    const { type, term } = message
+    if (type === 'append-entries' || type === 'heartbeat') this.#checkLeader(node, term, ranMs, committedMax)
+    if (type !== 'append-entries-response' || message.result.kind !== 'accepted') return
+    const { matchIndex } = message.result
+    const proven = Math.max(life.proven.get(term) ?? 0, committedMax)
+    if (matchIndex > proven)
+      this.#world.violate(
+        `${life.name} acknowledges ${matchIndex}, but only ${proven} was proved to it in term ${term}`,
+      )
+  }
+
+  onApplied(node: number, index: LogIndex): void {
+    const { mayCommit, leadsTerm, name, id } = this.#lives[node]!
+    if (index <= mayCommit || leadsTerm > 0) return
+    // A single voter needs nobody.
+    if (votersWithout(this.#configurationOf(node), (voter) => voter === id) === undefined) return
+    this.#world.violate(`${name} applies entry ${index}, but was told of commitment up to ${mayCommit} only`)
+  }
+
+  #proves(life: Life, term: Term, index: LogIndex): void {
+    if (term < life.term) return
+    life.term = term
+    life.proven.set(term, Math.max(life.proven.get(term) ?? 0, index))
+  }
+
+  #commits(life: Life, term: Term, commitIndex: LogIndex): void {
+    if (term !== life.term) return
+    life.mayCommit = Math.max(life.mayCommit, Math.min(commitIndex, life.proven.get(term) ?? 0))
+  }
+
+  #checkLeader(node: number, term: Term, ranMs: number, committedMax: LogIndex): void {
+    const life = this.#lives[node]!
+    const { name, id } = life
+    const isNew = life.leadsTerm !== term
+    const sinceMs = ranMs - CONTACT_TIMEOUTS * this.#electionTimeoutMs
+    if (!isNew && life.ledSinceMs >= sinceMs) return
+    const configuration = this.#configurationOf(node)
+    if (isNew) {
+      const isGranted = (voter: NodeId): boolean => voter === id || (life.voteTerm === term && life.voters.has(voter))
+      const voters = votersWithout(configuration, isGranted)
+      if (voters !== undefined)
+        this.#world.violate(
+          `${name} leads in term ${term} with ${voters.filter(isGranted).length} of ${voters.length} votes`,
+        )
+      life.leadsTerm = term
+      life.heardMs.clear()
+      life.ledSinceMs = ranMs
+      return
+    }
+    const isHeard = (voter: NodeId): boolean => voter === id || (life.heardMs.get(voter) ?? -Infinity) >= sinceMs
+    const { index, isWithdrawn } = configuration
+    const voters = votersWithout(configuration, isHeard, { isSettled: index <= committedMax, isWithdrawn })
+    if (voters === undefined) return
+    this.#world.violate(
+      `${name} still leads in term ${term}, though only ${voters.filter(isHeard).length} of ${voters.length} were heard for ` +
+        `${CONTACT_TIMEOUTS} election timeouts`,
+    )
+  }
+}
+
+const newLife = ({ name, id }: { readonly name: string; readonly id: NodeId }): Life => ({
+  name,
+  id,
+  term: 0,
+  proven: new Map(),
+  mayCommit: 0,
+  voteTerm: 0,
+  voters: new Set(),
+  leadsTerm: 0,
+  heardMs: new Map(),
+  ledSinceMs: 0,
+})

@@ -1,0 +1,91 @@
+// Charts in the web UI: rates and quantiles from two readings, and missing data.
+import { describe, expect, it } from 'vitest'
+import { CHARTS, seriesOf } from '../../src/ui/model/charts.ts'
+import { parseMetrics, quantile, rate, total } from '../../src/ui/model/metrics.ts'
+
+const text = (reads, slow) => `# HELP requests_total Requests
+# TYPE requests_total counter
+requests_total{method="GET",route="/v1/kv/{key}",code="OK"} ${reads}
+requests_total{method="PUT",route="a \\"b\\"",code="OK"} 7
+took_bucket{le="0.1"} ${reads - slow}
+took_bucket{le="0.5"} ${reads}
+took_bucket{le="+Inf"} ${reads}
+up 1 1700000000
+`
+
+const span = { before: parseMetrics(text(100, 0)), now: parseMetrics(text(300, 20)), seconds: 2 }
+
+describe('metrics', () => {
+  it('are parsed with their labels', () => {
+    expect(total(span.now, 'requests_total')).toBe(307)
+    expect(total(span.now, 'requests_total', ({ route }) => route === 'a \\"b\\"')).toBe(7)
+    expect(total(span.now, 'up')).toBe(1)
+    expect(total(span.now, 'none')).toBeUndefined()
+  })
+
+  it('yield rates, except across a restart', () => {
+    expect(rate(span, 'requests_total', ({ method }) => method === 'GET')).toBe(100)
+    expect(rate({ ...span, before: span.now, now: span.before }, 'requests_total')).toBeNull()
+    expect(rate(span, 'none')).toBeNull()
+  })
+
+  it('yield quantiles for the interval between two readings', () => {
+    // 180 of 200 requests took up to 0.1 s, and the others up to 0.5 s.
+    expect(quantile(span, 'took', 0.5)).toBeCloseTo(0.0556, 3)
+    expect(quantile(span, 'took', 0.95)).toBeCloseTo(0.3, 5)
+    expect(quantile({ ...span, now: span.before }, 'took', 0.5)).toBeNull()
+  })
+})
+
+const reading = (at, revision, metrics) => ({
+  at,
+  metrics,
+  status: { revision, logBytes: 1, dbBytes: 2 },
+  cluster: {
+    members: [
+      { name: 'n1', lagEntries: null },
+      { name: 'n2', lagEntries: at },
+    ],
+  },
+})
+
+describe('a chart', () => {
+  it('has one line per name, with gaps for missing data', () => {
+    const shown = Object.fromEntries(
+      CHARTS.map((figure) => [figure.title, seriesOf(figure, [reading(10, 5), reading(12, 25), reading(14, 25)])]),
+    )
+    expect(shown['Changes of the store']).toEqual({
+      names: ['all nodes'],
+      data: [
+        [12, 14],
+        [10, 0],
+      ],
+    })
+    expect(shown['How far members are behind']).toEqual({
+      names: ['n1', 'n2'],
+      data: [
+        [12, 14],
+        [null, null],
+        [12, 14],
+      ],
+    })
+    expect(shown['Requests to this node']).toBeUndefined()
+  })
+
+  it('of metrics starts with the first available data', () => {
+    const requests = parseMetrics('quorate_http_requests_total{method="GET",route="/v1/kv"} 4')
+    const more = parseMetrics(
+      'quorate_http_requests_total{method="GET",route="/v1/kv"} 8\nquorate_http_requests_total{method="PUT"} 1',
+    )
+    const series = seriesOf(CHARTS[1], [reading(10, 5), reading(12, 5, requests), reading(14, 5, more)])
+    expect(series).toEqual({
+      names: ['reads', 'writes', 'batches'],
+      data: [
+        [12, 14],
+        [null, 2],
+        [null, 0.5],
+        [null, 0],
+      ],
+    })
+  })
+})

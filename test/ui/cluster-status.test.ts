@@ -1,0 +1,154 @@
+// How the web UI describes the cluster, and which operator actions it offers.
+import { describe, expect, it } from 'vitest'
+import { finishUpgradeAction, actionsFor, cancelChangeAction } from '../../src/ui/model/cluster-actions.ts'
+import { changeText, duration, holderOf, size, stateOf, summarize } from '../../src/ui/model/format.ts'
+
+const member = (name, more = {}) => ({
+  name,
+  kind: 'voter',
+  role: 'follower',
+  reachable: true,
+  lagEntries: 0,
+  supports: 4,
+  waitsFor: null,
+  standby: null,
+  ...more,
+})
+const cluster = (tolerance, members = ['n1', 'n2', 'n3'].map((name) => member(name)), more = {}) => ({
+  tolerance,
+  members,
+  difference: null,
+  clusterVersion: 4,
+  ...more,
+})
+
+describe('the cluster summary', () => {
+  it.each([
+    [3, 0, 'good', 'All 3 members are up', 'If one of them fails, the others go on.'],
+    [5, 0, 'good', 'All 5 members are up', 'If up to 2 of them fail, the others go on.'],
+    [2, 0, 'good', 'Both members are up', 'If one of them fails, nothing can be written until it is back.'],
+    [
+      1,
+      0,
+      'good',
+      'The only member is up',
+      'If it fails, nothing works until it is back. With three voters, any one can fail.',
+    ],
+    [3, 1, 'warning', 'n3 does not answer', 'If one more voter fails, nothing can be written until it is back.'],
+    [5, 1, 'warning', 'n5 does not answer', 'If one more voter fails, the others go on.'],
+    [7, 1, 'warning', 'n7 does not answer', 'If up to 2 more voters fail, the others go on.'],
+    [
+      5,
+      2,
+      'warning',
+      '2 of 5 members do not answer',
+      'If one more voter fails, nothing can be written until it is back.',
+    ],
+  ])('%i members, %i of them unreachable', (all, away, health, text, meaning) => {
+    const members = Array.from({ length: all }, (_, at) => member(`n${at + 1}`, { reachable: at < all - away }))
+    expect(summarize(cluster(Math.floor((all - 1) / 2) - away, members))).toEqual({ health, text, meaning })
+  })
+
+  it('counts a standby as a member that does not affect the quorum', () => {
+    const standby = member('n4', { kind: 'learner', reachable: false })
+    const members = [...cluster(1).members, standby]
+    expect(summarize(cluster(1, members))).toEqual({
+      health: 'warning',
+      text: 'n4 does not answer',
+      meaning: 'If one of the voters fails, the others go on.',
+    })
+    expect(summarize(cluster(0, [member('n1'), standby])).meaning).toBe(
+      'If the only voter fails, nothing can be written until it is back.',
+    )
+  })
+
+  it('reports a membership change unless there is a worse problem', () => {
+    const change =
+      'the voters are changing from n1 to n1, n2; writes wait, and n2 has not. To take it back: quorate member cancel'
+    expect(summarize(cluster(1, undefined, { change }))).toMatchObject({
+      health: 'warning',
+      text: 'The voters are changing',
+    })
+    expect(summarize(cluster(null, undefined, { change })).text).toBe('No leader')
+    expect(changeText(change)).toBe('The voters are changing from n1 to n1, n2; writes wait, and n2 has not.')
+    expect(changeText('the voters are changing')).toBe('The voters are changing.')
+  })
+
+  it('names the problem', () => {
+    expect(summarize(cluster(null))).toMatchObject({ health: 'bad', text: 'No leader' })
+    expect(summarize(cluster(1, undefined, { difference: 'n3 differs' }))).toEqual({
+      health: 'bad',
+      text: 'The members hold different states',
+      meaning: 'n3 differs',
+    })
+  })
+
+  it.each([
+    [{ role: 'leader' }, 'good', 'leads the cluster'],
+    [{}, 'good', 'follows the leader'],
+    [{ reachable: false }, 'bad', 'does not answer'],
+    [{ lagEntries: 12_345 }, 'warning', 'is 12,345 entries behind'],
+    [{ kind: 'learner', role: 'learner', waitsFor: 'it receives the state' }, 'warning', 'it receives the state'],
+    [{ kind: 'learner', standby: true, waitsFor: 'it is a standby' }, 'good', 'it is a standby'],
+    [{ reachable: null }, 'warning', 'unknown'],
+  ])('a member %j', (facts, health, text) => {
+    expect(stateOf(member('n1', facts))).toEqual({ health, text })
+  })
+})
+
+it.each([
+  ['web-1 pid 4711/0f7e4195419c7927', 'web-1 pid 4711'],
+  ['team/a', 'team/a'],
+  ['', ''],
+])('the owner %j is shown as %j', (owner, text) => {
+  expect(holderOf(owner)).toBe(text)
+})
+
+const names = (facts, status = cluster(1)) => actionsFor(member('n2', facts), status).map(({ name }) => name)
+
+describe('operator actions', () => {
+  it('are those that apply to the member', () => {
+    expect(names({})).toEqual(['Make it the leader', 'Demote to standby', 'Remove it'])
+    expect(names({ role: 'leader' })).toEqual(['Demote to standby', 'Remove it'])
+    expect(names({ kind: 'learner', role: 'learner' })).toEqual(['Promote to voter', 'Remove it'])
+    expect(names({ reachable: false })).toEqual(['Demote to standby', 'Replace it', 'Remove it'])
+    expect(names({ role: 'leader' }, cluster(0, [member('n2')]))).toEqual([])
+  })
+
+  it('can cancel a membership change while there is a leader', () => {
+    expect(cancelChangeAction(cluster(1))).toBeUndefined()
+    expect(cancelChangeAction(cluster(null, undefined, { change: 'x' }))).toBeUndefined()
+    expect(cancelChangeAction(cluster(1, undefined, { change: 'x' }))).toMatchObject({
+      method: 'DELETE',
+      path: '/v1/cluster/change',
+    })
+  })
+
+  it('can finish an upgrade once all members support it', () => {
+    expect(finishUpgradeAction(cluster(1))).toBeUndefined()
+    expect(finishUpgradeAction(cluster(1, undefined, { clusterVersion: 3 }))?.path).toBe('/v1/cluster/version')
+    expect(
+      finishUpgradeAction(cluster(1, [member('n1'), member('n2', { supports: null })], { clusterVersion: 3 })),
+    ).toBeUndefined()
+  })
+})
+
+it.each([
+  [0, '0 bytes'],
+  [1, '1 byte'],
+  [1_536, '1.5 KiB'],
+  [1_048_515, '1 MiB'],
+  [7_654_321, '7.3 MiB'],
+])('%i bytes are %s', (bytes, text) => {
+  expect(size(bytes)).toBe(text)
+})
+
+it.each([
+  [12, '12 ms'],
+  [5_000, '5 s'],
+  [65_000, '1 min 5 s'],
+  [7_200_000, '2 h'],
+  [90_000_000, '1 d 1 h'],
+])('%i ms are %s', (ms, text) => {
+  expect(duration(ms)).toBe(text)
+})
