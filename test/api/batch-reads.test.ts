@@ -1,4 +1,4 @@
-// Reads in a batch as bytes, and their answers: one encoding for each, and a DecodeError for everything else.
+// Batch reads and their responses have exactly one encoding each. Any other input throws a DecodeError.
 import { readFileSync } from 'node:fs'
 import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
@@ -58,7 +58,7 @@ const expectCanonical = <T>(bytes: Uint8Array, decode: (bytes: Uint8Array) => T,
 }
 
 describe('reads in a batch', () => {
-  test('are laid out as FORMAT.md shows', () => {
+  test('match the example in FORMAT.md', () => {
     const page = readFileSync(new URL('../../src/api/FORMAT.md', import.meta.url), 'utf8')
     const blocks = [...page.matchAll(/```hex batch\n([\s\S]*?)```/g)].map(([, block = '']) =>
       hex(block.replaceAll(/ {2,}.*$/gm, '')),
@@ -66,13 +66,13 @@ describe('reads in a batch', () => {
     expect(blocks).toEqual([encodeBatchRequest(READS), encodeBatchResponse(ANSWERS)])
   })
 
-  test('come back as they were, among commands', () => {
+  test('round-trip when mixed with commands', () => {
     const items: BatchItem[] = [...READS, { op: 'lease-keep-alive', lease: '0000000000000001' }, READS[0]!]
     expect(decodeBatchRequest(encodeBatchRequest(items))).toEqual(items)
     expect(decodeBatchResponse(encodeBatchResponse(MORE))).toEqual(MORE)
   })
 
-  test('whatever decodes encodes to the same bytes', () => {
+  test('re-encode to the same bytes whenever they decode', () => {
     const requests = fc.property(mutated(encodeBatchRequest(READS)), (bytes) =>
       expectCanonical(bytes, decodeBatchRequest, encodeBatchRequest),
     )
@@ -95,7 +95,7 @@ describe('reads in a batch', () => {
     ['a key that is too long', `01 12 00 81 20 ${'61'.repeat(4_097)}`, /key has 4097 bytes/],
     ['a number that is not in its shortest form', '01 12 04 01 61 81 00', /shortest form/],
     ['one item more than allowed', `01 ${'12 00 01 61'.repeat(1_001)}`, /more than 1000 commands and reads/],
-  ])('are refused with %s', (_what, bytes, message) => {
+  ])('are rejected with %s', (_what, bytes, message) => {
     expect(() => decodeBatchRequest(hex(bytes))).toThrow(message)
     expect(() => decodeBatchRequest(hex(bytes))).toThrow(DecodeError)
   })
@@ -109,12 +109,12 @@ describe('reads in a batch', () => {
     ['an entry cut short', '01 02 01 11 05 68', /cut short/],
     ['a result that is longer than it says', '01 00 01 07 00 05', /bytes of a result are missing/],
     ['a result that is shorter than it says', '01 00 04 07 00 05 00', /1 bytes too many/],
-  ])('have no answers with %s', (_what, bytes, message) => {
+  ])('have their responses rejected with %s', (_what, bytes, message) => {
     expect(() => decodeBatchResponse(hex(bytes))).toThrow(message)
     expect(() => decodeBatchResponse(hex(bytes))).toThrow(DecodeError)
   })
 
-  test('have no place among the commands of the log', () => {
+  test('are rejected as commands in the log', () => {
     expect(() => decodeCommands(encodeBatchRequest(READS).subarray(1))).toThrow(DecodeError)
   })
 })

@@ -1,5 +1,6 @@
 // @ts-nocheck
-// Random commands, made from the fields that the table of operations gives each of them: a new operation takes part in every random test.
+// Generates random commands from the fields in the operation table, so that every randomized test covers new operations
+// automatically.
 import * as fc from 'fast-check'
 import { KEY_OPERATIONS } from '../../src/api/operations/key-operations.ts'
 import { NO_CONDITION } from '../../src/api/commands.ts'
@@ -23,8 +24,8 @@ const branches = (operation) => ({
 })
 
 /**
- * By operation: random commands of it. `samples` has values by the name of the field, or by operation and field, such as 'lock.value'.
- * A value that is undefined leaves the field out. Combinations that clients may not send are left out.
+ * Returns an arbitrary for each operation. `samples` supplies values by field name, or by operation and field, such as
+ * 'lock.value'. An undefined value omits the field. Combinations that clients may not send are filtered out.
  */
 export function commandArbitraries(samples) {
   const valuesOf = (op, field) => {
@@ -60,6 +61,6 @@ export function commandArbitraries(samples) {
   return Object.fromEntries(alone.map((op) => [op, made(op, false, op === 'txn' ? branches(operation) : {})]))
 }
 
-/** Commands of all operations in `table`, as often as `weights` says; those that it does not name as often as 1. */
+/** Mixes all operations in `table` according to `weights`. The default weight is 1. */
 export const mixOf = (table, weights) =>
   fc.oneof(...Object.entries(table).map(([op, arbitrary]) => ({ weight: weights[op] ?? 1, arbitrary })))

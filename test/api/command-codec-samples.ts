@@ -1,4 +1,4 @@
-// What the codec's tests share: arbitrary commands and batches, and the plain way from a batch to its bytes.
+// Helpers for the codec tests: arbitrary commands and batches, and a simple batch encoder.
 import * as fc from 'fast-check'
 import { encodeCommand, encodeEntry } from '../../src/api/codec/command-codec.ts'
 import { NO_CONDITION } from '../../src/api/commands.ts'
@@ -47,7 +47,7 @@ const compare: fc.Arbitrary<Compare> = fc.oneof(
   fc.record({ range, operator, target: fc.constant('lease' as const), operand: fc.oneof(lease, fc.constant('')) }),
 )
 
-/** By the field of a command. */
+/** Arbitraries by field name. */
 const SAMPLES = {
   by: fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }),
   compares: fc.array(compare, { maxLength: 3 }),
@@ -105,13 +105,13 @@ const WEIGHTS = { put: 8, delete: 4, txn: 4 }
 const isSingle = ([op]: [string, unknown]): boolean =>
   op !== 'txn' && OPERATIONS[op as keyof typeof OPERATIONS].place !== 'leader'
 
-/** What checks nothing but its own fields. */
+/** Commands whose validity depends only on their own fields. */
 export const singleCommand: fc.Arbitrary<ClientCommand> = mixOf(
   Object.fromEntries(Object.entries(table).filter(isSingle)),
   WEIGHTS,
 )
 
-/** Transactions have any shape; most of them write some key twice. */
+/** Includes transactions of any shape. Most of them write some key twice. */
 export const command: fc.Arbitrary<Command> = mixOf(table, WEIGHTS)
 
 const tag: fc.Arbitrary<GroupTag> = fc.record({

@@ -1,4 +1,4 @@
-// The command codec: one encoding for each batch, one batch for each encoding, and a DecodeError for everything else.
+// The command codec is a bijection between batches and their encodings. Any other input throws a DecodeError.
 import { readFileSync } from 'node:fs'
 import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
@@ -46,7 +46,7 @@ const example: EntryBatch = {
   ],
 }
 
-/** The outcome of decoding anything: a batch that encodes to the same bytes, or a DecodeError. Nothing else may happen. */
+/** Decoding arbitrary bytes must either throw a DecodeError or yield a batch that encodes to the same bytes. */
 function expectCanonicalOrRefused(bytes: Uint8Array): void {
   let decoded: EntryBatch
   try {
@@ -59,7 +59,7 @@ function expectCanonicalOrRefused(bytes: Uint8Array): void {
 }
 
 describe('an entry', () => {
-  test('is laid out as FORMAT.md shows', () => {
+  test('matches the example in FORMAT.md', () => {
     const page = readFileSync(new URL('../../src/api/FORMAT.md', import.meta.url), 'utf8')
     const block = /```hex\n([\s\S]*?)```/.exec(page)?.[1]
     const bytes = hex((block ?? '').replaceAll(/ {2,}.*$/gm, '').replaceAll('\n', ''))
@@ -67,7 +67,7 @@ describe('an entry', () => {
     expect(decodeEntry(bytes)).toEqual(example)
   })
 
-  test('decodes to what was encoded', () => {
+  test('round-trips', () => {
     fc.assert(
       fc.property(batch, (batch) => {
         expect(decodeEntry(encodeBatch(batch))).toEqual(batch)
@@ -75,13 +75,13 @@ describe('an entry', () => {
     )
   })
 
-  test('without groups carries the cluster time alone', () => {
+  test('without groups carries only the cluster time', () => {
     const bytes = encodeEntry({ clusterTimeMs: 5, groups: [] })
     expect(bytes).toEqual(hex('01 05 00'))
     expect(decodeEntry(bytes)).toEqual({ clusterTimeMs: 5, groups: [] })
   })
 
-  test('tells its cluster time without its commands, unless another release wrote it', () => {
+  test('exposes its cluster time without decoding the commands, unless its format is unknown', () => {
     fc.assert(
       fc.property(batch, (batch) => {
         expect(clusterTimeOf(encodeBatch(batch))).toBe(batch.clusterTimeMs)
@@ -90,14 +90,14 @@ describe('an entry', () => {
     expect(clusterTimeOf(hex('03 05 00'))).toBe(undefined)
   })
 
-  test('cut anywhere, or with one byte more, is refused', () => {
+  test('is rejected if truncated anywhere or followed by an extra byte', () => {
     const bytes = encodeBatch(example)
     for (let length = 0; length < bytes.length; length++)
       expect(() => decodeEntry(bytes.subarray(0, length)), `cut to ${length}`).toThrow(DecodeError)
     expect(() => decodeEntry(Buffer.concat([bytes, Buffer.of(0)]))).toThrow(/1 bytes too many/)
   })
 
-  test('with any one byte changed to anything is refused or another canonical entry', () => {
+  test('with any single byte changed is rejected or is another canonical entry', () => {
     const bytes = encodeBatch(example)
     for (let at = 0; at < bytes.length; at++) {
       for (let value = 0; value < 256; value++) {
@@ -108,7 +108,7 @@ describe('an entry', () => {
     }
   })
 
-  test('mutated at random is refused or another canonical entry', () => {
+  test('with random mutations is rejected or is another canonical entry', () => {
     const edit = fc.record({ at: fc.nat(), remove: fc.nat(3), insert: fc.uint8Array({ maxLength: 3 }) })
     fc.assert(
       fc.property(batch, fc.array(edit, { maxLength: 3 }), (batch, edits) => {
@@ -123,7 +123,7 @@ describe('an entry', () => {
     )
   })
 
-  test('of random bytes is refused or canonical', () => {
+  test('of random bytes is rejected or is canonical', () => {
     const bytes = fc.uint8Array({ maxLength: 60 }).map((tail) => Buffer.concat([Buffer.of(1), tail]))
     fc.assert(fc.property(bytes, expectCanonicalOrRefused), { numRuns: 1000 })
   })
@@ -137,12 +137,12 @@ describe('an entry', () => {
     ['an endless number', '01 ff ff ff ff ff ff ff ff ff ff 00', /too long|above 2\^53/],
     ['a group without a command', '01 00 01 0000000000000000 000000000000 00 00', /without a command/],
     ['a group longer than the entry', '01 00 01 0000000000000000 000000000000 00 09 0200016b', /cut short/],
-  ])('with %s is refused', (_what, bytes, message) => {
+  ])('with %s is rejected', (_what, bytes, message) => {
     expect(() => decodeEntry(hex(bytes))).toThrow(message)
     expect(() => decodeEntry(hex(bytes))).toThrow(DecodeError)
   })
 
-  test('keeps a boot of 48 bits and a member id of 64', () => {
+  test('preserves a 48-bit boot and a 64-bit member id', () => {
     const tag = { member: 'ffffffffffffffff', boot: 2 ** 48 - 1, number: Number.MAX_SAFE_INTEGER }
     const batch = { clusterTimeMs: Number.MAX_SAFE_INTEGER, groups: [{ tag, commands: [deletion] }] }
     expect(decodeEntry(encodeBatch(batch))).toEqual(batch)
@@ -154,16 +154,16 @@ describe('an entry', () => {
     ['a boot above 48 bits', { member: '8f3c0000000000a1', boot: 2 ** 48, number: 0 }],
     ['a boot that is no integer', { member: '8f3c0000000000a1', boot: 0.5, number: 0 }],
     ['a negative forward number', { member: '8f3c0000000000a1', boot: 0, number: -1 }],
-  ])('is not encoded with %s', (_what, tag) => {
+  ])('cannot be encoded with %s', (_what, tag) => {
     const body = encodeCommands([deletion])
     expect(() => encodeEntry({ clusterTimeMs: 0, groups: [{ tag, body }] })).toThrow(/^not a/)
   })
 
-  test.each([0.5, -1, Number.NaN, 2 ** 53])('is not encoded at cluster time %d', (clusterTimeMs) => {
+  test.each([0.5, -1, Number.NaN, 2 ** 53])('cannot be encoded with cluster time %d', (clusterTimeMs) => {
     expect(() => encodeEntry({ clusterTimeMs, groups: [] })).toThrow(/^not a cluster time/)
   })
 
-  test('is not encoded with a group without a command', () => {
+  test('cannot be encoded with an empty group', () => {
     const tag = { member: '8f3c0000000000a1', boot: 0, number: 0 }
     expect(() => encodeEntry({ clusterTimeMs: 0, groups: [{ tag, body: Buffer.alloc(0) }] })).toThrow(
       /without a command/,
@@ -172,18 +172,18 @@ describe('an entry', () => {
 })
 
 describe('commands', () => {
-  test('have exactly the length that is told beforehand', () => {
+  test('have exactly their predicted length', () => {
     fc.assert(fc.property(command, (command) => encodeCommands([command]).length === encodedCommandLength(command)))
   })
 
-  test('have that length also where a length field grows', () => {
+  test('have their predicted length at varint boundaries', () => {
     for (const size of [0, 127, 128, 16_383, 16_384, 1_048_576]) {
       const large = put({ key: 'k'.repeat(Math.min(size, 4096) || 1), value: Buffer.alloc(size) })
       expect(encodeCommands([large]).length).toBe(encodedCommandLength(large))
     }
   })
 
-  test('carry values as views of the bytes they came in', () => {
+  test('have values that are views of the input', () => {
     const bytes = encodeCommands([put({ value: Buffer.from('abc') })])
     const [decoded] = decodeCommands(bytes) as [PutCommand]
     bytes[bytes.length - 1] = 0x7a
@@ -196,7 +196,7 @@ describe('commands', () => {
   })
 
   test.each(['__proto__', 'constructor', 'toString', 'hasOwnProperty', '..', '\0', '\xff\xfe'])(
-    'keep the key %j as it is',
+    'preserve the key %j',
     (key) => {
       expect(decodeCommands(encodeCommands([put({ key })]))).toEqual([put({ key })])
     },
@@ -229,17 +229,17 @@ describe('commands', () => {
     ['a value that ends too early', '01 00 01 6b 05 61', /cut short/],
     ['a second command that is cut', '02 00 01 6b 02', /cut short/],
     ['no command', '', /without a command/],
-  ])('refuse %s', (_what, bytes, message) => {
+  ])('are rejected with %s', (_what, bytes, message) => {
     expect(() => decodeCommands(hex(bytes))).toThrow(message)
     expect(() => decodeCommands(hex(bytes))).toThrow(DecodeError)
   })
 
-  test('are not encoded with a revision that is no natural number', () => {
+  test('cannot be encoded with a revision that is not a natural number', () => {
     expect(() => encodeCommands([put({ condition: { kind: 'revision', revision: -1 } })])).toThrow('not a revision: -1')
     expect(() => encodeCommands([{ op: 'compact', revision: 1.5 }])).toThrow('not a revision: 1.5')
   })
 
-  test('are not encoded without a key or with too long a content type', () => {
+  test('cannot be encoded without a key or with an overlong content type', () => {
     expect(() => encodeCommands([put({ key: '' })])).toThrow(/without a key/)
     expect(() => encodeCommands([put({ contentType: 'x'.repeat(256) })])).toThrow(/content type of 256 bytes/)
   })

@@ -1,4 +1,4 @@
-// What a client may ask for: everything within the limits that it is told, and a clear word about everything else.
+// Validation accepts every client command within the documented limits, and rejects all others with a clear message.
 import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { decodeCommands, decodeClientCommands } from '../../src/api/codec/command-codec.ts'
@@ -49,8 +49,8 @@ const lock: Command = {
 }
 const session = { kind: 'session', session: '00000000000000a1' } as const
 
-describe('a client’s command', () => {
-  test('of any kind passes, and comes through as it was', () => {
+describe('a client command', () => {
+  test('of any kind is accepted and round-trips', () => {
     fc.assert(
       fc.property(fc.array(singleCommand, { minLength: 1, maxLength: 5 }), (commands) => {
         expect(decodeClientCommands(encodeCommands(commands))).toEqual(commands)
@@ -58,7 +58,7 @@ describe('a client’s command', () => {
     )
   })
 
-  test('expire is the leader’s alone', () => {
+  test('cannot be `expire`, which only the leader may issue', () => {
     const expire: Command = { op: 'expire', leases: [], sessions: [] }
     expect(decodeCommands(encodeCommands([expire]))).toEqual([expire])
     expect(() => decodeClientCommands(encodeCommands([put(), expire]))).toThrow(/cannot send the operation expire/)
@@ -161,7 +161,7 @@ describe('a client’s command', () => {
       txn([put('k', { condition: { kind: 'exists' } })]),
       /cannot have its own condition/,
     ],
-  ])('is refused with %s', (_what, command, message) => {
+  ])('is rejected with %s', (_what, command, message) => {
     expect(() => checkClientCommand(command)).toThrow(message)
     expect(() => checkClientCommand(command)).toThrow(DecodeError)
   })

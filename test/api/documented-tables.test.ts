@@ -1,4 +1,4 @@
-// The manual's tables of errors and of limits say what nodes and clients do.
+// The manual's tables of errors and limits match the code.
 import { expect, test } from 'vitest'
 import { ERRORS } from '../../src/api/errors.ts'
 import { WIRE_LIMITS } from '../../src/api/limits.ts'
@@ -8,7 +8,7 @@ import { KV_LIMITS } from '../../src/kv/limits.ts'
 import { LIMITS } from '../../src/node/limits.ts'
 import { readPage } from '../support/docs/page.ts'
 
-test('the page on errors has every code, as it is sent', () => {
+test('errors.md lists every error code with its properties', () => {
   const page = readPage('docs/errors.md')
   const rows = [...page.matchAll(/^\| (\d{3}) \| `([A-Z_]+)` \| (.+) \| (yes|no) \| `([a-z-]+)` \|$/gm)]
   const documented = rows.map(([, status, code, title, retryable, outcome]) => [
@@ -57,7 +57,7 @@ test.each<[string, ...number[]]>([
   ['writes in flight', LIMITS.inflightCommandsMax, LIMITS.inflightBytesMax],
   ['reads in flight; listings', LIMITS.waitingReadsMax, LIMITS.openListingsMax],
   ['writes that wait for a leader', LIMITS.heldRequestsMax, LIMITS.leaderWaitMsMax],
-])('the page of limits has that of: %s', (what, ...limits) => {
+])('limits.md states the limit for: %s', (what, ...limits) => {
   const row = readPage('docs/limits.md')
     .split('\n')
     .find((line) => line.startsWith(`| ${what} |`))

@@ -6,7 +6,7 @@ import { CLUSTER_VERSION_MAX } from '../../src/api/cluster-version.ts'
 import { OPERATIONS } from '../../src/api/operations/table.ts'
 import { KV_LIMITS } from '../../src/kv/limits.ts'
 
-/** By the version that introduced them: number, name, place, and the fields with their flag bits. */
+/** Each operation's number, name, place and fields with their flag bits, by the version that introduced it. */
 const RELEASED_OPERATIONS = {
   '1': [
     '1 put anywhere: once/16 fence/128 key condition/3 contentType/8 wantsPrevious/4 lease/32 ttlMs/64 value',

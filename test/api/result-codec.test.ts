@@ -1,4 +1,4 @@
-// Results and batches as bytes: one encoding for each, and a DecodeError for everything else.
+// Results and batches have exactly one encoding each. Any other input throws a DecodeError.
 import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import {
@@ -60,14 +60,11 @@ const RESULTS: CommandResult[] = [
 ]
 
 describe('a result', () => {
-  test.each(RESULTS.map((result) => [result.kind, result] as const))(
-    'of kind %s comes back as it was',
-    (_kind, result) => {
-      expect(decodeResult(encodeResult(result))).toEqual(result)
-    },
-  )
+  test.each(RESULTS.map((result) => [result.kind, result] as const))('of kind %s round-trips', (_kind, result) => {
+    expect(decodeResult(encodeResult(result))).toEqual(result)
+  })
 
-  test('has one encoding: whatever decodes encodes to the same bytes', () => {
+  test('re-encodes to the same bytes whenever it decodes', () => {
     const bytes = fc.oneof(
       fc.uint8Array({ maxLength: 20 }),
       fc.tuple(fc.constantFrom(...RESULTS), fc.nat({ max: 200 }), fc.nat({ max: 255 })).map(([result, at, byte]) => {
@@ -101,7 +98,7 @@ describe('a result', () => {
     ['a repeat of a repeat', '10 00 05 10 00 05 07 00 05', /cannot be repeated/],
     ['a lease in a transaction’s', '04 00 05 01 08 00 05 0000000000000001 01', /is not allowed/],
     ['endless nesting', '04 00 05 01'.repeat(80), /nested deeper/],
-  ])('is refused with %s', (_what, bytes, message) => {
+  ])('is rejected with %s', (_what, bytes, message) => {
     expect(() => decodeResult(hex(bytes))).toThrow(message)
     expect(() => decodeResult(hex(bytes))).toThrow(DecodeError)
   })
@@ -118,7 +115,7 @@ describe('a batch', () => {
     dedup: { kind: 'session', session: '00000000000000a1', sequence: 2, acknowledgedBelow: 1 },
   }
 
-  test('carries commands and answers in order', () => {
+  test('carries commands and responses in order', () => {
     const commands: ClientCommand[] = [put, { op: 'lease-keep-alive', lease: '0000000000000001' }]
     expect(decodeBatchRequest(encodeBatchRequest(commands))).toEqual(commands)
     const responses: BatchItemResponse[] = [
@@ -144,12 +141,12 @@ describe('a batch', () => {
       encodeBatchRequest([{ ...put, dedup: { kind: 'key', key: 'other/x', fingerprint: '00000000000000f1' } }]),
       /cannot have an idempotency key/,
     ],
-  ])('is refused with %s', (_what, bytes, message) => {
+  ])('is rejected with %s', (_what, bytes, message) => {
     expect(() => decodeBatchRequest(bytes)).toThrow(message)
     expect(() => decodeBatchRequest(bytes)).toThrow(DecodeError)
   })
 
-  test.each(['constructor', '__proto__', 'NOPE'])('of answers is refused with the code %s', (code) => {
+  test.each(['constructor', '__proto__', 'NOPE'])('response is rejected with the code %s', (code) => {
     const bytes = Buffer.concat([Buffer.of(1, 1, 0, code.length), Buffer.from(code), Buffer.of(0)])
     expect(() => decodeBatchResponse(bytes)).toThrow(`unknown error code: ${code}`)
   })

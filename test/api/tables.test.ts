@@ -1,6 +1,6 @@
 // @ts-nocheck
-// The tables of operations, results and refusals: FORMAT.md shows them as they are, no number is given twice, and each operation can be
-// used in every way that users have.
+// The operation, result and rejection tables match FORMAT.md and have unique numbers. Every key operation is available
+// through every interface.
 import { readFileSync } from 'node:fs'
 import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
@@ -21,7 +21,7 @@ import { command, singleCommand } from './command-codec-samples.ts'
 
 const read = (path) => readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8')
 
-/** The rows of the table under a heading, with single spaces. */
+/** The rows of the table under a heading, with whitespace collapsed. */
 function rowsUnder(heading) {
   const section = read('src/api/FORMAT.md').split(`\n## ${heading}\n`)[1].split('\n## ')[0]
   const table = /(?:^\|.*\n)+/m.exec(section)[0].trim().split('\n').slice(2)
@@ -30,7 +30,7 @@ function rowsUnder(heading) {
 
 const bitsOf = (flags) => [0, 1, 2, 3, 4, 5, 6, 7].filter((bit) => (flags & (1 << bit)) !== 0).join('–')
 
-/** `key`, `[once 4]` for what may be absent, `(isMore 0)` for a claim without bytes. */
+/** Formats a required field as `key`, an optional one as `[dedup 4]` and a flag as `(isMore 0)`. */
 const fieldsOf = ({ fields }) =>
   Object.entries(fields)
     .map(([name, { form, flags }]) =>
@@ -46,12 +46,12 @@ const encoded = (codec, command) => {
 
 const camelCase = (name) => name.replaceAll(/-(\w)/g, (_, letter) => letter.toUpperCase())
 
-/** A transaction, and its steps. */
+/** A command together with its nested operations. */
 const withInner = (sent) => (sent.op === 'txn' ? [sent, ...sent.success, ...sent.failure] : [sent])
 
 const byNumber = (table) => Object.entries(table).sort(([, a], [, b]) => a.number - b.number)
 
-describe('FORMAT.md shows', () => {
+describe('FORMAT.md lists', () => {
   test('each operation', () => {
     const rows = byNumber(OPERATIONS).map(
       ([name, { number, since, place, codec }]) => `| ${number} | ${name} | ${since} | ${place} | ${fieldsOf(codec)} |`,
@@ -66,7 +66,7 @@ describe('FORMAT.md shows', () => {
     expect(rowsUnder('Results')).toEqual(rows)
   })
 
-  test('each refusal', () => {
+  test('each rejection', () => {
     const rows = byNumber(REJECTIONS).map(([name, { number, code }]) => `| ${number} | ${name} | ${code} |`)
     expect(rowsUnder('Refusals')).toEqual(rows)
   })
@@ -82,13 +82,13 @@ test.each([
   ],
   ['results', Object.values(RESULTS)],
   ['refusals', Object.values(REJECTIONS)],
-])('the numbers of %s are all different', (_table, rows) => {
+])('the numbers of %s are unique', (_table, rows) => {
   const numbers = rows.map(({ number }) => number)
   const taken = numbers.filter((number, at) => numbers.indexOf(number) !== at)
   expect(taken, `the next free number is ${Math.max(...numbers) + 1}`).toEqual([])
 })
 
-test('puts and deletes, which are written out, have the bytes of their layouts', () => {
+test('the hand-written encoders for puts and deletes match their layouts', () => {
   const written = singleCommand.filter((some) => some.op === 'put' || some.op === 'delete')
   fc.assert(
     fc.property(written, (command) => {
@@ -101,14 +101,14 @@ test('puts and deletes, which are written out, have the bytes of their layouts',
   )
 })
 
-test('no operation needs a cluster version that this release does not reach', () => {
+test('no operation requires a cluster version above that of this release', () => {
   const latest = Math.max(...Object.values(OPERATIONS).map(({ since }) => since))
   expect(latest).toBeLessThanOrEqual(CLUSTER_VERSION_MAX)
 })
 
-describe('each operation on keys', () => {
+describe('each key operation', () => {
   const names = Object.keys(KEY_OPERATIONS)
-  /** Others serve clients of etcd's API. */
+  /** The excluded operations are used only by the etcd API. */
   const ownNames = names.filter((name) => name !== 'find' && name !== 'revise')
 
   const sent = new Set()
@@ -124,31 +124,31 @@ describe('each operation on keys', () => {
     expect(sent).toContain(name)
   })
 
-  test.each(names)('%s: the random commands of the tests have it', (name) => {
+  test.each(names)('%s: the random test commands include it', (name) => {
     for (const arbitrary of [command, anyCommand]) {
       const samples = fc.sample(arbitrary, { numRuns: 2_000, seed: 1 })
       expect(samples.flatMap(withInner).some((sample) => sample.op === name)).toBe(true)
     }
   })
 
-  test.each(ownNames)('%s: the pages for HTTP and for the client tell of it', (name) => {
+  test.each(ownNames)('%s: http.md and client.md document it', (name) => {
     const spoken = name.startsWith('delete') ? 'delete' : name
     expect(read('docs/http.md')).toMatch(new RegExp(`\\b${spoken}\\b`, 'i'))
     expect(read('docs/client.md')).toContain(`${camelCase(name)}(`)
   })
 
-  test.each(ownNames)('%s: the client has a method for it, and a step of transactions', (name) => {
+  test.each(ownNames)('%s: the client has a method and a transaction step for it', (name) => {
     expect(Client.prototype).toHaveProperty(camelCase(name))
     if (name !== 'txn') expect(op).toHaveProperty(camelCase(name))
   })
 
-  test.each(ownNames)('%s: the command line has it, and its page', (name) => {
+  test.each(ownNames)('%s: the CLI has a documented command for it', (name) => {
     const spoken = name.startsWith('delete') ? 'del' : name
     expect(buildProgram().commands.map((found) => found.name())).toContain(spoken)
     expect(read('docs/cli-keys.md')).toContain(`quorate ${spoken}`)
   })
 
-  test.each(ownNames)('%s: HTTP has it as a method, a route or a parameter of POST', (name) => {
+  test.each(ownNames)('%s: HTTP exposes it as a method, a route or a POST parameter', (name) => {
     const { paths } = JSON.parse(openApiText('0'))
     const key = paths['/v1/kv/{key}']
     const parameters = key.post.parameters.map((parameter) => parameter.name)

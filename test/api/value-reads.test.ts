@@ -1,4 +1,4 @@
-// How many values a command may make apply read, and how much work it may make.
+// The number of values that apply reads for a command, and the command's apply cost.
 import { expect, test } from 'vitest'
 import { NO_CONDITION } from '../../src/api/commands.ts'
 import type { ClientCommand, Command, TxnOperation } from '../../src/api/commands.ts'
@@ -9,7 +9,7 @@ const remove = { op: 'delete', key: 'k', condition: NO_CONDITION, wantsPrevious:
 const get = { op: 'get', range: { from: '', to: undefined }, limit: 1, reverse: false, keysOnly: false } as const
 const txn = (...success: TxnOperation[]) => ({ op: 'txn', compares: [], success, failure: [] }) as const
 
-test('what answers with a value, or computes with one, reads it; a transaction reads no more than it may', () => {
+test('commands that return or compute with a value read it, up to the limit of a transaction', () => {
   const taking = { ...remove, wantsPrevious: true } as const
   const value = { target: 'value', operand: new Uint8Array(0), operator: '=', range: get.range } as const
   const commands: readonly (readonly [ClientCommand, number])[] = [
@@ -26,7 +26,7 @@ test('what answers with a value, or computes with one, reads it; a transaction r
   expect(commands.map(([command]) => valuesReadBy(command))).toEqual(commands.map(([, reads]) => reads))
 })
 
-test('what scans a range, or ends a lease, makes more work than what names its keys', () => {
+test('range scans and lease removals cost more than single-key commands', () => {
   const one = { from: 'k', to: 'k\0' }
   const count = { ...get, limit: 0, countOnly: true } as const
   const version = { target: 'version', operand: 0, operator: '=' } as const

@@ -1,4 +1,4 @@
-// Accounts, roles and tokens in the state machine, and what belongs to accounts.
+// Accounts, roles, tokens and lease ownership in the state machine.
 import { beforeEach, describe, expect, test } from 'vitest'
 import type { AuthChange, Role } from '../../src/api/auth.ts'
 import { CLUSTER_VERSION_MAX, PERMISSION_RULES_VERSION } from '../../src/api/cluster-version.ts'
@@ -21,7 +21,7 @@ const enforce: AuthChange = { kind: 'mode', mode: 'enforce' }
 let replica: Replica
 let nowMs: number
 
-/** Applies a command as one of this account, whose rights were checked a moment ago. */
+/** Applies a command as this account, with a current authorization stamp. */
 function as(account: string, command: Command): CommandResult {
   const tag = { member: '00000000000000a1', boot: 1, number: 1 }
   const vouch = { authRevision: replica.coordination.auth.revision, accounts: [account], of: [] }
@@ -50,34 +50,34 @@ function begin(...more: AuthChange[]): void {
   expect(made).toMatchObject({ kind: 'auth-changed' })
 }
 
-describe('a change of permissions', () => {
-  test('refuses to end a token or an account that does not exist: the name is mistyped', () => {
+describe('a permission change', () => {
+  test('rejects removing an unknown token or account, which may be a typo', () => {
     begin(enforce)
     expect(change(noToken('b'))).toMatchObject(refused('account-missing'))
     expect(change({ kind: 'account', name: 'shopp', account: null })).toMatchObject(refused('account-missing'))
   })
 
-  test('needs an administrator with a token that is still valid', () => {
+  test('must leave an administrator with a valid token', () => {
     begin(token('admin', 'b', 1_000), enforce)
     nowMs = 1_000
     expect(change(noToken('a'))).toMatchObject(refused('last-admin'))
     expect(change(token('admin', 'c'), noToken('a'))).toMatchObject({ kind: 'auth-changed' })
   })
 
-  test('keeps an administrator whose token does not expire', () => {
+  test('must leave an administrator with a non-expiring token', () => {
     begin(token('admin', 'b', 1_000), enforce)
     expect(change(noToken('a'))).toMatchObject(refused('last-admin'))
     expect(change(noToken('a'), token('admin', 'c'))).toMatchObject({ kind: 'auth-changed' })
   })
 
-  test('is still possible where all administrators have tokens that expire', () => {
+  test('is still possible if all admin tokens already have an expiry', () => {
     begin()
     change(noToken('a'), token('admin', 'b', 1_000))
     expect(change(enforce)).toMatchObject({ kind: 'auth-changed' })
     expect(change(noToken('b'))).toMatchObject(refused('last-admin'))
   })
 
-  test('forgets tokens that have expired, so that they do not fill the table', () => {
+  test('drops expired tokens, so that they do not fill the table', () => {
     begin(token('shop', 'b', 1_000), token('shop', 'c', 2_000))
     nowMs = 1_000
     change(enforce)
@@ -88,7 +88,7 @@ describe('a change of permissions', () => {
   })
 })
 
-describe('the end of a lease that has keys', () => {
+describe('removing a lease with keys', () => {
   const readOnly: AuthChange = {
     kind: 'role',
     name: 'web',
@@ -109,7 +109,7 @@ describe('the end of a lease that has keys', () => {
   test.each([
     ['revoked', { op: 'lease-grant', lease: LEASE, ttlMs: 9_000 }, { op: 'lease-revoke', lease: LEASE }],
     ['released', lock, { op: 'unlock', kind: 'lock', name: 'web/l', token: 1 }],
-  ] as const)('needs the right to write them when it is %s', (_, grant, end) => {
+  ] as const)('requires write permission on the keys when the lease is %s', (_, grant, end) => {
     begin(enforce)
     as('shop', grant)
     expect(as('shop', put('web/a', '', { lease: LEASE }))).toMatchObject({ kind: 'put' })
@@ -120,18 +120,18 @@ describe('the end of a lease that has keys', () => {
     expect(as('shop', end)).not.toHaveProperty('reason')
   })
 
-  test('releases no lock for an account that may not lock any more', () => {
+  test('does not release a lock for an account that has lost the lock permission', () => {
     begin(enforce)
     as('shop', lock)
     change({ kind: 'role', name: 'web', role: { grants: [], cluster: [] } })
     expect(as('shop', { op: 'lease-revoke', lease: LEASE })).toMatchObject(refused('foreign-lease'))
-    // The node does so for a caller that has gone.
+    // The node does this when a caller has disconnected.
     expect(as('shop', { op: 'unlock', kind: 'lock', name: 'web/l', token: 1 })).toMatchObject({ kind: 'unlocked' })
   })
 })
 
 describe('before the upgrade is finished', () => {
-  test('all of it is decided as the release before does', () => {
+  test('the rules of the previous release apply', () => {
     replica = new Replica()
     replica.do({ op: 'raise-version', version: PERMISSION_RULES_VERSION - 1 })
     begin(token('admin', 'b', 1_000), enforce)
@@ -143,11 +143,11 @@ describe('before the upgrade is finished', () => {
   })
 })
 
-describe('a lease from the time before accounts', () => {
+describe('a lease created before accounts were enabled', () => {
   const keepAlive: Command = { op: 'lease-keep-alive', lease: LEASE }
   const revoke: Command = { op: 'lease-revoke', lease: LEASE }
 
-  test('is used by an account that may write its keys, and by nobody else from then on', () => {
+  test('is claimed by an account that may write its keys, and is then denied to others', () => {
     replica.entry([{ op: 'lease-grant', lease: LEASE, ttlMs: 1_000 }, put('web/a', '', { lease: LEASE })])
     begin(enforce)
     expect(as('guest', revoke)).toMatchObject(refused('foreign-lease'))
@@ -159,7 +159,7 @@ describe('a lease from the time before accounts', () => {
     expect(as('admin', revoke)).toMatchObject({ kind: 'lease-revoked', count: 2 })
   })
 
-  test('does not release a lock for an account that may not lock', () => {
+  test('does not release a lock for an account without the lock permission', () => {
     const value = Buffer.alloc(0)
     const lock = { op: 'lock', kind: 'lock', name: 'web/l', lease: LEASE, ttlMs: 1_000, waitMs: 0, owner: '' } as const
     replica.do({ ...lock, value })

@@ -1,4 +1,4 @@
-// Arbitrary commands on very few keys, leases, sessions and locks, so that they interact often.
+// Arbitrary commands on a small set of keys, leases, sessions and locks, so that they interact often.
 import * as fc from 'fast-check'
 import { CLUSTER_VERSION_MAX } from '../../src/api/cluster-version.ts'
 import { NO_CONDITION } from '../../src/api/commands.ts'
@@ -58,7 +58,7 @@ const dedup: fc.Arbitrary<DedupId> = fc.oneof(
   }),
 )
 
-/** By the field of a command. */
+/** Arbitraries by field name. */
 const SAMPLES = {
   by: fc.constantFrom(1n, -1n, 9223372036854775807n),
   compares: fc.array(compare, { maxLength: 2 }),
@@ -107,7 +107,7 @@ const SAMPLES = {
   wantsPrevious: fc.boolean(),
 }
 
-/** The leader proposes `expire` for what is due: the tests do so, too. */
+/** Excludes `expire`: like the leader, the tests issue it only for what has expired. */
 const { expire: _, ...table }: Record<string, fc.Arbitrary<Command>> = commandArbitraries(SAMPLES)
 
 export const anyCommand: fc.Arbitrary<Command> = mixOf(table, {

@@ -1,4 +1,5 @@
-// Leases, locks, sessions and idempotency keys: one rule for each test, and every refusal. The model test covers their combinations.
+// Leases, locks, sessions and idempotency keys. Each test covers one rule or rejection, and the model test covers their
+// combinations.
 import { describe, expect, test } from 'vitest'
 import { NO_CONDITION } from '../../src/api/commands.ts'
 import type { AddCommand, Command, LockCommand, DedupId, TxnCommand, TxnOperation } from '../../src/api/commands.ts'
@@ -47,7 +48,7 @@ const due = (replica: Replica, nowMs: number): Command => replica.coordination.d
 const rowsOf = (replica: Replica): string[] => [...replica.state.rows().keys()]
 
 describe('a lease', () => {
-  test('takes its keys with it, in one revision and in byte order, also after a restart', () => {
+  test('deletes its keys in one revision and in byte order, also after a restart', () => {
     for (const isRestarting of [false, true]) {
       const replica = new Replica()
       replica.entry([grant(), put('b', '', { lease: LEASE }), put('a', '', { lease: LEASE }), put('c', '')])
@@ -62,7 +63,7 @@ describe('a lease', () => {
     }
   })
 
-  test('is due by cluster time alone, and no earlier', () => {
+  test('expires by cluster time alone, and never early', () => {
     const replica = new Replica()
     replica.entry([grant(), put('a', '', { lease: LEASE })], 1000)
     expect(replica.coordination.nextExpiryMs).toBe(1100)
@@ -74,7 +75,7 @@ describe('a lease', () => {
     expect(replica.state.peek('a')).toMatchObject({ isTombstone: true })
   })
 
-  test('kept alive after its expiry was proposed stays', () => {
+  test('survives if it is renewed after its expiry was proposed', () => {
     const replica = new Replica()
     replica.entry([grant()], 1000)
     const expire = due(replica, 1100)
@@ -82,7 +83,7 @@ describe('a lease', () => {
     expect(replica.coordination.lease(LEASE)?.expiresAtMs).toBe(1200)
   })
 
-  test('lets a key go that is deleted, or put again without it', () => {
+  test('detaches a key that is deleted or rewritten without it', () => {
     const replica = new Replica()
     const mine = { lease: LEASE }
     replica.entry([grant(), put('a', '', mine), put('b', '', mine), put('c', '', mine), put('d', '', mine)])
@@ -91,14 +92,14 @@ describe('a lease', () => {
     expect(replica.do(revoke)).toMatchObject({ count: 1 })
   })
 
-  test('stays with a key through an addition', () => {
+  test('stays attached to a key through `add`', () => {
     const replica = new Replica()
     replica.entry([grant(), put('n', '41', { lease: LEASE, contentType: 'text/plain' }), add('n', 1n)])
     expect(replica.changes.at(-1)?.record).toMatchObject({ lease: LEASE, contentType: 'text/plain', version: 2 })
     expect(replica.coordination.lease(LEASE)?.keys).toEqual(['n'])
   })
 
-  test('of a key’s own goes with the key, and does not pile up', () => {
+  test('that is private to a key is removed with the key', () => {
     const replica = new Replica()
     for (let round = 0; round < 5; round++) replica.entry([put('a', '', { ttlMs: 50 })], round * 10)
     expect(replica.coordination.leases()).toMatchObject([{ ttlMs: 50, expiresAtMs: 90, keys: ['a'] }])
@@ -112,14 +113,14 @@ describe('a lease', () => {
     ['kept alive when gone', [], keepAlive, 'lease-not-found'],
     ['revoked when gone', [], revoke, 'lease-not-found'],
     ['put to when gone', [], put('a', '', { lease: LEASE }), 'lease-not-found'],
-  ])('%s is refused', (_claim, before, command, reason) => {
+  ])('%s is rejected', (_claim, before, command, reason) => {
     const replica = new Replica()
     replica.entry(before)
     expect(replica.do(command)).toMatchObject(refused(reason))
     expect(replica.changes).toEqual([])
   })
 
-  test('holds so many keys and no more, and one expiry names no more than it may delete', () => {
+  test('has a limited number of keys, and one `expire` stays within the deletion limit', () => {
     const replica = new Replica()
     const max = KV_LIMITS.leaseKeysMax
     const keys = Array.from({ length: max }, (_, at) => put(`k${at}`, '', { lease: LEASE }))
@@ -135,7 +136,7 @@ describe('a lease', () => {
 })
 
 describe('a lock', () => {
-  test('is held first come first served, with tokens that only grow', () => {
+  test('is granted in FIFO order, with increasing tokens', () => {
     const replica = new Replica()
     expect(replica.entry([lock(LEASE), lock(OTHER)])).toMatchObject([
       { token: 1, isHeld: true },
@@ -151,7 +152,7 @@ describe('a lock', () => {
     ])
   })
 
-  test('gives who waited the whole time to live from when it is held', () => {
+  test('restarts the TTL when a waiter acquires it', () => {
     const replica = new Replica()
     replica.entry([lock(LEASE), lock(OTHER)], 1000)
     expect(replica.coordination.lease(OTHER)?.expiresAtMs).toBe(1150)
@@ -160,7 +161,7 @@ describe('a lock', () => {
     expect(replica.coordination.lease(OTHER)?.expiresAtMs).toBe(1200)
   })
 
-  test('is left by who waited too long, and by revoking its lease', () => {
+  test('drops a waiter that times out or whose lease is revoked', () => {
     const replica = new Replica()
     replica.entry([lock(LEASE, { ttlMs: 10_000 }), lock(OTHER)], 1000)
     replica.entry([due(replica, 1150)], 1150)
@@ -170,7 +171,7 @@ describe('a lock', () => {
     expect(rowsOf(replica)).toEqual([])
   })
 
-  test('guards what carries its token, and refuses all others', () => {
+  test('accepts writes fenced with its token, and rejects other tokens', () => {
     const replica = new Replica()
     replica.entry([lock(LEASE), lock(OTHER), lock('00000000000000e1', { kind: 'election', name: 'e' })])
     expect(replica.do(fenced(1))).toMatchObject({ kind: 'put' })
@@ -188,19 +189,19 @@ describe('a lock', () => {
       { op: 'proclaim', name: 'l', token: 1, value: Buffer.alloc(1) },
       'token-not-found',
     ],
-  ])('%s is refused', (_claim, command, reason) => {
+  ])('%s is rejected', (_claim, command, reason) => {
     const replica = new Replica()
     replica.do(lock(LEASE))
     expect(replica.do(command)).toMatchObject(refused(reason))
   })
 
-  test('lets its queue grow to a limit', () => {
+  test('has a bounded queue', () => {
     const replica = new Replica()
     replica.entry(Array.from({ length: KV_LIMITS.lockQueueMax }, (_, at) => lock(id(at))))
     expect(replica.do(lock(id(5000)))).toMatchObject(refused('queue-full'))
   })
 
-  test('of an election proclaims the holder’s value, and nobody else’s', () => {
+  test('of an election accepts proclamations only from its holder', () => {
     const replica = new Replica()
     const election = { kind: 'election', value: Buffer.from('a') } as const
     replica.entry([lock(LEASE, election), lock(OTHER, election)])
@@ -215,7 +216,7 @@ describe('a lock', () => {
 })
 
 describe('a session', () => {
-  test('applies a repeated write once, and answers it alike, also after a restart', () => {
+  test('applies a retried write once and returns the same result, also after a restart', () => {
     const replica = new Replica()
     replica.do(open())
     const first = replica.do(add('n', 1n, dedup(1)))
@@ -229,13 +230,13 @@ describe('a session', () => {
     expect(replica.changes).toHaveLength(2)
   })
 
-  test('remembers sequences one by one, in whatever order they arrive', () => {
+  test('tracks sequence numbers individually, in any order', () => {
     const replica = new Replica()
     replica.entry([open(), put('a', '3', dedup(3)), put('a', '1', dedup(1)), put('a', '3', dedup(3))])
     expect(replica.changes.map(({ record }) => String(record.value))).toEqual(['3', '1'])
   })
 
-  test('repeats a refusal too: what was told not to be applied never is', () => {
+  test('replays rejections, so a rejected write is never applied later', () => {
     const replica = new Replica()
     const write = put('a', '1', { condition: { kind: 'exists' }, ...dedup(1) })
     const guarded = put('a', '2', { fence: { lock: 'l', token: 1 }, ...dedup(2) })
@@ -245,7 +246,7 @@ describe('a session', () => {
     expect(replica.changes).toHaveLength(1)
   })
 
-  test('that is gone executes nothing, and says so', () => {
+  test('that no longer exists rejects writes', () => {
     const replica = new Replica()
     expect(replica.do(put('a', '', dedup(1)))).toMatchObject(refused('session-gone'))
     replica.entry([open()], 0)
@@ -257,7 +258,7 @@ describe('a session', () => {
     expect(rowsOf(replica)).toEqual([])
   })
 
-  test('lives on with each use, by cluster time', () => {
+  test('is renewed by each use, in cluster time', () => {
     const replica = new Replica()
     replica.entry([open()], 0)
     replica.entry([put('a', '', dedup(1))], 900)
@@ -265,7 +266,7 @@ describe('a session', () => {
     expect(replica.coordination.due(1899)).toBeUndefined()
   })
 
-  test('forgets what was acknowledged, and executes none of it again', () => {
+  test('discards acknowledged results and never re-executes their writes', () => {
     const replica = new Replica()
     replica.entry([open(), put('a', '', dedup(1)), put('a', '', dedup(2)), put('a', '', dedup(3, 3))])
     expect(rowsOf(replica)).toHaveLength(2)
@@ -273,7 +274,7 @@ describe('a session', () => {
     expect(replica.changes).toHaveLength(3)
   })
 
-  test('remembers so many results and no more', () => {
+  test('stores a limited number of results', () => {
     const replica = new Replica()
     const max = KV_LIMITS.sessionResultsMax
     replica.entry([open(), ...Array.from({ length: max }, (_, at) => put('a', '', dedup(at + 1)))])
@@ -284,7 +285,7 @@ describe('a session', () => {
     expect(replica.do(put('a', '', dedup(max + 2, 2)))).toMatchObject(refused('too-many-sequences'))
   })
 
-  test('refuses a result too large to remember before it has any effect, and again when repeated', () => {
+  test('rejects a write whose result is too large to store, without effect, and rejects its retry', () => {
     const replica = new Replica()
     const large = 'x'.repeat(KV_LIMITS.resultBytesMax)
     const get: TxnOperation = {
@@ -310,14 +311,14 @@ describe('a session', () => {
       expect(replica.do(write)).toMatchObject({ kind: 'replayed', result: refused('result-too-large') })
   })
 
-  test('opened again is the same one', () => {
+  test('that is opened again is the same session', () => {
     const replica = new Replica()
     replica.entry([open(), put('a', '', dedup(1)), open(5000)])
     expect(replica.do(put('a', '', dedup(1)))).toMatchObject({ kind: 'replayed' })
     expect(replica.coordination.session(SESSION)).toEqual({ expiresAtMs: 5000 })
   })
 
-  test('is one of a limited number', () => {
+  test('counts towards a limit', () => {
     const replica = new Replica()
     const sessions = Array.from(
       { length: KV_LIMITS.sessionsMax },
@@ -332,7 +333,7 @@ describe('a session', () => {
 })
 
 describe('an idempotency key', () => {
-  test('applies a write once for ten minutes of cluster time', () => {
+  test('deduplicates a write for ten minutes of cluster time', () => {
     const replica = new Replica()
     const write = put('a', '', byKey('u/1'))
     const [first] = replica.entry([write], 0)
@@ -342,13 +343,13 @@ describe('an idempotency key', () => {
     expect(rowsOf(replica)).toHaveLength(1)
   })
 
-  test('used for another request is refused', () => {
+  test('is rejected when reused for a different request', () => {
     const replica = new Replica()
     replica.do(put('a', '', byKey('u/1')))
     expect(replica.do(put('a', 'x', byKey('u/1', '00000000000000f2')))).toMatchObject(refused('idempotency-mismatch'))
   })
 
-  test('too many is refused rather than one forgotten early; expired ones make room', () => {
+  test('is rejected at the limit instead of evicting another, until keys expire', () => {
     const replica = new Replica()
     const max = KV_LIMITS.idempotencyKeysMax
     replica.entry(Array.from({ length: max }, (_, at) => deletion('a', byKey(`u/${at}`))))
@@ -364,8 +365,8 @@ describe('an idempotency key', () => {
   })
 })
 
-describe('an addition', () => {
-  test('counts from 0, in decimal, in 64 bits', () => {
+describe('add', () => {
+  test('starts from 0 and uses 64-bit decimal integers', () => {
     const replica = new Replica()
     const max = 2n ** 63n - 1n
     expect(replica.entry([add('n', 5n), add('n', -7n), add('n', max), add('m', -max - 1n)])).toMatchObject([
@@ -391,7 +392,7 @@ describe('an addition', () => {
     '0x10',
     '9223372036854775808',
     '12345678901234567890123',
-  ])('to %j is refused', (value) => {
+  ])('to %j is rejected', (value) => {
     const replica = new Replica()
     replica.do(put('n', value))
     expect(replica.do(add('n', 1n))).toMatchObject(refused('not-a-number'))

@@ -1,4 +1,4 @@
-// The digest: depends on every logical field, and on nothing about storage.
+// The digest depends on every logical field, and on no storage detail.
 import { describe, expect, test } from 'vitest'
 import type { Command } from '../../src/api/commands.ts'
 import { recordHash } from '../../src/kv/digest.ts'
@@ -28,8 +28,8 @@ const digestOf = (replica: Replica): { live: string; history: string } => ({
   history: hashToHex(replica.meta.digest.history),
 })
 
-describe('a record’s share', () => {
-  test('is pinned: stored digests and those of other nodes are compared with it', () => {
+describe('the hash of a record', () => {
+  test('is frozen, because it is compared with stored digests and those of other nodes', () => {
     expect(shareOf({})).toBe('4816b7790851fb39')
   })
 
@@ -48,16 +48,16 @@ describe('a record’s share', () => {
     expect(shareOf(fields)).not.toBe(shareOf({}))
   })
 
-  test('does not depend on references, which compaction cuts', () => {
+  test('does not depend on links to other records, which compaction removes', () => {
     const predecessor = { revision: 5, sub: 0, isTombstone: false }
     expect(shareOf({ predecessor, skip: { revision: 2, sub: 0 } })).toBe(shareOf({}))
   })
 
-  test('tells an empty value from a deletion', () => {
+  test('distinguishes an empty value from a deletion', () => {
     expect(shareOf({ value: Buffer.alloc(0) })).not.toBe(shareOf({ value: undefined }))
   })
 
-  test('keeps its fields apart', () => {
+  test('distinguishes field boundaries', () => {
     expect(shareOf({ key: 'ab', value: Buffer.from('c') })).not.toBe(shareOf({ key: 'a', value: Buffer.from('bc') }))
     expect(shareOf({ contentType: 'x', lease: '' })).not.toBe(shareOf({ contentType: '', lease: 'x' }))
     expect(shareOf({ createRevision: 2, version: 5 })).not.toBe(shareOf({}))
@@ -78,13 +78,13 @@ describe('the digest', () => {
     }
   })
 
-  test('of live keys is zero again when all are gone, that of history is not', () => {
+  test('of live keys returns to zero when all keys are deleted, unlike that of the history', () => {
     const replica = after(put('a', '1'), put('b', '2'), put('a', '3'), deletion('a'), deletion('b'))
     expect(replica.meta.digest.live).toEqual(ZERO_HASH)
     expect(replica.meta.digest.history).not.toEqual(ZERO_HASH)
   })
 
-  test('of live keys forgets what was overwritten, and of deletions all but their revision', () => {
+  test('of live keys ignores overwritten values, and depends on deletions only through revisions', () => {
     const kept = put('b', '2')
     const overwritten = after(put('x', '1'), deletion('x'), kept)
     const other = after(put('y', 'other'), deletion('y'), kept)
@@ -92,13 +92,13 @@ describe('the digest', () => {
     expect(digestOf(overwritten).history).not.toBe(digestOf(other).history)
   })
 
-  test('of history counts tombstones', () => {
+  test('of the history includes tombstones', () => {
     const before = after(put('a', '1'))
     const deleted = after(put('a', '1'), deletion('a'))
     expect(digestOf(deleted).history).not.toBe(digestOf(before).history)
   })
 
-  test('does not change by what changes nothing', () => {
+  test('is unaffected by commands that change nothing', () => {
     const replica = after(put('a', '1'))
     const before = digestOf(replica)
     replica.entry([deletion('b'), put('a', '2', { condition: { kind: 'never' } })])

@@ -1,4 +1,4 @@
-// The expiry queue stays ordered under all changes, and its size stays proportional to the living items.
+// The expiry queue stays ordered under all updates, and its size stays proportional to the number of live items.
 import { describe, expect, test } from 'vitest'
 import { ExpiryQueue } from '../../src/kv/tables/expiry-queue.ts'
 import type { Expiring } from '../../src/kv/tables/expiry-queue.ts'
@@ -18,8 +18,8 @@ function dueOf(queue: ExpiryQueue<Expiring>, nowMs: number): Expiring[] {
   return due
 }
 
-describe('the queue of what expires', () => {
-  test('keeps no more than a few places of what ended long before its time', () => {
+describe('the expiry queue', () => {
+  test('does not accumulate nodes of items that were removed early', () => {
     const queue = new ExpiryQueue<Expiring>()
     const living = Array.from({ length: 100 }, (_, id) => item(id, 1_000_000 + id))
     for (const each of living) queue.track(each)
@@ -32,7 +32,7 @@ describe('the queue of what expires', () => {
     expect(dueOf(queue, 2_000_000)).toEqual(living)
   })
 
-  test('what is shortened and lengthened again and again has no more than a few places', () => {
+  test('does not accumulate nodes of an item whose expiry moves back and forth', () => {
     const queue = new ExpiryQueue<Expiring>()
     const one = item(1, 10_000_000)
     queue.track(one)
@@ -47,7 +47,7 @@ describe('the queue of what expires', () => {
     expect(dueOf(queue, 20_000_000)[0]).toBe(one)
   })
 
-  test('what is back after it was gone is due as before', () => {
+  test('expires a restored item as before', () => {
     const queue = new ExpiryQueue<Expiring>()
     const one = item(0, 500)
     queue.track(one)
@@ -59,7 +59,7 @@ describe('the queue of what expires', () => {
     expect(dueOf(queue, 500)).toEqual([one])
   })
 
-  test('finds what is due, as a list that is looked through does', () => {
+  test('finds the same expired items as a linear scan', () => {
     const seed = `expiry ${SEED}`
     const prng = new Prng(seed)
     const queue = new ExpiryQueue<Expiring>()

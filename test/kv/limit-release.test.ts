@@ -1,4 +1,4 @@
-// Limits that were reached: every way to remove items makes room for as many new ones.
+// Once a limit is reached, every way of removing items frees the same amount of capacity.
 import { describe, expect, test } from 'vitest'
 import type { Command, LockCommand, DedupId, TxnCommand } from '../../src/api/commands.ts'
 import type { CommandResult } from '../../src/api/command-results.ts'
@@ -24,11 +24,11 @@ const numbered = (sequence: number, acknowledgedBelow = 0, session = SESSION): {
 const byKey = (key: string): { dedup: DedupId } => ({ dedup: { kind: 'key', key, fingerprint: id(1) } })
 
 const outcomeOf = (result: CommandResult): string => (result.kind === 'refused' ? result.reason : result.kind)
-/** The tables behind what the node sees. */
+/** The internal tables behind the node's read-only view. */
 const tablesOf = (replica: Replica): CoordinationTables => replica.coordination as CoordinationTables
 
-describe('there is room again', () => {
-  test('for a lease when one was revoked, has expired, or went with its lock or its key', () => {
+describe('capacity is freed', () => {
+  test('for a lease when one is revoked, expires, or is removed with its lock or key', () => {
     const replica = new Replica()
     const [held, expiring, revoked, own] = [id(1), id(2), id(3), put('own', '', { ttlMs: 10_000 })]
     const rest = Array.from({ length: KV_LIMITS.leasesMax - 4 }, (_, at) => grant(id(at + 10), 10_000))
@@ -52,7 +52,7 @@ describe('there is room again', () => {
     }
   })
 
-  test('in the queue of a lock when a place was given back, by its holder or by who waits', () => {
+  test('in a lock queue when the holder or a waiter leaves', () => {
     const replica = new Replica()
     replica.entry(Array.from({ length: KV_LIMITS.lockQueueMax }, (_, at) => lock(id(at + 1))))
     for (const [nth, token] of [1, 500, KV_LIMITS.lockQueueMax].entries()) {
@@ -64,7 +64,7 @@ describe('there is room again', () => {
     }
   })
 
-  test('for a session when one was closed or has expired', () => {
+  test('for a session when one is closed or expires', () => {
     const replica = new Replica()
     const { sessionsMax } = KV_LIMITS
     replica.entry(Array.from({ length: sessionsMax }, (_, at) => open(id(at + 1), at === 0 ? 100 : 1_000)))
@@ -79,7 +79,7 @@ describe('there is room again', () => {
     }
   })
 
-  test('on a lease for as many keys as have left it', () => {
+  test('on a lease for each key that is detached', () => {
     const replica = new Replica()
     const mine = { lease: LEASE }
     const keys = Array.from({ length: KV_LIMITS.leaseKeysMax }, (_, at) => put(`k${at}`, '', mine))
@@ -92,8 +92,8 @@ describe('there is room again', () => {
   })
 })
 
-describe('what is counted over all leases, sessions and idempotency keys', () => {
-  test('comes down to nothing with the last key that has a lease', () => {
+describe('the totals over all leases, sessions and idempotency keys', () => {
+  test('return to zero when the last attached key is removed', () => {
     const replica = new Replica()
     const mine = { lease: LEASE }
     const refusedTxn: TxnCommand = {
@@ -113,7 +113,7 @@ describe('what is counted over all leases, sessions and idempotency keys', () =>
     }
   })
 
-  test('comes down to nothing with the last result that is remembered', () => {
+  test('return to zero when the last stored result is removed', () => {
     const replica = new Replica()
     let nowMs = 0
     for (let times = 0; times < 2; times++) {
@@ -129,7 +129,7 @@ describe('what is counted over all leases, sessions and idempotency keys', () =>
       replica.entry([{ op: 'session-close', session: SESSION }], nowMs + 900)
       replica.entry([{ op: 'expire', leases: [], sessions: [other] }], nowMs + 1_000)
       expect(tablesOf(replica).sessions.resultBytes).toBe(0)
-      // An idempotency key is forgotten when the next one comes.
+      // An expired idempotency key is evicted when the next one is added.
       nowMs += KV_LIMITS.idempotencyMs
       replica.entry([deletion('gone', byKey('u/2'))], nowMs)
       const { idempotency, resultBytes } = tablesOf(replica)

@@ -1,5 +1,5 @@
-// Fencing tokens: one sequence for all locks and elections, which no release, expiry or restart resets. Also: leaving a queue on the condition
-// that the place still waits.
+// All locks and elections share one sequence of fencing tokens, which no release, expiry or restart resets. Also covers
+// leaving a queue with `onlyWaiting`.
 import { describe, expect, test } from 'vitest'
 import type { Command, LockKind } from '../../src/api/commands.ts'
 import { Replica } from './replica.ts'
@@ -19,7 +19,7 @@ function tokenOf(replica: Replica, command: Command): number {
 }
 
 describe('a fencing token', () => {
-  test('is larger than all before it, of whichever lock, though the lock was free in between', () => {
+  test('exceeds all earlier tokens of any lock, even if the lock was free in between', () => {
     const replica = new Replica()
     const tokens: number[] = []
     for (const name of ['a', 'a', 'b', 'a']) {
@@ -31,7 +31,7 @@ describe('a fencing token', () => {
     expect(tokens).toEqual([1, 2, 3, 4, 5])
   })
 
-  test('is larger also after all leases have expired, and after a restart', () => {
+  test('still increases after all leases have expired, and after a restart', () => {
     const replica = new Replica()
     const first = tokenOf(replica, lock('a'))
     replica.entry([replica.coordination.due(1_000)!], 1_000)
@@ -41,8 +41,8 @@ describe('a fencing token', () => {
   })
 })
 
-describe('the held locks', () => {
-  test('come in the order of their tokens, in pages, with the number of those who wait', () => {
+describe('held locks', () => {
+  test('are listed in token order, in pages, with their number of waiters', () => {
     const replica = new Replica()
     for (const name of ['z', 'a', 'a', 'm']) tokenOf(replica, lock(name))
     tokenOf(replica, lock('z', 'election'))
@@ -61,13 +61,13 @@ describe('the held locks', () => {
 
 const leave = (token: number): Command => ({ op: 'unlock', kind: 'lock', name: 'l', token, onlyWaiting: true })
 
-describe('a place left only while it waits', () => {
-  test('goes while it waits, and stays once it has come first', () => {
+describe('unlock with onlyWaiting', () => {
+  test('removes a waiter, but not a holder', () => {
     const replica = new Replica()
     for (const name of ['l', 'l', 'l']) tokenOf(replica, lock(name))
     expect(replica.do(leave(3))).toMatchObject({ kind: 'unlocked', wasHeld: false })
     expect(replica.do(leave(1))).toMatchObject({ kind: 'refused', reason: 'held' })
-    // The lock passes on in the entry of the leaving: it was first by then.
+    // The lock passes to the waiter in the same entry, just before its unlock.
     const release: Command = { op: 'unlock', kind: 'lock', name: 'l', token: 1 }
     expect(replica.entry([release, leave(2)])).toMatchObject([{ wasHeld: true }, { reason: 'held' }])
     expect(replica.coordination.lock('lock', 'l')).toMatchObject({ holder: { token: 2 }, queue: [] })

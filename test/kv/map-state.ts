@@ -1,5 +1,5 @@
-// A KvState in plain Maps, as strict as the contract allows: only what has been fetched can be read.
-// Tests decide when it removes compacted history.
+// A KvState built on Maps that enforces its contract strictly: only prefetched data can be read. Tests control when it
+// removes compacted history.
 import { isInRange } from '../../src/api/ranges.ts'
 import type { KeyString } from '../../src/lib/bytes.ts'
 import type {
@@ -72,7 +72,7 @@ export class MapState implements KvState {
     } else this.#rows.set(key, Buffer.from(value))
   }
 
-  /** For tests: reads without a fetch. */
+  /** Reads without a prefetch, for assertions. */
   peek(key: KeyString): KeyPointer | undefined {
     return this.#pointers.get(key)
   }
@@ -85,12 +85,12 @@ export class MapState implements KvState {
     return [...this.#pointers.keys()].sort()
   }
 
-  /** In the order of their keys. */
+  /** In key order. */
   rows(): Map<RowKey, Uint8Array> {
     return new Map([...this.#rows].sort(([a], [b]) => (a < b ? -1 : 1)))
   }
 
-  /** The second half of compaction: removes what no read at `compactRevision` or later can need. */
+  /** The second phase of compaction: removes what no read at or above `compactRevision` can need. */
   removeHistory(compactRevision: Revision): void {
     for (const record of [...this.#records.values()].sort((a, b) => compareIds(a.at, b.at))) {
       const { revision } = record.at
@@ -106,7 +106,7 @@ export class MapState implements KvState {
     this.#removedBelow = compactRevision
   }
 
-  /** The same content, inserted in another order. */
+  /** A copy with the same content but a different insertion order. */
   reversed(): MapState {
     const copy = new MapState()
     for (const [key, pointer] of [...this.#pointers].reverse()) copy.#pointers.set(key, pointer)
@@ -116,7 +116,7 @@ export class MapState implements KvState {
     return copy
   }
 
-  /** Rows in the opposite of the order they were written in: what a restart finds may come in any. */
+  /** Returns the rows in reverse write order, because a restart may load them in any order. */
   rowsReversed(): Map<RowKey, Uint8Array> {
     return new Map([...this.#rows].reverse())
   }

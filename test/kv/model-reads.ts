@@ -1,4 +1,4 @@
-// How the simple model reads a range inside a transaction.
+// Range reads inside a transaction, for the reference model.
 import type { FindOperation, KeyRange, TxnGet } from '../../src/api/commands.ts'
 import type { KeyEntry, RangeResult } from '../../src/api/command-results.ts'
 import { isInRange } from '../../src/api/ranges.ts'

@@ -1,4 +1,4 @@
-// The state of the simple model, and its helpers.
+// The state of the reference model, and its helpers.
 import type {
   BeginLifeCommand,
   Command,
@@ -37,22 +37,22 @@ export interface ModelSession {
   readonly results: ReadonlyMap<number, CommandResult>
 }
 
-/** A change, as in the event of a watch. */
+/** A change, as a watch event would report it. */
 export interface ModelChange {
   readonly key: string
   readonly revision: number
   readonly sub: number
   readonly entry: KeyEntry | undefined
-  /** The lease that ended, if that deleted the key. */
+  /** The lease whose removal deleted the key, if any. */
   readonly ended: string
 }
 
-/** The current state. Immutable: commands replace its parts. */
+/** The current state. It is immutable, and commands replace its parts. */
 export interface State {
   live: Entries
   revision: number
   compactRevision: number
-  /** Values that were replaced up to this revision are forgotten. */
+  /** Versions that were replaced up to this revision have been discarded. */
   forgottenBelow: number
   lastToken: number
   version: number
@@ -64,7 +64,7 @@ export interface State {
 }
 
 export const history = {
-  /** The numbers of a new life. Sessions and idempotency keys are forgotten. */
+  /** Applies `begin-life`: raises the counters, and drops sessions and idempotency keys. */
   leap(state: State, { revision, token }: BeginLifeCommand): void {
     state.sessions = new Map()
     state.idempotency = new Map()
@@ -86,7 +86,7 @@ export const history = {
     }
     const purged = (result: CommandResult): CommandResult =>
       hasEarlier(result) ? { kind: 'refused', revision: result.revision, reason: 'result-purged' } : result
-    // In place, because the command that is being executed adds its own result to one of these maps afterwards.
+    // Modifies the maps in place, because the current command adds its own result to one of them afterwards.
     for (const { results } of state.sessions.values())
       for (const [sequence, result] of results) (results as Map<number, CommandResult>).set(sequence, purged(result))
     state.idempotency = new Map(
@@ -133,7 +133,7 @@ export function without<K, V>(map: ReadonlyMap<K, V>, key: K): Map<K, V> {
   return copy
 }
 
-/** Padded, so that the texts order like the numbers. */
+/** Pads numbers so that the strings sort numerically. */
 export function asText(value: number | string | Uint8Array): string {
   if (typeof value === 'number') return String(value).padStart(16, '0')
   return typeof value === 'string' ? value : Buffer.from(value).toString('latin1')
@@ -145,7 +145,7 @@ export function isMet(condition: Condition, currentRevision: number): boolean {
   return condition.kind === 'none'
 }
 
-/** The cluster version that the command, or an operation of the transaction, needs. */
+/** The cluster version that a command or nested operation requires. */
 export function versionOf(command: Command | TxnOperation): number {
   if ('annotation' in command && command.annotation !== undefined && command.annotation.note !== '')
     return Math.max(5, OPERATIONS[command.op].since)
@@ -154,7 +154,7 @@ export function versionOf(command: Command | TxnOperation): number {
   return Math.max(1, ...[...command.success, ...command.failure].map(versionOf))
 }
 
-/** Whether the command needs a cluster version that releases without one do not have. */
+/** Whether the command requires a cluster version above 1. */
 export const hasAppend = (command: Command | TxnOperation): boolean => versionOf(command) > 1
 
 export function holds(compare: Compare, live: Entries): boolean {

@@ -1,5 +1,6 @@
-// A second state machine, simple and slow: it keeps a complete map for every revision, copies everything before each command, and restores the
-// copy after a refusal. The real one must give exactly the same results.
+// A simple, slow reference model of the state machine. It keeps a complete map for every revision, copies everything
+// before each command, and restores the copy after a rejection. The real state machine must return exactly the same
+// results.
 import type { Command, LockKind, DedupId, PutCommand, TxnCommand, TxnOperation } from '../../src/api/commands.ts'
 import type { CommandResult, KeyEntry, TxnOperationResult } from '../../src/api/command-results.ts'
 import type { RejectionReason } from '../../src/api/rejections.ts'
@@ -13,7 +14,7 @@ import { history, holds, initialState, isMet, leaseIn, lockOf, Rejection, versio
 import type { Entries, ModelLease, ModelQueueEntry, State } from './model-state.ts'
 
 export class Model {
-  /** By revision. */
+  /** Indexed by revision. */
   readonly #past: Entries[] = [new Map(), new Map()]
   state: State = initialState()
   #index = 0
@@ -144,7 +145,8 @@ export class Model {
     }
   }
 
-  // ----------------------------------------------------------------------------------------------------------------- keys
+  // -----------------------------------------------------------------------------------------------------------------
+  // keys
 
   #inOneRevision<T>(perform: () => T): T {
     this.#isInTxn = true
@@ -216,7 +218,7 @@ export class Model {
     }
   }
 
-  /** All compares, those of nested transactions too, see the state before the outermost one. */
+  /** All comparisons, including those of nested transactions, see the state before the outermost transaction. */
   #decide(txn: TxnCommand): void {
     const succeeded = txn.compares.every((compare) => holds(compare, this.live))
     this.#decided.set(txn, succeeded)
@@ -239,7 +241,7 @@ export class Model {
     return { kind: 'put', revision: this.revision, isCreated, previous: command.wantsPrevious ? previous : undefined }
   }
 
-  /** `ended`: the lease whose end deletes the key. */
+  /** `ended` is the lease whose removal deletes the key. */
   #change(key: string, content: Pick<KeyEntry, 'value' | 'contentType' | 'lease'> | undefined, ended = ''): void {
     const sub = this.#isInTxn ? this.#subs++ : 0
     if (sub === 0) this.state.revision += 1
@@ -261,7 +263,7 @@ export class Model {
       this.state.leases = without(this.state.leases, lease)
   }
 
-  // ----------------------------------------------------------------------------------------------------------------- side
+  // ------------------------------------------------------------------------------------------------------ coordination
 
   #coordination(
     command: Exclude<

@@ -27,7 +27,7 @@ beforeEach(() => {
 
 const rowsWith = (text) => [...replica.state.rowsReversed()].filter(([, value]) => Buffer.from(value).includes(text))
 
-/** The values of all changes so far that the rows of the state declare erased. */
+/** The values, among all changes so far, that the purge rows mark as erased. */
 function erasedValues() {
   const purges = new PurgeIndex()
   for (const [row, value] of replica.state.rowsReversed()) purges.addRow(row, value)

@@ -1,4 +1,4 @@
-// A replica for tests: a state machine over a MapState. It gets encoded entries, as from the applier of a node.
+// A test replica: a state machine over a MapState. It receives encoded entries, as it would from a node's applier.
 import { decodeEntry } from '../../src/api/codec/command-codec.ts'
 import { NO_CONDITION } from '../../src/api/commands.ts'
 import type { Command, DeleteCommand, PutCommand } from '../../src/api/commands.ts'
@@ -14,7 +14,7 @@ export class Replica {
   machine: KvStateMachine
   readonly changes: KeyChange[] = []
   readonly lockChanges: LockChange[] = []
-  /** The reads of the last entry, step by step. */
+  /** The prefetches of the last entry, one per step. */
   reads: ReadSet[] = []
   /** Called at each pause of a long command. */
   onPause: () => void = () => {}
@@ -32,12 +32,12 @@ export class Replica {
     return this.machine.coordination
   }
 
-  /** Simulates a restart: the tables are loaded from the rows again. */
+  /** Simulates a restart by reloading the tables from the rows. */
   restart(): void {
     this.machine = new KvStateMachine(this.meta, this.state.rowsReversed())
   }
 
-  /** Applies one entry with one group. Default of the time: that of the entry before. */
+  /** Applies one entry with one group. The time defaults to that of the previous entry. */
   entry(commands: readonly Command[], clusterTimeMs = 0): readonly CommandResult[] {
     const groups = commands.length === 0 ? [] : [{ tag: TAG, commands }]
     return this.apply(encodeBatch({ clusterTimeMs, groups })).results[0] ?? []
@@ -65,7 +65,7 @@ export class Replica {
     return applied
   }
 
-  /** Applies one command as an entry of its own. */
+  /** Applies one command in an entry of its own. */
   do(command: Command): CommandResult {
     return this.entry([command])[0]!
   }

@@ -1,4 +1,4 @@
-// Shared limits that other traffic has reached do not stop locks and elections, from cluster version 6 on.
+// From cluster version 6, locks and elections keep working when other traffic has exhausted a shared limit.
 import { describe, expect, test } from 'vitest'
 import { LIMITS_VERSION } from '../../src/api/cluster-version.ts'
 import type { Command, LockCommand, LockKind } from '../../src/api/commands.ts'

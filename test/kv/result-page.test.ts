@@ -1,4 +1,4 @@
-// The results of one session from one entry share a row, which stays until the last of them is acknowledged.
+// A session's results from one entry share a row, which is kept until all of them are acknowledged.
 import { expect, test } from 'vitest'
 import type { Command, PutCommand } from '../../src/api/commands.ts'
 import { put, Replica } from './replica.ts'
@@ -11,11 +11,11 @@ const numbered = (key: string, sequence: number, acknowledgedBelow: number): Put
 
 const rowCount = (replica: Replica): number => replica.state.rowsReversed().size
 
-test('the answers of an entry are kept until the last of them is acknowledged, also over a restart', () => {
+test('the results of an entry are kept until all are acknowledged, also across a restart', () => {
   const replica = new Replica()
   const [, , second] = replica.entry([open, numbered('a', 1, 0), numbered('a', 2, 0)])
   replica.do(numbered('b', 3, 2))
-  // The session, and the answers of two entries.
+  // One row for the session, and one for the results of each of two entries.
   expect(rowCount(replica)).toBe(3)
   replica.restart()
   expect(replica.do(numbered('a', 2, 2))).toEqual({ kind: 'replayed', revision: 4, result: second })

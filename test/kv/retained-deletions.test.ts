@@ -1,4 +1,4 @@
-// Deletions that outlive compaction: their bound, and the prefixes in which some were lost.
+// Deletions that survive compaction: their size limit, and tracking the prefixes that have lost deletions.
 import { describe, expect, test } from 'vitest'
 import { ALL_KEYS, rangeOfKey, rangeOfPrefix } from '../../src/api/ranges.ts'
 import { DeletionIndex, deletionsKnownFrom } from '../../src/kv/history/deletion-index.ts'
@@ -25,7 +25,7 @@ const knownFrom = (replica, prefix) => deletionsKnownFrom(replica.meta, rangeOfP
 const weightOf = (replica) => (replica.meta.past.deletions ?? []).reduce((sum, { weight }) => sum + weight, 0)
 
 describe('the state machine', () => {
-  test('retains a deletion from version 6, and continues the versions when the key is created again', () => {
+  test('retains a deletion from version 6, and continues the versions when the key is recreated', () => {
     const replica = started()
     replica.entry([put('a', '1'), put('a', '2'), deletion('a')])
     expect(versionsOf(replica, 'a')).toEqual([2, 3])
@@ -73,7 +73,7 @@ describe('the state machine', () => {
     expect(knownFrom(replica, 'large/')).toBe(deletedAt)
   })
 
-  test('notes a permanent key that gets a lease, but not a key that always had one', () => {
+  test('records a permanent key that gets a lease, but not a key that always had one', () => {
     const replica = started()
     const ttl = { ttlMs: 10 }
     replica.entry([put('shop/a', '1'), put('shop/a', '2', ttl), put('web/a', '1', ttl), put('web/a', '2', ttl)])
@@ -82,7 +82,7 @@ describe('the state machine', () => {
     expect(knownFrom(replica, 'web/')).toBeLessThanOrEqual(1)
   })
 
-  test('notes a deletion that later versions push out', () => {
+  test('records a deletion that later versions evict', () => {
     const replica = started()
     replica.entry([put('a', '1'), deletion('a')])
     for (let count = 0; count < 40; count++) replica.do(put('a', `${count}`))

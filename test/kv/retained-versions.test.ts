@@ -1,4 +1,4 @@
-// What enters the past of a key and what leaves it: the last 32 values, within limits that all keys share.
+// Which versions of a key are retained and evicted: the last 32, within limits that all keys share.
 import { describe, expect, test } from 'vitest'
 import { Prng } from '../../src/lib/prng.ts'
 import { KV_LIMITS } from '../../src/kv/limits.ts'
@@ -10,13 +10,13 @@ const UNIT = 256
 const MAX = KV_LIMITS.retainedBytesMax / UNIT
 const BRIEF_MAX = KV_LIMITS.shortLivedBytesMax / UNIT
 
-/** Keys of which only the pasts are kept. */
+/** A minimal store that tracks only the retained versions of its keys. */
 class Pasts {
   keys = new Map()
   revision = 1
   weight = 0
 
-  /** `stoodS`: how long the value that is replaced has stood. Returns the places that left the past. */
+  /** `stoodS` is the lifetime of the replaced value. Returns the positions of the evicted versions. */
   change(key, bytes, stoodS) {
     this.revision++
     const at = { revision: this.revision, sub: 0 }
@@ -40,21 +40,21 @@ class Pasts {
   }
 }
 
-describe('the past of a key', () => {
-  test('has its last 32 values, however quickly they came', () => {
+describe('the retained versions of a key', () => {
+  test('are its last 32 values, however quickly they were written', () => {
     const pasts = new Pasts()
     for (let count = 0; count < 100; count++) expect(pasts.change('a', 10, 0)).toEqual(count < 33 ? [] : [count - 31])
     expect(pasts.values('a')).toEqual(Array.from({ length: 32 }, (_, nth) => 69 + nth))
   })
 
-  test(`grows only within the limits, which leave room for others, seed ${SEED}`, () => {
+  test(`stay within the limits and leave room for other keys, seed ${SEED}`, () => {
     const prng = new Prng(SEED)
     const pasts = new Pasts()
     for (let change = 0; change < 30_000; change++) {
       const key = `k${prng.below(prng.chance(1, 2) ? 20 : 1_500)}`
       pasts.change(key, prng.chance(1, 3) ? prng.below(1_048_576) : prng.below(200), prng.below(40))
       const { entered, past } = pasts.keys.get(key)
-      // Each value that entered is there until the step of a change names it.
+      // Each retained version remains until a change lists it as evicted.
       expect(pasts.values(key)).toEqual(entered)
       expect(entered.length).toBeLessThanOrEqual(KV_LIMITS.retainedVersionsMax)
       expect(past?.weight ?? 0).toBe(decodeVersions(past).reduce((sum, { weight }) => sum + weight, 0))
@@ -65,7 +65,7 @@ describe('the past of a key', () => {
     expect(pasts.values('new')).toHaveLength(4)
   })
 
-  test('takes no brief values while others have many', () => {
+  test('exclude short-lived values while other keys have many', () => {
     const pasts = new Pasts()
     for (let change = 0; change < 30_000; change++) pasts.change(`k${change % 2_000}`, 10, 1)
     expect(pasts.weight).toBeLessThanOrEqual(BRIEF_MAX)
@@ -79,7 +79,7 @@ describe('the past of a key', () => {
     expect(pasts.values('setting')).toEqual(before)
   })
 
-  test('ends little by little where the key is busy, and goes on when it comes to rest', () => {
+  test('are evicted gradually while the key is busy, and resume when it is idle', () => {
     const pasts = new Pasts()
     for (let change = 0; change < 1_100; change++) pasts.change('hits', 10, 1)
     expect(pasts.values('hits')).toEqual([])
@@ -96,8 +96,8 @@ const started = () => {
 }
 const pastOf = (replica, key) => decodeVersions(replica.state.peek(key)?.past).map(({ at }) => at.revision)
 
-describe('a state machine', () => {
-  test('keeps no past before cluster version 5, and from then on the values of before, too', () => {
+describe('the state machine', () => {
+  test('retains versions only from cluster version 5, including values written earlier', () => {
     const replica = new Replica()
     replica.entry([put('a', '1'), put('a', '2')])
     expect(pastOf(replica, 'a')).toEqual([])
@@ -106,7 +106,7 @@ describe('a state machine', () => {
     expect(pastOf(replica, 'a')).toEqual([3, 4])
   })
 
-  test('ends the past of a key with its deletion', () => {
+  test('evicts the versions of a key when it is deleted', () => {
     const replica = started()
     replica.entry([put('a', '1'), put('a', '2'), put('a', '3'), deletion('a'), put('a', '4'), put('a', '5')])
     expect(replica.changes[3].record.retentionStep).toEqual({
@@ -119,7 +119,7 @@ describe('a state machine', () => {
     expect(pastOf(replica, 'a')).toEqual([6])
   })
 
-  test('knows since when no deletion is missing, except those by the end of a lease', () => {
+  test('tracks since when all deletions are known, apart from lease removals', () => {
     const replica = started()
     const spare = (revision) => replica.do({ op: 'compact', revision, keepsVersions: true })
     replica.entry([put('a', '1'), deletion('a'), put('b', '1', { ttlMs: 10 }), put('c', '1')])
@@ -139,7 +139,7 @@ describe('a state machine', () => {
     expect(replica.meta.past.deletionsFrom).toBe(replica.meta.revision)
   })
 
-  test('forgets by order, and counts pasts anew', () => {
+  test('discards versions on explicit compaction, and restarts their weights', () => {
     const replica = started()
     replica.entry([put('a', '1'), put('a', '2'), put('a', '3')])
     expect(replica.meta.past.weight).toBe(6)

@@ -1,4 +1,5 @@
-// The retention policy: history is proposed for compaction by age, count or bytes, whichever limit is the strictest, and never too early.
+// The retention policy proposes a compaction by age, count or size, whichever limit is reached first, and never too
+// early.
 import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { DEFAULT_RETENTION, initialMeta, Retention } from '../../src/kv/index.ts'
@@ -7,7 +8,7 @@ import type { KeyChange, KvMeta, RetentionLimits } from '../../src/kv/index.ts'
 const NEVER = 2 ** 50
 const unlimited: RetentionLimits = { ageMs: NEVER, revisions: NEVER, bytes: NEVER }
 
-/** A store with one change in each entry. */
+/** A store with one change per entry. */
 class Store {
   meta: KvMeta = initialMeta()
   readonly retention: Retention
@@ -43,17 +44,17 @@ function changeOf(valueBytes: number): KeyChange {
 }
 
 describe('retention', () => {
-  test('keeps 90 days, a million revisions or 512 MiB unless told otherwise', () => {
+  test('defaults to 90 days, a million revisions and 512 MiB', () => {
     expect(DEFAULT_RETENTION).toEqual({ ageMs: 7_776_000_000, revisions: 1_000_000, bytes: 536_870_912 })
   })
 
-  test('proposes nothing while all limits are far', () => {
+  test('proposes nothing while no limit is reached', () => {
     const store = new Store({ ageMs: 1000, revisions: 100, bytes: 100_000 })
     store.write(50, { everyMs: 1 })
     expect(store.retention.compactTarget()).toBeUndefined()
   })
 
-  test('by age keeps what was current within the age', () => {
+  test('by age keeps every value that was current within that age', () => {
     const store = new Store({ ageMs: 1000 })
     store.write(10, { everyMs: 50 })
     const { revision } = store.meta
@@ -63,7 +64,7 @@ describe('retention', () => {
     expect(store.retention.compactTarget()).toBe(revision)
   })
 
-  test('by count keeps that many revisions, and little more', () => {
+  test('by count keeps that many revisions, plus a small margin', () => {
     const store = new Store({ revisions: 1_000 })
     store.write(5_000)
     const kept = store.meta.revision - store.retention.compactTarget()!
@@ -71,7 +72,7 @@ describe('retention', () => {
     expect(kept).toBeLessThanOrEqual(1_008)
   })
 
-  test('by bytes keeps that many, and little more', () => {
+  test('by size keeps that many bytes, plus a small margin', () => {
     const store = new Store({ bytes: 1_000_000 })
     store.write(5_000, { valueBytes: 1_000 })
     const kept = (store.meta.revision - store.retention.compactTarget()!) * 1_065
@@ -79,13 +80,13 @@ describe('retention', () => {
     expect(kept).toBeLessThanOrEqual(1_010_000)
   })
 
-  test('goes by the limit that leaves least', () => {
+  test('applies the strictest limit', () => {
     const store = new Store({ ageMs: 10_000, revisions: 100, bytes: NEVER })
     store.write(1_000, { everyMs: 10 })
     expect(store.meta.revision - store.retention.compactTarget()!).toBeLessThanOrEqual(101)
   })
 
-  test('proposes again only when more has passed', () => {
+  test('proposes again only after further growth', () => {
     const store = new Store({ revisions: 100 })
     store.write(200)
     store.compact()
@@ -95,7 +96,7 @@ describe('retention', () => {
     expect(store.retention.compactTarget()).toBe(store.meta.compactRevision + 10)
   })
 
-  test('starts from what a restarted node finds', () => {
+  test('starts from the stored history after a restart', () => {
     const meta = { ...initialMeta(), revision: 5_000, compactRevision: 4_000, clusterTimeMs: 77 }
     const retention = new Retention({ ...unlimited, ageMs: 1_000 }, meta)
     retention.observe({ ...meta, clusterTimeMs: 1_076 }, [])
@@ -104,7 +105,7 @@ describe('retention', () => {
     expect(retention.compactTarget()).toBe(5_000)
   })
 
-  test('never proposes more than it may, and never keeps more samples than its bound', () => {
+  test('never compacts too much, and keeps a bounded number of samples', () => {
     const step = fc.record({
       times: fc.nat(400),
       everyMs: fc.nat(20),
@@ -125,7 +126,7 @@ describe('retention', () => {
           expect(store.retention.sampleCount).toBeLessThanOrEqual(3 * 257 + 1)
           if (isCompacted) store.compact()
         }
-        // With the proposals carried out, no more than the count and its granularity stays.
+        // Once the proposals are applied, only the configured count plus one sampling interval remains.
         store.compact()
         expect(store.meta.revision - store.meta.compactRevision).toBeLessThanOrEqual(limits.revisions + 4)
       }),

@@ -1,4 +1,4 @@
-// The skip list: its chain matches the definition for every length, and any past change is found with O(log² n) reads.
+// The skip list matches its definition at every length, and finds any earlier change in O(log² n) reads.
 import { describe, expect, test } from 'vitest'
 import { nextSkips, seekFromPointer, seekFromRecord } from '../../src/kv/history/skip-list.ts'
 import type { SeekStep } from '../../src/kv/history/skip-list.ts'
@@ -6,7 +6,7 @@ import type { KeyPointer, KeyRecord } from '../../src/kv/types.ts'
 import { ZERO_HASH } from '../../src/lib/hash.ts'
 
 const LENGTH = 5_000
-/** Change number v happens at this revision: gaps between them, so that most revisions fall between two changes. */
+/** The revision of change number v. There are gaps, so that most revisions fall between two changes. */
 const revisionOf = (v: number): number => 10 + 3 * v
 /** Every seventh change is a deletion. */
 const isTombstone = (v: number): boolean => v % 7 === 0
@@ -16,7 +16,7 @@ interface History {
   readonly records: Map<number, KeyRecord>
 }
 
-/** The pointers after 1, 2, ... changes and all records, built as apply builds them. */
+/** Builds all records, and the pointer after each change, in the same way as apply. */
 function build(length: number): History {
   const pointers: KeyPointer[] = []
   const records = new Map<number, KeyRecord>()
@@ -51,7 +51,7 @@ function build(length: number): History {
 
 const { pointers, records } = build(LENGTH)
 
-/** Clears the lowest set bits of v one after another: the definition. */
+/** The definition: repeatedly clears the lowest set bit of v. */
 function chainBelow(v: number): number[] {
   const chain: number[] = []
   for (let rest = v & (v - 1); rest > 0; rest &= rest - 1) chain.push(rest)
@@ -66,16 +66,16 @@ function seek(pointer: KeyPointer, revision: number): { step: SeekStep; reads: n
 }
 
 describe('the skips', () => {
-  test('of every change number from 1 to 5,000 are its own with the lowest bits cleared one after another', () => {
+  test('match the definition for every change number from 1 to 5,000', () => {
     for (const { changes, skips } of pointers)
       expect(skips.map((skip) => (skip.revision - 10) / 3)).toEqual(chainBelow(changes))
   })
 
-  test('are at most one for each bit', () => {
+  test('number at most one per bit', () => {
     for (const { changes, skips } of pointers) expect(skips.length).toBeLessThanOrEqual(Math.log2(changes))
   })
 
-  test('go on beyond 2^31 changes', () => {
+  test('work beyond 2^31 changes', () => {
     const at = { revision: 1, sub: 0 }
     const skips = Array.from({ length: 31 }, (_, n) => ({ revision: n, sub: 0 }))
     const before = { ...pointers[0]!, at, skips }
@@ -83,12 +83,12 @@ describe('the skips', () => {
     expect(nextSkips({ ...before, changes: 2 ** 33, skips: [] })).toEqual([at])
   })
 
-  test('that are too few for the change number are a broken invariant', () => {
+  test('fail an assertion if there are too few for the change number', () => {
     expect(() => nextSkips({ ...pointers[0]!, changes: 7, skips: [] })).toThrow(/too few/)
   })
 })
 
-describe('a search for the past', () => {
+describe('a search for a past revision', () => {
   test('finds the change that was current at every revision, in at most log² reads', () => {
     const bits = Math.ceil(Math.log2(LENGTH))
     let readsMax = 0
@@ -106,7 +106,7 @@ describe('a search for the past', () => {
     expect(readsMax).toBeLessThanOrEqual((bits * (bits + 1)) / 2)
   })
 
-  test('never reads what compaction may have removed: a record at or below the revision', () => {
+  test('never reads a record at or below the revision, which compaction may have removed', () => {
     const pointer = pointers.at(-1)!
     for (let revision = 0; revision <= pointer.at.revision; revision += 7) {
       let step = seekFromPointer(pointer, revision)

@@ -1,5 +1,5 @@
-// Commands on tens of thousands of keys: executed in slices with pauses, in one revision, and invisible before the last slice. The result is
-// the same as without slices.
+// Commands on tens of thousands of keys run in slices with pauses. They use one revision, stay invisible until the last
+// slice, and give the same result as without slicing.
 import { describe, expect, test } from 'vitest'
 import type { Command, Compare, SessionId } from '../../src/api/commands.ts'
 import { KEYS_PER_SLICE } from '../../src/kv/execution/slices.ts'
@@ -40,7 +40,7 @@ describe('a command on many keys', () => {
       'a transaction that deletes a range',
       { op: 'txn', compares: [], success: [{ op: 'delete-range', range: everything }], failure: [] },
     ],
-  ])('%s gives others a turn after each slice, and takes one revision, in byte order', (_claim, command) => {
+  ])('%s yields after each slice, and uses one revision, in byte order', (_claim, command) => {
     const replica = filled()
     let pauses = 0
     replica.onPause = () => pauses++
@@ -56,7 +56,7 @@ describe('a command on many keys', () => {
     ['versions', { range: everything, target: 'version', operator: '=', operand: 1 }],
     ['values', { range: everything, target: 'value', operator: '=', operand: Buffer.from('v') }],
     ['leases', { range: everything, target: 'lease', operator: '=', operand: LEASE }],
-  ])('gives others a turn while it compares %s, and comes to the same', (_what, compare) => {
+  ])('yields while it compares %s, with the same result', (_what, compare) => {
     const replica = filled()
     let pauses = 0
     replica.onPause = () => pauses++
@@ -65,7 +65,7 @@ describe('a command on many keys', () => {
     expect(replica.do(txn([compare, { ...compare, operator: '!=' }]))).toMatchObject({ succeeded: false })
   })
 
-  test('that ends a lease fetches a slice at a time, and the lease is whole until it is gone', () => {
+  test('that removes a lease fetches one slice at a time, and keeps the lease intact until the end', () => {
     const replica = filled()
     const seen = new Set<number | undefined>()
     replica.onPause = () => seen.add(replica.coordination.lease(LEASE)?.keyCount)
@@ -75,7 +75,7 @@ describe('a command on many keys', () => {
     expect(replica.coordination.lease(LEASE)).toBeUndefined()
   })
 
-  test('leaves the same rows and digest as the keys deleted one by one, also when the entry goes on with the lease', () => {
+  test('leaves the same rows and digest as individual deletes, even if the entry then reuses the lease', () => {
     const [whole, single] = [filled(), filled()]
     const again = [grant, put('k000000', 'w', { lease: LEASE })]
     const condition = { kind: 'none' } as const
@@ -101,7 +101,7 @@ describe('a command on many keys', () => {
     whole.do(revoke)
     single.do(revoke)
     expect(whole.meta.liveKeys).toBe(0)
-    // Without keys and leases, `live` is the sum of nothing: no share was forgotten or taken twice.
+    // Without keys and leases, `live` must be zero: no hash was left in or subtracted twice.
     expect([whole.meta.digest.live, single.meta.digest.live]).toEqual([
       { hi: 0, lo: 0 },
       { hi: 0, lo: 0 },
@@ -110,7 +110,7 @@ describe('a command on many keys', () => {
   })
 })
 
-describe('a session that ends', () => {
+describe('a session that is removed', () => {
   const SESSION: SessionId = '00000000000000b1'
   const open: Command = { op: 'session-open', session: SESSION, ttlMs: 1_000 }
   const write = (sequence: number): Command =>
@@ -119,7 +119,7 @@ describe('a session that ends', () => {
   test.each<[string, Command]>([
     ['closed', { op: 'session-close', session: SESSION }],
     ['expired', { op: 'expire', leases: [], sessions: [SESSION] }],
-  ])('and is %s leaves no row and no share behind, after a restart too', (_how, command) => {
+  ])('because it is %s leaves no row or hash behind, also after a restart', (_how, command) => {
     for (const restarts of [false, true]) {
       const replica = new Replica()
       replica.entry([open, ...Array.from({ length: 1_000 }, (_, at) => write(at + 1))], 1)

@@ -1,5 +1,6 @@
-// Random logs: the state machine against the simple model, and replicas against each other. Differences between nodes (the grouping of
-// commands into entries, removed history, restarts, the order of Maps) must not influence results. fast-check prints the seed.
+// Runs random logs, and compares the state machine with the reference model and replicas with each other. Local
+// differences (the grouping of commands into entries, removed history, restarts, Map order) must not affect results.
+// fast-check prints the seed.
 import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import type { Command } from '../../src/api/commands.ts'
@@ -19,7 +20,9 @@ import { Replica } from './replica.ts'
 interface Step {
   readonly commands: readonly Command[]
   readonly elapsedMs: number
-  /** Where in the entry is what the leader found due before it: others may have come in between. */
+  /**
+   * The position of the `expire` command in the entry. Other commands may run between its creation and its execution.
+   */
   readonly due: 'nowhere' | 'first' | 'last'
   readonly isRestarting: boolean
 }
@@ -34,7 +37,7 @@ const log = fc.array(
   { maxLength: 12 },
 )
 
-/** A repeat is answered from bytes; the kind of array that a value is in must not matter. */
+/** A replayed result is decoded from bytes, so the array type of its values must not matter. */
 const asDecoded = (result: CommandResult): CommandResult => decodeResult(encodeResult(result))
 
 /** The `expire` command that a leader would propose. */
@@ -44,7 +47,7 @@ function commandsOf({ commands, due }: Step, replica: Replica, nowMs: number): r
   return due === 'first' ? [expire, ...commands] : [...commands, expire]
 }
 
-/** A key as it was at a revision, found through the skip list. */
+/** Looks up a key at a revision through the skip list. */
 function readAt(replica: Replica, key: string, revision: number): KeyEntry | undefined {
   const pointer = replica.state.peek(key)
   let step: SeekStep = pointer === undefined ? { kind: 'absent' } : seekFromPointer(pointer, revision)
@@ -54,7 +57,7 @@ function readAt(replica: Replica, key: string, revision: number): KeyEntry | und
   return { key, value: value!, contentType, createRevision, modRevision: at.revision, version, lease }
 }
 
-/** Each value that the past of a key names is there, and was current for as long as it says. */
+/** Checks that each retained version exists and was current for the recorded revisions. */
 function expectPast(replica: Replica, model: Model, key: string): void {
   for (const { at, end } of decodeVersions(replica.state.peek(key)?.past)) {
     // A tombstone that was replaced in its own revision was never current.
@@ -105,14 +108,14 @@ function expectSide(replica: Replica, model: Model): void {
 
 const counters = (meta: KvMeta): KvMeta => ({ ...meta, index: 0, term: 0 })
 
-/** Ids of private leases, the results of purges and the order of idempotency keys follow from the index of the entry. */
+/** Private lease ids, purge results and the order of idempotency keys depend on the log index. */
 function isIndependent(command: Command): boolean {
   const text = JSON.stringify(command, (_key, value: unknown) => (typeof value === 'bigint' ? String(value) : value))
   return command.op !== 'purge' && !text.includes('"ttlMs"') && !('dedup' in command && command.dedup?.kind === 'key')
 }
 
 describe('a random log', () => {
-  test('has the results, the changes, the present and the past of the model, also through restarts', () => {
+  test('gives the same results, changes, state and history as the model, also across restarts', () => {
     fc.assert(
       fc.property(log, fc.boolean(), (log, isRemoving) => {
         const model = new Model()
@@ -161,7 +164,7 @@ describe('a random log', () => {
     )
   })
 
-  test('gives a replica that was restarted anywhere, with its Maps filled in another order, no other state', () => {
+  test('gives the same state on a replica that restarts anywhere and fills its Maps in another order', () => {
     fc.assert(
       fc.property(log, (log) => {
         const plain = new Replica()
@@ -186,7 +189,7 @@ describe('a random log', () => {
     )
   })
 
-  test('gives equal replicas however its commands fall into entries', () => {
+  test('gives equal replicas however its commands are grouped into entries', () => {
     fc.assert(
       fc.property(fc.array(fc.array(anyCommand, { minLength: 1, maxLength: 6 }), { maxLength: 10 }), (log) => {
         const entries = log.map((commands) => commands.filter(isIndependent)).filter(({ length }) => length > 0)

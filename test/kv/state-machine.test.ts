@@ -1,4 +1,4 @@
-// The rules of puts, deletes, conditions and compaction, one rule for each test. The model test covers their combinations.
+// Puts, deletes, conditions and compaction. Each test covers one rule, and the model test covers their combinations.
 import { afterEach, describe, expect, test, vi } from 'vitest'
 import type { GroupTag } from '../../src/api/log-entries.ts'
 import { DecodeError } from '../../src/lib/bytes.ts'
@@ -17,7 +17,7 @@ afterEach(() => {
 })
 
 describe('a new store', () => {
-  test('is at revision 1, and the first write makes 2', () => {
+  test('is at revision 1, and the first write creates revision 2', () => {
     const replica = new Replica()
     expect(replica.meta).toEqual({ ...initialMeta(), revision: 1, compactRevision: 0, clusterVersion: 1, liveKeys: 0 })
     expect(replica.do(put('a', '1'))).toEqual({ kind: 'put', revision: 2, isCreated: true, previous: undefined })
@@ -25,7 +25,7 @@ describe('a new store', () => {
 })
 
 describe('a put', () => {
-  test('counts revisions for the store and versions for the key', () => {
+  test('increments the revision of the store and the version of the key', () => {
     const replica = new Replica()
     replica.entry([put('a', '1'), put('b', '1'), put('a', '2')])
     expect(replica.state.peek('a')).toMatchObject({ at: { revision: 4, sub: 0 }, createRevision: 2, version: 2 })
@@ -45,7 +45,7 @@ describe('a put', () => {
     expect(replica.meta.revision).toBe(3)
   })
 
-  test('answers with the previous entry when asked, also one of the same batch', () => {
+  test('returns the previous entry on request, even one from the same batch', () => {
     const replica = new Replica()
     const previous = {
       key: 'a',
@@ -73,7 +73,7 @@ describe('a put', () => {
 })
 
 describe('a delete', () => {
-  test('takes a revision and leaves a tombstone', () => {
+  test('uses a revision and leaves a tombstone', () => {
     const replica = new Replica()
     replica.do(put('a', '1'))
     expect(replica.do(deletion('a', { wantsPrevious: true }))).toMatchObject({
@@ -105,7 +105,7 @@ describe('a delete', () => {
     expect(replica.meta).toEqual({ ...before, term: 1, index: before.index + 1 })
   })
 
-  test('checks its condition first, also for a key that is not there', () => {
+  test('checks its condition first, even for a missing key', () => {
     const replica = new Replica()
     for (const condition of [{ kind: 'exists' }, { kind: 'never' }, atRevision(7)] as const)
       expect(replica.do(deletion('a', { condition })), condition.kind).toMatchObject({ kind: 'precondition-failed' })
@@ -123,7 +123,7 @@ describe('a condition', () => {
     expect(replica.do(create)).toMatchObject({ kind: 'put', revision: 4, isCreated: true })
   })
 
-  test('holds for the current modRevision only, not for a past one or the version', () => {
+  test('holds only for the current modRevision, not for an earlier one or the version', () => {
     const replica = new Replica()
     replica.entry([put('a', '1'), put('a', '2')])
     for (const wrong of [0, 1, 2, 4])
@@ -139,13 +139,13 @@ describe('a condition', () => {
     expect(replica.do(put('a', '2', { condition: { kind: 'exists' } }))).toEqual(refused)
   })
 
-  test('delete then create restarts the version and the createRevision', () => {
+  test('sees a new version and createRevision after a key is recreated', () => {
     const replica = new Replica()
     replica.entry([put('a', '1'), put('a', '2'), deletion('a'), put('a', '3')])
     expect(replica.state.peek('a')).toMatchObject({ createRevision: 5, version: 1, changes: 4 })
   })
 
-  test('that can never hold is refused with the current revision', () => {
+  test('that can never hold fails with the current revision', () => {
     const replica = new Replica()
     replica.do(put('a', '1'))
     const never = { condition: { kind: 'never' } } as const
@@ -154,7 +154,7 @@ describe('a condition', () => {
     expect(replica.meta.revision).toBe(2)
   })
 
-  test('sees what earlier commands of the same entry did', () => {
+  test('sees the effects of earlier commands in the same entry', () => {
     const create = put('a', '1', { condition: atRevision(0) })
     expect(new Replica().entry([create, create, deletion('a'), create]).map((result) => result.kind)).toEqual([
       'put',
@@ -182,14 +182,14 @@ describe('a compaction', () => {
     ['to the mark', 2, 'compacted'],
     ['below the mark', 1, 'compacted'],
     ['to 0', 0, 'compacted'],
-  ])('%s is refused with the mark that is in force', (_claim, revision, reason) => {
+  ])('%s is rejected with the current compact revision', (_claim, revision, reason) => {
     const replica = new Replica()
     replica.entry([put('a', '1'), put('a', '2'), put('a', '3'), compact(2)])
     expect(replica.do(compact(revision))).toEqual({ kind: 'refused', revision: 2, reason })
     expect(replica.meta).toMatchObject({ revision: 4, compactRevision: 2 })
   })
 
-  test('touches no record, no digest and no key', () => {
+  test('changes no record, digest or key', () => {
     const replica = new Replica()
     replica.entry([put('a', '1'), put('a', '2')])
     const before = replica.meta
@@ -199,7 +199,7 @@ describe('a compaction', () => {
     expect(replica.changes).toHaveLength(2)
   })
 
-  test('makes a tombstone below it count as absent, and one at it not', () => {
+  test('makes tombstones below its revision count as absent, but not one at it', () => {
     for (const { mark, predecessor, changes } of [
       { mark: 3, predecessor: { revision: 3, sub: 0, isTombstone: true }, changes: 3 },
       { mark: 4, predecessor: undefined, changes: 1 },
@@ -213,7 +213,7 @@ describe('a compaction', () => {
 })
 
 describe('apply', () => {
-  test('answers group by group and command by command', () => {
+  test('returns results by group and by command', () => {
     const replica = new Replica()
     const data = encodeBatch({
       clusterTimeMs: 0,
@@ -238,7 +238,7 @@ describe('apply', () => {
     ])
   })
 
-  test('takes cluster time forward and never back', () => {
+  test('never moves cluster time backwards', () => {
     const replica = new Replica()
     replica.entry([], 500)
     replica.entry([put('a', '1')], 300)
@@ -247,7 +247,7 @@ describe('apply', () => {
     expect(replica.meta).toMatchObject({ clusterTimeMs: 500, index: 3, term: 2, revision: 2 })
   })
 
-  test('refuses an entry out of order, and one of a term gone by', () => {
+  test('rejects an entry that is out of order or from an earlier term', () => {
     const machine = new KvStateMachine({ ...initialMeta(), index: 7, term: 3 }, new Map())
     expect(() => machine.applyNonNormal({ term: 3, index: 7 })).toThrow('entry 7 cannot follow entry 7')
     expect(() => machine.applyNonNormal({ term: 3, index: 9 })).toThrow('entry 9 cannot follow entry 7')
@@ -255,7 +255,7 @@ describe('apply', () => {
     expect(machine.applyNonNormal({ term: 3, index: 8 })).toMatchObject({ index: 8, term: 3 })
   })
 
-  test('an entry of a later release stops it before anything has changed', () => {
+  test('stops at an entry from a later release before changing anything', () => {
     const replica = new Replica()
     replica.do(put('a', '1'))
     const before = replica.meta
@@ -269,7 +269,7 @@ describe('apply', () => {
     expect(replica.changes).toHaveLength(1)
   })
 
-  test('a state that contradicts itself stops it', () => {
+  test('stops on an inconsistent state', () => {
     const replica = new Replica()
     replica.do(put('a', '1'))
     vi.spyOn(replica.state, 'latestRecord').mockReturnValue(undefined)
@@ -278,7 +278,7 @@ describe('apply', () => {
     )
   })
 
-  test('asks neither clock nor chance nor environment', () => {
+  test('uses no clock, random numbers or environment', () => {
     const replica = new Replica()
     vi.spyOn(Math, 'random').mockImplementation(poison)
     vi.spyOn(performance, 'now').mockImplementation(poison)
@@ -302,26 +302,26 @@ describe('apply', () => {
   )
 })
 
-describe('what an entry reads', () => {
-  test('is every key that it writes, in the order of its commands, and all of it in one step', () => {
+describe('the prefetch of an entry', () => {
+  test('covers every key that it writes, in command order and in one step', () => {
     const replica = new Replica()
     replica.entry([put('b', ''), put('a', ''), put('b', '')])
     expect(replica.reads).toEqual([{ pointers: ['b', 'a', 'b'], records: [], ranges: [] }])
   })
 
-  test('is a whole record only where the previous entry is wanted', () => {
+  test('includes a full record only if the previous entry is requested', () => {
     const replica = new Replica()
     replica.entry([put('a', ''), put('b', '', { wantsPrevious: true }), put('b', '')])
     expect(replica.reads).toEqual([{ pointers: ['a', 'b', 'b'], records: ['b'], ranges: [] }])
   })
 
-  test('is no more than a few dozen records in one step, for values may be large', () => {
+  test('has at most a few dozen records per step, because values may be large', () => {
     const replica = new Replica()
     replica.entry(Array.from({ length: 150 }, (_, at) => put(`k${at}`, '', { wantsPrevious: true })))
     expect(replica.reads.map(({ records }) => records.length)).toEqual([64, 64, 22])
   })
 
-  test('is nothing for a compaction or an empty batch', () => {
+  test('is empty for a compaction or an empty batch', () => {
     const replica = new Replica()
     replica.entry([compact(5)])
     expect(replica.reads).toEqual([{ pointers: [], records: [], ranges: [] }])

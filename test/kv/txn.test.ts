@@ -1,4 +1,5 @@
-// Transactions and range deletes: atomic, one revision, each operation sees those before it. One rule for each test.
+// Transactions and range deletions are atomic and use one revision, and each operation sees the earlier ones. Each test
+// covers one rule.
 import { describe, expect, test } from 'vitest'
 import { CLUSTER_VERSION_MAX } from '../../src/api/cluster-version.ts'
 import { NO_CONDITION } from '../../src/api/commands.ts'
@@ -67,13 +68,13 @@ describe('a transaction', () => {
     expect(replica.do(put('c', ''))).toMatchObject({ revision: 4 })
   })
 
-  test('that changes nothing takes no revision', () => {
+  test('that changes nothing uses no revision', () => {
     const replica = new Replica()
     expect(replica.do(txn({ success: [get(ALL_KEYS), deletion('x')] }))).toMatchObject({ revision: 1, succeeded: true })
     expect(replica.meta.revision).toBe(1)
   })
 
-  test('leaves nothing behind when one of its operations is refused', () => {
+  test('has no effect if one of its operations is rejected', () => {
     const replica = new Replica()
     replica.entry([put('x', 'no number'), put('t', '', { ttlMs: 50 })])
     const before = replica.meta
@@ -91,7 +92,7 @@ describe('a transaction', () => {
     expect(replica.coordination.leases()).toMatchObject([{ keys: ['a'] }])
   })
 
-  test('sees what it did before, in ranges too', () => {
+  test('sees its own writes, also in range reads', () => {
     const replica = new Replica()
     replica.entry([put('a', '1'), put('b', '1'), put('c', '1')])
     const before = [deletion('b'), put('bb', '2'), put('d', '2')]
@@ -99,7 +100,7 @@ describe('a transaction', () => {
     expect(keysOf(replica, get(ALL_KEYS, { reverse: true, limit: 2 }), [deleteRange('c')])).toEqual(['d', 'bb'])
   })
 
-  test('finds behind what it deleted as many entries as it asks for', () => {
+  test('fills the limit of a read after deleting a range', () => {
     const replica = new Replica()
     replica.entry(['a1', 'a2', 'a3', 'b1', 'b2', 'b3', 'b4'].map((key) => put(key, '')))
     const result = replica.do(txn({ success: [deleteRange('a'), deletion('b1'), get(ALL_KEYS, { limit: 2 })] }))
@@ -108,7 +109,7 @@ describe('a transaction', () => {
     })
   })
 
-  test('finds as many behind keys that it deleted one by one, in both directions and in nested transactions', () => {
+  test('fills the limit after single-key deletes, in both directions and in nested transactions', () => {
     const keys = ['a', 'b', 'c', 'd', 'e', 'f', 'g']
     for (const gone of [['a'], ['a', 'b', 'c'], ['a', 'c'], ['a', 'x', 'b']]) {
       for (const reverse of [false, true]) {
@@ -133,7 +134,7 @@ describe('a transaction', () => {
     }
   })
 
-  test('takes one branch, and compares of nested ones look at the state before all of it', () => {
+  test('takes one branch, and evaluates nested comparisons against the initial state', () => {
     const replica = new Replica()
     const nested = txn({ compares: [version('a', 0)], success: [put('b', 'yes')], failure: [put('b', 'no')] })
     const outer = txn({ compares: [version('a', 0)], success: [put('a', ''), nested], failure: [get(ALL_KEYS)] })
@@ -142,7 +143,7 @@ describe('a transaction', () => {
     expect(String(replica.changes.at(-1)?.record.value)).toBe('yes')
   })
 
-  test('compares with a missing key as with zeros, and with its value never', () => {
+  test('treats the numbers of a missing key as zero, and fails comparisons of its value', () => {
     const replica = new Replica()
     replica.entry([put('gone', 'x'), deletion('gone'), compact(3)])
     const holds = (fields: object): boolean => {
@@ -171,7 +172,7 @@ describe('a transaction', () => {
     expect(holds('>', '\x80', rangeOfKey('r1'))).toBe(true)
   })
 
-  test('counts without reading values, and shows keys without them', () => {
+  test('counts without reading values, and can return keys only', () => {
     const replica = new Replica()
     replica.entry([put('a', '1', { contentType: 'x/y' }), put('b', '1')])
     expect(replica.do(txn({ success: [get(ALL_KEYS, { countOnly: true })] }))).toMatchObject({
@@ -183,7 +184,7 @@ describe('a transaction', () => {
     })
   })
 
-  test('fetches large values a few at a time, and refuses to read too many of them', () => {
+  test('fetches large values a few at a time, and is rejected if it reads too many', () => {
     const replica = new Replica()
     const large = 'x'.repeat(1_048_576)
     replica.entry(Array.from({ length: 40 }, (_, at) => put(`k${String(at).padStart(2, '0')}`, large)))
@@ -191,12 +192,12 @@ describe('a transaction', () => {
     expect(rejection).toMatchObject({ kind: 'refused', reason: 'result-too-large' })
     expect(replica.reads.flatMap(({ records }) => records).length).toBeLessThanOrEqual(16)
     expect(replica.do(txn({ success: [get(ALL_KEYS, { limit: 4 })] }))).toMatchObject({ kind: 'txn' })
-    // What is deleted beforehand is not fetched for the read behind it.
+    // Keys that an earlier operation deletes are not fetched for a later read.
     const deleting = txn({ success: [deleteRange('k'), get(ALL_KEYS)] })
     expect(replica.do(deleting)).toMatchObject({ results: [{ count: 40 }, { count: 0 }] })
   })
 
-  test('reads nothing of the branch not taken', () => {
+  test('reads nothing for the branch that is not taken', () => {
     const replica = new Replica()
     replica.entry([put('a', ''), put('b', ''), put('c', '')])
     replica.do(
@@ -206,7 +207,7 @@ describe('a transaction', () => {
     expect(replica.reads.flatMap(({ ranges }) => ranges)).toEqual([])
   })
 
-  test('may look at so many keys and no more', () => {
+  test('may scan a limited number of keys', () => {
     const replica = new Replica()
     const count = KV_LIMITS.commandKeysMax + 1
     replica.entry(Array.from({ length: count }, (_, at) => put(`k${at}`, '')))
@@ -223,8 +224,8 @@ describe('a transaction', () => {
   })
 })
 
-describe('a range delete', () => {
-  test('takes one revision for all its keys, in byte order', () => {
+describe('a range deletion', () => {
+  test('uses one revision for all its keys, in byte order', () => {
     const replica = new Replica()
     replica.entry([put('a\xff', ''), put('a', ''), put('b', '')])
     expect(replica.do(deleteRange('a'))).toEqual({ kind: 'deleted', revision: 5, count: 2, previous: undefined })
@@ -235,7 +236,7 @@ describe('a range delete', () => {
     expect(replica.do(deleteRange('a'))).toMatchObject({ revision: 5, count: 0 })
   })
 
-  test('sees what earlier commands of its entry did, and later ones what it did', () => {
+  test('sees earlier commands of its entry, and is seen by later ones', () => {
     const results = new Replica().entry([put('a', ''), deleteRange(''), put('a', ''), deleteRange('')])
     expect(results).toMatchObject([{ isCreated: true }, { count: 1 }, { isCreated: true }, { count: 1, revision: 5 }])
   })
@@ -269,12 +270,12 @@ describe('find', () => {
     ['modRevision', 'd c a b', 'b a c d'],
     ['version', 'a c d b', 'b a c d'],
     ['value', 'c d a b', 'b a d c'],
-  ] as const)('puts keys in the order of their %s, or in the other one', (order, ascending, descending) => {
+  ] as const)('sorts keys by %s, ascending or descending', (order, ascending, descending) => {
     expect(keysOf(filled(), find({ order })).join(' ')).toBe(ascending)
     expect(keysOf(filled(), find({ order, descending: true })).join(' ')).toBe(descending)
   })
 
-  test('answers the next keys when the same transaction has changed or deleted the first ones', () => {
+  test('returns the next keys if the same transaction has changed or deleted the first ones', () => {
     const first = find({ order: 'modRevision', limit: 1 })
     expect(keysOf(filled(), first, [put('d', 'new'), deletion('c')])).toEqual(['a'])
     expect(keysOf(filled(), find({ order: 'createRevision', limit: 1 }), [put('new', ''), deletion('d')])).toEqual([

@@ -1,4 +1,4 @@
-// The administrator that the operator of the nodes makes: at the beginning, or when there is no other one left.
+// Administrators that the node's operator creates: the first one, and a rescue token when all others are lost.
 import { describe, expect, it } from 'vitest'
 import { rescue } from '../../src/node/auth/administrator.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
@@ -10,7 +10,7 @@ const nothing = () => {}
 const isOfToken = (text) => text.startsWith('the token in --admin-token-file is not valid')
 const LEASE = '0000000000000001'
 
-/** The outcome of a write through a node, without a token or with that of the administrator. */
+/** Writes through a node, anonymously or with the admin token, and returns the outcome. */
 async function ask(cluster, token, command) {
   const responses = []
   const node = cluster.node('n1').nodeFor(token)
@@ -31,7 +31,7 @@ const grant = { op: 'lease-grant', lease: LEASE, ttlMs: 60_000 }
 const enforce = { op: 'auth', isFirst: false, changes: [{ kind: 'mode', mode: 'enforce' }] }
 
 describe('the token in --admin-token-file', () => {
-  it('is needed from the beginning of a new store: nobody comes before it', async () => {
+  it('is required from the very first request to a new store', async () => {
     const cluster = new MemoryCluster(1, { isNew: true, adminTokenHash: HASH })
     await cluster.start('n1')
     await cluster.until(() => cluster.leader !== undefined)
@@ -53,8 +53,8 @@ describe('the token in --admin-token-file', () => {
   })
 })
 
-describe('a store that is in use when its nodes get the file', () => {
-  it('stays open to all until the operator says otherwise, also if it has locks only', async () => {
+describe('a store that is already in use when the file is configured', () => {
+  it('stays open until the operator enforces permissions, even if it has only locks', async () => {
     const warnings = []
     const logger = { debug: nothing, info: nothing, warn: (_, text) => warnings.push(text), error: nothing }
     const cluster = await MemoryCluster.started(1, { isNew: true, logger })
@@ -67,7 +67,7 @@ describe('a store that is in use when its nodes get the file', () => {
     await cluster.until(() => cluster.leader !== undefined && cluster.node('n1').permissions().mode !== 'off')
     expect(cluster.node('n1').permissions()).toMatchObject({ mode: 'permissive', accounts: [{ name: 'admin' }] })
     expect(await ask(cluster, undefined, put)).toBe('put')
-    // Another token in the file changes nothing, and somebody may count on it.
+    // A different token in the file has no effect, which the operator may not expect.
     await cluster.stop('n1')
     cluster.adminTokenHash = 'b'.repeat(64)
     await cluster.start('n1')
@@ -78,7 +78,7 @@ describe('a store that is in use when its nodes get the file', () => {
 })
 
 describe('a rescue', () => {
-  it('with an invalid hash or time is refused, because no node could read the entry', async () => {
+  it('with an invalid hash or time is rejected, because no node could decode the entry', async () => {
     const fixture = new WriteFixture()
     const { writes } = fixture
     await expect(rescue(writes, 'nonsense', 0)).rejects.toThrow('not the id of a token')

@@ -1,4 +1,4 @@
-// The applier alone, over a store that answers when the test says so: order, pauses, and entries that fail.
+// Tests the applier in isolation, over a store that the test controls: ordering, pauses and failing entries.
 import { describe, expect, it } from 'vitest'
 import { encodeCommand, encodeEntry } from '../../src/api/codec/command-codec.ts'
 import { NO_CONDITION } from '../../src/api/commands.ts'
@@ -20,7 +20,7 @@ class WaitingStore {
   readonly pointer = (): KeyPointer | undefined => undefined
   readonly put = (): void => {}
   readonly latestRecord = (): undefined => undefined
-  /** The keys of later entries in each `prefetch`. */
+  /** The look-ahead keys of each `prefetch` call. */
   readonly ahead: string[][] = []
   readonly prefetch = (_wanted: ReadSet, ahead: () => readonly KeyString[]): Promise<void> | undefined => {
     if (this.fetching !== undefined) this.ahead.push([...ahead()])
@@ -101,7 +101,7 @@ describe('the applier', () => {
     expect(fixture.applied).toEqual([1])
   })
 
-  it('loads the keys of queued entries together with those of the current one, once each', async () => {
+  it('prefetches the keys of queued entries with those of the current one, once each', async () => {
     const fixture = new Bench()
     const [first, second] = [deferred<void>(), deferred<void>()]
     fixture.store.fetching = first
@@ -141,7 +141,7 @@ describe('the applier', () => {
     expect(fixture.failures.length).toBe(1)
   })
 
-  it('ends a pause when it is stopped, and applies nothing after that', async () => {
+  it('resolves a pause when it is stopped, and applies nothing afterwards', async () => {
     const fixture = new Bench()
     const fetching = deferred<void>()
     fixture.store.fetching = fetching
@@ -153,7 +153,7 @@ describe('the applier', () => {
     expect(fixture.applied).toEqual([])
   })
 
-  it('shows leases, sessions and locks only between two entries, and not after a stop in the middle of one', async () => {
+  it('exposes leases, sessions and locks only between entries, and not after stopping mid-entry', async () => {
     const fixture = new Bench()
     const seen: (readonly [appliedIndex: number, isWhole: boolean])[] = []
     const look = (): void =>
@@ -180,7 +180,7 @@ describe('the applier', () => {
     ])
   })
 
-  it('keeps its place over many entries while the queue never runs empty', () => {
+  it('keeps its position over many entries while the queue is never empty', () => {
     const fixture = new Bench()
     fixture.store.clock = fixture.clock
     fixture.applier.enqueue(entries(1, 3_000))
@@ -191,7 +191,7 @@ describe('the applier', () => {
     expect(fixture.applier.backlog).toBe(0)
   })
 
-  it('names an entry that it cannot apply, with its operations, and says how to go on', () => {
+  it('reports an entry that it cannot apply, with its operations and a remedy', () => {
     const fixture = new Bench()
     Object.assign(fixture.store, { put: undefined })
     fixture.applier.enqueue(entries(1, 2))
@@ -199,7 +199,7 @@ describe('the applier', () => {
     expect(String(fixture.failures[0])).toMatch(/Entry 1 of the log \(put\) .*install a release without the fault/)
   })
 
-  it('refuses an entry that does not follow the last one', () => {
+  it('rejects an entry that does not follow the previous one', () => {
     const fixture = new Bench()
     fixture.applier.enqueue([put(2)])
     expect(String(fixture.failures[0])).toContain('skipped or repeated')

@@ -1,8 +1,8 @@
-// The audit trail of a node, before it reaches a file.
+// A node's audit log, up to the sink.
 import { expect, it } from 'vitest'
 import { AuditLog } from '../../src/node/auth/audit.ts'
 
-it('a flood of refused requests does not wash other lines away, and is counted', () => {
+it('a flood of denied requests is counted and does not displace other lines', () => {
   const lines = []
   let nowMs = 0
   const audit = new AuditLog({ write: (line) => lines.push(line) }, { now: () => nowMs }, 1)

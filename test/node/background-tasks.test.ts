@@ -1,4 +1,4 @@
-// What a node does on its own timers.
+// The periodic background work of a node.
 import { afterEach, describe, expect, it } from 'vitest'
 import { QuorateError } from '../../src/api/errors.ts'
 import { ALL_KEYS } from '../../src/api/ranges.ts'
@@ -27,7 +27,7 @@ function readPast(name: string, revision: number): CapturedResult<NodeReadResult
   return heard
 }
 
-describe('a node on its own timers', () => {
+describe("a node's background work", () => {
   it('compacts old history repeatedly, under any leader', async () => {
     const historyRetention = { ageMs: 3_600_000, revisions: 50, bytes: 1e9 }
     cluster = await MemoryCluster.started(3, { historyRetention })
@@ -47,7 +47,7 @@ describe('a node on its own timers', () => {
     }
   })
 
-  it('answers listings in time when the disk is slow, and works again afterwards', async () => {
+  it('times out listings on a slow disk, and recovers afterwards', async () => {
     cluster = await MemoryCluster.started(1)
     await cluster.mustPut('n1', 'k0', 'v')
     await cluster.advance(500)
@@ -69,7 +69,7 @@ describe('a node on its own timers', () => {
     expect(progress.length).toBeGreaterThanOrEqual(3)
   })
 
-  it('answers reads and listings with an error without a leader, and serves them once there is one', async () => {
+  it('fails reads and listings without a leader, and serves them once there is one', async () => {
     cluster = await MemoryCluster.started(3)
     await cluster.mustPut('n1', 'k0', 'v')
     const cutOff = cluster.followers[0]!
@@ -88,7 +88,7 @@ describe('a node on its own timers', () => {
     cluster = await MemoryCluster.started(3)
     const follower = cluster.followers[0]!
     await cluster.mustPut(follower, 'k0', 'v')
-    // The leader has 4,096 places for reads of followers; the reads of a turn take one.
+    // The leader has 4,096 slots for follower reads, and all reads of one turn share a slot.
     const reads = []
     for (let at = 0; at < 4_200; at++) {
       reads.push(cluster.read(follower, 'k0'))

@@ -12,7 +12,7 @@ function duty(others) {
   return { clock, duty: new BackupAssignment(clock, member('leader'), () => others.map(member)) }
 }
 
-it('a follower goes before the leader, and keeps the duty while it asks', () => {
+it('a follower is preferred to the leader, and keeps the assignment while it polls', () => {
   const { clock, duty: asked } = duty(['a', 'b'])
   expect(asked.grant('leader')).toBe(false)
   expect(asked.grant('a')).toBe(true)
@@ -23,7 +23,7 @@ it('a follower goes before the leader, and keeps the duty while it asks', () => 
   expect([asked.grant('b'), asked.grant('a')]).toEqual([true, false])
 })
 
-it('a leader writes them if no other member does, until one asks', () => {
+it('the leader writes backups until another member asks to', () => {
   const { clock, duty: asked } = duty(['a'])
   expect(asked.grant('leader')).toBe(false)
   clock.ms += 15_000
@@ -33,7 +33,7 @@ it('a leader writes them if no other member does, until one asks', () => {
   expect(duty([]).duty.grant('leader')).toBe(true)
 })
 
-it('members ask the leader, and a new one decides anew', async () => {
+it('members ask the leader, and a new leader decides again', async () => {
   const cluster = await MemoryCluster.started(3)
   const ask = (name) => cluster.settled(cluster.node(name).claimBackupAssignment())
   await cluster.until(() => cluster.members.every(({ name }) => cluster.node(name).readiness().ok))
@@ -45,7 +45,7 @@ it('members ask the leader, and a new one decides anew', async () => {
   expect([await ask(b), await ask(a)]).toEqual([true, false])
 })
 
-it('the log keeps what is not in the backups yet, while this node has the duty', async () => {
+it('the log keeps entries that are not backed up yet while this node has the assignment', async () => {
   const cluster = await MemoryCluster.started(1, { logRetention: { retainBytes: 1_000, retainEntries: 8 } })
   const node = cluster.node('n1')
   const write = async () => {
@@ -68,7 +68,7 @@ it('the log keeps what is not in the backups yet, while this node has the duty',
   expect(await copy(archived)).toBe('compacted')
 })
 
-it('the log is given back when another member has the duty', async () => {
+it('the log is released when another member has the assignment', async () => {
   const cluster = await MemoryCluster.started(3, { logRetention: { retainBytes: 1_000, retainEntries: 8 } })
   await cluster.until(() => cluster.members.every(({ name }) => cluster.node(name).readiness().ok))
   const ask = (name) => cluster.settled(cluster.node(name).claimBackupAssignment())
@@ -89,7 +89,7 @@ it('the log is given back when another member has the duty', async () => {
   expect(await copy()).toBe('compacted')
 })
 
-it('a copy that cannot begin frees its place', async () => {
+it('a copy that fails to start frees its slot', async () => {
   const cluster = await MemoryCluster.started(1)
   const node = cluster.node('n1')
   const copies = new StateCopies({ confirm: (_, done) => done(new QuorateError('TIMEOUT')) }, undefined)

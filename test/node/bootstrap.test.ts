@@ -1,4 +1,4 @@
-// What a node with an empty directory decides after a running cluster has told it the place of its name.
+// What a node with an empty data directory does after a running cluster has reported the status of its name.
 import { randomBytes } from 'node:crypto'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -34,15 +34,15 @@ function arrive(whenLost, place) {
   return findJoinTarget(config, pino({ level: 'silent' }), { clock: realClock, random: randomBytes, version: '0.1.0' })
 }
 
-// The member that was to take the place may have done so, and be lost too, before this one asks to join.
+// The designated replacement may have joined and been lost too before this node asks to join.
 it.each(['free', 'awaited', 'taken'])(
-  'with --when-lost rejoin it needs no order to take the place of a lost member, also if its name was %s',
+  'with --when-lost rejoin it replaces a lost member without a request, also if its name was %s',
   async (place) => {
     expect(await arrive('rejoin', place)).toMatchObject({ clusterId: CLUSTER, isRejoining: true })
   },
 )
 
-it('with --when-lost stop it joins where it is awaited, and waits for another order if that place is taken', async () => {
+it('with --when-lost stop it joins if it is awaited, and waits for a new request if the name is taken', async () => {
   expect(await arrive('stop', 'awaited')).toMatchObject({ clusterId: CLUSTER, isRejoining: false })
   await expect(arrive('stop', 'taken')).rejects.toMatchObject({ code: 'LOST_DATA' })
 })
@@ -54,7 +54,7 @@ it.each([
   ['does not join one with another token', { 'cluster-token': 'theirs' }, 'mine', false],
   ['does not join one that has a token, when it is to found one without', {}, 'mine', false],
   ['joins a member of release 0.2.0, which tells nothing of its token', { 'cluster-token': 'mine' }, undefined, true],
-])('a founder %s', async (_, settings, token, joins) => {
+])('an initial member %s', async (_, settings, token, joins) => {
   const { members } = cluster
   const introduction = { clusterId: CLUSTER, id: member.id, name: 'n1', isFormed: true, isPresent: false, members }
   const mark = token === undefined ? {} : { tokenMark: tokenMark(token) }
@@ -65,7 +65,7 @@ it.each([
   expect(destination?.clusterId).toBe(joins ? CLUSTER : undefined)
 })
 
-it('says of each address why there is no cluster to join yet', async () => {
+it('reports for each address why there is no cluster to join yet', async () => {
   const { members } = cluster
   const nobody = new URL(await refusedEndpoint()).host
   const said = []

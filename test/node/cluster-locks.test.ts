@@ -1,4 +1,4 @@
-// Locks, elections and repeated writes on whole clusters, with changes of leader, state and members.
+// Locks, elections and retried writes on whole clusters, through leader changes, snapshots and restarts.
 import { afterEach, describe, expect, it } from 'vitest'
 import { type ClientCommand, type LockCommand, NO_CONDITION } from '../../src/api/commands.ts'
 import { type CommandResult } from '../../src/api/command-results.ts'
@@ -63,7 +63,7 @@ const campaign = (owner: string): LockCommand =>
   lock(owner, { kind: 'election', name: 'e', value: Buffer.from('hello') })
 
 describe('a lock on a cluster', () => {
-  it('goes to the next in the queue when its holder’s lease expires, with a higher token', async () => {
+  it('passes to the next waiter with a higher token when the lease of its holder expires', async () => {
     cluster = await MemoryCluster.started(3)
     const first = acquire('n1', lock('a'))
     const held = (await cluster.answer(first.heard)) as { token: number }
@@ -80,7 +80,7 @@ describe('a lock on a cluster', () => {
     expect(await cluster.must('n1', stale)).toMatchObject({ kind: 'refused', reason: 'fenced' })
   })
 
-  it('answers `locked` when the wait ends, and releases the place', async () => {
+  it('returns `locked` when the wait times out, and releases the queue entry', async () => {
     cluster = await MemoryCluster.started(3)
     await cluster.answer(acquire('n1', lock('a', { ttlMs: 60_000 })).heard)
     const { heard } = acquire('n2', lock('b', { waitMs: 1_000 }))
@@ -91,7 +91,7 @@ describe('a lock on a cluster', () => {
     expect(['n1', 'n2', 'n3'].map(ownersOf)).toEqual([['a'], ['a'], ['a']])
   })
 
-  it('releases the place of a caller that has gone', async () => {
+  it('releases the queue entry of a caller that has disconnected', async () => {
     cluster = await MemoryCluster.started(3)
     await cluster.answer(acquire('n1', lock('a', { ttlMs: 60_000 })).heard)
     const { heard, abandon } = acquire('n2', lock('b'))
@@ -101,7 +101,7 @@ describe('a lock on a cluster', () => {
     expect(heard.answers).toEqual([])
   })
 
-  it('is kept for a repeat on another node when the first caller goes', async () => {
+  it('is kept for a retry on another node when the first caller disconnects', async () => {
     cluster = await MemoryCluster.started(3)
     const { token } = (await cluster.answer(acquire('n1', lock('a', { ttlMs: 60_000 })).heard)) as { token: number }
     const again = lock('b', { ttlMs: 60_000, dedup: { kind: 'key', key: 'k', fingerprint: '0'.repeat(16) } })
@@ -116,7 +116,7 @@ describe('a lock on a cluster', () => {
     expect(['n1', 'n2', 'n3'].map(ownersOf)).toEqual([['b'], ['b'], ['b']])
   })
 
-  it('is handed on under the next leader as well', async () => {
+  it('is also passed on under the next leader', async () => {
     cluster = await MemoryCluster.started(3)
     const leader = cluster.leader!
     const [one, two] = cluster.followers as [string, string]
@@ -138,11 +138,11 @@ describe('a lock on a cluster', () => {
     expect(ownersOf(one)).toEqual(['a'])
   })
 
-  it('that is released while a node is cut off reaches its waiters and observers with the state it receives', async () => {
+  it('that is released during a partition reaches the waiters and observers of that node through a snapshot', async () => {
     cluster = await MemoryCluster.started(3, { logRetention: SHORT_LOG })
     const behind = cluster.followers[0]!
     const others = [...cluster.nodes.keys()].filter((name) => name !== behind)
-    // Twice, because a notification for the first state must not suppress the next one.
+    // Twice, because the notification for the first snapshot must not suppress the next one.
     for (const [first, second, name] of [
       ['a', 'b', 'l'],
       ['c', 'd', 'm'],
@@ -182,7 +182,7 @@ describe('a lock on a cluster', () => {
     }
   })
 
-  it('of an election tells observers its leader and value', async () => {
+  it('of an election reports its leader and value to observers', async () => {
     cluster = await MemoryCluster.started(3)
     const seen: string[] = []
     cluster.node('n2').observe('election', 'e', (holder) => {
@@ -196,7 +196,7 @@ describe('a lock on a cluster', () => {
   })
 })
 
-describe('a write that is repeated', () => {
+describe('a retried write', () => {
   const SESSION = '00000000000000aa'
   const add = (sequence: number): ClientCommand => ({
     op: 'add',
@@ -206,7 +206,7 @@ describe('a write that is repeated', () => {
     dedup: { kind: 'session', session: SESSION, sequence, acknowledgedBelow: 1 },
   })
 
-  it('is applied once and gets the first answer when its outcome was lost with the leader', async () => {
+  it('is applied once and gets the original result if its outcome was lost with the leader', async () => {
     cluster = await MemoryCluster.started(3)
     const leader = cluster.leader!
     const [one, two] = cluster.followers as [string, string]
@@ -226,7 +226,7 @@ describe('a write that is repeated', () => {
     expect(await cluster.mustGet(two, 'n')).toBe('2')
   })
 
-  it('is recognised after a restart of all nodes and after a snapshot', async () => {
+  it('is recognized after a restart of all nodes and after a snapshot', async () => {
     cluster = await MemoryCluster.started(3, { logRetention: SHORT_LOG })
     const leader = cluster.leader!
     const behind = cluster.followers[0]!
@@ -254,7 +254,7 @@ describe('a write that is repeated', () => {
     expect(new Set([...cluster.nodes.values()].map((node) => node.digest().digest)).size).toBe(1)
   })
 
-  it('is refused when its session has expired', async () => {
+  it('is rejected when its session has expired', async () => {
     cluster = await MemoryCluster.started(3)
     await cluster.must('n1', { op: 'session-open', session: SESSION, ttlMs: 1_000 })
     await cluster.must('n1', add(1))

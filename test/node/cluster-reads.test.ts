@@ -1,4 +1,4 @@
-// Watches and listings on whole clusters, with changes of leader, state and members.
+// Watches and listings on whole clusters, through leader changes, snapshots and restarts.
 import { afterEach, describe, expect, it } from 'vitest'
 import { NO_CONDITION } from '../../src/api/commands.ts'
 import { QuorateError } from '../../src/api/errors.ts'
@@ -22,7 +22,7 @@ afterEach(async () => {
   await cluster?.close()
 })
 
-/** The events of a reader, without progress. */
+/** A reader's events, without progress notifications. */
 const eventsOf = (reader: Reader): string[] => reader.heard.filter((line) => /^\d/.test(line))
 
 const revisionsOf = (reader: Reader): number[] => eventsOf(reader).map((line) => Number(line.split(':')[0]))
@@ -45,7 +45,7 @@ async function list(name: string, request: Partial<ListRequest> = {}): Promise<N
 }
 
 describe('a watch on a cluster', () => {
-  it('shows every revision once and in order, on any node and under any leader', async () => {
+  it('delivers every revision once and in order, on any node and under any leader', async () => {
     cluster = await MemoryCluster.started(3)
     const names = ['n1', 'n2', 'n3']
     const readers = names.map((name) => cluster.watch(name))
@@ -61,7 +61,7 @@ describe('a watch on a cluster', () => {
     for (const reader of readers) expect(revisionsOf(reader)).toEqual(upTo(2, 41))
   })
 
-  it('from now on starts after all acknowledged writes, even on a node that is behind', async () => {
+  it('from the current revision starts after all acknowledged writes, even on a lagging node', async () => {
     cluster = await MemoryCluster.started(3)
     const behind = cluster.followers[0]!
     cluster.isHeld = ({ to, kind }) => to === cluster.idOf(behind) && kind === 'message'
@@ -115,7 +115,7 @@ describe('a watch on a cluster', () => {
     expect(revisionsOf(again)).toEqual(upTo(60, 82))
   })
 
-  it('with initial entries and events adds up to the state, while others write', async () => {
+  it('with initial entries reconstructs the state during concurrent writes', async () => {
     cluster = await MemoryCluster.started(3)
     const leader = cluster.leader!
     const follower = cluster.followers[0]!
@@ -138,7 +138,7 @@ describe('a watch on a cluster', () => {
     expect(reader.heard).toEqual(['progress 1', '2: k=v', 'progress 2', 'failed SHUTTING_DOWN'])
   })
 
-  it('shows the changes of a transaction and of an expiry, each as one revision', async () => {
+  it('delivers a transaction and an expiry as one revision each', async () => {
     cluster = await MemoryCluster.started(3)
     const follower = cluster.followers[0]!
     const reader = cluster.watch(follower)

@@ -1,5 +1,5 @@
-// How soon a follower applies a committed entry: at once if it has waiting clients, otherwise with the next append or
-// tick. Messages and disks take a millisecond each, so waiting for a tick would show as ten in some phase of it.
+// A follower applies a committed entry immediately if it has waiting clients, and otherwise with the next append or
+// tick. Messages and disk writes take 1 ms each here, so waiting for a tick would show as up to 10 ms.
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { present } from '../../src/lib/assert.ts'
 import { TICK_MS } from '../../src/node/driver/node-driver.ts'
@@ -19,7 +19,7 @@ afterEach(async () => {
   await cluster.close()
 })
 
-/** The longest duration of `act`, started in every phase of a tick. Virtual milliseconds. */
+/** The longest duration of `act` over all start offsets within a tick, in virtual milliseconds. */
 async function longest(act: () => Promise<void>): Promise<number> {
   let longestMs = 0
   for (let round = 0; round < TICK_MS; round++) {
@@ -36,7 +36,7 @@ const AT_ONCE_MS = 5
 
 const revisionOf = (name: string): number => cluster.node(name).nodeInfo().revision
 
-describe('a follower applies a commit at once', () => {
+describe('a follower applies a commit immediately', () => {
   it('when it forwarded the write', async () => {
     expect(await longest(async () => void (await cluster.mustPut(follower, 'k', 'v')))).toBeLessThanOrEqual(AT_ONCE_MS)
   })

@@ -1,4 +1,4 @@
-// Small parts of the node: cluster time, disk space, log compaction, registration, recovery.
+// Small components of the node: cluster time, disk space, log compaction, registration and recovery.
 import { describe, expect, it } from 'vitest'
 import { type ClientCommand, NO_CONDITION, type TxnOperation } from '../../src/api/commands.ts'
 import { ZERO_HASH } from '../../src/lib/hash.ts'
@@ -23,7 +23,7 @@ import { countHeld } from '../support/memory.ts'
 const silent: Logger = { debug() {}, info() {}, warn() {}, error() {} }
 
 describe('cluster time', () => {
-  it('counts while there are messages from a leader, and limits what a stall adds', () => {
+  it('advances while a leader is heard, and limits what a stall adds', () => {
     const clock = new ClusterClock(300)
     clock.count(1, 1_000)
     clock.count(1, 1_010)
@@ -32,7 +32,7 @@ describe('cluster time', () => {
     expect(clock.timeMs).toBe(310)
   })
 
-  it('does not count between the leaders of two terms, and continues with the next one', () => {
+  it('does not advance between two terms, and continues under the next leader', () => {
     const clock = new ClusterClock(300)
     clock.count(1, 0)
     clock.count(1, 200)
@@ -48,7 +48,7 @@ describe('cluster time', () => {
     expect(clock.timeMs).toBe(5_000)
   })
 
-  it('goes back to the time of an entry that arrives: the leader may have stalled, and granted leases since', () => {
+  it('goes back to the time of a received entry, because the leader may have stalled and then granted leases', () => {
     const clock = new ClusterClock(300)
     clock.count(1, 0)
     clock.count(1, 250)
@@ -87,7 +87,7 @@ describe('the summary of a lease', () => {
   })
 })
 
-describe('a page of the leases', () => {
+describe('a page of leases', () => {
   it('has the next leases by id', () => {
     const ids = Array.from({ length: 5_000 }, (_, at) => (((at * 7_919) % 5_000) + 1).toString(16).padStart(16, '0'))
     const value = encodeLease({ ttlMs: 100, expiresAtMs: 500, isPrivate: false, account: '' })
@@ -117,13 +117,13 @@ describe('the effect of a command on disk space', () => {
   const put = { op: 'put', key: 'k', value: new Uint8Array(1), contentType: '', condition: NO_CONDITION } as const
   const remove = { op: 'delete', key: 'k', condition: NO_CONDITION, wantsPrevious: false } as const
 
-  it('a transaction adds when anything in it may, however deep', () => {
+  it('a transaction adds data if any nested operation may', () => {
     const inner = txn([remove], [{ ...put, wantsPrevious: false }])
     expect(growthOf(txn([remove], [inner]))).toBe('adds')
     expect(growthOf(txn([remove], [txn([remove])]))).toBe('removes')
   })
 
-  it('what keeps alive, gives up or compacts goes on whatever the level', () => {
+  it('keep-alives, releases and compactions are accepted at every level', () => {
     const lease = '0000000000000001'
     const session = lease
     const commands: ClientCommand[] = [
@@ -158,7 +158,7 @@ function filled(
 }
 
 describe('log compaction', () => {
-  it('by count: keeps at least as many entries as asked for', () => {
+  it('by count keeps at least the configured number of entries', () => {
     const compaction = filled(1_000, 10, { retainBytes: 1e12, retainEntries: 100 })
     const target = compaction.target(1_000)!
     expect(target.index).toBeLessThanOrEqual(900)
@@ -166,18 +166,18 @@ describe('log compaction', () => {
     expect(compaction.target(1_000)).toBe(undefined)
   })
 
-  it('by size: keeps at least as many bytes as asked for', () => {
+  it('by size keeps at least the configured number of bytes', () => {
     const target = filled(1_000, 1_000, { retainBytes: 100_000, retainEntries: 1e9 }).target(1_000)!
     expect(1_000 - target.index).toBeGreaterThanOrEqual(93)
     expect(1_000 - target.index).toBeLessThan(120)
   })
 
-  it('never above what the state has made durable, or what a snapshot in transfer needs', () => {
+  it('never passes the durable state, or what a snapshot transfer needs', () => {
     expect(filled(1_000, 10, { retainBytes: 1e12, retainEntries: 100 }).target(500)!.index).toBeLessThanOrEqual(500)
     expect(filled(1_000, 10, { retainBytes: 1e12, retainEntries: 100 }).target(0)).toBe(undefined)
   })
 
-  it('marks of a superseded suffix are void', () => {
+  it('drops the marks of an overwritten suffix', () => {
     const compaction = filled(1_000, 10, { retainBytes: 1e12, retainEntries: 100 })
     for (let index = 500; index <= 1_000; index++) compaction.onAppended({ term: 2, index }, 10)
     const target = compaction.target(1_000)!
@@ -187,7 +187,7 @@ describe('log compaction', () => {
 })
 
 describe('the marks of log compaction', () => {
-  it('hold no entry: its data may be a part of a whole message', async () => {
+  it('keep no reference to an entry, whose data may be part of a larger message', async () => {
     const compaction = new LogCompaction({ retainBytes: 1e12, retainEntries: 100 })
     const references = Array.from({ length: 200 }, (_, nth) => {
       const entry: Entry = { term: 1, index: nth + 1, kind: 'normal', data: Buffer.alloc(100) }
@@ -221,7 +221,7 @@ describe('the incarnation rule', () => {
     expect([0, 1, 2, 3, 4, 6].map(registrationsNeeded)).toEqual([0, 1, 2, 2, 3, 4])
   })
 
-  it('a member takes part only after enough others have registered it, and records that durably', async () => {
+  it('a member participates only after enough others have registered it, and records that durably', async () => {
     const registry = new MemoryRegistry()
     const up = new Set(['n2'])
     const control = (to: string): Promise<unknown> =>
@@ -235,21 +235,21 @@ describe('the incarnation rule', () => {
     expect(registry.isRegistered).toBe(true)
   })
 
-  it('one refusal is enough', async () => {
+  it('one rejection is enough', async () => {
     const transport = { control: (to: string) => Promise.resolve({ isRegistered: to !== 'n3' }) }
     expect(await new IncarnationRegistration(new MemoryRegistry(), ['n2', 'n3', 'n4'], transport, silent).ask()).toBe(
       'refused',
     )
   })
 
-  it('of a single founder holds when others have joined', async () => {
+  it('still holds for a sole initial member after others have joined', async () => {
     const registry = new MemoryRegistry()
     const transport = { control: () => Promise.reject(new Error('nobody answers')) }
     expect(await new IncarnationRegistration(registry, [], transport, silent).ask()).toBe('registered')
     expect(new IncarnationRegistration(registry, ['n2', 'n3'], transport, silent).isDone).toBe(true)
   })
 
-  it('registers the first incarnation of a member, accepts it again, and refuses any other', async () => {
+  it('registers the first incarnation of a member, accepts it again, and rejects any other', async () => {
     const registry = new MemoryRegistry()
     expect(await registerIncarnation(registry, 'n2', '1'.repeat(32))).toEqual({ isRegistered: true })
     expect(await registerIncarnation(registry, 'n2', '1'.repeat(32))).toEqual({ isRegistered: true })
@@ -302,7 +302,7 @@ describe('recovery', () => {
     }
   }
 
-  it('a new node starts from nothing', () => {
+  it('a new node starts empty', () => {
     expect(verdict({ prev: { term: 0, index: 0 }, terms: [], term: 0 }, { term: 0, index: 0 })).toEqual({
       standing: 'full',
       base: 0,
@@ -313,7 +313,7 @@ describe('recovery', () => {
     })
   })
 
-  it('a log that holds the applied entry is whole, and the commit hint never goes past it', () => {
+  it('a log that contains the applied entry is intact, and the commit index never passes its end', () => {
     expect(verdict({ prev: { term: 0, index: 0 }, terms: [1, 1, 2], commitIndex: 9 }, { term: 1, index: 2 })).toEqual({
       standing: 'full',
       base: 0,
@@ -324,7 +324,7 @@ describe('recovery', () => {
     })
   })
 
-  it('a log without its witness makes the node an amnesiac, and restarts from the state', () => {
+  it('a log without the applied entry makes the node an amnesiac, and restarts from the state', () => {
     expect(verdict({ prev: { term: 0, index: 0 }, terms: [1, 1] }, { term: 1, index: 5 })).toEqual({
       standing: 'amnesiac',
       base: 5,
@@ -335,11 +335,11 @@ describe('recovery', () => {
     })
   })
 
-  it('another term at the applied index is a lost witness as well', () => {
+  it('a different term at the applied index also means lost entries', () => {
     expect(verdict({ prev: { term: 0, index: 0 }, terms: [1, 1, 1] }, { term: 2, index: 3 }).standing).toBe('amnesiac')
   })
 
-  it('amnesia outlasts a restart, until it is cleared', () => {
+  it('amnesia survives a restart until it is cleared', () => {
     expect(verdict({ prev: { term: 1, index: 5 }, terms: [] }, { term: 1, index: 5 }, undefined, true).standing).toBe(
       'amnesiac',
     )

@@ -1,4 +1,4 @@
-// What the log says of a change of members.
+// The log messages for membership changes.
 import { expect, it } from 'vitest'
 import {
   changeVoters,
@@ -13,7 +13,7 @@ import { describeChange } from '../../src/node/members/describe-change.ts'
 
 const member = (name, peer = `${name}:7701`) => ({ id: name.padEnd(16, '0'), name, peer })
 
-it('names each change once, however many entries it takes', () => {
+it('logs each change once, however many entries it takes', () => {
   const [n1, n2, n3] = ['n1', 'n2', 'n3'].map((name) => member(name))
   const confState = { voters: [n1.id], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false }
   const alone = managed({ members: [n1], confState }, 'life')

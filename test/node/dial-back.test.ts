@@ -1,4 +1,5 @@
-// A new member asks any member, which passes its request on. The leader calls it before it becomes a learner.
+// A new member sends its join request to any member, which forwards it. The leader connects to the new member before
+// adding it as a learner.
 import { expect, it } from 'vitest'
 import { MembershipManager } from '../../src/node/members/membership-manager.ts'
 import { Roster } from '../../src/node/members/roster.ts'
@@ -8,7 +9,7 @@ const member = (name) => ({ id: name.padEnd(16, '0'), name, peer: `${name}:7701`
 const [self, newcomer] = [member('a'), member('b')]
 const confState = { voters: [self.id], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false }
 
-it('the leader calls a new member that has never called it', async () => {
+it('the leader connects to a new member that has never contacted it', async () => {
   const clock = new VirtualClock()
   const roster = new Roster(self, { members: [self], confState }, [self], () => {})
   const membership = new MembershipManager({

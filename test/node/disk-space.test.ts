@@ -1,4 +1,4 @@
-// Low disk space on one or all members: who leads, which writes are refused, and with what error.
+// Low disk space on one or all members: which member leads, which writes are rejected, and with what error.
 import { afterEach, describe, expect, it } from 'vitest'
 import { QuorateError } from '../../src/api/errors.ts'
 import type { RaftStatus } from '../../src/raft/index.ts'
@@ -7,7 +7,7 @@ import { memberWithSpace, LowSpaceTransfer } from '../../src/node/cluster/low-sp
 import { MemoryCluster } from '../support/memory-cluster.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
 
-/** Of a reserve of 1,000 bytes. */
+/** Relative to a reserve of 1,000 bytes. */
 const ROOM = 3_000
 const LOW = 700
 const CRITICAL = 300
@@ -25,9 +25,9 @@ const free = (bytes: number, ...names: string[]): void => {
 }
 const allNames = (): string[] => [...cluster.nodes.keys()]
 
-describe('a leader whose disk is low', () => {
+describe('a leader that is low on disk space', () => {
   it.each([LOW, CRITICAL])(
-    'hands leadership to a member with enough space, and writes continue (%i bytes)',
+    'transfers leadership to a member with enough space, and writes continue (%i bytes)',
     async (bytes) => {
       cluster = await MemoryCluster.started(3)
       const leader = cluster.leader!
@@ -38,7 +38,7 @@ describe('a leader whose disk is low', () => {
     },
   )
 
-  it('refuses no write during the handover with more than half of the reserve', async () => {
+  it('rejects no write during the transfer while more than half of the reserve is free', async () => {
     cluster = await MemoryCluster.started(3)
     const leader = cluster.leader!
     free(LOW, leader)
@@ -49,7 +49,7 @@ describe('a leader whose disk is low', () => {
     expect(cluster.leader).not.toBe(leader)
   })
 
-  it('does so each time, and never to a member with a low disk', async () => {
+  it('transfers leadership every time, and never to a member that is low on space', async () => {
     cluster = await MemoryCluster.started(5)
     const led = [cluster.leader!]
     for (let times = 0; times < 2; times++) {
@@ -74,7 +74,7 @@ describe('a leader whose disk is low', () => {
     expect([cluster.leader, cluster.node(leader).status().term]).toEqual([leader, term])
   })
 
-  it('that was low at its start hands over as soon as another has enough space', async () => {
+  it('from the start transfers leadership as soon as another member has enough', async () => {
     cluster = await MemoryCluster.started(3)
     const late = cluster.followers[0]!
     await cluster.stop(late)
@@ -91,8 +91,8 @@ describe('a leader whose disk is low', () => {
   })
 })
 
-describe('a leadership transfer on request', () => {
-  it('is refused to a member with a low disk, which the error names', async () => {
+describe('a requested leadership transfer', () => {
+  it('to a member that is low on space is rejected with an error that names it', async () => {
     cluster = await MemoryCluster.started(3)
     const leader = cluster.leader!
     const [low, other] = cluster.followers as [string, string]
@@ -121,8 +121,8 @@ describe('a leadership transfer on request', () => {
   })
 })
 
-describe('a cluster in which too many disks are low', () => {
-  it('refuses writes that add data and accepts deletes, down to half of the reserve, and recovers', async () => {
+describe('a cluster in which too many members are low on disk space', () => {
+  it('rejects writes that add data, accepts deletes down to half of the reserve, and recovers', async () => {
     cluster = await MemoryCluster.started(3)
     await cluster.mustPut('n1', 'k', 'v')
     const low = [cluster.leader!, cluster.followers[0]!].sort()
@@ -204,8 +204,8 @@ class Bench {
   }
 }
 
-describe('the member that takes over from a low disk', () => {
-  it('is a voter with enough space, a state and all committed entries that has reported both in this term', () => {
+describe('the target of a low-space transfer', () => {
+  it('is a voter with enough space, a state and all committed entries, as reported in this term', () => {
     const fixture = new Bench()
     const chosen = (...peers: RaftStatus['peers'][number][]): string | undefined => {
       fixture.peers = peers
@@ -217,7 +217,7 @@ describe('the member that takes over from a low disk', () => {
     expect(chosen(peer('2', { matchIndex: 8 }), peer('3', { isActive: false }), peer('4'))).toBe(undefined)
   })
 
-  it('is asked after members on the same disk have had time to report it as low', () => {
+  it('is chosen only after members on the same disk have had time to report the shortage', () => {
     const fixture = new Bench()
     fixture.advance(950)
     expect(fixture.asked).toEqual([])
@@ -225,7 +225,7 @@ describe('the member that takes over from a low disk', () => {
     expect(fixture.asked).toEqual(['2'])
   })
 
-  it('is not asked again for a while, and then after the others; in a new term at once', () => {
+  it('is retried only after a delay and after the others, but immediately in a new term', () => {
     const fixture = new Bench()
     fixture.advance(10_900)
     expect(fixture.asked).toEqual(['2'])

@@ -1,5 +1,5 @@
-// A member whose committed entries contradict those of the others, because one of them was started from an older copy
-// of its disk. The member that is alone with its history stops, whichever leads, and no read shows both histories.
+// A member's committed entries contradict those of the others, because one member was started from an older copy of its
+// disk. The member in the minority stops, whichever node leads, and no read exposes both histories.
 import { afterEach, describe, expect, it } from 'vitest'
 import { MemoryStore } from '../../src/testing/memory-engine.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
@@ -56,7 +56,7 @@ async function diverge({ elections = 0, later = 1 }): Promise<void> {
 }
 
 describe('a member whose history differs from that of the others', () => {
-  it.each([0, 1, 2, 3])('stops and says why, after %i elections that the others missed', async (elections) => {
+  it.each([0, 1, 2, 3])('stops with an explanation, after %i elections that the others missed', async (elections) => {
     await diverge({ elections })
     await cluster.start('n1')
     const read = cluster.read('n1', 'new-1', { timeoutMs: 30_000 })
@@ -70,7 +70,7 @@ describe('a member whose history differs from that of the others', () => {
     expect(await cluster.mustGet('n2', 'later-0')).toBe('x')
   })
 
-  it('stops again when it is started again', async () => {
+  it('stops again after a restart', async () => {
     await diverge({})
     for (let life = 0; life < 2; life++) {
       cluster.failures.clear()
@@ -81,7 +81,7 @@ describe('a member whose history differs from that of the others', () => {
     }
   })
 
-  it.each([0, 1])('is found by a new leader with a longer log, after %i elections', async (elections) => {
+  it.each([0, 1])('is detected by a new leader with a longer log, after %i elections', async (elections) => {
     await diverge({ elections, later: 60 })
     await electAnew()
     await cluster.start('n1')

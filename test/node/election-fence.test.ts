@@ -1,9 +1,9 @@
-// A write that is fenced by a leadership, in a cluster whose upgrade is not finished.
+// A write that is fenced with an election token, in a cluster whose upgrade is not finished.
 import { expect, it } from 'vitest'
 import { put } from '../kv/replica.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
 
-it('names the unfinished upgrade to the leader, and works once it is finished', async () => {
+it('tells the elected leader about the unfinished upgrade, and succeeds once it is finished', async () => {
   const cluster = await MemoryCluster.started(1)
   try {
     const candidate = { name: 'boss', lease: '0000000000000001', ttlMs: 600_000, waitMs: 0, owner: '' }

@@ -1,4 +1,4 @@
-// Transactions of etcd's clients in a cluster whose upgrade is not finished: the store does not know the newer operations yet.
+// Transactions from etcd clients in a cluster whose upgrade is not finished, so that newer operations are unavailable.
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { MemoryBudget, Reservation } from '../../src/server/budget/memory-budget.ts'
 import { EtcdServer } from '../../src/server/etcd/server.ts'
@@ -30,7 +30,7 @@ const ask = (request) => cluster.settled(txn(context, decode(TxnRequest, encode(
 const bytes = (text) => Buffer.from(text)
 const put = (key, more = {}) => ({ request_put: { key: bytes(key), ...more } })
 
-it('finds the oldest key of a prefix, as locks need it', async () => {
+it('finds the oldest key of a prefix, which locks depend on', async () => {
   for (const key of ['lock/b', 'lock/a', 'lock/c']) await ask({ success: [put(key)] })
   const oldest = { request_range: { key: bytes('lock/'), range_end: bytes('lock0'), sort_target: 2, limit: 1 } }
   const { responses } = await ask({ success: [put('lock/d'), oldest] })
@@ -38,7 +38,7 @@ it('finds the oldest key of a prefix, as locks need it', async () => {
   expect(found).toMatchObject({ kvs: [{ key: bytes('lock/b') }], count: 4, more: true })
 })
 
-it('says what a put waits for that keeps the value', async () => {
+it('explains that a put that keeps the value needs the upgrade', async () => {
   const keeping = ask({ success: [put('lock/a', { ignore_value: true })] })
   await expect(keeping).rejects.toMatchObject({ code: 12, message: expect.stringContaining('quorate upgrade finish') })
 })

@@ -1,4 +1,4 @@
-// Expiry by cluster time: never early, and late by a bounded time, whatever happens to leaders.
+// Expiry by cluster time is never early and is late by a bounded time, whatever happens to the leader.
 import { afterEach, describe, expect, it } from 'vitest'
 import { type ClientCommand, NO_CONDITION } from '../../src/api/commands.ts'
 import { QuorateError } from '../../src/api/errors.ts'
@@ -10,7 +10,7 @@ import { MemoryCluster } from '../support/memory-cluster.ts'
 const TTL_MS = 2_000
 /** Maximum delay in a healthy cluster. */
 const LATE_MS = 1_000
-/** Maximum additional delay for a change of leaders: the time without one. */
+/** Maximum additional delay for a leader change, which is the time without a leader. */
 const CHANGE_MS = 1_000
 /** Maximum additional delay for a restart of all nodes, which then know only the time in the log. */
 const RESTART_MS = 5_000
@@ -32,7 +32,7 @@ const put = (key: string, more: { lease?: string; ttlMs?: number }): ClientComma
   ...more,
 })
 
-/** Creates a key with a lease; returns when the grant was sent. */
+/** Creates a key with a lease. Returns the time at which the grant was sent. */
 async function leased(name: string, ttlMs = TTL_MS): Promise<{ sentAtMs: number }> {
   const sentAtMs = cluster.clock.now()
   await cluster.must(name, { op: 'lease-grant', lease: LEASE, ttlMs })
@@ -40,7 +40,7 @@ async function leased(name: string, ttlMs = TTL_MS): Promise<{ sentAtMs: number 
   return { sentAtMs }
 }
 
-/** When the key was first missing on a node that had it: a follower may not have received it yet. */
+/** When the key first disappeared from a node that had it. A follower may not have received it yet. */
 async function goneAtMs(key = 'k'): Promise<number> {
   const had = new Set<string>()
   await cluster.until(() =>
@@ -55,7 +55,7 @@ async function goneAtMs(key = 'k'): Promise<number> {
 }
 
 describe('a lease', () => {
-  it('ends when its time is over: not before, and within a second after', async () => {
+  it('expires after its TTL, never earlier and at most a second later', async () => {
     cluster = await MemoryCluster.started(3)
     const { sentAtMs } = await leased(cluster.followers[0]!)
     const lastedMs = (await goneAtMs()) - sentAtMs
@@ -66,7 +66,7 @@ describe('a lease', () => {
     expect(new Set(revisions.map(({ digest }) => digest)).size).toBe(1)
   })
 
-  it('of a put with a time to live ends the same way', async () => {
+  it('of a put with a TTL expires in the same way', async () => {
     cluster = await MemoryCluster.started(3)
     const sentAtMs = cluster.clock.now()
     await cluster.must(cluster.leader!, put('k', { ttlMs: TTL_MS }))
@@ -95,7 +95,7 @@ describe('a lease', () => {
     expect([...cluster.nodes.values()].map((node) => node.leaseTtlMs(LEASE))).toEqual([undefined, undefined, undefined])
   })
 
-  it('granted right after a stall lasts its full time', async () => {
+  it('granted right after a stall lasts its full TTL', async () => {
     cluster = await MemoryCluster.started(1)
     await cluster.advance(1_000)
     // Messages that arrived during the stall are read before the first late timer fires.
@@ -138,7 +138,7 @@ describe('a lease', () => {
     expect((await goneAtMs()) - keptAtMs).toBeGreaterThanOrEqual(TTL_MS)
   })
 
-  it('the time counted by an isolated leader reaches no other node', async () => {
+  it('the time counted by a partitioned leader reaches no other node', async () => {
     cluster = await MemoryCluster.started(3)
     const old = cluster.leader!
     const { sentAtMs } = await leased(cluster.followers[0]!)
@@ -150,7 +150,7 @@ describe('a lease', () => {
     expect(lastedMs).toBeLessThanOrEqual(TTL_MS + CHANGE_MS)
   })
 
-  it('an isolated leader drops the time it counted alone when it leads again', async () => {
+  it('a partitioned leader discards the time that it counted alone when it leads again', async () => {
     cluster = await MemoryCluster.started(3)
     const old = cluster.leader!
     await leased(old, 60_000)
@@ -166,7 +166,7 @@ describe('a lease', () => {
     expect((await goneAtMs('short')) - sentAtMs).toBeGreaterThanOrEqual(TTL_MS)
   })
 
-  it('ends in time however often leadership is handed over, and so does the place of a lock', async () => {
+  it('expires on time however often leadership is transferred, and so does a lock queue entry', async () => {
     cluster = await MemoryCluster.started(3)
     const sentAtMs = cluster.clock.now()
     await cluster.must(cluster.leader!, put('k', { ttlMs: 3_000 }))
@@ -187,7 +187,7 @@ describe('a lease', () => {
     expect(await cluster.mustGet('n1', 'k')).toBe(undefined)
   })
 
-  it('ends although each leader crashes and restarts: late by the time without a leader', async () => {
+  it('expires even if every leader crashes, late only by the time without a leader', async () => {
     cluster = await MemoryCluster.started(3)
     await cluster.must(cluster.leader!, put('k', { ttlMs: 6_000 }))
     const sentAtMs = cluster.clock.now()
@@ -206,11 +206,11 @@ describe('a lease', () => {
     const lastedMs = cluster.clock.now() - sentAtMs
     expect(changes).toBeGreaterThan(2)
     expect(lastedMs).toBeGreaterThanOrEqual(6_000)
-    // The state is checked only between two changes of leader.
+    // The state is checked only between leader changes.
     expect(lastedMs).toBeLessThanOrEqual(6_000 + withoutLeaderMs + 2 * LATE_MS + 1_500)
   })
 
-  it('nothing expires because a whole cluster was suspended', async () => {
+  it('does not expire because the whole cluster was suspended', async () => {
     cluster = await MemoryCluster.started(3)
     await leased(cluster.leader!)
     await cluster.advance(500)
@@ -221,7 +221,7 @@ describe('a lease', () => {
     expect((await goneAtMs()) - awakeAtMs).toBeLessThanOrEqual(TTL_MS + CHANGE_MS)
   })
 
-  it('outlives a restart of all nodes, and ends after it', async () => {
+  it('survives a restart of all nodes, and expires afterwards', async () => {
     cluster = await MemoryCluster.started(3)
     const { sentAtMs } = await leased(cluster.leader!, 4_000)
     await cluster.advance(2_000)
@@ -254,7 +254,7 @@ describe('a lease', () => {
     expect(new Set([...cluster.nodes.values()].map((node) => node.digest().digest)).size).toBe(1)
   })
 
-  it('ends in time among hundreds that end at once', async () => {
+  it('expires on time among hundreds that expire together', async () => {
     cluster = await MemoryCluster.started(3)
     const leader = cluster.leader!
     const sentAtMs = cluster.clock.now()
@@ -266,7 +266,7 @@ describe('a lease', () => {
     expect(lastedMs).toBeLessThanOrEqual(TTL_MS + LATE_MS)
   })
 
-  it('costs an idle cluster a stamp from time to time, and nothing after its end', async () => {
+  it('costs an idle cluster an occasional timestamp entry, and nothing after it expires', async () => {
     cluster = await MemoryCluster.started(3)
     const leader = cluster.leader!
     await cluster.must(leader, { op: 'lease-grant', lease: LEASE, ttlMs: 60_000 })
@@ -304,8 +304,8 @@ class Bench implements ExpiryPort {
   }
 }
 
-describe('the proposals of expiry', () => {
-  it('expire due leases once, and again only after the first proposal was applied', () => {
+describe('expiry proposals', () => {
+  it('cover expired leases once, and again only after the first proposal was applied', () => {
     const fixture = new Bench()
     expect([fixture.at(999), fixture.at(1_000), fixture.at(1_010)]).toEqual([0, 1, 1])
     fixture.proposals[0]!.answer({ kind: 'proposed', id: { term: 1, index: 6 } })
@@ -315,7 +315,7 @@ describe('the proposals of expiry', () => {
     expect(fixture.proposals[1]!.ops).toEqual(['expire'])
   })
 
-  it('are repeated when refused, or lost with the term', () => {
+  it('are retried when rejected or lost with the term', () => {
     const fixture = new Bench()
     fixture.at(1_000)
     fixture.proposals[0]!.answer({ kind: 'not-proposed', code: 'OVERLOADED', detail: '' })
@@ -328,7 +328,7 @@ describe('the proposals of expiry', () => {
     expect(fixture.at(1_030)).toBe(3)
   })
 
-  it('stamp the time at once that a new leader has counted before', () => {
+  it('immediately stamp the time that a new leader counted as a follower', () => {
     const fixture = new Bench()
     fixture.nextExpiryMs = 60_000
     fixture.expiry.onRoleChange()

@@ -1,4 +1,4 @@
-// Fast failover in whole nodes: evidence from the transport reaches the core and the operator's log.
+// Fast failover on whole nodes: the transport's hint that a peer is gone reaches the Raft core and the log.
 import { afterEach, expect, it } from 'vitest'
 import type { Logger } from '../../src/node/ports.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
@@ -50,7 +50,7 @@ it('a crashed follower causes neither a log line nor an election', async () => {
   expect(cluster.node(cluster.leader!).status().term).toBe(term)
 })
 
-it('an isolated leader is replaced after the election timeout', async () => {
+it('a partitioned leader is replaced after the election timeout', async () => {
   cluster = await MemoryCluster.started(3, { logger })
   const leader = cluster.leader!
   const { term } = cluster.node(leader).status()
@@ -60,7 +60,7 @@ it('an isolated leader is replaced after the election timeout', async () => {
   expect(goneLines()).toEqual([])
 })
 
-it('writes through the others outlive a crashed leader: each is applied exactly once, and none has an unknown outcome', async () => {
+it('writes through followers survive a leader crash: each is applied once, and none has an unknown outcome', async () => {
   for (const seed of [1, 2, 3, 4, 5]) {
     cluster = await MemoryCluster.started(3, { seed, isNew: true })
     const [follower] = cluster.followers

@@ -1,4 +1,4 @@
-// A state in memory for tests of listings and watches: records by revision, views, history, compaction. No consensus, no disk.
+// An in-memory state for tests of listings and watches, with views, history and compaction but no consensus or disk.
 import { PurgeIndex } from '../../src/kv/history/purges.ts'
 import { isInRange } from '../../src/api/ranges.ts'
 import { initialMeta } from '../../src/kv/index.ts'
@@ -7,7 +7,7 @@ import type { KeyChange, KeyPointer, KeyRecord, KvMeta } from '../../src/kv/type
 import type { AppliedEntry } from '../../src/node/driver/applier.ts'
 import type { StateStore, StateView } from '../../src/node/ports.ts'
 
-/** A key and its new value; without a value, the key is deleted. */
+/** A key and its new value. Without a value, the key is deleted. */
 export type FakeWrite = readonly [key: string, value?: string | Uint8Array]
 
 export class FakeHistory {
@@ -16,9 +16,9 @@ export class FakeHistory {
   readonly purges = new PurgeIndex()
   openViews = 0
   missesRecreatedKeys = false
-  /** Number of reads of history. */
+  /** The number of history reads. */
   historyReads = 0
-  /** While set, all reads reject with it. */
+  /** While set, all reads reject with this error. */
   failure: Error | undefined
 
   /** Applies all writes in one revision. */
@@ -31,7 +31,7 @@ export class FakeHistory {
 
   compact(revision: number): AppliedEntry {
     this.meta = { ...this.meta, compactRevision: revision, index: this.meta.index + 1 }
-    // The record of a key at that revision is kept; a missing key leaves no trace.
+    // Keeps each key's record as of that revision. A deleted key leaves no trace.
     this.records = this.records.filter(
       (record) =>
         record.at.revision >= revision || (record.value !== undefined && this.#at(record.key, revision) === record),

@@ -1,4 +1,4 @@
-// Orders about members that reach a follower: it passes them on to the leader.
+// Membership requests that a follower forwards to the leader.
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { MemoryCluster } from '../support/memory-cluster.ts'
 
@@ -23,12 +23,12 @@ const refusalBy = async (name, timeoutMs) => {
   )
 }
 
-it('the refusal of the leader comes back as it is', async () => {
+it('a rejection by the leader is returned unchanged', async () => {
   const follower = cluster.members.find(({ name }) => name !== cluster.leader).name
   expect(await refusalBy(follower, 5_000)).toMatchObject({ code: 'UPGRADE_PENDING', outcome: 'not-applied' })
 })
 
-it('the outcome is unknown when the leader does not answer', async () => {
+it('the outcome is unknown if the leader does not respond', async () => {
   const { leader } = cluster
   const follower = cluster.members.find(({ name }) => name !== leader).name
   cluster.suspend(leader)

@@ -2,7 +2,9 @@
 import { describe, expect, it } from 'vitest'
 import { GroupCommit } from '../../src/node/writes/group-commit.ts'
 
-/** After consecutive entries with these numbers of commands. Each took `roundMs`; the last one was closed at 0. */
+/**
+ * Simulates consecutive entries with these command counts. Each took `roundMs`, and the last one was closed at time 0.
+ */
 function after(counts: readonly number[], roundMs: number): GroupCommit {
   const groupCommit = new GroupCommit()
   for (const [at, commands] of counts.entries()) {
@@ -26,12 +28,12 @@ describe('group commit', () => {
     expect(groupCommit.waitMs(7, 2)).toBe(0)
   })
 
-  it('waits for three milliseconds at most where a round takes long, and not at all where it is too quick for a timer', () => {
+  it('waits at most 3 ms if rounds are slow, and not at all if they are too fast for a timer', () => {
     expect(after([8, 8], 50).waitMs(1, 1)).toBe(2)
     expect(after([8, 8], 0.2).waitMs(1, 0)).toBe(0)
   })
 
-  it('lowers its expectation when writers stop: few at once, many gradually', () => {
+  it('lowers its expectation when writers stop: quickly for a few, gradually for many', () => {
     expect(after([2, 1, 1], 1).waitMs(1, 1)).toBe(0)
     expect(after([100, 50], 1).waitMs(50, 1)).toBe(1)
     expect(after([100, ...Array.from({ length: 7 }, () => 50)], 1).waitMs(50, 1)).toBe(0)

@@ -1,4 +1,4 @@
-// The limits of history hold across restarts, also when no run is as long as a limit.
+// The history limits hold across restarts, even if no single run is long enough to reach a limit.
 import { describe, expect, it } from 'vitest'
 import { HistoryLimits, sampleHistory } from '../../src/node/time/history-limits.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
@@ -7,8 +7,8 @@ import { FakeHistory } from './fake-history.ts'
 const NEVER = 2 ** 50
 const turn = () => new Promise((resolve) => setImmediate(resolve))
 
-describe('the limits of history', () => {
-  it('hold in a node that restarts more often than a limit passes', async () => {
+describe('the history limits', () => {
+  it('hold on a node that restarts before it reaches a limit', async () => {
     const cluster = await MemoryCluster.started(1, {
       historyRetention: { ageMs: NEVER, revisions: 50, bytes: NEVER },
     })
@@ -43,7 +43,7 @@ describe('the limits of history', () => {
     expect(store.meta.compactRevision).toBeGreaterThan(6_000)
   })
 
-  it('count for a state that came from another member', async () => {
+  it('apply to history received in a snapshot', async () => {
     const limits = new HistoryLimits({ ageMs: NEVER, revisions: 100, bytes: NEVER }, new FakeHistory().store, () => 0)
     const received = new FakeHistory()
     for (let change = 0; change < 300; change++) received.change(['k', 'v'])
@@ -53,7 +53,7 @@ describe('the limits of history', () => {
     expect(limits.target()).toBeLessThanOrEqual(received.meta.revision - 100)
   })
 
-  it('by age hold in a node that restarts more often than the age', async () => {
+  it('by age hold on a node that restarts more often than the age limit', async () => {
     const cluster = await MemoryCluster.started(1, {
       isNew: true,
       historyRetention: { ageMs: 60_000, revisions: NEVER, bytes: NEVER },
@@ -74,7 +74,7 @@ describe('the limits of history', () => {
     await cluster.close()
   })
 
-  describe('by age take times from the records', () => {
+  describe('by age use the times stored in the records', () => {
     const HOUR_MS = 3_600_000
     const agesWith = async (hours, { wall = 100, cluster = 100 } = {}) => {
       const store = new FakeHistory()
@@ -101,7 +101,7 @@ describe('the limits of history', () => {
     })
   })
 
-  it('estimate bytes where keys differ in size, and where revisions are missing', async () => {
+  it('estimate the size when keys differ in size and revisions are missing', async () => {
     const store = new FakeHistory()
     for (let change = 0; change < 400; change++) store.change(['k', 'x'.repeat(change < 200 ? 35 : 935)])
     const samples = await sampleHistory(store.store, 0)

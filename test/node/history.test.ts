@@ -1,4 +1,4 @@
-// Who changed what, and when: equal on all nodes, whatever their clocks say, also after restarts and behind an upgrade.
+// Change metadata is the same on all nodes regardless of their clocks, also after restarts and upgrades.
 import { describe, expect, it } from 'vitest'
 import { NO_CONDITION } from '../../src/api/commands.ts'
 import { rangeOfKey, rangeOfPrefix } from '../../src/api/ranges.ts'
@@ -44,7 +44,7 @@ const pagesOf = async (store, request) => {
 }
 
 describe('the history', () => {
-  it('names time, client and note of each change, the same on all nodes', async () => {
+  it('reports the same time, client and note for each change on all nodes', async () => {
     const cluster = await MemoryCluster.started(3, { isNew: true })
     await cluster.must('n1', put('config/color', 'red', { client: 'ada@laptop', note: '' }))
     await cluster.advance(60_000)
@@ -70,7 +70,7 @@ describe('the history', () => {
     await cluster.close()
   })
 
-  it('comes in pages, and finds the revision of a time', async () => {
+  it('is paginated, and finds the revision for a time', async () => {
     const cluster = await MemoryCluster.started(1, { isNew: true })
     const written = []
     for (let nth = 0; nth < 30; nth++) {
@@ -103,7 +103,7 @@ describe('the history', () => {
     await cluster.close()
   })
 
-  it('has times that rise although the clocks of the nodes differ, and goes back from a wrong one', async () => {
+  it('has increasing times despite clock skew, and recovers from a wrong clock', async () => {
     const cluster = new MemoryCluster(3, { isNew: true })
     cluster.disk('n1').wallAheadMs = 3_000
     cluster.disk('n3').wallAheadMs = -4_000
@@ -134,7 +134,7 @@ describe('the history', () => {
     await cluster.close()
   })
 
-  it('has no times before the upgrade is finished, refuses notes, and takes names', async () => {
+  it('has no times before the upgrade is finished, rejects notes, and accepts client names', async () => {
     const cluster = await MemoryCluster.started(3)
     const remark = { client: 'ada', note: '' }
     await cluster.must(cluster.leader, put('k', 'v', remark))
@@ -164,7 +164,7 @@ describe('the history', () => {
       expect(read).toBeLessThan(40)
     })
 
-    it.each([1, 2, 3, 4, 5])('comes whole in pages, whatever the sizes: seed %i', async (seed) => {
+    it.each([1, 2, 3, 4, 5])('is complete across pages for any value sizes: seed %i', async (seed) => {
       const prng = new Prng(seed)
       const store = new FakeHistory()
       const sizes = [Buffer.alloc(1), Buffer.alloc(900_000), Buffer.alloc(3_000_000)]

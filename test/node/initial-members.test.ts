@@ -1,4 +1,4 @@
-// What founding members know of each other: an empty directory is told from one that has only been restarted.
+// What initial members know about each other, which lets them distinguish an empty data directory from a restart.
 import { afterEach, describe, expect, it } from 'vitest'
 import { MemberRequests } from '../../src/node/cluster/member-requests.ts'
 import { parseDiscoveryResponse } from '../../src/node/members/discovery.ts'
@@ -6,7 +6,7 @@ import { MemoryCluster } from '../support/memory-cluster.ts'
 
 const [n1, n3] = ['n1', 'n3'].map((name, at) => ({ id: `${at}`.padEnd(16, 'a'), name, peer: `${name}:7701` }))
 
-/** What n1 says of n3. `known`: the incarnation that it has registered. */
+/** What n1 reports about n3. `known` is the incarnation that n1 has registered for it. */
 function placeOf(known: string | undefined, incarnation: string | undefined): string | undefined {
   const requests = new MemberRequests({
     clusterId: '',
@@ -25,16 +25,16 @@ describe('a member of a running cluster', () => {
     ['has begun before this one has registered it', undefined, 'a', 'expected'],
     ['has lost its directory', 'a', undefined, 'taken'],
     ['has begun anew with an empty directory', 'a', 'b', 'taken'],
-  ])('knows the place of a founding member that %s', (_, known, incarnation, place) => {
+  ])('reports the name status of an initial member that %s', (_, known, incarnation, place) => {
     expect(placeOf(known, incarnation)).toBe(place)
   })
 })
 
-describe('a founding member', () => {
+describe('an initial member', () => {
   let cluster: MemoryCluster
   afterEach(() => cluster.close())
 
-  it('tells its incarnation to those that have not registered it, such as members that joined later', async () => {
+  it('announces its incarnation to members that have not registered it, such as later joiners', async () => {
     cluster = await MemoryCluster.started(3)
     await cluster.advance(1_000)
     const { members } = cluster.disk('n1').registry
@@ -45,7 +45,7 @@ describe('a founding member', () => {
     await cluster.start('n1')
     await cluster.until(() => members.get(cluster.idOf('n3')) === own)
   })
-  it('finds members that have moved also before it is registered', async () => {
+  it('finds members that have moved, even before it is registered', async () => {
     cluster = new MemoryCluster(3)
     const moved = cluster.members.map((member) =>
       member.name === 'n3' ? { ...member, peer: '127.0.0.1:9999' } : member,

@@ -1,4 +1,4 @@
-// Members that compute or hold a wrong state are found.
+// Detecting and repairing members that compute or store a corrupt state.
 import { afterEach, describe, expect, it } from 'vitest'
 import { NO_CONDITION } from '../../src/api/commands.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
@@ -11,7 +11,7 @@ afterEach(async () => {
 
 const add = (key) => ({ op: 'add', key, by: 1n, condition: NO_CONDITION, contentType: '', wantsPrevious: false })
 
-/** The next addition to the key gives another result on this member. */
+/** Makes the next `add` to the key give a different result on this member. */
 function miscount(name, key) {
   const store = cluster.states.get(name)!.current
   const latestRecord = store.latestRecord.bind(store)
@@ -25,7 +25,7 @@ function miscount(name, key) {
 
 const clusterStatus = () => cluster.node(cluster.leader!).cluster()
 
-/** Starts the node again as a process does, once it has given up its state. */
+/** Restarts the node after it has discarded its state, as the server process does. */
 async function startedAgain(name) {
   await cluster.until(() => cluster.failures.has(name))
   expect(cluster.failures.get(name)).toMatchObject({ code: 'START_AGAIN' })
@@ -36,8 +36,8 @@ async function startedAgain(name) {
 
 const isReady = (name) => cluster.node(name).readiness().ok
 
-describe('the comparison of states by the leader', () => {
-  it('finds no difference in equal states', async () => {
+describe('the consistency check', () => {
+  it('finds no mismatch in equal states', async () => {
     cluster = await MemoryCluster.started(3)
     await cluster.must('n1', add('count'))
     await cluster.advance(11_000)
@@ -46,7 +46,7 @@ describe('the comparison of states by the leader', () => {
     expect(comparedIndex).toBe(cluster.node('n1').status().appliedIndex)
   })
 
-  it.each(['leader', 'follower'])('repairs a %s that computes another result', async (role) => {
+  it.each(['leader', 'follower'])('repairs a %s that computes a different result', async (role) => {
     cluster = await MemoryCluster.started(3)
     await cluster.must('n1', add('count'))
     const wrong = role === 'leader' ? cluster.leader! : cluster.followers[0]!
@@ -62,7 +62,7 @@ describe('the comparison of states by the leader', () => {
     expect(await clusterStatus()).toMatchObject({ difference: null })
   })
 
-  it('repairs two of five, one after another, although one of them leads', async () => {
+  it('repairs two of five members in sequence, even if one is the leader', async () => {
     cluster = await MemoryCluster.started(5)
     await cluster.must('n1', add('count'))
     const wrong = [cluster.leader!, cluster.followers[0]!]
@@ -77,7 +77,7 @@ describe('the comparison of states by the leader', () => {
     for (const name of cluster.nodes.keys()) expect(await cluster.mustGet(name, 'count')).toBe('2')
   })
 
-  it('stops a member that is wrong a second time within a day', async () => {
+  it('stops a member that is corrupt for the second time within a day', async () => {
     cluster = await MemoryCluster.started(3)
     await cluster.must('n1', add('count'))
     const [wrong] = cluster.followers
@@ -94,7 +94,7 @@ describe('the comparison of states by the leader', () => {
     await expect(cluster.start(wrong!)).rejects.toMatchObject({ code: 'DISTRUSTED' })
   })
 
-  it('repairs nothing while releases differ, except by order: the new one may be wrong, and have the majority', async () => {
+  it('repairs only on request while releases differ, because a buggy new release may be the majority', async () => {
     cluster = await MemoryCluster.started(3, { versionOf: (name) => (name === 'n1' ? '0.0.0' : '0.0.1') })
     await cluster.must('n1', add('count'))
     miscount('n1', 'count')
@@ -111,7 +111,7 @@ describe('the comparison of states by the leader', () => {
     expect(await cluster.mustGet('n1', 'count')).toBe('2')
   })
 
-  it.each(['leader', 'follower'])('lets a person decide between two: the %s is wrong', async (role) => {
+  it.each(['leader', 'follower'])('lets an operator decide between two members: the %s is corrupt', async (role) => {
     cluster = await MemoryCluster.started(3)
     await cluster.must('n1', add('count'))
     await cluster.stop(cluster.followers[0]!)
@@ -135,7 +135,7 @@ describe('the comparison of states by the leader', () => {
 const distrust = (name) =>
   cluster.settled(cluster.node(cluster.leader!).changeMembers({ action: 'distrust', names: [name] }, 5_000))
 
-/** It is back, and the next state takes long to arrive. */
+/** The member is back, and its snapshot takes a long time to arrive. */
 async function givenUp(name) {
   await distrust(name)
   await startedAgain(name)
@@ -143,8 +143,8 @@ async function givenUp(name) {
   await cluster.advance(1_000)
 }
 
-describe('an order to give up a state', () => {
-  it('is refused by the last member that has one', async () => {
+describe('a distrust request', () => {
+  it('is rejected by the last member that has a state', async () => {
     cluster = await MemoryCluster.started(3)
     await cluster.mustPut('n1', 'key', 'value')
     const leader = cluster.leader!
@@ -156,7 +156,7 @@ describe('an order to give up a state', () => {
     expect(await cluster.mustGet(leader, 'key')).toBe('value')
   })
 
-  it('does no harm when it is repeated before the next state has arrived', async () => {
+  it('is harmless if repeated before the snapshot has arrived', async () => {
     cluster = await MemoryCluster.started(3)
     const [name] = cluster.followers
     await givenUp(name!)

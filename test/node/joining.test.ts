@@ -1,4 +1,4 @@
-// A new member asks until it is one, with a log and members that are only facts.
+// A new member retries until it has joined. The log and the other members are fakes.
 import { expect, it } from 'vitest'
 import { MemberFinder } from '../../src/node/members/member-finder.ts'
 import { Joiner } from '../../src/node/members/joiner.ts'
@@ -14,10 +14,10 @@ const confStateOf = (learners) => ({
   autoLeave: false,
 })
 
-it('asks again while only an entry that may be lost has it as a member', async () => {
+it('keeps retrying while only an uncommitted entry lists it as a member', async () => {
   const clock = new VirtualClock()
   const questions = []
-  // A leader wrote the entry, and lost its majority before it was committed.
+  // A leader wrote the entry and lost its quorum before committing it.
   const raft = { id: self.id, confState: confStateOf([self.id]) }
   const roster = { self, contacts: [self, member], configuration: { confState: confStateOf([]), members: [member] } }
   const transport = {
@@ -43,7 +43,7 @@ it('asks again while only an entry that may be lost has it as a member', async (
   expect([joining.isDone, questions.length <= 4]).toEqual([true, true])
 })
 
-it('finds members that were not there when it first asked', async () => {
+it('finds members that were unavailable at its first attempt', async () => {
   const clock = new VirtualClock()
   const nobody = { index: 0, confState: { ...confStateOf([]), voters: [] }, members: [], membership: undefined }
   const roster = new Roster(self, nobody, [member], () => {})

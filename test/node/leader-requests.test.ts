@@ -1,10 +1,10 @@
-// Requests of operators that a node passes on to the leader.
+// Operator requests that a node forwards to the leader.
 import { expect, it } from 'vitest'
 import { ControlPlane } from '../../src/node/cluster/control-plane.ts'
 
 const order = { action: 'demote', names: ['n1'] }
 
-/** Of a node that takes another one for the leader. */
+/** The control plane of a node that follows another one. */
 function follower(control) {
   const transport = { control, hello: () => undefined }
   return new ControlPlane(
@@ -15,7 +15,7 @@ function follower(control) {
   )
 }
 
-it('an order about members has an unknown outcome when the leader does not answer, also if that was the next leader', async () => {
+it('a membership request has an unknown outcome if the leader, or the next leader, does not respond', async () => {
   const former = follower(() => Promise.reject(new Error('the connection broke')))
   await expect(former.changeMembers(order, 200)).rejects.toMatchObject({ outcome: 'unknown' })
   const asking = follower((_to, kind, body) => former.answer({}, kind, body))

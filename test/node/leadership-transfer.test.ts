@@ -1,4 +1,4 @@
-// A leader that hands over finds a successor at every moment, also just after its check of the quorum, which comes once in each election
+// A leadership transfer finds a target at any time, even just after the quorum check that runs once per election
 // timeout.
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { TICK_MS } from '../../src/node/driver/node-driver.ts'
@@ -17,7 +17,7 @@ afterEach(() => cluster.close())
 
 const order = (change) => cluster.settled(cluster.node(cluster.leader!).changeMembers(change, 5_000))
 
-/** Each leader leads for one tick longer than the one before it. Resolves with its name. */
+/** Each leader leads for one tick longer than its predecessor. Resolves with its name. */
 async function leadFor(ticks: number): Promise<string> {
   await cluster.until(() => cluster.leader !== undefined)
   await cluster.advance(ELECTION_TIMEOUT_MS + ticks * TICK_MS)
@@ -25,10 +25,10 @@ async function leadFor(ticks: number): Promise<string> {
 }
 
 describe('at each tick of an election timeout', () => {
-  // Answers take some ticks, in which the leader has heard of nobody since its check.
+  // Responses take a few ticks, during which the leader has heard from no peer since its quorum check.
   beforeEach(() => void (cluster.latencyMs = 12))
 
-  it('leadership can be transferred to anybody', async () => {
+  it('leadership can be transferred to an unspecified member', async () => {
     for (const ticks of TICKS) {
       const leader = await leadFor(ticks)
       await cluster.settled(cluster.node(leader).transferLeadership(undefined))
@@ -45,7 +45,7 @@ describe('at each tick of an election timeout', () => {
   })
 })
 
-it.each([0, 1])('follower %i has just died: the other one takes over', async (at) => {
+it.each([0, 1])('follower %i has just crashed, and the other one takes over', async (at) => {
   const { leader, followers } = cluster
   cluster.crash(followers[at]!)
   await cluster.advance(ELECTION_TIMEOUT_MS / 3)
@@ -53,9 +53,9 @@ it.each([0, 1])('follower %i has just died: the other one takes over', async (at
   expect(cluster.node(followers[1 - at]!).status().role).toBe('leader')
 })
 
-it('the leader is demoted though its first successor does not take over', async () => {
+it('the leader is demoted even if its first transfer fails', async () => {
   const leader = cluster.leader!
-  // Their disks are late: they lack the last entry, so the transfer runs out of time.
+  // The followers' disks are slow, so they lack the last entry and the transfer times out.
   for (const name of cluster.followers) cluster.disk(name).appends.shut()
   cluster.put(leader, 'k', 'v')
   const response = cluster.node(leader).changeMembers({ action: 'demote', names: [leader] }, 10_000)

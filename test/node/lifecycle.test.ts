@@ -1,5 +1,5 @@
-// Closing a node in each phase, and stopping it by a disk failure. Every caller gets exactly one answer, and no timer
-// remains.
+// Closing a node in every phase, and stopping it with a disk failure. Every caller gets exactly one response, and no
+// timer remains.
 import { afterEach, describe, expect, it } from 'vitest'
 import { QuorateError } from '../../src/api/errors.ts'
 import type { NodeReadResult } from '../../src/node/facade.ts'
@@ -53,7 +53,7 @@ describe('closing a node', () => {
     await expectSilence()
   })
 
-  it('that leads hands leadership over and answers pending requests', async () => {
+  it('that is the leader transfers leadership and completes pending requests', async () => {
     cluster = await MemoryCluster.started(3)
     const leader = cluster.leader!
     const heard = Array.from({ length: 20 }, (_, at) => cluster.put(leader, `k${at}`, 'v'))
@@ -61,12 +61,12 @@ describe('closing a node', () => {
     await cluster.stop(leader)
     for (const { answer: response } of heard) expect(response).toMatchObject({ kind: 'put' })
     await cluster.until(() => cluster.leader !== undefined)
-    // One election, by invitation of the old leader, without a timeout.
+    // A single election, triggered by the old leader and not by a timeout.
     expect(cluster.node(cluster.leader!).status().term).toBe(term + 1)
     for (let at = 0; at < 20; at++) expect(await cluster.mustGet(cluster.leader!, `k${at}`)).toBe('v')
   })
 
-  it('that leads without a majority ends in time, with unknown outcomes for proposed writes', async () => {
+  it('that leads without a quorum finishes in time, with unknown outcomes for proposed writes', async () => {
     cluster = await MemoryCluster.started(3)
     const leader = cluster.leader!
     cluster.isolate(leader)
@@ -81,7 +81,7 @@ describe('closing a node', () => {
     expect(read.answer).toMatchObject({ outcome: 'not-applied' })
   })
 
-  it('lets pending reads end', async () => {
+  it('lets pending reads complete', async () => {
     cluster = await MemoryCluster.started(3)
     await cluster.mustPut(cluster.leader!, 'k', 'v')
     const follower = cluster.followers[0]!
@@ -90,7 +90,7 @@ describe('closing a node', () => {
     expect(read.answer).toMatchObject({ entry: { version: 1 } })
   })
 
-  it('leaves no timer when all nodes close at once', async () => {
+  it('leaves no timer when all nodes close together', async () => {
     cluster = await MemoryCluster.started(3)
     await cluster.mustPut('n2', 'k', 'v')
     const nodes = [...cluster.nodes.values()]
@@ -100,7 +100,7 @@ describe('closing a node', () => {
   })
 })
 
-describe('a node that starts again', () => {
+describe('a restarted node', () => {
   it('is ready after one message from its leader and one read index', async () => {
     cluster = await MemoryCluster.started(3)
     await cluster.mustPut(cluster.leader!, 'k', 'v')
@@ -118,7 +118,7 @@ describe('a node that starts again', () => {
 })
 
 describe('a node whose disk fails', () => {
-  it('stops at once, and can still be closed', async () => {
+  it('stops immediately, and can still be closed', async () => {
     cluster = await MemoryCluster.started(3)
     const leader = cluster.leader!
     cluster.disk(leader).appends.failure = new Error('ENOSPC: no space left on device')
@@ -198,8 +198,8 @@ describe('nodes that were suspended', () => {
   })
 })
 
-describe('a node that starts again', () => {
-  it('needs no second registration', async () => {
+describe('the registration of a restarted node', () => {
+  it('is not repeated', async () => {
     cluster = await MemoryCluster.started(3)
     await cluster.mustPut('n1', 'k', 'v')
     for (const name of ['n1', 'n2', 'n3']) await cluster.stop(name)
@@ -209,7 +209,7 @@ describe('a node that starts again', () => {
     expect(await cluster.mustGet('n1', 'k')).toBe('v')
   })
 
-  it('is refused and stops when it has lost its data', async () => {
+  it('is rejected if the node has lost its data, which stops the node', async () => {
     cluster = await MemoryCluster.started(3)
     await cluster.mustPut('n1', 'k', 'v')
     const victim = cluster.followers[0]!
@@ -222,7 +222,7 @@ describe('a node that starts again', () => {
     await cluster.mustPut(cluster.leader!, 'k', 'after')
   })
 
-  it('takes part when a majority of five has registered it and the others are down', async () => {
+  it('needs only a majority of five, even if the others are down', async () => {
     cluster = new MemoryCluster(5)
     for (const name of ['n1', 'n2', 'n3', 'n4']) await cluster.start(name)
     await cluster.until(() => cluster.leader !== undefined)

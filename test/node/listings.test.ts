@@ -1,4 +1,4 @@
-// Listings and past revisions over a state in memory: one revision, pages, limits, and replaced states.
+// Listings and reads at past revisions over an in-memory state: consistency, pages, limits and replaced states.
 import { beforeEach, describe, expect, it } from 'vitest'
 import { QuorateError } from '../../src/api/errors.ts'
 import { ALL_KEYS, rangeOfPrefix } from '../../src/api/ranges.ts'
@@ -117,13 +117,13 @@ describe('a listing', () => {
     expect(await fixture.list({ range: { from: 'b', to: 'b' }, countOnly: true })).toMatchObject({ count: 0 })
   })
 
-  it('that only counts counts the whole range', async () => {
+  it('with countOnly counts the whole range', async () => {
     expect(await fixture.list({ countOnly: true, limit: 0 })).toMatchObject({ count: 3, items: [] })
     fixture.state.change(['a/1'])
     expect(await fixture.list({ countOnly: true, limit: 0, revision: 4 })).toMatchObject({ count: 3, revision: 5 })
   })
 
-  it('of a future or compacted revision is refused', async () => {
+  it('at a future or compacted revision is rejected', async () => {
     expect(await fixture.list({ revision: 5 })).toMatchObject({ code: 'BAD_PARAMETER' })
     fixture.state.change(['a/1', 'x'])
     fixture.state.compact(5)
@@ -143,7 +143,7 @@ describe('a listing', () => {
     expect(fixture.state.openViews).toBe(0)
   })
 
-  it('that is overdue is answered, and releases the state when it ends', async () => {
+  it('that is overdue times out, and releases the state when its read ends', async () => {
     const heard: unknown[] = []
     fixture.listings.list(EVERYTHING, OPTIONS, (response) => heard.push(response))
     fixture.clock.advance(5_000)
@@ -188,8 +188,8 @@ describe('a listing', () => {
   })
 })
 
-describe('a key in the past', () => {
-  it('has its value of that revision', async () => {
+describe('a read at a past revision', () => {
+  it('returns the value at that revision', async () => {
     const fixture = new Bench()
     fixture.state.change(['k', '1'])
     fixture.state.change(['k'])
@@ -221,12 +221,12 @@ describe('a stream of entries', () => {
     expect(fixture.state.openViews).toBe(0)
   })
 
-  it('is refused when too many are open, until one is closed', async () => {
+  it('is rejected when too many are open, until one is closed', async () => {
     const fixture = new Bench()
     const streams = Array.from({ length: LIMITS.openListingsMax }, () => fixture.stream())
     expect(() => fixture.stream()).toThrow('too many')
     expect(await fixture.list()).toMatchObject({ code: 'OVERLOADED' })
-    // From here on one place is free; each listing takes it and releases it.
+    // From here on one slot is free. Each listing takes it and releases it.
     await streams[0]!.close()
     for (let times = 0; times < 2; times++) {
       await fixture.stream().close()

@@ -1,4 +1,5 @@
-// Waiting for locks, with a queue that the test controls: who is answered when, and whose place is released.
+// Waiting for locks, with a queue that the test controls: when each caller gets its result, and which queue entries are
+// released.
 import { beforeEach, describe, expect, it } from 'vitest'
 import { type ClientCommand, type LockCommand } from '../../src/api/commands.ts'
 import { type CommandResult } from '../../src/api/command-results.ts'
@@ -33,7 +34,7 @@ class Bench implements LockPort {
   queue: LockQueueEntry[] = []
   revision = 7
   clusterVersion = 5
-  /** Callbacks that wait while an entry is applied in part; undefined between entries. */
+  /** Callbacks that wait while an entry is partly applied. Undefined between entries. */
   looking: ((isWhole: boolean) => void)[] | undefined
   readonly coordination = {
     lock: () => ({ holder: this.queue[0], queue: this.queue.slice(1) }),
@@ -59,7 +60,7 @@ class Bench implements LockPort {
     this.locks.onApplied([{ kind: 'lock', name: 'l' }])
   }
 
-  /** Answers the last command submitted. */
+  /** Completes the most recently submitted command. */
   answer(outcome: Outcome): void {
     this.submitted.at(-1)!.done(outcome)
   }
@@ -78,7 +79,7 @@ describe('acquiring a lock', () => {
     fixture = new Bench()
   })
 
-  it('that is free is answered at once', () => {
+  it('that is free succeeds immediately', () => {
     const { heard } = fixture.acquire()
     fixture.move(1)
     fixture.place(1, true)
@@ -86,7 +87,7 @@ describe('acquiring a lock', () => {
     expect(fixture.locks.waitingCount).toBe(0)
   })
 
-  it('waits until its place comes first', () => {
+  it('waits until it reaches the front of the queue', () => {
     fixture.move(1)
     const { heard } = fixture.acquire()
     fixture.move(1, 2)
@@ -99,7 +100,7 @@ describe('acquiring a lock', () => {
     expect([fixture.submitted.length, heard.length]).toEqual([1, 1])
   })
 
-  it('releases its place when the wait ends, and answers `locked`', () => {
+  it('leaves the queue on timeout, and returns `locked`', () => {
     const { heard } = fixture.acquire()
     fixture.move(1, 2)
     fixture.place(2, false)
@@ -113,7 +114,7 @@ describe('acquiring a lock', () => {
     expect(heard).toEqual([{ kind: 'refused', revision: 8, reason: 'locked' }])
   })
 
-  it('succeeds when its place came first just as the wait ended', () => {
+  it('succeeds if it reached the front just as the wait timed out', () => {
     const dedup = { kind: 'key', key: 'k', fingerprint: '0'.repeat(16) } as const
     const impatient = fixture.acquire({ dedup, waitMs: 1_000 })
     fixture.move(1, 2)
@@ -131,7 +132,7 @@ describe('acquiring a lock', () => {
     expect([fixture.submitted.length, fixture.locks.waitingCount]).toEqual([3, 0])
   })
 
-  it('releases a place that came first just as the wait ended if its caller has gone', () => {
+  it('releases a lock acquired just at the timeout if its caller has disconnected', () => {
     const { heard, abandon } = fixture.acquire()
     fixture.move(1, 2)
     fixture.place(2, false)
@@ -144,7 +145,7 @@ describe('acquiring a lock', () => {
     expect([heard, fixture.locks.waitingCount]).toEqual([[], 0])
   })
 
-  it('is refused to a repeat whose place has ended since the first answer', () => {
+  it('fails for a retry whose queue entry was removed after the first result', () => {
     fixture.move(5)
     const { heard } = fixture.acquire()
     const result = { kind: 'lock', revision: 3, token: 2, lease: LOCK.lease, isHeld: true } as const
@@ -153,7 +154,7 @@ describe('acquiring a lock', () => {
     expect([fixture.submitted.length, fixture.locks.waitingCount]).toEqual([1, 0])
   })
 
-  it('keeps the place of a repeatable request when its caller goes, because a repeat may hold the lock through another node', () => {
+  it('keeps the queue entry of a deduplicated request on disconnect, because a retry may hold the lock', () => {
     const dedup = { kind: 'key', key: 'k', fingerprint: '0'.repeat(16) } as const
     const waiting = fixture.acquire({ dedup })
     fixture.move(1, 2)
@@ -170,7 +171,7 @@ describe('acquiring a lock', () => {
     expect(closing.heard).toMatchObject([{ code: 'SHUTTING_DOWN', outcome: 'unknown' }])
   })
 
-  it('answers a repeat at once when its place is gone', () => {
+  it('fails a retry immediately if its queue entry is gone', () => {
     fixture.move(5)
     const { heard } = fixture.acquire()
     const result = { kind: 'lock', revision: 3, token: 2, lease: LOCK.lease, isHeld: false } as const
@@ -179,7 +180,7 @@ describe('acquiring a lock', () => {
     expect([fixture.submitted.length, fixture.locks.waitingCount]).toEqual([1, 0])
   })
 
-  it('succeeds when releasing the place certainly failed and it came first', () => {
+  it('succeeds if the release certainly failed and it reached the front', () => {
     const { heard } = fixture.acquire()
     fixture.move(1, 2)
     fixture.place(2, false)
@@ -189,7 +190,7 @@ describe('acquiring a lock', () => {
     expect(heard).toMatchObject([{ kind: 'lock', token: 2, isHeld: true }])
   })
 
-  it('ignores a holder in an entry that is applied in part', () => {
+  it('ignores a holder in a partly applied entry', () => {
     const { heard } = fixture.acquire()
     fixture.move(1, 2)
     fixture.place(2, false)
@@ -203,7 +204,7 @@ describe('acquiring a lock', () => {
     expect(heard).toMatchObject([{ code: 'NO_LEADER', outcome: 'unknown' }])
   })
 
-  it('answers `unknown` when the place may not have been released', () => {
+  it('returns `unknown` if the queue entry may not have been released', () => {
     const { heard } = fixture.acquire()
     fixture.move(1, 2)
     fixture.place(2, false)
@@ -212,7 +213,7 @@ describe('acquiring a lock', () => {
     expect(heard).toMatchObject([{ code: 'LEADERSHIP_LOST', outcome: 'unknown' }])
   })
 
-  it('passes on refusals of the state machine and errors of the write', () => {
+  it('passes on state machine rejections and write errors', () => {
     const refused = fixture.acquire()
     fixture.answer({ kind: 'refused', revision: 7, reason: 'locked' })
     const lost = fixture.acquire()
@@ -221,7 +222,7 @@ describe('acquiring a lock', () => {
     expect(fixture.locks.waitingCount).toBe(0)
   })
 
-  it('a repeated request waits in the same place', () => {
+  it('keeps its queue position when retried', () => {
     const { heard } = fixture.acquire()
     fixture.move(1, 2)
     fixture.answer({
@@ -233,7 +234,7 @@ describe('acquiring a lock', () => {
     expect(heard).toMatchObject([{ kind: 'replayed', result: { token: 2, isHeld: true } }])
   })
 
-  it('releases the place of a caller that has gone, in every stage', () => {
+  it('releases the queue entry of a disconnected caller, in every stage', () => {
     const waiting = fixture.acquire()
     fixture.move(1, 2)
     fixture.place(2, false)
@@ -249,7 +250,7 @@ describe('acquiring a lock', () => {
     expect([waiting.heard, asking.heard, fixture.locks.waitingCount]).toEqual([[], [], 0])
   })
 
-  it('is not undone when the caller goes after the answer', () => {
+  it('is not undone if the caller disconnects after the result', () => {
     const { abandon } = fixture.acquire()
     fixture.move(1)
     fixture.place(1, true)
@@ -257,7 +258,7 @@ describe('acquiring a lock', () => {
     expect(fixture.submitted.length).toBe(1)
   })
 
-  it('ends when the node stops, after releasing the place', () => {
+  it('fails when the node stops, after releasing the queue entry', () => {
     const { heard } = fixture.acquire()
     fixture.move(1, 2)
     fixture.place(2, false)
@@ -284,10 +285,10 @@ describe('acquiring a lock', () => {
     expect(fixture.acquire({ name: 'one more' }).heard).toMatchObject([{ code: 'OVERLOADED' }])
   })
 
-  it('is refused when there are too many waiters', () => {
+  it('is rejected when there are too many waiters', () => {
     for (let at = 0; at < LIMITS.waitingLocksMax; at++) fixture.acquire()
     expect(fixture.acquire().heard).toMatchObject([{ code: 'OVERLOADED' }])
-    // One caller got the lock, another released its place; each makes room for one.
+    // One caller acquired the lock and another left the queue. Each frees one slot.
     fixture.move(1, 2)
     fixture.place(1, true)
     expect([fixture.acquire().heard, fixture.acquire().heard]).toMatchObject([[], [{ code: 'OVERLOADED' }]])
@@ -318,7 +319,7 @@ describe('observing a lock', () => {
     expect(seen).toEqual(['1 at 7', '2 at 8', 'nobody at 8'])
   })
 
-  it('reports no holder from an entry that is applied in part', () => {
+  it('reports no holder from a partly applied entry', () => {
     const fixture = new Bench()
     const seen: unknown[] = []
     fixture.locks.observe('lock', 'l', (holder, revision) => seen.push([holder?.token, revision]))
@@ -343,7 +344,7 @@ describe('observing a lock', () => {
     expect(seen).toEqual(['', 'a', 'b'])
   })
 
-  it('is refused when there are too many, until one ends', () => {
+  it('is rejected when there are too many observers, until one ends', () => {
     const fixture = new Bench()
     const observe = (name: string) => fixture.locks.observe('lock', name, () => {})
     const observers = Array.from({ length: LIMITS.lockObserversMax }, (_, at) => observe(`l${at}`))

@@ -1,4 +1,5 @@
-// Changes of members just after a member has failed, while it still counts as alive: they are refused or withdrawn, and writes go on.
+// Membership changes just after a member has failed, while it still counts as alive. They are rejected or withdrawn,
+// and writes continue.
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { MemoryCluster } from '../support/memory-cluster.ts'
 
@@ -6,7 +7,7 @@ const ELECTION_TIMEOUT_MS = 300
 
 let cluster: MemoryCluster
 let leader: string
-/** The one that fails, and the one that lives. */
+/** The follower that fails and the one that stays up. */
 let [failing, other]: string[] = []
 let lines: string[]
 
@@ -34,7 +35,7 @@ const votersOf = async () => {
 }
 const mustWrite = () => cluster.mustPut(leader, 'k', 'v')
 
-/** Its disk hangs, and it still answers heartbeats: the change is proposed, and waits for it. */
+/** Its disk hangs but it still answers heartbeats, so the change is proposed and then waits for it. */
 const beginHopeless = async () => {
   cluster.disk(failing!).appends.shut()
   const response = given({ action: 'remove', names: [other] })
@@ -42,8 +43,8 @@ const beginHopeless = async () => {
   return { answer: response }
 }
 
-describe('a member has died, and the leader does not know yet', () => {
-  it('another one cannot be removed, and the refusal says who is silent and what to do', async () => {
+describe('a member has crashed, and the leader does not know yet', () => {
+  it('another member cannot be removed, and the error names the unresponsive one and the remedy', async () => {
     cluster.crash(failing!)
     expect(await order({ action: 'remove', names: [other] })).toMatchObject({
       code: 'WOULD_LOSE_QUORUM',
@@ -55,24 +56,24 @@ describe('a member has died, and the leader does not know yet', () => {
     expect(await votersOf()).toEqual(['n1', 'n2', 'n3'])
   })
 
-  it('the leader does not hand over for its own removal, which would be refused', async () => {
+  it('the leader does not transfer leadership for its own removal, which would be rejected', async () => {
     cluster.crash(failing!)
     expect(await order({ action: 'remove', names: [leader] })).toMatchObject({ code: 'WOULD_LOSE_QUORUM' })
     expect(cluster.node(leader).status()).toMatchObject({ role: 'leader' })
   })
 
-  it('it can be replaced at once: nobody says that it answers', async () => {
+  it('it can be replaced immediately, without being reported as responsive', async () => {
     cluster.crash(failing!)
     expect(await order({ action: 'replace', names: [failing], by: 'n9' })).toMatchObject({ voters: 3 })
   })
 
-  it('it can be removed at once', async () => {
+  it('it can be removed immediately', async () => {
     cluster.crash(failing!)
     expect(await order({ action: 'remove', names: [failing] })).toEqual({ voters: 2, tolerance: 0 })
     await mustWrite()
   })
 
-  it('a standby that died is not promoted', async () => {
+  it('a crashed standby is not promoted', async () => {
     await order({ action: 'demote', names: [failing] })
     cluster.crash(failing!)
     expect(await order({ action: 'promote', names: [failing] })).toMatchObject({ code: 'NOT_CAUGHT_UP' })
@@ -80,8 +81,8 @@ describe('a member has died, and the leader does not know yet', () => {
   })
 })
 
-describe('a new voter fails after it has answered', () => {
-  it('the change is withdrawn, the order says so, and the next one works', async () => {
+describe('a new voter fails after responding to the probe', () => {
+  it('the change is withdrawn, the request reports that, and the next one succeeds', async () => {
     const { answer: response } = await beginHopeless()
     expect((await statusOf()).change).toMatch(new RegExp(`${failing} has not\\. .*quorate member cancel`))
     const write = cluster.put(leader, 'k', 'v')
@@ -102,7 +103,7 @@ describe('a new voter fails after it has answered', () => {
     expect(await order({ action: 'remove', names: [other] })).toEqual({ voters: 2, tolerance: 0 })
   })
 
-  it('an operator can cancel it at once, and again', async () => {
+  it('an operator can cancel it immediately, and repeatedly', async () => {
     const { answer: response } = await beginHopeless()
     const startedMs = cluster.clock.now()
     expect(await order({ action: 'cancel', names: [] })).toMatchObject({ voters: 3 })
@@ -115,15 +116,15 @@ describe('a new voter fails after it has answered', () => {
     await mustWrite()
   })
 
-  it('a change that is decided cannot be cancelled', async () => {
+  it('a committed change cannot be cancelled', async () => {
     const response = given({ action: 'remove', names: [other] })
-    // Both majorities have stored it, and it is about to take effect.
+    // Both majorities have persisted it, and it is about to take effect.
     await cluster.until(() => / to n\d, n\d$/.test(cluster.node(leader).status().change ?? ''))
     expect(await order({ action: 'cancel', names: [] })).toMatchObject({ code: 'CONFLICT', outcome: 'not-applied' })
     expect(await cluster.settled(response)).toEqual({ voters: 2, tolerance: 0 })
   })
 
-  it('to cancel does nothing to orders that have not begun', async () => {
+  it('cancelling does not affect requests that have not started', async () => {
     const responses = [given({ action: 'remove', names: [other] }), given({ action: 'cancel', names: [] })]
     expect(await cluster.settled(Promise.all(responses))).toMatchObject([{ voters: 2 }, { voters: 3 }])
   })
@@ -133,7 +134,7 @@ it('a member can be demoted, promoted and demoted again', async () => {
   const found = []
   for (const action of ['demote', 'promote', 'demote', 'promote']) {
     expect(await order({ action, names: [other] })).toMatchObject({ voters: action === 'demote' ? 2 : 3 })
-    // Nothing happens by itself to a member that was demoted, however long it waits.
+    // A demoted member is never promoted automatically.
     await cluster.advance(12_000)
     const { members } = await statusOf()
     const { kind, standby } = members.find(({ name }) => name === other)!

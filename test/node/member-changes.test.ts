@@ -1,4 +1,4 @@
-// Orders about members on whole nodes: how long they last, and when they end.
+// Membership requests on whole nodes: how long they stay in effect, and when they time out.
 import { afterEach, expect, it } from 'vitest'
 import { MemoryCluster } from '../support/memory-cluster.ts'
 
@@ -21,7 +21,7 @@ const kinds = async () => {
   return members.map(({ name, kind }) => `${name} ${kind}`)
 }
 
-it('a member that was taken for lost and came back keeps its place when it is restarted', async () => {
+it('a member that was marked for replacement and came back is not replaced after a later restart', async () => {
   cluster = await MemoryCluster.started(4, { isNew: true })
   const leader = cluster.leader!
   const [kept, lost, standby] = cluster.followers
@@ -47,7 +47,7 @@ it('a member that was taken for lost and came back keeps its place when it is re
   expect(cluster.failures.size).toBe(0)
 })
 
-it('an order ends in time while the disks of the other members hang', async () => {
+it('a request times out on schedule while the disks of the other members hang', async () => {
   cluster = await MemoryCluster.started(3, { isNew: true })
   await cluster.advance(1_000)
   const leader = cluster.leader!

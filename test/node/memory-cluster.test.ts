@@ -51,7 +51,7 @@ describe('three nodes', () => {
     expect(cluster.failures.size).toBe(0)
   })
 
-  it('answer NO_LEADER and apply nothing without a majority', async () => {
+  it('return NO_LEADER and apply nothing without a quorum', async () => {
     cluster = await MemoryCluster.started(3)
     const [one, two, alone] = NAMES as [string, string, string]
     await cluster.stop(one)

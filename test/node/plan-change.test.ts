@@ -1,4 +1,4 @@
-// Orders about members, on configurations alone.
+// Planning membership changes, tested on configurations without a cluster.
 import { expect, it } from 'vitest'
 import { leaveJoint, managed, withLearner } from '../../src/node/members/changes.ts'
 import { planChange } from '../../src/node/members/plan-change.ts'
@@ -20,14 +20,14 @@ const founded = managed(
 )
 const facts = { isAlive: (id) => id !== lost.id, silentMs: () => 0, lagEntries: () => 0 }
 
-it('a new member that is promoted takes the place that was kept for it', () => {
+it('promoting a designated replacement removes the lost member', () => {
   const joined = withLearner(founded, fresh, { replaces: lost.id })
   const { confState, members } = leaveJoint(planChange(joined, { action: 'promote', names: ['n3'] }, facts))
   expect(confState.voters).toEqual([n1.id, n2.id, fresh.id])
   expect(members).toEqual([n1, n2, fresh])
 })
 
-it('an order that leaves no majority that answers is refused, and names who is silent', () => {
+it('a change that would lose quorum is rejected with the names of the unresponsive members', () => {
   expect(() => planChange(founded, { action: 'remove', names: ['n2'] }, facts)).toThrow(
     /Removing n2 would leave the voters n1, n3, of which too few answer: not n3/,
   )
@@ -35,13 +35,13 @@ it('an order that leaves no majority that answers is refused, and names who is s
 
 const replace = (by) => planChange(founded, { action: 'replace', names: ['n3'], by }, facts)
 
-it('a voter cannot take the place of a lost one, because it has its own', () => {
+it('an existing voter cannot replace a lost one', () => {
   expect(() => replace('n2')).toThrow(/n2 is a voter already.*quorate member remove n3/)
   expect(replace('n4').membership.successions).toEqual([{ member: lost.id, successor: 'n4' }])
   expect(replace('n3').membership.successions).toEqual([{ member: lost.id, successor: 'n3' }])
 })
 
-it('the last voter can leave once another member is one', () => {
+it('the last voter can leave once another member is a voter', () => {
   const alone = managed({ members: [n1], confState: { ...founded.confState, voters: [n1.id] } }, 'life')
   const order = { action: 'remove', names: ['n1'] }
   expect(() => planChange(alone, order, facts)).toThrow(/stop its nodes/)

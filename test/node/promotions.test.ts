@@ -1,11 +1,11 @@
-// Why a learner does not count yet, and which one is a standby, on configurations alone.
+// Why a learner is not a voter yet, and which learners are standbys. Tested on configurations without a cluster.
 import { expect, it } from 'vitest'
 import { managed, recoveredMembers, withReplacement } from '../../src/node/members/changes.ts'
 import { duePromotion, promotionStatusOf } from '../../src/node/members/promotions.ts'
 
 const member = (name) => ({ id: name.padEnd(16, '0'), name, peer: `${name}:7701` })
 
-/** `voters` and `learners`: lists of names. */
+/** `voters` and `learners` are lists of names. */
 function clusterOf(voters, learners, standbys = []) {
   const ids = (names) => names.map((name) => member(name).id)
   const confState = {
@@ -19,7 +19,7 @@ function clusterOf(voters, learners, standbys = []) {
   return { ...configuration, membership: { ...configuration.membership, standbys: ids(standbys) } }
 }
 
-/** What is said of the learner b when all learners are ready, except for `facts`. */
+/** The status of learner b when all learners are ready, with the given overrides. */
 const waitingOfB = (configuration, facts = {}) => {
   const { id } = member('b')
   const isDue =
@@ -48,7 +48,7 @@ it.each([
   expect(waitingOfB(configuration, facts)).toEqual({ reason: expect.stringMatching(reason), isStandby })
 })
 
-it('a lost voter that answers again keeps its place', () => {
+it('a lost voter that responds again is not replaced', () => {
   const [lost, next] = [member('n3').id, member('b').id]
   const configuration = withReplacement(three, lost, 'b')
   const due = (isAlive) => duePromotion(configuration, () => true, isAlive)
@@ -56,7 +56,7 @@ it('a lost voter that answers again keeps its place', () => {
   expect(due(() => true)).toBeUndefined()
 })
 
-it('a member that is back needs no successor any more, unless that has its name and has come', () => {
+it('a recovered member needs no replacement, unless one with the same name has already joined', () => {
   const [n2, n3] = [member('n2').id, member('n3').id]
   const awaiting = withReplacement(withReplacement(three, n2, 'b'), n3, 'n3')
   expect(recoveredMembers(awaiting, () => true)).toEqual([n2, n3])

@@ -1,4 +1,4 @@
-// The proposer alone: which groups become one entry, and what each group is told.
+// Tests the proposer in isolation: which groups form an entry, and what response each group gets.
 import { describe, expect, it } from 'vitest'
 import { decodeEntry, encodeCommand } from '../../src/api/codec/command-codec.ts'
 import { NO_CONDITION } from '../../src/api/commands.ts'
@@ -55,7 +55,7 @@ class Bench implements ProposerPort {
 }
 
 describe('the proposer', () => {
-  it('makes one entry of the groups of a turn, in their order, and tells each where it is', () => {
+  it('combines the groups of a turn into one entry, in order, and reports its id to each', () => {
     const fixture = new Bench()
     for (const number of [1, 2, 3]) fixture.add(number)
     expect(fixture.entries).toEqual([])
@@ -80,7 +80,7 @@ describe('the proposer', () => {
     expect(fixture.entries).toEqual([[1, 2, 3]])
   })
 
-  it('refuses a group that waited until this node led again in a later term', () => {
+  it('rejects a group that waited until this node led again in a later term', () => {
     const fixture = new Bench()
     fixture.isPersisting = true
     fixture.add(1, 1, 0, 1)
@@ -119,7 +119,7 @@ describe('the proposer', () => {
     expect(fixture.clock.timerCount).toBe(0)
   })
 
-  it('closes an entry when expected writers stay away', () => {
+  it('closes an entry when the expected writers do not arrive', () => {
     const fixture = new Bench()
     fixture.addAndApply([1, 2, 3], 2)
     fixture.add(4)
@@ -129,7 +129,7 @@ describe('the proposer', () => {
     expect(fixture.entries).toEqual([[1, 2, 3], [4]])
   })
 
-  it('closes a full entry at once', () => {
+  it('closes a full entry immediately', () => {
     const fixture = new Bench()
     fixture.addAndApply([1, 2, 3], 2)
     fixture.add(4, LIMITS.batchBytesMax)
@@ -137,7 +137,7 @@ describe('the proposer', () => {
     expect(fixture.entries).toEqual([[1, 2, 3], [4]])
   })
 
-  it('closes an entry at its limit without splitting a group, and lets a larger one go alone', () => {
+  it('closes an entry at its size limit without splitting a group, and gives an oversized group its own', () => {
     const fixture = new Bench()
     fixture.add(1, LIMITS.batchBytesMax / 2)
     fixture.add(2, LIMITS.batchBytesMax / 2)
@@ -147,7 +147,7 @@ describe('the proposer', () => {
     expect(fixture.entries).toEqual([[1], [2], [3], [4]])
   })
 
-  it('closes an entry when its groups make apply read many values together', () => {
+  it('closes an entry when its groups would read too many values', () => {
     const fixture = new Bench()
     const max = LIMITS.batchValueReadsMax
     for (const [number, reads] of [max / 2, max / 2, 1, max + 1, 0].entries()) fixture.add(number, 1, reads)
@@ -164,7 +164,7 @@ describe('the proposer', () => {
     expect(fixture.turns).toBe(1)
   })
 
-  it('reports for certain that nothing was proposed', () => {
+  it('reports definitively that nothing was proposed', () => {
     const fixture = new Bench()
     const heard = (reason: 'not-leader' | 'transferring' | 'overloaded'): string | undefined => {
       fixture.rejection = { kind: 'dropped', reason }

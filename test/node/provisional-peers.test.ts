@@ -1,8 +1,8 @@
-// A node calls whoever was admitted and is no member yet, but not for ever.
+// A node dials admitted peers that are not members yet, but only for a limited time.
 import { expect, it } from 'vitest'
 import { MemoryCluster } from '../support/memory-cluster.ts'
 
-it('a guest that has gone is forgotten after a minute', async () => {
+it('an unreachable provisional peer is forgotten after a minute', async () => {
   const cluster = await MemoryCluster.started(1)
   const guest = { id: '00000000000000f1', name: 'guest', peer: '127.0.0.1:7999' }
   const hello = { ...guest, boot: 1, incarnation: 'f'.repeat(32), url: '', version: '0.2.0', clusterVersionMax: 9 }
@@ -14,7 +14,7 @@ it('a guest that has gone is forgotten after a minute', async () => {
     onRejected() {},
     onControl: async () => ({}),
   })
-  // vitest.config.ts opens private fields of nodes.
+  // vitest.config.ts exposes the private fields of nodes.
   const contacts = () => cluster.node('n1').$roster.contacts.map(({ name }) => name)
   await cluster.advance(100)
   expect(contacts()).toEqual(['n1', 'guest'])

@@ -38,14 +38,14 @@ async function watch(request) {
   return reader.heard.filter((line) => !line.startsWith('progress'))
 }
 
-/** Whether the log or any state of a member has the text. */
+/** Whether a member's log or any of its states contains the text. */
 function hasOnDisk(name, text) {
   const { log, store } = cluster.disk(name)
   const values = [...store.states()].flatMap(([, { all }]) => all.flatMap((contents) => [...contents.values.values()]))
   return [...values, ...log.entries.map(({ data }) => data)].some((bytes) => Buffer.from(bytes).includes(text))
 }
 
-// Readers must get the same answers while the files still have the values, and afterwards.
+// Readers must get the same results before and after the values are removed from the files.
 describe.each([
   ['before', 0],
   ['after', 1e12],
@@ -134,7 +134,7 @@ it('is audited with its key', async () => {
   expect(audited.find(({ op }) => op === 'purge')).toMatchObject({ on: [`the key "${KEY}"`], outcome: 'done' })
 })
 
-it('reports a member without disk space, which finishes when there is some', async () => {
+it('reports a member without disk space, which finishes once space is available', async () => {
   const [full] = cluster.followers
   cluster.disk(full).freeBytes = 0
   await purge()

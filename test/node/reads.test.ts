@@ -1,4 +1,4 @@
-// The read path alone: which reads share a round, when they are answered, and with which errors.
+// Tests the read path in isolation: which reads share a round, when they complete, and with which errors.
 import { beforeEach, describe, expect, it } from 'vitest'
 import { QuorateError } from '../../src/api/errors.ts'
 import type { KeyRecord } from '../../src/kv/types.ts'
@@ -24,7 +24,7 @@ class Bench implements ReadPort {
   canServe = true
   staleness: number | undefined
   found: LatestRecord | Error
-  /** Reads of keys that wait for the disk. */
+  /** Key reads that are waiting for the disk. */
   onDisk: ((outcome: LatestRecord | Error) => void)[] | undefined
   readonly failures: unknown[] = []
   readonly #turn = new TurnScheduler(
@@ -112,7 +112,7 @@ describe('the read path', () => {
     fixture = new Bench()
   })
 
-  it('answers NOT_READY at once without a usable state, for every consistency', () => {
+  it('returns NOT_READY immediately without a usable state, at every consistency level', () => {
     fixture.canServe = false
     expect(codeOf(fixture.read())).toBe('NOT_READY not-applied')
     expect(codeOf(fixture.read({ consistency: 'stale' }))).toBe('NOT_READY not-applied')
@@ -129,14 +129,14 @@ describe('the read path', () => {
     fixture.apply(5)
     expect(fixture.reads.freshAtMs).toBe(0)
     fixture.apply(1_000)
-    // The oldest rounds are kept, the others were dropped: the next probe has the same result.
+    // The oldest rounds were kept and the others dropped, so the next probe has the same result.
     expect(fixture.reads.freshAtMs).toBeLessThan(4_000)
     fixture.probe()
     fixture.reads.onConfirmed([{ id: fixture.asked.at(-1)!, index: 600 }])
     expect(fixture.reads.freshAtMs).toBe(25_000)
   })
 
-  it('counts a read until it is answered', () => {
+  it('counts a read until it completes', () => {
     const read = fixture.read()
     expect(fixture.reads.waitingCount).toBe(1)
     fixture.advance(5_000)
@@ -186,7 +186,7 @@ describe('the read path', () => {
     expect(first.heard.length).toBe(1)
   })
 
-  it('an answer to an abandoned request is ignored', () => {
+  it('a response to an abandoned request is ignored', () => {
     const outcome = fixture.read()
     fixture.clock.settle()
     fixture.reads.onAborted([1])
@@ -194,7 +194,7 @@ describe('the read path', () => {
     expect(outcome.heard).toEqual([])
   })
 
-  it('repeats an overdue request', () => {
+  it('retries an overdue read index request', () => {
     fixture.read()
     fixture.clock.settle()
     fixture.advance(600)
@@ -219,7 +219,7 @@ describe('the read path', () => {
     expect(outcome.heard.length).toBe(1)
   })
 
-  it('a stale read is answered at once, with the maximum age of the state', () => {
+  it('a stale read is served immediately, with the maximum age of the state', () => {
     fixture.staleness = 12
     expect(fixture.read({ consistency: 'stale' }).heard).toEqual([{ entry: undefined, revision: 1, stalenessMs: 12 }])
     expect(fixture.asked).toEqual([])
@@ -249,7 +249,7 @@ describe('the read path', () => {
     expect(outcome.heard.length).toBe(1)
   })
 
-  it('the revision of an answer is never below that of the entry in it', () => {
+  it('the revision of a result is never below that of its entry', () => {
     fixture.onDisk = []
     const outcome = fixture.read({ consistency: 'stale' })
     expect(outcome.heard).toEqual([])
@@ -262,12 +262,12 @@ describe('the read path', () => {
     expect(fixture.read({ consistency: 'stale' }).heard).toMatchObject([{ entry: undefined }])
   })
 
-  it('a node without a usable state answers no read', () => {
+  it('a node without a usable state serves no reads', () => {
     fixture.canServe = false
     expect(codeOf(fixture.read({ consistency: 'stale' }))).toBe('NOT_READY not-applied')
   })
 
-  it('a read that waits for the disk when the node stops gets one answer', () => {
+  it('a read that is waiting for the disk when the node stops completes exactly once', () => {
     fixture.onDisk = []
     const outcome = fixture.read({ consistency: 'stale' })
     expect(fixture.reads.waitingCount).toBe(1)
@@ -295,7 +295,7 @@ describe('the read path', () => {
     expect(fixture.reads.freshAtMs).toBe(100)
   })
 
-  it('waiting reads are limited, and each answer makes room', () => {
+  it('waiting reads are limited, and each completion frees a slot', () => {
     const ways: (() => void)[] = [
       () => fixture.reads.onConfirmed(fixture.asked.map((id) => ({ id, index: 0 }))),
       () => fixture.advance(10_000),

@@ -1,4 +1,4 @@
-// A state that comes from another member brings what this node has missed: permissions that have ended, and history beyond its limit.
+// A snapshot brings changes that this node has missed: revoked permissions, and history beyond the node's own limit.
 import { afterEach, expect, it } from 'vitest'
 import { ALL_KEYS } from '../../src/api/ranges.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
@@ -9,7 +9,7 @@ const NEVER = 2 ** 50
 let cluster: MemoryCluster
 afterEach(() => cluster?.close())
 
-/** n1 leads, and keeps a short log. */
+/** n1 is the leader and keeps a short log. */
 async function started(more = {}) {
   const logRetention = { retainBytes: 4_000, retainEntries: 20 }
   cluster = await MemoryCluster.started(3, { isNew: true, logRetention, ...more })
@@ -17,7 +17,7 @@ async function started(more = {}) {
   await cluster.until(() => cluster.leader === 'n1')
 }
 
-/** As the administrator, if there is one. */
+/** Writes as the administrator, if there is one. */
 async function must(name: string, command) {
   const responses: { readonly kind: string }[] = []
   const node = cluster.node(name).nodeFor(credentialsOf('admin'))
@@ -29,19 +29,19 @@ async function must(name: string, command) {
 const put = (name: string, key: string) =>
   must(name, { op: 'put', key, value: key, contentType: '', condition: { kind: 'none' }, wantsPrevious: false })
 
-/** n3 hears nothing of `meanwhile` and of so many writes that it needs a state. */
+/** Partitions n3 while `meanwhile` runs, and then writes enough that n3 needs a snapshot. */
 async function withoutHearing(meanwhile: () => Promise<void>, writes: number) {
   cluster.isolate('n3')
   await meanwhile()
   for (let write = 0; write < writes; write++) await put('n1', `k${write % 7}`)
   await cluster.advance(500)
-  // With this entry, the compaction of the log becomes durable.
+  // This entry makes the log compaction durable.
   await put('n1', 'last')
   cluster.rejoin('n3')
   await cluster.until(() => cluster.states.get('n3')!.receivedIndex > 0)
 }
 
-it('a revoked token sees nothing more: its watch ends before it catches up', async () => {
+it('a watch with a revoked token ends before it catches up, and receives nothing more', async () => {
   await started()
   const changes = [
     { kind: 'role', name: 'reader', role: { grants: [{ prefix: '', allow: ['read'] }], cluster: [] } },
@@ -75,7 +75,7 @@ it('a revoked token sees nothing more: its watch ends before it catches up', asy
   watching.cancel()
 })
 
-it('history beyond the limit of the member that received it goes when that one leads', async () => {
+it('history beyond the limit of the receiving member is compacted when that member leads', async () => {
   const endless = { ageMs: NEVER, revisions: NEVER, bytes: NEVER }
   const short = { historyRetention: { ...endless, revisions: 50 } }
   await started({ historyRetention: endless, settingsOf: (name: string) => (name === 'n3' ? short : {}) })

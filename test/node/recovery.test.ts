@@ -1,5 +1,4 @@
-// Nodes that restart with a log that lost entries, or with an old state: what they may do in a cluster until they have
-// recovered.
+// What a node may do until it has recovered from restarting with lost log entries or an old state.
 import { afterEach, describe, expect, it, vi } from 'vitest'
 import { MemoryStore } from '../../src/testing/memory-engine.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
@@ -46,7 +45,7 @@ describe('a node whose log has lost acknowledged entries', () => {
 })
 
 describe('a node whose state is older than the first entry of its log', () => {
-  it('serves nothing, requests a snapshot, and then takes part again', async () => {
+  it('serves nothing, requests a snapshot, and then participates again', async () => {
     const { victim, leader } = await filled(8)
     const disk = cluster.disk(victim)
     cluster.crash(victim)
@@ -73,7 +72,7 @@ describe('a node whose state is older than the first entry of its log', () => {
   })
 })
 
-it('a node that was killed before it had noted new members calls those that its state has', async () => {
+it('a node that crashed before persisting new members connects to those in its state', async () => {
   cluster = await MemoryCluster.started(3)
   cluster.crash('n1')
   cluster.disk('n1').book.members = cluster.members.slice(0, 2)

@@ -1,4 +1,4 @@
-// A member leads, follows, and leads again: nothing that it saw or gave out the first time counts later.
+// A member leads, follows and leads again. No state from its first leadership may affect the second.
 import { afterEach, expect, it } from 'vitest'
 import { BackupAssignment } from '../../src/node/cluster/backup-assignment.ts'
 import { ConsistencyCheck } from '../../src/node/integrity/consistency-check.ts'
@@ -14,7 +14,7 @@ afterEach(async () => {
   cluster = undefined
 })
 
-it('other members go first with the backups, each time that it begins to lead', () => {
+it('followers are preferred for backups in every new leadership', () => {
   const clock = new VirtualClock()
   const [self, other] = ['a', 'b'].map((id) => ({ id, name: id, peer: '' }))
   const duty = new BackupAssignment(clock, self, () => [other])
@@ -25,7 +25,7 @@ it('other members go first with the backups, each time that it begins to lead', 
   }
 })
 
-it('a member that was silent then has not been silent since', () => {
+it('the time for which a member has been unresponsive is reset', () => {
   const clock = new VirtualClock()
   const peers = [{ id: 'b', silentTicks: 1_000, matchIndex: 1 }]
   const raft = { id: 'a', term: 1, lastIndex: 1, status: () => ({ peers }) }
@@ -39,7 +39,7 @@ it('a member that was silent then has not been silent since', () => {
   expect(health.silentMs('b')).toBe(1_000)
 })
 
-it('a difference between states is counted and told anew', async () => {
+it('a state mismatch is counted and logged again', async () => {
   const clock = new VirtualClock()
   const confState = { voters: ['a', 'b'], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false }
   const raft = { isLeader: true, term: 1, confState }
@@ -68,7 +68,7 @@ it('a difference between states is counted and told anew', async () => {
   expect([await undecidedAfterComparing(), told.length]).toEqual([1, 2])
 })
 
-it('who answered before one order is asked again before the next', async () => {
+it('members that responded before one request are probed again before the next', async () => {
   cluster = await MemoryCluster.started(3, { isNew: true })
   await cluster.advance(1_000)
   const leader = cluster.node(cluster.leader!)

@@ -1,4 +1,4 @@
-// However a request ends, it gives back what it has taken. The end of the cluster checks that, too (test/support/leak-check.ts).
+// A request releases its resources however it ends. The teardown of a test cluster checks this too.
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { ALL_KEYS } from '../../src/api/ranges.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
@@ -60,7 +60,7 @@ beforeEach(async () => {
 })
 afterEach(() => cluster.close())
 
-/** Watches all keys from this revision, and reads `reads` times. How it ends appears in the returned list. */
+/** Watches all keys from this revision, and reads `reads` times. The returned list records how the watch ends. */
 function watch(fromRevision: number | undefined, reads: number) {
   const ends: string[] = []
   let left = reads
@@ -86,7 +86,7 @@ it.each([
   expect(ends).toEqual([how])
 })
 
-it('an observer that has gone is told nothing more', async () => {
+it('a cancelled observer receives nothing more', async () => {
   const told: string[] = []
   const observation = as('shop').observe(
     'election',
@@ -101,7 +101,7 @@ it('an observer that has gone is told nothing more', async () => {
   expect(told).toEqual([])
 })
 
-it('a copy of the state for somebody who lost the right while it was made', async () => {
+it('a state copy is released if the caller loses its permission while it is made', async () => {
   const [behind] = cluster.followers
   await must(change(web([], ['backup'])))
   await cluster.advance(100)

@@ -1,4 +1,4 @@
-// Permissions that change while requests are under way, on whole nodes in memory.
+// Permission changes while requests are in progress, on whole nodes in memory.
 import { beforeEach, describe, expect, it } from 'vitest'
 import { ALL_KEYS } from '../../src/api/ranges.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
@@ -20,7 +20,7 @@ async function ask(name, account, command) {
 
 const change = (...changes) => ask(cluster.leader, 'admin', { op: 'auth', isFirst: false, changes })
 
-/** Writes through a node with a token. The answer appears in the returned list. */
+/** Writes through a node with a token. The outcome is appended to the returned list. */
 function put(name, account, value) {
   const responses = []
   const command = { op: 'put', key: 'a', value: Buffer.from(value), contentType: '', wantsPrevious: false }
@@ -73,13 +73,13 @@ const revoke = { kind: 'token', id: HASH.shop.slice(0, 16), token: null }
 const WATCH = { range: ALL_KEYS, fromRevision: undefined, wantsInitial: false, wantsPrevious: false, only: undefined }
 
 describe('a revoked token', () => {
-  it('writes nothing after the acknowledgement, through a node that has not heard of it', async () => {
+  it('cannot write after the acknowledgement, even through a node that has not applied the revocation', async () => {
     const { leader } = cluster
     const [behind] = cluster.followers
     const before = put(behind, 'shop', 'before')
     await cluster.until(() => before.length > 0)
     expect(before).toEqual(['put'])
-    // This node still reaches the leader, but hears nothing.
+    // This node can still send to the leader, but receives nothing.
     cluster.isHeld = ({ to }) => to === cluster.idOf(behind)
     const revoked = order(leader, revoke)
     await cluster.until(() => revoked.length > 0)
@@ -93,9 +93,9 @@ describe('a revoked token', () => {
     expect(await cluster.mustGet(leader, 'a')).toBe('before')
   })
 
-  it('reads nothing after the acknowledgement, also stale, through any node that is reached', async () => {
+  it('cannot read after the acknowledgement through any reachable node, even with stale reads', async () => {
     const late = cluster.followers[0]!
-    // It hears of the revocation later than all others.
+    // This node learns of the revocation after all others.
     cluster.isHeld = ({ to }) => to === cluster.idOf(late)
     cluster.clock.after(300, () => cluster.release())
     const revoked = order(cluster.leader, revoke)
@@ -103,7 +103,7 @@ describe('a revoked token', () => {
     for (const name of cluster.nodes.keys()) expect(await readStale(name, 'shop')).toBe('UNAUTHENTICATED')
   })
 
-  it('is revoked without the consent of a node that hears nothing', async () => {
+  it('is revoked without waiting for a partitioned node', async () => {
     const [behind] = cluster.followers
     cluster.isHeld = ({ to }) => to === cluster.idOf(behind)
     const revoked = order(cluster.leader, revoke)
@@ -111,7 +111,7 @@ describe('a revoked token', () => {
     expect(revoked).toEqual(['auth-changed'])
   })
 
-  it('gives no orders through a node that has not heard of it, and gets no copy of the state', async () => {
+  it('cannot administer the cluster or copy the state through a node that has not applied the revocation', async () => {
     const [behind] = cluster.followers
     await change({ kind: 'account', name: 'shop', account: { roles: ['admin'] } })
     await cluster.advance(100)
@@ -138,7 +138,7 @@ describe('a revoked token', () => {
     expect(cluster.leader).toBe(leader)
   })
 
-  it('ends a copy of the state that is being read', async () => {
+  it('aborts a state copy that is being read', async () => {
     await change({ kind: 'account', name: 'shop', account: { roles: ['admin'] } })
     const copy = await cluster.settled(cluster.node(cluster.leader).nodeFor(credentials('shop')).copyState(5_000))
     const chunks = copy.chunks()[Symbol.asyncIterator]()
@@ -147,7 +147,7 @@ describe('a revoked token', () => {
     await copy.close()
   })
 
-  it('sees the past for ten seconds at most, through a node that is cut off', async () => {
+  it('can read stale data for at most ten seconds through a partitioned node', async () => {
     const [behind] = cluster.followers
     const seen = put(cluster.leader, 'shop', 'x')
     await cluster.until(() => seen.length > 0)
@@ -174,7 +174,7 @@ describe('a revoked token', () => {
     expect(await watchPast()).toBe('TOO_STALE')
   })
 
-  it('ends watches, observers and callers that wait for a lock', async () => {
+  it('ends watches, observers and lock waiters', async () => {
     const node = cluster.node(cluster.followers[0]!)
     const ends = []
     const noted = (what) => (error) => ends.push(`${what} ${error.code ?? error.kind}`)
@@ -217,7 +217,7 @@ describe('a revoked token', () => {
 
 const allWith = (code) => new Set(['lock', 'observer', 'watch'].map((what) => `${what} ${code}`))
 
-/** A watch, an observer and a caller that waits for a lock. Their ends appear in the returned list. */
+/** Opens a watch, an observer and a lock waiter. The returned list records how they end. */
 async function begun() {
   const ends = []
   const noted = (what) => (error) => ends.push(`${what} ${error.code ?? error.kind}`)
@@ -234,8 +234,8 @@ async function begun() {
   return ends
 }
 
-describe('requests under way', () => {
-  it('end when a role allows less, and so does a write that was let in before', async () => {
+describe('requests in progress', () => {
+  it('fail when a role loses a permission, and so does a write that was already admitted', async () => {
     const ends = await begun()
     const [behind] = cluster.followers
     cluster.isHeld = ({ to }) => to === cluster.idOf(behind)
@@ -249,7 +249,7 @@ describe('requests under way', () => {
     expect(new Set(ends)).toEqual(allWith('PERMISSION_DENIED'))
   })
 
-  it('end when their token expires, though nobody changes anything', async () => {
+  it('fail when their token expires, without any permission change', async () => {
     await change({ ...revoke, token: { ...token('shop'), ttlMs: 3_000 } })
     const ends = await begun()
     await cluster.advance(5_000)
@@ -257,8 +257,8 @@ describe('requests under way', () => {
   })
 })
 
-describe('permissions that are switched off', () => {
-  it('let everybody use the store, but not become an administrator for later', async () => {
+describe('turning auth off', () => {
+  it('lets anyone use the store, but not create an administrator', async () => {
     await change({ kind: 'mode', mode: 'off' })
     await cluster.advance(100)
     const promote = { kind: 'account', name: 'shop', account: { roles: ['admin'] } }
@@ -271,8 +271,8 @@ describe('permissions that are switched off', () => {
   })
 })
 
-describe('permissions that are switched on', () => {
-  it('end what clients without a token have opened before, and keep what others have', async () => {
+describe('enforcing auth', () => {
+  it('ends the open requests of anonymous clients, and keeps those of others', async () => {
     await change({ kind: 'mode', mode: 'off' })
     await cluster.advance(100)
     const ends = []
@@ -297,7 +297,7 @@ describe('permissions that are switched on', () => {
 })
 
 describe('a new token', () => {
-  it('works at once on a node that has not heard of it', async () => {
+  it('works immediately on a node that has not applied it yet', async () => {
     const [behind] = cluster.followers
     await change(revoke)
     await cluster.advance(100)
@@ -313,7 +313,7 @@ describe('a new token', () => {
     expect(await cluster.settled(known)).toMatchObject([{ account: 'shop', roles: ['web'] }, behind])
   })
 
-  it('reads at once on a node that has not heard of it, also stale', async () => {
+  it('can read immediately on a node that has not applied it yet, even with stale reads', async () => {
     const [behind] = cluster.followers
     await change(revoke)
     await cluster.advance(100)
@@ -325,7 +325,7 @@ describe('a new token', () => {
     expect(await read).toBe('read')
   })
 
-  it('is not known to a node without a leader, which says so', async () => {
+  it('cannot be verified by a node without a leader, which reports that', async () => {
     const [behind] = cluster.followers
     await change(revoke)
     await cluster.advance(100)
@@ -336,7 +336,7 @@ describe('a new token', () => {
 })
 
 describe('leases and locks', () => {
-  it('belong to the account that made them', async () => {
+  it('belong to the account that created them', async () => {
     const lease = '0000000000000001'
     const put = { op: 'put', key: 'a', value: Buffer.from('x'), contentType: '', wantsPrevious: false, lease }
     expect(await ask('n1', 'shop', { op: 'lease-grant', lease, ttlMs: 60_000 })).toBe('lease')

@@ -1,10 +1,10 @@
-// The slow check of the whole state, as a running node orders it.
+// A running node scrubs its whole state periodically.
 import { expect, it } from 'vitest'
 import { MemoryCluster } from '../support/memory-cluster.ts'
 
 const INTERVAL_MS = 5_000
 
-it('damage that nobody reads is found at the next interval, also long after the start', async () => {
+it('corruption in unread data is found at the next interval, even long after the start', async () => {
   const cluster = await MemoryCluster.started(3, { settingsOf: () => ({ scrubIntervalMs: INTERVAL_MS }) })
   for (const key of ['a', 'b']) await cluster.mustPut('n1', key, `value of ${key}`)
   await cluster.advance(2 * INTERVAL_MS)

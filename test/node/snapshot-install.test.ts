@@ -1,4 +1,4 @@
-// Installing a snapshot while writes and reads wait, and the log that must be kept for its receiver.
+// Installing a snapshot while reads and writes are pending, and keeping the log for the receiver.
 import { afterEach, describe, expect, it } from 'vitest'
 import { QuorateError } from '../../src/api/errors.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
@@ -27,19 +27,19 @@ async function withOneBehind(): Promise<{ behind: string; leader: string }> {
 }
 
 describe('an installed snapshot', () => {
-  it('makes the outcome of a forwarded write unknown that it may contain: it is not sent again', async () => {
+  it('makes the outcome of a forwarded write that it may contain unknown, without resending it', async () => {
     const { behind, leader } = await withOneBehind()
     const heard = cluster.put(behind, 'once', 'v')
     await cluster.until(() => cluster.heldCount > 0 && cluster.node(leader).status().revision === 62)
     await cluster.advance(500) // The leader's state has the write on disk.
     const { appends } = cluster.disk(behind)
     appends.shut()
-    // The held messages are outdated; new ones tell the leader what is missing.
+    // The held messages are outdated. New ones tell the leader what is missing.
     cluster.isHeld = ({ kind }) => kind === 'forward-answer'
     await cluster.until(() => cluster.node(behind).status().appliedIndex > 60)
     await cluster.until(() => appends.waiting > 0)
     expect(heard.answer).toBe(undefined)
-    cluster.release() // The leader's answer comes between the swap and the log's marker.
+    cluster.release() // The leader's response arrives after the state swap but before the log marker.
     await cluster.advance(20)
     appends.open()
     const response = await cluster.answer(heard)
@@ -50,7 +50,7 @@ describe('an installed snapshot', () => {
     expect(read).toMatchObject({ entry: { version: 1 } })
   })
 
-  it('answers waiting reads, from its own data only', async () => {
+  it('serves waiting reads from its own data only', async () => {
     const { behind, leader } = await withOneBehind()
     const stale = await cluster.answer(cluster.read(behind, 'k3', { consistency: 'stale' }))
     expect(stale).toMatchObject({ entry: undefined, stalenessMs: undefined })

@@ -1,5 +1,5 @@
-// A suspended process that wakes up as an event loop does: late timers first, then sockets, then deferred callbacks.
-// Messages received meanwhile count before the time that passed.
+// A suspended process resumes in event loop order: late timers, then sockets, then deferred callbacks. Messages that
+// arrived meanwhile must be processed before the elapsed time.
 import { afterEach, describe, expect, it, vi } from 'vitest'
 import type { NodeStatus } from '../../src/api/json/status.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
@@ -12,7 +12,7 @@ afterEach(async () => {
 
 const STALL_MS = 10_000
 
-/** A cluster, identical each time, with a follower whose sockets are not read from now on. */
+/** A deterministic cluster with a follower whose sockets are no longer read. */
 async function deafFollower(): Promise<{ name: string; status: () => NodeStatus }> {
   cluster = await MemoryCluster.started(3)
   const name = cluster.followers[0]!
@@ -21,7 +21,7 @@ async function deafFollower(): Promise<{ name: string; status: () => NodeStatus 
   return { name, status: () => cluster.node(name).status() }
 }
 
-/** When the follower would start an election, counted from that moment. */
+/** How long from then until the follower would start an election. */
 async function patienceMs(): Promise<number> {
   const { status } = await deafFollower()
   const startMs = cluster.clock.now()

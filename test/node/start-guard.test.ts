@@ -1,4 +1,4 @@
-// A member on an older copy of its data directory is always refused; a healthy one never is.
+// A member that runs on an older copy of its data directory is always rejected, and a healthy one never is.
 import { afterEach, describe, expect, it } from 'vitest'
 import { Prng } from '../../src/lib/prng.ts'
 import type { Logger } from '../../src/node/ports.ts'
@@ -27,7 +27,7 @@ const failureOf = async (name: string): Promise<unknown> => {
 }
 
 describe('a copy of a data directory', () => {
-  it('from before the last start is refused by one peer that heard of that start, and does not open again', async () => {
+  it('from before the last start is rejected by any peer that saw that start, and cannot be opened again', async () => {
     cluster = await MemoryCluster.started(3)
     const disk = cluster.disk('n3')
     const copy = disk.fileSystem.clone()
@@ -46,7 +46,7 @@ describe('a copy of a data directory', () => {
     await cluster.until(() => cluster.node('n3').readiness().ok)
   })
 
-  it('of a running member is refused once it is ten minutes old, if anything was written since', async () => {
+  it('of a running member is rejected once it is ten minutes old, if anything was written since', async () => {
     cluster = await MemoryCluster.started(3)
     const disk = cluster.disk('n3')
     await cluster.advance(100)
@@ -62,7 +62,7 @@ describe('a copy of a data directory', () => {
 })
 
 describe('a healthy member', () => {
-  it('renews its number every ten minutes, but not while nothing happens', async () => {
+  it('renews its start number every ten minutes, except while idle', async () => {
     const clock = new VirtualClock()
     const starts = await openStarts(new SimulatedFileSystem(), '/starts', (bytes) => new Uint8Array(bytes))
     const told: unknown[] = []
@@ -92,7 +92,7 @@ describe('a healthy member', () => {
     expect(clock.timerCount).toBe(0)
   })
 
-  it('tells its incarnation until the peer has heard it', async () => {
+  it('announces its incarnation until the peer has received it', async () => {
     const clock = new VirtualClock()
     const told: unknown[] = []
     const guard = new StartGuard({

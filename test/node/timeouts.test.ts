@@ -1,8 +1,8 @@
-// Whoever asks a node gets an answer in time, also where nothing happens that could bring one.
+// Every request completes by its deadline, even if the cluster makes no progress.
 import { expect, it } from 'vitest'
 import { MemoryCluster } from '../support/memory-cluster.ts'
 
-it('a write is answered when its time is over: nobody leads, or the others do not store it', async () => {
+it('a write times out if there is no leader or the other members do not persist it', async () => {
   const cluster = await MemoryCluster.started(3)
   const leader = cluster.leader!
   await cluster.advance(1_000)

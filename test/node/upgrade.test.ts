@@ -1,4 +1,5 @@
-// The upgrade of a cluster, with other members that are only hellos: who is refused what, and when the cluster version is raised.
+// Cluster upgrades, with the other members faked by their hellos: which peers and commands are rejected, and when the
+// cluster version is raised.
 import { beforeEach, describe, expect, it } from 'vitest'
 import { CLUSTER_VERSION_MAX } from '../../src/api/cluster-version.ts'
 import { NO_CONDITION } from '../../src/api/commands.ts'
@@ -17,7 +18,7 @@ class Bench {
   readonly meta = { clusterVersion: 1, term: 3 }
   readonly hellos = new Map<string, PeerHello>()
   readonly proposed: Command[] = []
-  /** What the log says of each proposal. */
+  /** The response to each proposal. */
   readonly answers: ((response: ForwardResponse) => void)[] = []
   options: UpgradeParts['options'] = { mode: 'manual', foundedVersion: 1 }
 
@@ -56,7 +57,7 @@ const sweep = (upgrade: Upgrade, times = 20): void => {
   for (let time = 0; time < times; time++) upgrade.sweep()
 }
 
-it('the older release is refused as soon as a change of members is in the log', () => {
+it('the older release is rejected as soon as a membership change is in the log', () => {
   const upgrade = fixture.upgrade()
   const old = fixture.runs('n3', OLD)
   expect(upgrade.admits(old)).toBe(true)
@@ -64,8 +65,8 @@ it('the older release is refused as soon as a change of members is in the log', 
   expect(upgrade.admits(old)).toBe(false)
 })
 
-describe('a raise by order', () => {
-  it('is answered when the entry is applied, and then there is nothing left to raise', async () => {
+describe('a requested raise', () => {
+  it('completes when the entry is applied, after which there is nothing left to raise', async () => {
     const upgrade = fixture.upgrade()
     const response = upgrade.raise()
     expect(fixture.proposed).toEqual([RAISE])
@@ -76,7 +77,7 @@ describe('a raise by order', () => {
     expect(fixture.proposed).toHaveLength(1)
   })
 
-  it('leaves out a member that is gone for good', async () => {
+  it('can exclude a member that is permanently gone', async () => {
     fixture.hellos.delete('n3')
     const upgrade = fixture.upgrade()
     void upgrade.raise(undefined, ['n3'])
@@ -112,7 +113,7 @@ describe('a raise by order', () => {
       'CONFLICT',
       /no majority of the members supports/,
     ],
-  ])('%s is refused', async (_what, arrange, request, code, message) => {
+  ])('%s is rejected', async (_what, arrange, request, code, message) => {
     arrange(fixture)
     const upgrade = fixture.upgrade()
     const rejection = expect(upgrade.raise(...request)).rejects.toMatchObject({
@@ -139,7 +140,7 @@ describe('a raise by order', () => {
   })
 })
 
-describe('the leader raises the version by itself', () => {
+describe('the leader raises the version automatically', () => {
   const FOUNDED_NEW = { ...NEW, foundedVersion: CLUSTER_VERSION_MAX }
 
   it.each<[string, boolean, UpgradeParts['options'], Partial<PeerHello>]>([
@@ -161,7 +162,7 @@ describe('the leader raises the version by itself', () => {
     expect(fixture.proposed).toEqual(isRaised ? [RAISE] : [])
   })
 
-  it('once more if the log did not take the proposal', () => {
+  it('again if the proposal was not appended', () => {
     fixture.options = { mode: 'auto', foundedVersion: 1 }
     const upgrade = fixture.upgrade()
     sweep(upgrade)
@@ -170,7 +171,7 @@ describe('the leader raises the version by itself', () => {
     expect(fixture.proposed).toEqual([RAISE, RAISE])
   })
 
-  it('once more if it leads again in a later term', () => {
+  it('again if it is reelected in a later term', () => {
     fixture.options = { mode: 'auto', foundedVersion: 1 }
     const upgrade = fixture.upgrade()
     sweep(upgrade)
@@ -182,7 +183,7 @@ describe('the leader raises the version by itself', () => {
     expect(fixture.proposed).toEqual([RAISE, RAISE])
   })
 
-  it('without a member that was there with a new directory, and is lost', () => {
+  it('without a lost member that had a new data directory', () => {
     fixture.options = { mode: 'manual', foundedVersion: CLUSTER_VERSION_MAX }
     const upgrade = fixture.upgrade()
     for (const name of ['n2', 'n3']) upgrade.admits(fixture.runs(name, FOUNDED_NEW))
@@ -191,7 +192,7 @@ describe('the leader raises the version by itself', () => {
     expect(fixture.proposed).toEqual([RAISE])
   })
 
-  it('not while a member is away, nor on a follower', () => {
+  it('but not while a member is unreachable, and not on a follower', () => {
     fixture.options = { mode: 'auto', foundedVersion: CLUSTER_VERSION_MAX }
     const upgrade = fixture.upgrade()
     fixture.hellos.delete('n3')
@@ -206,7 +207,7 @@ describe('the leader raises the version by itself', () => {
   })
 })
 
-it('members of the old release are admitted until the raise is proposed, and again if the leader is deposed before it holds', () => {
+it('members on the old release are admitted until the raise is proposed, and again if the leader is deposed first', () => {
   const old = fixture.runs('n3', OLD)
   const upgrade = fixture.upgrade()
   expect(upgrade.admits(old)).toBe(true)
@@ -225,7 +226,7 @@ describe('an operation that needs the next version', () => {
   const inside = { op: 'txn', compares: [], success: [], failure: [append] } as const
   const put: ClientCommand = { ...append, op: 'put', contentType: '', wantsPrevious: false }
 
-  it('is refused by the leader, also inside a transaction, until the version is raised', () => {
+  it('is rejected by the leader, also inside a transaction, until the version is raised', () => {
     const upgrade = fixture.upgrade()
     const codes = (): unknown[] => [append, inside, put].map((command) => upgrade.rejection(command)?.code)
     expect(codes()).toEqual(['UPGRADE_PENDING', 'UPGRADE_PENDING', undefined])
@@ -233,7 +234,7 @@ describe('an operation that needs the next version', () => {
     expect(codes()).toEqual([undefined, undefined, undefined])
   })
 
-  it('waits for a new leader that may have the raise in its log, and not yet applied it', () => {
+  it('waits for a new leader that may have an unapplied raise in its log', () => {
     fixture.meta.term = 2
     expect(fixture.upgrade().rejection(append)).toMatchObject({ code: 'NO_LEADER', isRetryable: true })
   })
@@ -246,7 +247,7 @@ describe('an operation that needs the next version', () => {
     expect(upgrade.rejection(append)).toMatchObject({ code: 'UPGRADE_PENDING' })
   })
 
-  it('is refused by a follower only if the leader cannot read it', () => {
+  it('is rejected by a follower only if the leader cannot decode it', () => {
     Object.assign(fixture.raft, { isLeader: false, leaderId: 'n2' })
     const upgrade = fixture.upgrade()
     expect(upgrade.rejection(append)).toBeUndefined()

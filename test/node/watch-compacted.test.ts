@@ -1,4 +1,4 @@
-// Watches whose next revisions are compacted: they continue if they missed no event, and end if they did or may have.
+// A watch whose next revisions are compacted continues if it missed no event, and ends if it may have missed one.
 import { beforeEach, describe, expect, it } from 'vitest'
 import { ALL_KEYS, isInRange, rangeOfKey, rangeOfPrefix } from '../../src/api/ranges.ts'
 import { Prng } from '../../src/lib/prng.ts'
@@ -16,7 +16,7 @@ describe('a watch that resumes after a compaction', () => {
   let fixture: WatchFixture
   beforeEach(() => {
     fixture = new WatchFixture()
-    // In revision 2. Revisions 3 to 22 change other keys.
+    // The watched key is written in revision 2. Revisions 3 to 22 change other keys.
     fixture.change(['quiet/a', '1'])
     for (let at = 0; at < 20; at++) fixture.change(['busy', `${at}`])
   })
@@ -36,7 +36,7 @@ describe('a watch that resumes after a compaction', () => {
     expect(fixture.state.openViews).toBe(0)
   })
 
-  it('gets the events between the compaction and its return', async () => {
+  it('receives the events between the compaction and its resumption', async () => {
     fixture.change(['quiet/a', '2'])
     fixture.change(['quiet/a'])
     compact(22)
@@ -161,7 +161,7 @@ describe('a live watch', () => {
 const deletion = (key: string, revision: number): KeyChange =>
   ({ record: { key, value: undefined, at: { revision, sub: 0 } } }) as KeyChange
 
-describe('the deletions that a node keeps', () => {
+describe('the recent deletions that a node keeps', () => {
   it('are the latest ones, up to a limit', () => {
     const deletions = new RecentDeletions(0)
     for (let revision = 1; revision <= 50_000; revision++) deletions.note([deletion(`k${revision}`, revision)])

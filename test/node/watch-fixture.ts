@@ -1,4 +1,4 @@
-// A watch hub over a state in memory. The test controls what is applied, what can be confirmed, and which state is
+// A watch hub over an in-memory state. The test controls what is applied, what can be confirmed, and which state is
 // current.
 import type { QuorateError } from '../../src/api/errors.ts'
 import { ALL_KEYS } from '../../src/api/ranges.ts'

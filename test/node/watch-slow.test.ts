@@ -1,4 +1,4 @@
-// Watches with slow readers, or with a replaced state: no event is lost silently, and none is kept for them.
+// Watches with slow readers or a replaced state. No event is lost silently, and none is buffered for them.
 import { beforeEach, describe, expect, it } from 'vitest'
 import { rangeOfKey, rangeOfPrefix } from '../../src/api/ranges.ts'
 import { LIMITS } from '../../src/node/limits.ts'
@@ -25,7 +25,7 @@ describe('a slow reader', () => {
     expect(fixture.state.historyReads).toBe(0)
   })
 
-  it('gets events from the state that are too old for the window', async () => {
+  it('gets events that are too old for the window from the stored history', async () => {
     const reader = await fixture.started({ range: rangeOfKey('a') })
     reader.isBusy = true
     fixture.change(['a', '1'])
@@ -54,7 +54,7 @@ describe('a slow reader', () => {
     expect(again.heard.slice(1).map((line) => line.slice(0, 4))).toEqual(['4: a', '5: a'])
   })
 
-  it('may miss as much in each pause, if it catches up in between', async () => {
+  it('may lag up to the limit in each pause, if it catches up in between', async () => {
     const reader = await fixture.started()
     for (let pause = 0; pause < 3; pause++) {
       reader.isBusy = true
@@ -121,7 +121,7 @@ describe('when a snapshot is installed', () => {
     expect(reader.heard).toEqual(['progress 1', '2: a=1', 'compacted 8'])
   })
 
-  it('a read of the old state is repeated on the new one', async () => {
+  it('a read of the old state is retried on the new one', async () => {
     const fixture = new WatchFixture()
     for (let at = 1; at < 5; at++) fixture.change(['a', `${at}`])
     const reader = fixture.watch({ fromRevision: 2, wantsPrevious: true })

@@ -1,4 +1,4 @@
-// Watches over a state in memory: order, whole revisions, start and end.
+// Watches over an in-memory state: ordering, whole revisions, and how a watch starts and ends.
 import { beforeEach, describe, expect, it } from 'vitest'
 import { QuorateError } from '../../src/api/errors.ts'
 import { ALL_KEYS, rangeOfKey, rangeOfPrefix } from '../../src/api/ranges.ts'
@@ -12,7 +12,7 @@ describe('a watch', () => {
     fixture = new WatchFixture()
   })
 
-  it('from now on takes one read index, and shows the events after it', async () => {
+  it('from the current revision uses one read index, and delivers the events after it', async () => {
     fixture.change(['a', '1'])
     const reader = fixture.watch()
     expect(fixture.confirmed).toBe(0)
@@ -23,7 +23,7 @@ describe('a watch', () => {
     expect(reader.heard).toEqual(['progress 2', '3: a=2', '4: b gone'])
   })
 
-  it('shows each revision whole, once and in order', async () => {
+  it('delivers each revision whole, once and in order', async () => {
     const reader = await fixture.started({ range: rangeOfPrefix('a/') })
     fixture.change(['a/1', 'x'], ['b/1', 'x'], ['a/2', 'y'])
     fixture.change(['b/2', 'x'])
@@ -66,7 +66,7 @@ describe('a watch', () => {
     expect(fixture.hub.watcherCount).toBe(0)
   })
 
-  it('of puts or deletes only leaves the others out', async () => {
+  it('can be limited to puts or deletes', async () => {
     const puts = await fixture.started({ only: 'put' })
     const deletes = await fixture.started({ only: 'delete' })
     fixture.change(['a', '1'], ['b'])
@@ -75,7 +75,7 @@ describe('a watch', () => {
     expect(deletes.heard).toEqual(['progress 1', '2: b gone', '3: a gone'])
   })
 
-  it('from a past revision shows all events, over any number of pages', async () => {
+  it('from a past revision delivers all events, over any number of pages', async () => {
     for (let at = 0; at < 2_500; at++) fixture.change([`k${at % 3}`, `${at}`])
     const reader = await fixture.started({ fromRevision: 101, range: rangeOfKey('k1') })
     await fixture.clock.drain()
@@ -89,7 +89,7 @@ describe('a watch', () => {
     expect(fixture.confirmed).toBe(0)
   })
 
-  it('from revision 0 or 1 shows the whole history', async () => {
+  it('from revision 0 or 1 delivers the whole history', async () => {
     fixture.change(['a', '1'])
     const zero = await fixture.started({ fromRevision: 0 })
     const one = await fixture.started({ fromRevision: 1 })
@@ -99,7 +99,7 @@ describe('a watch', () => {
     ])
   })
 
-  it('from a future revision waits for it, and shows no older event', async () => {
+  it('from a future revision waits for it, and delivers no older event', async () => {
     const reader = await fixture.started({ fromRevision: 4 })
     fixture.change(['a', '1'])
     fixture.change(['a', '2'])
@@ -108,7 +108,7 @@ describe('a watch', () => {
     expect(reader.heard).toEqual(['progress 3', 'progress 3', '4: a=3'])
   })
 
-  it('from a compacted revision ends at once', async () => {
+  it('from a compacted revision ends immediately', async () => {
     for (let at = 0; at < 5; at++) fixture.change(['a', `${at}`])
     fixture.hub.onApplied(fixture.state.compact(4))
     expect((await fixture.started({ fromRevision: 3 })).heard).toEqual(['compacted 4'])
@@ -116,7 +116,7 @@ describe('a watch', () => {
     expect(fixture.hub.watcherCount).toBe(1)
   })
 
-  it('with initial entries shows them, then a sync, then the events since', async () => {
+  it('with initial entries delivers them, then a sync, then the later events', async () => {
     for (let at = 0; at < 2_500; at++) fixture.change([`k${String(at).padStart(4, '0')}`, 'v'])
     const reader = fixture.watch({ wantsInitial: true })
     fixture.clock.settle()
@@ -166,7 +166,7 @@ describe('a watch', () => {
     expect(other.heard.slice(1)).toEqual(['2: a=1', '3: a=2 (was 1)', '4: a gone (was 2)', '5: a=3'])
   })
 
-  it('leaves out previous values beyond a total size', async () => {
+  it('omits previous values beyond a total size', async () => {
     const big = new Uint8Array(1024 * 1024)
     const keys = Array.from({ length: 20 }, (_, at) => `k${at}`)
     for (const key of keys) fixture.change([key, big])
@@ -207,7 +207,7 @@ describe('a watch', () => {
     expect((await fixture.started({ fromRevision: 1 })).heard).toEqual(['failed NOT_READY'])
   })
 
-  it('is refused when there are too many, until one ends', async () => {
+  it('is rejected when there are too many, until one ends', async () => {
     const readers = Array.from({ length: LIMITS.watchersMax }, () => fixture.watch())
     for (const ending of readers.slice(0, 2)) {
       const refused = fixture.watch()
@@ -247,7 +247,7 @@ describe('a watch', () => {
     expect((await fixture.started()).heard).toEqual(['failed SHUTTING_DOWN'])
   })
 
-  it('costs one array for each revision with a thousand watches of a prefix', async () => {
+  it('allocates one array per revision for a thousand watches of a prefix', async () => {
     const readers: Reader[] = []
     for (let at = 0; at < 1_000; at++) readers.push(fixture.watch({ range: rangeOfPrefix('a/') }))
     for (let at = 0; at < 1_000; at++) fixture.watch({ range: rangeOfKey(`b/${at}`) })

@@ -1,4 +1,4 @@
-// The write path alone, with a transport and a proposer that only remember what they are sent.
+// The write path in isolation, with a transport and a proposer that only record what they receive.
 import { expect } from 'vitest'
 import { decodeClientCommands } from '../../src/api/codec/command-codec.ts'
 import { type ClientCommand, NO_CONDITION } from '../../src/api/commands.ts'

@@ -1,5 +1,5 @@
-// Random faults on whole nodes in memory. Every write has its own key, so its real outcome can be checked afterwards:
-// acknowledged writes exist, writes answered `not-applied` do not, and none was applied twice.
+// Injects random faults into whole nodes in memory. Every write has its own key, so its real outcome can be checked
+// afterwards: acknowledged writes exist, `not-applied` writes do not, and none was applied twice.
 import { describe, expect, it } from 'vitest'
 import { QuorateError } from '../../src/api/errors.ts'
 import { present } from '../../src/lib/assert.ts'
@@ -45,7 +45,7 @@ class Run {
     }
   }
 
-  /** Ends all faults. Then every call must end, and every key must match its answer. */
+  /** Heals all faults. Every call must then complete, and every key must match its reported outcome. */
   async verdict(): Promise<void> {
     const { cluster } = this
     cluster.release()
@@ -186,7 +186,7 @@ class Run {
 
 describe('outcomes under random faults', () => {
   for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
-    it(`are honest (HONESTY_FIRST_SEED=${seed} HONESTY_SEEDS=1)`, async () => {
+    it(`are accurate (HONESTY_FIRST_SEED=${seed} HONESTY_SEEDS=1)`, async () => {
       const prng = new Prng(seed)
       const logRetention = prng.chance(1, 2)
         ? { retainBytes: 2_000, retainEntries: 10 }

@@ -1,10 +1,10 @@
-// Where the time of a write went, as the node tells it.
+// How a node breaks down the latency of a write into phases.
 import { expect, it } from 'vitest'
 import { DriverMetrics } from '../../src/node/driver/driver-metrics.ts'
 import { SlowEntryReporter } from '../../src/node/writes/slow-entry-reporter.ts'
 import { WriteTiming, WritePhaseHistograms } from '../../src/node/writes/write-timing.ts'
 
-/** How long each stage took for a write that began at 0. The same stage can come twice. */
+/** The duration of each phase of a write that began at time 0. A phase can occur twice. */
 function stagesOf(timing) {
   const times = { wait: 0, log: 0, quorum: 0, apply: 0 }
   let atMs = 0
@@ -15,7 +15,7 @@ function stagesOf(timing) {
   return times
 }
 
-it('counts the write of the log that a write had to wait for as time of the disk', () => {
+it('counts waiting for the previous log write as disk time', () => {
   const measures = new DriverMetrics()
   measures.onLogged(7, -100, 400)
   measures.onCommitted(7, 5)
@@ -33,7 +33,7 @@ it('does not wait for its own disk when a majority is faster', () => {
   expect(stagesOf(timing)).toEqual({ wait: 10, log: 2, quorum: 0, apply: 1 })
 })
 
-it('knows of a follower when the leader had taken the write, and when it was committed', () => {
+it('on a follower reports when the leader accepted the write and when it was committed', () => {
   const measures = new DriverMetrics()
   measures.onLogged(8, 11, 300)
   measures.onCommitted(8, 30)
@@ -45,7 +45,7 @@ it('knows of a follower when the leader had taken the write, and when it was com
   expect(stages.quorum.counts.reduce((sum, count) => sum + count)).toBe(3)
 })
 
-it('measures the round trip of the first heartbeat that is answered, on each connection', () => {
+it('measures the round trip of the first answered heartbeat on each connection', () => {
   const measures = new DriverMetrics()
   const heartbeat = { type: 'heartbeat', to: 'b' }
   measures.onSending([heartbeat, { type: 'append-entries', to: 'c' }], 10)
@@ -61,7 +61,7 @@ it('measures the round trip of the first heartbeat that is answered, on each con
 
 const batchOf = (...members) => ({ groups: members.map((member) => ({ tag: { member } })) })
 
-it('reports slow entries of the leader that hold writes of others, and forgets its own when it is deposed', () => {
+it('reports slow entries with writes from other members, and drops its proposals when deposed', () => {
   const measures = new DriverMetrics()
   const clock = { now: () => 900 }
   const reports = []

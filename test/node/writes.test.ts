@@ -1,4 +1,4 @@
-// The write path alone: what a caller is told, for every fate of the group that holds its command.
+// Tests the write path in isolation: the outcome that a caller gets for everything that can happen to its group.
 import { beforeEach, describe, expect, it } from 'vitest'
 import { CLUSTER_VERSION_MAX } from '../../src/api/cluster-version.ts'
 import { type ClientCommand, NO_CONDITION } from '../../src/api/commands.ts'
@@ -66,7 +66,7 @@ describe('the write path', () => {
     expect(fixture.sent.map(({ commands }) => commands.map(keyOf))).toEqual([['a'], ['b'], ['c'], ['d']])
   })
 
-  it('a follower answers when it has applied the group, with or without an answer from the leader', () => {
+  it('a follower responds once it has applied the group, with or without a response from the leader', () => {
     const outcome = fixture.put('a')
     fixture.clock.settle()
     expect(fixture.sent[0]?.to).toBe(LEADER)
@@ -78,7 +78,7 @@ describe('the write path', () => {
     expect(outcome.heard).toEqual([putResult(2)])
   })
 
-  it('a write that lost its place to an entry of another term is sent again, and answered once', () => {
+  it('a write that an entry of another term overwrote is resent, and completes once', () => {
     const outcome = fixture.put('a')
     fixture.clock.settle()
     fixture.sent[0]!.answer({ kind: 'proposed', id: { term: 1, index: 5 } })
@@ -92,7 +92,7 @@ describe('the write path', () => {
     expect(outcome.heard).toEqual([putResult(2)])
   })
 
-  it('an index that was applied without the group means not applied, even if the answer comes later', () => {
+  it('an index applied without the group proves that it was not applied, even if the response comes later', () => {
     const outcome = fixture.put('a')
     fixture.clock.settle()
     fixture.apply({ term: 2, index: 5 }, undefined)
@@ -154,7 +154,7 @@ describe('the write path', () => {
     expect(fixture.sent.length).toBe(1)
   })
 
-  it('proposals of a deposed leader are soon answered as unknown, unless its own log shows their outcome', () => {
+  it('proposals of a deposed leader soon fail as unknown, unless its own log reveals their outcome', () => {
     fixture.isLeader = true
     const [lost, kept] = [fixture.put('a'), fixture.put('b', { valueBytes: LIMITS.batchBytesMax })]
     fixture.clock.settle()
@@ -215,7 +215,7 @@ describe('the write path', () => {
   it.each([
     ['commands', LIMITS.inflightCommandsMax, 1],
     ['bytes', Math.ceil(LIMITS.inflightBytesMax / LIMITS.batchBytesMax), LIMITS.batchBytesMax],
-  ])('pending %s are limited, and every kind of answer makes room', (_what, count, valueBytes) => {
+  ])('pending %s are limited, and every kind of completion frees capacity', (_what, count, valueBytes) => {
     const rejection = { kind: 'not-proposed', code: 'OVERLOADED', detail: 'full' } as const
     const ways: ((sent: readonly Sent[]) => void)[] = [
       (sent) => sent.forEach((one, at) => fixture.apply({ term: 1, index: at + 1 }, one)),
@@ -232,7 +232,7 @@ describe('the write path', () => {
     expect(fixture.put('c').heard).toEqual([])
   })
 
-  it('writes waiting for a leader are limited, and make room when there is one', () => {
+  it('writes that wait for a leader are limited, and free capacity once there is one', () => {
     for (let times = 0; times < 2; times++) {
       fixture.leaderId = undefined
       for (let at = 0; at < LIMITS.heldRequestsMax; at++) fixture.put('a')
@@ -245,7 +245,7 @@ describe('the write path', () => {
     expect(fixture.writes.outstandingCount).toBe(0)
   })
 
-  it('when the leader lacks space, only writes that add data are refused', () => {
+  it('when the leader lacks space, only writes that add data are rejected', () => {
     const put = fixture.put('a')
     const deleted: Outcome = { heard: [] }
     fixture.writes.submit({ op: 'delete', key: 'b', condition: NO_CONDITION, wantsPrevious: false }, 5_000, (result) =>
@@ -258,7 +258,7 @@ describe('the write path', () => {
     expect(fixture.sent[1]!.commands.map((command) => command.op)).toEqual(['delete'])
   })
 
-  it('when deletes are refused as well, leases can still be renewed', () => {
+  it('when deletes are rejected too, leases can still be renewed', () => {
     const heard: Record<string, unknown> = {}
     const submit = (command: ClientCommand): void =>
       fixture.writes.submit(command, 5_000, (outcome) => (heard[command.op] = outcome))
@@ -271,7 +271,7 @@ describe('the write path', () => {
     expect(fixture.sent[1]!.commands.map((command) => command.op)).toEqual(['lease-keep-alive'])
   })
 
-  it('before an upgrade is finished, only the newer operation of a group is refused', () => {
+  it('before an upgrade is finished, only the newer operation of a group is rejected', () => {
     const put = fixture.put('a')
     const appended: Outcome = { heard: [] }
     fixture.writes.submit({ op: 'append', key: 'b', value: Buffer.of(1), condition: NO_CONDITION }, 5_000, (result) =>
@@ -309,7 +309,7 @@ describe('the write path', () => {
     expect(fixture.sent.length).toBe(1)
   })
 
-  it('a command that is too large for a frame between nodes is refused at once', () => {
+  it('a command that is too large for a peer frame is rejected immediately', () => {
     const value = Buffer.alloc(LIMITS.commandBytesMax / 3)
     const success = ['a', 'b', 'c'].map((key) => ({ op: 'append', key, value, condition: NO_CONDITION }) as const)
     const outcome: Outcome = { heard: [] }
@@ -319,7 +319,7 @@ describe('the write path', () => {
     expect(errorOf(outcome)).toEqual({ code: 'VALUE_TOO_LARGE', outcome: 'not-applied' })
   })
 
-  it('after `close` new writes are refused, and `abort` distinguishes unknown from not applied', () => {
+  it('after `close` new writes are rejected, and `abort` distinguishes unknown from not applied', () => {
     const proposed = fixture.put('a')
     fixture.clock.settle()
     fixture.leaderId = undefined
