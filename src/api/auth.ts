@@ -89,13 +89,16 @@ function check(condition: boolean, message: string): asserts condition {
 function fieldsOf(value: unknown, what: string, known: readonly string[]): Fields {
   check(typeof value === 'object' && value !== null && !Array.isArray(value), `${what} must be a JSON object`)
   for (const name of Object.keys(value))
-    check(known.includes(name), `${what} has an unknown field ${JSON.stringify(name)}; known are ${known.join(', ')}`)
+    check(
+      known.includes(name),
+      `${what} has an unknown field ${JSON.stringify(name)}; expected one of ${known.join(', ')}`,
+    )
   return value as Fields
 }
 
 function listOf<T>(value: unknown, what: string, max: number, one: (item: unknown) => T): T[] {
   check(Array.isArray(value), `${what} must be a list`)
-  check(value.length <= max, `${what} can have ${max} items at most`)
+  check(value.length <= max, `${what} can have at most ${max} items`)
   return value.map(one)
 }
 
@@ -110,7 +113,7 @@ export function checkName(value: unknown, what: string): string {
   const isName = typeof value === 'string' && value.length <= AUTH_LIMITS.nameLengthMax && NAME.test(value)
   check(
     isName,
-    `the name of ${what} can have letters, digits and . _ @ - and ${AUTH_LIMITS.nameLengthMax} characters, not ${JSON.stringify(value)}`,
+    `the name of ${what} must consist of up to ${AUTH_LIMITS.nameLengthMax} letters, digits and . _ @ -, starting with a letter or digit, not ${JSON.stringify(value)}`,
   )
   return value
 }
@@ -120,7 +123,7 @@ export function checkRole(value: unknown): Role {
   return {
     grants: listOf(grants, 'the grants of a role', AUTH_LIMITS.grantsMax, checkGrant),
     cluster: listOf(cluster, 'cluster', CLUSTER_RIGHTS.length, (right) =>
-      oneOf(CLUSTER_RIGHTS, right, 'a right in cluster'),
+      oneOf(CLUSTER_RIGHTS, right, 'a permission in cluster'),
     ),
   }
 }
@@ -129,11 +132,11 @@ function checkGrant(value: unknown): Grant {
   const { key, prefix, allow } = fieldsOf(value, 'a grant', ['key', 'prefix', 'allow'])
   check((key === undefined) !== (prefix === undefined), 'a grant must have either a key or a prefix')
   const name = key ?? prefix
-  check(typeof name === 'string', 'the key or prefix of a grant must be a text')
+  check(typeof name === 'string', 'the key or prefix of a grant must be a string')
   check(Buffer.from(name, 'utf8').toString('utf8') === name, 'the key or prefix of a grant is not well-formed Unicode')
   check(Buffer.byteLength(name) <= AUTH_LIMITS.grantBytesMax, 'the key or prefix of a grant is too long')
   check(key === undefined || name !== '', 'the key of a grant is empty')
-  const rights = listOf(allow, 'allow', RIGHTS.length, (right) => oneOf(RIGHTS, right, 'a right in allow'))
+  const rights = listOf(allow, 'allow', RIGHTS.length, (right) => oneOf(RIGHTS, right, 'a permission in allow'))
   return key === undefined ? { prefix: name, allow: rights } : { key: name, allow: rights }
 }
 
@@ -147,7 +150,7 @@ export const checkMode = (value: unknown): AuthMode => oneOf(MODES, value, 'the 
 export function checkNote(value: unknown): string {
   check(
     typeof value === 'string' && value.length <= AUTH_LIMITS.noteLengthMax,
-    `the note must be a text of ${AUTH_LIMITS.noteLengthMax} characters at most`,
+    `the note must be a string of at most ${AUTH_LIMITS.noteLengthMax} characters`,
   )
   return value
 }
@@ -183,7 +186,7 @@ function checkChange(value: unknown): AuthChange {
       return { kind, name, account: account === null ? null : checkAccount(account) }
     }
     case 'token':
-      check(typeof id === 'string' && TOKEN_ID.test(id), `not the id of a token: ${JSON.stringify(id)}`)
+      check(typeof id === 'string' && TOKEN_ID.test(id), `invalid token id: ${JSON.stringify(id)}`)
       return { kind, id, token: token === null ? null : checkToken(token) }
     default:
       throw new DecodeError(`unknown kind of change: ${JSON.stringify(kind)}`)
@@ -197,8 +200,8 @@ export const encodeAuthChanges = (changes: readonly AuthChange[]): string => JSO
 /** Accepts only the exact output of {@link encodeAuthChanges}, so that each list of changes has one encoding. */
 export function decodeAuthChanges(text: string): AuthChange[] {
   const changes = listOf(parse(text), 'changes', AUTH_LIMITS.changesMax, checkChange)
-  check(changes.length > 0, 'a change of permissions without a change')
-  check(encodeAuthChanges(changes) === text, 'the changes of permissions are not in their only encoding')
+  check(changes.length > 0, 'the list of permission changes is empty')
+  check(encodeAuthChanges(changes) === text, 'the permission changes are not canonically encoded')
   return changes
 }
 
@@ -206,6 +209,6 @@ function parse(text: string): unknown {
   try {
     return JSON.parse(text)
   } catch (error) {
-    throw new DecodeError(`the changes of permissions are not JSON: ${String(error)}`)
+    throw new DecodeError(`the permission changes are not valid JSON: ${String(error)}`)
   }
 }

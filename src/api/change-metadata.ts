@@ -35,7 +35,7 @@ export function encodeAnnotation(writer: ByteWriter, { client, note }: ChangeAnn
 /** The caller has already consumed the annotation's operation number. */
 export function decodeAnnotation(reader: ByteReader): ChangeAnnotation {
   const annotation = { client: decodeText(reader), note: decodeText(reader) }
-  if (annotation.client === '' && annotation.note === '') throw new DecodeError('an empty remark')
+  if (annotation.client === '' && annotation.note === '') throw new DecodeError('an empty annotation')
   return annotation
 }
 

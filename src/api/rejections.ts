@@ -14,21 +14,17 @@ const row = (number: number, code: ErrorCode, detail: string): Rejection => ({ n
 
 export const REJECTIONS = {
   /** `add` found a value that is not a decimal int64, or the sum would overflow. */
-  'not-a-number': row(
-    0,
-    'NOT_A_NUMBER',
-    'The value is not a decimal 64-bit integer, or the sum would not fit into one.',
-  ),
+  'not-a-number': row(0, 'NOT_A_NUMBER', 'The value is not a decimal 64-bit integer, or the sum would overflow.'),
   'lease-not-found': row(
     1,
     'LEASE_NOT_FOUND',
     'The lease does not exist: it expired, was revoked or was never granted.',
   ),
-  'lease-exists': row(2, 'CONFLICT', 'A lease with this id exists; choose another id.'),
+  'lease-exists': row(2, 'CONFLICT', 'A lease with this id already exists; choose another id.'),
   'lease-full': row(
     3,
     'LEASE_FULL',
-    'Too many keys have this lease, or leases in total. Use another lease, or delete keys.',
+    'Too many keys are attached to this lease, or to all leases together. Use another lease, or delete keys.',
   ),
   'too-many-leases': row(
     4,
@@ -38,14 +34,14 @@ export const REJECTIONS = {
   'range-too-large': row(
     5,
     'RANGE_TOO_LARGE',
-    'One command can change or scan 50,000 keys, a transaction can scan 100,000. Split the range with from and to; quorate del does so by itself.',
+    'The range is too large: a command can change or scan 50,000 keys, and a transaction can scan 100,000. Split it with from and to; quorate del does so automatically.',
   ),
   /** The token in the fence does not hold its lock. */
   fenced: row(6, 'PRECONDITION_FAILED', 'The token does not hold the lock or lead the election.'),
   'token-not-found': row(7, 'NOT_FOUND', 'The token is not in the queue: it was released, or its lease expired.'),
   /** The wait timed out, or the wait time was 0. */
   locked: row(8, 'LOCKED', 'Another client holds the lock and did not release it within the wait time.'),
-  'queue-full': row(9, 'OVERLOADED', 'The queue of the lock is full; retry later.'),
+  'queue-full': row(9, 'OVERLOADED', 'The queue for this lock is full; retry later.'),
   /** The session is unknown or has expired, so a retry cannot be recognized. */
   'session-gone': row(
     10,
@@ -56,7 +52,7 @@ export const REJECTIONS = {
   'sequence-forgotten': row(
     11,
     'SESSION_EXPIRED',
-    'The result was acknowledged and removed. An earlier attempt of the write may have been applied; read to find out.',
+    'The result was already acknowledged and has been discarded. An earlier attempt of the write may have been applied; read to find out.',
   ),
   'too-many-sessions': row(
     12,
@@ -66,12 +62,12 @@ export const REJECTIONS = {
   'too-many-sequences': row(
     13,
     'OVERLOADED',
-    'Too many results are stored for repeats, in this session or in total; retry later.',
+    'Too many results are stored for retries, in this session or in total; retry later.',
   ),
   'too-many-idempotency-keys': row(
     14,
     'OVERLOADED',
-    'Too many idempotency keys or results are stored for repeats; retry later.',
+    'Too many idempotency keys or results are stored for retries; retry later.',
   ),
   'idempotency-mismatch': row(
     15,
@@ -82,12 +78,12 @@ export const REJECTIONS = {
   'result-too-large': row(
     16,
     'BAD_REQUEST',
-    'The result is too large. A command can read 4 MiB; with an Idempotency-Key or a session its result can have 16 KiB.',
+    'The result is too large. A command can read 4 MiB; with an Idempotency-Key or a session, its result is limited to 16 KiB.',
   ),
   compacted: row(17, 'COMPACTED', 'The history below this revision is already compacted.'),
-  'future-revision': row(18, 'BAD_PARAMETER', 'The revision is higher than the latest one of the store.'),
+  'future-revision': row(18, 'BAD_PARAMETER', 'The revision is higher than the current revision of the store.'),
   /** Returned for `onlyWaiting` when the token already holds the lock. */
-  held: row(19, 'CONFLICT', 'The token holds the lock; only a waiting token was to be released.'),
+  held: row(19, 'CONFLICT', 'The token already holds the lock, so it was not removed from the queue.'),
   /** `append` would exceed the maximum value size. */
   'value-too-large': row(
     20,
@@ -98,7 +94,7 @@ export const REJECTIONS = {
   'upgrade-pending': row(
     21,
     'UPGRADE_PENDING',
-    'The operation is not available before the upgrade of the cluster is finished. Once all members run the new release, run quorate upgrade finish.',
+    'The operation is not available until the cluster upgrade is finished. Once all members run the new release, run quorate upgrade finish.',
   ),
   /** Permissions were revoked after the command was authorized. The submitting node authorizes it again and retries. */
   unchecked: row(22, 'NOT_READY', 'Permissions have changed; retry.'),
@@ -107,22 +103,18 @@ export const REJECTIONS = {
     'PERMISSION_DENIED',
     'The lease or lock belongs to another account, or has keys that this account may not write.',
   ),
-  'auth-exists': row(
-    24,
-    'CONFLICT',
-    'There are accounts already. If no administrator is left, run quorate auth rescue.',
-  ),
-  'role-missing': row(25, 'CONFLICT', 'An account can only have roles that exist; create the role first.'),
+  'auth-exists': row(24, 'CONFLICT', 'Accounts already exist. If no admin token is left, run quorate auth rescue.'),
+  'role-missing': row(25, 'CONFLICT', 'The account refers to a role that does not exist; create the role first.'),
   'role-in-use': row(
     26,
     'CONFLICT',
-    'Accounts have this role, or it is admin, which cannot be changed; change the accounts first.',
+    'The role is still assigned to accounts, or is the built-in admin role, which cannot be changed. Remove it from the accounts first.',
   ),
   'account-missing': row(27, 'NOT_FOUND', 'There is no such account or token; quorate auth list shows them.'),
   'last-admin': row(
     28,
     'CONFLICT',
-    'No account with a token that lasts could change permissions any more. Give another one the role admin, and a token that does not expire, first.',
+    'The change would leave no administrator with a non-expiring token. First give another account the admin role and a token that does not expire.',
   ),
   'too-many-accounts': row(
     29,

@@ -4,7 +4,7 @@ import { type Outcome, QuorateError } from '../api/errors.ts'
 export const noLeader = (): QuorateError =>
   new QuorateError(
     'NO_LEADER',
-    'This node knows no leader: an election is in progress, or a majority of the members is unreachable. Retry later.',
+    'No leader is available: an election is in progress, or a majority of the members is unreachable. Retry later.',
   )
 
 export const leadershipLost = (): QuorateError =>
@@ -16,11 +16,11 @@ export const leadershipLost = (): QuorateError =>
 export const unauthenticated = (): QuorateError =>
   new QuorateError(
     'UNAUTHENTICATED',
-    'This store needs a valid token: send the header "Authorization: Bearer TOKEN", or give commands --token-file. An administrator makes one with quorate auth token.',
+    'A valid token is required: send the header "Authorization: Bearer TOKEN", or pass --token-file to the CLI. An administrator can create one with quorate auth token.',
   )
 
 export const awaitingAdministrator = (): QuorateError =>
-  new QuorateError('NOT_READY', 'The first administrator of this store is about to be made; retry in a moment.')
+  new QuorateError('NOT_READY', 'The first administrator of this store is being created; retry shortly.')
 
 export const notReady = (): QuorateError =>
   new QuorateError('NOT_READY', 'This node has no usable state yet; retry on another node.')
@@ -28,7 +28,7 @@ export const notReady = (): QuorateError =>
 export const statesDiffer = (): QuorateError =>
   new QuorateError(
     'STATES_DIFFER',
-    'The members hold different states, and no majority agrees which one is right. Writes wait until somebody decides: quorate member distrust NAME',
+    'The members have different states, and no majority agrees on the correct one. Writes are rejected until an operator runs: quorate member distrust NAME',
   )
 
 export const shuttingDown = (outcome: Outcome = 'not-applied'): QuorateError =>
@@ -39,7 +39,10 @@ export const overloaded = (what: string): QuorateError =>
   new QuorateError('OVERLOADED', `This node has too many ${what}; retry later or on another node.`)
 
 export const stateUnreadable = (cause?: unknown): QuorateError =>
-  new QuorateError('INTERNAL', 'Reading the state failed; this node stops.', { outcome: 'not-applied', cause })
+  new QuorateError('INTERNAL', 'Failed to read the state; this node is stopping. Retry on another node.', {
+    outcome: 'not-applied',
+    cause,
+  })
 
 /** A node that has been out of contact with the leader for longer than this may have missed a revocation. */
 export const TOKEN_STALE_MAX_MS = 10_000
@@ -47,5 +50,5 @@ export const TOKEN_STALE_MAX_MS = 10_000
 export const tokenUnconfirmed = (): QuorateError =>
   new QuorateError(
     'TOO_STALE',
-    'This node has not heard from a leader for 10 s, so it cannot know whether the token is still valid. Retry on another node.',
+    'This node has not heard from a leader for 10 s, so it cannot verify that the token is still valid. Retry on another node.',
   )

@@ -310,10 +310,10 @@ export class Locks {
   }
 }
 
-const MAYBE_QUEUED = 'The place in the queue of the lock may still be taken; it is released when its lease expires.'
+const MAYBE_QUEUED = 'The request may still be in the lock queue; it is removed when its lease expires.'
 
 const NO_ELECTION_FENCE =
-  'A leadership cannot be used as a fence until the upgrade of the cluster is finished. Run quorate upgrade finish, or use a lock.'
+  'An election token cannot be used as a fence until the cluster upgrade is finished. Run quorate upgrade finish, or use a lock.'
 
 function isFenced(outcome: Outcome): boolean {
   if (outcome instanceof QuorateError) return false

@@ -80,10 +80,7 @@ export class QuorateNode implements facade.NodeFacade {
     this.#roster = new Roster(self, ports.states.current.configuration, members, () => {
       transport.setMembers(this.#roster.contacts)
       book.remember(this.#roster.members).catch((error: unknown) => {
-        logger.warn(
-          { error: String(error) },
-          'noting the addresses of the members failed: the next start uses older ones',
-        )
+        logger.warn({ error: String(error) }, 'failed to save the member addresses: the next start will use older ones')
       })
     })
     this.#driver = new NodeDriver(
@@ -123,7 +120,7 @@ export class QuorateNode implements facade.NodeFacade {
       onOffered: (to) => {
         logger.info(
           { to: this.#roster.nameOf(to) },
-          'free disk space is below the reserve: handing leadership over to a member with more',
+          'free disk space is below the reserve: transferring leadership to a member with more space',
         )
         this.#driver.requestTurn()
       },
@@ -341,7 +338,7 @@ export class QuorateNode implements facade.NodeFacade {
       leader: raft.leaderId === undefined ? 'no leader is known' : 'ok',
       state: this.#stateCheck(raft.commitIndex - applier.appliedIndex),
       disk: this.#space.level === 'enough' ? 'ok' : 'free space is below the reserve',
-      accounts: this.#services.awaitsAdministrator ? 'the first administrator is about to be made' : 'ok',
+      accounts: this.#services.awaitsAdministrator ? 'the first administrator is being created' : 'ok',
       shutdown: this.#closing !== undefined ? 'this node is shutting down' : 'ok',
     }
     return { ok: Object.values(checks).every((check) => check === 'ok'), checks }
@@ -363,7 +360,7 @@ export class QuorateNode implements facade.NodeFacade {
         .catch((error: unknown) =>
           logger.info(
             {},
-            `stopping without handing leadership over: the other members elect a new leader (${reasonOf(error)})`,
+            `stopping without a leadership transfer: the other members will elect a new leader (${reasonOf(error)})`,
           ),
         )
     }
@@ -383,7 +380,7 @@ export class QuorateNode implements facade.NodeFacade {
   }
 
   #stateCheck(backlog: number): string {
-    if (this.#ports.states.isDistrusted) return 'the state is wrong: this node starts again, to receive another one'
+    if (this.#ports.states.isDistrusted) return 'the state is wrong: restarting to receive a snapshot'
     if (this.#driver.raft.standing === 'stateless') return 'no usable state; waiting for a snapshot from the leader'
     if (this.#services.reads.freshAtMs === undefined) return 'not yet caught up with the leader'
     if (this.#cluster.upgrade.isBootstrapping) return 'the new cluster is still raising its cluster version'

@@ -101,9 +101,9 @@ describe('reads in a batch', () => {
   })
 
   test.each([
-    ['an unknown kind', '01 04', /unknown kind of answer 4/],
+    ['an unknown kind', '01 04', /unknown kind of response 4/],
     ['an unknown flag', '01 02 10 11', /unknown flags 0x10/],
-    ['an origin without an entry', '01 02 08 11', /origin without an entry/],
+    ['change metadata without an entry', '01 02 08 11', /change metadata without an entry/],
     ['a time to live without an entry', '01 02 04 11 05', /time to live without a lease/],
     ['a time to live without a lease', '01 02 05 11 00 00 07 11 03 0000000000000000 05', /without a lease/],
     ['an entry cut short', '01 02 01 11 05 68', /cut short/],

@@ -208,7 +208,7 @@ describe('commands', () => {
     ['a read outside of a transaction', '11 00 00 00 01', /unknown operation 17/],
     ['a put with a lease of zero', '01 20 01 6b 0000000000000000 00', /lease id of zero/],
     ['a put with both a lease and a time to live', '01 60 01 6b 0000000000000001 05 00', /both a lease and a time/],
-    ['a repetition of an unknown kind', '01 10 03', /unknown kind of repetition 3/],
+    ['a deduplication id of an unknown kind', '01 10 03', /unknown kind of deduplication id 3/],
     ['a delete with a lease', '02 20 01 6b', /unknown flags 0x20/],
     ['an add with a previous entry', '05 04 01 6b 0000000000000000', /unknown flags 0x4/],
     ['a put with a condition in a transaction', '06 00 00 01 01 02 01 6b 00 00', /unknown flags 0x2/],

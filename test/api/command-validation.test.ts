@@ -110,7 +110,7 @@ describe('a client command', () => {
     [
       'a future acknowledged',
       put('k', { dedup: { ...session, sequence: 2, acknowledgedBelow: 3 } }),
-      /acknowledged mark must be from 0 to/,
+      /acknowledged sequence number must be from 0 to/,
     ],
     [
       'an idempotency key too long',

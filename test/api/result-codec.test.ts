@@ -92,10 +92,10 @@ describe('a result', () => {
     ['nothing', '', /cut short/],
     ['an unknown kind', '7f 00 05', /unknown kind of result/],
     ['an unknown flag', '01 01 05 00', /unknown flags 0x1/],
-    ['an unknown reason', '06 00 05 7f', /unknown reason/],
+    ['an unknown reason', '06 00 05 7f', /unknown rejection reason/],
     ['something behind it', '07 00 05 00', /1 bytes too many/],
     ['a range by itself', '03 00 05 00 00', /not the result of a command/],
-    ['a repeat of a repeat', '10 00 05 10 00 05 07 00 05', /cannot be repeated/],
+    ['a nested replay', '10 00 05 10 00 05 07 00 05', /cannot be replayed/],
     ['a lease in a transaction’s', '04 00 05 01 08 00 05 0000000000000001 01', /is not allowed/],
     ['endless nesting', '04 00 05 01'.repeat(80), /nested deeper/],
   ])('is rejected with %s', (_what, bytes, message) => {

@@ -274,7 +274,7 @@ describe('apply', () => {
     replica.do(put('a', '1'))
     vi.spyOn(replica.state, 'latestRecord').mockReturnValue(undefined)
     expect(() => replica.do(put('a', '2', { wantsPrevious: true }))).toThrow(
-      'the record that a pointer names is missing',
+      'the record that a pointer refers to is missing',
     )
   })
 

@@ -81,7 +81,7 @@ describe('a rescue', () => {
   it('with an invalid hash or time is rejected, because no node could decode the entry', async () => {
     const fixture = new WriteFixture()
     const { writes } = fixture
-    await expect(rescue(writes, 'nonsense', 0)).rejects.toThrow('not the id of a token')
+    await expect(rescue(writes, 'nonsense', 0)).rejects.toThrow('invalid token id')
     await expect(rescue(writes, HASH, NaN)).rejects.toThrow('a time must be')
     fixture.clock.settle()
     expect(fixture.sent).toEqual([])

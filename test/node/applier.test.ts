@@ -196,7 +196,7 @@ describe('the applier', () => {
     Object.assign(fixture.store, { put: undefined })
     fixture.applier.enqueue(entries(1, 2))
     expect(fixture.failures).toEqual([expect.objectContaining({ code: 'CANNOT_APPLY' })])
-    expect(String(fixture.failures[0])).toMatch(/Entry 1 of the log \(put\) .*install a release without the fault/)
+    expect(String(fixture.failures[0])).toMatch(/Entry 1 of the log \(put\) .*install a fixed release/)
   })
 
   it('rejects an entry that does not follow the previous one', () => {

@@ -38,6 +38,6 @@ it('logs each change once, however many entries it takes', () => {
   ).toBe('new addresses: n3')
   const awaiting = withReplacement(three, n3.id, 'n4')
   expect(describeChange(awaiting, withoutReplacements(awaiting, [n3.id]))).toBe(
-    'back, so nobody takes the place of: n3',
+    'recovered, no longer to be replaced: n3',
   )
 })

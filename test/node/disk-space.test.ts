@@ -141,7 +141,7 @@ describe('a cluster in which too many members are low on disk space', () => {
     for (const name of allNames()) {
       for (const command of [cluster.put(name, 'more', 'v'), cluster.write(name, REMOVE)]) {
         const refused = await cluster.answer(command)
-        expect(refused).toMatchObject({ code: 'NO_SPACE', message: expect.stringContaining('deletes are refused') })
+        expect(refused).toMatchObject({ code: 'NO_SPACE', message: expect.stringContaining('deletes are rejected') })
       }
     }
     free(ROOM, ...low)

@@ -50,7 +50,7 @@ describe('a member has crashed, and the leader does not know yet', () => {
       code: 'WOULD_LOSE_QUORUM',
       outcome: 'not-applied',
       isRetryable: true,
-      message: expect.stringMatching(new RegExp(`not ${failing} .*Start it, and try again`)),
+      message: expect.stringMatching(new RegExp(`Not responding: ${failing} .*Start it and retry`)),
     })
     await mustWrite()
     expect(await votersOf()).toEqual(['n1', 'n2', 'n3'])
@@ -94,7 +94,7 @@ describe('a new voter fails after responding to the probe', () => {
     })
     expect(cluster.clock.now() - startedMs).toBeLessThan(3 * ELECTION_TIMEOUT_MS)
     expect(await cluster.answer(write)).toMatchObject({ kind: 'put' })
-    expect(lines.filter((line) => line.startsWith('the change of members is withdrawn'))).toHaveLength(1)
+    expect(lines.filter((line) => line.startsWith('the membership change was withdrawn'))).toHaveLength(1)
     expect(cluster.node(leader).status()).not.toHaveProperty('change')
     expect(await votersOf()).toEqual(['n1', 'n2', 'n3'])
 
@@ -110,7 +110,7 @@ describe('a new voter fails after responding to the probe', () => {
     expect(cluster.clock.now() - startedMs).toBeLessThan(ELECTION_TIMEOUT_MS)
     expect(await cluster.settled(response)).toMatchObject({
       code: 'CONFLICT',
-      message: expect.stringContaining('an operator has cancelled it'),
+      message: expect.stringContaining('an operator cancelled it'),
     })
     expect(await order({ action: 'cancel', names: [] })).toMatchObject({ voters: 3 })
     await mustWrite()

@@ -33,7 +33,7 @@ it('a member that was marked for replacement and came back is not replaced after
 
   const { members } = await cluster.settled(cluster.node(leader).cluster())
   const reasons = Object.fromEntries(members.map(({ name, waitsFor }) => [name, waitsFor]))
-  expect(reasons).toMatchObject({ [kept!]: null, [lost!]: expect.stringContaining(`${standby} takes its place`) })
+  expect(reasons).toMatchObject({ [kept!]: null, [lost!]: expect.stringContaining(`${standby} will replace it`) })
 
   await cluster.start(lost!)
   await cluster.advance(11_000)

@@ -29,14 +29,14 @@ it('promoting a designated replacement removes the lost member', () => {
 
 it('a change that would lose quorum is rejected with the names of the unresponsive members', () => {
   expect(() => planChange(founded, { action: 'remove', names: ['n2'] }, facts)).toThrow(
-    /Removing n2 would leave the voters n1, n3, of which too few answer: not n3/,
+    /Removing n2 would leave the voters n1, n3 without a quorum\. Not responding: n3/,
   )
 })
 
 const replace = (by) => planChange(founded, { action: 'replace', names: ['n3'], by }, facts)
 
 it('an existing voter cannot replace a lost one', () => {
-  expect(() => replace('n2')).toThrow(/n2 is a voter already.*quorate member remove n3/)
+  expect(() => replace('n2')).toThrow(/n2 is already a voter.*quorate member remove n3/)
   expect(replace('n4').membership.successions).toEqual([{ member: lost.id, successor: 'n4' }])
   expect(replace('n3').membership.successions).toEqual([{ member: lost.id, successor: 'n3' }])
 })

@@ -34,14 +34,14 @@ const waitingOfB = (configuration, facts = {}) => {
 const three = clusterOf(['n1', 'n2', 'n3'], ['b'])
 
 it.each([
-  ['silent', three, { isAlive: false }, /does not answer/, false],
+  ['silent', three, { isAlive: false }, /is not responding/, false],
   ['behind', three, { lagEntries: 7 }, /lacks 7 entries/, false],
-  ['new', three, { isStable: false }, /just come/, false],
+  ['new', three, { isStable: false }, /just joined/, false],
   ['single beside an odd number', three, {}, /with 4 voters .* than with 3: add another/, true],
   ['one of two beside an odd number', clusterOf(['n1', 'n2', 'n3'], ['b', 'c']), {}, /about to become/, false],
   ['single beside an even number', clusterOf(['n1', 'n2'], ['b']), {}, /about to become/, false],
   ['second beside an even number', clusterOf(['n1', 'n2'], ['a', 'b']), {}, /about to become/, false],
-  ['demoted', clusterOf(['n1', 'n2'], ['b'], ['b']), {}, /by order/, true],
+  ['demoted', clusterOf(['n1', 'n2'], ['b'], ['b']), {}, /demoted/, true],
   ['beside five voters', clusterOf(['n1', 'n2', 'n3', 'n4', 'n5'], ['a', 'b']), {}, /5 voters are enough/, true],
   ['to replace a voter', withReplacement(three, member('n3').id, 'b'), {}, /about to become/, false],
 ])('a learner that is %s', (_, configuration, facts, reason, isStandby) => {

@@ -148,7 +148,7 @@ function encodeError(writer: ByteWriter, response: BatchItemResponse & { kind: '
   const { outcome, retryAfterMs } = response
   writer.uint8((outcome === 'unknown' ? IS_UNKNOWN : 0) | (retryAfterMs === undefined ? 0 : HAS_RETRY_AFTER))
   e.encodeText(writer, response.code)
-  if (retryAfterMs !== undefined) writer.varint(e.natural(retryAfterMs, 'a time to wait'))
+  if (retryAfterMs !== undefined) writer.varint(e.natural(retryAfterMs, 'a wait time'))
   e.encodeText(writer, response.detail)
 }
 
@@ -165,7 +165,7 @@ function decodeItemResponse(reader: ByteReader): BatchItemResponse {
   if (kind === RESPONSE_RESULT) return { kind: 'result', result: decodeResultIn(reader, reader.varint()) }
   if (kind === RESPONSE_READ) return decodeReadResponse(reader)
   if (kind === RESPONSE_OMITTED) return OMITTED
-  if (kind !== RESPONSE_ERROR) throw new DecodeError(`unknown kind of answer ${kind} at offset ${reader.offset - 1}`)
+  if (kind !== RESPONSE_ERROR) throw new DecodeError(`unknown kind of response ${kind} at offset ${reader.offset - 1}`)
   const flags = decodeFlags(reader, IS_UNKNOWN | HAS_RETRY_AFTER)
   const code = e.decodeText(reader)
   if (!isErrorCode(code)) throw new DecodeError(`unknown error code: ${code}`)

@@ -96,7 +96,7 @@ export function decodeReadResponse(reader: ByteReader): BatchReadResponse {
   const stalenessMs = (flags & HAS_STALENESS) === 0 ? undefined : reader.varint()
   const entry = (flags & IS_FOUND) === 0 ? undefined : e.decodeEntryFields(reader)
   if ((flags & HAS_METADATA) !== 0) {
-    if (entry === undefined) throw new DecodeError(`an origin without an entry, before offset ${reader.offset}`)
+    if (entry === undefined) throw new DecodeError(`change metadata without an entry, before offset ${reader.offset}`)
     Object.assign(entry, { origin: decodeMetadata(reader) })
   }
   if ((flags & HAS_TTL) === 0) return { kind: 'read', revision, stalenessMs, entry, ttlMs: undefined }

@@ -90,7 +90,7 @@ export function checkDedupId(dedup: DedupId): void {
       throw new DecodeError(`the sequence number must be a positive integer, not ${sequence}`)
     if (!isNatural(acknowledgedBelow) || acknowledgedBelow > sequence)
       throw new DecodeError(
-        `the acknowledged mark must be from 0 to the sequence number ${sequence}, not ${acknowledgedBelow}`,
+        `the acknowledged sequence number must be from 0 to the sequence number ${sequence}, not ${acknowledgedBelow}`,
       )
     return
   }
@@ -228,7 +228,7 @@ const claim = (flag: number): LayoutField<boolean | undefined> => ({
 export const onlyWaiting = claim(2)
 export const keepsVersions = claim(1)
 export const token = number('a token', checkToken)
-export const waitMs = number('a time to wait', (time) =>
+export const waitMs = number('a wait time', (time) =>
   check(
     isNatural(time) && time <= WIRE_LIMITS.waitMsMax,
     `the wait time must be from 0 to ${WIRE_LIMITS.waitMsMax} ms, not ${time}`,

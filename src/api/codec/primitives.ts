@@ -140,7 +140,7 @@ export function decodeText(reader: ByteReader): string {
   const bytes = decodeBytes(reader)
   const text = bytes.toString('utf8')
   if (!Buffer.from(text, 'utf8').equals(bytes))
-    throw new DecodeError(`a text that is not UTF-8 before offset ${reader.offset}`)
+    throw new DecodeError(`a string that is not UTF-8 before offset ${reader.offset}`)
   return text
 }
 
@@ -234,7 +234,8 @@ export function decodeDedupId(reader: ByteReader): DedupId {
     const session = decodeId(reader)
     return { kind: 'session', session, sequence: reader.varint(), acknowledgedBelow: reader.varint() }
   }
-  if (kind !== DEDUP_KEY) throw new DecodeError(`unknown kind of repetition ${kind} at offset ${reader.offset - 1}`)
+  if (kind !== DEDUP_KEY)
+    throw new DecodeError(`unknown kind of deduplication id ${kind} at offset ${reader.offset - 1}`)
   return { kind: 'key', key: decodeKey(reader), fingerprint: decodeId(reader) }
 }
 

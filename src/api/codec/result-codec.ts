@@ -7,7 +7,7 @@ import { decodeAny, encodeAny, RESULTS } from './result-table.ts'
 import type { AnyResult } from './result-table.ts'
 
 export function encodeResult(result: CommandResult): Buffer {
-  assert(result.kind !== 'replayed' || result.result.kind !== 'replayed', 'a repeat of a repeat')
+  assert(result.kind !== 'replayed' || result.result.kind !== 'replayed', 'a replayed result cannot be replayed')
   if (isPlainPut(result)) return encodePlainPut(new ByteWriter(plainPutLength(result)), result).finish()
   const writer = new ByteWriter(64)
   encodeAny(writer, result)
@@ -53,7 +53,7 @@ export function decodeResultIn(reader: ByteReader, length: number): CommandResul
 }
 
 const bytesMismatch = (left: number): string =>
-  left > 0 ? `${left} bytes too many` : `cut short: ${-left} bytes of a result are missing`
+  left > 0 ? `${left} bytes too many` : `truncated: ${-left} bytes of a result are missing`
 
 // Nearly all results are puts without a previous entry. They have a hand-written encoder, because their length is known
 // in advance.

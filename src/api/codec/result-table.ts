@@ -48,7 +48,7 @@ const reason = field<RejectionReason>(
   (reader) => {
     const byte = reader.uint8()
     const found = REASONS.find((name) => REJECTIONS[name].number === byte)
-    if (found === undefined) throw new DecodeError(`unknown reason of a refusal at offset ${reader.offset - 1}`)
+    if (found === undefined) throw new DecodeError(`unknown rejection reason at offset ${reader.offset - 1}`)
     return found
   },
 )
@@ -60,7 +60,7 @@ const results = field<readonly TxnOperationResult[]>(
 const first = field<CommandResult>(encodeAny, (reader, _, depth) => {
   const found = decodeAny(reader, depth + 1)
   if (found.kind === 'replayed' || found.kind === 'range')
-    throw new DecodeError(`a result of kind ${found.kind} cannot be repeated`)
+    throw new DecodeError(`a result of kind ${found.kind} cannot be replayed`)
   return found
 })
 

@@ -9,7 +9,7 @@ const TokenId = Type.String({ pattern: '^[0-9a-f]{16}$' })
 const Grant = Type.Object(
   {
     key: Type.Optional(Type.String({ description: 'One key, lock or election' })),
-    prefix: Type.Optional(Type.String({ description: 'All whose names begin with it; empty for all' })),
+    prefix: Type.Optional(Type.String({ description: 'All names with this prefix; empty matches everything' })),
     allow: Type.Array(literals('read', 'write', 'lock')),
   },
   { ...closed, description: 'Either a key or a prefix' },
@@ -25,32 +25,39 @@ export const AuthRequest = Type.Object(
       Type.Record(
         Type.String(),
         orNull(Type.Object({ grants: Type.Optional(role.grants), cluster: Type.Optional(role.cluster) }, closed)),
-        { description: 'By name. Null removes a role' },
+        { description: 'Roles by name. Null removes a role' },
       ),
     ),
     accounts: Type.Optional(
       Type.Record(Type.String(), orNull(Type.Object({ roles }, closed)), {
-        description: 'By name. Null removes an account with its tokens',
+        description: 'Accounts by name. Null removes an account and its tokens',
       }),
     ),
-    revoke: Type.Optional(Type.Array(TokenId, { description: 'Ids of tokens' })),
+    revoke: Type.Optional(Type.Array(TokenId, { description: 'Ids of the tokens to revoke' })),
   },
-  { ...closed, description: 'All of it takes effect, or nothing' },
+  { ...closed, description: 'The changes are applied atomically' },
 )
 
 const tokenOptions = {
   note: Type.Optional(Type.String({ maxLength: 200 })),
   ttl: Type.Optional(
-    Type.Union([Type.String(), Type.Integer()], { description: 'Such as "720h"; without it, for ever' }),
+    Type.Union([Type.String(), Type.Integer()], {
+      description: 'A duration such as "720h". By default the token never expires',
+    }),
   ),
 }
 export const AuthInitRequest = Type.Object(tokenOptions, closed)
 export const TokenRequest = Type.Object({ account: Name, ...tokenOptions }, closed)
 
-const expiresInMs = orNull(count('Milliseconds'))
+const expiresInMs = orNull(count('Time until expiry in milliseconds; null if the token never expires'))
 
 export const TokenAnswer = Type.Object(
-  { token: Type.String({ description: 'It is in no other answer' }), id: TokenId, account: Name, expiresInMs },
+  {
+    token: Type.String({ description: 'The token itself. It is returned only once' }),
+    id: TokenId,
+    account: Name,
+    expiresInMs,
+  },
   closed,
 )
 
@@ -78,16 +85,15 @@ export const AuthAnswer = Type.Object(
           needs: literals('token', 'read', 'write', 'lock', 'cluster'),
           on: orNull(
             Type.String({
-              description:
-                'The prefix of the keys or locks, or the right on the cluster. Null where a token is missing',
+              description: 'The key or lock prefix, or the cluster permission. Null if the token was missing',
             }),
           ),
           count: count('Number of requests'),
-          agoMs: count('Time since the last one'),
+          agoMs: count('Milliseconds since the last such request'),
         },
         closed,
       ),
-      { description: 'Requests to this node that passed in permissive mode, and would be refused' },
+      { description: 'Requests that this node allowed in permissive mode but would deny in enforce mode' },
     ),
   },
   closed,

@@ -6,7 +6,7 @@ import { closed, count, literals, orNull } from './schema-parts.ts'
 const nodeName = (description: string) => Type.String({ pattern: MEMBER_NAME.source, description })
 const NodeName = nodeName('The name of a node')
 const Id = Type.String({ pattern: '^[0-9a-f]{16}$', description: '16 hexadecimal digits' })
-const change = Type.Optional(Type.String({ description: 'Only while the voters change: from whom to whom' }))
+const change = Type.Optional(Type.String({ description: 'Describes the voter change in progress, if there is one' }))
 const Role = literals('leader', 'follower', 'candidate', 'pre-candidate', 'learner')
 
 export const StatusAnswer = Type.Object(
@@ -17,8 +17,8 @@ export const StatusAnswer = Type.Object(
     role: Role,
     term: count('The current term'),
     leader: orNull(Type.Object({ name: NodeName, url: Type.String() }, closed)),
-    commitIndex: count('The highest entry known to be committed'),
-    appliedIndex: count('The highest entry that the node has applied'),
+    commitIndex: count('The highest log index known to be committed'),
+    appliedIndex: count('The highest log index that the node has applied'),
     revision: count('The revision of the store on this node'),
     logBytes: count('Size of the log on disk in bytes'),
     dbBytes: count('Size of the state on disk in bytes'),
@@ -28,8 +28,8 @@ export const StatusAnswer = Type.Object(
     backup: Type.Optional(
       Type.Object(
         {
-          baseAgeMs: orNull(count('Age of the last copy of the whole state in milliseconds')),
-          logAgeMs: orNull(count('All writes that are older, in milliseconds, are in the backups')),
+          baseAgeMs: orNull(count('Age of the latest base backup in milliseconds')),
+          logAgeMs: orNull(count('All writes older than this many milliseconds are backed up')),
         },
         { ...closed, description: 'Only on the node that writes the scheduled backups' },
       ),
@@ -44,18 +44,18 @@ export const MemberAnswer = Type.Object(
     name: NodeName,
     id: Id,
     url: orNull(Type.String()),
-    peer: Type.String({ description: 'host:port for the other nodes' }),
+    peer: Type.String({ description: 'The peer address, as host:port' }),
     kind: literals('voter', 'learner'),
     role: orNull(Role),
-    matchIndex: orNull(count('The highest entry up to which its log equals that of the leader')),
+    matchIndex: orNull(count('The highest index up to which its log matches that of the leader')),
     lagEntries: orNull(count('Number of entries that it has not stored yet')),
     reachable: orNull(Type.Boolean()),
     version: orNull(Type.String()),
     supports: orNull(count('The highest cluster version that its release supports')),
     waitsFor: orNull(
-      Type.String({ description: 'Why a learner is no voter, or who will take the place of a lost voter' }),
+      Type.String({ description: 'Why a learner is not a voter, or which member will replace a lost voter' }),
     ),
-    standby: orNull(Type.Boolean({ description: 'It has all data, and becomes a voter when needed or ordered to' })),
+    standby: orNull(Type.Boolean({ description: 'It has caught up, and is promoted when needed or on request' })),
   },
   closed,
 )
@@ -63,11 +63,11 @@ export const MemberAnswer = Type.Object(
 export const ClusterAnswer = Type.Object(
   {
     clusterId: Type.String(),
-    clusterVersion: count('Decides which operations there are'),
+    clusterVersion: count('Determines which operations are available'),
     term: count('The current term'),
-    tolerance: orNull(count('How many more voters may fail before nothing can be written')),
-    comparedIndex: orNull(count('The last entry after which a majority held the same state')),
-    difference: orNull(Type.String({ description: 'What is wrong if members hold different states' })),
+    tolerance: orNull(count('Number of additional voters that can fail without losing quorum')),
+    comparedIndex: orNull(count('The last log index at which a majority had the same state')),
+    difference: orNull(Type.String({ description: 'Describes the mismatch if the members have different states' })),
     change,
     bootstrapping: Type.Optional(Type.Boolean({ description: 'Present only while a new cluster raises its version' })),
     members: Type.Array(MemberAnswer),
@@ -76,7 +76,10 @@ export const ClusterAnswer = Type.Object(
 )
 
 export const MembersAnswer = Type.Object(
-  { voters: count('Number of voters'), tolerance: count('How many more voters may fail') },
+  {
+    voters: count('Number of voters'),
+    tolerance: count('Number of additional voters that can fail without losing quorum'),
+  },
   closed,
 )
 
@@ -89,24 +92,34 @@ export const TransferRequest = Type.Object({ to: Type.Optional(nodeName('The nam
 
 export const RaiseVersionRequest = Type.Object(
   {
-    to: Type.Optional(Type.Integer({ minimum: 1, description: 'The highest that the leader supports unless given' })),
-    without: Type.Optional(Type.Array(nodeName('A member'), { description: 'Members that are gone for good' })),
+    to: Type.Optional(
+      Type.Integer({ minimum: 1, description: 'Defaults to the highest version that the leader supports' }),
+    ),
+    without: Type.Optional(Type.Array(nodeName('A member'), { description: 'Members that are permanently gone' })),
   },
   closed,
 )
 
-export const RaiseVersionAnswer = Type.Object({ clusterVersion: count('The version that holds now') }, closed)
+export const RaiseVersionAnswer = Type.Object({ clusterVersion: count('The resulting cluster version') }, closed)
 
 export const HealthAnswer = Type.Object(
   {
     ok: Type.Boolean(),
-    checks: Type.Record(Type.String(), Type.String(), { description: 'The failed checks; with `verbose`, all' }),
+    checks: Type.Record(Type.String(), Type.String(), {
+      description: 'The failed checks, or all checks with `verbose`',
+    }),
   },
   closed,
 )
 
-const release = { version: Type.String(), node: Type.String({ description: 'Of Node.js' }), api: Type.Literal(1) }
-const life = Type.String({ description: 'Distinguishes clusters that were founded with the same settings' })
+const release = {
+  version: Type.String(),
+  node: Type.String({ description: 'The Node.js version' }),
+  api: Type.Literal(1),
+}
+const life = Type.String({
+  description: 'The cluster instance id, which distinguishes clusters bootstrapped with the same settings',
+})
 const identity = { name: NodeName, clusterId: Type.String(), life: orNull(life) }
 
 const asEtcd = Type.Optional(Type.String({ description: 'The release of etcd whose API this node serves' }))

@@ -9,25 +9,27 @@ export const LeaseId = Type.String({
 
 /** Time, author and note of a change. Absent for changes made before cluster version 5. */
 export const changeMetadata = {
-  modifiedAt: Type.Optional(Type.String({ format: 'date-time', description: 'By the clock of the leader' })),
+  modifiedAt: Type.Optional(
+    Type.String({ format: 'date-time', description: 'The time of the change, from the clock of the leader' }),
+  ),
   account: Type.Optional(Type.String({ description: 'The account that made the change' })),
-  client: Type.Optional(Type.String({ description: 'What a client without an account calls itself' })),
-  note: Type.Optional(Type.String({ description: 'The reason, as the client gave it' })),
+  client: Type.Optional(Type.String({ description: 'The name that a client without an account gave; not verified' })),
+  note: Type.Optional(Type.String({ description: 'The reason that the client gave' })),
 }
 
 export const Entry = Type.Object(
   {
     key: Type.Optional(Type.String({ description: 'The key, if it is valid UTF-8' })),
-    key64: Type.Optional(Type.String({ description: 'Otherwise the key in base64url without padding' })),
+    key64: Type.Optional(Type.String({ description: 'The key in unpadded base64url, if it is not valid UTF-8' })),
     value: Type.Optional(Type.String({ description: 'The value, if it is valid UTF-8' })),
-    value64: Type.Optional(Type.String({ description: 'Otherwise the value in base64url without padding' })),
+    value64: Type.Optional(Type.String({ description: 'The value in unpadded base64url, if it is not valid UTF-8' })),
     bytes: Type.Optional(count('With valueBytes: the size of the whole value')),
     contentType: Type.Optional(Type.String({ description: 'Absent for application/octet-stream' })),
     createRevision: count('The revision that created the key'),
     modRevision: count('The revision of its latest change'),
-    version: count('Number of changes since the creation, which counts as 1'),
+    version: count('1 when the key is created, incremented by each change'),
     lease: Type.Optional(LeaseId),
-    ttlMs: Type.Optional(count('Remaining time of the lease in milliseconds; absent in reads of the past')),
+    ttlMs: Type.Optional(count('Remaining time of the lease in milliseconds; absent in reads at a past revision')),
     ...changeMetadata,
   },
   closed,

@@ -12,7 +12,7 @@ export const PurgeRequest = Type.Object(
 )
 
 const status = {
-  complete: Type.Boolean({ description: 'No file of any member has a purged value' }),
+  complete: Type.Boolean({ description: 'True if no file on any member contains a purged value' }),
   members: Type.Array(
     Type.Object(
       {
@@ -30,7 +30,9 @@ export const PurgeStatusAnswer = Type.Object(status, closed)
 export const PurgeAnswer = Type.Object(
   {
     revision: count('The revision of the store, which a purge does not change'),
-    currentRevision: orNull(count('The modRevision of the current value, which stays. Null if the key does not exist')),
+    currentRevision: orNull(
+      count('The modRevision of the current value, which is kept. Null if the key does not exist'),
+    ),
     ...status,
   },
   closed,

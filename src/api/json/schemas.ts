@@ -32,7 +32,7 @@ const Ttl = Type.Union([Type.String({ pattern: DURATION }), Type.Integer({ minim
   description: 'A duration such as 500ms, 30s, 5m, 1h or 1d, or whole seconds',
 })
 const Wait = Type.Union([Type.String({ pattern: DURATION }), Type.Integer({ minimum: 0 })], {
-  description: 'How long to wait in the queue. 0, the default: do not wait',
+  description: 'How long to wait in the queue. The default, 0, does not wait',
 })
 
 /** With keysOnly, the entries have no values. */
@@ -41,12 +41,14 @@ export const EntryPage = Type.Object(
     revision: count('The revision of the listing, equal on all pages'),
     count: count('Number of entries on this page; with countOnly, in the whole range'),
     more: Type.Boolean(),
-    cursor: Type.Optional(Type.String({ description: 'For the next page; opaque' })),
+    cursor: Type.Optional(Type.String({ description: 'An opaque cursor for the next page' })),
     entries: Type.Optional(Type.Array(Entry)),
     prefixes: Type.Optional(
-      Type.Array(Type.String(), { description: 'With separator: the prefixes of combined keys' }),
+      Type.Array(Type.String(), { description: 'With separator: the prefixes under which keys were grouped' }),
     ),
-    prefixes64: Type.Optional(Type.Array(Type.String(), { description: 'Those that are not valid UTF-8' })),
+    prefixes64: Type.Optional(
+      Type.Array(Type.String(), { description: 'The names that are not valid UTF-8, in base64url' }),
+    ),
   },
   closed,
 )
@@ -68,7 +70,7 @@ export const DeleteAnswer = Type.Object(
 )
 
 export const Problem = Type.Object({
-  type: Type.String({ description: 'urn:quorate:problem: and the code in lower case, with hyphens' }),
+  type: Type.String({ description: 'urn:quorate:problem: and the code in lower case with hyphens' }),
   title: Type.String(),
   status: Type.Integer(),
   detail: Type.String(),
@@ -170,11 +172,16 @@ export const TxnRequest = Type.Object(
 
 const results = {
   put: Type.Optional(Type.Object({ created: Type.Boolean(), prev: Type.Optional(orNull(Entry)) }, closed)),
-  delete: Type.Optional(Type.Object({ deleted: count('Keys'), prev: Type.Optional(orNull(Entry)) }, closed)),
+  delete: Type.Optional(
+    Type.Object({ deleted: count('Number of deleted keys'), prev: Type.Optional(orNull(Entry)) }, closed),
+  ),
   add: Type.Optional(Type.Object({ value: Type.String({ pattern: INT64 }) }, closed)),
   append: Type.Optional(Type.Object({ created: Type.Boolean() }, closed)),
   get: Type.Optional(
-    Type.Object({ count: count('Entries'), more: Type.Boolean(), entries: Type.Optional(Type.Array(Entry)) }, closed),
+    Type.Object(
+      { count: count('Number of entries'), more: Type.Boolean(), entries: Type.Optional(Type.Array(Entry)) },
+      closed,
+    ),
   ),
   txn: Type.Optional(Type.Unsafe<object>({ $ref: '#/components/schemas/NestedTxnAnswer' })),
 } satisfies Record<StepName, TSchema>
@@ -199,14 +206,14 @@ export const TxnAnswer = Type.Object(
 
 export const LeaseRequest = Type.Object({ ttl: Ttl, id: Type.Optional(LeaseId) }, closed)
 
-export const LeaseAnswer = Type.Object({ id: LeaseId, ttlMs: count('Granted, in milliseconds') }, closed)
+export const LeaseAnswer = Type.Object({ id: LeaseId, ttlMs: count('The granted TTL in milliseconds') }, closed)
 
 export const KeepAliveAnswer = Type.Object({ ttlMs: count('Remaining time in milliseconds') }, closed)
 
 const lease = {
   id: LeaseId,
-  ttlMs: count('Granted, in milliseconds'),
-  remainingMs: count('Remaining time in milliseconds, as this node knows it'),
+  ttlMs: count('The granted TTL in milliseconds'),
+  remainingMs: count('Remaining time in milliseconds, as estimated by this node'),
   keyCount: count('Number of keys that are deleted with it'),
 }
 
@@ -214,16 +221,18 @@ export const LeaseInfoAnswer = Type.Object(
   {
     ...lease,
     keys: Type.Array(Type.String()),
-    keys64: Type.Optional(Type.Array(Type.String(), { description: 'Those that are not valid UTF-8' })),
+    keys64: Type.Optional(
+      Type.Array(Type.String(), { description: 'The names that are not valid UTF-8, in base64url' }),
+    ),
   },
   closed,
 )
 
 export const LeasesAnswer = Type.Object(
   {
-    leases: Type.Array(Type.Object(lease, closed), { description: 'By id' }),
+    leases: Type.Array(Type.Object(lease, closed), { description: 'Ordered by id' }),
     more: Type.Boolean({ description: 'Whether there is another page' }),
-    cursor: Type.Optional(Type.String({ description: 'For the next page, if there is one' })),
+    cursor: Type.Optional(Type.String({ description: 'The cursor for the next page, if there is one' })),
   },
   closed,
 )
@@ -231,14 +240,14 @@ export const LeasesAnswer = Type.Object(
 export const RevokeAnswer = Type.Object(
   {
     deleted: count('Number of keys that were deleted with the lease'),
-    revision: count('The revision of the store after it'),
+    revision: count('The revision of the store afterwards'),
   },
   closed,
 )
 
 const Owner = Type.String({
   maxLength: WIRE_LIMITS.ownerBytesMax,
-  description: 'A description of the client, for people',
+  description: 'A human-readable description of the client',
 })
 const Token = Type.Integer({ minimum: 1, description: 'A fencing token, higher than all earlier ones' })
 
@@ -262,14 +271,14 @@ export const LocksAnswer = Type.Object(
           ...namedBytes('name'),
           holder: QueueEntry,
           waiting: count('Number of clients in its queue'),
-          remainingMs: count('Remaining time of the lease of the holder in milliseconds, as this node knows it'),
+          remainingMs: count('Remaining time of the lease of the holder in milliseconds, as estimated by this node'),
         },
         closed,
       ),
-      { description: 'In the order of their tokens' },
+      { description: 'Ordered by token' },
     ),
     more: Type.Boolean({ description: 'Whether there is another page' }),
-    cursor: Type.Optional(Type.String({ description: 'For the next page, if there is one' })),
+    cursor: Type.Optional(Type.String({ description: 'The cursor for the next page, if there is one' })),
   },
   closed,
 )
@@ -277,7 +286,7 @@ export const LocksAnswer = Type.Object(
 export const UnlockAnswer = Type.Object(
   {
     wasHeld: Type.Boolean({ description: 'Whether the token held the lock; false if it only waited' }),
-    revision: count('The revision of the store after it'),
+    revision: count('The revision of the store afterwards'),
   },
   closed,
 )
@@ -322,7 +331,7 @@ export const AdvanceRevisionAnswer = Type.Object({ revision: count('The revision
 export const DigestAnswer = Type.Object(
   {
     digest: Type.String({ description: 'A hash of the state, equal on all nodes with the same applied index' }),
-    appliedIndex: count('The highest applied entry in this state'),
+    appliedIndex: count('The log index of this state'),
     revision: count('The revision of that state'),
     version: count('Version of the digest; compare only digests of the same version'),
   },

@@ -47,7 +47,7 @@ export class Deduplicator {
       return sessions.remember(session, dedup.sequence, commandResult, index)
     }
     const result = encodeResult(commandResult)
-    assert(result.length <= KV_LIMITS.resultBytesMax, `a result of ${result.length} bytes is too large to remember`)
+    assert(result.length <= KV_LIMITS.resultBytesMax, `a result of ${result.length} bytes is too large to store`)
     const { key, fingerprint } = dedup
     const expiresAtMs = clusterTimeMs + KV_LIMITS.idempotencyMs
     const ordinal = this.#idempotencyKeys++

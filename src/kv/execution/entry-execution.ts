@@ -119,7 +119,7 @@ export class EntryExecution implements Execution {
     if (this.#steps !== undefined) return
     while (this.#at < this.#stepEnd) {
       const command = this.#flat[this.#at]!
-      assert(!isExclusive(command), 'a lone command is in a step with others')
+      assert(!isExclusive(command), 'an exclusive command shares a step with others')
       this.#addResult(this.#execute(command))
     }
   }
@@ -378,7 +378,7 @@ export class EntryExecution implements Execution {
   #raiseVersion(version: number): CommandResult {
     if (version > CLUSTER_VERSION_MAX)
       throw new Error(
-        `the cluster works as version ${version} from here on, and this release knows ${CLUSTER_VERSION_MAX} at most: ` +
+        `the cluster was raised to version ${version}, but this release supports at most version ${CLUSTER_VERSION_MAX}: ` +
           'install the release that the other members run',
       )
     this.#clusterVersion = Math.max(this.#clusterVersion, version)

@@ -176,10 +176,10 @@ export class KeyWriter {
   /** The record of an existing key, given its `current` pointer. */
   record(key: KeyString, current: KeyPointer): KeyRecord & { value: Uint8Array } {
     const buffer = this.#buffer?.latest.get(key)?.record
-    const record = buffer ?? present(this.#state.latestRecord(key), 'the record that a pointer names')
+    const record = buffer ?? present(this.#state.latestRecord(key), 'the record that a pointer refers to')
     const { at, value } = record
     assert(value !== undefined, `the record at revision ${at.revision} is a deletion, its pointer is not`)
-    assert(at.revision === current.at.revision, `record ${at.revision} where ${current.at.revision} was named`)
+    assert(at.revision === current.at.revision, `record ${at.revision} where ${current.at.revision} was expected`)
     return record as KeyRecord & { value: Uint8Array }
   }
 
@@ -311,12 +311,12 @@ export class KeyWriter {
    * longer be rejected.
    */
   beginSharedRevision(): void {
-    assert(this.#buffer === undefined && this.#sharedRevisionCount === undefined, 'changes share a revision already')
+    assert(this.#buffer === undefined && this.#sharedRevisionCount === undefined, 'a shared revision is already open')
     this.#sharedRevisionCount = 0
   }
 
   endSharedRevision(): void {
-    if (present(this.#sharedRevisionCount, 'the count since beginTogether()') > 0) this.#revision += 1
+    if (present(this.#sharedRevisionCount, 'the change count of the shared revision') > 0) this.#revision += 1
     this.#sharedRevisionCount = undefined
   }
 
@@ -337,13 +337,13 @@ export class KeyWriter {
 
   /** Buffers changes until `commit` or `rollback`. */
   begin(): void {
-    assert(this.#buffer === undefined && this.#sharedRevisionCount === undefined, 'changes are gathered already')
+    assert(this.#buffer === undefined && this.#sharedRevisionCount === undefined, 'changes are already being buffered')
     this.#buffer = { pending: [], latest: new Map(), put: new Set(), deletionsWeight: 0 }
   }
 
   /** Writes the buffered changes, in slices. */
   *commit(): Steps<void> {
-    const { pending } = present(this.#buffer, 'the changes gathered since begin()')
+    const { pending } = present(this.#buffer, 'the changes buffered since begin()')
     this.#buffer = undefined
     if (pending.length > 0) this.#revision += 1
     for (const [nth, { change, share, last }] of pending.entries()) {

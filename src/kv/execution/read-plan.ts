@@ -33,7 +33,7 @@ export class SharedReads implements KeyVisitor {
   }
 
   range(): never {
-    throw new AssertionError('a command that names a range must be a lone one in the table of operations')
+    throw new AssertionError('a command that accesses a range must be marked as exclusive in the operation table')
   }
 
   /** `pointers` lists a key once for every command that accesses it. */

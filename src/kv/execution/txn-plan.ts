@@ -245,7 +245,7 @@ export class TxnPlan {
             this.#wantKey(key, needsValues)
             if (writes === 'deletion') gone.push(rangeOfKey(key))
           },
-          range: () => assert(false, `the plan of transactions does not know the range of ${operation.op}`),
+          range: () => assert(false, `the transaction planner cannot handle the range of ${operation.op}`),
         })
       }
     }

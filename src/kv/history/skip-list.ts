@@ -14,7 +14,7 @@ import type { KeyPointer, KeyRecord, Revision, RevisionId } from '../types.ts'
 export function nextSkips(previous: KeyPointer | undefined): readonly RevisionId[] {
   if (previous === undefined) return []
   const zeros = trailingZeros(previous.changes + 1)
-  if (zeros > previous.skips.length + 1) assert(false, `the skips of change ${previous.changes} are too few`)
+  if (zeros > previous.skips.length + 1) assert(false, `change ${previous.changes} has too few skips`)
   return zeros === 0 ? [previous.at, ...previous.skips] : previous.skips.slice(zeros - 1)
 }
 

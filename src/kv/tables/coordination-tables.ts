@@ -137,7 +137,7 @@ export class CoordinationTables implements CoordinationState {
 
   #loadQueueEntry({ parsed, row, value }: LoadedRow<'place'>): void {
     const { leaseId, owner, value: proclaimed } = decodeQueueEntry(value)
-    const lease = present(this.leaseTable.get(leaseId), `lease ${leaseId} of the place ${parsed.token}`)
+    const lease = present(this.leaseTable.get(leaseId), `lease ${leaseId} of the queue entry ${parsed.token}`)
     const { token, lock, name } = parsed
     this.locks.load(row, { token, kind: lock, name, lease, owner, value: proclaimed })
   }

@@ -172,7 +172,7 @@ export class LeaseTable {
 
   /** Detaches all keys of a lease that is being removed, after `writeDetached` has deleted their rows. */
   detachAll(lease: LeaseRecord): void {
-    assert(!this.#undo.isRecording, 'a lease ends within a transaction')
+    assert(!this.#undo.isRecording, 'a lease is removed within a transaction')
     for (const key of lease.keys) {
       this.#leaseOf.delete(key)
       this.#quota.countKey(lease.leaseClass, key, -1)

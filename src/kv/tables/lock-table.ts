@@ -99,10 +99,10 @@ export class LockTable {
     const queue = this.#queues.get(prefix)
     if (queue === undefined) this.#queues.set(prefix, [place])
     else {
-      assert(queue.at(-1)!.token < place.token, `token ${place.token} comes behind ${queue.at(-1)!.token}`)
+      assert(queue.at(-1)!.token < place.token, `token ${place.token} is queued after ${queue.at(-1)!.token}`)
       queue.push(place)
     }
-    assert(place.lease.place === undefined, `lease ${place.lease.id} has two places`)
+    assert(place.lease.place === undefined, `lease ${place.lease.id} has two queue entries`)
     place.lease.place = place
     return place
   }

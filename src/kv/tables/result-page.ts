@@ -49,7 +49,7 @@ export class ResultPage {
     appendResult(writer.varint(sequence), result)
     const added = writer.length - before
     if (added > KV_LIMITS.resultBytesMax + HEADER_BYTES_MAX)
-      assert(false, `a result of some ${added} bytes is too large to remember`)
+      assert(false, `a result of about ${added} bytes is too large to store`)
     this.#count(sequence)
     return added
   }

@@ -157,7 +157,7 @@ export const encodeAuth = (content: object): Buffer =>
 export function decodeAuth(value: Uint8Array): unknown {
   const reader = new ByteReader(value)
   const layout = reader.uint8()
-  if (layout !== AUTH_LAYOUT) throw new DecodeError(`a row of permissions in layout ${layout}`)
+  if (layout !== AUTH_LAYOUT) throw new DecodeError(`an auth row with the unknown layout ${layout}`)
   return JSON.parse(reader.bytes(reader.remaining).toString('utf8'))
 }
 

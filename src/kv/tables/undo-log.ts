@@ -10,7 +10,7 @@ export class UndoLog {
   }
 
   begin(): void {
-    assert(this.#steps === undefined, 'a transaction within a transaction has no undo log of its own')
+    assert(this.#steps === undefined, 'the undo log does not support nesting')
     this.#steps = []
   }
 

@@ -86,8 +86,8 @@ export class FirstAdministrator {
 const FIRST_REVISION = initialMeta().revision
 
 const TOKEN_IGNORED =
-  'the token in --admin-token-file is not valid: it makes the first account only, and there are accounts already. ' +
-  'If no administrator is left, run quorate auth rescue'
+  'the token in --admin-token-file is not valid: it only creates the first account, and accounts already exist. ' +
+  'If no admin token is left, run quorate auth rescue'
 
 /** Creates an admin token. The caller has proved that it knows the peer secret, which gives full access anyway. */
 export function rescue(writes: Pick<Writes, 'submit'>, hash: string, createdAtMs: number): Promise<void> {

@@ -21,10 +21,10 @@ export function describePermission(permission: RequiredPermission): string {
 }
 
 const CLUSTER_PERMISSIONS = {
-  status: 'see the diagnosis of the cluster',
+  status: 'view the cluster diagnostics',
   metrics: 'read the metrics',
   backup: 'back up the store',
-  admin: 'do what only the role admin allows',
+  admin: 'perform an operation that requires the admin role',
 } as const
 
 export function describeRange(range: KeyRange): string {

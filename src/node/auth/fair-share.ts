@@ -24,7 +24,7 @@ export class FairShare {
   take(account: string): QuorateError | undefined {
     const count = this.#inUse.get(account) ?? 0
     if (count >= this.#max / 2 && this.#clock.now() < this.#contendedUntilMs)
-      return overloaded(`${this.#what} of the account ${account === '' ? 'of clients without a token' : account}`)
+      return overloaded(`${this.#what} from ${account === '' ? 'clients without a token' : `the account ${account}`}`)
     this.#inUse.set(account, count + 1)
     return undefined
   }

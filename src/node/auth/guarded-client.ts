@@ -149,5 +149,5 @@ export class GuardedClient implements WriteAuthor {
 const denied = (account: string, permission: RequiredPermission): QuorateError =>
   new QuorateError(
     'PERMISSION_DENIED',
-    `The account ${account} has no permission to ${describePermission(permission)}. quorate auth role changes what its roles allow.`,
+    `The account ${account} has no permission to ${describePermission(permission)}. Use quorate auth role to change the permissions of its roles.`,
   )

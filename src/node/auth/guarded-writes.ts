@@ -28,5 +28,5 @@ export function redactResult(
   const { kind } = outcome.kind === 'replayed' ? outcome.result : outcome
   if (kind !== 'precondition-failed') return outcome
   const isReader = client.rejectionOf([reading(rangeOfKey(command.key))]) === undefined
-  return isReader ? outcome : new QuorateError('PRECONDITION_FAILED', 'The condition does not hold.')
+  return isReader ? outcome : new QuorateError('PRECONDITION_FAILED', 'The condition is not met.')
 }

@@ -121,7 +121,10 @@ export class ClusterServices {
   #rescue(hash: string, createdAtMs: number): Promise<void> {
     const { writes } = this.#parts
     if (this.#hasSecret) return rescue(writes, hash, createdAtMs)
-    throw new QuorateError('CONFLICT', 'The nodes share no secret. Start them with --peer-secret-file first.')
+    throw new QuorateError(
+      'CONFLICT',
+      'A rescue requires a peer secret. Start the nodes with --peer-secret-file first.',
+    )
   }
 
   /** Resolves when every reachable member has caught up with this node's applied index. Never rejects. */
@@ -151,10 +154,10 @@ export class ClusterServices {
     const { id, name } = roster.self
     // A joint configuration still needs the old majority, which may already have lost a member.
     if (confState.votersOutgoing.length > 0 && confState.voters.includes(id) && !confState.votersOutgoing.includes(id))
-      return 'this node is about to count'
+      return 'this node is about to become a voter'
     const isSuccessor = membership?.successions.some(({ member, successor }) => member !== id && successor === name)
     return isSuccessor === true && confState.learners.includes(id)
-      ? 'this node takes the place of a lost member, and does not count yet'
+      ? 'this node is replacing a lost member and is not a voter yet'
       : 'ok'
   }
 
@@ -242,7 +245,7 @@ export class ClusterServices {
       const isOfOthers = found?.tokenMark !== undefined && found.tokenMark !== this.#tokenMark
       if (found?.isFormed === true && !isOfOthers) driver.fail(restartToJoin())
     } catch (error) {
-      this.#ports.logger.debug({ error: String(error) }, 'the node of another cluster does not say who it is')
+      this.#ports.logger.debug({ error: String(error) }, 'failed to identify a node of another cluster')
     }
   }
 
@@ -265,7 +268,7 @@ export class ClusterServices {
   #markRemoved(then: () => void, reason?: string): void {
     const { book, logger } = this.#ports
     book.markRemoved(reason).then(then, (error: unknown) => {
-      logger.warn({ error: String(error) }, 'noting that this node must not run again failed')
+      logger.warn({ error: String(error) }, 'failed to mark the data directory as removed')
       then()
     })
   }

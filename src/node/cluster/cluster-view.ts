@@ -103,7 +103,7 @@ export function describeRole(role: RoleChange['role'], leader: string | undefine
     case 'candidate':
       return 'starting an election'
     case 'pre-candidate':
-      return 'no messages from a leader: asking the others whether to start an election'
+      return 'no contact with a leader: starting a pre-vote'
     case 'follower':
     case 'learner':
       return leader === undefined ? 'no leader is known' : `following ${leader}`

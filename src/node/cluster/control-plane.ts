@@ -29,11 +29,11 @@ const TRANSFER_TIMEOUT_MS = 3_000
 const TRANSFER_FAILURES: Readonly<
   Record<Extract<TransferOutcome, { kind: 'dropped' }>['reason'], (to?: string) => string>
 > = {
-  'not-leader': () => 'this node does not lead any more',
-  'not-voter': (to) => `${to} is no voter. To make it one: quorate member promote ${to}`,
-  self: () => 'this node leads already',
-  transferring: () => 'it is being transferred to another member',
-  'no-target': () => 'no other voter answers and has a state',
+  'not-leader': () => 'this node is no longer the leader',
+  'not-voter': (to) => `${to} is not a voter. To promote it, run: quorate member promote ${to}`,
+  self: () => 'this node is already the leader',
+  transferring: () => 'a transfer to another member is in progress',
+  'no-target': () => 'no other voter is responsive and has a state',
 }
 
 /** The response to a request forwarded to the leader: a value, or a serialized QuorateError. */
@@ -231,8 +231,8 @@ export class ControlPlane {
     const { term } = raft
     const isLow = raft.status().peers.some(({ id, isSpaceLow }) => id === target?.id && isSpaceLow)
     if (isLow && raft.hasQuorumSpace) {
-      const explanation = `The disk of ${to} has less free space than the reserve; as the leader it would refuse writes.`
-      throw new QuorateError('CONFLICT', `${explanation} Free some space there, or name another member.`)
+      const explanation = `The disk of ${to} has less free space than the reserve; as the leader it would reject writes.`
+      throw new QuorateError('CONFLICT', `${explanation} Free up space there, or choose another member.`)
     }
     const outcome = raft.transferLeadership(target?.id ?? (raft.isTransferring ? undefined : memberWithSpace(raft)))
     if (outcome.kind === 'dropped') {
@@ -307,7 +307,7 @@ function raiseRequest(body: unknown): [to: number | undefined, without: string[]
     (to === undefined || typeof to === 'number') &&
     Array.isArray(without) &&
     without.every((name): name is string => typeof name === 'string')
-  if (!isValid) throw new Error('a cluster version and a list of names are needed')
+  if (!isValid) throw new Error('a cluster version and a list of names are required')
   return [to, without]
 }
 

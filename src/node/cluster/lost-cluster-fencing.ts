@@ -18,7 +18,7 @@ export interface LostClusterFencingParts {
 
 /** The reason that is sent to the members of a lost cluster. */
 export const reasonToStop = (lost: string, next: string, { name, peer }: { name: string; peer: string }): string =>
-  `cluster ${lost} was declared lost, and cluster ${next} continues with its data (${name} at ${peer})`
+  `cluster ${lost} was declared lost, and cluster ${next} has taken over its data (${name} at ${peer})`
 
 export class LostClusterFencing {
   readonly #parts: LostClusterFencingParts
@@ -55,7 +55,7 @@ export class LostClusterFencing {
     if (found.clusterId === lostCluster) {
       logger.error(
         fields,
-        `${found.name} at ${address} runs again, although its cluster was declared lost: telling it to stop`,
+        `${found.name} at ${address} is running although its cluster was declared lost: telling it to stop`,
       )
       // Release 0.2.0 ignores the request above, so fence the node through the handshake instead.
       if (found.lostClusters === undefined)
@@ -63,7 +63,7 @@ export class LostClusterFencing {
     } else if (found.lostClusters?.some((other) => other.clusterId === lostCluster) === true)
       logger.error(
         fields,
-        `two clusters continue the lost cluster ${lostCluster}: this one, and that of ${found.name} at ${address}. Clients may write to both: stop one of them`,
+        `two clusters have replaced the lost cluster ${lostCluster}: this one and that of ${found.name} at ${address}. Clients may write to both: stop one of them`,
       )
   }
 }

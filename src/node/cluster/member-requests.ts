@@ -78,8 +78,8 @@ export class MemberRequests {
     const member = roster.members.find((known) => known.name === name)
     if (member === undefined) throw new QuorateError('MEMBER_NOT_FOUND', `There is no member named ${name}.`)
     if (roster.others.length === 0)
-      throw new QuorateError('CONFLICT', `${name} is the only member: nobody could send it another state.`)
-    await repair.order(member.id, 'an operator said so')
+      throw new QuorateError('CONFLICT', `${name} is the only member, so no other node could send it a snapshot.`)
+    await repair.order(member.id, 'requested by an operator')
     return { voters: raft.confState.voters.length, tolerance: membership.tolerance }
   }
 
@@ -141,7 +141,7 @@ export class MemberRequests {
     if (next === undefined)
       throw new QuorateError(
         'WOULD_LOSE_QUORUM',
-        'No other voter that stays answers and has a state, so nobody could lead.',
+        'No remaining voter is responsive and has a state, so none could become the leader. Start one of them and retry.',
       )
     await transferLeadership(roster.nameOf(next.id))
   }
@@ -151,7 +151,7 @@ export class MemberRequests {
 export function parseJoinRequest(body: unknown): JoinRequest {
   const { isRejoining } = (body ?? {}) as Partial<JoinRequest>
   if (!isMember(body) || typeof isRejoining !== 'boolean')
-    throw new Error('a member that joins needs an id, a name and an address')
+    throw new Error('a join request requires an id, a name and an address')
   const { id, name, peer } = body
   return { id, name, peer, isRejoining }
 }
@@ -176,6 +176,6 @@ export function parseMemberRequest(body: unknown): { readonly order: MemberReque
     (action !== 'replace' || typeof by === 'string') &&
     (!['replace', 'distrust'].includes(action) || names.length === 1) &&
     typeof timeoutMs === 'number'
-  if (!isValid) throw new Error('an order about members needs an action, names and a time limit')
+  if (!isValid) throw new Error('a membership request requires an action, names and a timeout')
   return { order: order as MemberRequest, timeoutMs }
 }

@@ -110,10 +110,10 @@ const notProposed = (code: string, detail: string): ForwardResponse => ({ kind: 
 export const lostData = (): Error =>
   Object.assign(
     new Error(
-      'this member lost its data: other members know another incarnation of its data directory, so its acknowledgements and ' +
-        'votes cannot be trusted. If the directory of its last run still exists (moved, or on a disk that is not mounted), start it ' +
-        'with that one, never with an older copy. If it is lost, replace this member: move this directory away, run ' +
-        '"quorate member replace" with its name on any machine, and start it with the command that this prints.',
+      'this member lost its data: other members have registered a different incarnation of its data directory, so its acknowledgements and ' +
+        'votes cannot be trusted. If the original directory still exists (moved, or on an unmounted disk), start the node ' +
+        'from it, never from an older copy. If it is lost, replace this member: move this directory away, run ' +
+        '"quorate member replace" with its name on any machine, and start the node with the command that it prints.',
     ),
     { code: 'LOST_DATA' },
   )
@@ -121,16 +121,16 @@ export const lostData = (): Error =>
 export const removedMember = (name: string): Error =>
   Object.assign(
     new Error(
-      `${name} was removed from the cluster. Its directory is kept. To let this machine join as a new member, start it with an empty directory.`,
+      `${name} was removed from the cluster. Its data directory is kept. To rejoin as a new member, start the node with an empty data directory.`,
     ),
     { code: 'REMOVED' },
   )
 
 /** Restarts a bootstrapping node that has found a running cluster at the addresses of the other initial members. */
 export const restartToJoin = (): Error =>
-  Object.assign(new Error('the other members belong to a running cluster: this node starts again, to join it'), {
+  Object.assign(new Error('the other members belong to a running cluster: restarting to join it'), {
     code: 'START_AGAIN',
   })
 
 export const declaredLost = (name: string, reason: string): Error =>
-  Object.assign(new Error(`${name} must not run again: ${reason}. Its directory is kept`), { code: 'REMOVED' })
+  Object.assign(new Error(`${name} must not run again: ${reason}. Its data directory is kept`), { code: 'REMOVED' })

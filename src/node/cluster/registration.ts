@@ -69,7 +69,7 @@ export class IncarnationRegistration {
       this.#registeredBy.add(id)
       return 'registered'
     } catch (error) {
-      this.#log.debug({ peer: id, error: String(error) }, 'asking a member to register this node failed; retrying')
+      this.#log.debug({ peer: id, error: String(error) }, 'failed to register with a member; retrying')
       return 'silent'
     } finally {
       this.#asking.delete(id)

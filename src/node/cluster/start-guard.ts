@@ -58,7 +58,7 @@ export class StartGuard {
       (response) => (response ? undefined : 'set-back'),
       (error: unknown) => {
         // A full disk on this node must not disconnect healthy peers.
-        const message = `recording the start of ${peer.name} failed: an older copy of its data directory may not be detected`
+        const message = `failed to record the start of ${peer.name}: an older copy of its data directory may not be detected`
         logger.warn({ peer: peer.name, error: String(error) }, message)
         return undefined
       },
@@ -77,7 +77,7 @@ export class StartGuard {
     starts.markAdmitted().catch((error: unknown) => {
       logger.warn(
         { error: String(error) },
-        'recording that a peer accepted this start failed: the next start will have the same number',
+        'failed to record that a peer accepted this start: the next start will have the same number',
       )
     })
   }
@@ -92,7 +92,7 @@ export class StartGuard {
     await starts?.markOutdated(error.message).catch((cause: unknown) => {
       logger.error(
         { error: String(cause) },
-        'marking this data directory as outdated failed: do not start from it again',
+        'failed to mark this data directory as outdated: do not start from it again',
       )
     })
     return error
@@ -128,7 +128,7 @@ export class StartGuard {
       await starts.renew()
       this.#renewedAt = now
     } catch (error) {
-      logger.warn({ error: String(error) }, 'renewing the start number failed; retrying later')
+      logger.warn({ error: String(error) }, 'failed to renew the start number; retrying later')
       return
     }
     // An unreachable peer receives the number in the next handshake.
@@ -170,10 +170,10 @@ function parseStart(body: unknown): ProcessStart | undefined {
 const outdatedDirectory = (detail: string): Error =>
   Object.assign(
     new Error(
-      `${detail}. The copy lacks writes and votes that this member has acknowledged since, so it must not take part. ` +
-        'If the directory of the last run still exists, here or on another machine, start with that one. If it is lost, replace this ' +
-        'member: move this directory away, run "quorate member replace" with its name on any machine, and start it with the command that this prints. Only if all ' +
-        'members were restored from copies of the same time, stop them all and remove the file "starts" from each data directory.',
+      `${detail}. The copy lacks writes and votes that this member has acknowledged since, so the node must not run from it. ` +
+        'If the most recent directory still exists, here or on another machine, start from it. If it is lost, replace this ' +
+        'member: move this directory away, run "quorate member replace" with its name on any machine, and start the node with the command that it prints. Only if all ' +
+        'members were restored from copies taken at the same time, stop them all and remove the file "starts" from each data directory.',
     ),
     { code: 'SET_BACK' },
   )

@@ -203,7 +203,7 @@ export class Upgrade {
       .filter(({ name }) => !without.includes(name))
       .map(({ name, hello }) =>
         hello === undefined
-          ? `${name} cannot be reached: start it with the new release, or finish without it (--without ${name}) if it is gone for good`
+          ? `${name} cannot be reached: start it with the new release, or finish without it (--without ${name}) if it is permanently gone`
           : `${name} runs release ${hello.version}: upgrade it`,
       )
     if (reasons.length > 0) throw new QuorateError('CONFLICT', `The upgrade cannot be finished: ${reasons.join('; ')}.`)
@@ -233,10 +233,10 @@ const valueTooLarge = (bytes: number): QuorateError =>
 
 /** Uses the code NO_LEADER, so that both clients and forwarding members retry. */
 const rising = (): QuorateError =>
-  new QuorateError('NO_LEADER', 'The leader is about to make this operation available. Retry in a moment.')
+  new QuorateError('NO_LEADER', 'The leader is about to enable this operation. Retry shortly.')
 
 const outcomeUnknown = (): QuorateError =>
   new QuorateError(
     'LEADERSHIP_LOST',
-    'The cluster version may have been raised or not: look with quorate upgrade status.',
+    'The cluster version may or may not have been raised. Check with quorate upgrade status.',
   )

@@ -9,8 +9,8 @@ import type { Entry } from '../../raft/index.ts'
 const FAULTS = [AssertionError, DecodeError, TypeError, RangeError]
 
 const ADVICE =
-  'This is a fault of this release: every node that runs it stops here, also after a restart. No data is lost. Keep the data ' +
-  'directories, install a release without the fault on each node, and report this message.'
+  'This is a bug in this release: every node that runs it stops at this entry, even after a restart. No data is lost. Keep the data ' +
+  'directories, install a fixed release on each node, and report this message.'
 
 export function applyError(entry: Entry | undefined, error: unknown): Error {
   const cause = error instanceof Error ? error : new Error(String(error))

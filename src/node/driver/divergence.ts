@@ -18,9 +18,12 @@ export class DivergenceReport {
     const leader = this.#nameOf(divergence.leader)
     const what = describe(leader, divergence)
     if (divergence.isLasting) {
-      return Object.assign(new Error(`${what} Most members agree with ${leader}, so this one stops. ${ADVICE}`), {
-        code: 'DIVERGED',
-      })
+      return Object.assign(
+        new Error(`${what} Most members agree with ${leader}, so this member is stopping. ${ADVICE}`),
+        {
+          code: 'DIVERGED',
+        },
+      )
     }
     if (divergence.term > this.#reportedTerm) {
       this.#reportedTerm = divergence.term
@@ -33,8 +36,8 @@ export class DivergenceReport {
 }
 
 const ADVICE =
-  'Its data directory may hold the only copy of some acknowledged writes: keep it. The others go on without this member while they ' +
-  'are a majority. Do not start it from an older copy of its directory, which lacks even more. Find out which member lost writes: ' +
+  'Its data directory may hold the only copy of some acknowledged writes: keep it. The others continue without this member as long as they ' +
+  'are a majority. Do not start it from an older copy of its directory, which lacks even more writes. Find out which member lost writes: ' +
   'usually one that was started from a copy or a machine snapshot of its disk.'
 
 function describe(leader: string, { committed, shown }: Divergence): string {

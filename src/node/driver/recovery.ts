@@ -29,7 +29,7 @@ export function recover(log: RaftStorage, states: StateStorage, isAmnesiac: bool
     if (isOlder && isAmnesiac) {
       throw new Error(
         `the log has lost entries that this node acknowledged, and the state (entry ${applied.index}) is older than the log, which ` +
-          `begins after entry ${tail.prev.index}: this data directory is unusable. Keep it for analysis; the other members go on while they are a majority`,
+          `begins after entry ${tail.prev.index}: this data directory is unusable. Keep it for analysis; the other members continue as long as they are a majority`,
       )
     }
     const standing: Standing = isStateless ? 'stateless' : isAmnesiac ? 'amnesiac' : 'full'
@@ -75,8 +75,8 @@ function withoutState(log: RaftStorage, states: StateStorage, isAmnesiac: boolea
   const { hardState, tail, marker } = log.recovered
   if (isAmnesiac)
     throw new Error(
-      'the log has lost entries that this node acknowledged, and the state was given up: this data directory is unusable. ' +
-        'Let this machine come back as a new member: order "quorate member replace NAME" on any machine, and start it with an empty --data-dir',
+      'the log has lost entries that this node acknowledged, and the state was discarded: this data directory is unusable. ' +
+        'To rejoin as a new member, run "quorate member replace NAME" on any machine, and start this node with an empty --data-dir',
     )
   const { configuration, meta } = states.current
   const init: RaftInit = {

@@ -86,7 +86,7 @@ export class SnapshotCoordinator {
     if (this.#sending.has(peer)) return
     this.#sending.set(peer, this.#deps.states.current.persisted.index)
     try {
-      if (!this.#deps.mayShareState()) throw new Error('no majority agrees which state is right')
+      if (!this.#deps.mayShareState()) throw new Error('no majority agrees on the correct state')
       const snapshot = await this.#deps.states.current.openSnapshot()
       try {
         this.#sending.set(peer, snapshot.meta.index)
@@ -104,7 +104,7 @@ export class SnapshotCoordinator {
       this.#deps.logger.info({ peer, index }, 'the peer has installed the snapshot')
       this.#port.reportSent(peer, 'installed')
     } catch (error) {
-      this.#deps.logger.warn({ peer, error: String(error) }, 'sending a snapshot failed; it will be retried')
+      this.#deps.logger.warn({ peer, error: String(error) }, 'failed to send a snapshot; retrying')
       this.#port.reportSent(peer, 'failed')
     } finally {
       this.#sending.delete(peer)

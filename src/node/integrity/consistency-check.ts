@@ -100,7 +100,7 @@ export class ConsistencyCheck {
     try {
       return parseStateDigests(await transport.control(id, 'state-sums', {}, ASK_TIMEOUT_MS))
     } catch (error) {
-      logger.debug({ peer: id, error: String(error) }, 'a member does not tell the digest of its state')
+      logger.debug({ peer: id, error: String(error) }, 'failed to get the state digest of a member')
       return undefined
     }
   }
@@ -157,7 +157,7 @@ export function describeMismatch(difference: StateMismatch, nameOf: (member: Nod
   if (difference.kind === 'undecided')
     return (
       `The states of ${difference.members.map(nameOf).join(', ')} differ after entry ${index}, and no majority agrees. ` +
-      'Find out which member is wrong, and order: quorate member distrust NAME'
+      'Find out which member is wrong, then run: quorate member distrust NAME'
     )
   const names = difference.wrong.map(nameOf).join(', ')
   return `The state of ${names} is wrong: after entry ${index} it differs from that of ${difference.right.map(nameOf).join(', ')}.`

@@ -73,7 +73,7 @@ export class Repair {
     } catch (error) {
       throw new QuorateError(
         'CONFLICT',
-        `${roster.nameOf(member)} cannot be told that its state is wrong: ${String(error)}`,
+        `${roster.nameOf(member)} could not be told to discard its state: ${String(error)}`,
       )
     }
   }
@@ -81,9 +81,9 @@ export class Repair {
   /** Handles the leader's request to discard this node's state. */
   onDistrust(from: PeerHello, body: unknown): void {
     const { reason } = (body ?? {}) as { readonly reason?: unknown }
-    if (typeof reason !== 'string') throw new Error('a reason is needed')
+    if (typeof reason !== 'string') throw new Error('a reason is required')
     const { leaderId, standing } = this.#parts.raft
-    if (from.id !== leaderId) throw new Error(`${from.name} does not lead`)
+    if (from.id !== leaderId) throw new Error(`${from.name} is not the leader`)
     // The request may be repeated while this node is already waiting for a snapshot.
     if (standing !== 'stateless') this.#discardState(reason)
   }
@@ -107,7 +107,10 @@ export class Repair {
   async #stepDownAndDiscard(to: NodeId | undefined, reason: string): Promise<void> {
     const { roster, transferLeadership, logger } = this.#parts
     await transferLeadership(to && roster.nameOf(to)).catch((error: unknown) =>
-      logger.warn({ error: String(error) }, 'a leader with a wrong state stops without handing leadership over'),
+      logger.warn(
+        { error: String(error) },
+        'failed to transfer leadership; stopping anyway because the state is wrong',
+      ),
     )
     this.#discardState(reason)
   }
@@ -130,6 +133,6 @@ const wrongState = (reason: string): Error =>
   Object.assign(new Error(`the state of this node is wrong: ${reason}`), { code: WRONG, reason })
 
 const startWithoutState = (reason: string): Error =>
-  Object.assign(new Error(`this node starts again, to receive another state from the leader: ${reason}`), {
+  Object.assign(new Error(`restarting to receive a snapshot from the leader: ${reason}`), {
     code: 'START_AGAIN',
   })

@@ -36,9 +36,9 @@ export class ScrubScheduler {
     const startedMs = clock.now()
     try {
       await states.current.scrub()
-      logger.debug({ seconds: Math.round((clock.now() - startedMs) / 1_000) }, 'read the whole state: it is intact')
+      logger.debug({ seconds: Math.round((clock.now() - startedMs) / 1_000) }, 'scrub finished: the state is intact')
     } catch (error) {
-      logger.warn({ error: String(error) }, 'the whole state could not be read: trying again after the next interval')
+      logger.warn({ error: String(error) }, 'scrub failed; retrying after the next interval')
     }
     this.#nextMs = startedMs + intervalMs
     this.#isRunning = false

@@ -32,16 +32,16 @@ export function planJoin(
   const voter = sameName.find((member) => !superseded.includes(member))
   const isAwaited = membership.successions.some(({ successor }) => successor === name)
   if (sameName.some((member) => liveness.isAlive(member.id)))
-    throw new QuorateError('CONFLICT', `There is a member named ${name}, and it answers. Choose another name.`)
+    throw new QuorateError('CONFLICT', `A member named ${name} is already running. Choose another name.`)
   if (voter !== undefined && !isAwaited) {
     // Keep the message the same on every attempt, because the joining node logs each distinct message.
     if (!isRejoining || liveness.silentMs(voter.id) < lostMs)
       throw new QuorateError(
         'CONFLICT',
-        `There is a member named ${name}, which does not answer. ` +
+        `A member named ${name} exists but is not responding. ` +
           (isRejoining
-            ? `Its place can be taken after ${Math.round(lostMs / 1_000)} s of silence, or at once after: quorate member replace ${name}`
-            : `If it is lost, order that it is replaced: quorate member replace ${name}`),
+            ? `It can be replaced after ${Math.round(lostMs / 1_000)} s without a response, or immediately with: quorate member replace ${name}`
+            : `If it is lost, run: quorate member replace ${name}`),
       )
   }
   if (members.length - superseded.length >= MEMBERS_MAX)

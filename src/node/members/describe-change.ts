@@ -27,7 +27,7 @@ export function describeChange(before: ClusterConfiguration, next: ClusterConfig
     ['removed', without(oldIds, [...ids, ...old.votersOutgoing])],
     ['new addresses', moved.map(({ id }) => id)],
     [
-      'back, so nobody takes the place of',
+      'recovered, no longer to be replaced',
       without(awaitedIn(before), awaitedIn(next)).filter((id) => ids.includes(id)),
     ],
   ]
@@ -42,11 +42,11 @@ export function changeInProgress(raft: RaftNode, nameOf: (id: NodeId) => string)
   if (votersOutgoing.length === 0) return {}
   const list = (ids: readonly NodeId[]): string => ids.map(nameOf).join(', ')
   const what = `the voters are changing from ${list(votersOutgoing)} to ${list(voters)}`
-  if (raft.leaderId === undefined) return { change: `${what}: there can be a leader when a majority of both is up` }
+  if (raft.leaderId === undefined) return { change: `${what}: electing a leader requires a majority of both sets` }
   if (!raft.mayWithdraw) return { change: what }
   const { peers } = raft.status()
   const missing = peers.filter(({ id, matchIndex }) => voters.includes(id) && matchIndex < raft.configurationIndex)
   const verb = missing.length === 1 ? 'has' : 'have'
-  const waiting = `writes wait until a majority has stored that, and ${list(missing.map(({ id }) => id))} ${verb} not`
-  return { change: missing.length === 0 ? what : `${what}; ${waiting}. To take it back: quorate member cancel` }
+  const waiting = `writes are blocked until a majority has stored the change, and ${list(missing.map(({ id }) => id))} ${verb} not`
+  return { change: missing.length === 0 ? what : `${what}; ${waiting}. To cancel it, run: quorate member cancel` }
 }

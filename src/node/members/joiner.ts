@@ -58,7 +58,7 @@ export class Joiner {
       const reason = await transport
         .control(member.id, 'join', { id, name, peer, isRejoining }, ASK_TIMEOUT_MS)
         .then(rejectionIn, (error: unknown) => (error instanceof Error ? error.message : String(error)))
-      if (reason === undefined) this.#reason = 'it waits for the state of the leader'
+      if (reason === undefined) this.#reason = 'it is waiting for a snapshot from the leader'
       else if (reason !== this.#reason) {
         this.#reason = reason
         logger.warn({}, `this node is not a member of the cluster yet: ${reason}`)

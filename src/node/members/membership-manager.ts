@@ -214,7 +214,7 @@ export class MembershipManager {
       if (clock.now() >= endMs)
         throw new QuorateError(
           'UNREACHABLE_ADDRESS',
-          `${name} says that it is at ${peer}, where the leader cannot reach it. Set --peer-advertise to an address that it has for the others.`,
+          `The leader cannot reach ${name} at its advertised address ${peer}. Set --peer-advertise to an address that the other members can reach.`,
         )
       await new Promise<void>((resolve) => void clock.after(DIAL_BACK_POLL_MS, resolve))
     }
@@ -269,10 +269,10 @@ export class MembershipManager {
       (id === raft.id ? raft.persistedIndex : this.#health.matchIndex(id)) >= index
     const missing = blockingVoters(pending, isStored, { ...limits, nowMs: clock.now() })
     if (!isCancelled && missing.length === 0) return
-    const reason = isCancelled ? 'an operator has cancelled it' : `${missing.join(' and ')} did not store it in time`
+    const reason = isCancelled ? 'an operator cancelled it' : `${missing.join(' and ')} did not store it in time`
     if (this.#propose(withdrawal(pending)) === undefined) return
     this.#pending = undefined
-    logger.warn({ index, term: raft.term }, `the change of members is withdrawn: ${reason}`)
+    logger.warn({ index, term: raft.term }, `the membership change was withdrawn: ${reason}`)
     const failure = withdrawn(
       reason,
       removedWith(pending).map((id) => roster.nameOf(id)),
@@ -342,7 +342,7 @@ export class MembershipManager {
       void this.#propose(checkQuorum(next, liveness, 'Promoting'))
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error
-      this.#parts.logger.debug({ reason: error.message }, 'members are not changed now')
+      this.#parts.logger.debug({ reason: error.message }, 'automatic membership change postponed')
     }
   }
 
@@ -367,10 +367,10 @@ export class MembershipManager {
 }
 
 function withdrawn(reason: string, gone: readonly string[], isCancelled: boolean): QuorateError {
-  const text = `The change was withdrawn: ${reason}. The voters are the same as before.`
+  const text = `The change was withdrawn: ${reason}. The voters are unchanged.`
   const code = isCancelled ? 'CONFLICT' : 'WOULD_LOSE_QUORUM'
-  if (gone.length === 0) return new QuorateError(code, `${text} Look with quorate member list, and try again.`)
-  return new QuorateError(code, `${text} ${gone.join(' and ')} did not count, and left all the same.`, {
+  if (gone.length === 0) return new QuorateError(code, `${text} Check quorate member list, then retry.`)
+  return new QuorateError(code, `${text} These learners were removed anyway: ${gone.join(', ')}.`, {
     outcome: 'unknown',
   })
 }
@@ -378,17 +378,20 @@ function withdrawn(reason: string, gone: readonly string[], isCancelled: boolean
 const tooLate = (): QuorateError =>
   new QuorateError(
     'CONFLICT',
-    'The change of members is decided, so it cannot be cancelled any more. Order the opposite: quorate member --help',
+    'The membership change is already committed and cannot be cancelled. To reverse it, see quorate member --help',
   )
 
 const outcomeUnknown = (): QuorateError =>
-  new QuorateError('LEADERSHIP_LOST', 'The members may have been changed or not: look with quorate member list.')
+  new QuorateError(
+    'LEADERSHIP_LOST',
+    'The membership change may or may not have been applied. Check with quorate member list.',
+  )
 
 const unfinished = (): QuorateError =>
-  new QuorateError('TIMEOUT', 'The members are being changed, which takes longer: look with quorate member list.')
+  new QuorateError('TIMEOUT', 'The membership change is still in progress. Check with quorate member list.')
 
 const changeInProgress = (): QuorateError =>
   new QuorateError(
     'CHANGE_IN_PROGRESS',
-    'Nothing was changed: another change of members is in progress, or the leader still waits for answers of members. Try again.',
+    'Nothing was changed: another membership change is in progress, or the leader is still probing the members. Retry later.',
   )

@@ -35,8 +35,10 @@ export function planChange(
   if (confState.voters.every((id) => ids.includes(id))) {
     const learner = configuration.members.find(({ id }) => confState.learners.includes(id) && !ids.includes(id))
     const advice =
-      learner === undefined ? 'To end the cluster, stop its nodes' : `First: quorate member promote ${learner.name}`
-    throw new QuorateError('CONFLICT', `At least one voter must stay. ${advice}.`)
+      learner === undefined
+        ? 'To shut the cluster down, stop its nodes'
+        : `First run: quorate member promote ${learner.name}`
+    throw new QuorateError('CONFLICT', `At least one voter must remain. ${advice}.`)
   }
   const demoted = ids.filter((id) => !configuration.membership.standbys.includes(id))
   if (action === 'demote' && demoted.length === 0) return configuration
@@ -58,12 +60,15 @@ function planReplacement(
   const { confState, members, membership } = configuration
   const lost = named(configuration, name, true).find(({ id }) => !liveness.isAlive(id))
   if (lost === undefined)
-    throw new QuorateError('CONFLICT', `${name} answers. Stop it first, or remove it: quorate member remove ${name}`)
+    throw new QuorateError(
+      'CONFLICT',
+      `${name} is still running. Stop it first, or remove it: quorate member remove ${name}`,
+    )
   const isVoter = members.some((member) => member.name === by && confState.voters.includes(member.id))
   if (by !== name && isVoter)
     throw new QuorateError(
       'CONFLICT',
-      `${by} is a voter already, so it cannot take the place of ${name}. Name a new member, or do without: quorate member remove ${name}`,
+      `${by} is already a voter, so it cannot replace ${name}. Name a new member, or remove the lost one: quorate member remove ${name}`,
     )
   const isKnown = membership.successions.some(({ member, successor }) => member === lost.id && successor === by)
   return isKnown ? configuration : withReplacement(configuration, lost.id, by)
@@ -87,16 +92,13 @@ function named({ members }: ClusterConfiguration, name: string, isRequired: bool
 function checkCaughtUp({ members }: ManagedConfiguration, id: NodeId, liveness: Liveness): void {
   const name = members.find((member) => member.id === id)?.name ?? id
   if (!liveness.isAlive(id))
-    throw new QuorateError('NOT_CAUGHT_UP', `${name} does not answer, so it cannot count. Start it, and try again.`)
+    throw new QuorateError('NOT_CAUGHT_UP', `${name} is not responding, so it cannot be promoted. Start it and retry.`)
   const lag = liveness.lagEntries(id)
   if (lag > 0)
-    throw new QuorateError(
-      'NOT_CAUGHT_UP',
-      `${name} still lacks ${lag} entries of the log. Try again when it has them.`,
-    )
+    throw new QuorateError('NOT_CAUGHT_UP', `${name} is still ${lag} log entries behind. Retry when it has caught up.`)
 }
 
-const sinceText = (ms: number): string => (ms < 1_000 ? 'since just now' : `for ${Math.round(ms / 1_000)} s`)
+const sinceText = (ms: number): string => (ms < 1_000 ? 'for less than 1 s' : `for ${Math.round(ms / 1_000)} s`)
 
 /** Rejects a configuration unless a majority of both the old and the new voters is responsive. */
 export function checkQuorum(next: ManagedConfiguration, liveness: Liveness, what: string): ManagedConfiguration {
@@ -105,11 +107,13 @@ export function checkQuorum(next: ManagedConfiguration, liveness: Liveness, what
   for (const group of [voters, votersOutgoing]) {
     const silent = group.filter((id) => !liveness.isAlive(id))
     if (group.length === 0 || group.length - silent.length >= majority(group.length)) continue
-    const unresponsive = silent.map((id) => `${nameOf(id)} (silent ${sinceText(liveness.silentMs(id))})`).join(', ')
+    const unresponsive = silent
+      .map((id) => `${nameOf(id)} (no response ${sinceText(liveness.silentMs(id))})`)
+      .join(', ')
     throw new QuorateError(
       'WOULD_LOSE_QUORUM',
-      `${what} would leave the voters ${group.map(nameOf).join(', ')}, of which too few answer: not ${unresponsive}. ` +
-        `Start it, and try again; if its machine is lost: quorate member replace ${nameOf(silent[0]!)}`,
+      `${what} would leave the voters ${group.map(nameOf).join(', ')}without a quorum. Not responding: ${unresponsive}. ` +
+        `Start it and retry or, if its machine is lost, run: quorate member replace ${nameOf(silent[0]!)}`,
     )
   }
   return next

@@ -63,20 +63,20 @@ export function promotionStatusOf(
   const { confState, members, membership } = configuration
   const name = members.find((member) => member.id === id)?.name
   const isSuccessor = membership.successions.some(({ successor }) => successor === name)
-  if (!liveness.isAlive) return pending('it does not answer')
+  if (!liveness.isAlive) return pending('it is not responding')
   if (liveness.lagEntries > 0)
-    return pending(`it lacks ${liveness.lagEntries} ${liveness.lagEntries === 1 ? 'entry' : 'entries'}`)
-  if (membership.standbys.includes(id) && !liveness.isDue) return standby('it is a standby by order')
+    return pending(`it is ${liveness.lagEntries} ${liveness.lagEntries === 1 ? 'entry' : 'entries'} behind`)
+  if (membership.standbys.includes(id) && !liveness.isDue) return standby('it was demoted to a standby')
   if (!liveness.isStable)
-    return pending(isSuccessor ? 'it has just come, and will take the place of a lost member' : 'it has just come')
+    return pending(isSuccessor ? 'it has just joined, and will replace a lost member' : 'it has just joined')
   if (liveness.isDue) return pending('it is about to become a voter')
   const { length } = confState.voters
   // Another learner is promoted first.
   if (length % 2 === 0) return pending('it is about to become a voter')
   return standby(
     length >= AUTOMATIC_VOTERS_MAX
-      ? `${length} voters are enough: promote it by order if you want more`
-      : `with ${length + 1} voters the cluster would survive no more failures than with ${length}: add another member`,
+      ? `${length} voters are enough: promote it manually if you want more`
+      : `with ${length + 1} voters the cluster would tolerate no more failures than with ${length}: add another member`,
   )
 }
 
@@ -85,5 +85,5 @@ export function replacementOf({ members, membership }: ManagedConfiguration, id:
   const successor = membership.successions.find(({ member }) => member === id)?.successor
   if (successor === undefined) return undefined
   const isNamesake = members.some((member) => member.id === id && member.name === successor)
-  return pending(`${isNamesake ? `a new ${successor}` : successor} takes its place when it has all data`)
+  return pending(`${isNamesake ? `a new ${successor}` : successor} will replace it after catching up`)
 }

@@ -201,11 +201,11 @@ function unknownTime(next: KeyRecord | undefined, compactRevision: Revision): Qu
   if (since === undefined)
     return new QuorateError(
       'UPGRADE_PENDING',
-      'No change has a time yet. Times are recorded from the end of the upgrade on: quorate upgrade finish',
+      'No change has a timestamp yet. Timestamps are recorded once the cluster upgrade is finished: quorate upgrade finish',
     )
   return new QuorateError(
     'COMPACTED',
-    `The history with times begins at ${new Date(since).toISOString()}, revision ${next?.at.revision}.`,
+    `Timestamped history begins at ${new Date(since).toISOString()}, revision ${next?.at.revision}.`,
     { details: { compactRevision } },
   )
 }

@@ -15,9 +15,9 @@ const CHECK_EVERY_MS = 500
 export type SpaceLevel = 'enough' | 'low' | 'critical'
 
 const LEVEL_WARNINGS = {
-  low: 'free disk space is below the reserve: this node hands leadership over, or refuses writes that add data',
+  low: 'free disk space is below the reserve: this node will transfer leadership or reject writes that add data',
   critical:
-    'free disk space is below half of the reserve: this node hands leadership over, or refuses writes and deletes',
+    'free disk space is below half of the reserve: this node will transfer leadership or reject writes and deletes',
 } as const
 
 export class SpaceGuard {
@@ -78,7 +78,7 @@ export class SpaceGuard {
       else this.#log.warn(report, LEVEL_WARNINGS[level])
       onChange(level)
     } catch (error) {
-      this.#log.error({ error: String(error) }, 'reading the free disk space failed')
+      this.#log.error({ error: String(error) }, 'failed to read the free disk space')
     }
   }
 }
@@ -102,7 +102,7 @@ export function spaceRejection(command: ClientCommand, status: SpaceStatus): Quo
   const growth = growthOf(command)
   if (growth === 'keeps') return undefined
   if (level === 'critical')
-    return noSpace(lowMembers(), 'Less than half of it is free, so deletes are refused as well.')
+    return noSpace(lowMembers(), 'Less than half of the reserve is free, so deletes are rejected too.')
   if (growth === 'removes' || (isHandoverExpected && !isQuorumLow)) return undefined
   return noSpace(lowMembers(), 'Deletes are still accepted.')
 }
@@ -122,6 +122,6 @@ function noSpace(members: readonly string[], deletes: string): QuorateError {
   const disks = members.length === 1 ? `The disk of ${members[0]} has` : `The disks of ${members.join(' and ')} have`
   return new QuorateError(
     'NO_SPACE',
-    `${disks} less free space than the reserve: free some space there. ${deletes} Reads still work.`,
+    `${disks} less free space than the reserve: free up space there. ${deletes} Reads still work.`,
   )
 }

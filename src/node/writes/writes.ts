@@ -157,7 +157,7 @@ export class Writes {
       if (!this.#submissions.has(submission.number)) continue
       assert(
         submission.id?.term !== id.term,
-        `entry ${id.index} of term ${id.term} was applied without the group it was given`,
+        `entry ${id.index} of term ${id.term} was applied without the group that was proposed in it`,
       )
       this.#requeue(submission)
     }

@@ -112,7 +112,7 @@ it('old members stop when the new cluster starts later at another address', asyn
   })
   await expect.poll(() => old.map(({ error }) => error?.code), works).toEqual(['REMOVED', 'REMOVED'])
   expect(await put(next, 'after')).toBe(true)
-  expect(lines.join('\n')).toMatch(/runs again, although its cluster was declared lost/)
+  expect(lines.join('\n')).toMatch(/is running although its cluster was declared lost/)
 })
 
 it('an old member with an empty directory can join the new cluster', async () => {

@@ -39,7 +39,7 @@ function start(printed: string): RealNode {
 
 it('demotes and promotes a voter', async () => {
   expect(await quorate('member', 'demote', 'n3')).toBe('n3 demoted: 2 voters, no more may fail\n')
-  expect(await quorate('member', 'list')).toMatch(/n3 +standby .* it is a standby by order\n/)
+  expect(await quorate('member', 'list')).toMatch(/n3 +standby .* it was demoted to a standby\n/)
   expect(await quorate('member', 'promote', 'n3')).toBe('n3 promoted: 3 voters, 1 more may fail\n')
 })
 

@@ -155,7 +155,7 @@ function observeStore(watch: Watch, store: StateStore): void {
 
 export function notedLogger({ name, world, situations, observer }: Watch): Logger {
   const note = (fields: object, message: string): void => {
-    if (message.startsWith('the change of members is withdrawn')) {
+    if (message.startsWith('the membership change was withdrawn')) {
       const { index, term } = fields as EntryId
       observer.configurations.onWithdrawn(index, term)
     }
