@@ -35,7 +35,7 @@ export function readConfState(reader: ByteReader): ConfState {
     readIds(reader),
   ]
   const autoLeave = reader.uint8()
-  if (autoLeave > 1) throw new DecodeError(`a flag of ${autoLeave}`)
+  if (autoLeave > 1) throw new DecodeError(`the auto-leave flag has the invalid value ${autoLeave}`)
   return { voters, votersOutgoing, learners, learnersNext, autoLeave: autoLeave === 1 }
 }
 
@@ -44,7 +44,7 @@ function readIds(reader: ByteReader): readonly NodeId[] {
   if (count > reader.remaining) throw new DecodeError(`${count} ids in ${reader.remaining} bytes`)
   return Array.from({ length: count }, () => {
     const id = reader.latin1(reader.varint())
-    if (!ID.test(id)) throw new DecodeError('an invalid id of a member')
+    if (!ID.test(id)) throw new DecodeError('a member id is invalid')
     return id
   })
 }

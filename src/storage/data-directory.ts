@@ -171,7 +171,7 @@ async function initialise(
   if (found.length > 0) {
     throw new DataDirectoryError(
       'INCOMPLETE',
-      `${path} holds data (${found.join(', ')} in ${groupPath}) but no file named identity. ` +
+      `${path} contains data (${found.join(', ')} in ${groupPath}) but no file named identity. ` +
         `If it never belonged to a running cluster, remove it. ${DAMAGE_ADVICE}`,
     )
   }
@@ -212,8 +212,8 @@ async function checkNoForeignFiles(fileSystem: FileSystem, path: string): Promis
   if (foreign === undefined) return
   throw new DataDirectoryError(
     'NOT_EMPTY',
-    `${path} is not empty (it holds ${foreign}) and is not a data directory: it has no file named identity. ` +
-      'Give an empty or new directory as --data-dir',
+    `${path} is not empty (it contains ${foreign}) and is not a data directory: it has no file named identity. ` +
+      'Set --data-dir to a new or empty directory',
   )
 }
 

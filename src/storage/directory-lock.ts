@@ -79,7 +79,7 @@ async function tryLock(path: string): Promise<DirectoryLock | Error> {
 const lockedError = (path: string, error?: unknown): DataDirectoryError =>
   new DataDirectoryError(
     'LOCKED',
-    `${path} is in use by another process. Each node needs a data directory of its own; stop the other process first`,
+    `${path} is in use by another process. Stop that process, or use a separate data directory for each node`,
     error,
   )
 

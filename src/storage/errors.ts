@@ -2,10 +2,10 @@
 
 /** The remedy appended to errors about lost or corrupt data that a member needs. Restoring an older copy is unsafe. */
 export const DAMAGE_ADVICE =
-  'Keep the data directory for analysis, and do not delete single files. In a cluster, this machine can come back as a new member: order ' +
-  '"quorate member replace NAME" on any machine and start it with an empty --data-dir, or start it with --when-lost rejoin. ' +
-  'Never start it from an older copy of its directory: the copy lacks writes that this member has acknowledged. ' +
-  'A cluster of one node can continue only from what "quorate recover DIRECTORY" finds there, or from a backup.'
+  'Keep the data directory for analysis, and do not delete individual files. To rejoin a cluster as a new member, ' +
+  'run "quorate member replace NAME" on any machine and start this node with an empty --data-dir, or start it with ' +
+  '--when-lost rejoin. Never start it from an older copy of its directory, which lacks acknowledged writes. ' +
+  'To restore a single-node cluster, run "quorate recover DIRECTORY" or use a backup.'
 
 /** Data on disk differs from what was written. The message names the file, the offset and the remedy. */
 export class CorruptionError extends Error {

@@ -61,15 +61,15 @@ export async function readIdentity(
     throw new DataDirectoryError(
       'OTHER_CLUSTER',
       `${path} belongs to node ${found.name} of cluster ${found.clusterId}, but this is node ${expected.name} of cluster ` +
-        `${expected.clusterId}. The cluster id follows from --initial-cluster and --cluster-token at the first start: ` +
-        'give the ones of that start (addresses may have changed since), or another --data-dir',
+        `${expected.clusterId}. The cluster id is derived from --initial-cluster and --cluster-token ` +
+        'at the first start. Use the same values (addresses may differ), or another --data-dir',
     )
   }
   if ((found.nodeId !== expected.nodeId && !isMoved) || found.name !== expected.name) {
     throw new DataDirectoryError(
       'OTHER_NODE',
       `${path} belongs to node ${found.name} (${found.nodeId}), but this is node ${expected.name} (${expected.nodeId}). ` +
-        'Give the --name of that node, or another --data-dir',
+        'Use the --name of that node, or another --data-dir',
     )
   }
   return found
@@ -80,11 +80,11 @@ function checkVersion(path: string, found: unknown, known: number): void {
   throw found > known
     ? new DataDirectoryError(
         'NEWER_FORMAT',
-        `${path} says that the directory is in format ${found}; this version knows formats up to ${known}. Use a newer version`,
+        `${path} has format ${found}, but this release supports formats up to ${known}. Use a newer release`,
       )
     : new DataDirectoryError(
         'OLDER_FORMAT',
-        `${path} says that the directory is in format ${found}; this version reads formats from 1 to ${known}. Use the version that wrote it`,
+        `${path} has format ${found}, but this release supports formats 1 to ${known}. Use the release that wrote it`,
       )
 }
 

@@ -97,7 +97,10 @@ class FileIncarnations implements IncarnationRegistry {
 function validContent(path: string, content: unknown): Content {
   const { format, own, isRegistered, members } = content as Partial<Content>
   if (format !== FORMAT) {
-    throw new DataDirectoryError('NEWER_FORMAT', `${path} is in format ${format}; this version knows only ${FORMAT}`)
+    throw new DataDirectoryError(
+      'NEWER_FORMAT',
+      `${path} has format ${format}, but this release supports only format ${FORMAT}. Use the release that wrote it`,
+    )
   }
   const isValid =
     isIncarnation(own) &&

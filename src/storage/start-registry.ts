@@ -114,7 +114,10 @@ const isNewer = (known: ProcessStart | undefined, start: ProcessStart): boolean 
 function validContent(path: string, value: unknown): Content {
   const { format, own, members } = value as Partial<Content>
   if (format !== FORMAT) {
-    throw new DataDirectoryError('NEWER_FORMAT', `${path} is in format ${format}; this version knows only ${FORMAT}`)
+    throw new DataDirectoryError(
+      'NEWER_FORMAT',
+      `${path} has format ${format}, but this release supports only format ${FORMAT}. Use the release that wrote it`,
+    )
   }
   const isValid =
     isStart(own) &&

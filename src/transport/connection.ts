@@ -184,7 +184,7 @@ export class PeerConnection {
   }
 
   #continueHandshake(handshake: Handshake, frame: Frame): void {
-    if (this.#isAdmitting) throw new DecodeError('a handshake frame arrived before the previous one was answered')
+    if (this.#isAdmitting) throw new DecodeError('a handshake frame arrived while the previous one was being processed')
     const progress = handshake.receive(frame)
     if (!(progress instanceof Promise)) {
       if (progress !== undefined) this.#conclude(progress)
@@ -227,7 +227,7 @@ export class PeerConnection {
     const drained = this.#queue.room(1)
     if (drained === undefined) end()
     else void drained.then(end)
-    this.#timer = clock.after(limits.lastFrameMsMax, () => this.close('the handshake was refused'))
+    this.#timer = clock.after(limits.lastFrameMsMax, () => this.close('the handshake was rejected'))
   }
 
   /** Only received data proves that the peer is alive, because the kernel also accepts writes to a dead host. */

@@ -175,12 +175,12 @@ function reportRejection(environment: TransportEnvironment, member: MemberInfo, 
   const fields = { peer: member.name, refusal: code }
   if (rejected.by === 'us') {
     counters.add('handshakes_refused_by_us')
-    log.warn(`refused/${member.name}/by us`, fields, `refused the connection to ${member.name}: ${detail}`)
+    log.warn(`refused/${member.name}/by us`, fields, `rejected the connection to ${member.name}: ${detail}`)
     return
   }
   counters.add('handshakes_refused_by_peer')
   const cause = `refused/${member.name}/${isPeerRejection(code) ? code : 'unknown code'}`
-  const wasLogged = log.warn(cause, fields, `${member.name} at ${member.peer} refused this node: ${detail}`)
+  const wasLogged = log.warn(cause, fields, `${member.name} at ${member.peer} rejected this node: ${detail}`)
   if (!isPeerRejection(code)) return
   // A fatal rejection stops this node, so it is honoured only if the peer has proved that it knows the secret.
   if (isFatalRejection(code) ? isProven : wasLogged) handlers.onRejected(member.id, code, detail)
@@ -192,6 +192,6 @@ export function parseAddress(address: string): { host: string; port: number } {
   const host = match?.[1] ?? match?.[2]
   const port = Number(match?.[3])
   if (host === undefined || !(port >= 1 && port <= 65_535))
-    throw new RangeError(`"${address}" is not a peer address: write host:port, such as 127.0.0.1:7701`)
+    throw new RangeError(`"${address}" is not a peer address: use host:port, such as 127.0.0.1:7701`)
   return { host, port }
 }

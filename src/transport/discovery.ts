@@ -47,12 +47,12 @@ export async function introduce(
     onRejected: ({ detail }) => reject(detail),
     onFailed: fail,
   })
-  const timer = clock.after(timeoutMs, () => fail(`no answer within ${timeoutMs} ms`))
+  const timer = clock.after(timeoutMs, () => fail(`no response within ${timeoutMs} ms`))
   try {
     return await response.promise
   } finally {
     timer.cancel()
-    attempt.close('the question is answered')
+    attempt.close('the discovery request has finished')
   }
 }
 
@@ -73,7 +73,7 @@ export function fence(
     onRejected: noop,
     onFailed: noop,
   })
-  environment.clock.after(timeoutMs, () => attempt.close('it had time to call back'))
+  environment.clock.after(timeoutMs, () => attempt.close('the fencing attempt has ended'))
 }
 
 export interface UnregisteredNode {

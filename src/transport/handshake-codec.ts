@@ -140,7 +140,7 @@ export function decodeVerdict(bytes: Uint8Array): {
   const response = reader.bytes(reader.remaining)
   const answered = new ByteReader(response)
   const isAccepted = answered.uint8()
-  if (isAccepted > 1) throw new DecodeError(`verdict: the answer must be 0 or 1, not ${isAccepted}`)
+  if (isAccepted > 1) throw new DecodeError(`verdict: the decision must be 0 or 1, not ${isAccepted}`)
   const rejection = isAccepted === 1 ? undefined : decodeRejection(response.subarray(answered.offset))
   return { mac, answer: response, refusal: rejection }
 }

@@ -226,7 +226,7 @@ export class CalleeHandshake implements Handshake {
   #rejectionOf(hello: Hello): HandshakeRejection | undefined {
     const { clusterId, self, members, lostClusters } = this.#context
     if (!this.#context.isEncrypted && this.#canEncrypt(hello))
-      return { code: 'encryption', detail: `${self.name} encrypts its connections, and so can the caller` }
+      return { code: 'encryption', detail: `${self.name} requires encryption, which the caller supports` }
     if (hello.channel === 'introduction' || lostClusters?.has(hello.clusterId) === true)
       return secretRejection(this.#context, hello.hasSecret)
     if (hello.clusterId !== clusterId) return clusterRejection(this.#context, hello.clusterId)
@@ -237,7 +237,7 @@ export class CalleeHandshake implements Handshake {
     if (known !== caller.name)
       return {
         code: 'not-a-member',
-        detail: `${caller.name} (${caller.id}) is not among the other members that ${self.name} knows`,
+        detail: `${caller.name} (${caller.id}) is not a member known to ${self.name}`,
       }
     return secretRejection(this.#context, hello.hasSecret)
   }
@@ -322,7 +322,7 @@ const rejectedByPeer = (rejection: HandshakeRejection, isProven: boolean): Hands
   isAuthenticated: isProven,
 })
 
-export const SAME_SECRET_ADVICE = 'all members need the same one (--peer-secret-file or QUORATE_PEER_SECRET)'
+export const SAME_SECRET_ADVICE = 'all members need the same secret (--peer-secret-file or QUORATE_PEER_SECRET)'
 
 /** The rejection for a caller that uses a different secret, or a secret while this node has none. */
 export const unknownSecret = (context: HandshakeContext): HandshakeRejection =>
@@ -350,8 +350,8 @@ const wrongNode = (wanted: { id: NodeId; name: string }, found: PeerHello): Hand
   code: 'wrong-node',
   detail:
     found.name === wanted.name
-      ? `${found.name} has begun anew as another member (${found.id}): the earlier one (${wanted.id}) is not at this address`
-      : `this address leads to ${found.name} (${found.id}), not to ${wanted.name} (${wanted.id})`,
+      ? `${found.name} has rejoined as a new member (${found.id}); its predecessor (${wanted.id}) is no longer at this address`
+      : `this address belongs to ${found.name} (${found.id}), not to ${wanted.name} (${wanted.id})`,
 })
 
 function secretRejection(context: HandshakeContext, otherHasSecret: boolean): HandshakeRejection | undefined {
@@ -371,13 +371,13 @@ const lostClusterRejection = ({ clusterVersionMax = 1 }: PeerHello, detail: stri
 
 function admissionRejection(code: PeerRejection, self: PeerHello, peer: PeerHello): HandshakeRejection {
   const reasons: Partial<Record<PeerRejection, string>> = {
-    incarnation: `${self.name} knows another incarnation of ${peer.name} than ${peer.incarnation}: that member has lost its data`,
+    incarnation: `${self.name} has registered a different incarnation of ${peer.name} than ${peer.incarnation}: that member has lost its data`,
     'set-back':
-      `${self.name} has already seen start ${peer.start?.number ?? 0} of ${peer.name}, or a later one, by another process: ` +
-      'this one runs on an older copy of its data directory',
+      `${self.name} has already seen start ${peer.start?.number ?? 0} of ${peer.name}, or a later one, from another process: ` +
+      'this process runs on an older copy of its data directory',
     removed: `${peer.name} (${peer.id}) was removed from the cluster`,
     'cluster-version':
-      `${peer.name} runs release ${peer.version}, which does not know the cluster version that ${self.name} works with: ` +
+      `${peer.name} runs release ${peer.version}, which does not support the cluster version of ${self.name}: ` +
       `upgrade ${peer.name}`,
   }
   return { code, detail: reasons[code] ?? `${self.name} does not admit ${peer.name} (${peer.id}): ${code}` }

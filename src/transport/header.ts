@@ -35,7 +35,7 @@ export class HeaderReader {
   /** Reads an integer in [0, max]. */
   integer(name: string, max: number = Number.MAX_SAFE_INTEGER): number {
     const value = this.#next(name)
-    if (!isNonNegativeInteger(value, max)) return this.#reject(name, `a whole number from 0 to ${max}`, value)
+    if (!isNonNegativeInteger(value, max)) return this.#reject(name, `an integer from 0 to ${max}`, value)
     // Turns -0 into 0.
     return value + 0
   }
@@ -54,7 +54,7 @@ export class HeaderReader {
     const value = this.#next(name)
     return typeof value === 'string' && value.length <= lengthMax
       ? value
-      : this.#reject(name, `a text of at most ${lengthMax}`, value)
+      : this.#reject(name, `a string of at most ${lengthMax} characters`, value)
   }
 
   entryId(name: string): EntryId {
@@ -67,7 +67,7 @@ export class HeaderReader {
     if (!Array.isArray(value)) return this.#reject(name, 'an array', value)
     for (const item of value as readonly unknown[])
       if (!isNonNegativeInteger(item, Number.MAX_SAFE_INTEGER))
-        return this.#reject(name, 'an array of whole numbers', item)
+        return this.#reject(name, 'an array of non-negative integers', item)
     return value as readonly number[]
   }
 
@@ -98,7 +98,7 @@ function isNonNegativeInteger(value: unknown, max: number): value is number {
 /** Describes an arbitrary received value briefly, for error messages. */
 function describe(value: unknown): string {
   if (typeof value === 'number' || typeof value === 'bigint') return String(value)
-  if (typeof value === 'string') return `a text of ${value.length}`
+  if (typeof value === 'string') return `a string of ${value.length} characters`
   if (value === null) return 'null'
   return Array.isArray(value) ? 'an array' : `a value of type ${typeof value}`
 }

@@ -59,7 +59,7 @@ export const encodeForwardResponse = (request: number, response: SentForwardResp
   )
 
 export function decodeForwardResponse(frame: Frame): { request: number; answer: SentForwardResponse } {
-  const header = new HeaderReader(frame.header, 'forward answer')
+  const header = new HeaderReader(frame.header, 'forward response')
   const request = header.integer('request')
   const response: SentForwardResponse = header.boolean('isProposed')
     ? { kind: 'proposed', id: header.entryId('id') }
@@ -69,7 +69,7 @@ export function decodeForwardResponse(frame: Frame): { request: number; answer: 
         detail: header.text('detail', DETAIL_LENGTH_MAX),
       }
   header.end()
-  expectNoBody(frame, 'forward answer')
+  expectNoBody(frame, 'forward response')
   return { request, answer: response }
 }
 
@@ -92,11 +92,11 @@ export function decodeControlResponse(
   frame: Frame,
   bytesMax: number,
 ): { request: number; isOk: boolean; body: unknown } {
-  const header = new HeaderReader(frame.header, 'control answer')
+  const header = new HeaderReader(frame.header, 'control response')
   const request = header.integer('request')
   const isOk = header.boolean('isOk')
   header.end()
-  return { request, isOk, body: decodeJson(frame.body, bytesMax, 'control answer') }
+  return { request, isOk, body: decodeJson(frame.body, bytesMax, 'control response') }
 }
 
 export const encodeSnapshotBegin = (term: Term): OutgoingFrame => encodeFrame(FRAME.snapshotBegin, packHeader([term]))

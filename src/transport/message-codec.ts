@@ -185,7 +185,7 @@ const DECODERS = new Map<number, readonly [WireMessage['type'], Decoder]>([
 /** Throws a DecodeError if the type, a field or a length is invalid. */
 export function decodeMessage(frame: Frame): WireMessage {
   const known = DECODERS.get(frame.type)
-  if (known === undefined) throw new DecodeError(`a frame of type 0x${frame.type.toString(16)} is no Raft message`)
+  if (known === undefined) throw new DecodeError(`a frame of type 0x${frame.type.toString(16)} is not a Raft message`)
   const [type, decode] = known
   const header = new HeaderReader(frame.header, type)
   const envelope = { from: header.nodeId('from'), to: header.nodeId('to'), term: header.integer('term') }
@@ -216,7 +216,7 @@ function decodeEntries(prev: EntryId, entryTable: readonly number[], body: Uint8
     const kind = ENTRY_KINDS[entryTable[at * FIELDS_PER_ENTRY + 1]!]
     if (kind === undefined) throw new DecodeError('append-entries: an entry is of an unknown kind')
     const length = entryTable[at * FIELDS_PER_ENTRY + 2]!
-    if (length > body.length - start) throw new DecodeError('append-entries: the entries are cut short')
+    if (length > body.length - start) throw new DecodeError('append-entries: the entries are truncated')
     entries.push({
       term: entryTable[at * FIELDS_PER_ENTRY]!,
       index: prev.index + 1 + at,

@@ -2,7 +2,7 @@
 import { microtask } from '../lib/microtask.ts'
 import type { ForwardResponse, PeerTransport } from '../node/ports.ts'
 
-const rejectNoPeers = (): Promise<never> => Promise.reject(new Error('this node has no port for other nodes'))
+const rejectNoPeers = (): Promise<never> => Promise.reject(new Error('this node has no peer port'))
 
 export class NoPeers implements PeerTransport {
   start(): Promise<void> {

@@ -177,7 +177,7 @@ export class PeerServer {
     // Not an error: the caller reconnects with TLS.
     if (rejected.code === 'encryption') return
     counters.add(rejected.by === 'us' ? 'handshakes_refused_by_us' : 'handshakes_refused_by_peer')
-    const who = rejected.by === 'us' ? `refused the connection from ${remote}` : `${remote} refused this node`
+    const who = rejected.by === 'us' ? `rejected the connection from ${remote}` : `${remote} rejected this node`
     // A peer's rejection code is not validated, so using it as a cause could grow the log's map without bound.
     const cause = rejected.by === 'us' ? rejected.code : 'peer'
     log.warn(`refused/in/${cause}`, { remote, refusal: rejected.code }, `${who}: ${rejected.detail}`)

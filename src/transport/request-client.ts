@@ -92,7 +92,7 @@ export class RequestClient {
     const response = deferred<unknown>()
     const timer = clock.after(timeoutMs, () => {
       this.#controls.delete(request)
-      response.reject(new Error(`${name} did not answer within ${timeoutMs} ms`))
+      response.reject(new Error(`${name} did not respond within ${timeoutMs} ms`))
     })
     this.#controls.set(request, { answer: response, timer })
     counters.add('controls_sent')
@@ -155,7 +155,7 @@ export class RequestClient {
     this.#forwardBytes = 0
     for (const { answer: response, timer } of controls) {
       timer.cancel()
-      response.reject(new Error(`the connection to ${this.#member.name} was lost before it answered`))
+      response.reject(new Error(`the connection to ${this.#member.name} was lost before it responded`))
     }
     for (const { frame, done } of forwards) {
       counters.add(frame.isStarted ? 'forwards_lost' : 'forwards_unsent')

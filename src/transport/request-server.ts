@@ -50,11 +50,11 @@ export class RequestServer implements FrameHandler {
     let hasResponded = false
     counters.add('forwards_received')
     const reply = (respond: ForwardResponse): void => {
-      assert(!hasResponded, `forward ${number} of ${this.#peer.name} was answered twice`)
+      assert(!hasResponded, `forward ${number} of ${this.#peer.name} got two responses`)
       hasResponded = true
       assert(
         respond.kind === 'proposed' || respond.kind === 'not-proposed',
-        `a forward can be answered proposed or not-proposed, not ${respond.kind}`,
+        `the response to a forward must be proposed or not-proposed, not ${respond.kind}`,
       )
       this.#reply(encodeForwardResponse(request, respond))
     }

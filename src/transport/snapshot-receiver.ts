@@ -131,7 +131,7 @@ export class SnapshotReceiver implements FrameHandler {
 
   onClose(reason: string): void {
     this.#idleTimer.cancel()
-    this.#chunks?.end(new Error(`the snapshot transfer from ${this.#peer.name} broke off: ${reason}`))
+    this.#chunks?.end(new Error(`the snapshot transfer from ${this.#peer.name} was interrupted: ${reason}`))
   }
 
   #begin(term: Term): void {

@@ -50,7 +50,7 @@ export class SnapshotSender {
       throw error
     } finally {
       this.#outcome = undefined
-      this.#attempt?.close('the snapshot transfer is over')
+      this.#attempt?.close('the snapshot transfer has ended')
       this.#attempt = undefined
     }
   }
@@ -70,7 +70,7 @@ export class SnapshotSender {
       },
       onRejected: (rejected) =>
         up.reject(
-          new Error(`${rejected.by === 'us' ? 'this node refused' : 'refused by'} ${name}: ${rejected.detail}`),
+          new Error(`${rejected.by === 'us' ? 'this node rejected' : 'rejected by'} ${name}: ${rejected.detail}`),
         ),
       onFailed: (reason) => up.reject(new Error(`cannot reach ${name}: ${reason}`)),
     })

@@ -86,7 +86,8 @@ export class TcpTransport implements PeerTransport {
   constructor(options: TcpTransportOptions) {
     const { clusterId } = options
     if (!isNodeId(clusterId)) throw new RangeError(`the cluster id must be 16 hex digits, not "${String(clusterId)}"`)
-    if (options.secrets.includes('')) throw new RangeError('an empty peer secret protects nothing: leave it out')
+    if (options.secrets.includes(''))
+      throw new RangeError('the peer secret is empty: set a non-empty secret, or omit it')
     checkIdentity(options.self)
     const others = options.members.filter((member) => member.id !== options.self.id)
     for (const member of others) parseAddress(member.peer)
@@ -97,13 +98,13 @@ export class TcpTransport implements PeerTransport {
   /** The listening address. Available only after `start`. */
   get address(): ListenAddress {
     const address = this.#started?.server.address
-    assert(address !== undefined, 'the transport does not listen')
+    assert(address !== undefined, 'the transport is not listening')
     return address
   }
 
   /** Resolves once the transport is listening. It connects to peers in the background. */
   async start(handlers: PeerHandlers): Promise<void> {
-    assert(this.#started === undefined && !this.#isClosed, 'a transport is started once')
+    assert(this.#started === undefined && !this.#isClosed, 'the transport was already started or closed')
     const environment = this.#makeEnvironment(handlers)
     const server = new PeerServer(environment, (accepted) => this.#accepted(accepted))
     this.#started = { environment, server, peers: new Map() }
@@ -122,7 +123,7 @@ export class TcpTransport implements PeerTransport {
     for (const [id, peer] of peers) {
       if (this.#members.has(id)) continue
       peers.delete(id)
-      closePeer(peer, 'this node does not know it as a member any more')
+      closePeer(peer, 'the peer is no longer a member')
     }
     for (const member of others) {
       const known = peers.get(member.id)
@@ -142,7 +143,7 @@ export class TcpTransport implements PeerTransport {
       // A promise means that the peer is admitted and its admission is being recorded.
       const rejection = environment.handlers.admit(peer)
       if (typeof rejection !== 'string') continue
-      const reason = `${peer.name} is not admitted any more: ${rejection}`
+      const reason = `${peer.name} is no longer admitted: ${rejection}`
       server.closeAll(peer.id, reason)
       const known = peers.get(peer.id)
       for (const link of [known?.raft, known?.requests.link]) link?.live?.connection.close(reason)

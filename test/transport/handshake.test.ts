@@ -56,8 +56,8 @@ describe('rejections between two nodes', () => {
     await expectRefusal(two, one.id, refusal, detail)
     expect(one.handlers.connections).toEqual([])
     expect(two.handlers.connections).toEqual([])
-    expect(one.logger.lines.join('\n')).toMatch(/refused this node/)
-    expect(two.logger.lines.join('\n')).toMatch(/refused the connection from/)
+    expect(one.logger.lines.join('\n')).toMatch(/rejected this node/)
+    expect(two.logger.lines.join('\n')).toMatch(/rejected the connection from/)
     // The rejection is logged a few times, not once per attempt.
     expect(one.transport.stats()['handshakes_refused_by_peer']).toBeGreaterThan(0)
     expect(one.handlers.refusals.length).toBeLessThanOrEqual(2)
@@ -112,7 +112,7 @@ describe('rejections between two nodes', () => {
   test('a non-member is rejected', async () => {
     const members: MemberInfo[] = cluster.members.filter(({ name }) => name === 'n3')
     const [one, two] = await pair({}, { members })
-    await expectRefusal(one, two.id, 'not-a-member', /n1 .* is not among the other members/)
+    await expectRefusal(one, two.id, 'not-a-member', /n1 .* is not a member known to/)
   })
 
   test('a member with the wrong name is rejected', async () => {
@@ -127,7 +127,7 @@ describe('rejections between two nodes', () => {
     const two = await cluster.start(2)
     two.proxy.cutAll()
     two.proxy.target = three.transport.address.port
-    await expectRefusal(one, two.id, 'wrong-node', /leads to n3 .* not to n2/)
+    await expectRefusal(one, two.id, 'wrong-node', /belongs to n3 .* not to n2/)
   })
 
   test('an incarnation that the driver rejects gets an authenticated rejection, and is retried later', async () => {

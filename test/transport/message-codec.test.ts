@@ -270,7 +270,7 @@ describe('invalid frames', () => {
 
   test('install-snapshot and unknown types are rejected', () => {
     for (const type of [0x18, 0x00, 0x1d, 0x30, 0xff])
-      expect(() => decode(type, [from, to, 7], Buffer.alloc(0))).toThrow('no Raft message')
+      expect(() => decode(type, [from, to, 7], Buffer.alloc(0))).toThrow('not a Raft message')
   })
 
   test('an index above 2^53 - 1 is rejected', () => {

@@ -216,7 +216,7 @@ describe('control', () => {
       new Promise((resolve) => {
         answer = () => resolve('late')
       })
-    await expect(one.transport.control(two.id, 'cluster', null, 20)).rejects.toThrow('n2 did not answer within 20 ms')
+    await expect(one.transport.control(two.id, 'cluster', null, 20)).rejects.toThrow('n2 did not respond within 20 ms')
     await until('the question arrived', () => answer !== undefined)
     answer!()
     await until('it is counted', () => one.transport.stats()['late_answers'] === 1)

@@ -180,7 +180,7 @@ describe('a failed transfer', () => {
       })(),
     )
     await expect(one.transport.sendSnapshot(two.id, 1, source)).rejects.toThrow('was lost')
-    expect(await told.promise).toMatch(/broke off/)
+    expect(await told.promise).toMatch(/was interrupted/)
     expect(source.taken.isReturned).toBe(true)
     let bytes = 0
     two.handlers.onSnapshot = async (_from, _term, chunks) => void (bytes = await total(chunks))
@@ -217,6 +217,6 @@ describe('a failed transfer', () => {
       })(),
     )
     await expect(one.transport.sendSnapshot(two.id, 1, source)).rejects.toThrow('this node is closing')
-    expect(await told.promise).toMatch(/broke off/)
+    expect(await told.promise).toMatch(/was interrupted/)
   })
 })

@@ -225,9 +225,9 @@ describe('connections', () => {
     await expect(cluster.start(1, { self: { url: 'http://中' } })).rejects.toThrow()
     await expect(cluster.start(1, { self: { name: 'a b' } })).rejects.toThrow('name')
     await expect(cluster.start(1, { clusterId: 'x' })).rejects.toThrow('16 hex digits')
-    await expect(cluster.start(1, { secrets: [''] })).rejects.toThrow('empty peer secret')
+    await expect(cluster.start(1, { secrets: [''] })).rejects.toThrow('peer secret is empty')
     const members = [{ id: idOf(2), name: 'n2', peer: '127.0.0.1' }]
-    await expect(cluster.start(1, { members })).rejects.toThrow('write host:port')
+    await expect(cluster.start(1, { members })).rejects.toThrow('use host:port')
   })
 })
 
@@ -240,7 +240,7 @@ describe('closing', () => {
     a!.transport.forward(b!.id, 1, Buffer.from('x'), ({ kind }) => answers.push(kind))
     const question = a!.transport.control(b!.id, 'cluster', null, 60_000)
     await until('it arrives', () => b!.transport.stats()['forwards_received']! > 0)
-    const rejected = expect(question).rejects.toThrow('was lost before it answered')
+    const rejected = expect(question).rejects.toThrow('was lost before it responded')
     await a!.transport.close()
     await rejected
     expect(answers).toEqual(['lost'])

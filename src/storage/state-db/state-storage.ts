@@ -140,7 +140,7 @@ async function replace({ options, pointerFile }: OpenContext, given: StatePointe
   await pointerFile.write(next)
   options.logger.error(
     { reason: given.distrusted?.reason },
-    'the state of this node cannot be trusted: it takes part in votes and copies of the log, and receives another state from the leader',
+    'the state of this node cannot be trusted: waiting for a snapshot from the leader, while still voting and replicating the log',
   )
   return next
 }
@@ -168,7 +168,7 @@ async function openAt({ options, pointerFile, limiter }: OpenContext, pointer: S
 async function keepForAnalysis({ store, logger }: StateStorageOptions, number: number): Promise<void> {
   const folder = await store.setAside(number)
   if (folder !== undefined)
-    logger.info({ folder }, 'the state that was given up is kept: remove it when nobody needs it')
+    logger.info({ folder }, 'kept the distrusted state for analysis: delete it when it is no longer needed')
 }
 
 /** Without a pointer file, only the leftovers of an interrupted first start may be removed. */
@@ -332,7 +332,7 @@ class StateDirectory implements StateStorage {
 
   async receive(): Promise<SnapshotSink> {
     for (const receiver of this.#receivers) if (receiver.isOver) this.#receivers.delete(receiver)
-    if (this.#receivers.size >= RECEIVERS_MAX) throw new Error(`already receiving ${RECEIVERS_MAX} states`)
+    if (this.#receivers.size >= RECEIVERS_MAX) throw new Error(`already receiving ${RECEIVERS_MAX} snapshots`)
     const { store, recordDigest, rowDigest } = this.#options
     const number = this.#numbers.next()
     const engine = await store.open(number, 'new')

@@ -110,8 +110,8 @@ export function readFrameHeader(segment: Buffer, at: number): HeaderReading {
 /** Describes an unknown format for an error message. */
 export const describeFormat = (format: number): string =>
   (format & SEALED_BIT) === 0
-    ? `format ${format}, which this version does not know (it knows formats up to ${FORMAT_MAX}); use the version that wrote it`
-    : 'an encrypted (sealed) format, which this version cannot open; use the version that wrote it'
+    ? `format ${format}, but this release supports formats up to ${FORMAT_MAX}. Use the release that wrote it`
+    : 'an encrypted (sealed) format, which this release cannot read. Use the release that wrote it'
 
 /**
  * True if an invalid header looks like a torn header of the expected write, because its epoch or write number matches.

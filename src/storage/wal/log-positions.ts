@@ -78,7 +78,7 @@ export class LogPositions {
 
   /** Initialises from the first frame of the oldest segment, which describes the log before it. */
   begin(marker: SnapshotMeta | undefined, last: EntryId): void {
-    assert(this.#extents.length === 0 && this.#last === ORIGIN, 'positions begin once')
+    assert(this.#extents.length === 0 && this.#last === ORIGIN, 'log positions were initialised twice')
     this.#marker = marker
     this.#last = last
     if (last.index === this.base.index) return

@@ -52,7 +52,7 @@ function termAfter(log: LogView, entries: LogWrite['entries'], index: LogIndex):
 function checkContiguous({ entries }: LogWrite): void {
   const first = entries[0]!.index
   for (const [at, { index, term }] of entries.entries()) {
-    assert(index === first + at, `entry ${index} is at place ${at} of a write from ${first}`)
+    assert(index === first + at, `entry ${index} is at position ${at} of a write from ${first}`)
     assert(at === 0 || term >= entries[at - 1]!.term, `entry ${index} of term ${term} follows a higher term`)
   }
 }

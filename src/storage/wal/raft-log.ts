@@ -203,7 +203,7 @@ export class DiskRaftLog implements RaftStorage {
       prepare()
       await this.#start({ hardState: this.#hardState, entries: [], snapshot: undefined })
     }
-    assert(this.#ownWrite === undefined, 'two erasures of the log at a time')
+    assert(this.#ownWrite === undefined, 'two erasures of the log are running concurrently')
     this.#ownWrite = write(this.#outstanding).finally(() => (this.#ownWrite = undefined))
     await this.#ownWrite
   }

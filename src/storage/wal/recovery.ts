@@ -346,7 +346,7 @@ const corruptWriteError = (segment: Segment, writeNumber: number, evidence: stri
   )
 
 const unknownFormat = (path: string, offset: number, format: number): DataDirectoryError =>
-  new DataDirectoryError('NEWER_FORMAT', `${path} has at offset ${offset} a frame in ${describeFormat(format)}`)
+  new DataDirectoryError('NEWER_FORMAT', `the frame at offset ${offset} of ${path} has ${describeFormat(format)}`)
 
 /** Reports invalid content with a valid checksum as corruption. Only faulty or foreign software can have written it. */
 function decoded<T>(file: string, offset: number, decode: () => T): T {

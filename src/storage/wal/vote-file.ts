@@ -111,7 +111,10 @@ function readSlot(path: string, file: Buffer, position: number): SlotReading {
   if (bytes.length < SLOT_BYTES || bytes.readUInt32LE(0) !== MAGIC) return 'damaged'
   if (bytes.readUInt32LE(SLOT_BYTES - 4) !== crc32(bytes.subarray(0, SLOT_BYTES - 4))) return 'damaged'
   if (bytes[4] !== FORMAT) {
-    throw new DataDirectoryError('NEWER_FORMAT', `${path} is in format ${bytes[4]}; this version knows only ${FORMAT}`)
+    throw new DataDirectoryError(
+      'NEWER_FORMAT',
+      `${path} has format ${bytes[4]}, but this release supports only format ${FORMAT}. Use the release that wrote it`,
+    )
   }
   const sequence = Number(bytes.readBigUInt64LE(8))
   if (sequence % 2 !== position || bytes[5]! > 1) return 'damaged'

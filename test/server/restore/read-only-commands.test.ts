@@ -140,6 +140,6 @@ it.each([
   ],
 ])("%s does not lock another application's database", async (_, begin) => {
   const before = everythingIn(database)
-  await expect(begin()).rejects.toThrow(/is not empty \(it holds \d+\.log\)/)
+  await expect(begin()).rejects.toThrow(/is not empty \(it contains \d+\.log\)/)
   expect(everythingIn(database)).toEqual(before)
 })

@@ -140,6 +140,6 @@ describe('a distrusted state', () => {
 
   it('fails to open if no other member can send a snapshot', async () => {
     await fs.rm(`${fixture.directory}/state/1/CURRENT`)
-    await expect(fixture.open()).rejects.toThrow(/continue only from what .*or from a backup/)
+    await expect(fixture.open()).rejects.toThrow(/restore a single-node cluster, .*or use a backup/)
   })
 })

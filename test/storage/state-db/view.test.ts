@@ -240,7 +240,7 @@ describe.each(FIXTURES)('a view over %s', (_name, makeFixture) => {
     writer.compact(4)
     const view = store.openView()
     expect([view.compactRevision, view.revision]).toEqual([4, 6])
-    await expect(view.get('a', 3)).rejects.toThrow(/revision 3 is asked of a view of the revisions 4 to 6/)
+    await expect(view.get('a', 3)).rejects.toThrow(/revision 3 was requested from a view of revisions 4 to 6/)
     await expect(view.count(ALL_KEYS, 7)).rejects.toThrow(/revision 7/)
     await expect(view.list(query(view, { revision: 1 }))).rejects.toThrow(/revision 1/)
     expect(textOf(await view.get('a', 4))).toBe('2')

@@ -176,7 +176,7 @@ describe('corruption of whole files', () => {
   })
 
   test.each([
-    ['a newer format', 3, /format 3, which this version does not know/],
+    ['a newer format', 3, /format 3, but this release supports formats up to 2/],
     ['a sealed frame', 0x81, /encrypted \(sealed\)/],
   ])('%s is rejected by name', async (_, format, message) => {
     const { crc32 } = await import('../../../src/lib/checksum.ts')

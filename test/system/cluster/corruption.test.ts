@@ -115,7 +115,7 @@ describe('damage to the files of a running member', () => {
     await until('the damage is found', async () => {
       keepRunning(node)
       await readAll(node, { mayMiss })
-      return node!.output.slice(logged).includes('receives another state from the leader')
+      return node!.output.slice(logged).includes('waiting for a snapshot from the leader')
     })
     await until('all answers are right', async () => (await readAll(node)) === 0)
     await cluster.converged()

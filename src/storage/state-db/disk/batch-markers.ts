@@ -85,7 +85,7 @@ export async function readBatchMarkers(
   const first = batchMarkers[0]
   const last = batchMarkers.at(-1)
   if (first === undefined || last === undefined) {
-    throw new StateCorruptionError(where, 'it has no witness of any batch')
+    throw new StateCorruptionError(where, 'it has no batch markers')
   }
   for (const [nth, { number }] of batchMarkers.entries()) {
     if (number !== first.number + nth) throw gapError(where, batchMarkers[nth - 1]!.number + 1, number)
@@ -124,7 +124,7 @@ function decodeBatchMarker([key, stored]: EngineRow, where: string): BatchMarker
     const [number, oldest, recordBytes] = [reader.varint(), reader.varint(), reader.varint()]
     const lastRecord = readRevisionId(reader)
     reader.end()
-    if (!batchMarkerKey(number).equals(key)) throw new DecodeError('a witness has the key of another one')
+    if (!batchMarkerKey(number).equals(key)) throw new DecodeError('a batch marker is stored under the wrong key')
     return { number, oldest, recordBytes, lastRecord: isSameChange(lastRecord, NO_RECORD) ? undefined : lastRecord }
   } catch (error) {
     throw new StateCorruptionError(where, (error as Error).message, error)

@@ -33,7 +33,8 @@ export function checkNotRepeated(found: DistrustRecord): void {
 export const repeatedCorruptionError = ({ reason, atMs }: DistrustRecord): StateDirectoryError =>
   new StateDirectoryError(
     'DISTRUSTED',
-    `the state of this member was wrong twice within 24 hours, so its memory or its disk is probably at fault. The last time: ${reason}. ` +
-      'Check both. Then let this machine, or another one, come back as a new member: order "quorate member replace NAME" on any machine, and ' +
-      `start it with an empty --data-dir. Or start it again as it is, after ${new Date(atMs + DAY_MS).toISOString()}`,
+    `the state of this member was corrupt twice within 24 hours, so its memory or disk is probably faulty. ` +
+      `Latest error: ${reason}. Check the hardware. Then run "quorate member replace NAME" on any machine and start ` +
+      'the replacement with an empty --data-dir, or restart this node unchanged after ' +
+      new Date(atMs + DAY_MS).toISOString(),
   )

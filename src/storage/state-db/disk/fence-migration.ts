@@ -44,7 +44,7 @@ export async function migrateRows(
       bytes += key.length + value.length
     }
     count += rows.length
-    if (count % ROWS_PER_MESSAGE === 0) logger.info({ where, keys: count }, 'preparing the state for this release')
+    if (count % ROWS_PER_MESSAGE === 0) logger.info({ where, keys: count }, 'migrating the state to this release')
     if (bytes < BATCH_BYTES) continue
     const full = batch
     await limiter.run(() => full.write())
@@ -53,5 +53,5 @@ export async function migrateRows(
   }
   writeFencedIndex(batch, new ByteWriter(), index)
   await limiter.run(() => batch.write())
-  logger.info({ where, keys: count }, 'prepared the state for this release: rewrote its keys')
+  logger.info({ where, keys: count }, 'migrated the state to this release: rewrote its keys')
 }

@@ -290,7 +290,7 @@ export class LevelDbStore implements EngineStore {
     const where = this.describe(number)
     const exists = !(await this.isBlank(number))
     if (exists !== (mode === 'existing')) {
-      throw new StateDirectoryError('INCOMPLETE', `the state in ${where} ${exists ? 'exists already' : 'is missing'}`)
+      throw new StateDirectoryError('INCOMPLETE', `the state in ${where} ${exists ? 'already exists' : 'is missing'}`)
     }
     if (mode === 'new') {
       await this.#fileSystem.makeDirectory(this.#directory)

@@ -91,6 +91,6 @@ function readChange(reader: ByteReader, tables: Map<string, number>): void {
       skip()
       return skip()
     default:
-      throw new Error(`a manifest with the unknown tag ${tag}`)
+      throw new Error(`the manifest has the unknown tag ${tag}`)
   }
 }

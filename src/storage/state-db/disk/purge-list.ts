@@ -110,5 +110,5 @@ function readIdsBefore(at: RevisionId, reader: ByteReader): readonly RevisionId[
 function readIdBefore(at: RevisionId, reader: ByteReader): RevisionId {
   const writeId = { revision: at.revision - reader.varint(), sub: reader.varint() }
   if (writeId.revision > 0 && isRevisionBefore(writeId, at)) return writeId
-  throw new DecodeError('a purge list names a record that is not before its own')
+  throw new DecodeError('a purge list refers to a record that does not precede its change')
 }

@@ -145,7 +145,7 @@ function checkFormat(where: string, stored: Buffer | undefined): void {
   throw new StateDirectoryError(
     isNewer ? 'NEWER_FORMAT' : 'OLDER_FORMAT',
     `the state in ${where} was written by ${isNewer ? 'a newer' : 'an older'} release (format ${format}); ` +
-      `use ${isNewer ? 'that' : 'the older'} release with it`,
+      'use the release that wrote it',
   )
 }
 

@@ -84,7 +84,8 @@ export const writeRecordKey = (writer: ByteWriter, { revision, sub }: RevisionId
     .uint32BE(sub)
 
 export function revisionOf(recordKey: Buffer): RevisionId {
-  if (recordKey.length !== RECORD_KEY_BYTES) throw new DecodeError(`a record's key of ${recordKey.length} bytes`)
+  if (recordKey.length !== RECORD_KEY_BYTES)
+    throw new DecodeError(`a record key has an invalid length of ${recordKey.length} bytes`)
   return revisionAt(recordKey, 0)
 }
 

@@ -80,7 +80,7 @@ function readRetainedVersions(reader: ByteReader, revision: Revision): RetainedV
   const [count, weight, sinceEnd] = [reader.varint(), reader.varint(), reader.varint()]
   const end = revision - sinceEnd
   const from = end - reader.varint()
-  if (count === 0 || from < 0) throw new DecodeError('a past without values, or from before the first revision')
+  if (count === 0 || from < 0) throw new DecodeError('retained versions are empty or start before the first revision')
   // Copied, because the pointer may outlive the buffer that it is read from.
   return { count, weight, from, end, bytes: Buffer.from(reader.bytes(reader.remaining)) }
 }
@@ -175,7 +175,8 @@ function writeRetentionStep(writer: ByteWriter, { keepsReplaced, left }: Retenti
 function readRetentionStep(reader: ByteReader, revision: Revision): RetentionStep {
   const head = reader.varint()
   const count = Math.floor(head / 2)
-  if (count > reader.remaining) throw new DecodeError(`${count} values leave a past in ${reader.remaining} bytes`)
+  if (count > reader.remaining)
+    throw new DecodeError(`${count} evicted versions do not fit into ${reader.remaining} bytes`)
   const left: RevisionId[] = []
   for (let nth = 0; nth < count; nth++) left.push({ revision: revision - reader.varint(), sub: reader.varint() })
   return { keepsReplaced: head % 2 === 1, left }

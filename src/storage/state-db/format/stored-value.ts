@@ -97,7 +97,7 @@ export function sealValue(writer: ByteWriter, key: Uint8Array): Buffer {
  * wrong.
  */
 export function openValue(key: Uint8Array, stored: Buffer): ByteReader {
-  if (stored.length < ENVELOPE_BYTES) throw new DecodeError(`a stored value of ${stored.length} bytes is cut short`)
+  if (stored.length < ENVELOPE_BYTES) throw new DecodeError(`a stored value of ${stored.length} bytes is truncated`)
   const end = stored.length - CHECKSUM_BYTES
   const expected = stored.readUInt32LE(end)
   const found = crc32(stored, crc32(key), 0, end)

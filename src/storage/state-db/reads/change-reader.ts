@@ -54,7 +54,7 @@ export class ChangeReader {
 
   async recordAt(at: RevisionId): Promise<KeyRecord | undefined> {
     const { table, points, where, meta } = this.#options
-    assert(at.revision <= meta().revision, `revision ${at.revision} is asked for, which is not there yet`)
+    assert(at.revision <= meta().revision, `revision ${at.revision} was requested, but does not exist yet`)
     const recent = table.recordAt(at)
     if (recent !== undefined) return recent
     const key = recordKey(at)

@@ -189,7 +189,7 @@ export class PinnedView implements StateView {
     matches: (key: KeyString) => boolean,
     scan: KeyScan,
   ): Promise<readonly PageSlot[]> {
-    assert(separator === undefined, 'a search that rolls up keys')
+    assert(separator === undefined, 'a search cannot use a separator')
     const slots: PageSlot[] = []
     for (let searched = 0; ;) {
       const { found, count, last } = await this.#throttledScan.turn(() => scan.search(KEYS_PER_COUNT, matches))
@@ -276,7 +276,7 @@ export class PinnedView implements StateView {
     this.#assertOpen()
     assert(
       revision >= this.compactRevision && revision <= this.revision,
-      `revision ${revision} is asked of a view of the revisions ${this.compactRevision} to ${this.revision}`,
+      `revision ${revision} was requested from a view of revisions ${this.compactRevision} to ${this.revision}`,
     )
     const running = work()
     this.#calls.add(running)

@@ -111,7 +111,7 @@ export class SnapshotFrameReader {
     const kind = reader.uint8()
     if (kind > FRAME_KIND.trailer) throw new SnapshotStreamError(`frame ${number} is of the unknown kind ${kind}`)
     const claimed = reader.uint32()
-    if (claimed !== number) throw new SnapshotStreamError(`frame ${claimed} arrived where frame ${number} belongs`)
+    if (claimed !== number) throw new SnapshotStreamError(`frame ${claimed} arrived instead of frame ${number}`)
     return { kind: kind as SnapshotFrameKind, payload: reader }
   }
 }
@@ -124,7 +124,7 @@ export function encodeHeader(header: SnapshotHeader): Buffer {
 }
 
 export function decodeHeader(payload: ByteReader): SnapshotHeader {
-  if (payload.latin1(MAGIC.length) !== MAGIC) throw new DecodeError('this is not a stream of a Quorate state')
+  if (payload.latin1(MAGIC.length) !== MAGIC) throw new DecodeError('this is not a Quorate snapshot stream')
   const version = payload.varint()
   if (version !== STREAM_VERSION) {
     throw new DecodeError(`the stream has version ${version}; this release reads version ${STREAM_VERSION}`)
@@ -155,7 +155,7 @@ export function decodeTrailer(payload: ByteReader): SnapshotTrailer {
 /** Describes the first difference; undefined if there is none. */
 export function compareTrailers(sent: SnapshotTrailer, received: SnapshotTrailer): string | undefined {
   for (const count of ['pointers', 'records', 'rows', 'metas'] as const) {
-    if (sent[count] !== received[count]) return `${received[count]} ${count} arrived where ${sent[count]} were sent`
+    if (sent[count] !== received[count]) return `${received[count]} ${count} arrived, but ${sent[count]} were sent`
   }
-  return equalHash(sent.live, received.live) ? undefined : 'the trailer names another digest than the header'
+  return equalHash(sent.live, received.live) ? undefined : 'the trailer and the header have different digests'
 }

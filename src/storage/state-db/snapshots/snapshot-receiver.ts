@@ -174,7 +174,7 @@ export class StateReceiver implements SnapshotSink {
     const record = decodeRecord(key, stored)
     const { at, predecessor } = record
     if (predecessor !== undefined && !isRevisionBefore(predecessor, at))
-      throw new SnapshotStreamError('a record names a predecessor that is not before it')
+      throw new SnapshotStreamError('the predecessor of a record does not precede it')
     this.#streamCheck.addRecord(record, this.#options.recordDigest)
     this.#purgeLists.add(purgeItemOf(record))
     this.#batchRecords = { last: at, bytes: (this.#batchRecords?.bytes ?? 0) + key.length + stored.length }
@@ -236,7 +236,9 @@ export class StateReceiver implements SnapshotSink {
     const { store, number, limiter } = this.#options
     const stored = await readTrustedMeta(this.#engine, limiter, store.describe(number))
     if (stored.meta.index !== meta.index || stored.meta.term !== meta.term) {
-      throw new SnapshotStreamError(`the header names entry ${meta.index}, the state itself entry ${stored.meta.index}`)
+      throw new SnapshotStreamError(
+        `the header is at entry ${meta.index}, but the state is at entry ${stored.meta.index}`,
+      )
     }
     if (this.#streamCheck.hasMatched) this.#live.confirm(stored.meta)
     else await checkState({ ...this.#options, engine: this.#engine, where: store.describe(number) }, stored.meta)
